@@ -1,12 +1,12 @@
 # Shared by the comparisons; sourced after scripts/lib.sh. Everything started here is ended here.
 started=()
 work=$(mktemp -d /tmp/slotwire-bench.XXXXXX)
-hugepages_before=$(cat /proc/sys/vm/nr_hugepages)
+hugepages_before=''
 
 bench_end() {
   for pid in "${started[@]:-}"; do [ -z "$pid" ] || kill "$pid" 2> /dev/null || true; done
   wait 2> /dev/null || true
-  echo "$hugepages_before" > /proc/sys/vm/nr_hugepages
+  [ -z "$hugepages_before" ] || echo "$hugepages_before" > /proc/sys/vm/nr_hugepages
   for ns in "${namespaces[@]:-}"; do [ -z "$ns" ] || ip netns del "$ns" 2> /dev/null || true; done
   rm -rf "$work"
 }
@@ -22,6 +22,7 @@ stop_last() { local pid=${started[-1]}; kill "$pid" 2> /dev/null || true; wait "
 # need_hugepages N: of 2 MiB each, beside those that others use.
 need_hugepages() {
   local all free
+  hugepages_before=${hugepages_before:-$(cat /proc/sys/vm/nr_hugepages)}
   # With those that others hold after the setting was lowered.
   all=$(awk '/HugePages_Total/ {print $2}' /proc/meminfo)
   free=$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)

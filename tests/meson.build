@@ -93,10 +93,6 @@ test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab
   timeout: 300, depends: slotwire)
 test('lab/worst_line', files('lab/worst_line.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
-foreach control : ['cubic', 'bbr']
-  test('lab/line_shared_' + control, files('lab/congestion.sh'), args: [link_relay, 'shares', control], suite: 'lab',
-    env: tests_env, timeout: 400, depends: slotwire)
-endforeach
 test('lab/subscribers_cluster', files('lab/subscribers.sh'), args: 'cluster', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
 test('lab/empty_primary_aof', files('lab/empty_primary.sh'), args: 'aof', suite: 'lab', env: tests_env,

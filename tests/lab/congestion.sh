@@ -1,34 +1,14 @@
 #!/usr/bin/env bash
 # Behind a line with a queue, clients of the kernel: what the queue marks instead of dropping it slows down whoever sends,
-# the node as well as the kernel (RFC 3168). congestion.sh RELAY shares [cubic|bbr]: instead, how a connection of the node and
-# one of the kernel share a line, both with that congestion control.
+# the node as well as the kernel (RFC 3168).
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs an AF_PACKET port behind a relay"; exit 77; }
 . "$(dirname "$0")/../lib/lone_node.sh"
-relay_binary=$1 control=${3:-cubic}
+relay_binary=$1
 . "$(dirname "$0")/../lib/bad_line.sh"
-line() { line_start "$1" --tcp-congestion-control "$control"; }
 cli() { ip netns exec "$far" timeout 60 redis-cli -h 10.88.0.1 "$@"; }
 counter() { cli info slotwire | tr -d '\r' | sed -n "s/^$1://p"; }
 head -c 4000000 /dev/urandom > "$work/big"
-
-if [ "${2:-}" = shares ]; then
-  kernels=/proc/sys/net/ipv4/tcp_available_congestion_control
-  grep -qw "$control" $kernels || { echo "this kernel has no $control ($kernels); for bbr: modprobe tcp_bbr"; exit 77; }
-  # What else the machine does costs the one or the other a burst of packets.
-  chrt -r -p 5 $$ || echo "without real-time priority a busy machine decides, too"
-  line queue
-  ip -n "$near" route replace 10.88.0.0/24 dev sw0 src 10.88.0.2 congctl "$control"
-  # Else the kernel begins each connection as slowly as the last one ended.
-  ip netns exec "$near" sysctl -qw net.ipv4.tcp_no_metrics_save=1
-  ip netns exec "$near" redis-server --bind 10.88.0.2 --protected-mode no --save "" --dir "$work" > "$work/redis.log" 2>&1 &
-  server=$!
-  ip netns exec "$far" python3 "$(dirname "$0")/congestion.py" 10.88.0.1 10.88.0.2
-  kill "$server"
-  server=''
-  line_end
-  exit
-fi
 
 # Marked packets that have come to a namespace, by its kernel; those for the node pass it, too.
 marked_in() { ip netns exec "$1" nstat -asz IpExtInCEPkts | sed -n 's/^IpExtInCEPkts *\([0-9]*\) .*/\1/p'; }
@@ -48,7 +28,7 @@ marks() {
   [ "$slower" -gt 0 ] || fail "$2: the kernel told of marks, and the node did not slow down"
   echo "ok   $2: $told packets of the kernel were marked; the node slowed down $slower times"
 }
-line queue-marks
+line_start queue-marks
 marks 1 "classic ECN"
 marks 3 "AccECN, which becomes classic"
 line_end
