@@ -407,53 +407,6 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     return push_reply(run, L);
 }
 
-/* As run_command(), for a script that runs without Lua: the few steps between two commands count as
- * the second one's, which saves a look at the clock. */
-static void run_plainly(struct script_run *run, struct call *call)
-{
-    if (likely_false(run->out.len > 0)) /* the last one's reply */
-        outbuf_reuse(&run->out);
-    command_call_keyed(call);
-}
-
-/* In a cluster: its slot is here, and stays. */
-static bool may_stay(struct script_run *run, const struct call *call)
-{
-    return likely_true(call->worker->node->cluster == NULL) ||
-           (is_settled(run, call) && !is_overtaken(run, call) && !leaves_slot(run, call));
-}
-
-bool script_call_plainly(struct script_run *run, const struct command *command,
-                         const struct slice *argv, uint32_t argc)
-{
-    struct call call = call_within(run->call, command, argv, argc, run->database);
-    struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
-    if (refusal(run, command, argv, argc) || command->keys[0].begin == 0)
-        return false;
-    call.reply = &run->reply;
-    call.nested = NESTED_IN_SCRIPT;
-    if (likely_true(command->flags & CMD_ONE_KEY)) {
-        room[0] = key_named(run, &call, argv[command->keys[0].begin]);
-        call.keys = room;
-        call.key_count = 1;
-    } else {
-        command_keys_find(&call, room, &allocated);
-    }
-    if (likely_false(allocated != NULL)) {
-        free(allocated);
-        return false;
-    }
-    if (call.key_count == 0 || is_long(&call) || !may_stay(run, &call) ||
-        (!run->undo && admit_within(&call, run->script->flags & SCRIPT_ALLOW_OOM)) ||
-        claim_keys(run, &call) != SCRIPT_KEPT)
-        return false;
-    run->reply.failed = false;
-    run_plainly(run, &call);
-    if (undo_logs_any())
-        script_undo_called(run);
-    return call.verdict == CALL_DONE;
-}
-
 bool script_call(struct script_run *run, lua_State *L)
 {
     int count = lua_gettop(L);

@@ -12,7 +12,6 @@
 #include "registry.h"
 #include "sandbox.h"
 #include "script_pace.h"
-#include "script_plan.h"
 #include "script_turns.h"
 #include "script_undo.h"
 
@@ -71,69 +70,17 @@ static int reply_failure(lua_State *L)
     return 0;
 }
 
-/* Of run_protected(): what a run need not make. No script can keep its KEYS and ARGV beyond its
- * end, so the next one on that thread gets the same tables. */
+/* Upvalues of run_protected(), so that a run need not look them up. */
 #define KEYS_NAME lua_upvalueindex(1)
 #define ARGV_NAME lua_upvalueindex(2)
 #define GLOBALS lua_upvalueindex(3)
-#define KEYS_TABLE lua_upvalueindex(4)
-#define ARGV_TABLE lua_upvalueindex(5)
 
-/* Elements of a table that is used again. */
-#define LIST_KEPT_MAX 64
-
-/* What the last script has left there is gone. False: it has put in more than it had got. */
-static bool list_fill(lua_State *L, int table, uint32_t *kept, const struct slice *items,
-                      uint32_t count)
-{
-    uint32_t before = *kept;
-    *kept = count;
-    if (count > LIST_KEPT_MAX || before > LIST_KEPT_MAX || lua_getmetatable(L, table))
-        return false;
-    for (uint32_t i = 0; i < count; i++) {
-        lua_pushlstring(L, (const char *)items[i].data, items[i].len);
-        lua_rawseti(L, table, (int)i + 1);
-    }
-    for (uint32_t i = count; i < before; i++) {
-        lua_pushnil(L);
-        lua_rawseti(L, table, (int)i + 1);
-    }
-    if (count > 0)
-        lua_pushinteger(L, (int)count);
-    else
-        lua_pushnil(L);
-    return !lua_next(L, table);
-}
-
-static void list_renew(lua_State *L, int table, const struct slice *items, uint32_t count)
-{
-    push_list(L, items, count);
-    lua_replace(L, table);
-    script_state_of(L)->globals_of = NULL;
-}
-
-static void global_set(lua_State *L, int name, int table)
+/* Each run gets new tables: a script may store anything in them. */
+static void global_list_set(lua_State *L, int name, const struct slice *items, uint32_t count)
 {
     lua_pushvalue(L, name);
-    lua_pushvalue(L, table);
+    push_list(L, items, count);
     lua_rawset(L, GLOBALS);
-}
-
-/* May leave something on the stack. */
-static void globals_fill(lua_State *L, const struct arguments *a)
-{
-    struct script_state *state = a->state;
-    const struct slice *argv = a->argv + a->key_count;
-    uint32_t argc = a->argc - a->key_count;
-    if (!list_fill(L, KEYS_TABLE, &state->keys_kept, a->argv, a->key_count))
-        list_renew(L, KEYS_TABLE, a->argv, a->key_count);
-    if (!list_fill(L, ARGV_TABLE, &state->argv_kept, argv, argc))
-        list_renew(L, ARGV_TABLE, argv, argc);
-    if (likely_true(state->globals_of == L))
-        return;
-    global_set(L, KEYS_NAME, KEYS_TABLE);
-    global_set(L, ARGV_NAME, ARGV_TABLE);
-    state->globals_of = L;
 }
 
 /* Pushes what is called, and with how many arguments: functions of libraries get as arguments what
@@ -141,7 +88,8 @@ static void globals_fill(lua_State *L, const struct arguments *a)
 static int push_function(lua_State *L, const struct arguments *a)
 {
     if (script_run_has_globals(a->run)) {
-        globals_fill(L, a);
+        global_list_set(L, KEYS_NAME, a->argv, a->key_count);
+        global_list_set(L, ARGV_NAME, a->argv + a->key_count, a->argc - a->key_count);
         lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
         return 0;
     }
@@ -190,12 +138,8 @@ static lua_State *thread_take(struct script_state *state)
     lua_pushliteral(thread, "KEYS");
     lua_pushliteral(thread, "ARGV");
     sandbox_push_globals(thread);
-    lua_newtable(thread);
-    lua_newtable(thread);
-    lua_pushcclosure(thread, run_protected, 5);
+    lua_pushcclosure(thread, run_protected, 3);
     lua_pushcfunction(thread, reply_failure);
-    state->keys_kept = state->argv_kept = 0;
-    state->globals_of = NULL;
     script_state_unlimited(state, before);
     return thread;
 }
@@ -389,28 +333,6 @@ static void run_at_once(struct arguments *a)
         c->verdict = CALL_GOES_ON;
 }
 
-/* True: it was short and ordinary, and has replied. */
-static bool run_plan(const struct arguments *a)
-{
-    struct script_plan *plan = a->script->plan;
-    struct worker *w = a->call->worker;
-    if (!plan || monitor_is_on(w))
-        return false;
-    uint64_t start_tsc = w->tsc; /* each command that it calls moves that */
-    struct script_run run = run_new(a);
-    replies_begin(&run);
-    run.reply.errors = NULL; /* Lua is to count them */
-    script_undo_begin(&run);
-    bool done = script_plan_run(plan, &run, a->argv, a->argc, a->key_count);
-    w->tsc = start_tsc; /* a script is charged with all of its time */
-    replies_end(&run);
-    if (likely_true(done))
-        script_undo_forget(&run);
-    else
-        script_undo_all(&run);
-    return done;
-}
-
 void script_run(struct call *c, struct script_state *state, struct compiled_script *script,
                 const struct slice *argv, uint32_t argc, uint32_t key_count, bool read_only)
 {
@@ -422,8 +344,7 @@ void script_run(struct call *c, struct script_state *state, struct compiled_scri
                           .argc = argc,
                           .read_only = read_only};
     if (!c->paced) {
-        if (!run_plan(&a))
-            run_at_once(&a);
+        run_at_once(&a);
         return;
     }
     struct script_run run = run_new(&a);

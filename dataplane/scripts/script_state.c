@@ -1,5 +1,4 @@
 #include "script_state.h"
-#include "script_plan.h"
 #include <lauxlib.h>
 #include <stdlib.h>
 #include <string.h>
@@ -134,7 +133,6 @@ static void compiled_drop(struct script_state *state, struct compiled_script *c)
 {
     registry_remove(state->L, c->function);
     script_release(c->script);
-    script_plan_free(c->plan);
     free(c);
 }
 
@@ -258,11 +256,11 @@ struct compiled_script *script_compiled_text(struct script_state *state, struct 
 }
 
 struct compiled_script *script_compiled_add(struct script_state *state, struct script *script,
-                                            int function, struct script_plan *plan)
+                                            int function)
 {
     struct compiled_script *c = malloc(sizeof(*c));
     CHECK(c);
-    *c = (struct compiled_script){.script = script, .function = function, .plan = plan};
+    *c = (struct compiled_script){.script = script, .function = function};
     c->node.hash = sha_hash(script->sha);
     CHECK(chain_table_add(&state->compiled, &c->node));
     return c;

@@ -16,7 +16,6 @@
 
 struct call;
 struct script_libraries;
-struct script_plan;
 struct script_run;
 
 #define SCRIPTS_RECENT 16
@@ -26,8 +25,6 @@ struct script_state {
     lua_State *thread;             /* for the next script; NULL: it is in use */
     struct outbuf out;             /* for what the next script calls: empty, with memory */
     struct scratch undo_room;      /* for what the next one changes (script_undo.h): the same */
-    lua_State *globals_of;         /* the thread whose tables KEYS and ARGV are; NULL: others */
-    uint32_t keys_kept, argv_kept; /* elements that the last script has left in them */
     struct script_run *running;    /* whose KEYS and ARGV the globals are; NULL: nobody's */
     struct chain_table compiled;
     /* Of them; by the digest's first letter, and by the length of the text. */
@@ -50,7 +47,6 @@ struct compiled_script {
     struct chain_node node;
     struct script *script;
     int function;
-    struct script_plan *plan; /* script_plan.h; NULL: it has none */
 };
 
 /* NULL: out of memory. */
@@ -72,6 +68,6 @@ struct compiled_script *script_compiled(const struct script_state *state, const 
 /* The same for a client's digest, and for a script's text. */
 struct compiled_script *script_compiled_sha(struct script_state *state, struct slice sha);
 struct compiled_script *script_compiled_text(struct script_state *state, struct slice text);
-/* Takes the caller's hold of script over, the function's reference (registry.h) and the plan. */
+/* Takes the caller's hold of script over, and the function's reference (registry.h). */
 struct compiled_script *script_compiled_add(struct script_state *state, struct script *script,
-                                            int function, struct script_plan *plan);
+                                            int function);

@@ -67,8 +67,6 @@ void script_run_resumed(struct script_run *run, lua_State *L)
     lua_rawgeti(L, -1, 2);
     sandbox_set_global(L, "ARGV");
     lua_pop(L, 1);
-    /* Other tables than those that its thread has for the next script. */
-    run->state->globals_of = NULL;
 }
 
 /* What may run under locks, some 50 us. */

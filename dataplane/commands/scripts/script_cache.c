@@ -6,7 +6,6 @@
 #include "sandbox.h"
 #include "script_header.h"
 #include "script_libraries.h"
-#include "script_plan.h"
 #include "script_run.h"
 
 struct script_state *call_script_state(struct call *c)
@@ -36,7 +35,6 @@ bool call_libraries_follow(struct call *c)
 struct chunk {
     const struct script *script;
     int function;
-    struct script_plan *plan;
 };
 
 /* Bytes of a script whose code is looked at in one go, some 10 us. */
@@ -50,11 +48,8 @@ static int load_chunk(lua_State *L)
     if (lib_base_load(L, script->text + script->body_at, script->len - script->body_at,
                       "@user_script") != 0)
         return lua_error(L);
-    if (script->len <= EASED_BYTES_MAX) {
+    if (script->len <= EASED_BYTES_MAX)
         sandbox_ease_globals(L);
-        if (script->flags == SCRIPT_PLAIN)
-            chunk->plan = script_plan_new(L);
-    }
     chunk->function = registry_add(L);
     return 0;
 }
@@ -89,8 +84,7 @@ static struct compiled_script *compile(struct call *c, struct script_state *stat
     script_run_end(&run);
     struct compiled_script *compiled = good && !killed ? script_compiled(state, script->sha) : NULL;
     if (good && !killed && !compiled)
-        return script_compiled_add(state, script, chunk.function, chunk.plan);
-    script_plan_free(chunk.plan);
+        return script_compiled_add(state, script, chunk.function);
     if (good) /* another call has come first, or SCRIPT KILL */
         registry_remove(state->L, chunk.function);
     script_release(script);
