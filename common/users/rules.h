@@ -147,11 +147,14 @@ static inline bool selector_has_command(const struct rules_selector *selector, u
 /* With its first argument, where only some of them are allowed; data NULL: it has none. */
 bool selector_allows_command(const struct rules_selector *selector, unsigned command,
                              struct slice first_arg);
+/* How patterns are matched. The results are the same; "fast-paths no" selects the glob matcher. */
+enum rules_match { RULES_MATCH_COMPILED, RULES_MATCH_GLOB };
 /* rights: all of them are needed; 0: any pattern will do. */
-bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights);
+bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights,
+                         enum rules_match match);
 /* is_pattern: of PSUBSCRIBE, which must be allowed by the letter. */
 bool selector_allows_channel(const struct rules_selector *selector, struct slice channel,
-                             bool is_pattern);
+                             bool is_pattern, enum rules_match match);
 /* Some selector does. */
 bool rules_allow_channel(const struct rules *rules, struct slice channel, bool is_pattern);
 /* Any key may be read, as SORT's BY and GET need it. */

@@ -15,20 +15,22 @@ bool selector_allows_command(const struct rules_selector *selector, unsigned com
 }
 
 static bool pattern_fits(const struct rules_pattern *pattern, struct slice text,
-                         struct text_ends ends)
+                         struct text_ends ends, enum rules_match match)
 {
-    return pattern->has_shape ? pattern_shape_fits(&pattern->shape, text, ends)
-                              : glob_match(pattern->text, text, false);
+    return pattern->has_shape && match == RULES_MATCH_COMPILED
+               ? pattern_shape_fits(&pattern->shape, text, ends)
+               : glob_match(pattern->text, text, false);
 }
 
-bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights)
+bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights,
+                         enum rules_match match)
 {
     if (selector->all_keys)
         return true;
     struct text_ends ends = text_ends_of(key);
     for (uint32_t i = 0; i < selector->keys.count; i++) {
         const struct rules_pattern *pattern = &selector->keys.at[i];
-        if ((pattern->rights & rights) == rights && pattern_fits(pattern, key, ends))
+        if ((pattern->rights & rights) == rights && pattern_fits(pattern, key, ends, match))
             return true;
     }
     return false;
@@ -45,14 +47,15 @@ bool selector_reads_all_keys(const struct rules_selector *selector)
 }
 
 bool selector_allows_channel(const struct rules_selector *selector, struct slice channel,
-                             bool is_pattern)
+                             bool is_pattern, enum rules_match match)
 {
     if (selector->all_channels)
         return true;
     struct text_ends ends = text_ends_of(channel);
     for (uint32_t i = 0; i < selector->channels.count; i++) {
         const struct rules_pattern *pattern = &selector->channels.at[i];
-        if (is_pattern ? slice_equal(pattern->text, channel) : pattern_fits(pattern, channel, ends))
+        if (is_pattern ? slice_equal(pattern->text, channel)
+                       : pattern_fits(pattern, channel, ends, match))
             return true;
     }
     return false;
@@ -61,7 +64,7 @@ bool selector_allows_channel(const struct rules_selector *selector, struct slice
 bool rules_allow_channel(const struct rules *rules, struct slice channel, bool is_pattern)
 {
     for (uint32_t i = 0; i < rules->selector_count; i++) {
-        if (selector_allows_channel(&rules->selectors[i], channel, is_pattern))
+        if (selector_allows_channel(&rules->selectors[i], channel, is_pattern, RULES_MATCH_GLOB))
             return true;
     }
     return false;

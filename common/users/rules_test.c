@@ -143,7 +143,10 @@ static void test_faults(void **state)
 
 static bool key_fits(const struct rules *rules, const char *key, unsigned rights)
 {
-    return selector_allows_key(&rules->selectors[0], slice_str(key), rights);
+    const struct rules_selector *first = &rules->selectors[0];
+    bool allowed = selector_allows_key(first, slice_str(key), rights, RULES_MATCH_COMPILED);
+    assert_int_equal(allowed, selector_allows_key(first, slice_str(key), rights, RULES_MATCH_GLOB));
+    return allowed;
 }
 
 static void test_keys(void **state)
@@ -184,7 +187,8 @@ static void test_quick(void **state)
             for (int changed = 0; changed <= key_len; changed++) { /* the last one: nothing */
                 key[changed] ^= changed < key_len;
                 struct slice text = slice_from(key, (size_t)key_len);
-                bool slow = selector_allows_key(&rules->selectors[0], text, RULES_WRITE);
+                bool slow =
+                    selector_allows_key(&rules->selectors[0], text, RULES_WRITE, RULES_MATCH_GLOB);
                 bool quick = rules_quickly_allow(&rules->quick, GET, text, RULES_WRITE);
                 assert_int_equal(quick, slow);
                 assert_false(rules_quickly_allow(&rules->quick, SET, text, RULES_WRITE));

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "acl_log.h"
+#include "admit_checks.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "exec_worker.h"
@@ -563,7 +564,7 @@ static enum admit_result admit_apart(struct call *c)
 enum admit_result admit(struct call *c)
 {
     struct session *s = c->session;
-    struct node *node = c->worker->node;
+    const struct worker *w = c->worker;
     if (likely_false(!c->command || c->command->subcommands))
         TRY(resolve(c));
     s->last_command = c->command->id;
@@ -577,29 +578,29 @@ enum admit_result admit(struct call *c)
         return refuse(c, "ERR Command not allowed inside a transaction");
     if (likely_false(!session_is_free(s)))
         TRY(check_user(c));
-    if (likely_false(node->cluster != NULL))
+    /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
+    if (likely_false(admit_applies(w, ADMIT_CHECK_CLUSTER)))
         TRY(check_redirect(c));
-    if (c->worker->config->maxmemory_bytes ||
-        likely_false(c->ks->crowded || c->worker->write_limits))
+    if (admit_applies(w, ADMIT_CHECK_MEMORY))
         TRY(check_memory(c));
-    if (repl_is_on(c->worker))
+    if (admit_applies(w, ADMIT_CHECK_LOG))
         TRY(check_log(c));
-    if (likely_false(c->worker->config->min_replicas_to_write > 0))
+    if (likely_false(admit_applies(w, ADMIT_CHECK_REPLICAS)))
         TRY(check_good_replicas(c));
-    if (likely_false(atomic_load_explicit(&node->follows, memory_order_relaxed)))
+    if (likely_false(admit_applies(w, ADMIT_CHECK_COPY)))
         TRY(check_copy(c));
-    if (likely_false(s->flags & (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR |
-                                 SESSION_NO_TOUCH)))
+    if (likely_false(s->flags &
+                     (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR | SESSION_NO_TOUCH)))
         TRY(check_unusual(c));
     if (likely_false(c->command->flags & (CMD_MAY_REPLICATE | CMD_EXEC) ||
-                     c->worker->config->notify_events ||
-                     atomic_load_explicit(&node->monitor_lcores, memory_order_relaxed))) {
+                     admit_applies(w, ADMIT_CHECK_EVENTS) ||
+                     admit_applies(w, ADMIT_CHECK_MONITOR))) {
         TRY(check_publish(c));
         TRY(check_subscribers(c));
     }
-    if (likely_false(load_state_get(&node->load) != LOAD_NONE))
+    if (likely_false(admit_applies(w, ADMIT_CHECK_LOADING)))
         TRY(check_loading(c));
-    if (likely_false(pause_may_be(node)))
+    if (likely_false(admit_applies(w, ADMIT_CHECK_PAUSE)))
         TRY(check_pause(c));
     if (likely_false(s->flags & (SESSION_MULTI | SESSION_QUERY_LONG | SESSION_TRACKS)))
         return admit_apart(c);

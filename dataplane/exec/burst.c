@@ -2,7 +2,6 @@
 #include "clock.h"
 #include "metrics.h"
 #include "numbers.h"
-#include "pause.h"
 #include "redact.h"
 #include "session.h"
 #include "stats.h"
@@ -91,7 +90,8 @@ void burst_settle_slowly(struct worker *w)
 void command_burst_begin(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
-    b->open = w->exec->slot_stats == NULL; /* else each is timed alone */
+    /* While it is closed, each command is admitted, executed and timed on its own. */
+    b->open = w->exec->slot_stats == NULL && w->config->fast_paths;
     b->reader = b->writer = NULL;
     b->usual = b->replaces_usual = false;
     b->fresh = true;
@@ -113,14 +113,10 @@ static const struct cluster_view *usual_view(const struct worker *w)
     return view && view->ok && cluster_lease_holds(shared, w->now_us) ? view : NULL;
 }
 
-/* All else that admit() and burst_counts() would ask about the node. */
-static bool node_is_usual(const struct worker *w)
+/* The conditions of burst_counts() that concern the node. */
+static bool times_together(const struct worker *w)
 {
-    struct node *node = w->node;
-    return w->exec->burst.open && !monitor_is_on(w) && !pause_may_be(node) &&
-           !atomic_load_explicit(&node->follows, memory_order_relaxed) &&
-           load_state_get(&node->load) == LOAD_NONE &&
-           (uint64_t)w->config->slowlog_log_slower_than_us >= BURST_SLOW_US;
+    return w->exec->burst.open && (uint64_t)w->config->slowlog_log_slower_than_us >= BURST_SLOW_US;
 }
 
 /* They are timed together, and with those that came right before. */
@@ -130,7 +126,8 @@ static bool begins_usually(const struct command_hint *hint)
     struct burst *b = &w->exec->burst;
     if (!b->usual) {
         b->view = usual_view(w);
-        b->usual = (!w->node->cluster || b->view) && node_is_usual(w);
+        b->usual = (!w->node->cluster || b->view) && times_together(w) &&
+                   admit_skippable(w, ADMIT_PATH_GET);
     }
     if (!b->usual)
         return false;
@@ -157,8 +154,7 @@ static bool replaces_usually(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
     b->logs = repl_is_on(w);
-    return w->config->notify_events == 0 && w->config->min_replicas_to_write == 0 &&
-           ks_replaces_begin(w->ks, &b->replaces);
+    return admit_skippable(w, ADMIT_PATH_SET) && ks_replaces_begin(w->ks, &b->replaces);
 }
 
 bool burst_begins_sets(const struct command_hint *hint)

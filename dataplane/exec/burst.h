@@ -1,12 +1,14 @@
 /* Commands of one burst: what those that are alike have in common is done once for all of them.
  *
- * That is, what lets them in (admit.h), and what they cost: their statistics, the slow log,
- * latency. A look at the clock costs as much as a tenth of a GET. So quick reads, or short writes,
- * of one kind that follow each other in a burst are timed together: each counts, with its share of
- * the time they took. Whatever comes between them, or may take longer, is timed alone.
+ * That is, their admission (admit_checks.h has the conditions), and what they cost: their
+ * statistics, the slow log, latency. A look at the clock costs as much as a tenth of a GET. So
+ * quick reads, or short writes, of one kind that follow each other in a burst are timed together:
+ * each counts, with its share of the time they took. Whatever comes between them, or may take
+ * longer, is timed alone.
  *
  * Owner: the lcore. */
 #pragma once
+#include "admit_checks.h"
 #include "ahead.h"
 #include "cluster_view.h"
 #include "command.h"
@@ -43,19 +45,21 @@ static inline bool burst_has_slot(const struct worker *w, uint16_t slot)
            cluster_lease_holds(shared, w->now_us);
 }
 
-/* Before a call that has a command. True: admit() need not be asked. It let one in that is like
- * this one in all that it looks at, a moment ago: nothing came between, and whoever has something
- * changed on all lcores waits until bursts have ended. Only a cluster, and the limits of a user,
- * care which key it is. Not for clients with subscriptions, whose protocol counts, too, or that
- * track keys, nor for long requests, whose length counts. A write is asked about each time: it may
- * be the one that fills the memory. */
+/* Returns true if the previous command of this burst was the same one, with as many arguments, from
+ * a client in the same plain state. Changes to the node's state wait until bursts have ended. */
+static inline bool burst_repeats(const struct session *s, const struct command *command,
+                                 uint32_t argc)
+{
+    const struct burst *b = &s->worker->exec->burst;
+    return b->count > 0 && b->command == command && b->argc == argc &&
+           b->session->flags == s->flags && admit_session_is_plain(s) && session_is_free(s);
+}
+
+/* Returns true if the call repeats an admitted read, and so does not need admit(). */
 static inline bool burst_admits(const struct call *c)
 {
-    const uint32_t apart = SESSION_PUBSUB | SESSION_QUERY_LONG | SESSION_NO_TOUCH | SESSION_TRACKS;
-    const struct burst *b = &c->worker->exec->burst;
-    return b->count > 0 && b->command == c->command && b->argc == c->argc &&
-           c->command->flags & CMD_LOCK_NONE && b->session->flags == c->session->flags &&
-           !(c->session->flags & apart) && session_is_free(c->session) &&
+    return burst_repeats(c->session, c->command, c->argc) && c->command->flags & CMD_LOCK_NONE &&
+           admit_skippable(c->worker, ADMIT_PATH_READ_AGAIN) &&
            (!c->worker->node->cluster ||
             (c->first_key && burst_has_slot(c->worker, c->first_key->slot)));
 }
@@ -68,37 +72,25 @@ static inline bool burst_writes(const struct call *c)
            c->argv[c->argc - 1].len <= BURST_WRITE_MAX;
 }
 
-/* Nothing bounds short writes: no memory, log, events, replicas or snapshot that one of them could
- * be too much for. */
-static inline bool burst_writes_freely(const struct worker *w)
-{
-    const struct config *config = w->config;
-    return !(config->maxmemory_bytes | config->notify_events | w->write_limits | w->ks->crowded) &&
-           config->min_replicas_to_write == 0 && !repl_is_on(w);
-}
-
 /* Of INCR, APPEND …; and of SET, where its expiry may stand behind it. */
 static inline size_t burst_value_len(const struct slice *argv, uint32_t argc)
 {
     return argv[argc <= 3 ? argc - 1 : 2].len;
 }
 
-/* Before any other question: the command is one more like the last one, and nothing but its
- * arguments is different. What burst_admits() and burst_counts() look at is as it was: that one was
- * a quick read or a short write. */
+/* Returns true if the command repeats an admitted quick read or short write with a known key, and
+ * so needs neither admit() nor burst_counts(). */
 static inline bool burst_goes_on(const struct session *s, const struct command_hint *hint,
                                  const struct slice *argv, uint32_t argc)
 {
-    const uint32_t apart = SESSION_PUBSUB | SESSION_QUERY_LONG | SESSION_ASKING | SESSION_NO_TOUCH |
-                           SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT | SESSION_TRACKS;
     const struct worker *w = s->worker;
-    const struct burst *b = &w->exec->burst;
-    return b->count > 0 && b->command == hint->command && b->argc == argc &&
-           command_hint_has_key(hint) && hint->database == s->database &&
-           b->session->flags == s->flags && !(s->flags & apart) && session_is_free(s) &&
-           burst_has_slot(w, hint->first.key.slot) &&
-           (hint->command->flags & CMD_LOCK_NONE ||
-            (burst_value_len(argv, argc) <= BURST_WRITE_MAX && burst_writes_freely(w)));
+    if (!burst_repeats(s, hint->command, argc) || !command_hint_has_key(hint) ||
+        hint->database != s->database || !burst_has_slot(w, hint->first.key.slot))
+        return false;
+    if (hint->command->flags & CMD_LOCK_NONE)
+        return admit_skippable(w, ADMIT_PATH_READ_AGAIN);
+    return burst_value_len(argv, argc) <= BURST_WRITE_MAX &&
+           admit_skippable(w, ADMIT_PATH_WRITE_AGAIN);
 }
 
 /* ---- GETs and SETs ---- */
@@ -126,13 +118,9 @@ extern const struct session burst_each_time;
 static inline bool burst_lets(const struct session **asked, const struct command_hint *hint,
                               bool (*begins)(const struct command_hint *hint))
 {
-    const uint32_t unusual = SESSION_MULTI | SESSION_PUBSUB | SESSION_ASKING | SESSION_QUERY_LONG |
-                             SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT | SESSION_NO_TOUCH |
-                             SESSION_TRACKS | SESSION_CACHING | SESSION_MONITOR | SESSION_REPLICA |
-                             SESSION_PRIMARY;
     struct session *s = hint->session;
     bool is_free = session_is_free(s);
-    if (s->flags & unusual || (likely_false(!is_free) && !burst_permits(hint)) ||
+    if (!admit_session_is_plain(s) || (likely_false(!is_free) && !burst_permits(hint)) ||
         (!*asked && !begins(hint)))
         return false;
     *asked = is_free ? s : &burst_each_time;

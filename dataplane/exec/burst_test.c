@@ -268,6 +268,45 @@ static void who_may_do_everything_is_known_by_his_first_read(void **state)
     assert_true(session_is_free(other->stream->stream.user));
 }
 
+/* Returns how many of two GETs, a SET and two STRLENs took a fast path. */
+static unsigned fast_path_commands(void)
+{
+    struct worker *w = test_worker(node, 0);
+    unsigned count = 0;
+    command_burst_begin(w);
+    run("get", "k");
+    run("get", "k");
+    count += w->exec->burst.reader ? w->exec->burst.count : 0;
+    run_set_until("v", NULL);
+    count += w->exec->burst.writer != NULL;
+    command_burst_end(w);
+    struct session *s = client->stream->stream.user;
+    command_burst_begin(w);
+    run("strlen", "k");
+    count += burst_repeats(s, command_lookup(slice_str("strlen")), 2) ? 2 : 0;
+    command_burst_end(w);
+    return count;
+}
+
+static void fast_paths_can_be_turned_off(void **state)
+{
+    TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
+    assert_int_equal(fast_path_commands(), 5);
+    test_node_config(node, "fast-paths", "no");
+    assert_int_equal(fast_path_commands(), 0);
+    assert_int_equal(totals("get").calls, 4);
+}
+
+static void a_new_session_flag_turns_fast_paths_off(void **state)
+{
+    struct session *s = client->stream->stream.user;
+    const uint32_t unassigned = 1u << 31;
+    TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
+    s->flags |= unassigned;
+    assert_int_equal(fast_path_commands(), 0);
+    s->flags &= ~unassigned;
+}
+
 /* Among subscriptions RESP3 allows reads, RESP2 does not. */
 static void subscribers_differ_by_their_protocol(void **state)
 {
@@ -332,6 +371,8 @@ int main(void)
         WITH_NODE(each_client_is_asked_for_the_password),
         WITH_NODE(a_limited_user_is_asked_about_each_key),
         WITH_NODE(who_may_do_everything_is_known_by_his_first_read),
+        WITH_NODE(fast_paths_can_be_turned_off),
+        WITH_NODE(a_new_session_flag_turns_fast_paths_off),
         WITH_NODE(subscribers_differ_by_their_protocol),
         cmocka_unit_test(later_reads_see_nothing_older),
     };

@@ -45,14 +45,20 @@ static void asked_free(struct asked *a)
     free(a->flags);
 }
 
+static enum rules_match match_method(void)
+{
+    return config_get()->fast_paths ? RULES_MATCH_COMPILED : RULES_MATCH_GLOB;
+}
+
 static bool allows_keys(const struct rules_selector *selector, struct asked *a, uint32_t *at)
 {
     const struct key_spec *spec = &a->command->keys[0];
     if (selector->all_keys || a->keys_later)
         return true;
+    enum rules_match match = match_method();
     if (likely_true(a->command->flags & CMD_ONE_KEY && !(spec->flags & KEY_VARIABLE))) {
         *at = (uint32_t)spec->begin;
-        return selector_allows_key(selector, a->argv[*at], permit_rights(spec->flags));
+        return selector_allows_key(selector, a->argv[*at], permit_rights(spec->flags), match);
     }
     if (!a->has_keys)
         find_keys(a);
@@ -60,7 +66,7 @@ static bool allows_keys(const struct rules_selector *selector, struct asked *a, 
         if (a->paced)
             call_pace(a->paced, 1);
         *at = a->at[i];
-        if (!selector_allows_key(selector, a->argv[*at], permit_rights(a->flags[i])))
+        if (!selector_allows_key(selector, a->argv[*at], permit_rights(a->flags[i]), match))
             return false;
     }
     return true;
@@ -72,7 +78,7 @@ static bool allows_channels(const struct rules_selector *selector, const struct 
     uint32_t end = a->command->channels == CHANNELS_FIRST ? 2 : a->argc;
     for (*at = 1; *at < end; (*at)++) {
         if (!selector_allows_channel(selector, a->argv[*at],
-                                     a->command->channels == CHANNELS_PATTERNS))
+                                     a->command->channels == CHANNELS_PATTERNS, match_method()))
             return false;
     }
     return true;

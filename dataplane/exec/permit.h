@@ -56,7 +56,7 @@ static inline bool permit_key_at_once(const struct session *s, const struct comm
 static inline bool permit_at_once(const struct call *c)
 {
     const struct command *cmd = c->command;
-    return cmd->flags & CMD_ONE_KEY &&
+    return cmd->flags & CMD_ONE_KEY && c->worker->config->fast_paths &&
            permit_key_at_once(c->session, cmd, c->argv[cmd->keys[0].begin]);
 }
 

@@ -170,7 +170,8 @@ static uint32_t batch_parse_session(struct lcore *l, struct batch *b, struct bat
     do {
         bool table_borrowed = false, stranger = session_needs_auth(s);
         uint32_t before = b->item_count;
-        if (likely_true(!stranger && resp_parser_idle(&s->input->parser)))
+        if (likely_true(!stranger && resp_parser_idle(&s->input->parser) &&
+                        l->worker.config->fast_paths))
             batch_cut(b, in);
         in->starved = in->parsed == in->data.len;
         if (likely_true(in->starved && !batch_is_full(b)))

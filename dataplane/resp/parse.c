@@ -382,7 +382,7 @@ enum resp_result resp_parse(struct resp_parser *p, struct slice data,
 {
     if (likely_false(resp_parser_lends(p)))
         resp_parser_trim(p);
-    if (likely_true(p->phase == PHASE_START)) {
+    if (likely_true(p->phase == PHASE_START && !limits->general_only)) {
         uint32_t most = limits->authenticated ? room : UNAUTHENTICATED_ARGS_MAX;
         out->argv = argv_room;
         out->consumed =

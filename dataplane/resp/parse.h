@@ -26,6 +26,7 @@ struct resp_limits {
     uint64_t bulk_max_bytes;   /* proto-max-bulk-len */
     uint32_t inline_max_bytes; /* 65536: an inline request, or the header of an array or bulk */
     bool authenticated;        /* else at most 10 arguments of 16384 bytes, as Redis */
+    bool general_only;         /* "fast-paths no": short_command.h is not used */
 };
 #define RESP_INLINE_MAX 65536
 

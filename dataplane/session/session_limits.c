@@ -13,6 +13,7 @@ struct resp_limits session_parse_limits(const struct session *s)
         .bulk_max_bytes = s->worker->config->proto_max_bulk_len,
         .inline_max_bytes = RESP_INLINE_MAX,
         .authenticated = !session_needs_auth(s),
+        .general_only = !s->worker->config->fast_paths,
     };
 }
 

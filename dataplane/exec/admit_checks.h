@@ -1,0 +1,101 @@
+/* Which of admit()'s checks apply at the moment, and which of them a fast path may replace.
+ *
+ * admit() runs a check of the node's state only if admit_applies() says so, and the fast paths in
+ * burst.h ask admit_skippable() before they run a command without admit(). Both lists below are
+ * allow-lists: a new check or session flag sends every command through admit() until it is added.
+ *
+ * Owner: the lcore. */
+#pragma once
+#include "load_progress.h"
+#include "monitor_line.h"
+#include "pause.h"
+#include "repl_feed.h"
+#include "session.h"
+
+enum admit_check {
+    ADMIT_CHECK_CLUSTER,  /* the slot's owner */
+    ADMIT_CHECK_MEMORY,   /* maxmemory, retired memory, failed or lagging persistence */
+    ADMIT_CHECK_LOG,      /* backpressure of the replication log */
+    ADMIT_CHECK_REPLICAS, /* min-replicas-to-write */
+    ADMIT_CHECK_COPY,     /* this node is a replica */
+    ADMIT_CHECK_EVENTS,   /* backpressure of keyspace events */
+    ADMIT_CHECK_MONITOR,  /* backpressure of MONITOR */
+    ADMIT_CHECK_LOADING,
+    ADMIT_CHECK_PAUSE,
+    ADMIT_CHECK_COUNT,
+};
+
+/* Returns false if the check would let every command pass. */
+static inline __attribute__((always_inline)) bool admit_applies(const struct worker *w,
+                                                                enum admit_check check)
+{
+    switch (check) {
+    case ADMIT_CHECK_CLUSTER:
+        return w->node->cluster != NULL;
+    case ADMIT_CHECK_MEMORY:
+        return (w->config->maxmemory_bytes | w->write_limits | w->ks->crowded) != 0;
+    case ADMIT_CHECK_LOG:
+        return repl_is_on(w);
+    case ADMIT_CHECK_REPLICAS:
+        return w->config->min_replicas_to_write > 0;
+    case ADMIT_CHECK_COPY:
+        return atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+    case ADMIT_CHECK_EVENTS:
+        return w->config->notify_events != 0;
+    case ADMIT_CHECK_MONITOR:
+        return monitor_is_on(w);
+    case ADMIT_CHECK_LOADING:
+        return load_state_get(&w->node->load) != LOAD_NONE;
+    case ADMIT_CHECK_PAUSE:
+        return pause_may_be(w->node);
+    case ADMIT_CHECK_COUNT:
+        break;
+    }
+    return true;
+}
+
+/* ---- the allow-lists ---- */
+
+/* Session flags that have no effect on whether or how a command runs. */
+#define ADMIT_PLAIN_SESSION                                                               \
+    (SESSION_AUTHENTICATED | SESSION_REPLY_OFF | SESSION_NO_EVICT | SESSION_READABLE |    \
+     SESSION_UNIX | SESSION_EOF | SESSION_QUERY_KEPT | SESSION_READONLY | SESSION_WROTE | \
+     SESSION_REPLCONF | SESSION_HEARS_MOVES)
+
+#define ADMIT_BIT(name) (1u << ADMIT_CHECK_##name)
+
+/* These never stop a read. */
+#define ADMIT_WRITES_ONLY \
+    (ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | ADMIT_BIT(EVENTS))
+/* These give the same answer for the same command throughout a burst. */
+#define ADMIT_PER_COMMAND \
+    (ADMIT_BIT(COPY) | ADMIT_BIT(MONITOR) | ADMIT_BIT(LOADING) | ADMIT_BIT(PAUSE))
+
+/* The checks that may apply while a fast path runs. Each path verifies that this node owns the
+ * slot, and that the user has the permission. */
+enum admit_path {
+    ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_WRITES_ONLY,
+    /* ks_replaces_begin() and burst_sets() check memory, burst_replaces_logged() the log. */
+    ADMIT_PATH_SET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG),
+    /* admit() has let the same command pass earlier in this burst. */
+    ADMIT_PATH_READ_AGAIN = ADMIT_BIT(CLUSTER) | ADMIT_PER_COMMAND | ADMIT_WRITES_ONLY,
+    ADMIT_PATH_WRITE_AGAIN = ADMIT_BIT(CLUSTER) | ADMIT_PER_COMMAND,
+};
+
+static inline bool admit_session_is_plain(const struct session *s)
+{
+    return (s->flags & ~(uint32_t)ADMIT_PLAIN_SESSION) == 0;
+}
+
+/* Returns true if no check applies other than those that the path allows. The loop is unrolled, so
+ * an allowed check costs nothing. */
+static inline __attribute__((always_inline)) bool admit_skippable(const struct worker *w,
+                                                                  enum admit_path path)
+{
+#pragma GCC unroll 32
+    for (unsigned check = 0; check < ADMIT_CHECK_COUNT; check++) {
+        if (!(path >> check & 1) && admit_applies(w, check))
+            return false;
+    }
+    return true;
+}
