@@ -11,7 +11,7 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
                             (int)(text.len < 64 ? text.len : 64), (const char *)text.data);
         return;
     }
-    cport = port + BUS_PORT_OFFSET;
+    cport = port <= 65535 ? port + BUS_PORT_OFFSET : 0;
     if (admin->argc == 4 && !parse_i64(admin->argv[3], &cport)) {
         struct slice bus = admin->argv[3];
         cluster_admin_error(c, admin, "Invalid TCP bus port specified: %.*s",

@@ -13,17 +13,30 @@ static struct cluster_forgotten *forgotten_find(const struct cluster *c, const v
     return NULL;
 }
 
+/* Returns a new entry, or at the bound the one that expires first. The bound keeps PINGs within
+ * BUS_FRAME_MAX when a peer or client introduces and forgets nodes in a loop. */
+static struct cluster_forgotten *forgotten_take(struct cluster *c)
+{
+    if (c->forgotten_count == CLUSTER_NODES_MAX) {
+        struct cluster_forgotten *first = c->forgotten;
+        for (uint32_t i = 1; i < c->forgotten_count; i++)
+            if (c->forgotten[i].until_us < first->until_us)
+                first = &c->forgotten[i];
+        return first;
+    }
+    if (c->forgotten_count == c->forgotten_size) {
+        c->forgotten_size = c->forgotten_size ? c->forgotten_size * 2 : 8;
+        c->forgotten = realloc(c->forgotten, c->forgotten_size * sizeof(*c->forgotten));
+        CHECK(c->forgotten);
+    }
+    return &c->forgotten[c->forgotten_count++];
+}
+
 void cluster_forgotten_add(struct cluster *c, const void *id, uint64_t ttl_s)
 {
     struct cluster_forgotten *f = forgotten_find(c, id);
     if (!f) {
-        /* Only a known node is forgotten, so the list is as bounded as the table in a minute. */
-        if (c->forgotten_count == c->forgotten_size) {
-            c->forgotten_size = c->forgotten_size ? c->forgotten_size * 2 : 8;
-            c->forgotten = realloc(c->forgotten, c->forgotten_size * sizeof(*c->forgotten));
-            CHECK(c->forgotten);
-        }
-        f = &c->forgotten[c->forgotten_count++];
+        f = forgotten_take(c);
         memset(f, 0, sizeof(*f));
         memcpy(f->id, id, BUS_NAME_SIZE);
     }

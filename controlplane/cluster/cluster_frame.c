@@ -32,6 +32,13 @@ static void pong_take(struct cluster *c, struct cluster_node *n)
     cluster_failure_clear(c, n);
 }
 
+/* Returns the node that a frame names, or NULL. The temporary id of a handshake names no node. */
+static struct cluster_node *member_find(const struct cluster *c, const void *id)
+{
+    struct cluster_node *n = cluster_node_find(c, id);
+    return n && !node_has(n, BUS_NODE_HANDSHAKE) ? n : NULL;
+}
+
 /* A node is what its newest header says. */
 static void role_take(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
 {
@@ -39,7 +46,7 @@ static void role_take(struct cluster *c, struct cluster_node *sender, const stru
         cluster_node_set_primary(c, sender);
         return;
     }
-    struct cluster_node *primary = cluster_node_find(c, h->replica_of);
+    struct cluster_node *primary = member_find(c, h->replica_of);
     cluster_node_set_replica(c, sender, primary == sender ? NULL : primary);
 }
 
@@ -120,7 +127,7 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
 
 static void update_take(struct cluster *c, const struct bus_message *m)
 {
-    struct cluster_node *n = cluster_node_find(c, m->update.name);
+    struct cluster_node *n = member_find(c, m->update.name);
     if (!n || n->config_epoch >= m->update.config_epoch)
         return;
     if (n == c->self) {
@@ -210,11 +217,11 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
     c->counts.bytes_received += m->frame.len;
     struct cluster_node *sender = frame_sender(c, link, m);
     if ((sender == c->self && link->id & CLUSTER_LINK_INBOUND) ||
-        frame_is_mixed_up(link, sender, m)) {
+        (sender && node_has(sender, BUS_NODE_HANDSHAKE)) || frame_is_mixed_up(link, sender, m)) {
         c->counts.frames_refused++;
-        return; /* our own words, or not the node that we called */
+        return; /* our own words, an id that we made up, or not the node that we called */
     }
-    bool known = sender && sender != c->self && !node_has(sender, BUS_NODE_HANDSHAKE);
+    bool known = sender && sender != c->self;
     if (known && link->id & CLUSTER_LINK_INBOUND && !cluster_origin_allowed(c, sender, link, m)) {
         c->counts.frames_refused++;
         return;

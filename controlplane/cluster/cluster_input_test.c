@@ -105,6 +105,16 @@ static unsigned bench_count(const struct bench *b, enum cluster_action_kind kind
     return count;
 }
 
+static const struct cluster_action *bench_first(const struct bench *b,
+                                                enum cluster_action_kind kind)
+{
+    assert_true(bench_count(b, kind) > 0);
+    const struct cluster_action *a = b->actions.items;
+    while (a->kind != kind)
+        a++;
+    return a;
+}
+
 static void bench_frame(struct bench *b, const uint8_t *bytes, size_t len)
 {
     static const struct bus_limits limits = {BUS_FRAME_MAX, BUS_PUBLISH_MAX, false};
@@ -537,6 +547,93 @@ static void of_two_addresses_we_tell_the_one_in_use(void **state)
     bench_free(b);
 }
 
+/* A peer can introduce nodes and have them forgotten as fast as it can send. Each one is named in
+ * our PINGs for a minute: without a bound they outgrow a frame, and then the count of extensions. */
+static void forgotten_nodes_are_bounded(void **state)
+{
+    enum { BATCH = 100, ROUNDS = CLUSTER_NODES_MAX / BATCH + 2 };
+    static uint8_t frame[BUS_FRAME_MAX];
+    struct bench *b = bench_new();
+    char friend[BUS_NAME_SIZE + 1], ids[BATCH][BUS_NAME_SIZE + 1];
+    bench_befriend(b, friend);
+    struct bus_header h = header(BUS_PING, friend);
+    h.mflags = BUS_MFLAG_EXT_DATA;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        struct bus_writer w;
+        bus_write_begin(&w, frame, sizeof(frame), &h);
+        for (unsigned i = 0; i < BATCH; i++) {
+            id_make(ids[i], 100 + round * BATCH + i);
+            bus_write_gossip(&w, &(struct bus_gossip){.name = (const uint8_t *)ids[i],
+                                                      .ip = slice_str("10.0.0.3"),
+                                                      .port = 6379,
+                                                      .cport = 16379});
+        }
+        for (unsigned i = 0; i < BATCH; i++)
+            bus_write_extension(&w, &(struct bus_extension){.type = BUS_EXT_FORGOTTEN,
+                                                            .name = (const uint8_t *)ids[i],
+                                                            .ttl_s = 60});
+        bench_frame(b, frame, bus_write_end(&w));
+        assert_int_equal(cluster_node_count(b->c), 2);
+    }
+    /* The oldest entries have made room: the newest still keep their nodes away. */
+    const struct bus_gossip again = {
+        .name = (const uint8_t *)ids[0], .ip = slice_str("10.0.0.3"), .port = 6379, .cport = 16379};
+    bench_send(b, &h, &again, 1);
+    assert_int_equal(cluster_node_count(b->c), 2);
+    const struct cluster_action *pong = bench_first(b, CLUSTER_ACTION_SEND);
+    assert_int_equal(bus_load16(pong->send.frame->bytes + BUS_AT_EXTENSIONS),
+                     CLUSTER_NODES_MAX + 1 /* the shard id */);
+    bench_free(b);
+}
+
+/* Starts a handshake, and returns the temporary id that CLUSTER NODES shows for it. */
+static void bench_handshake(struct bench *b, char id[BUS_NAME_SIZE + 1])
+{
+    struct slice meet[] = {slice_str("meet"), slice_str("10.0.0.9"), slice_str("6379")};
+    struct slice nodes = slice_str("nodes");
+    bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_ADMIN,
+                                         .admin = {.id = 1, .argv = meet, .argc = 3}});
+    bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_ADMIN,
+                                         .admin = {.id = 2, .argv = &nodes, .argc = 1}});
+    const struct cluster_action *a = bench_first(b, CLUSTER_ACTION_REPLY);
+    const char *address = memmem(a->reply.text, a->reply.len, " 10.0.0.9:", 10);
+    assert_non_null(address);
+    snprintf(id, BUS_NAME_SIZE + 1, "%.*s", BUS_NAME_SIZE, address - BUS_NAME_SIZE);
+}
+
+/* Such a node is neither in nodes.conf nor in the view, so it must get no role, slot or replica. */
+static void temporary_ids_of_handshakes_name_no_node(void **state)
+{
+    struct bench *b = bench_new();
+    char friend[BUS_NAME_SIZE + 1], id[BUS_NAME_SIZE + 1];
+    uint8_t frame[BUS_SIZE_UPDATE], slots[BUS_SLOTS_SIZE];
+    memset(slots, 0xff, sizeof(slots));
+    bench_befriend(b, friend);
+    bench_handshake(b, id);
+
+    struct bus_header h = header(BUS_PING, id);
+    h.slots = slots;
+    h.current_epoch = h.config_epoch = 9;
+    bench_send(b, &h, NULL, 0);
+    assert_null(cluster_slot_owner(b->c, 0));
+
+    struct bus_writer w;
+    h = header(BUS_UPDATE, friend);
+    bus_write_begin(&w, frame, sizeof(frame), &h);
+    bus_write_update(&w, 99, (const uint8_t *)id, slots);
+    bench_frame(b, frame, bus_write_end(&w));
+    assert_null(cluster_slot_owner(b->c, 0));
+
+    h = header(BUS_PING, friend);
+    h.flags = BUS_NODE_SLAVE;
+    h.replica_of = (const uint8_t *)id;
+    bench_send(b, &h, NULL, 0);
+    struct cluster_peer peer;
+    assert_true(cluster_peer_get(b->c, id, &peer));
+    assert_int_equal(peer.flags, BUS_NODE_HANDSHAKE | BUS_NODE_MEET);
+    bench_free(b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -551,6 +648,8 @@ int main(void)
         cmocka_unit_test(gossip_of_nonsense_is_dropped),
         cmocka_unit_test(gossip_storm_is_bounded),
         cmocka_unit_test(meet_storm_is_bounded),
+        cmocka_unit_test(forgotten_nodes_are_bounded),
+        cmocka_unit_test(temporary_ids_of_handshakes_name_no_node),
         cmocka_unit_test(reports_are_counted_once_and_age),
         cmocka_unit_test(of_two_addresses_we_tell_the_one_in_use),
     };
