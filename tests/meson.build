@@ -80,6 +80,13 @@ foreach name, stories : lab_aof
     timeout: 600, depends: slotwire, priority: 5)
 endforeach
 
+# Real processes under seeded faults; the mixes are in lab/nemesis/mixes.py.
+foreach mix : ['planned', 'durable', 'wipe', 'all']
+  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
+    timeout: 300, depends: slotwire, priority: 5)
+endforeach
+test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
+
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,
   override_options: 'b_sanitize=none')
 test('lab/odd_kernel', files('lab/odd_kernel.sh'), args: odd_kernel, suite: 'lab', env: tests_env,

@@ -1,0 +1,176 @@
+"""Cluster clients that append unique numbers to lists and read the lists, and record every operation."""
+import itertools
+import random
+import threading
+import time
+
+from cluster import Failed, key_slot
+from history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
+from resp import Client, Closed, Error
+from shards import SHARDS, Shards, address, eventually, require
+
+CLIENTS = 4
+TAGS_PER_SHARD = 3
+APPENDS_PER_KEY = 20  # attempts; lists stay short, so a long run costs linear time and memory
+TIMEOUT_SECONDS = 0.3
+REDIRECTS_MAX = 4
+# Errors that a node returns instead of running the command. Any other error leaves the outcome unknown.
+REJECTIONS = {"MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "MASTERDOWN", "NOREPLICAS"}
+
+
+def tags_in(slots, count):
+    tags = ("{%d}" % n for n in itertools.count())
+    return list(itertools.islice((tag for tag in tags if key_slot(tag.encode()) in slots), count))
+
+
+def numbers(reply):
+    return [int(value) if value.isdigit() else repr(value) for value in reply]
+
+
+class ClusterClient:
+    """Has its own slot map, so it stays with a deposed primary for as long as that node answers. It sends a command
+    again only after a redirect."""
+
+    def __init__(self, shards, rng):
+        self.shards, self.rng = shards, rng
+        self.connections, self.owners = {}, {}
+
+    def close(self):
+        for connection in self.connections.values():
+            connection.close()
+        self.connections = {}
+
+    def _exchange(self, node, *commands):
+        """Returns the outcome, and the last command's reply or the error's text."""
+        try:
+            if node not in self.connections:
+                self.connections[node] = Client(address(node), timeout=TIMEOUT_SECONDS)
+        except OSError as error:
+            return FAILED, repr(error)
+        try:
+            reply = self.connections[node].pipeline(commands)[-1]
+        except (OSError, Closed) as error:
+            self.connections.pop(node).close()
+            return UNKNOWN, repr(error)
+        if isinstance(reply, Error):
+            return FAILED if reply.decode().split()[0] in REJECTIONS else UNKNOWN, reply.decode()
+        return OK, reply
+
+    def _route(self, key, command):
+        """Follows redirects. Returns the last node, the outcome and the reply."""
+        slot = key_slot(key.encode())
+        target, asking = self.owners.get(slot) or self.rng.choice(self.shards.nodes), []
+        for _ in range(REDIRECTS_MAX):
+            node = target
+            outcome, reply = self._exchange(node, *asking, command)
+            if outcome != FAILED or not reply.startswith(("MOVED ", "ASK ")):
+                break
+            target = {address(n) + ":6379": n for n in self.shards.nodes}[reply.split()[2]]
+            asking = [("ASKING",)] if reply.startswith("ASK ") else []
+        if outcome != OK:
+            self.owners.pop(slot, None)
+        elif not asking:
+            self.owners[slot] = node
+        return node, outcome, reply
+
+    def _run(self, kind, key, *command):
+        start = time.monotonic()
+        node, outcome, reply = self._route(key, command)
+        error = "" if outcome == OK else reply
+        return Operation(kind, key, start, time.monotonic(), outcome, [], node=node, error=error), reply
+
+    def append(self, key, value, wait):
+        operation, _ = self._run(APPEND, key, "RPUSH", key, value)
+        operation.values = [value]
+        if wait and operation.outcome == OK:
+            replicas = self.shards.replicas
+            operation.confirmed = self._exchange(operation.node, ("WAIT", replicas, 100)) == (OK, replicas)
+        return operation
+
+    def read(self, key):
+        operation, reply = self._run(READ, key, "LRANGE", key, 0, -1)
+        if operation.outcome == OK:
+            operation.values = numbers(reply)
+        return operation
+
+
+class Workload:
+    def __init__(self, shards, seed):
+        self.shards, self.seed = shards, seed
+        self.history = History()
+        self.tags, self.baseline_keys = [], []
+        for shard in range(SHARDS):
+            fixed, *movable = tags_in(Shards.first_slots(shard), 1 + TAGS_PER_SHARD)
+            self.baseline_keys.append(fixed + "baseline")
+            self.tags += movable
+        self.attempts = dict.fromkeys(self.tags, 0)
+        self.values = itertools.count(1)
+        self.lock = threading.Lock()
+        self.stopping = threading.Event()
+        self.threads = [threading.Thread(target=self._client, args=(n,), daemon=True) for n in range(CLIENTS)]
+        self.own = ClusterClient(shards, random.Random(seed))
+
+    def slots(self):
+        """Returns the slots that resharding may move: all that are in use, except those of the baseline."""
+        return [key_slot(tag.encode()) for tag in self.tags]
+
+    def _key(self, tag, appends):
+        with self.lock:
+            self.attempts[tag] += appends
+            return "%s%d" % (tag, self.attempts[tag] // APPENDS_PER_KEY)
+
+    def _append(self, client, key, wait):
+        with self.lock:
+            value = next(self.values)
+        return self._record(client.append(key, value, wait))
+
+    def _record(self, operation):
+        self.history.operations.append(operation)
+        return operation
+
+    def _client(self, number):
+        rng = random.Random("%d/%d" % (self.seed, number))
+        client = ClusterClient(self.shards, rng)
+        while not self.stopping.wait(rng.uniform(0, 0.03)):
+            choice, tag = rng.random(), rng.choice(self.tags)
+            if choice < 0.5:
+                self._append(client, self._key(tag, 1), wait=choice < 0.15)
+            else:
+                self._record(client.read(self._key(tag, 0) if choice < 0.9 else rng.choice(self.baseline_keys)))
+        client.close()
+
+    def _confirmed_append(self, key):
+        def attempt():
+            operation = self._append(self.own, key, wait=True)
+            require(operation.confirmed, operation)
+            return operation
+
+        return eventually("every replica confirms an append to " + key, attempt)
+
+    def start(self):
+        for key in self.baseline_keys:
+            self._confirmed_append(key).baseline = True
+        for thread in self.threads:
+            thread.start()
+
+    def expect_progress(self):
+        """Waits until every slot in use has accepted and replicated a write."""
+        if not all(thread.is_alive() for thread in self.threads):
+            raise Failed("a client has ended with an exception")
+        for tag in self.tags:
+            self._confirmed_append(self._key(tag, 1))
+
+    def stop(self):
+        self.stopping.set()
+        for thread in self.threads:
+            thread.join()
+
+    def read_final(self):
+        def attempt(key):
+            operation = self.own.read(key)
+            require(operation.outcome == OK, operation)
+            return operation.values
+
+        for key in {operation.key for operation in self.history.operations}:
+            self.history.final[key] = eventually("the final read of " + key, lambda k=key: attempt(k))
+        self.own.close()

@@ -1,0 +1,68 @@
+"""The schedule. An episode starts with a converged cluster, runs some faults concurrently, and ends when they are over."""
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from faults import FAULTS
+
+OVERLAP_MAX = 3  # no more than there are shards, so every fault finds a target
+STAGGER_SECONDS = 1.5
+
+
+def fault_names(rng, names):
+    """Yields the names endlessly, in shuffled rounds, so that a short run has each of them."""
+    while True:
+        yield from rng.sample(names, len(names))
+
+
+class Episode:
+    def __init__(self, rng, shards, roles, slots):
+        """roles: the nodes of each shard, the primary first. slots: those that may move."""
+        self.rng, self.shards, self.roles = rng, shards, roles
+        self.free_nodes, self.free_slots = self.nodes(), list(slots)
+        self.wiped = []  # the shard of each wiped node
+        self.faults, self.delays = [], []
+
+    def nodes(self):
+        return [node for members in self.roles for node in members]
+
+    def shard_of(self, node):
+        return next(shard for shard, members in enumerate(self.roles) if node in members)
+
+    def is_primary(self, node):
+        return self.roles[self.shard_of(node)][0] == node
+
+    def name(self, node):
+        return "node %d (%s of shard %d)" % (node, "primary" if self.is_primary(node) else "replica", self.shard_of(node))
+
+    def has_one_fault(self):
+        return len(self.faults) == 1
+
+    def take_node(self, shard_is_eligible):
+        """Draws a node whose process no other fault controls. Primaries are more likely, and so are shards that another
+        fault has struck."""
+        struck = {self.shard_of(node) for node in self.nodes() if node not in self.free_nodes}
+        eligible = [node for node in self.free_nodes if shard_is_eligible(self.shard_of(node))]
+        weights = [(3 if self.is_primary(n) else 1) * (4 if self.shard_of(n) in struck else 1) for n in eligible]
+        node = self.rng.choices(eligible, weights)[0]
+        self.free_nodes.remove(node)
+        return node
+
+    def take_slots(self, count):
+        return [self.free_slots.pop(self.rng.randrange(len(self.free_slots))) for _ in range(count)]
+
+    def add(self, name):
+        self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
+        self.faults.append(FAULTS[name](self))
+
+    def __str__(self):
+        return "\n".join("  at %.1f s: %s" % entry for entry in sorted(zip(self.delays, map(str, self.faults))))
+
+    def run(self):
+        def inject(delay, fault):
+            time.sleep(delay)
+            fault.inject()
+
+        with ThreadPoolExecutor(len(self.faults)) as pool:
+            list(pool.map(inject, self.delays, self.faults))
+        for fault in self.faults:
+            fault.repair()

@@ -1,0 +1,165 @@
+"""The faults. Each draws its targets when it is constructed, as places in a shard, so a seed gives the same plan
+whichever node is the primary by then. inject() runs in a thread of its own and returns when the fault is over."""
+import os
+import re
+import shutil
+import subprocess
+import time
+
+from cluster import Failed, Ours
+from reshard import complete_move, move_slot
+from shards import SHARDS, UNAVAILABLE, address, call, directory, eventually, expect_no_crash, require, view
+
+# Both shorter and longer than the node timeout of one second.
+DURATIONS = (0.2, 0.8, 1.5, 2.0, 2.5)
+# What a wiped node keeps: its identity, its configuration and the lab's files.
+KEPT_FILES = re.compile(r"nodes\.conf|slotwire\.(conf|log|pid)|start\.log")
+
+
+class Fault:
+    def __init__(self, episode):
+        self.episode, self.shards = episode, episode.shards
+        self.seconds = episode.rng.choice(DURATIONS)
+
+    def repair(self):
+        """Does what an operator has to do once all faults of the episode are over."""
+
+
+class ProcessFault(Fault):
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.node = episode.take_node(self.may_strike)
+
+    def may_strike(self, _shard):
+        return True
+
+    def __str__(self):
+        return "%s %s for %.1f s" % (type(self).__name__.lower(), self.episode.name(self.node), self.seconds)
+
+
+class Pause(ProcessFault):
+    def inject(self):
+        Ours(self.node).pause()
+        time.sleep(self.seconds)
+        Ours(self.node).resume()
+
+
+class Kill(ProcessFault):
+    def inject(self):
+        expect_no_crash(self.node)
+        Ours(self.node).kill()
+        self.while_down()
+        time.sleep(self.seconds)
+        Ours(self.node).start()
+
+    def while_down(self):
+        pass
+
+
+class Wipe(Kill):
+    """Kills a node and deletes its data files. Each shard keeps at least one copy."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        episode.wiped.append(episode.shard_of(self.node))
+
+    def may_strike(self, shard):
+        return self.episode.wiped.count(shard) < self.shards.replicas
+
+    def while_down(self):
+        for entry in os.scandir(directory(self.node)):
+            if not KEPT_FILES.match(entry.name):
+                (shutil.rmtree if entry.is_dir() else os.remove)(entry.path)
+
+
+class Partition(Fault):
+    """Drops the packets between two groups of nodes on the lab's bridge; the clients still reach every node. The rules
+    match addresses, because a restarted node has a new TAP device that would lack any setting of its bridge port."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        rng, nodes = episode.rng, episode.nodes()
+        self.table = "partition%d" % len(episode.faults)
+        self.seconds = max(self.seconds, rng.choice(DURATIONS))
+        members = rng.choice(episode.roles)
+        shape = rng.choice(["primary", "primary", "shard", "replication", "random"])
+        self.left = {"shard": members, "random": rng.sample(nodes, len(nodes) // 2)}.get(shape, members[:1])
+        self.right = [n for n in (members if shape == "replication" else nodes) if n not in self.left]
+        self.directions = [(self.left, self.right), (self.right, self.left)]
+        if rng.random() < 0.25:
+            self.directions.pop(rng.randrange(2))
+
+    def __str__(self):
+        senders, receivers = self.directions[0]
+        one_way = "" if len(self.directions) == 2 else " one way"
+        return "partition %s from %s%s for %.1f s" % (senders, receivers, one_way, self.seconds)
+
+    @staticmethod
+    def nft(commands):
+        return subprocess.run(["nft", "-f", "-"], input=commands, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+    def dropped(self):
+        return re.search(r"packets [1-9]", self.nft("list table bridge %s\n" % self.table))
+
+    def inject(self):
+        rules = ["ip saddr { %s } ip daddr { %s } counter drop\n" % tuple(", ".join(map(address, side)) for side in pair)
+                 for pair in self.directions]
+        self.nft("table bridge %s {\nchain cut {\ntype filter hook forward priority 0\n%s}\n}\n"
+                 % (self.table, "".join(rules)))
+        time.sleep(self.seconds)
+        if self.episode.has_one_fault():
+            eventually("the partition takes effect", lambda: require(self.dropped(), "no packet was dropped"))
+        self.nft("delete table bridge %s\n" % self.table)
+
+
+class Failover(Fault):
+    """CLUSTER FAILOVER. It must succeed unless another fault interferes."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.node = episode.rng.choice(episode.rng.choice(episode.roles)[1:])
+
+    def __str__(self):
+        return "failover to %s" % self.episode.name(self.node)
+
+    def inject(self):
+        try:
+            call(self.node, "CLUSTER", "FAILOVER")
+        except UNAVAILABLE:
+            if self.episode.has_one_fault():
+                raise
+        if self.episode.has_one_fault():
+            eventually(str(self), lambda: require(call(self.node, "ROLE")[0] == b"master", "it is still a replica"))
+
+
+class Reshard(Fault):
+    """Moves slots that the clients use to other shards. It must succeed unless another fault interferes."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.primaries = [members[0] for members in episode.roles]
+        agreed = view(self.primaries[0])
+        self.moves, self.started = [], []
+        for slot in episode.take_slots(2):
+            source = next(shard for shard in range(SHARDS) if agreed[self.primaries[shard]].owns(slot))
+            self.moves.append((slot, source, (source + episode.rng.randrange(1, SHARDS)) % SHARDS))
+
+    def __str__(self):
+        return "reshard " + " and ".join("slot %d from shard %d to %d" % move for move in self.moves)
+
+    def inject(self):
+        try:
+            for slot, source, target in self.moves:
+                self.started.append((slot, target))
+                move_slot(self.shards, slot, self.primaries[source], self.primaries[target], self.primaries)
+        except UNAVAILABLE as obstacle:
+            if self.episode.has_one_fault():
+                raise Failed("%s: %r" % (self, obstacle)) from None
+
+    def repair(self):
+        if not self.episode.has_one_fault():
+            for slot, target in self.started:
+                complete_move(self.shards, slot, target)
+
+
+FAULTS = {kind.__name__.lower(): kind for kind in (Kill, Pause, Partition, Wipe, Failover, Reshard)}

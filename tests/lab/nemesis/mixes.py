@@ -1,0 +1,34 @@
+"""The named fault mixes, each with its directives and with what the documentation promises for it."""
+from dataclasses import dataclass
+
+from checker import ANOMALIES
+
+# Asynchronous replication may drop the end of a list, but it never corrupts one.
+INTEGRITY = ("duplicate", "invented", "reordered")
+
+# Nodes stay in their shards, and a replica remains electable however long a busy machine has delayed it.
+DIRECTIVES = ("cluster-node-timeout 1000", "cluster-allow-replica-migration no", "cluster-replica-validity-factor 0",
+              "cluster-require-full-coverage no")
+
+
+@dataclass(frozen=True)
+class Mix:
+    faults: tuple  # names in faults.FAULTS
+    overlap: int  # faults in one episode
+    episodes: int
+    directives: tuple  # in addition to DIRECTIVES
+    forbid: tuple  # names in checker.ANOMALIES; the others are only reported
+
+
+MIXES = {
+    # Planned changes, one at a time, lose nothing. The timeout keeps a busy machine from causing an unplanned one.
+    "planned": Mix(("failover", "reshard"), 1, 6, ("cluster-node-timeout 60000",), tuple(ANOMALIES)),
+    # Without failover each slot has one history, and every reply waits for the disk.
+    "durable": Mix(("kill", "pause", "partition"), 3, 2,
+                   ("appendonly yes", "appendfsync always", "cluster-replica-no-failover yes"), tuple(ANOMALIES)),
+    # A node that has lost its files never takes the other copies with it.
+    "wipe": Mix(("wipe",), 1, 3, ("appendonly yes",), INTEGRITY + ("emptied", "lost_confirmed")),
+    # A failover loses the writes that the replica lacks, and resharding can lose confirmed ones.
+    "all": Mix(("kill", "pause", "partition", "wipe", "failover", "reshard"), 3, 2,
+               ("appendonly yes", "appendfsync always"), INTEGRITY + ("emptied",)),
+}

@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""A black-box fault test: clients append and read numbers in a lab cluster while seeded faults strike it.
+
+The run fails if a node crashes, if the cluster does not converge after an episode of faults, if a replica ends with other
+data than its primary, or if the history shows a forbidden anomaly. The options override the settings of the mix."""
+import argparse
+import os
+import random
+import shlex
+import subprocess
+import sys
+import time
+from collections import Counter
+
+LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+sys.path.insert(0, LIB)
+from checker import ANOMALIES, check, describe, summary  # noqa: E402
+from clients import Workload  # noqa: E402
+from cluster import Failed, end_with  # noqa: E402
+from episodes import OVERLAP_MAX, Episode, fault_names  # noqa: E402
+from faults import FAULTS  # noqa: E402
+from mixes import DIRECTIVES, MIXES  # noqa: E402
+from seed import default_seed  # noqa: E402
+from shards import SHARDS, UNAVAILABLE, Shards, call, eventually, expect_no_crash  # noqa: E402
+
+LONG_FACTOR = 20
+QUIET_SECONDS = 0.3  # of traffic before each episode
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("mix", choices=MIXES)
+    parser.add_argument("--seed", type=int, default=default_seed())
+    parser.add_argument("--episodes", type=int, help="default: the mix's, times %d with SLOTWIRE_LONG" % LONG_FACTOR)
+    parser.add_argument("--faults", nargs="+", choices=FAULTS)
+    parser.add_argument("--overlap", type=int, choices=range(1, OVERLAP_MAX + 1), help="faults in each episode")
+    parser.add_argument("--forbid", nargs="*", choices=ANOMALIES, help="the anomalies that fail the run")
+    parser.add_argument("--replicas", type=int, choices=(1, 2, 3), default=1, help="for each of the three primaries")
+    parser.add_argument("--directive", action="append", default=[], help="one more line for every node, such as 'lcores 2'")
+    parser.add_argument("--history", metavar="FILE", help="save the history for checker.py")
+    parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
+    mix = MIXES[parser.parse_args().mix]
+    parser.set_defaults(faults=mix.faults, overlap=mix.overlap, forbid=mix.forbid,
+                        episodes=mix.episodes * (LONG_FACTOR if os.environ.get("SLOTWIRE_LONG") else 1))
+    return parser.parse_args()
+
+
+def start_lab(options):
+    """Runs this script again inside a lab of its own. Returns the exit code."""
+    if os.environ.get("SLOTWIRE_NIC"):
+        print("needs several nodes, and so TAP ports")
+        return 77
+    command = [os.path.abspath(__file__), *sys.argv[1:]]
+    for name, value in (("--seed", options.seed), ("--episodes", options.episodes)):
+        if name not in command:
+            command += [name, str(value)]
+    directives = [*DIRECTIVES, *MIXES[options.mix].directives, *options.directive]
+    # The bus links stay open, so the count of connections has no baseline to return to.
+    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives), EXPECT_NODE_DEAD="yes")
+    lab = [os.path.join(LIB, "with_lab"), str(SHARDS * (1 + options.replicas)), "cluster"]
+    code = subprocess.call([*lab, sys.executable, *command, "--in-lab"], env=environment)
+    if code != 0:
+        print("FAIL with seed %d. The seed fixes the faults, not their timing. Repeat as root (SLOTWIRE_KEEP=1 keeps the "
+              "nodes' files):\n  %s" % (options.seed, shlex.join(command)))
+    return code
+
+
+def run_episodes(options, shards, workload):
+    rng = random.Random(options.seed)
+    names = fault_names(rng, options.faults)
+    for number in range(1, options.episodes + 1):
+        time.sleep(QUIET_SECONDS)
+        episode = Episode(rng, shards, eventually("the cluster converges", shards.converged), workload.slots())
+        for _ in range(options.overlap):
+            episode.add(next(names))
+        print("%s episode %d\n%s" % (time.strftime("%H:%M:%S"), number, episode), flush=True)
+        episode.run()
+        eventually("the cluster converges", shards.converged)
+        workload.expect_progress()
+
+
+def explain_failure(shards):
+    for node in shards.nodes:
+        try:
+            print("--- node %d\n%s" % (node, call(node, "CLUSTER", "NODES", timeout=1).decode()), flush=True)
+        except UNAVAILABLE as obstacle:
+            print("--- node %d: %r" % (node, obstacle), flush=True)
+    for node in shards.nodes:
+        expect_no_crash(node)
+
+
+def judge(options, history):
+    outcomes = Counter("%ss %s" % (operation.kind, operation.outcome) for operation in history.operations)
+    found = check(history)
+    print(", ".join("%s: %d" % entry for entry in sorted(outcomes.items())))
+    print(summary(found), flush=True)
+    broken = [describe(name, found[name]) for name in options.forbid if found[name]]
+    if broken:
+        raise Failed("\n".join(broken))
+
+
+def main():
+    options = parse_options()
+    if not options.in_lab:
+        return start_lab(options)
+    print("mix %s, seed %d" % (options.mix, options.seed), flush=True)
+    shards = Shards(options.replicas)
+    workload = Workload(shards, options.seed)
+    try:
+        shards.form()
+        eventually("the cluster forms", shards.converged)
+        workload.start()
+        run_episodes(options, shards, workload)
+        workload.stop()
+        eventually("replicas have their primaries' data", shards.equal_digests)
+        workload.read_final()
+    except Exception:
+        explain_failure(shards)
+        raise
+    finally:
+        if options.history:
+            workload.history.save(options.history)
+    judge(options, workload.history)
+    return 0
+
+
+end_with(main)
