@@ -411,8 +411,9 @@ static void sort_command(struct call *c, bool read_only)
     struct sorting w = {.call = c};
     bool first = call_must_find(c) && sort_reads_any_key(c->argv, c->argc);
     if (sort_parse(c, read_only, &w.sort) && source_find(&w, first ? KS_READ_NO_STATS : 0)) {
-        /* The elements of a set have no order that could be kept in a list. */
-        if (w.sort.keep_order && w.type == OBJ_SET && w.sort.store) {
+        /* The elements of a set have no order that could be kept in a list, or that a script
+         * could rely on. */
+        if (w.sort.keep_order && w.type == OBJ_SET && (w.sort.store || call_is_of_script(c))) {
             w.sort.keep_order = w.sort.by_pattern = false;
             w.sort.alpha = true;
         }

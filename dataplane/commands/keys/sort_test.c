@@ -22,6 +22,13 @@ static void test_numbers(void **state)
     SAYS("SORT no", "*0\r\n");
     SAYS("SADD s 5 3 1", ":3\r\n");
     SAYS("SORT s BY nosort DESC", THREE("1", "3", "5"));
+    /* A script must not depend on the order of a set: it is sorted as text. */
+    SAYS("SADD unordered c b d a", ":4\r\n");
+    SAYS("EVAL \"return redis.call('SORT', KEYS[1], 'BY', 'nosort', 'LIMIT', 0, 2)\" 1 unordered",
+         TWO("a", "b"));
+    SAYS("EVAL \"return redis.call('SORT_RO', KEYS[1], 'BY', 'nosort', 'DESC', 'LIMIT', 0, 2)\" "
+         "1 unordered",
+         TWO("d", "c"));
     SAYS("RPUSH f 1.5 -inf 1e3 0x10", ":4\r\n");
     SAYS("SORT f", "*4\r\n$4\r\n-inf\r\n$3\r\n1.5\r\n$4\r\n0x10\r\n$3\r\n1e3\r\n");
     SAYS("RPUSH bad 1 x 2", ":3\r\n");
