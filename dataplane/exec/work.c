@@ -231,10 +231,17 @@ static void work_main(void *arg)
     claim_end(c);
 }
 
+/* True if the reply to the client is the command's only result. A script uses the replies of the
+ * commands that it calls, whether or not its client is still there. */
+static bool only_replies(const struct command *command)
+{
+    return (command->flags & (CMD_READONLY | CMD_MAY_REPLICATE)) == CMD_READONLY &&
+           !(command->acl & ACL_SCRIPTING);
+}
+
 bool work_pace(struct work *w, uint32_t cost)
 {
     const struct call *c = &w->call;
-    bool changes = c->command->flags & (CMD_WRITE | CMD_EXEC);
     w->units += cost;
     bool ends = w->units >= WORK_PIECE;
     if (!ends && w->units - w->looked >= WORK_LOOK) {
@@ -243,7 +250,7 @@ bool work_pace(struct work *w, uint32_t cost)
     }
     if (ends)
         fiber_yield(w->fiber);
-    return changes || !(c->session->flags & SESSION_CLOSING);
+    return !(c->session->flags & SESSION_CLOSING) || !only_replies(c->command);
 }
 
 struct lent *work_lend(struct work *w, struct slice value)
@@ -337,7 +344,7 @@ static void work_end(struct work *w)
     struct session *s = c->session;
     s->reply.failed = w->reply.failed;
     s->reply.failed_within = w->reply.failed_within;
-    if (s->stream)
+    if (s->stream && !(w->handed && s->reply.muted)) /* a wait's own reply is never muted */
         outbuf_splice(s->reply.out, &w->out);
     if (w->handed)
         blocking_handed_free(c);

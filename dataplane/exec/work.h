@@ -11,8 +11,8 @@
  *
  * Owner: the lcore that the client lives on. Bound: one per parked session; JOB_FIBERS_MAX stacks
  * per lcore, beyond which commands take turns. A client that ends while its command waits takes it
- * along; a command that has begun goes on to its end (as Redis finishes what it began), a reading
- * one at its next step. */
+ * along; a command that has begun goes on to its end (as Redis finishes what it began). Only a
+ * read-only command outside of scripts and transactions stops at its next step. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
