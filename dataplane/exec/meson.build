@@ -15,7 +15,7 @@ exec_dep = declare_dependency(
   link_with: exec_lib,
   dependencies: replicas_dep)
 
-foreach name : ['aggregate', 'blocking', 'burst', 'burst_random', 'dispatch', 'job', 'large', 'maxmemory', 'monitor', 'notify', 'propagate',
+foreach name : ['aggregate', 'blocking', 'burst', 'burst_random', 'disconnect', 'dispatch', 'job', 'large', 'maxmemory', 'monitor', 'notify', 'propagate',
                 'redirect', 'stats', 'work']
   node_tests += {'exec/' + name: files(name + '_test.c')}
 endforeach

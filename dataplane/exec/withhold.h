@@ -37,15 +37,3 @@ static inline bool call_withholds(const struct call *c, const struct publication
         withheld_add(h, pub, false);
     return h;
 }
-
-/* Behind a change that a reading command made (PFCOUNT keeps its result). A script keeps no old
- * value for those, so that it stays, unless the script had changed the key before: who watches the
- * key hears of it now. */
-static inline void call_tell_watchers(const struct call *c, const struct key *key)
-{
-    if (likely_true(!c->ks->withholds))
-        return;
-    const struct withheld *h = c->worker->exec->withheld;
-    if (!h->has_changed(h->arg, key))
-        ks_watch_settle(c->ks, key, true);
-}

@@ -286,7 +286,9 @@ uint64_t repl_end(struct worker *w)
     struct repl_feed *f = w->repl;
     struct repl_unit *u = &f->unit;
     uint64_t ticket = u->ticket;
-    if (!ticket && (u->record || u->lost))
+    if (!ticket && u->abandoned)
+        free(u->record);
+    else if (!ticket && (u->record || u->lost))
         ticket = u->ticket = repl_ticket_take(f->log);
     if (ticket)
         unit_commit(f, u);
@@ -344,19 +346,29 @@ static bool unit_mute(struct repl_unit *u, bool muted)
 
 void repl_mute(struct worker *w, bool muted)
 {
-    unit_mute(&w->repl->unit, muted);
+    if (w->repl->unit.open)
+        unit_mute(&w->repl->unit, muted);
 }
 
 void repl_forget(struct worker *w)
 {
     struct repl_unit *u = &w->repl->unit;
+    if (!u->open)
+        return; /* a read-only script, or one that began before the log was switched on */
     CHECK(u->late && !u->ticket);
     free(u->record);
     *u = (struct repl_unit){.open = u->open,
                             .late = true,
+                            .abandoned = u->abandoned,
                             .database = u->database,
                             .pace = u->pace,
                             .pace_arg = u->pace_arg};
+}
+
+void repl_abandon(struct worker *w)
+{
+    struct repl_unit *u = &w->repl->unit;
+    u->abandoned = u->open;
 }
 
 void repl_always(struct worker *w)
@@ -377,12 +389,13 @@ void repl_record(struct worker *w, uint16_t database, const struct slice *argv, 
 }
 
 /* One that the running command has changed, or may have, goes with it: its ticket is older than the
- * deletion. Else the key was absent for everybody already, and the deletion comes first. */
+ * deletion. So does one that an undo of the running script would restore. Else the key was absent
+ * for everybody already, and the deletion comes first. */
 void repl_beside(struct worker *w, const struct key *key, const struct slice *argv, uint32_t argc)
 {
     struct repl_unit *u = &w->repl->unit;
     uint16_t database = (uint16_t)ks_database_of(w->ks->shared, key->slot);
-    bool begun = u->open && (u->ticket || u->record || u->changed);
+    bool begun = u->open && (u->ticket || u->record || u->changed || w->ks->withholds);
     if (!begun || !ks_owns(w->ks, key)) {
         repl_record(w, database, argv, argc);
         return;

@@ -28,6 +28,7 @@ struct repl_unit {
     bool told;       /* what it is propagated as */
     bool lost;       /* there was no memory for the record */
     bool muted;      /* repl_mute() */
+    bool abandoned;  /* repl_abandon() */
     uint32_t commands;
     bool writes;       /* the handler that runs may change keys */
     uint16_t database; /* of the handler that runs */
@@ -70,8 +71,11 @@ static inline bool repl_has_changed(const struct worker *w)
 void repl_changed_beside(struct worker *w, bool before);
 /* It is propagated as nothing. */
 void repl_nothing(struct worker *w);
-/* All that the unit, which is late, has said so far was undone. */
+/* All that the unit, which is late, has said so far was undone. Does nothing if no unit is open. */
 void repl_forget(struct worker *w);
+/* The unit, which is late, stays out of the log, with all that is still added to it: a script was
+ * aborted by the shutdown, and the AOF must not contain a part of it or of its transaction. */
+void repl_abandon(struct worker *w);
 /* It is propagated although it has changed nothing. */
 void repl_always(struct worker *w);
 /* Until told otherwise commands are propagated as nothing, whatever they say. */

@@ -245,12 +245,19 @@ static bool may_look(const struct ks *ks, const struct key *key, bool writes)
     return ks_holds(ks, key->slot) || ks_claim_covers(ks, key, writes);
 }
 
+/* PFCOUNT of one key is a read that stores its result in the value. */
+static bool changes_keys(const struct call *call)
+{
+    const uint32_t caches = CMD_READONLY | CMD_MAY_REPLICATE, flags = call->command->flags;
+    return flags & CMD_WRITE || ((flags & caches) == caches && call->key_count == 1);
+}
+
 /* All its keys are the run's to look at, or to change; their old values are kept. Else what is
  * missing: the whole keyspace, or memory. */
 static enum script_kept claim_keys(struct script_run *run, struct call *call)
 {
     struct ks *ks = call->ks;
-    bool writes = call->command->flags & CMD_WRITE;
+    bool writes = changes_keys(call);
     bool any = call->command->flags & CMD_LOCK_ALL || call->command->other_database ||
                (call->command->any_key && call->command->any_key(call->argv, call->argc));
     bool whole = run->call->paced && ks_claim_covers_all(ks);
@@ -268,8 +275,8 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
         run->reached |= !declared;
         if (!whole && (!declared || !may_look(ks, key, writes)))
             return SCRIPT_KEPT_NOT;
-        if (whole)
-            ks_claim_open_slot(ks, key->slot); /* who had locked it before is done, too */
+        if (whole) /* who had locked the slot before is done, too */
+            kept = ks_claim_open_slot(ks, key->slot) ? SCRIPT_KEPT : SCRIPT_NO_MEMORY;
         else if (writes && (!some || written[i]))
             kept = script_undo_keep(run, call, key);
         if (kept != SCRIPT_KEPT)

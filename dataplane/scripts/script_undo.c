@@ -257,8 +257,10 @@ void script_undo_all(struct script_run *run)
         call_pace(c, 4);
     }
     room_give(run);
-    if (repl_is_on(c->worker))
-        repl_forget(c->worker);
+    if (repl_is_on(c->worker) && run->end == SCRIPT_NODE_ENDS)
+        repl_abandon(c->worker);
+    else if (repl_is_on(c->worker) && c->worker->exec->withheld)
+        repl_forget(c->worker); /* a run with the whole keyspace has restored nothing */
     withhold(c->worker, NULL);
     withheld_drop(&run->withheld);
 }

@@ -183,6 +183,70 @@ static void expired_keys_are_gone_for_replicas(void **state)
     test_log_free(log);
 }
 
+/* The second call of each starts under its key's lock, reaches further and is undone. */
+static void read_only_scripts_are_undone_with_the_log_on(void **state)
+{
+#define READS "redis.call('HGETALL', KEYS[1]) redis.call('EXISTS', ARGV[1]) return 1"
+    static const char *const calls[] = {"EVAL_RO \"" READS "\"", "FCALL_RO f", "FCALL g",
+                                        "EVAL \"#!lua flags=no-writes\\n" READS "\""};
+    struct fixture *f = *state;
+    struct test_log *log = test_log_new(f->node);
+    TEST_SAYS(
+        f->c,
+        "FUNCTION LOAD \"#!lua name=lib\\nlocal function reads(KEYS, ARGV) " READS " end "
+        "redis.register_function{function_name='f', callback=reads, flags={'no-writes'}} "
+        "redis.register_function{function_name='g', callback=reads, flags={'no-writes'}}\"\r\n"
+        "HSET h a 1\r\n",
+        "$3\r\nlib\r\n:1\r\n");
+    test_log_take(log);
+    for (size_t i = 0; i < 2 * count_of(calls); i++) {
+        char text[256];
+        snprintf(text, sizeof(text), "%s 1 h %s\r\n", calls[i / 2], i % 2 ? "undeclared" : "h");
+        test_send(f->c, text, strlen(text));
+        assert_string_equal(test_replies(f->c, NULL), ":1\r\n");
+    }
+    assert_string_equal(test_log_take(log), "");
+    test_log_free(log);
+}
+
+/* A lost record would make every replica synchronise again. */
+static void set_repl_in_a_read_only_script_loses_no_record(void **state)
+{
+    struct fixture *f = *state;
+    struct test_log *log = test_log_new(f->node);
+    struct repl_log *shared = test_node_shared(f->node)->repl_log;
+    TEST_SAYS(f->c, "EVAL_RO \"redis.set_repl(redis.REPL_NONE) return redis.call('PING')\" 0\r\n",
+              "+PONG\r\n");
+    assert_int_equal(repl_log_end(shared), 0);
+    test_log_free(log);
+}
+
+/* PFCOUNT stores its result in the value, so replicas must run it too. */
+static void a_cached_count_reaches_replicas(void **state)
+{
+    struct fixture *f = *state;
+    struct test_log *log = test_log_new(f->node);
+    TEST_SAYS(f->c, "PFADD k a b\r\n", ":1\r\n");
+    test_log_take(log);
+    run_undone(f, "redis.call('PFCOUNT', KEYS[1])");
+    assert_string_equal(test_log_take(log), "PFCOUNT k\n");
+    test_log_free(log);
+}
+
+/* The undo brings expired fields back, so replicas must not have deleted them yet. */
+static void expired_fields_are_deleted_once(void **state)
+{
+    struct fixture *f = *state;
+    struct test_log *log = test_log_new(f->node);
+    TEST_SAYS(f->c, "HSET k a 1 b 2\r\nHPEXPIRE k 10 FIELDS 1 a\r\n", ":2\r\n*1\r\n:1\r\n");
+    run(f, "redis.call('HSET', KEYS[1], 'c', 3)", "before");
+    test_log_take(log);
+    test_node_advance(f->node, 20);
+    run(f, "redis.call('HSET', KEYS[1], 'c', 3)", "k undeclared");
+    assert_string_equal(test_log_take(log), "HDEL k a\nHSET k c 3\n");
+    test_log_free(log);
+}
+
 /* ---- values of all types, as they are after a run that was undone ---- */
 
 /* Each word list up to ';' is a command on the key; '@' is the key, and 'long' lets others run.
@@ -484,6 +548,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_watches_hears_of_what_stays, setup, teardown),
         cmocka_unit_test_setup_teardown(monitor_shows_it_once, setup, teardown),
         cmocka_unit_test_setup_teardown(expired_keys_are_gone_for_replicas, setup, teardown),
+        cmocka_unit_test_setup_teardown(set_repl_in_a_read_only_script_loses_no_record, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_cached_count_reaches_replicas, setup, teardown),
+        cmocka_unit_test_setup_teardown(expired_fields_are_deleted_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(read_only_scripts_are_undone_with_the_log_on, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(numbers_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(strings_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(large_strings_have_their_values_again, setup, teardown),

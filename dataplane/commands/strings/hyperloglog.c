@@ -4,7 +4,6 @@
 #include "hll.h"
 #include "notify.h"
 #include "string_value.h"
-#include "withhold.h"
 
 static const char corrupt[] = "INVALIDOBJ Corrupted HLL object detected";
 
@@ -232,7 +231,6 @@ void cmd_pfcount(struct call *c)
     ks_get(c->ks, &c->keys[0], 0); /* counts as one look */
     if (!string_update(c, &c->keys[0], NULL, pfcount_build, &count))
         return;
-    call_tell_watchers(c, &c->keys[0]);
     reply_i64(c->reply, (int64_t)count);
 }
 
