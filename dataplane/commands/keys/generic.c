@@ -249,12 +249,20 @@ static bool copy_parse(struct call *c, bool *replace)
         if (slice_equal_word(c->argv[i], "replace")) {
             *replace = true;
         } else if (slice_equal_word(c->argv[i], "db") && i + 1 < c->argc) {
-            if (!database_parse(c, c->argv[++i], &db))
+            /* A cluster refuses any other database below, once all options are parsed. */
+            bool other = c->worker->node->cluster && parse_i64(c->argv[i + 1], &db) && db > 0 &&
+                         db < c->worker->config->databases;
+            if (!other && !database_parse(c, c->argv[i + 1], &db))
                 return false;
+            i++;
         } else {
             reply_error(c->reply, REPLY_SYNTAX);
             return false;
         }
+    }
+    if (c->worker->node->cluster && db != 0) {
+        reply_error(c->reply, "ERR Copying to another database is not allowed in cluster mode");
+        return false;
     }
     if (db != c->database || !slice_equal(c->argv[1], c->argv[2]))
         return true;
