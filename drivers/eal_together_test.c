@@ -1,5 +1,5 @@
 /* Nodes that start at the same moment on a machine with hugepages for some of them. It changes how
- * many the machine has, and puts that back. */
+ * many the machine has, so it runs only in the virtual machine of scripts/vm. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -160,5 +160,9 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_together),
                                        cmocka_unit_test(test_free_but_not_given),
                                        cmocka_unit_test(test_pages_of_killed_nodes)};
+    if (getenv("SLOTWIRE_IN_VM") == NULL) {
+        puts("skipped: this test changes nr_hugepages, so it runs only under scripts/vm");
+        return 77;
+    }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

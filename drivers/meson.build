@@ -81,7 +81,8 @@ if cmocka.found()
   drivers_tests = {
     'unit': ['capturer', 'dpdk_intr', 'dpdk_log', 'port_spec', 'eal', 'eal_args', 'drivers_linked', 'fault_spec', 'offload', 'port_card', 'port_card_setup', 'port_fault',
       'port_memory', 'port_vlan'],
-    'port': ['eal_together', 'port_heir', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio'], # in network namespaces of their own: need root
+    'port': ['port_heir', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio'], # in network namespaces of their own: need root
+    'vm': ['eal_together'], # changes the machine's hugepages
   }
   foreach suite, names : drivers_tests
     foreach name : names
@@ -89,7 +90,7 @@ if cmocka.found()
         link_args: name.startswith('port_card') ? test_card_link_args : [],
         c_args: get_option('mlx5') ? '-DWITH_MLX5' : [],
         dependencies: [drivers_dep, dpdk_headers, dpdk_link_dep, cmocka])
-      test('drivers/' + name, drivers_test, env: drivers_test_env, suite: [suite, 'vm'],
+      test('drivers/' + name, drivers_test, env: drivers_test_env, suite: suite == 'vm' ? suite : [suite, 'vm'],
         is_parallel: suite == 'unit')
     endforeach
   endforeach

@@ -3,6 +3,7 @@
 # root, in a machine that may be changed (scripts/vm). Argument: the node.
 set -u
 slotwire=$(realpath "$1")
+[ -n "${SLOTWIRE_IN_VM:-}" ] || { echo "changes drivers and hugepages, so it runs only under scripts/vm"; exit 77; }
 device=${SLOTWIRE_NIC:-}
 device=${device#pci:}
 [ -e "/sys/bus/pci/devices/$device/driver" ] && [ -n "$device" ] || { echo "needs a PCI device of the node's"; exit 77; }
