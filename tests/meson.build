@@ -165,6 +165,8 @@ endforeach
 test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
   files('conformance/lua_libraries.py'), '10.77.0.1:6379'], suite: 'conformance', env: tests_env,
   timeout: 300, depends: slotwire)
+test('conformance/combination', files('combination/run.sh'), suite: 'conformance', env: tests_env,
+  timeout: 600, depends: [slotwire, failing_allocator], priority: 10)
 test('conformance/config_file', files('conformance/config_file.sh'), args: slotwire, suite: 'conformance',
   timeout: 120)
 

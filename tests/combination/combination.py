@@ -1,0 +1,61 @@
+#!/usr/bin/env python3
+"""Runs the differential and script tests under seeded mixes of features, in a lab of two nodes (run.sh starts it).
+
+A round has one seed, which chooses its features (mix.py) and its requests. After each phase the primary and its replica must
+have equal digests, and at the end so must each node after a restart from its AOF."""
+import argparse
+import os
+import sys
+import time
+
+TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
+sys.path[1:1] = [os.path.join(TESTS, "lib"), os.path.join(TESTS, "conformance")]
+import abandoned  # noqa: E402
+import compared  # noqa: E402
+import contended  # noqa: E402
+from cluster import end_with  # noqa: E402
+from mix import FEATURES, Mix  # noqa: E402
+from requests_mixed import choose_keys  # noqa: E402
+from seed import default_seed  # noqa: E402
+from shard import Shard  # noqa: E402
+
+
+def run_round(shard, mix):
+    choose_keys(mix)
+    try:
+        shard.begin(mix)
+        compared.run(shard, mix, 100)
+    finally:
+        shard.end_oracle()
+    shard.check_replica()
+    if mix.disconnects:
+        abandoned.run(shard, mix, 5)
+        shard.check_replica()
+    contended.run(shard, mix, 50)
+    shard.check_replica()
+    shard.check_restart()
+
+
+def main():
+    p = argparse.ArgumentParser(prog="tests/combination/run.sh", description=__doc__)
+    p.add_argument("--allocator", required=True, help=argparse.SUPPRESS)
+    p.add_argument("--seed", type=int, default=2 * default_seed(), help="of the first round; the following rounds count up")
+    p.add_argument("--rounds", type=int, default=80 if os.environ.get("SLOTWIRE_LONG") else 8)
+    p.add_argument("--minutes", type=float, help="run for this long instead of a number of rounds")
+    p.add_argument("--with", dest="on", nargs="+", choices=FEATURES, default=[], metavar="FEATURE", help="always on: " + " ".join(FEATURES))
+    p.add_argument("--without", dest="off", nargs="+", choices=FEATURES, default=[], metavar="FEATURE", help="always off")
+    a = p.parse_args()
+    sys.setrecursionlimit(20000)
+    shard, start, done = Shard(a.allocator), time.monotonic(), 0
+    while time.monotonic() - start < 60 * a.minutes if a.minutes else done < a.rounds:
+        mix = Mix(a.seed + done, a.on, a.off)
+        print("--seed %d: %s" % (a.seed + done, mix), flush=True)
+        run_round(shard, mix)
+        done += 1
+    for server in shard.primary, shard.replica:  # with_lab expects its nodes to run
+        server.begin([])
+    print("combination: %d rounds in %.0f s, no finding" % (done, time.monotonic() - start))
+
+
+if __name__ == "__main__":
+    end_with(main)

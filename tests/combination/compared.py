@@ -1,0 +1,32 @@
+"""First phase of a round: one client sends the same commands and scripts to the node and to redis-server."""
+import differential
+import scripts
+from cluster import Failed, expect
+from requests_mixed import Commands, Scripts
+
+
+def run(shard, mix, batches):
+    rng = mix.fork_rng()
+    commands, script_requests = Commands(rng, mix), Scripts(rng, mix)
+    connect = lambda: (mix.connect(shard.primary.host), mix.connect(shard.oracle.host, shard.oracle.port))
+    script_pair = scripts.Pair(*connect(), mix.protocol)
+    command_pair = differential.Pair(*connect(), mix.protocol)
+    try:
+        for _ in range(batches):
+            command_pair.run(commands.batch(differential.BATCH))
+        expect("DEBUG DIGEST after the commands", shard.primary.call("DEBUG", "DIGEST"), shard.oracle.client.call("DEBUG", "DIGEST"))
+        shard.check_replica()
+        # The script generator relies on the types that it has given to its own keys.
+        for client in shard.primary, shard.oracle.client:
+            client.call("FLUSHALL")
+        for _ in range(batches // 2):
+            differences = script_pair.differences(script_requests.batch(10))
+            if differences:
+                raise Failed("a script's reply differs from that of redis-server\n" + differences[0])
+        expect("DEBUG DIGEST after the scripts", shard.primary.call("DEBUG", "DIGEST"), shard.oracle.client.call("DEBUG", "DIGEST"))
+    except differential.Difference as e:
+        raise Failed("a reply differs from that of redis-server: %s\nafter\n  %s" %
+                     (e, "\n  ".join(repr(c)[:200] for c in command_pair.recent))) from None
+    finally:
+        for client in command_pair.clients + script_pair.clients:
+            client.close()

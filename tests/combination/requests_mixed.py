@@ -1,0 +1,63 @@
+"""The conformance suite's random commands and scripts, adapted to a round's features."""
+import generate
+import generate_scripts
+from generate_scripts import Request
+
+READS = (["GET"], ["HGETALL"], ["SMEMBERS"], ["LRANGE", "0", "-1"], ["ZRANGE", "0", "-1"], ["XRANGE", "-", "+"], ["PFCOUNT"],
+         ["STRLEN"], ["TYPE"], ["BITCOUNT"])
+ALL_KEYS = list(generate.KEYS)
+
+
+def choose_keys(mix):
+    """In a cluster most keys get one hash tag, or nearly every command with several keys would be refused."""
+    generate.KEYS[:] = [b"{t}" + key if mix.cluster and i % 7 else key for i, key in enumerate(ALL_KEYS)]
+
+
+def has_unbalanced_streams(command):
+    words = [word.upper() for word in command]
+    return words[0].startswith(b"XREAD") and b"STREAMS" in words and (len(words) - words.index(b"STREAMS")) % 2 == 0
+
+
+class Commands(generate.Generator):
+    """Leaves out the documented differences that show where a cluster or an ACL user checks a command's keys."""
+
+    def __init__(self, rng, mix, only=None):
+        super().__init__(rng, only)
+        self.checks_keys = mix.cluster or mix.acl
+
+    def command(self):
+        command = super().command()
+        while self.checks_keys and has_unbalanced_streams(command):
+            command = super().command()
+        if self.checks_keys and command[0].upper().startswith(b"SORT"):
+            return [b"k*" if word == b"#" and before.upper() == b"GET" else word for before, word in zip([b""] + command, command)]
+        return command
+
+
+class Scripts(generate_scripts.Generator):
+    def __init__(self, rng, mix):
+        super().__init__(rng)
+        self.commands = Commands(rng, mix, generate_scripts.FAMILIES)
+        self.read_only = mix.read_only
+
+    def odd(self):
+        requests = super().odd()
+        return self.odd() if self.commands.checks_keys and "1.0" in requests[0].words else requests
+
+    def requests(self):
+        if not self.read_only or self.rng.random() < 0.6:
+            return super().requests()
+        r = self.rng
+        reads = [[word.encode() for word in r.choice(READS)] for _ in range(r.randint(1, 3))]
+        script = generate_scripts.script_of(r, [[name, r.choice(generate.KEYS), *rest] for name, *rest in reads])
+        form = r.randrange(3)
+        if form == 0:
+            return [Request(["EVAL_RO", script.body, *script.arguments()], script.same)] * 2
+        if form == 1:
+            return [Request(["EVAL", "#!lua flags=no-writes,allow-cross-slot-keys\n" + script.body, *script.arguments()], script.same)] * 2
+        library = ("#!lua name=ro\nredis.register_function{function_name='ro', flags={'no-writes', 'allow-cross-slot-keys'}, "
+                   "callback=function(KEYS, ARGV) %s\nend}" % script.body)
+        return [Request(["FUNCTION", "LOAD", "REPLACE", library])] + [Request(["FCALL_RO", "ro", *script.arguments()], script.same)] * 2
+
+    def batch(self, size):
+        return [request for _ in range(size) for request in self.requests()]

@@ -1,0 +1,160 @@
+"""The servers of one round: the lab's node 1 as the primary, node 2 as its replica, and redis-server as the oracle."""
+import os
+import re
+import shutil
+import subprocess
+
+from cluster import ROOT, Failed, Ours, expect, within
+from failing_allocator import FailingAllocator
+from resp import Closed, Error
+from stock import Stock, info
+
+LAB_DIR = os.environ["LAB_DIR"]
+BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
+CRASH = re.compile(r"check failed|Sanitizer|runtime error|crashed by signal", re.I)
+PATIENCE = 60
+
+
+class Server(Ours):
+    """A node of the lab that starts each round empty, with the round's directives."""
+
+    def __init__(self, number, allocator_module):
+        super().__init__(number)
+        self.directory = os.path.join(LAB_DIR, "node-%d" % number)
+        self.config = os.path.join(self.directory, "slotwire.conf")
+        with open(self.config) as f:
+            self.lab_config = f.read()
+        self.allocator = FailingAllocator(allocator_module, LAB_DIR)
+        self.binary = BINARY
+
+    def begin(self, directives, failing=False):
+        self.kill()
+        shutil.rmtree(self.directory)
+        os.mkdir(self.directory)
+        with open(self.config, "w") as f:
+            f.write(self.lab_config + "".join(" ".join(words) + "\n" for words in directives))
+        self.binary = self.allocator.wrapper(BINARY) if failing else BINARY
+        self.start()
+
+    def start(self):
+        subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"], check=True,
+                       env=dict(os.environ, SLOTWIRE_BINARY=self.binary))
+
+    def stop(self):
+        self.forget()
+        self.lab("stop")
+        self.check_log()
+
+    def check_log(self):
+        for name in ("start.log", "slotwire.log"):
+            with open(os.path.join(self.directory, name), errors="replace") as f:
+                lines = [line for line in f if CRASH.search(line)]
+            expect("crash reports of node %d" % self.number, lines, [])
+
+    def contents(self):
+        """Returns the digest of the data, and the function libraries."""
+        libraries = self.call("FUNCTION", "LIST", "WITHCODE")
+        return self.call("DEBUG", "DIGEST"), libraries if isinstance(libraries, Error) else sorted((row[1], row[-1]) for row in libraries)
+
+    def value_digests(self):
+        digests = {}
+        for database in range(16):
+            if self.call("SELECT", database) == b"OK":
+                digests.update({(database, key): self.call("DEBUG", "DIGEST-VALUE", key) + [self.call("PEXPIRETIME", key)]
+                                for key in self.call("KEYS", "*")})
+        self.call("SELECT", 0)
+        return digests
+
+    def aof_is_current(self):
+        now = info(self, "persistence")
+        return (now["aof_rewrite_in_progress"], now["aof_rewrite_scheduled"], now["aof_last_write_status"]) == ("0", "0", "ok")
+
+
+def eventually(what, condition):
+    """The node may have closed the test's own connection while its allocations failed."""
+    def attempt():
+        try:
+            return condition()
+        except Closed:
+            return False
+    within(PATIENCE, what, attempt)
+
+
+def take_all_slots(client):
+    expect("ADDSLOTSRANGE", client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383), b"OK")
+
+
+def cluster_is_ok(client):
+    return b"cluster_state:ok" in client.call("CLUSTER", "INFO")
+
+
+class Shard:
+    def __init__(self, allocator_module):
+        self.primary, self.replica = Server(1, allocator_module), Server(2, allocator_module)
+        self.mix = self.oracle = None
+        self.servers = []
+
+    def begin(self, mix):
+        self.mix = mix
+        self.servers = [self.primary, self.replica] if mix.replica else [self.primary]
+        self.replica.kill()
+        options = [word for name, *values in mix.shared_directives() for word in ("--" + name, *values)]
+        self.oracle = Stock("127.0.0.1", 7400, *options).start()
+        if mix.cluster:
+            take_all_slots(self.oracle.client)
+        for server in self.servers:
+            server.begin(mix.node_directives(), mix.allocator)
+        if mix.cluster:
+            take_all_slots(self.primary)
+        if mix.replica:
+            self.attach_replica()
+        if mix.cluster:
+            eventually("the clusters are up", lambda: all(map(cluster_is_ok, self.servers + [self.oracle.client])))
+
+    def attach_replica(self):
+        if self.mix.cluster:
+            self.replica.call("CLUSTER", "MEET", self.primary.host, 6379)
+            eventually("CLUSTER REPLICATE", lambda: self.replica.call("CLUSTER", "REPLICATE", self.primary.id()) == b"OK")
+        else:
+            self.replica.call("REPLICAOF", self.primary.host, 6379)
+        eventually("the replica is connected", self.replica_is_current)
+
+    def end_oracle(self):
+        if self.oracle:
+            self.oracle.end()
+            self.oracle.folder.cleanup()
+        self.oracle = None
+
+    def replica_is_current(self):
+        offset, replica = info(self.primary).get("master_repl_offset"), info(self.replica)
+        return replica.get("master_link_status") == "up" and replica["master_repl_offset"] == offset
+
+    def check_replica(self):
+        """Keys may still expire, so the two are compared until they agree."""
+        if not self.mix.replica:
+            return
+        eventually("the replica catches up", self.replica_is_current)
+        try:
+            within(10, "equal digests", lambda: self.primary.contents() == self.replica.contents())
+        except Failed:
+            if self.mix.cluster:
+                self.replica.call("READONLY")
+            raise Failed("the replica differs from the primary: " + differing(self.primary.value_digests(), self.replica.value_digests())) from None
+
+    def check_restart(self):
+        """Stops the servers. With an AOF, each must come back from its own files alone with the primary's data."""
+        if self.mix.aof:
+            for server in self.servers:
+                eventually("the AOF is current", server.aof_is_current)
+        contents, values = self.primary.contents(), self.primary.value_digests()
+        for server in reversed(self.servers):
+            server.stop()
+        for server in self.servers if self.mix.aof else ():
+            server.start()
+            if server.contents() != contents:
+                raise Failed("node %d differs after a restart from its AOF: %s" % (server.number, differing(values, server.value_digests())))
+            server.stop()
+
+
+def differing(a, b):
+    return "keys %.2000r" % [(key, a.get(key), b.get(key)) for key in a.keys() | b.keys() if a.get(key) != b.get(key)]
