@@ -23,11 +23,15 @@ die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
 # need_root ARG...: the script's own arguments. Without root it begins anew as root, by sudo or else su, which ask for
 # a password where they want one; the settings SLOTWIRE_* go along.
 need_root() {
-  [ "$(id -u)" != 0 ] || return 0
+  [ "$(id -u)" = 0 ] || exec_as_root "$root/scripts/$(basename "$0")" "$@"
+}
+
+# exec_as_root COMMAND...: replaces this shell.
+exec_as_root() {
   [ -z "${SLOTWIRE_ASKED:-}" ] || die "needs root, which sudo or su did not give"
   local again=(env SLOTWIRE_ASKED=1) name
   for name in $(compgen -e SLOTWIRE_); do again+=("$name=${!name}"); done
-  again+=("$root/scripts/$(basename "$0")" "$@")
+  again+=("$@")
   if command -v sudo > /dev/null; then exec sudo "${again[@]}"; fi
   [ -t 0 ] || die "needs root; there is no sudo, and no terminal on which su could ask for root's password"
   say "$(basename "$0") needs root; su asks for root's password"
@@ -48,13 +52,19 @@ busy_tell() {
 
 installed=
 
-# need_packages NAME...: installs what is missing; says so once.
+# need_packages NAME...: installs what is missing; says so once. Only the installation runs as root.
 need_packages() {
   local missing=()
   for p in "$@"; do
     dpkg-query -W -f '${db:Status-Abbrev}' "$p" 2>/dev/null | grep -q '^ii' || missing+=("$p")
   done
   [ ${#missing[@]} = 0 ] && return 0
+  if [ "$(id -u)" != 0 ]; then
+    say "root is needed to install: ${missing[*]}"
+    (exec_as_root bash -c '. "$1"; shift; need_packages "$@"' "$0" "$root/scripts/lib.sh" "${missing[@]}") || exit
+    installed=1
+    return 0
+  fi
   say "installing packages: ${missing[*]}"
   local log
   log=$(mktemp /tmp/slotwire-apt.XXXXXX)
@@ -93,13 +103,13 @@ mirror() {
   echo "$from"
 }
 
-# suite_targets SUITE...: what ninja must build for their tests.
+# suite_targets NAME...: what ninja must build for the suites and single tests of these names.
 suite_targets() {
   python3 - "$build_dir" "$@" <<'T'
 import json, os, subprocess, sys
 build, suites = sys.argv[1], set(sys.argv[2:])
 read = lambda what: json.loads(subprocess.check_output(["meson", "introspect", build, what]))
-needed = {target for test in read("--tests") if suites & {s.split(":")[-1] for s in test["suite"]} for target in test["depends"]}
+needed = {target for test in read("--tests") if suites & {test["name"], *(s.split(":")[-1] for s in test["suite"])} for target in test["depends"]}
 print(*(os.path.relpath(t["filename"][0], build) for t in read("--targets") if t["id"] in needed))
 T
 }
