@@ -5,13 +5,15 @@ import re
 import shutil
 import subprocess
 import time
+from contextlib import suppress
 
 from cluster import Failed, Ours
 from reshard import complete_move, move_slot
-from shards import SHARDS, UNAVAILABLE, address, call, directory, eventually, expect_no_crash, require, view
+from shards import SHARDS, UNAVAILABLE, Refused, address, call, directory, eventually, expect_no_crash, require, view
 
 # Both shorter and longer than the node timeout of one second.
 DURATIONS = (0.2, 0.8, 1.5, 2.0, 2.5)
+FAILOVER_SECONDS = 6  # by then a replica has given up on CLUSTER FAILOVER
 # What a wiped node keeps: its identity, its configuration and the lab's files.
 KEPT_FILES = re.compile(r"nodes\.conf|slotwire\.(conf|log|pid)|start\.log")
 
@@ -118,18 +120,27 @@ class Failover(Fault):
     def __init__(self, episode):
         super().__init__(episode)
         self.node = episode.rng.choice(episode.rng.choice(episode.roles)[1:])
+        self.given_up_at = 0
 
     def __str__(self):
         return "failover to %s" % self.episode.name(self.node)
 
-    def inject(self):
-        try:
+    def request(self):
+        if time.monotonic() >= self.given_up_at:
             call(self.node, "CLUSTER", "FAILOVER")
-        except UNAVAILABLE:
-            if self.episode.has_one_fault():
-                raise
+            self.given_up_at = time.monotonic() + FAILOVER_SECONDS
+
+    def promote(self):
+        if call(self.node, "ROLE")[0] != b"master":
+            self.request()
+            raise Refused("it is still a replica")
+
+    def inject(self):
         if self.episode.has_one_fault():
-            eventually(str(self), lambda: require(call(self.node, "ROLE")[0] == b"master", "it is still a replica"))
+            eventually(str(self), self.promote)
+        else:
+            with suppress(*UNAVAILABLE):
+                self.request()
 
 
 class Reshard(Fault):

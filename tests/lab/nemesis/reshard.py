@@ -7,7 +7,7 @@ def move_slot(shards, slot, source, target, primaries):
     call(source, "CLUSTER", "SETSLOT", slot, "MIGRATING", shards.ids[target])
     while keys := call(source, "CLUSTER", "GETKEYSINSLOT", slot, 1):
         # REPLACE: a MIGRATE that timed out has left a copy on the target, and the source's copy is the valid one.
-        call(source, "MIGRATE", address(target), 6379, keys[0], 0, 3000, "REPLACE")
+        call(source, "MIGRATE", address(target), 6379, keys[0], 0, 15000, "REPLACE")
     assign(shards, slot, target, [source] + primaries)
 
 

@@ -22,7 +22,7 @@ def address(node):
     return Ours(node).host
 
 
-def call(node, *args, timeout=5):
+def call(node, *args, timeout=20):
     """Runs one command on a connection of its own, so any thread may call it. Raises one of UNAVAILABLE."""
     with closing(Client(address(node), timeout=timeout)) as client:
         reply = client.call(*args)
