@@ -282,8 +282,8 @@ static void test_patterns_that_take_long(void **state)
     test_send(client, text, (size_t)len);
     assert_string_equal(test_replies(client, NULL), "+QUEUED\r\n");
     assert_true(rounds_until_replied("EXEC\r\n", 6) > 100);
-    assert_memory_equal(test_replies(client, NULL),
-                        "*2\r\n*0\r\n*2\r\n$1\r\n0\r\n*10\r\n$4000\r\n", 28);
+    assert_memory_equal(test_replies(client, NULL), "*2\r\n*0\r\n*2\r\n$1\r\n0\r\n*10\r\n$4000\r\n",
+                        28);
     /* Of fields, too. */
     for (unsigned i = 0; i < LONG_KEYS; i++) {
         memcpy(name + LONG_NAME - 2, i % 2 ? "b" : "c", 1);
@@ -310,6 +310,30 @@ static void test_patterns_that_take_long(void **state)
     SAYS("PING", "+PONG\r\n");
 }
 
+/* COUNT counts keys, members and fields. Their values and scores are extra. */
+static void test_scans_return_about_count_elements(void **state)
+{
+    static const struct {
+        const char *command;
+        unsigned strings_per_element;
+    } scans[] = {{"SCAN", 1}, {"SSCAN s", 1}, {"HSCAN h", 2}, {"ZSCAN z", 2}};
+    static const unsigned counts[] = {10, 400, 3000};
+    SAYS("EVAL \"for i=1,5000 do local n='e'..i redis.call('set',n,i) redis.call('sadd','s',n) "
+         "redis.call('hset','h',n,i) redis.call('zadd','z',i,n) end\" 0",
+         NIL);
+    for (size_t i = 0; i < count_of(scans); i++) {
+        for (size_t j = 0; j < count_of(counts); j++) {
+            char text[64];
+            unsigned strings;
+            int len =
+                snprintf(text, sizeof(text), "%s 0 COUNT %u\r\n", scans[i].command, counts[j]);
+            test_send(client, text, (size_t)len);
+            assert_int_equal(sscanf(test_replies(client, NULL), "*2 $%*u %*u *%u", &strings), 1);
+            assert_in_range(strings / scans[i].strings_per_element, counts[j], counts[j] + 32);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -322,6 +346,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_object, setup, teardown),
         cmocka_unit_test_setup_teardown(test_scan_returns_all, setup, teardown),
         cmocka_unit_test_setup_teardown(test_scan_filters, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_scans_return_about_count_elements, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_of_many, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns_that_take_long, setup, teardown),
     };

@@ -16,8 +16,8 @@ struct elements {
     size_t steps;         /* that comparing took since others ran */
     bool with_values;
     const struct hash *times; /* one whose fields may have passed their time; else NULL */
-    uint64_t met;   /* bulk strings looked at, as Redis counts */
-    uint64_t count; /* bulk strings replied */
+    uint64_t met;             /* members or fields visited: what COUNT counts */
+    uint64_t count;           /* bulk strings replied */
 };
 
 /* Others may run meanwhile: the key is claimed then. False, too, when it takes too long for that it
@@ -43,7 +43,7 @@ static bool element_matches(struct elements *e, struct slice name)
 static void element_reply(void *arg, const struct dict_item *item)
 {
     struct elements *e = arg;
-    e->met += 1 + e->with_values;
+    e->met++;
     if (likely_false(e->times) && hash_field_passed(e->times, item->key, e->call->ks->now_ms))
         return;
     if (e->pattern.data && !element_matches(e, item->key))
