@@ -122,19 +122,22 @@ static bool db_parse(struct call *c, struct slice word, int64_t *db, const char 
     return false;
 }
 
-/* All numbers from *at on, which moves to the last. CLIENT LIST ID takes ids that nobody can have.
- */
+/* Adds all numbers from *at on to the term's ids, and moves *at to the last one. CLIENT LIST ID
+ * also accepts ids that no client can have. */
 static bool ids_parse(struct call *c, uint32_t *at, struct client_term *t, bool negated)
 {
     bool lists = !negated && slice_equal_word(c->argv[1], "list");
+    uint32_t first = *at;
     int64_t id;
-    free(t->ids);
-    t->ids = malloc((c->argc - *at) * sizeof(*t->ids));
-    CHECK(t->ids);
-    t->id_count = 0;
+    if (!t->ids)
+        t->ids = malloc((c->argc - *at) * sizeof(*t->ids)); /* also for repetitions of the filter */
+    if (!t->ids) {
+        reply_error(c->reply, REPLY_OOM);
+        return false;
+    }
     for (; *at < c->argc && parse_i64(c->argv[*at], &id) && (id > 0 || lists); ++*at)
         t->ids[t->id_count++] = (uint64_t)id;
-    bool more = *at < c->argc && (t->id_count == 0 || (lists && c->argc - *at < 2));
+    bool more = *at < c->argc && (*at == first || (lists && c->argc - *at < 2));
     --*at;
     if (!more)
         return true;

@@ -80,6 +80,19 @@ static void test_kill(void **state)
     assert_true(test_is_closed(other));
 }
 
+/* Unlike the other filters, where the last one counts, ID and NOT-ID accumulate. */
+static void test_repeated_ids(void **state)
+{
+    struct test_client *third = test_connect(node, 0), *fourth = test_connect(node, 0);
+    lists("ID 1 ID 2", "one two ");
+    lists("ID 2 ID 2", "two ");
+    lists("NOT-ID 1 NOT-ID 3 4", "two ");
+    SAYS("CLIENT KILL ID 2 ID 0", "-ERR client-id should be greater than 0\r\n");
+    SAYS("CLIENT KILL ID 2 3 NOT-ID 2 NOT-ID 3", ":0\r\n");
+    SAYS("CLIENT KILL ID 2 ID 3 ID 4", ":3\r\n");
+    assert_true(test_is_closed(other) && test_is_closed(third) && test_is_closed(fourth));
+}
+
 #define TEN "0123456789"
 #define LONG TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
 
@@ -119,7 +132,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_words),       TEST(test_times),     TEST(test_kill),
-        TEST(test_whole_names), TEST(test_bad_words),
+        TEST(test_whole_names), TEST(test_bad_words), TEST(test_repeated_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
