@@ -55,14 +55,31 @@ static void commands_can_be_renamed(void **state)
               "-ERR unknown command 'FLUSHALL', with args beginning with: \r\n");
     TEST_SAYS(client, "B840fc02d524045429941cc15f59e41cb7be6c52 k v\r\nGET k\r\n",
               "+OK\r\n$1\r\nv\r\n");
-    TEST_SAYS(client,
-              "MULTI\r\nb840fc02d524045429941cc15f59e41cb7be6c52 k w\r\nGET k\r\nEXEC\r\n",
+    TEST_SAYS(client, "MULTI\r\nb840fc02d524045429941cc15f59e41cb7be6c52 k w\r\nGET k\r\nEXEC\r\n",
               "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$1\r\nw\r\n");
     /* What a primary and the append-only file say. */
     assert_non_null(command_lookup_renamed(&primary_says, true));
     assert_string_equal((const char *)primary_says.data, "flushall");
     commands_init();
     TEST_SAYS(client, "SET k x\r\n", "+OK\r\n");
+}
+
+static void commands_that_only_redis_has_can_be_renamed(void **state)
+{
+    static const char unknown[] = "No such command in rename-command";
+    assert_string_equal(command_rename(slice_str("MODULES"), slice_str("")), unknown);
+    assert_string_equal(command_rename(slice_str("script|debug"), slice_str("")), unknown);
+    assert_string_equal(command_rename(slice_str("MODULE"), slice_str("get")),
+                        "Target command name already exists");
+    assert_null(command_rename(slice_str("MODULE"), slice_str("secret")));
+    assert_string_equal(command_rename(slice_str("MODULE"), slice_str("")), unknown);
+    TEST_SAYS(client, "secret\r\n",
+              "-ERR unknown command 'secret', with args beginning with: \r\n");
+    assert_null(command_rename(slice_str("SECRET"), slice_str("")));
+    assert_string_equal(command_rename(slice_str(""), slice_str("")), unknown);
+    commands_init();
+    assert_null(command_rename(slice_str("module"), slice_str("")));
+    commands_init();
 }
 
 static void names_fold_exactly(void **state)
@@ -146,7 +163,8 @@ static void bad_requests_end_the_connection(void **state)
     }
     struct test_client *tls = test_connect(node, 0); /* 15 */
     TEST_SEND(tls, "\x16\x03\x01\x02\x00\x01\x00");
-    assert_string_equal(test_replies(tls, NULL), "-ERR Protocol error: TLS on a port without it\r\n");
+    assert_string_equal(test_replies(tls, NULL),
+                        "-ERR Protocol error: TLS on a port without it\r\n");
     assert_true(tls->stream->closed);
     TEST_SAYS(client, "PING\r\n", "+PONG\r\n");
 }
@@ -305,6 +323,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_NODE(every_row_is_found_in_any_case),
         WITH_NODE(commands_can_be_renamed),
+        WITH_NODE(commands_that_only_redis_has_can_be_renamed),
         WITH_NODE(names_fold_exactly),
         WITH_NODE(unknown_commands_are_named),
         WITH_NODE(arguments_are_counted),

@@ -258,6 +258,36 @@ static void test_dryrun(void **state)
     SAYS("ACL DRYRUN ann what a", "-ERR Command 'what' not found\r\n");
 }
 
+/* Returns the command rules of ann, as ACL LIST prints them. */
+static const char *commands_of_ann(void)
+{
+    const char *text = users_find(users_get(), slice_str("ann"))->rules->text;
+    return strstr(text, "@all") - 1;
+}
+
+static void test_commands_that_only_redis_has(void **state)
+{
+    SAYS("ACL SETUSER ann on nopass ~* +@all -MODULE -script|debug", OK);
+    assert_string_equal(commands_of_ann(), "+@all -script|debug -module");
+    struct test_client *ann = log_in("ann x");
+    TEST_SAYS(ann, "SCRIPT FLUSH\r\nCLUSTER\r\n",
+              OK "-ERR wrong number of arguments for 'cluster' command\r\n");
+    TEST_SAYS(ann, "MODULE\r\n", "-ERR unknown command 'MODULE', with args beginning with: \r\n");
+    SAYS("ACL SETUSER ann +@all -module|load -module|loadex -module|unload", OK);
+    assert_string_equal(commands_of_ann(), "+@all -module|load -module|loadex -module|unload");
+    SAYS("ACL SETUSER ann -@all +module|list +module|help +script|debug", OK);
+    assert_string_equal(commands_of_ann(), "-@all +script|debug +module|help +module|list");
+    TEST_SAYS(ann, "SCRIPT FLUSH\r\n", DENIED("script|flush"));
+    SAYS("ACL SETUSER ann -@all +script -script|debug", OK);
+    assert_string_equal(commands_of_ann(), "-@all +script -script|debug");
+    static const char *const typos[] = {"-modules", "+module|lod", "-module|lod", "-script|debg"};
+    for (size_t i = 0; i < count_of(typos); i++) {
+        char line[64];
+        test_send(client, line, (size_t)snprintf(line, 64, "ACL SETUSER ann %s\r\n", typos[i]));
+        assert_non_null(strstr(test_replies(client, NULL), "Unknown command or category name"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -275,6 +305,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_log, setup, teardown),
         cmocka_unit_test_setup_teardown(test_looks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_dryrun, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_commands_that_only_redis_has, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
