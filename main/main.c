@@ -41,7 +41,7 @@
 #include "work.h"
 #include "unix_stream.h"
 
-#define FILES_BESIDES 1024 /* open files that are not clients of the unix socket */
+#define FILES_AT_START 2048 /* local_ways.c raises the limit further, for maxclients */
 
 static const char usage_text[] = "Usage: slotwire [FILE] [--directive value ...]\n"
                                  "       slotwire --test-config FILE [--directive value ...]\n"
@@ -425,7 +425,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
 static int process_run(struct config *config, const char *path, struct config_trace *trace)
 {
     char err[CONFIG_APPLY_ERROR_SIZE];
-    process_files_limit(UNIX_CLIENTS_MAX + FILES_BESIDES);
+    process_files_limit(FILES_AT_START);
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_publish(config);

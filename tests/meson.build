@@ -15,6 +15,8 @@ lab_tests = {
   'asks_for_root': [files('lab/asks_for_root.sh')],
   'capture': [files('lab/capture.sh')],
   'guests': [files('lab/guests.sh')],
+  'hardening': [files('lab/hardening.sh')],
+  'local_clients': [files('lab/local_clients.sh')],
   'cluster': [files('lab/cluster.sh')],
   'cluster_loading': [files('lab/cluster_loading.sh')],
   'cluster_tools': [files('lab/cluster_tools.sh')],

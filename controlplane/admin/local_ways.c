@@ -1,10 +1,36 @@
 #include "local_ways.h"
 #include <errno.h>
+#include <sys/resource.h>
 #include "config.h"
 #include "log.h"
 #include "patience.h"
 
 #define TOLD UINT64_MAX
+#define FILES_OF_NODE 1024 /* descriptors that are not clients; DPDK has one per hugepage */
+
+/* Each local client needs a file descriptor. Raises the soft limit so that maxclients of them fit,
+ * and warns if the hard limit is too low for that. */
+static void file_limit_follow(struct local_ways *ways)
+{
+    const struct config *config = config_get();
+    struct rlimit limit;
+    if (ways->maxclients == config->maxclients)
+        return;
+    ways->maxclients = config->maxclients;
+    rlim_t wanted = (rlim_t)config->maxclients + FILES_OF_NODE;
+    bool listens = ways->loopback_count > 0 || config->unixsocket[0] != '\0';
+    if (!listens || getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
+        return;
+    rlim_t before = limit.rlim_cur;
+    limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
+    if (setrlimit(RLIMIT_NOFILE, &limit) != 0)
+        limit.rlim_cur = before;
+    if (limit.rlim_cur < wanted)
+        log_warning("The open file limit (%llu) may be too low for maxclients (%lld) on the "
+                    "loopback addresses and the unix socket. Raise 'ulimit -Hn' to %llu",
+                    (unsigned long long)limit.rlim_cur, (long long)config->maxclients,
+                    (unsigned long long)wanted);
+}
 
 /* False: err. */
 static bool loopback_open(struct local_ways *ways, unsigned at, char *err, size_t err_size)
@@ -42,6 +68,7 @@ void local_ways_follow(struct local_ways *ways)
     const struct config *config = config_get();
     char ignored[256];
     bool changed = false;
+    file_limit_follow(ways);
     for (unsigned i = 0; i < ways->loopback_count; i++) {
         uint16_t port = (uint16_t)(ways->loopbacks[i].tls ? config->tls_port : config->port);
         if (port == ways->loopbacks[i].port)

@@ -21,6 +21,7 @@ struct local_ways {
     } loopbacks[2 * LOOPBACK_ADDRESSES_MAX];
     unsigned loopback_count;
     uint64_t port_until_us; /* a port that is taken may be a killed node's; UINT64_MAX: no more */
+    int64_t maxclients;     /* the value that the open file limit was last adjusted to */
 };
 
 /* common: epoll_fd, control, lcore_run. Opens what the published configuration names. False: err;
@@ -29,7 +30,8 @@ bool local_ways_open(struct local_ways *ways, const struct unix_pump_options *co
                      size_t err_size);
 /* From now on clients are accepted, for these lcores in turn; the array is borrowed. */
 void local_ways_start(struct local_ways *ways, struct mailbox *const *lcores, unsigned lcore_count);
-/* After CONFIG SET: the loopback has the ports that are published now. */
+/* After CONFIG SET: the loopback has the ports that are published now, and the open file limit
+ * follows maxclients. */
 void local_ways_follow(struct local_ways *ways);
 /* Some times per second. */
 void local_ways_tick(struct local_ways *ways, uint64_t now_us);

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define BACKLOG 1024 /* the kernel's bound is net.core.somaxconn */
+#define BACKLOG 65535 /* the kernel's bound is net.core.somaxconn */
 
 /* ---- bind ---- */
 

@@ -79,7 +79,7 @@ int unix_listen(const char *path, unsigned permissions, char *err, size_t err_si
                 (permissions == 0 || chmod(path, (mode_t)permissions) == 0) &&
                 /* As many as may come at once; a connect() that does not block finds no room
                  * beyond. The kernel's bound is net.core.somaxconn. */
-                listen(fd, UNIX_CLIENTS_MAX) == 0;
+                listen(fd, UNIX_BACKLOG) == 0;
     if (done)
         return fd;
     refuse(err, err_size, path, strerror(errno));

@@ -5,15 +5,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include "check.h"
+#include "config.h"
 #include "log.h"
 #include "loopback.h"
 #include "metrics.h"
 
 #define ACCEPT_BURST 16
+#define REFUSAL_LOG_INTERVAL_US 60000000
 
 struct unix_client {
     struct control_source source; /* first */
@@ -46,6 +49,7 @@ struct unix_pump {
     struct unix_client *finished;
     unsigned open_count;
     uint64_t now_us; /* of the last tick */
+    uint64_t refusal_log_due_us;
     char path[UNIX_PATH_SIZE];
     char file[PATH_MAX]; /* the same, absolute: dir may change */
     dev_t file_dev;
@@ -220,12 +224,35 @@ static void listener_watch(struct unix_pump *p, bool on)
         log_warning("The unix socket can't be watched: %s", strerror(errno));
 }
 
-static void client_refuse(int fd)
+static void client_refuse(struct unix_pump *p, int fd, const char *why)
 {
     static const char text[] = "-ERR max number of clients reached\r\n";
     metric_inc(connections_rejected);
     (void)!send(fd, text, sizeof(text) - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
     close(fd);
+    if (p->now_us < p->refusal_log_due_us)
+        return;
+    p->refusal_log_due_us = p->now_us + REFUSAL_LOG_INTERVAL_US;
+    log_warning("Refusing clients on %s: %s. rejected_connections in INFO counts them", p->path,
+                why);
+}
+
+static void client_accept(struct unix_pump *p, int fd)
+{
+    char why[100];
+    struct rlimit files;
+    long long maxclients = config_get()->maxclients;
+    /* The kernel hands out the lowest free descriptor, so all below fd are in use. */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && (rlim_t)fd + UNIX_FILES_RESERVED >= files.rlim_cur)
+        snprintf(why, sizeof(why), "the open file limit (%llu) is reached; raise 'ulimit -n'",
+                 (unsigned long long)files.rlim_cur);
+    else if (p->open_count >= maxclients + UNIX_CLIENTS_EXTRA)
+        snprintf(why, sizeof(why), "maxclients (%lld) is reached", maxclients);
+    else if (!client_new(p, fd))
+        snprintf(why, sizeof(why), "out of memory");
+    else
+        return;
+    client_refuse(p, fd, why);
 }
 
 static void listener_ready(struct control_source *source, uint32_t events)
@@ -243,8 +270,7 @@ static void listener_ready(struct control_source *source, uint32_t events)
             listener_watch(p, false);
             return;
         }
-        if (p->open_count >= UNIX_CLIENTS_MAX || !client_new(p, fd))
-            client_refuse(fd);
+        client_accept(p, fd);
     }
 }
 

@@ -2,16 +2,20 @@
  * thread pumps their bytes to and from sessions on the lcores (common/mail/unix_mail.h), so
  * redis-cli -s works when the NIC does not. One pump for each socket that listens.
  *
- * Owner: the control thread. At most UNIX_CLIENTS_MAX clients, one more gets an error and is
- * closed; one buffer each way per client. A client that does not take the rest of its replies after
- * its session has ended is closed UNIX_LINGER_US after the last byte it took. */
+ * Owner: the control thread. The lcores enforce maxclients. The pump itself refuses a client, with
+ * the same error, if it has UNIX_CLIENTS_EXTRA more than maxclients or if fewer than
+ * UNIX_FILES_RESERVED file descriptors would remain. One buffer each way per client. A client that
+ * does not take the rest of its replies after its session has ended is closed UNIX_LINGER_US after
+ * the last byte it took. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "unix_mail.h"
 
-#define UNIX_CLIENTS_MAX 1024
+#define UNIX_CLIENTS_EXTRA 1024 /* connections without a session: new ones and closing ones */
+#define UNIX_FILES_RESERVED 64  /* for the AOF, RDB files, nodes.conf and name lookups */
+#define UNIX_BACKLOG 65535      /* the kernel lowers it to net.core.somaxconn */
 #define UNIX_LINGER_US 5000000
 
 /* Something in the control thread's epoll set: the event's data.ptr. */

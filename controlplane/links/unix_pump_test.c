@@ -17,12 +17,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include "check.h"
+#include "config.h"
 #include "loopback.h"
 #include "metrics.h"
 #include "patience.h"
 #include "test_dying.h"
 #include "test_folder.h"
 #include "unix_pump.h"
+
+#define MAXCLIENTS 100
+#define CLIENTS_MAX (MAXCLIENTS + UNIX_CLIENTS_EXTRA) /* the test's lcores refuse none */
 
 /* The pump with a side of lcores played by the test, all in one thread. */
 static struct bench {
@@ -162,6 +166,9 @@ static int set_up(void **state)
     memset(&bench, 0, sizeof(bench));
     test_folder_make(&bench.folder);
     metrics_attach(0);
+    struct config *config = config_new();
+    config->maxclients = MAXCLIENTS;
+    config_publish(config);
     assert_true(mailbox_init(&bench.control));
     for (int i = 0; i < 2; i++) {
         assert_true(mailbox_init(&bench.lcores[i]));
@@ -182,6 +189,7 @@ static int tear_down(void **state)
     for (int i = 0; i < 2; i++)
         mailbox_fini(&bench.lcores[i]);
     test_folder_remove(&bench.folder);
+    config_unpublish();
     return 0;
 }
 
@@ -518,34 +526,34 @@ static void descriptors_allow(rlim_t count)
 /* All of them come before the control thread looks once, and none waits for room. */
 static void test_all_clients_come_at_once(void **state)
 {
-    static int fds[UNIX_CLIENTS_MAX + 1];
+    static int fds[CLIENTS_MAX + 1];
     char text[16] = "";
     int fd = open("/proc/sys/net/core/somaxconn", O_RDONLY);
-    if (fd < 0 || read(fd, text, sizeof(text) - 1) <= 0 || atoi(text) < UNIX_CLIENTS_MAX)
+    if (fd < 0 || read(fd, text, sizeof(text) - 1) <= 0 || atoi(text) < CLIENTS_MAX)
         skip();
     close(fd);
     descriptors_allow(4096);
-    for (int i = 0; i < UNIX_CLIENTS_MAX; i++)
+    for (int i = 0; i < CLIENTS_MAX; i++)
         fds[i] = client_connect();
-    fds[UNIX_CLIENTS_MAX] = client_try();
+    fds[CLIENTS_MAX] = client_try();
     run();
-    assert_int_equal(unix_pump_clients(bench.pump), UNIX_CLIENTS_MAX);
-    for (int i = 0; i <= UNIX_CLIENTS_MAX; i++)
+    assert_int_equal(unix_pump_clients(bench.pump), CLIENTS_MAX);
+    for (int i = 0; i <= CLIENTS_MAX; i++)
         close(fds[i]);
 }
 
 static void test_one_client_too_many(void **state)
 {
-    static int fds[UNIX_CLIENTS_MAX + 1];
+    static int fds[CLIENTS_MAX + 1];
     descriptors_allow(4096);
-    for (int i = 0; i <= UNIX_CLIENTS_MAX; i++) {
+    for (int i = 0; i <= CLIENTS_MAX; i++) {
         fds[i] = client_connect();
         run();
     }
-    assert_int_equal(unix_pump_clients(bench.pump), UNIX_CLIENTS_MAX);
-    expect_read(fds[UNIX_CLIENTS_MAX], "-ERR max number of clients reached\r\n");
-    expect_read(fds[UNIX_CLIENTS_MAX], "");
-    for (int i = 0; i <= UNIX_CLIENTS_MAX; i++)
+    assert_int_equal(unix_pump_clients(bench.pump), CLIENTS_MAX);
+    expect_read(fds[CLIENTS_MAX], "-ERR max number of clients reached\r\n");
+    expect_read(fds[CLIENTS_MAX], "");
+    for (int i = 0; i <= CLIENTS_MAX; i++)
         close(fds[i]);
 }
 
