@@ -9,6 +9,7 @@
 #include "latency.h"
 #include "redirect.h"
 #include "session.h"
+#include "tracking.h"
 #include "slot_stats.h"
 #include "stats.h"
 #include "transaction.h"
@@ -97,6 +98,8 @@ static void ask_reply(struct mail *mail, void *receiver)
 {
     struct admin_request *request = answered(mail, receiver);
     struct session *s = session_by_id(receiver, request->session_id);
+    if (request->kind == ADMIN_CONFIG_SET)
+        tracking_enforce_limit(receiver);
     if (s && s->parked == request) {
         s->reply.failed = false;
         ask_answer(&s->reply, request);

@@ -3,7 +3,7 @@ inc_session = include_directories('.')
 session_needs = [common_dep, resp_dep, keyspace_dep]
 session_sources = files(
   'bus_link.c', 'bus_read.c', 'bus_write.c',
-  'channels.c', 'client_names.c', 'delivery.c', 'describe.c', 'gather.c', 'invalidate.c', 'lag.c', 'monitor.c', 'publish.c', 'session.c',
+  'channels.c', 'client_memory.c', 'client_names.c', 'delivery.c', 'describe.c', 'gather.c', 'invalidate.c', 'lag.c', 'monitor.c', 'publish.c', 'session.c',
   'session_input.c', 'session_limits.c', 'session_user.c', 'subscribe.c', 'tracked_keys.c', 'tracked_prefixes.c', 'tracking.c', 'transaction.c', 'unix_stream.c',
   'validate.c', 'visit.c', 'worker.c')
 session_lib = static_library('session', session_sources,

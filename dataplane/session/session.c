@@ -1,8 +1,10 @@
 #include "session.h"
 #include <stdlib.h>
 #include "check.h"
+#include "client_memory.h"
 #include "client_names.h"
 #include "gather.h"
+#include "log.h"
 #include "monitor.h"
 #include "pause.h"
 #include "session_private.h"
@@ -22,6 +24,8 @@ struct session_list *session_list_new(void)
 {
     struct session_list *l = calloc(1, sizeof(*l));
     CHECK(l);
+    l->memory = client_memory_new();
+    CHECK(l->memory);
     l->input.shared = true;
     resp_parser_init(&l->input.parser);
     return l;
@@ -75,7 +79,7 @@ static void on_readable(struct stream *stream)
 static void on_drained(struct stream *stream)
 {
     struct session *s = stream->user;
-    if (s->output_soft_since_s)
+    if (s->output_watch)
         session_check_output(s);
 }
 
@@ -115,10 +119,18 @@ static bool client_admit(struct worker *w)
     return false;
 }
 
-static void client_refuse(struct stream *stream)
+#define REFUSAL_LOG_INTERVAL_US 60000000
+
+static void client_refuse(struct worker *w, struct stream *stream)
 {
     static const char text[] = "-ERR max number of clients reached\r\n";
     metric_inc(connections_rejected);
+    if (w->now_us >= w->sessions->refusal_log_due_us) {
+        w->sessions->refusal_log_due_us = w->now_us + REFUSAL_LOG_INTERVAL_US;
+        log_warning("Refusing clients: maxclients (%lld) is reached. rejected_connections in INFO "
+                    "counts them",
+                    (long long)w->config->maxclients);
+    }
     stream->user = NULL;
     outbuf_append(&stream->out, text, sizeof(text) - 1);
     stream->ops->kick(stream);
@@ -151,7 +163,7 @@ struct session *session_new(struct worker *w, struct stream *stream)
 {
     if (client_admit(w))
         return session_make(w, stream);
-    client_refuse(stream);
+    client_refuse(w, stream);
     return NULL;
 }
 
@@ -173,6 +185,7 @@ void session_close(struct session *s, bool after_reply)
     if (s->flags & SESSION_CLOSING)
         return;
     s->flags |= SESSION_CLOSING;
+    client_memory_forget(s);
     s->closing_next = s->worker->sessions->closing;
     s->worker->sessions->closing = s;
 }
@@ -358,9 +371,11 @@ void session_list_free(struct session_list *l)
         return;
     while (l->first) {
         l->first->stream = NULL;
+        client_memory_forget(l->first);
         session_end(l->first);
     }
     transaction_trash_free(l, UINT32_MAX);
+    client_memory_free(l->memory);
     free(l);
 }
 
@@ -373,7 +388,7 @@ static void cron_one(struct session *s)
         return;
     if (s->flags & SESSION_PAUSED && pause_passes(s))
         session_resume(s);
-    if (s->output_soft_since_s)
+    if (s->output_watch)
         session_check_output(s);
     int64_t timeout_s = w->config->timeout_s;
     if (timeout_s > 0 &&
@@ -423,7 +438,7 @@ bool session_cron_go_on(struct worker *w)
             cron_clients_begin(l);
         size_t bytes = session_mem_bytes(s);
         l->cron_mem_bytes += bytes;
-        session_check_memory(s, bytes);
+        client_memory_scan(s, bytes);
         l->cron_next = s->next;
         cron_one(s);
         if (!l->cron_next)
@@ -438,6 +453,7 @@ bool session_cron_go_on(struct worker *w)
 
 bool session_cron(struct worker *w, uint32_t budget)
 {
+    tracking_enforce_limit(w);
     w->sessions->cron_left = cron_budget(w, budget);
     return session_cron_go_on(w);
 }
@@ -447,7 +463,7 @@ void session_flush(struct session *s)
     if (!s->stream || s->stream->out.len == 0)
         return;
     s->stream->ops->kick(s->stream);
-    if (likely_false(s->stream->out.mem_bytes > OUTPUT_UNCOUNTED_BYTES || s->output_soft_since_s))
+    if (likely_false(s->stream->out.mem_bytes > OUTPUT_UNCOUNTED_BYTES || s->output_watch))
         session_check_output(s);
 }
 

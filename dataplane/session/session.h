@@ -72,8 +72,10 @@ struct session {
     /* Its own only while there is something unfinished; else the worker's, which all others share:
      * whoever parses leaves that as new (session_input_parsed()). */
     struct session_input *input;
-    uint32_t flags;               /* enum session_flags */
-    uint32_t output_soft_since_s; /* monotonic; 0: below the soft limit */
+    uint32_t flags; /* enum session_flags */
+    /* Non-zero while changes of the send queue must be checked. Low 31 bits: when it exceeded the
+     * soft limit, in monotonic seconds (0: it is below). High bit: see client_memory.h. */
+    uint32_t output_watch;
     union {
         struct chain_node by_id; /* in the table of ids: its hash is the id */
         struct {

@@ -1,6 +1,7 @@
 #include "session.h"
 #include <stdlib.h>
 #include "check.h"
+#include "client_memory.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
@@ -246,7 +247,10 @@ static __attribute__((noinline)) bool own_done(struct session *s, size_t used)
         return false;
     if (!s->input->query && resp_parser_idle(&s->input->parser))
         session_input_free(s);
-    return true;
+    if (s->input->query_size < CLIENT_LARGE_BYTES && !s->transaction && !client_is_large(s))
+        return true;
+    client_memory_update(s);
+    return !(s->flags & SESSION_CLOSING);
 }
 
 bool session_input_done(struct session *s, size_t used)

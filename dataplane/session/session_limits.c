@@ -1,6 +1,7 @@
 #include "session.h"
 #include <stdlib.h>
 #include "check.h"
+#include "client_memory.h"
 #include "log.h"
 #include "session_private.h"
 
@@ -52,7 +53,7 @@ static uint32_t soft_clock_s(const struct worker *w)
     return (uint32_t)(w->now_us / 1000000) + 1;
 }
 
-void session_check_output(struct session *s)
+static void output_limits_check(struct session *s)
 {
     if (s->flags & (SESSION_CLOSING | SESSION_REPLICA) || !s->stream)
         return; /* a replica's limit counts what it has not been sent yet: replica_link.c */
@@ -67,64 +68,19 @@ void session_check_output(struct session *s)
         return;
     }
     if (!limit->soft_bytes || bytes < limit->soft_bytes) {
-        s->output_soft_since_s = 0;
+        s->output_watch &= OUTPUT_WATCH_MEMORY;
         return;
     }
     uint32_t now_s = soft_clock_s(s->worker);
-    if (!s->output_soft_since_s)
-        s->output_soft_since_s = now_s;
-    else if (now_s - s->output_soft_since_s > (uint64_t)limit->soft_s)
+    uint32_t since_s = s->output_watch & ~OUTPUT_WATCH_MEMORY;
+    if (!since_s)
+        s->output_watch |= now_s;
+    else if (now_s - since_s > (uint64_t)limit->soft_s)
         output_limit_close(s, "soft");
 }
 
-/* ---- all clients together ---- */
-
-static size_t clients_bytes(const struct node *node)
+void session_check_output(struct session *s)
 {
-    size_t bytes = 0;
-    for (unsigned i = 0; i < node->lcore_count; i++)
-        bytes +=
-            atomic_load_explicit(&node->workers[i]->clients_bounded_bytes, memory_order_relaxed);
-    return bytes;
-}
-
-static size_t clients_largest(const struct node *node)
-{
-    size_t largest = 0;
-    for (unsigned i = 0; i < node->lcore_count; i++) {
-        size_t one = atomic_load_explicit(&node->workers[i]->clients_largest, memory_order_relaxed);
-        largest = one > largest ? one : largest;
-    }
-    return largest;
-}
-
-static void evict(struct session *s, size_t bytes)
-{
-    _Atomic(size_t) *all = &s->worker->clients_bounded_bytes;
-    size_t before = atomic_load_explicit(all, memory_order_relaxed);
-    atomic_store_explicit(all, before > bytes ? before - bytes : 0, memory_order_relaxed);
-    char *text = session_describe(s);
-    metric_inc(clients_evicted);
-    log_notice("Evicting client: %s", text);
-    free(text);
-    session_close(s, false);
-}
-
-/* Of all lcores' clients those go first that have half as much as the largest. The sums are of the
- * last time around: a client that was large then and is not any more stays. Those that are spared
- * do not count, or the others would all go for them. */
-void session_check_memory(struct session *s, size_t bytes)
-{
-    const uint32_t spared = SESSION_NO_EVICT | SESSION_REPLICA | SESSION_PRIMARY | SESSION_CLOSING;
-    struct session_list *l = s->worker->sessions;
-    size_t limit = config_clients_limit(s->worker->config);
-    if (s->flags & spared)
-        return;
-    if (likely_false(limit != 0) && clients_bytes(s->worker->node) > limit &&
-        bytes >= clients_largest(s->worker->node) / 2) {
-        evict(s, bytes);
-        return;
-    }
-    l->cron_bounded_bytes += bytes;
-    l->cron_largest = bytes > l->cron_largest ? bytes : l->cron_largest;
+    output_limits_check(s);
+    client_memory_update(s);
 }

@@ -20,15 +20,14 @@ struct session_list {
     struct transaction *trash;    /* long ones that ended, freed in pieces */
     struct client_names *names;   /* that clients share */
     uint32_t names_shared;        /* how many */
+    struct client_memory *memory; /* client_memory.h */
+    uint64_t refusal_log_due_us;  /* no refused client is logged before this time */
 };
 
-/* session_limits.c: closes s when its output is over a limit. */
+/* session_limits.c: closes s when its output is over a limit, and enforces maxmemory-clients. */
 void session_check_output(struct session *s);
 /* What no limit counts, as in Redis: a limit of a few bytes leaves the node reachable. */
 #define OUTPUT_UNCOUNTED_BYTES (16 * 1024)
-/* The same file: s has so much memory. Closes it if all clients together are over maxmemory-clients
- * and it is one of the largest. */
-void session_check_memory(struct session *s, size_t bytes);
 /* session_input.c: of the query buffer, without address space that is not used yet. */
 size_t session_query_mem_bytes(const struct session *s);
 void session_input_free(struct session *s);

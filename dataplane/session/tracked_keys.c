@@ -169,12 +169,19 @@ static void trim(struct mail *mail, void *receiver)
     if (t->trim_round != w->sessions->rounds) {
         t->trim_round = w->sessions->rounds;
         uint64_t drop = over_limit(t);
-        for (unsigned i = 0; i < TRIM_KEYS && i < drop; i++)
+        /* Other lcores may be dropping keys at the same time. */
+        for (unsigned i = 0; i < TRIM_KEYS && i < drop && over_limit(t) > 0; i++)
             (void)ks_track_drop(w->ks);
         done = trim_slots(t) && over_limit(t) == 0;
     }
     if (!done)
         trim_post(t);
+}
+
+void tracking_enforce_limit(struct worker *w)
+{
+    if (w->tracking && over_limit(w->tracking) > 0)
+        trim_post(w->tracking);
 }
 
 void tracking_drop_slots(struct worker *w, bool (*is_lost)(const struct worker *w, uint16_t slot))

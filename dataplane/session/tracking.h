@@ -90,6 +90,9 @@ void tracking_flush(struct worker *w);
  * cluster's slots in pieces, once no lcore still serves one of them. */
 void tracking_drop_slots(struct worker *w, bool (*is_lost)(const struct worker *w, uint16_t slot));
 
+/* Starts invalidating keys if more are tracked than tracking-table-max-keys allows. */
+void tracking_enforce_limit(struct worker *w);
+
 /* ---- INFO; any thread ---- */
 struct tracking_totals {
     uint64_t clients, keys, items, prefixes;

@@ -2,6 +2,7 @@
  * buckets at a time. */
 #include <stdlib.h>
 #include "check.h"
+#include "client_memory.h"
 #include "families.h"
 #include "job.h"
 #include "numbers.h"
@@ -283,11 +284,14 @@ static bool keys_step(struct job *j)
     struct keys_job *k = container_from(j, struct keys_job, job);
     struct reply elements = {.out = &k->text, .protocol = j->reply->protocol};
     keys_some(k, &elements);
+    bool ends = k->found.failed || (k->cursor == 0 && !k->found.slow);
+    if (j->session)
+        client_memory_set_pending(j->session, ends ? 0 : k->text.mem_bytes);
     if (k->found.failed) {
         reply_error(j->reply, REPLY_OOM);
         return true;
     }
-    if (k->cursor != 0 || k->found.slow)
+    if (!ends)
         return false;
     reply_array(j->reply, k->count);
     if (!j->reply->muted)

@@ -326,6 +326,25 @@ static void test_long_names_are_bounded(void **state)
     assert_string_equal(test_replies(near, NULL), "+OK\r\n");
 }
 
+static void test_lowered_limit_applies_without_a_read(void **state)
+{
+    enum { KEYS = 600, MOST = 10 };
+    TEST_SAYS(near, "CLIENT TRACKING on\r\n", "+OK\r\n");
+    for (unsigned i = 0; i < KEYS; i++) {
+        char text[32];
+        test_send(near, text, (size_t)snprintf(text, sizeof(text), "GET k:%u\r\n", i));
+    }
+    (void)test_replies(near, NULL);
+    test_node_config(node, "tracking-table-max-keys", "10");
+    test_node_run(node);
+    test_node_run(node);
+    unsigned told = 0;
+    for (const char *at = test_replies(near, NULL); (at = strstr(at, "invalidate")); at++)
+        told++;
+    assert_int_equal(told, KEYS - MOST);
+    assert_totals(1, MOST, MOST);
+}
+
 /* A client in the middle of a long command hears so much afterwards, and no more. */
 static void test_much_to_hear_later(void **state)
 {
@@ -443,6 +462,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_redirect, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reset, setup, teardown),
         cmocka_unit_test_setup_teardown(test_table_is_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_lowered_limit_applies_without_a_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_too_many_changes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_long_names_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_much_to_hear_later, setup, teardown),

@@ -1,0 +1,246 @@
+#include "client_memory.h"
+#include <stdlib.h>
+#include "check.h"
+#include "log.h"
+#include "session_private.h"
+
+#define SIZE_CLASSES 64
+
+struct large_client {
+    struct chain_node by_id;
+    struct large_client *next, **from; /* in the list of its size class */
+    struct session *session;
+    size_t bytes; /* includes pending_bytes */
+    size_t pending_bytes;
+};
+
+/* The atomics are relaxed: a stale total delays an eviction until the next update or scan. */
+struct client_memory {
+    _Atomic(size_t) bytes;     /* of all large clients; w: the lcore, r: any */
+    _Atomic(uint64_t) classes; /* a bit for each non-empty size class; w: the lcore, r: any */
+    _Atomic(bool) mail_posted; /* acquire and release: hands over mail */
+    struct mail mail;          /* asks this lcore to enforce the limit */
+    struct chain_table by_id;
+    struct large_client *by_class[SIZE_CLASSES];
+};
+
+struct client_memory *client_memory_new(void)
+{
+    return worker_part_new(sizeof(struct client_memory));
+}
+
+void client_memory_free(struct client_memory *m)
+{
+    free(m);
+}
+
+/* ---- accounting ---- */
+
+static unsigned highest_bit(uint64_t value)
+{
+    return 63 - (unsigned)__builtin_clzll(value);
+}
+
+static void class_insert(struct client_memory *m, struct large_client *c, size_t bytes)
+{
+    unsigned size_class = highest_bit(bytes);
+    c->bytes = bytes;
+    c->from = &m->by_class[size_class];
+    c->next = *c->from;
+    if (c->next)
+        c->next->from = &c->next;
+    *c->from = c;
+    atomic_fetch_add_explicit(&m->bytes, bytes, memory_order_relaxed);
+    atomic_fetch_or_explicit(&m->classes, UINT64_C(1) << size_class, memory_order_relaxed);
+}
+
+static void class_remove(struct client_memory *m, struct large_client *c)
+{
+    unsigned size_class = highest_bit(c->bytes);
+    *c->from = c->next;
+    if (c->next)
+        c->next->from = c->from;
+    atomic_fetch_sub_explicit(&m->bytes, c->bytes, memory_order_relaxed);
+    if (!m->by_class[size_class])
+        atomic_fetch_and_explicit(&m->classes, ~(UINT64_C(1) << size_class), memory_order_relaxed);
+}
+
+static struct large_client *large_find(const struct session *s)
+{
+    if (!client_is_large(s))
+        return NULL;
+    struct chain_node *node = chain_first(&s->worker->sessions->memory->by_id, s->id);
+    return container_from(node, struct large_client, by_id);
+}
+
+/* Returns NULL when out of memory. */
+static struct large_client *large_new(struct client_memory *m, struct session *s)
+{
+    struct large_client *c = malloc(sizeof(*c));
+    if (!c)
+        return NULL;
+    *c = (struct large_client){.by_id.hash = s->id, .session = s};
+    if (!chain_table_add(&m->by_id, &c->by_id)) {
+        free(c);
+        return NULL;
+    }
+    s->output_watch |= OUTPUT_WATCH_MEMORY;
+    return c;
+}
+
+void client_memory_forget(struct session *s)
+{
+    struct client_memory *m = s->worker->sessions->memory;
+    struct large_client *c = large_find(s);
+    if (!c)
+        return;
+    class_remove(m, c);
+    chain_table_remove(&m->by_id, &c->by_id);
+    free(c);
+    s->output_watch &= ~OUTPUT_WATCH_MEMORY;
+}
+
+static bool is_limited(const struct session *s)
+{
+    const uint32_t exempt = SESSION_NO_EVICT | SESSION_REPLICA | SESSION_PRIMARY | SESSION_CLOSING;
+    return !(s->flags & exempt) && config_clients_limit(s->worker->config) != 0;
+}
+
+static void evict(struct session *s)
+{
+    char *text = session_describe(s);
+    metric_inc(clients_evicted);
+    log_notice("Evicting client: %s", text ? text : "(no memory to describe it)");
+    free(text);
+    s->reply.muted = true; /* a transaction runs to its end, but its reply must not grow */
+    session_close(s, false);
+}
+
+static void measure(struct session *s, size_t pending_bytes)
+{
+    struct client_memory *m = s->worker->sessions->memory;
+    size_t bytes = is_limited(s) ? session_mem_bytes(s) + pending_bytes : 0;
+    if (bytes <= CLIENT_LARGE_BYTES) {
+        client_memory_forget(s);
+        return;
+    }
+    struct large_client *c = large_find(s);
+    if (c)
+        class_remove(m, c);
+    else
+        c = large_new(m, s);
+    if (!c) {
+        evict(s);
+        return;
+    }
+    c->pending_bytes = pending_bytes;
+    class_insert(m, c, bytes);
+}
+
+/* ---- eviction ---- */
+
+struct totals {
+    size_t bytes;
+    size_t largest_small_bytes;
+    uint64_t classes;
+};
+
+static struct totals totals_of(const struct node *node)
+{
+    struct totals all = {0};
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        const struct worker *w = node->workers[i];
+        size_t largest = atomic_load_explicit(&w->clients_largest, memory_order_relaxed);
+        if (largest > all.largest_small_bytes)
+            all.largest_small_bytes = largest;
+        all.bytes += atomic_load_explicit(&w->clients_bounded_bytes, memory_order_relaxed);
+        all.bytes += atomic_load_explicit(&w->sessions->memory->bytes, memory_order_relaxed);
+        all.classes |= atomic_load_explicit(&w->sessions->memory->classes, memory_order_relaxed);
+    }
+    return all;
+}
+
+static void enforce(struct worker *w);
+
+static void mail_run(struct mail *mail, void *worker)
+{
+    struct client_memory *m = container_from(mail, struct client_memory, mail);
+    atomic_store_explicit(&m->mail_posted, false, memory_order_release);
+    enforce(worker);
+}
+
+/* Asks one lcore that has a client of this size class to evict it. */
+static void delegate(const struct node *node, unsigned size_class)
+{
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        struct client_memory *m = node->workers[i]->sessions->memory;
+        if (!(atomic_load_explicit(&m->classes, memory_order_relaxed) >> size_class & 1))
+            continue;
+        if (!atomic_exchange_explicit(&m->mail_posted, true, memory_order_acquire)) {
+            m->mail.run = mail_run;
+            mail_post(&node->workers[i]->mailbox, &m->mail);
+        }
+        return;
+    }
+}
+
+static void enforce(struct worker *w)
+{
+    size_t limit = config_clients_limit(w->config);
+    while (limit != 0) {
+        struct totals all = totals_of(w->node);
+        if (all.bytes <= limit || all.classes == 0)
+            return;
+        struct large_client *c = w->sessions->memory->by_class[highest_bit(all.classes)];
+        if (!c) {
+            delegate(w->node, highest_bit(all.classes));
+            return;
+        }
+        /* It may have released memory or become exempt since it was measured. */
+        if (is_limited(c->session) && session_mem_bytes(c->session) + c->pending_bytes >= c->bytes)
+            evict(c->session);
+        else
+            measure(c->session, c->pending_bytes);
+    }
+}
+
+void client_memory_set_pending(struct session *s, size_t bytes)
+{
+    measure(s, bytes);
+    if (client_is_large(s))
+        enforce(s->worker);
+}
+
+void client_memory_update(struct session *s)
+{
+    const struct large_client *c = large_find(s);
+    client_memory_set_pending(s, c ? c->pending_bytes : 0);
+}
+
+/* Small clients are evicted only when no large one is left, and only those that have at least half
+ * as much as the largest. Their sums are those of the previous scan. */
+static bool small_client_must_go(const struct worker *w, size_t bytes)
+{
+    struct totals all = totals_of(w->node);
+    return all.bytes > config_clients_limit(w->config) && all.classes == 0 &&
+           bytes >= all.largest_small_bytes / 2;
+}
+
+void client_memory_scan(struct session *s, size_t bytes)
+{
+    struct worker *w = s->worker;
+    struct session_list *l = w->sessions;
+    if (bytes > CLIENT_LARGE_BYTES || client_is_large(s))
+        client_memory_update(s);
+    if (client_is_large(s) || !is_limited(s))
+        return;
+    if (small_client_must_go(w, bytes)) {
+        size_t sum = atomic_load_explicit(&w->clients_bounded_bytes, memory_order_relaxed);
+        atomic_store_explicit(&w->clients_bounded_bytes, sum > bytes ? sum - bytes : 0,
+                              memory_order_relaxed);
+        evict(s);
+        return;
+    }
+    l->cron_bounded_bytes += bytes;
+    l->cron_largest = bytes > l->cron_largest ? bytes : l->cron_largest;
+}
