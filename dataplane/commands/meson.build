@@ -19,7 +19,7 @@ command_rooms = {
     'strings/string_lcs.c', 'strings/string_match.c',
     'strings/string_value.c'),
   'keys': files('keys/call_sort.c', 'keys/dump.c', 'keys/dump_payload.c', 'keys/expire.c', 'keys/expire_time.c',
-    'keys/generic.c', 'keys/keys_worker.c', 'keys/migrate.c', 'keys/migrate_link.c', 'keys/migrate_names.c',
+    'keys/generic.c', 'keys/keys_worker.c', 'keys/migrate.c', 'keys/migrate_budget.c', 'keys/migrate_link.c', 'keys/migrate_names.c',
     'keys/migrate_transfer.c', 'keys/object_cmd.c', 'keys/scan.c', 'keys/scan_elements.c', 'keys/sort.c', 'keys/sort_args.c', 'keys/sort_order.c'),
   'hashes': files('hashes/field_args.c', 'hashes/field_times.c', 'hashes/field_values.c', 'hashes/hash.c'),
   'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c'),
@@ -63,7 +63,7 @@ command_tests = {
   'hashes': ['field_times', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_forget', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_time', 'script_undo', 'short_script'],
-  'sessions': ['acl', 'client', 'client_filter', 'client_words', 'pubsub', 'successions', 'tracking', 'transactions'],
+  'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_words', 'pubsub', 'successions', 'tracking', 'transactions'],
 }
 foreach room, names : command_tests
   foreach name : names

@@ -10,11 +10,13 @@
  * tells. A client that goes away does not end it.
  *
  * Owner: the lcore of the client. Bounds: one per parked client; beside one value,
- * MIGRATE_UNSENT_MAX bytes wait to be sent, and MIGRATE_OUT_MAX for the peer. */
+ * MIGRATE_UNSENT_MAX bytes wait to be sent, and MIGRATE_OUT_MAX for the peer. migrate_budget.h
+ * bounds all commands together. */
 #pragma once
 #include "claim.h"
 #include "dump_payload.h"
 #include "job.h"
+#include "migrate_budget.h"
 #include "migrate_link.h"
 #include "qsbr.h"
 
@@ -67,6 +69,7 @@ struct migrate {
     uint32_t found; /* keys that are there */
     struct qsbr_grace *grace;
     struct migrate_link *link;
+    struct migrate_share share; /* joined while there is a link */
     uint64_t deadline_us;
     uint64_t name_until_us; /* the resolver's deadline; 0: host was not looked up yet */
     bool retried;

@@ -211,6 +211,74 @@ static void assert_opened_to(unsigned last)
     assert_int_equal(targets.address[15], last);
 }
 
+enum { CROWD = 60, CROWD_VALUE = 2 << 20 };
+
+/* Starts CROWD migrations of a large value to one target, which reads nothing. */
+static void crowd_start(struct test_client *crowd[CROWD])
+{
+    test_node_config(node, "rdbcompression", "no");
+    SAYS("SETRANGE big 2097151 x", ":2097152\r\n");
+    for (unsigned i = 0; i < CROWD; i++) {
+        crowd[i] = test_connect(node, 0);
+        TEST_SEND(crowd[i], "MIGRATE 10.0.0.2 7001 big 0 1000 COPY\r\n");
+    }
+    for (unsigned i = 0; i < CROWD; i++)
+        target(i)->stream.user_ops->connected(&target(i)->stream);
+    test_node_run(node);
+}
+
+static size_t crowd_queued_bytes(void)
+{
+    size_t bytes = 0;
+    for (unsigned i = 0; i < CROWD; i++)
+        bytes += target(i)->stream.out.len;
+    return bytes;
+}
+
+static void test_a_stalled_target_holds_bounded_memory(void **state)
+{
+    struct test_client *crowd[CROWD];
+    crowd_start(crowd);
+    assert_in_range(crowd_queued_bytes(), CROWD_VALUE, (32 << 20) + CROWD_VALUE + 4096);
+    /* Another target does not wait for it. */
+    SAYS("SET k hello", OK);
+    SEND("MIGRATE 10.0.0.3 7001 k 0 1000");
+    accept_it(CROWD);
+    assert_true(target(CROWD)->stream.out.len > 0);
+    answer(CROWD, "+OK\r\n+OK\r\n");
+    assert_replied(OK);
+    /* All time out together, not one group after the other. */
+    test_stream_reset(crowd[CROWD - 1]->stream);
+    test_node_advance(node, 1001);
+    test_node_run(node);
+    for (unsigned i = 0; i < CROWD - 1; i++)
+        assert_string_equal(test_replies(crowd[i], NULL),
+                            "-IOERR error or timeout writing to target instance\r\n");
+}
+
+/* The wait for buffer space is longer than the timeout, but the target makes progress. */
+static void test_a_slow_target_serves_all_migrations(void **state)
+{
+    struct test_client *crowd[CROWD];
+    crowd_start(crowd);
+    for (unsigned served = 0; served < CROWD;) {
+        bool ready[CROWD];
+        assert_in_range(crowd_queued_bytes(), CROWD_VALUE, (32 << 20) + CROWD_VALUE + 4096);
+        test_node_advance(node, 900);
+        test_node_run(node);
+        for (unsigned i = 0; i < CROWD; i++)
+            ready[i] = target(i)->stream.out.len > 0;
+        for (unsigned i = 0; i < CROWD; i++) {
+            if (!ready[i])
+                continue;
+            free(test_stream_take(target(i), NULL));
+            answer(i, "+OK\r\n+OK\r\n");
+            assert_string_equal(test_replies(crowd[i], NULL), OK);
+            served++;
+        }
+    }
+}
+
 static void test_a_name(void **state)
 {
     SAYS("MSET a hello b hello c hello", OK);
@@ -751,6 +819,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_clients_vanish, setup, teardown),
         cmocka_unit_test_setup_teardown(test_databases_change_places_meanwhile, setup, teardown),
         cmocka_unit_test_setup_teardown(test_large_values, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_stalled_target_holds_bounded_memory, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_slow_target_serves_all_migrations, setup, teardown),
         cmocka_unit_test_setup_teardown(test_time_that_encoding_takes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_who_waited_is_sent_after_the_key, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_script_has_the_key, setup, teardown),

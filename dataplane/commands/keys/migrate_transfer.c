@@ -7,10 +7,21 @@
 
 #define NAME_POLL_US 1000
 
+/* Restarts the timeout and updates the budget. */
+static void progress(struct migrate *m)
+{
+    const struct stream *s = m->link->stream;
+    size_t queued_bytes = s ? s->out.len : 0;
+    if (s && s->ops->held_bytes) /* TLS: encrypted and not acknowledged yet */
+        queued_bytes += s->ops->held_bytes(s);
+    m->deadline_us = m->job.worker->now_us + m->timeout_us;
+    migrate_share_progress(&m->share, queued_bytes);
+}
+
 static void on_event(void *user)
 {
     struct migrate *m = user;
-    m->deadline_us = m->job.worker->now_us + m->timeout_us;
+    progress(m);
     m->job.due_us = 0;
 }
 
@@ -32,6 +43,7 @@ void migrate_transfer_end(struct migrate *m)
     if (m->link)
         migrate_link_close(m->link);
     m->link = NULL;
+    migrate_share_leave(&m->share);
 }
 
 /* ---- connecting ---- */
@@ -58,7 +70,7 @@ enum migrate_step migrate_connect(struct migrate *m)
     if (m->host.len > 0 && !look_up(m))
         return MIGRATE_WAIT;
     if (!m->link) {
-        if (m->has_address)
+        if (m->has_address && migrate_share_join(&m->share, &m->job, m->address, m->port))
             m->link = migrate_link_open(m->job.worker, m->address, m->port, on_event, m);
         if (!m->link)
             return fail(m, "IOERR error or timeout connecting to the client");
@@ -168,14 +180,17 @@ static bool send_step(struct migrate *m)
     if (m->next == m->key_count || stream_unsent_bytes(s) >= MIGRATE_UNSENT_MAX ||
         s->out.len >= MIGRATE_OUT_MAX)
         return false;
-    /* The time that encoding takes is not the peer's. */
-    m->deadline_us = m->job.worker->now_us + m->timeout_us;
+    if (!m->encoding && !migrate_turn_begin(&m->share))
+        return false;
     if (!m->greeted)
         send_greetings(m);
     if (!m->encoding)
         encode_begin(m);
     else if (dump_payload_step(&m->payload))
         send_restore(m);
+    progress(m); /* the time that encoding takes is not the peer's */
+    if (!m->encoding)
+        migrate_turn_end(&m->share);
     s->ops->kick(s);
     return true;
 }
@@ -251,6 +266,13 @@ static enum migrate_step link_failed(struct migrate *m, bool may_retry)
                            : "IOERR error or timeout reading to target instance");
 }
 
+static bool has_timed_out(struct migrate *m)
+{
+    if (migrate_share_waits(&m->share))
+        m->deadline_us = migrate_share_deadline_us(&m->share, m->timeout_us);
+    return m->job.worker->now_us >= m->deadline_us;
+}
+
 enum migrate_step migrate_transfer(struct migrate *m)
 {
     if (!m->link->stream)
@@ -262,9 +284,15 @@ enum migrate_step migrate_transfer(struct migrate *m)
             m->link->database = m->database;
         migrate_link_keep(m->link);
         m->link = NULL;
+        migrate_share_leave(&m->share);
         return MIGRATE_NEXT;
     }
-    if (send_step(m))
+    /* Otherwise each waiting command would start a new timeout when the one before it fails. */
+    bool waited_too_long = migrate_share_waits(&m->share) && has_timed_out(m);
+    if (!waited_too_long && send_step(m))
         return MIGRATE_AGAIN;
-    return m->job.worker->now_us >= m->deadline_us ? link_failed(m, false) : MIGRATE_WAIT;
+    if (!has_timed_out(m))
+        return MIGRATE_WAIT;
+    migrate_share_timed_out(&m->share);
+    return link_failed(m, false);
 }
