@@ -3,6 +3,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from faults import FAULTS
+from reshard import end_imports
+from shards import eventually
 
 OVERLAP_MAX = 3  # no more than there are shards, so every fault finds a target
 STAGGER_SECONDS = 1.5
@@ -64,5 +66,7 @@ class Episode:
 
         with ThreadPoolExecutor(len(self.faults)) as pool:
             list(pool.map(inject, self.delays, self.faults))
-        for fault in self.faults:
-            fault.repair()
+        if not self.has_one_fault():
+            eventually("imports end", lambda: end_imports(self.shards))
+            for fault in self.faults:
+                fault.repair()

@@ -24,7 +24,7 @@ class Fault:
         self.seconds = episode.rng.choice(DURATIONS)
 
     def repair(self):
-        """Does what an operator has to do once all faults of the episode are over."""
+        """Does what an operator has to do after an episode in which other faults may have interfered."""
 
 
 class ProcessFault(Fault):
@@ -168,9 +168,8 @@ class Reshard(Fault):
                 raise Failed("%s: %r" % (self, obstacle)) from None
 
     def repair(self):
-        if not self.episode.has_one_fault():
-            for slot, target in self.started:
-                complete_move(self.shards, slot, target)
+        for slot, target in self.started:
+            complete_move(self.shards, slot, target)
 
 
 FAULTS = {kind.__name__.lower(): kind for kind in (Kill, Pause, Partition, Wipe, Failover, Reshard)}

@@ -1,4 +1,6 @@
 """Moves slots key by key, with the commands that redis-cli --cluster uses, and completes moves that a fault interrupted."""
+import re
+
 from shards import address, call, eventually, require
 
 
@@ -16,9 +18,18 @@ def assign(shards, slot, owner, primaries):
         call(node, "CLUSTER", "SETSLOT", slot, "NODE", shards.ids[owner])
 
 
+def end_imports(shards):
+    """As in Redis, a node ignores all claims to a slot that it imports, so the nodes cannot agree until an operator
+    ends the import. A node also starts one when it restarts with keys that an interrupted move has left behind."""
+    for node in shards.nodes:
+        for slot in re.findall(r"\[(\d+)-<-", call(node, "CLUSTER", "NODES").decode()):
+            call(node, "CLUSTER", "SETSLOT", slot, "STABLE")
+
+
 def complete_move(shards, slot, shard):
     """Brings `slot` to `shard` from any state that an interrupted move has left. No fault may be active."""
     def attempt():
+        end_imports(shards)
         agreed = shards.agreed_view()
         primaries = [members[0] for members in shards.roles(agreed)]
         owners = [node for node in primaries if agreed[node].owns(slot)]
