@@ -40,8 +40,12 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
 static void claim_consequences(struct cluster *c, const struct claim *claim)
 {
     struct cluster_node *ours = claim->our_primary;
+    /* A successor is in our shard. A Redis 7.0 node has no shard id: it is taken for a successor
+     * if it claims exactly our slots, which fails when we learn of them in parts. */
+    bool successor = claim->claimed == claim->taken_from_us ||
+                     memcmp(claim->claimant->shard_id, c->self->shard_id, BUS_NAME_SIZE) == 0;
     bool follow = claim->taken_from_us > 0 && ours && ours->slot_count == 0 &&
-                  (c->config.allow_replica_migration || claim->claimed == claim->taken_from_us);
+                  (c->config.allow_replica_migration || successor);
     if (follow) {
         /* Failed over, or our primary was: its successor has the data that we would want. */
         cluster_log(c, LOG_LEVEL_WARNING,

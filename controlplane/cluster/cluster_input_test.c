@@ -634,6 +634,47 @@ static void temporary_ids_of_handshakes_name_no_node(void **state)
     bench_free(b);
 }
 
+/* The peer, a primary of the given shard, claims the first `count` slots. */
+static void bench_claim(struct bench *b, const char *peer, const char *shard_id, unsigned count)
+{
+    uint8_t frame[BUS_SIZE_PING(0) + BUS_EXT_SHARD_SIZE], slots[BUS_SLOTS_SIZE] = {0};
+    for (unsigned slot = 0; slot < count; slot++)
+        bus_slot_set(slots, slot, true);
+    struct bus_header h = header(BUS_PING, peer);
+    h.slots = slots;
+    h.current_epoch = h.config_epoch = 9;
+    struct bus_writer w;
+    bus_write_begin(&w, frame, sizeof(frame), &h);
+    bus_write_extension(
+        &w, &(struct bus_extension){.type = BUS_EXT_SHARD_ID, .name = (const uint8_t *)shard_id});
+    bench_frame(b, frame, bus_write_end(&w));
+}
+
+/* A node that imports a slot leaves it out of its UPDATE, so a primary that was replaced can learn
+ * of its successor's slots in two parts. Without replica migration it follows no other shard. */
+static void replaced_primary_follows_after_losing_its_slots_in_parts(void **state)
+{
+    for (int same_shard = 0; same_shard <= 1; same_shard++) {
+        struct bench *b = bench_new();
+        struct cluster_config config;
+        cluster_config_defaults(&config);
+        config.allow_replica_migration = false;
+        bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_CONFIG, .config = &config});
+        char peer[BUS_NAME_SIZE + 1];
+        bench_befriend(b, peer);
+        struct slice argv[] = {slice_str("addslotsrange"), slice_str("0"), slice_str("9")};
+        bench_step(b, (struct cluster_event){.kind = CLUSTER_EVENT_ADMIN,
+                                             .admin = {.id = 1, .argv = argv, .argc = 3}});
+        const char *shard_id = same_shard ? cluster_self_shard_id(b->c) : peer;
+        bench_claim(b, peer, shard_id, 9);
+        assert_true(cluster_is_primary(b->c));
+        bench_claim(b, peer, shard_id, 10);
+        assert_string_equal(cluster_slot_owner(b->c, 9), peer);
+        assert_int_equal(cluster_is_primary(b->c), !same_shard);
+        bench_free(b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -650,6 +691,7 @@ int main(void)
         cmocka_unit_test(meet_storm_is_bounded),
         cmocka_unit_test(forgotten_nodes_are_bounded),
         cmocka_unit_test(temporary_ids_of_handshakes_name_no_node),
+        cmocka_unit_test(replaced_primary_follows_after_losing_its_slots_in_parts),
         cmocka_unit_test(reports_are_counted_once_and_age),
         cmocka_unit_test(of_two_addresses_we_tell_the_one_in_use),
     };
