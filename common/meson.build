@@ -11,7 +11,7 @@ common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl]
 common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'folder_sync.c', 'glob.c', 'keyhash.c',
   'log.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'patience.c', 'qsbr.c',
-  'rates.c', 'replication_shared.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'words.c',
+  'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
   'config/notify_class.c',
@@ -115,9 +115,9 @@ if get_option('fuzz')
                          'users/users_file.c', 'glob.c', 'qsbr.c', 'retired.c', 'text.c', 'words.c'],
   }
   foreach name, sources : fuzz_sources
-    executable(fs.name(name) + '_fuzz', name + '_fuzz.c', 'check.c', 'slice.c', sources,
+    executable(fs.name(name) + '_fuzz', name + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
       c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common,
-      dependencies: [urcu, threads, crypto])
+      dependencies: [urcu, threads, crypto, jemalloc])
   endforeach
   executable('tls_fuzz', tls_fuzz_sources, 'tls/test_certificate.c', 'tls/test_tls.c', 'test_stream.c', 'tls/tls_bio.c',
     'tls/tls_handshake.c', 'tls/tls_records.c', 'tls/tls_seal.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',

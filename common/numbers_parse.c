@@ -3,6 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 #define DIGITS_MAX 20 /* of 2^64 - 1; fewer always fit */
 
@@ -90,8 +91,9 @@ bool parse_double(struct slice s, double *out)
     char stack[DOUBLE_STACK_SIZE];
     char *text = stack;
     if (s.len >= sizeof(stack)) {
-        text = malloc(s.len + 1);
-        CHECK(text);
+        text = reserve_malloc(s.len + 1);
+        if (!text)
+            return false;
     }
     memcpy(text, s.data, s.len);
     text[s.len] = '\0';

@@ -1,9 +1,12 @@
 #include "outbuf.h"
 #include <stdlib.h>
+#include "reserve.h"
 
 #define BLOCK_FIRST_SIZE 512
 #define BLOCK_SECOND_SIZE 4096
 #define BLOCK_LATER_SIZE 16384
+/* A queue that may fail uses the reserve up to this size: enough for errors and INFO. */
+#define RESERVE_QUEUE_MAX 32768
 
 _Static_assert(BLOCK_LATER_SIZE - sizeof(struct outbuf_block) >= OUTBUF_EXACT_MAX,
                "reserve_exact must fit into one block");
@@ -94,12 +97,36 @@ void outbuf_clear(struct outbuf *out)
 {
     while (out->head)
         block_free(out, out->head);
-    outbuf_init(out);
+    out->head_skip = 0;
+    out->len = 0;
+}
+
+/* The tail loses its room, so that the inline functions need not test the flag. */
+void outbuf_fail(struct outbuf *out)
+{
+    out->failed = true;
+    if (!out->tail)
+        return;
+    out->mem_bytes -= outbuf_tail_room(out);
+    out->tail->capacity = out->tail->len;
+}
+
+/* Returns NULL if the queue has failed, now or earlier. */
+static void *block_alloc(struct outbuf *out, size_t size)
+{
+    if (likely_false(out->failed))
+        return NULL;
+    if (!out->may_fail)
+        return must_malloc(size);
+    void *block = out->mem_bytes < RESERVE_QUEUE_MAX ? reserve_malloc(size) : malloc(size);
+    if (likely_false(!block))
+        outbuf_fail(out);
+    return block;
 }
 
 void outbuf_reuse(struct outbuf *out)
 {
-    struct outbuf_block *kept = out->tail;
+    struct outbuf_block *kept = out->failed ? NULL : out->tail;
     while (kept && (block_is_ref(kept) || kept->capacity > OUTBUF_KEPT_MAX))
         kept = kept->prev;
     while (out->tail != kept)
@@ -116,8 +143,9 @@ uint8_t *outbuf_grow(struct outbuf *out, size_t want)
 {
     CHECK(want <= OUTBUF_EXACT_MAX);
     size_t size = block_size_for(out, want);
-    struct outbuf_block *block = malloc(size);
-    CHECK(block);
+    struct outbuf_block *block = block_alloc(out, size);
+    if (!block)
+        return NULL;
     block->data = (uint8_t *)(block + 1);
     block->len = 0;
     block->capacity = (uint32_t)(size - sizeof(*block));
@@ -128,8 +156,10 @@ uint8_t *outbuf_grow(struct outbuf *out, size_t want)
 uint8_t *outbuf_reserve(struct outbuf *out, size_t want, size_t *got)
 {
     CHECK(want > 0);
-    if (outbuf_tail_room(out) == 0)
-        outbuf_grow(out, want < OUTBUF_EXACT_MAX ? want : OUTBUF_EXACT_MAX);
+    *got = 0;
+    if (outbuf_tail_room(out) == 0 &&
+        !outbuf_grow(out, want < OUTBUF_EXACT_MAX ? want : OUTBUF_EXACT_MAX))
+        return NULL;
     size_t room = outbuf_tail_room(out);
     *got = want < room ? want : room;
     return out->tail->data + out->tail->len;
@@ -140,6 +170,8 @@ void outbuf_append_slow(struct outbuf *out, const uint8_t *data, size_t len)
     while (len > 0) {
         size_t got;
         uint8_t *dst = outbuf_reserve(out, len, &got);
+        if (!dst)
+            return;
         memcpy(dst, data, got);
         outbuf_commit(out, got);
         data += got;
@@ -150,16 +182,12 @@ void outbuf_append_slow(struct outbuf *out, const uint8_t *data, size_t len)
 void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
                        void (*release)(void *arg), void *arg)
 {
-    if (len == 0) {
-        if (release)
-            release(arg);
-        return;
-    }
     /* Offsets inside a block have 32 bits; blocks leave in order, so the last piece releases. */
     while (len > 0) {
         size_t piece = len < UINT32_MAX ? len : UINT32_MAX;
-        struct outbuf_ref *ref = malloc(sizeof(*ref));
-        CHECK(ref);
+        struct outbuf_ref *ref = block_alloc(out, sizeof(*ref));
+        if (!ref)
+            break;
         ref->block.data = (uint8_t *)(uintptr_t)data;
         ref->block.len = (uint32_t)piece;
         ref->block.capacity = (uint32_t)piece;
@@ -169,12 +197,20 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
         out->len += piece;
         data += piece;
         len -= piece;
+        if (len == 0)
+            return;
     }
+    if (release)
+        release(arg);
 }
 
 void outbuf_splice(struct outbuf *out, struct outbuf *from)
 {
     CHECK(from->head_skip == 0);
+    if (likely_false(from->failed || out->failed)) {
+        outbuf_clear(from);
+        outbuf_fail(out);
+    }
     if (!from->head)
         return;
     from->head->prev = out->tail;
@@ -186,7 +222,7 @@ void outbuf_splice(struct outbuf *out, struct outbuf *from)
     out->block_count += from->block_count;
     out->len += from->len;
     out->mem_bytes += from->mem_bytes;
-    outbuf_init(from);
+    *from = (struct outbuf){.may_fail = from->may_fail};
 }
 
 void outbuf_truncate(struct outbuf *out, size_t len)
@@ -210,6 +246,8 @@ void outbuf_truncate(struct outbuf *out, size_t len)
         if (block->len == 0)
             block_free(out, block);
     }
+    if (likely_false(out->failed))
+        outbuf_fail(out);
 }
 
 void outbuf_cursor_reset(const struct outbuf *out, struct outbuf_cursor *cursor)

@@ -5,7 +5,11 @@
  * Owner: one lcore; never shared. Memory: nothing while empty; the first block, and the first after
  * a reference, is small (512 B), later ones 4 to 16 KB; large values may enter by reference. Offsets count from the front
  * (0 = the first byte not yet dropped). Bytes never move once written, so a reference obtained by
- * outbuf_peek() lives until the front passes it. */
+ * outbuf_peek() lives until the front passes it.
+ *
+ * Out of memory: a queue takes its blocks from the reserve (reserve.h), so its owner must bound it.
+ * An owner that cannot sets may_fail. Such a queue sets `failed` instead and ignores all further
+ * bytes, so that it holds a prefix of what was written; only outbuf_init() resets the two flags. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -28,7 +32,9 @@ struct outbuf {
     struct outbuf_block *head;
     struct outbuf_block *tail;
     uint32_t head_skip; /* bytes of the head block that are dropped already */
-    uint32_t block_count;
+    uint32_t block_count : 30;
+    uint32_t may_fail : 1;
+    uint32_t failed : 1;
     size_t len;       /* bytes queued */
     size_t mem_bytes; /* memory held, references counted by their length: for output limits */
 };
@@ -42,6 +48,13 @@ struct outbuf_cursor {
 };
 
 void outbuf_init(struct outbuf *out);
+/* For bytes that are collected aside and then spliced into target: it may fail if target may. */
+static inline void outbuf_init_for(struct outbuf *out, const struct outbuf *target)
+{
+    *out = (struct outbuf){.may_fail = target->may_fail};
+}
+/* Marks the queue as failed: bytes that belong at its tail are missing. */
+void outbuf_fail(struct outbuf *out);
 /* Frees every block and releases every reference. */
 void outbuf_clear(struct outbuf *out);
 /* The same, but its last small block stays for what comes next, which mostly is as long: so that it
@@ -69,14 +82,18 @@ static inline size_t outbuf_tail_room(const struct outbuf *out)
 }
 
 /* Room for at least one byte and at most want bytes at the tail, *got says how many; follow with
- * outbuf_commit(). reserve_exact gives want contiguous bytes (want <= OUTBUF_EXACT_MAX). */
+ * outbuf_commit(). reserve_exact gives want contiguous bytes (want <= OUTBUF_EXACT_MAX). Both
+ * return NULL if the queue has failed. */
 uint8_t *outbuf_reserve(struct outbuf *out, size_t want, size_t *got);
 
 static inline uint8_t *outbuf_reserve_exact(struct outbuf *out, size_t want)
 {
-    if (likely_true(out->tail && outbuf_tail_room(out) >= want))
-        return out->tail->data + out->tail->len;
-    return outbuf_grow(out, want);
+    if (likely_false(!out->tail || outbuf_tail_room(out) < want))
+        return outbuf_grow(out, want);
+    uint8_t *room = out->tail->data + out->tail->len;
+    if (!room)
+        __builtin_unreachable(); /* removes the caller's test from the fast path */
+    return room;
 }
 
 static inline void outbuf_commit(struct outbuf *out, size_t used)
@@ -106,7 +123,7 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
                        void (*release)(void *arg), void *arg);
 
 /* Moves all bytes of from, of which none was dropped yet, to the tail; from is empty afterwards.
- * Nothing is copied: for replies that were collected aside. */
+ * Nothing is copied: for replies that were collected aside. If from has failed, out fails. */
 void outbuf_splice(struct outbuf *out, struct outbuf *from);
 
 /* Takes back the newest len bytes (a reply that is replaced by an error before it left). len <=

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <urcu/urcu-qsbr.h>
 #include "check.h"
+#include "reserve.h"
 
 struct qsbr_grace {
     uint64_t number;
@@ -146,8 +147,7 @@ void qsbr_synchronize(void)
 
 struct qsbr_grace *qsbr_grace_begin(void)
 {
-    struct qsbr_grace *grace = malloc(sizeof(*grace));
-    CHECK(grace);
+    struct qsbr_grace *grace = must_malloc(sizeof(*grace));
     grace->number = number_next();
     return grace;
 }

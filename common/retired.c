@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 #include "check.h"
+#include "reserve.h"
 
 struct retired {
     struct retired *next;
@@ -48,8 +49,7 @@ static void collected_free(struct retirement *all)
 
 void retire(struct retirement *all, void *what, void (*free_it)(void *what))
 {
-    struct retired *retired = malloc(sizeof(*retired));
-    CHECK(retired);
+    struct retired *retired = must_malloc(sizeof(*retired));
     *retired = (struct retired){all->collected, what, free_it};
     all->collected = retired;
     if (++all->collected_count >= RETIRED_MAX)

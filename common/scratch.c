@@ -1,5 +1,6 @@
 #include "scratch.h"
 #include <stdlib.h>
+#include "reserve.h"
 
 struct scratch_block {
     struct scratch_block *before;
@@ -19,8 +20,7 @@ static void begin(struct scratch *s)
 
 static void block_add(struct scratch *s, size_t size)
 {
-    struct scratch_block *block = malloc(sizeof(*block) + size);
-    CHECK(block);
+    struct scratch_block *block = must_malloc(sizeof(*block) + size);
     *block = (struct scratch_block){.before = s->last, .size = size};
     s->last = block;
     begin(s);

@@ -18,7 +18,7 @@ struct scratch {
 
 void *scratch_take_more(struct scratch *s, size_t size);
 
-/* More than 0 bytes; 8-byte aligned, not zeroed. It is small and must be there (CHECK). */
+/* More than 0 bytes; 8-byte aligned, not zeroed. Never NULL (reserve.h). */
 static inline void *scratch_take(struct scratch *s, size_t size)
 {
     size = (size + 7) & ~(size_t)7;

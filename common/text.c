@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "reserve.h"
 
 static void text_room(struct text *t, size_t want)
 {
@@ -12,8 +13,7 @@ static void text_room(struct text *t, size_t want)
     size_t size = t->size ? 2 * t->size : 1024;
     while (size - t->len <= want)
         size *= 2;
-    t->data = realloc(t->data, size);
-    CHECK(t->data);
+    t->data = must_realloc(t->data, size);
     t->size = size;
 }
 

@@ -9,7 +9,7 @@ struct text {
     size_t len, size;
 };
 
-/* Aborts when memory is short: texts are small. */
+/* Texts are small: they grow into the reserve if they must (reserve.h). */
 void text_printf(struct text *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void text_append(struct text *t, const char *data, size_t len);
 /* "1.53M", as Redis writes sizes for people. */

@@ -1,6 +1,7 @@
 #include "words.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 static bool is_space(uint8_t c)
 {
@@ -87,8 +88,7 @@ static enum words_result word_quoted(struct words *s, size_t start, size_t at, s
 {
     if (!s->unquoted) {
         s->unquoted_size = s->line.len;
-        s->unquoted = malloc(s->unquoted_size);
-        CHECK(s->unquoted);
+        s->unquoted = must_malloc(s->unquoted_size);
     }
     uint8_t *first = s->unquoted + s->unquoted_len;
     memcpy(first, s->line.data + start, at - start);

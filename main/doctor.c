@@ -6,6 +6,7 @@
 #include "doctor_report.h"
 #include "eal_args.h"
 #include "port_spec.h"
+#include "reserve.h"
 
 #define SMALL_PAGE_BYTES 4096
 
@@ -199,8 +200,7 @@ enum doctor_outcome doctor_run(const struct doctor_files *files, const struct co
                                const struct config_trace *trace, const char *refused)
 {
     struct config *defaults = config_new();
-    struct visit *visit = calloc(1, sizeof(*visit));
-    CHECK(visit != NULL);
+    struct visit *visit = must_calloc(1, sizeof(*visit));
     visit->needs.refused = refused;
     visit->needs.any_user = geteuid() != 0;
     config_trace_notes(trace, note_print);

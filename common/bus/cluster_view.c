@@ -1,6 +1,7 @@
 #include "cluster_view.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 const struct cluster_view_node *cluster_view_move_peer(const struct cluster_view *view,
                                                        unsigned slot)
@@ -45,8 +46,7 @@ struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count
 {
     size_t nodes = node_count * sizeof(struct cluster_view_node);
     size_t moves = move_count * sizeof(struct cluster_view_move);
-    struct cluster_view *view = calloc(1, sizeof(*view) + nodes + moves + text_size);
-    CHECK(view);
+    struct cluster_view *view = must_calloc(1, sizeof(*view) + nodes + moves + text_size);
     view->node_count = node_count;
     view->move_count = move_count;
     view->nodes = (struct cluster_view_node *)(view + 1);
@@ -57,8 +57,7 @@ struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count
 
 struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len)
 {
-    struct cluster_pong *pong = malloc(sizeof(*pong) + plain_len + full_len);
-    CHECK(pong);
+    struct cluster_pong *pong = must_malloc(sizeof(*pong) + plain_len + full_len);
     pong->plain_len = plain_len;
     pong->full_len = full_len;
     pong->plain = (uint8_t *)(pong + 1);

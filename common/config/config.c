@@ -7,19 +7,18 @@
 #include "config_table.h"
 #include "name_lookup.h"
 #include "numbers.h"
+#include "reserve.h"
 #include "retired.h"
 
 static char *string_copy(const char *text)
 {
-    char *copy = strdup(text);
-    CHECK(copy);
+    char *copy = must_strdup(text);
     return copy;
 }
 
 struct slice option_bytes_copy(struct slice from)
 {
-    uint8_t *copy = malloc(from.len + 1);
-    CHECK(copy);
+    uint8_t *copy = must_malloc(from.len + 1);
     if (from.len > 0)
         memcpy(copy, from.data, from.len);
     copy[from.len] = '\0';
@@ -28,8 +27,7 @@ struct slice option_bytes_copy(struct slice from)
 
 struct config *config_new(void)
 {
-    struct config *config = calloc(1, sizeof(*config));
-    CHECK(config);
+    struct config *config = must_calloc(1, sizeof(*config));
     config->renames = string_copy("");
     config->users = string_copy("");
     for (int i = 0; i < config_option_count(); i++) {
@@ -64,8 +62,7 @@ struct config *config_new(void)
 
 struct config *config_copy(const struct config *from)
 {
-    struct config *config = malloc(sizeof(*config));
-    CHECK(config);
+    struct config *config = must_malloc(sizeof(*config));
     *config = *from;
     config->renames = string_copy(from->renames);
     config->users = string_copy(from->users);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "config_table.h"
+#include "reserve.h"
 
 #define TEXT_MAX 4096 /* of the value: far more than so many addresses need */
 
@@ -126,8 +127,7 @@ static void list_store(struct config *config, const struct list *l)
         len += (size_t)snprintf(text + len, sizeof(text) - len, "%s%s", i > 0 ? " " : "",
                                 host_text(&l->host[i], one));
     free(config->floating_ip);
-    config->floating_ip = strdup(text);
-    CHECK(config->floating_ip);
+    config->floating_ip = must_strdup(text);
 }
 
 bool floating_ip_set(struct config *config, const struct slice *words, int word_count, bool booting,

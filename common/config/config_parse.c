@@ -5,6 +5,7 @@
 #include "config_table.h"
 #include "notify_class.h"
 #include "numbers.h"
+#include "reserve.h"
 
 static bool parse_octal(struct slice word, int64_t *out)
 {
@@ -124,8 +125,7 @@ static bool set_events(struct config *config, const struct option *option, struc
     notify_classes_print(config->notify_events, text);
     char **field = option_field(config, option);
     free(*field);
-    *field = strdup(text);
-    CHECK(*field);
+    *field = must_strdup(text);
     return true;
 }
 
@@ -140,8 +140,7 @@ static bool set_str(struct config *config, const struct option *option, const st
             return refuse(err, "argument must not contain a zero byte");
         len += words[i].len;
     }
-    char *text = malloc(len + 1);
-    CHECK(text);
+    char *text = must_malloc(len + 1);
     char *at = text;
     for (int i = 0; i < word_count; i++) {
         if (i > 0)

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include "check.h"
 #include "config_table.h"
+#include "reserve.h"
 
 static char *text_copy(const char *data, size_t len)
 {
-    char *text = malloc(len + 1);
-    CHECK(text);
+    char *text = must_malloc(len + 1);
     memcpy(text, data, len);
     text[len] = '\0';
     return text;
@@ -104,8 +104,7 @@ static bool is_plain(unsigned char c)
 static char *text_quote(const char *text, size_t len)
 {
     static const char hex[] = "0123456789abcdef";
-    char *quoted = malloc(4 * len + 3);
-    CHECK(quoted);
+    char *quoted = must_malloc(4 * len + 3);
     char *at = quoted;
     *at++ = '"';
     for (size_t i = 0; i < len; i++) {
@@ -145,8 +144,7 @@ char *config_word_print(struct slice word)
     bool plain = word.len > 0;
     for (size_t i = 0; i < word.len && plain; i++)
         plain = is_plain(word.data[i]) || word.data[i] == '#';
-    char *printed = plain ? strndup(text, word.len) : text_quote(text, word.len);
-    CHECK(printed);
+    char *printed = plain ? must_strndup(text, word.len) : text_quote(text, word.len);
     return printed;
 }
 

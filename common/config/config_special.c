@@ -6,6 +6,7 @@
 #include "check.h"
 #include "config_table.h"
 #include "numbers.h"
+#include "reserve.h"
 
 const char *const client_class_names[CLIENT_CLASSES] = {"normal", "slave", "pubsub"};
 
@@ -106,8 +107,7 @@ char *output_limit_print(const struct config *config, bool for_file)
                                 memory_text(soft, limit->soft_bytes, for_file), limit->soft_s);
         CHECK(len < sizeof(text));
     }
-    char *copy = strdup(text);
-    CHECK(copy);
+    char *copy = must_strdup(text);
     return copy;
 }
 
@@ -166,8 +166,7 @@ bool end_words_set(char **text, const struct slice *words, int word_count,
                      whole[0] ? " " : "", end_names[i]);
     }
     free(*text);
-    *text = strdup(set ? whole : "default");
-    CHECK(*text);
+    *text = must_strdup(set ? whole : "default");
     return true;
 }
 
@@ -198,8 +197,7 @@ bool config_rename_add(struct config *config, struct slice from, struct slice to
                  CONFIG_RENAME_MAX);
         return false;
     }
-    config->renames = realloc(config->renames, len + from.len + to.len + 3);
-    CHECK(config->renames);
+    config->renames = must_realloc(config->renames, len + from.len + to.len + 3);
     sprintf(config->renames + len, "%.*s %.*s\n", (int)from.len, (const char *)from.data,
             (int)to.len, (const char *)to.data);
     return true;
@@ -232,8 +230,7 @@ bool config_user_add(struct config *config, const struct slice *words, int word_
         snprintf(err, CONFIG_ERROR_SIZE, "user takes a name and rules, without line feeds");
         return false;
     }
-    config->users = realloc(config->users, len + more);
-    CHECK(config->users);
+    config->users = must_realloc(config->users, len + more);
     for (int i = 0; i < word_count; i++) {
         if (words[i].len > 0)
             len += (size_t)sprintf(config->users + len, "%.*s\n", (int)words[i].len,
@@ -293,8 +290,7 @@ bool save_points_set(struct config *config, const struct slice *words, int word_
         return false;
     }
     free(config->save);
-    config->save = strdup(text);
-    CHECK(config->save);
+    config->save = must_strdup(text);
     config->save_given |= booting;
     return true;
 }

@@ -1,6 +1,7 @@
 #include "admin_mail.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 struct admin_request *admin_request_new(enum admin_kind kind, const struct slice *words,
                                         uint32_t word_count)
@@ -9,7 +10,7 @@ struct admin_request *admin_request_new(enum admin_kind kind, const struct slice
     for (uint32_t i = 0; i < word_count; i++)
         bytes += words[i].len;
     struct admin_request *request =
-        calloc(1, sizeof(*request) + word_count * sizeof(struct slice) + bytes);
+        reserve_calloc(1, sizeof(*request) + word_count * sizeof(struct slice) + bytes);
     if (!request)
         return NULL;
     struct slice *copies = (struct slice *)(request + 1);

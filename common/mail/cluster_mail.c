@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "metrics.h"
+#include "reserve.h"
 
 static size_t publication_bytes(const struct cluster_publication *p)
 {
@@ -13,8 +15,11 @@ void cluster_publication_post(struct mailbox *control, void (*run)(struct mail *
                               struct slice channel, struct slice message, bool sharded,
                               _Atomic(size_t) *in_flight_bytes)
 {
-    struct cluster_publication *p = malloc(sizeof(*p) + channel.len + message.len);
-    CHECK(p);
+    struct cluster_publication *p = reserve_malloc(sizeof(*p) + channel.len + message.len);
+    if (!p) { /* as when a link to another node is down */
+        metric_inc(bus_publish_drops);
+        return;
+    }
     *p = (struct cluster_publication){.mail.run = run,
                                       .sharded = sharded,
                                       .channel = slice_from(p->bytes, channel.len),

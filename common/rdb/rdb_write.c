@@ -123,7 +123,7 @@ static struct slice long_piece(const struct rdb_long_string *l, uint8_t room[RDB
 
 static bool packing_pays(const struct rdb_long_string *l)
 {
-    if (l->packed.len + 4 > l->len)
+    if (l->packed.failed || l->packed.len + 4 > l->len)
         return false;
     return l->at < TRIAL_BYTES || l->packed.len < l->at;
 }
@@ -131,6 +131,7 @@ static bool packing_pays(const struct rdb_long_string *l)
 static void long_pack(struct rdb_long_string *l, struct slice piece)
 {
     uint8_t packed[RDB_LZF_PIECE_MAX];
+    l->packed.may_fail = true; /* the string is written uncompressed then */
     outbuf_append(&l->packed, packed, rdb_lzf_pack(piece, packed));
     l->at += piece.len;
 }

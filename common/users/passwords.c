@@ -1,13 +1,17 @@
 #include "passwords.h"
-#include <openssl/evp.h>
+/* The EVP functions allocate, so that they can fail; these do not. */
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
 #include "check.h"
 
 struct password_hash password_hash_of(struct slice password)
 {
     struct password_hash hash;
-    unsigned len = 0;
-    CHECK(EVP_Digest(password.data, password.len, hash.bytes, &len, EVP_sha256(), NULL) == 1);
-    CHECK(len == sizeof(hash.bytes));
+    SHA256_CTX context;
+    _Static_assert(sizeof(hash.bytes) == SHA256_DIGEST_LENGTH, "a SHA-256 digest");
+    SHA256_Init(&context);
+    SHA256_Update(&context, password.data, password.len);
+    SHA256_Final(hash.bytes, &context);
     return hash;
 }
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "reserve.h"
 #include "rules_private.h"
 
 static void patterns_free(struct rules_patterns *patterns)
@@ -25,8 +26,7 @@ void selector_drop_channels(struct rules_selector *selector)
 /* With a zero byte behind it. */
 static uint8_t *bytes_copy(struct slice from)
 {
-    uint8_t *copy = malloc(from.len + 1);
-    CHECK(copy);
+    uint8_t *copy = must_malloc(from.len + 1);
     if (from.len > 0)
         memcpy(copy, from.data, from.len);
     copy[from.len] = '\0';
@@ -38,8 +38,7 @@ void *rules_grow(void *array, uint32_t count, size_t size)
     /* Sizes are powers of two: it grows when count is one. */
     if (count & (count - 1))
         return array;
-    void *larger = realloc(array, (count ? 2 * (size_t)count : 1) * size);
-    CHECK(larger);
+    void *larger = must_realloc(array, (count ? 2 * (size_t)count : 1) * size);
     return larger;
 }
 
@@ -138,8 +137,7 @@ void rules_drop_selectors(struct rules *rules, uint32_t keep)
 
 struct rules *rules_edit(const struct rules *from, bool open_channels)
 {
-    struct rules *rules = malloc(sizeof(*rules));
-    CHECK(rules);
+    struct rules *rules = must_malloc(sizeof(*rules));
     *rules = from ? *from : (struct rules){0};
     rules->open_channels = open_channels;
     rules->quick = (struct rules_quick){0};

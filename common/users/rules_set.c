@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "reserve.h"
 #include "rules_private.h"
 #include "words.h"
 
@@ -229,8 +230,7 @@ static enum rules_fault joined_set(struct rules *rules, const struct slice *word
     size_t len = count - 1, at = 0;
     for (uint32_t i = 0; i < count; i++)
         len += words[i].len;
-    uint8_t *joined = malloc(len);
-    CHECK(joined);
+    uint8_t *joined = must_malloc(len);
     for (uint32_t i = 0; i < count; i++) {
         if (i > 0)
             joined[at++] = ' ';

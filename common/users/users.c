@@ -1,6 +1,7 @@
 #include "users.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 #include "retired.h"
 #include "rules_private.h"
 
@@ -86,13 +87,10 @@ struct leftovers {
 
 static struct leftovers *leftovers_new(struct users *users, const struct users *successor)
 {
-    struct leftovers *left = malloc(sizeof(*left));
-    CHECK(left);
+    struct leftovers *left = must_malloc(sizeof(*left));
     *left = (struct leftovers){.users = users,
-                               .rules = malloc(users->row_count * sizeof(*left->rules)),
-                               .names = malloc(users->row_count * sizeof(*left->names))};
-    CHECK(left->rules);
-    CHECK(left->names);
+                               .rules = must_malloc(users->row_count * sizeof(*left->rules)),
+                               .names = must_malloc(users->row_count * sizeof(*left->names))};
     for (uint32_t i = 0; i < users->row_count; i++) {
         const struct users_row *row = &users->rows[i], none = {0};
         const struct users_row *next =
@@ -147,11 +145,9 @@ struct rules *users_default_rules(struct slice password)
 
 static struct users *users_copy(const struct users *from, uint32_t rows)
 {
-    struct users *users = calloc(1, sizeof(*users) + rows * sizeof(users->rows[0]));
-    CHECK(users);
+    struct users *users = must_calloc(1, sizeof(*users) + rows * sizeof(users->rows[0]));
     users->row_count = rows;
-    users->by_name = malloc(rows * sizeof(*users->by_name));
-    CHECK(users->by_name);
+    users->by_name = must_malloc(rows * sizeof(*users->by_name));
     if (!from)
         return users;
     users->count = from->count;
@@ -206,8 +202,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         return false;
     }
     struct users *users = *draft;
-    uint8_t *copy = malloc(name.len + 1);
-    CHECK(copy);
+    uint8_t *copy = must_malloc(name.len + 1);
     if (name.len > 0)
         memcpy(copy, name.data, name.len);
     copy[name.len] = '\0';

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 #include "rules_private.h"
 #include "text.h"
 
@@ -78,8 +79,7 @@ static bool has_user(const struct users_file *file, struct slice name)
 
 static void row_add(struct users_file *file, struct slice name, struct rules *rules, unsigned line)
 {
-    uint8_t *copy = malloc(name.len);
-    CHECK(copy);
+    uint8_t *copy = must_malloc(name.len);
     memcpy(copy, name.data, name.len);
     file->rows = rules_grow(file->rows, file->count, sizeof(*file->rows));
     file->rows[file->count++] = (struct users_file_row){slice_from(copy, name.len), rules, line};
@@ -257,8 +257,7 @@ char *users_file_print_words(const struct users_file *file, struct slice default
 
 char *users_print_words(const struct users *users, struct slice default_password)
 {
-    struct users_file file = {.rows = calloc(users->count, sizeof(*file.rows))};
-    CHECK(file.rows);
+    struct users_file file = {.rows = must_calloc(users->count, sizeof(*file.rows))};
     for (uint32_t i = 0; i < users->count; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
         struct rules *rules = (struct rules *)(uintptr_t)row->rules; /* which stay as they are */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "exec_worker.h"
+#include "reserve.h"
 #include "spin.h"
 
 #define ALIKE_MS 60000
@@ -93,8 +94,7 @@ static struct acl_entry *entry_new(const struct call *c, struct slice object, st
 {
     object = cut(object);
     user = cut(user);
-    struct acl_entry *e = calloc(1, sizeof(*e) + object.len + user.len);
-    CHECK(e);
+    struct acl_entry *e = must_calloc(1, sizeof(*e) + object.len + user.len);
     atomic_init(&e->references, 1);
     e->count = 1;
     e->time_ms = c->worker->now_ms;
@@ -195,8 +195,7 @@ void acl_log_reply(struct call *c, uint64_t most)
     spin_lock(&log->lock);
     uint64_t room = most < log->len ? most : log->len, count = 0;
     spin_unlock(&log->lock);
-    struct acl_entry **entries = malloc((room + 1) * sizeof(struct acl_entry *));
-    CHECK(entries);
+    struct acl_entry **entries = must_malloc((room + 1) * sizeof(struct acl_entry *));
     spin_lock(&log->lock);
     for (struct acl_entry *e = log->newest; e && count < room; e = e->older) {
         atomic_fetch_add_explicit(&e->references, 1, memory_order_relaxed);

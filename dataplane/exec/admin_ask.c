@@ -8,6 +8,7 @@
 #include "follow_users.h"
 #include "latency.h"
 #include "redirect.h"
+#include "reserve.h"
 #include "session.h"
 #include "tracking.h"
 #include "slot_stats.h"
@@ -77,8 +78,7 @@ static bool counts_later(enum admin_kind kind)
 static void ask_account(struct worker *w, struct session *s, const struct admin_request *request)
 {
     bool sets = request->kind == ADMIN_CONFIG_SET;
-    struct slice *argv = malloc((2 + request->word_count) * sizeof(*argv));
-    CHECK(argv);
+    struct slice *argv = must_malloc((2 + request->word_count) * sizeof(*argv));
     argv[0] = slice_str("CONFIG");
     argv[1] = slice_str(sets ? "SET" : "RESETSTAT");
     for (uint32_t i = 0; i < request->word_count; i++)
@@ -123,6 +123,13 @@ static void ask_reply_exec(struct mail *mail, void *receiver)
 static struct admin_request *ask_new(const struct call *c, enum admin_kind kind,
                                      const struct slice *words, uint32_t word_count)
 {
+    enum { COPIES = 8, UNCHECKED_BYTES = 65536 };
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < word_count; i++)
+        bytes += sizeof(words[i]) + words[i].len;
+    /* The control thread's copies (configuration, users) must not exhaust the reserve. */
+    if (bytes > UNCHECKED_BYTES && !reserve_can_map(COPIES * bytes + RESERVE_LAST_HEADROOM))
+        return NULL;
     struct admin_request *request = admin_request_new(kind, words, word_count);
     if (!request)
         return NULL;

@@ -13,6 +13,7 @@
 #include "permit.h"
 #include "redirect.h"
 #include "repl_feed.h"
+#include "reserve.h"
 #include "session.h"
 #include "stats.h"
 #include "subscribe.h"
@@ -311,6 +312,8 @@ static enum admit_result check_memory(struct call *c)
         return refuse(c, REPLY_MISCONF_AOF);
     if (flags & CMD_WRITE && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
         return hold(c);
+    if (likely_false(limits & WRITES_NO_MEMORY) && grows)
+        return refuse(c, REPLY_OOM);
     if (!(grows || may_grow) || !c->worker->config->maxmemory_bytes)
         return ADMIT_RUN;
     switch (ks_make_room(c->ks, request_bytes(c))) {
@@ -323,6 +326,20 @@ static enum admit_result check_memory(struct call *c)
     }
 }
 
+/* Tables of a command's keys, and copies of names that it subscribes to or waits for, come from the
+ * reserve if they must (reserve.h). A request whose share could exhaust that is refused before. */
+static enum admit_result check_working_memory(struct call *c)
+{
+    enum { BYTES_PER_ARGUMENT = 64, NAME_COPIES = 3, UNCHECKED_BYTES = 1 << 20 };
+    const struct session *s = c->session;
+    bool exec = c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI;
+    size_t bytes = BYTES_PER_ARGUMENT * (size_t)(exec ? s->transaction->arg_count : c->argc);
+    if (c->command->acl & (ACL_PUBSUB | ACL_BLOCKING))
+        bytes += NAME_COPIES * request_bytes(c);
+    return bytes <= UNCHECKED_BYTES || reserve_can_allocate(bytes) ? ADMIT_RUN
+                                                                   : refuse(c, REPLY_OOM);
+}
+
 bool admit_has_replicas(const struct call *c)
 {
     struct repl_shared *repl = &c->worker->node->repl;
@@ -333,7 +350,8 @@ bool admit_has_replicas(const struct call *c)
 bool admit_is_full(const struct call *c)
 {
     uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
-    return most && ks_used_bytes(c->ks->shared) > most;
+    return (most && ks_used_bytes(c->ks->shared) > most) ||
+           c->worker->write_limits & WRITES_NO_MEMORY;
 }
 
 const char *admit_within(const struct call *c, bool allows_oom)
@@ -476,6 +494,8 @@ static enum admit_result admit_primary(struct call *c)
     TRY(check_publish(c));
     if (pause_may_be(c->worker->node))
         TRY(check_pause(c));
+    if (likely_false(s->flags & (SESSION_MULTI | SESSION_QUERY_LONG)))
+        TRY(check_working_memory(c));
     return s->flags & SESSION_MULTI ? enqueue(c) : admit_long(c);
 }
 
@@ -554,6 +574,7 @@ static enum admit_result check_unusual(struct call *c)
 static enum admit_result admit_apart(struct call *c)
 {
     const struct session *s = c->session;
+    TRY(check_working_memory(c));
     enum admit_result result = s->flags & SESSION_MULTI ? enqueue(c) : admit_long(c);
     if (result == ADMIT_DONE || !(s->flags & SESSION_TRACKS))
         return result;

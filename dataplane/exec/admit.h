@@ -26,7 +26,7 @@ bool admit_reloads(struct node *node);
 
 /* As many as min-replicas-to-write says. */
 bool admit_has_replicas(const struct call *c);
-/* More is in use than maxmemory. */
+/* More is in use than maxmemory, or the kernel refuses more. */
 bool admit_is_full(const struct call *c);
 
 /* The same for a command of a script that has changed nothing so far (after that nothing may stop

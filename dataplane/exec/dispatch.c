@@ -12,6 +12,7 @@
 #include "monitor_line.h"
 #include "propagate.h"
 #include "redact.h"
+#include "reserve.h"
 #include "session.h"
 #include "slot_stats.h"
 #include "stats.h"
@@ -36,9 +37,8 @@ void command_keys_find(struct call *c, struct key room[COMMAND_KEYS_INLINE], str
     if (count <= 0)
         return; /* the handler says what is wrong with a key count */
     if (count > COMMAND_KEYS_INLINE) {
-        at = malloc((size_t)count * sizeof(*at));
-        *allocated = malloc((size_t)count * sizeof(**allocated));
-        CHECK(at && *allocated);
+        at = must_malloc((size_t)count * sizeof(*at));
+        *allocated = must_malloc((size_t)count * sizeof(**allocated));
         c->keys = *allocated;
         count = command_keys(c->command, c->argv, c->argc, at, (uint32_t)count);
     }

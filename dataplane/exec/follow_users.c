@@ -3,6 +3,7 @@
 #include "blocking.h"
 #include "check.h"
 #include "gather.h"
+#include "reserve.h"
 #include "subscribe.h"
 #include "users.h"
 
@@ -29,8 +30,7 @@ static void gather_free(struct gather *g)
 
 void clients_follow_users(struct worker *w)
 {
-    struct gather *g = calloc(1, sizeof(*g));
-    CHECK(g);
+    struct gather *g = must_calloc(1, sizeof(*g));
     *g = (struct gather){.each = follow, .free = gather_free, .gathered = gather_free};
     gather_start_unasked(g, w);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 #include "check.h"
 #include "name_key.h"
+#include "reserve.h"
 #include "rules.h"
 
 /* Open addressing over names, folded to lower case, and once more in capitals where they are short,
@@ -66,8 +67,7 @@ static void lookup_add(const struct command *cmd)
 static const char *full_name_of(const char *parent, const char *name)
 {
     size_t size = strlen(parent) + strlen(name) + 2;
-    char *text = malloc(size);
-    CHECK(text);
+    char *text = must_malloc(size);
     size_t at = strlen(parent);
     memcpy(text, parent, at);
     text[at] = '|';

@@ -6,6 +6,7 @@
 #include "exec_worker.h"
 #include "pause.h"
 #include "repl_feed.h"
+#include "reserve.h"
 #include "subscribe.h"
 #include "tracking.h"
 #include "withhold.h"
@@ -21,8 +22,9 @@ static void tell(struct worker *w, const char *class, unsigned database, struct 
     uint8_t room[CHANNEL_INLINE], *channel = room;
     size_t prefix_len = strlen(prefix), len = prefix_len + name.len;
     if (len > sizeof(room)) {
-        channel = malloc(len);
-        CHECK(channel);
+        channel = reserve_malloc(len);
+        if (!channel)
+            return; /* a key name of megabytes: events are not guaranteed */
     }
     memcpy(channel, prefix, prefix_len);
     if (name.len > 0)

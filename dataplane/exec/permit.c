@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "handler.h"
+#include "reserve.h"
 
 /* The keys of a command, found when the first selector asks for them. */
 struct asked {
@@ -27,10 +28,8 @@ static void find_keys(struct asked *a)
     if (count <= 0)
         return; /* the handler says what is wrong with a key count */
     if (count > COMMAND_KEYS_INLINE) {
-        a->at = malloc((size_t)count * sizeof(*a->at));
-        a->flags = malloc((size_t)count * sizeof(*a->flags));
-        CHECK(a->at);
-        CHECK(a->flags);
+        a->at = must_malloc((size_t)count * sizeof(*a->at));
+        a->flags = must_malloc((size_t)count * sizeof(*a->flags));
         command_keys(a->command, a->argv, a->argc, a->at, (uint32_t)count);
     }
     a->key_count = (uint32_t)count;

@@ -1,6 +1,7 @@
 #include "propagate.h"
 #include <stdlib.h>
 #include "block_wait.h"
+#include "reserve.h"
 #include "session.h"
 #include "handler.h"
 
@@ -27,8 +28,7 @@ void call_says_with(struct call *c, const struct say_word *words, uint32_t count
     if (!repl_is_on(c->worker))
         return;
     if (c->argc > SAY_INLINE) {
-        argv = malloc(c->argc * sizeof(*argv));
-        CHECK(argv);
+        argv = must_malloc(c->argc * sizeof(*argv));
     }
     memcpy(argv, c->argv, c->argc * sizeof(*argv));
     for (uint32_t i = 0; i < count; i++)
@@ -60,9 +60,14 @@ void call_handle_logged(struct call *c)
     if (outer && c->paced)
         repl_pace(w, pace, c);
     repl_runs(w, c->database, c->command->flags & CMD_WRITE);
+    uint32_t oom_count = reply_oom_count;
     c->command->handler(c);
     if (likely_false(c->verdict == CALL_GOES_ON))
         return; /* work_take_over() */
+    /* It ran out of memory half-way and has not said how far it came: a replica would do more. */
+    if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed &&
+        !w->repl->unit.told)
+        w->repl->unit.lost = true;
     repl_ran(w, c->argv, c->argc);
     if (outer)
         call_log_end(c);

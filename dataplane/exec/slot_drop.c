@@ -5,6 +5,7 @@
 #include "keyhash.h"
 #include "keyspace.h"
 #include "repl_feed.h"
+#include "reserve.h"
 #include "tracking.h"
 
 #define PIECE_KEYS 64
@@ -70,8 +71,7 @@ static void drop_granted(void *arg)
 static bool drop_all(struct slot_drop *d, struct ks *ks)
 {
     if (!d->claim) {
-        d->claim = claim_new(1);
-        CHECK(d->claim);
+        MUST(d->claim = claim_new(1));
         claim_add_all(d->claim, true);
         if (!ks_claim(ks, d->claim, drop_granted, d))
             return true;
@@ -104,8 +104,7 @@ static void drop_run(struct mail *mail, void *receiver)
 
 void slot_drop_order(struct worker *w, unsigned slot)
 {
-    struct slot_drop *d = calloc(1, sizeof(*d));
-    CHECK(d);
+    struct slot_drop *d = must_calloc(1, sizeof(*d));
     d->mail.run = drop_run;
     d->slot = slot;
     d->worker = w;

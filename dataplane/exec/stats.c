@@ -3,6 +3,7 @@
 #include "check.h"
 #include "clock.h"
 #include "exec_worker.h"
+#include "reserve.h"
 
 /* Where sums count from, by command id; and by an lcore's row of an error code, the last for those
  * without one. w: command_stats_reset(), r: any. */
@@ -13,8 +14,7 @@ static _Atomic(uint64_t) errors_base[LCORES_MAX][ERROR_COUNTS_MAX + 1];
 struct command_stats *command_stats_new(void)
 {
     CHECK(command_id_count() <= COMMAND_IDS_MAX);
-    struct command_stats *stats = calloc(command_id_count(), sizeof(*stats));
-    CHECK(stats);
+    struct command_stats *stats = must_calloc(command_id_count(), sizeof(*stats));
     return stats;
 }
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "reserve.h"
 
 struct withheld_message {
     struct withheld_message *next;
@@ -20,10 +21,13 @@ static struct slice copied(uint8_t *to, struct slice from)
 void withheld_add(struct withheld *h, const struct publication *pub, bool own)
 {
     struct withheld_message *m = malloc(sizeof(*m) + pub->channel.len + pub->message.len);
-    CHECK(m);
-    *m = (struct withheld_message){.own = own, .pub.sharded = pub->sharded};
+    bool lost = !m;
+    if (lost)
+        m = must_malloc(sizeof(*m) + pub->channel.len);
+    *m = (struct withheld_message){
+        .own = own || lost, .pub.sharded = pub->sharded, .pub.lost = lost};
     m->pub.channel = copied(m->bytes, pub->channel);
-    m->pub.message = copied(m->bytes + pub->channel.len, pub->message);
+    m->pub.message = copied(m->bytes + pub->channel.len, lost ? slice_str("") : pub->message);
     if (h->last)
         h->last->next = m;
     else

@@ -7,6 +7,7 @@
 #include "follower_private.h"
 #include "metrics.h"
 #include "numbers.h"
+#include "reserve.h"
 #include "session.h"
 
 #define ACK_US 1000000
@@ -102,8 +103,7 @@ static void early_keep(struct follower *f, struct slice unused)
 {
     if (unused.len == 0)
         return;
-    f->early = malloc(unused.len);
-    CHECK(f->early);
+    f->early = must_malloc(unused.len);
     memcpy(f->early, unused.data, unused.len);
     f->early_len = unused.len;
 }

@@ -102,6 +102,11 @@ static bool has_succeeded(struct follower *f, const struct command *command)
     if (likely_true(!failed))
         return true;
     metric_inc(primary_commands_refused);
+    if (reply_oom_count != f->oom_count) { /* a part of it may be done: it cannot come again */
+        follower_fail(f, FOLLOWER_LOST, "out of memory in the primary's command '%s'",
+                      command->full_name);
+        return false;
+    }
     if (!may_differ(f)) {
         /* Others of a transaction were executed: it cannot come again. */
         follower_fail(f, command->flags & CMD_EXEC ? FOLLOWER_SPOILT : FOLLOWER_STUCK,
@@ -142,6 +147,17 @@ static void command_done(struct follower *f, size_t end)
     f->applied_database = database;
 }
 
+/* Data must not fill the reserve (lcore/low_memory.h). Returns false if the link ends for that. */
+static bool has_memory_for(struct follower *f, const struct command *command)
+{
+    if (likely_true(!(f->worker->write_limits & WRITES_NO_MEMORY)) || !command ||
+        !(command->flags & CMD_DENYOOM))
+        return true;
+    follower_fail(f, FOLLOWER_STUCK, "no memory for the primary's command '%s'",
+                  command->full_name);
+    return false;
+}
+
 /* False: the burst ends here. */
 static bool execute(struct follower *f, const struct follower_command *item)
 {
@@ -156,6 +172,9 @@ static bool execute(struct follower *f, const struct follower_command *item)
     case INSPECTED_RUN:
         break;
     }
+    if (!has_memory_for(f, item->hint.command))
+        return false;
+    f->oom_count = reply_oom_count;
     s->flags &= ~(uint32_t)SESSION_QUERY_LONG;
     if (item->end - f->next > LONG_BYTES)
         s->flags |= SESSION_QUERY_LONG;

@@ -39,6 +39,7 @@ struct follower {
     size_t next;                   /* where the next command begins */
     size_t running_end;            /* of the one that runs in pieces; 0: none does */
     const struct command *running; /* that one; NULL: FUNCTION */
+    uint32_t oom_count;            /* reply_oom_count before the last command began */
     struct resp_parser parser;
     bool whole;     /* a command that is complete waits in bytes: no more are taken */
     bool has_times; /* what is not applied yet has expiry times that count from now */

@@ -1,6 +1,7 @@
 #include "bigstr.h"
 #include "ks_internal.h"
 #include "plain.h"
+#include "reserve.h"
 
 static bool entry_permitted(struct ks *ks)
 {
@@ -145,9 +146,9 @@ struct entry *entry_with_expiry(struct ks *ks, const struct entry *e, int64_t ex
 struct entry *ks_entry_again(struct ks *ks, const struct entry *old, uint32_t state, void *object)
 {
     struct bigstr *big = entry_big(old);
-    CHECK(stock_promise(&ks->p->stock));
-    struct entry *e =
-        entry_after(ks, old, state, entry_expiry_ms(old), big ? bigstr_get(big) : object);
-    CHECK(e);
+    void *value = big ? bigstr_get(big) : object;
+    struct entry *e = NULL;
+    MUST(stock_promise(&ks->p->stock) &&
+         (e = entry_after(ks, old, state, entry_expiry_ms(old), value)));
     return e;
 }

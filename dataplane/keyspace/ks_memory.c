@@ -4,6 +4,7 @@
 #include "check.h"
 #include "hot.h"
 #include "metrics.h"
+#include "reserve.h"
 
 #define STEPS (KS_MEM_SMALL_MAX / 8 + 1)
 
@@ -11,6 +12,7 @@
 struct ks_mem_step ks_mem_steps[STEPS];
 static uint16_t class_bytes[KS_MEM_CLASSES];
 _Thread_local struct ks_mem_shelf *ks_mem_shelves;
+_Alignas(CACHE_LINE) _Atomic(uint32_t) ks_mem_refused;
 
 /* usable(): what the heap gives for a size. For the first keyspace: others are made while lcores
  * run. */
@@ -49,6 +51,15 @@ void ks_mem_attach(unsigned index)
 }
 
 void ks_mem_attach_bulk(unsigned turn)
+{
+}
+
+bool ks_mem_has_room(unsigned index, size_t bytes)
+{
+    return true;
+}
+
+void ks_mem_attach_reserve(void)
 {
 }
 
@@ -173,6 +184,7 @@ static struct {
     extent_hooks_t *plain, hooks;
     /* 0 and NULL: none yet; they outlive their lcore, the next takes them up. */
     unsigned made[LCORES_MAX];
+    _Atomic(unsigned) reserve; /* shared by the lcores whose own arena is exhausted */
     struct ks_mem_shelf *shelves[LCORES_MAX];
     _Atomic(unsigned) lcores; /* one above the highest index */
 } arenas = {.lock = PTHREAD_MUTEX_INITIALIZER};
@@ -190,6 +202,11 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
     bool grown = size > HUGE_PAGE; /* only the first ones are not */
     if (grown && !address && alignment < HUGE_PAGE)
         alignment = HUGE_PAGE;
+    bool reserve = arena == atomic_load_explicit(&arenas.reserve, memory_order_relaxed);
+    if (!reserve_can_map(size + (reserve ? RESERVE_LAST_HEADROOM : RESERVE_DATA_HEADROOM))) {
+        atomic_fetch_add_explicit(&ks_mem_refused, 1, memory_order_relaxed);
+        return NULL;
+    }
     void *extent = arenas.plain->alloc(hooks, address, size, alignment, zero, commit, arena);
     if (extent && (in_bulk || grown))
         (void)madvise(extent, size, MADV_HUGEPAGE);
@@ -252,6 +269,8 @@ static void arena_take(unsigned index)
     pthread_mutex_lock(&arenas.lock);
     if (arenas.made[index] == 0)
         arenas.made[index] = arena_make();
+    if (arenas.reserve == 0) /* now, since an arena needs memory itself */
+        arenas.reserve = arena_make();
     unsigned arena = arenas.made[index];
     pthread_mutex_unlock(&arenas.lock);
     if (arena != 0)
@@ -262,6 +281,8 @@ void ks_mem_attach(unsigned index)
 {
     CHECK(index < LCORES_MAX);
     arena_take(index);
+    /* Blocks of the reserve that the thread has cached must not end up in the data set. */
+    (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0);
     if (malloc_is_ours && !arenas.shelves[index])
         arenas.shelves[index] = calloc(KS_MEM_CLASSES, sizeof(struct ks_mem_shelf));
     ks_mem_shelves = arenas.shelves[index];
@@ -277,6 +298,50 @@ void ks_mem_attach_bulk(unsigned turn)
     unsigned lcores = atomic_load_explicit(&arenas.lcores, memory_order_relaxed);
     in_bulk = true;
     arena_take(lcores > 0 ? turn % lcores : 0);
+}
+
+#define PROBE_BYTES ((size_t)64 << 10)
+
+/* In blocks, since a few live objects can leave an almost empty arena without one large hole. */
+static bool arena_has_room(unsigned arena, size_t bytes)
+{
+    int flags = MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE;
+    void **taken = NULL, **block;
+    size_t found = 0;
+    for (; found < bytes && (block = mallocx(PROBE_BYTES, flags)); found += PROBE_BYTES) {
+        *block = taken;
+        taken = block;
+    }
+    while ((block = taken)) {
+        taken = *block;
+        dallocx(block, flags);
+    }
+    return found >= bytes;
+}
+
+static void arena_purge(unsigned arena)
+{
+    char name[64];
+    snprintf(name, sizeof(name), "arena.%u.purge", arena);
+    (void)mallctl(name, NULL, NULL, NULL, 0);
+}
+
+bool ks_mem_has_room(unsigned index, size_t bytes)
+{
+    if (arena_has_room(arenas.made[index], bytes))
+        return true;
+    /* jemalloc merges the free pages of small objects only when it purges them. */
+    (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0);
+    arena_purge(arenas.made[index]);
+    arena_purge(arenas.reserve);
+    return arena_has_room(arenas.made[index], bytes);
+}
+
+void ks_mem_attach_reserve(void)
+{
+    unsigned arena = arenas.reserve;
+    (void)mallctl("thread.arena", NULL, NULL, &arena, sizeof(arena));
+    ks_mem_shelves = NULL; /* what is freed goes back to the arena, where the probe sees it */
 }
 
 static void shelf_fill(struct ks_mem_shelf *s, size_t bytes)

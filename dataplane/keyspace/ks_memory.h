@@ -3,6 +3,8 @@
  *
  * Any thread; each lcore's allocations come from an arena of its own (ks_mem_attach). */
 #pragma once
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"
@@ -18,6 +20,19 @@ void ks_mem_attach(unsigned index);
  * transparent huge pages from the first byte on, where the kernel gives them: page faults are half
  * of its time otherwise. */
 void ks_mem_attach_bulk(unsigned turn);
+
+/* An lcore's arena leaves RESERVE_DATA_HEADROOM to the rest of the process (common/reserve.h).
+ * Returns how often an arena was not allowed to grow. Relaxed: it only prompts a probe. */
+extern _Atomic(uint32_t) ks_mem_refused;
+static inline uint32_t ks_mem_refusals(void)
+{
+    return atomic_load_explicit(&ks_mem_refused, memory_order_relaxed);
+}
+/* Returns true if lcore index's arena has this many bytes free, or can get them. It gives the
+ * arena's unused pages back before it says no, which may take milliseconds. */
+bool ks_mem_has_room(unsigned index, size_t bytes);
+/* The calling thread allocates from the reserve arena, until its next ks_mem_attach(). */
+void ks_mem_attach_reserve(void);
 
 /* 8-byte aligned, from 16 bytes on 16-byte; not zeroed; NULL when there is none. */
 void *ks_mem_alloc(size_t size);

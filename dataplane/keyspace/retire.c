@@ -5,6 +5,7 @@
 #include "bucket.h"
 #include "ks_internal.h"
 #include "qsbr.h"
+#include "reserve.h"
 
 #define BATCH_ITEMS 512
 /* A batch goes at the end of a round: soon, so that what it frees is still in the cache when the
@@ -46,7 +47,7 @@ bool retire_init(struct retire *retire)
 bool retire_refill(struct retire *retire)
 {
     while (retire->spare_count < RETIRE_SPARE_KEPT) {
-        struct retire_batch *batch = malloc(sizeof(*batch));
+        struct retire_batch *batch = reserve_malloc(sizeof(*batch));
         if (!batch)
             break;
         batch->next = retire->spare;

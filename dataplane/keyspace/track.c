@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include "ks_internal.h"
+#include "reserve.h"
 
 /* Which lcores have clients that keep the key in caches of their own. Who they are stands in tables
  * of those lcores (session/tracking.h). */
@@ -31,8 +32,7 @@ static struct chain_table *table_make(struct keyspace *k, uint16_t slot)
     struct slot_write *write = &k->writes[slot];
     if (write->tracked)
         return write->tracked;
-    write->tracked = calloc(1, sizeof(*write->tracked));
-    CHECK(write->tracked);
+    write->tracked = must_calloc(1, sizeof(*write->tracked));
     write->heard |= HEARD_TRACKED;
     bitmap_set(k->tracked, slot);
     return write->tracked;
@@ -51,14 +51,13 @@ static void table_free_empty(struct keyspace *k, uint16_t slot)
 
 static struct tracked *tracked_add(struct keyspace *k, struct chain_table *t, const struct key *key)
 {
-    struct tracked *x = malloc(sizeof(*x) + key->name.len);
-    CHECK(x);
+    struct tracked *x = must_malloc(sizeof(*x) + key->name.len);
     x->node.hash = key->hash;
     x->lcores = 0;
     x->len = key->name.len;
     if (x->len > 0)
         memcpy(x->name, key->name.data, x->len);
-    CHECK(chain_table_add(t, &x->node));
+    MUST(chain_table_add(t, &x->node));
     atomic_fetch_add_explicit(&k->tracked_count, 1, memory_order_relaxed);
     return x;
 }

@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include "ks_internal.h"
+#include "reserve.h"
 
 /* Queues of a slot in a hash table of its own, which is there while somebody waits and which its
  * lock holder alone looks into. FLUSHALL looks at the pointer only, as at the watches. */
@@ -142,8 +143,8 @@ bool ks_wait_move(struct ks *ks, uint16_t from, const struct key *key, enum obj_
     ks_wait_remove(ks, from, w);
     ks_unlock(ks, from);
     ks_lock(ks, key->slot);
-    struct ks_wait_queue *q = queue_make(ks->shared, key, type);
-    CHECK(q);
+    struct ks_wait_queue *q;
+    MUST(q = queue_make(ks->shared, key, type));
     bool first = q->swaps != ks->shared->swaps;
     q->swaps = ks->shared->swaps;
     q->mixed |= q->sequence > w->sequence;

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include "hot.h"
 #include "ks_internal.h"
+#include "reserve.h"
 
 /* The table hangs off the slot's writer line while anybody watches a key of it, and changes under
  * the slot's lock only; FLUSHALL looks at the pointer without the lock, after watch_count: a
@@ -31,8 +32,7 @@ static void table_add(struct keyspace *k, struct ks_watch *w)
 {
     struct chain_table *t = table_of(k, w->slot);
     if (!t) {
-        t = calloc(1, sizeof(*t));
-        CHECK(t);
+        t = must_calloc(1, sizeof(*t));
         atomic_store_explicit(&k->writes[w->slot].watches, t, memory_order_relaxed);
         k->writes[w->slot].heard |= HEARD_WATCHES;
     }
@@ -43,7 +43,7 @@ static void table_add(struct keyspace *k, struct ks_watch *w)
     if (w->prev)
         w->prev->next = w;
     else
-        CHECK(chain_table_add(t, &w->node));
+        MUST(chain_table_add(t, &w->node));
 }
 
 static void table_remove(struct keyspace *k, struct ks_watch *w)
@@ -57,7 +57,7 @@ static void table_remove(struct keyspace *k, struct ks_watch *w)
         return;
     }
     if (w->next)
-        CHECK(chain_table_add(t, &w->next->node));
+        MUST(chain_table_add(t, &w->next->node));
     chain_table_remove(t, &w->node);
     if (t->count > 0)
         return;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "reserve.h"
 
 _Static_assert(FLOATING_MAX == FLOATING_IP_MAX, "the configuration's bound is the network's");
 
@@ -79,8 +80,7 @@ static void use_all(struct mail *mail, void *worker)
 
 static void post(struct lcore *l, void (*run)(struct mail *mail, void *worker))
 {
-    struct mail *mail = malloc(sizeof(*mail));
-    CHECK(mail);
+    struct mail *mail = must_malloc(sizeof(*mail));
     mail->run = run;
     mail_post(&l->worker.mailbox, mail);
 }

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "flow.h"
+#include "low_memory.h"
 #include "netif.h"
 #include "tcp.h"
 #include "session_queue.h"
@@ -57,6 +58,7 @@ struct lcore {
     struct bus_links *bus;            /* session/bus_link.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
+    struct low_memory low_memory;
     uint64_t cron_due_us;
     bool cron_goes_on; /* with the sessions of this background round */
     uint64_t wall_read_us;

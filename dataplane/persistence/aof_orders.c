@@ -11,6 +11,7 @@
 #include "clock.h"
 #include "log.h"
 #include "repl_log.h"
+#include "reserve.h"
 
 struct cut {
     struct mail mail; /* first */
@@ -172,8 +173,7 @@ static void base_done_run(struct mail *mail, void *receiver)
 
 void aof_cut(struct aof *a, const struct chain_reader *log, uint64_t restarts, uint16_t database)
 {
-    struct cut *cut = calloc(1, sizeof(*cut));
-    CHECK(cut);
+    struct cut *cut = must_calloc(1, sizeof(*cut));
     *cut = (struct cut){.mail.run = cut_run,
                         .log = *log,
                         .restarts = restarts,
@@ -187,8 +187,7 @@ void aof_cut(struct aof *a, const struct chain_reader *log, uint64_t restarts, u
 
 void aof_base_done(struct aof *a, enum aof_outcome outcome)
 {
-    struct base_done *done = calloc(1, sizeof(*done));
-    CHECK(done);
+    struct base_done *done = must_calloc(1, sizeof(*done));
     *done = (struct base_done){.mail.run = base_done_run, .outcome = outcome};
     mail_post(&a->orders, &done->mail);
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "functions.h"
+#include "reserve.h"
 #include "tracking.h"
 #include "visit.h"
 
@@ -64,8 +65,7 @@ static void still(void *arg, uint64_t log_end)
 
 void load_place(struct worker *w, struct load_result *result, write_still_fn placed, void *arg)
 {
-    struct placing *p = malloc(sizeof(*p));
-    CHECK(p);
+    struct placing *p = must_malloc(sizeof(*p));
     *p = (struct placing){.worker = w, .result = result, .placed = placed, .arg = arg};
     p->barrier = write_barrier_alone_begin(w, still, p);
 }
@@ -104,8 +104,7 @@ static void old_stands(void *arg, uint64_t log_end)
 
 void load_drop_old(struct worker *w, write_still_fn dropped, void *arg)
 {
-    struct dropping *d = malloc(sizeof(*d));
-    CHECK(d);
+    struct dropping *d = must_malloc(sizeof(*d));
     *d = (struct dropping){.worker = w, .dropped = dropped, .arg = arg};
     d->barrier = write_barrier_alone_begin(w, old_stands, d);
 }

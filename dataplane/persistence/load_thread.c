@@ -14,6 +14,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "qsbr.h"
+#include "reserve.h"
 
 #define TELL_US 5000000 /* between two lines in the log */
 #define RECLAIM_BUDGET 4096
@@ -153,12 +154,11 @@ static void load_begin(struct load *l)
     const struct config *config = config_get();
     int policy = config->maxmemory_policy;
     if (!l->options.check_only) {
-        struct keyspace *k = keyspace_new(object_ops, ks_databases_wanted(config));
-        CHECK(k);
+        struct keyspace *k;
+        MUST(k = keyspace_new(object_ops, ks_databases_wanted(config)));
         if (l->options.place_of)
             ks_lay_as(k, l->options.place_of);
-        l->ks = ks_new(k, 0, (uint64_t)clock_now_us());
-        CHECK(l->ks);
+        MUST(l->ks = ks_new(k, 0, (uint64_t)clock_now_us()));
         l->ks->now_ms = clock_wall_refresh_ms();
     }
     struct rdb_load_options options = {

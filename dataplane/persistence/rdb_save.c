@@ -100,12 +100,27 @@ static bool has_data_set(const struct worker *w)
     return !load_state_empty(load_state_get(&w->node->load));
 }
 
-static bool save_start(struct worker *w, bool last, void (*done)(void *arg, bool ok), void *arg)
+static enum save_start start_failed(struct worker *w)
 {
     struct rdb_saves *s = saves_of(w);
-    if (!has_data_set(w) || snapshot_runs(w->node) ||
+    log_warning("Can't save in background: no memory for the snapshot or for its thread");
+    atomic_store_explicit(&s->began_us, w->now_us, memory_order_relaxed);
+    atomic_store_explicit(&s->failed, true, memory_order_release);
+    return SAVE_FAILED;
+}
+
+static bool save_must_wait(const struct worker *w, bool last)
+{
+    return !has_data_set(w) || snapshot_runs(w->node) || (!last && rdb_last_save_runs(w->node));
+}
+
+static enum save_start save_start(struct worker *w, bool last, void (*done)(void *arg, bool ok),
+                                  void *arg)
+{
+    struct rdb_saves *s = saves_of(w);
+    if (save_must_wait(w, last) ||
         atomic_exchange_explicit(&s->running, true, memory_order_acquire))
-        return false;
+        return SAVE_LATER;
     struct save *save = calloc(1, sizeof(*save));
     if (save) {
         *save = (struct save){.worker = w, .done = done, .arg = arg};
@@ -120,15 +135,16 @@ static bool save_start(struct worker *w, bool last, void (*done)(void *arg, bool
         if (save && save->writer)
             rdb_writer_thread_cancel(save->writer);
         free(save);
+        enum save_start result = save_must_wait(w, last) ? SAVE_LATER : start_failed(w);
         atomic_store_explicit(&s->running, false, memory_order_release);
-        return false;
+        return result;
     }
     atomic_store_explicit(&s->began_us, w->now_us, memory_order_relaxed);
     log_notice("Background saving started");
-    return true;
+    return SAVE_STARTED;
 }
 
-bool rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg)
+enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg)
 {
     return save_start(w, false, done, arg);
 }
@@ -168,6 +184,8 @@ static void limits_follow(struct worker *w)
 {
     bool refused = atomic_load_explicit(&saves_of(w)->failed, memory_order_acquire) &&
                    w->config->stop_writes_on_bgsave_error && w->config->save[0] && w->ks->master;
+    if (w->write_limits & WRITES_NO_MEMORY)
+        refused = false; /* only deletions pass anyway, and the next save may depend on them */
     w->write_limits =
         (uint8_t)((w->write_limits & ~WRITES_REFUSED) | (refused ? WRITES_REFUSED : 0));
 }
@@ -182,7 +200,7 @@ void rdb_save_cron(struct worker *w)
         snapshot_runs(w->node))
         return;
     if (atomic_load_explicit(&s->scheduled, memory_order_relaxed)) {
-        if (rdb_save_start(w, NULL, NULL))
+        if (rdb_save_start(w, NULL, NULL) != SAVE_LATER)
             atomic_store_explicit(&s->scheduled, false, memory_order_relaxed);
         return;
     }
@@ -240,7 +258,7 @@ static void last_try(struct mail *mail, void *receiver)
 {
     struct last_save *last = container_from(mail, struct last_save, mail);
     struct worker *w = receiver;
-    if (save_start(w, true, on_last_saved, last))
+    if (save_start(w, true, on_last_saved, last) == SAVE_STARTED)
         return;
     if (!snapshot_runs(w->node) &&
         !atomic_load_explicit(&saves_of(w)->running, memory_order_acquire)) {

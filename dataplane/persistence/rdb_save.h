@@ -32,8 +32,13 @@ struct rdb_saves *rdb_saves_new(void);
 void rdb_saves_free(struct rdb_saves *s);
 
 /* On w's lcore. done, which may be NULL, is called there once the file is in its place or nothing
- * has changed. False: a snapshot is being taken already, or no memory; done is not called. */
-bool rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg);
+ * has changed. It is called only for SAVE_STARTED. */
+enum save_start {
+    SAVE_STARTED,
+    SAVE_LATER,  /* another snapshot or the first load is running */
+    SAVE_FAILED, /* no memory or no thread: logged, and counted as a failed save */
+};
+enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg);
 /* When the data set was last in a file, or the node's start. */
 int64_t rdb_last_save_ms(const struct node *node);
 /* What is there is what the file has: it was loaded. */

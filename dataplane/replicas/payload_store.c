@@ -5,6 +5,7 @@
 #include <unistd.h>
 #include "beside.h"
 #include "check.h"
+#include "reserve.h"
 
 #define COPY_BYTES (256 * 1024)
 
@@ -34,8 +35,7 @@ static bool write_all(int file, const uint8_t *data, size_t len)
 
 static bool copy(int from, int file)
 {
-    uint8_t *buffer = malloc(COPY_BYTES);
-    CHECK(buffer);
+    uint8_t *buffer = must_malloc(COPY_BYTES);
     ssize_t len;
     bool good = true;
     while (good && (len = read(from, buffer, COPY_BYTES)) != 0) {
@@ -72,8 +72,7 @@ struct payload_store *payload_store_new(int from, struct mailbox *mailbox,
                                         void (*ended)(void *arg, struct payload_store *s),
                                         void *arg)
 {
-    struct payload_store *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    struct payload_store *s = must_calloc(1, sizeof(*s));
     *s = (struct payload_store){
         .mail.run = on_ended, .mailbox = mailbox, .from = from, .ended = ended, .arg = arg};
     if (beside_start(NULL, store_main, s))

@@ -11,6 +11,7 @@
 #include "replica_limits.h"
 #include "repl_log.h"
 #include "replicas_worker.h"
+#include "reserve.h"
 #include "subscribe.h"
 #include "tracking.h"
 
@@ -345,8 +346,8 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
         return;
     if (id[0] != '\0' && log_is_strange(link, offset))
         id = REPL_ID_NONE;
-    struct replica_seat *seat = replica_seat_new();
-    CHECK(seat);
+    struct replica_seat *seat;
+    MUST(seat = replica_seat_new());
     CHECK(link->phase == REPLICA_PHASE_KNOWN && !link->seat);
     seat->lcore = &s->worker->mailbox;
     seat->lcore_run = seat_run;
@@ -365,6 +366,7 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     tracking_end(s);
     monitor_remove(s);
     s->flags |= SESSION_REPLICA;
+    s->stream->out.may_fail = false; /* it gets references, and only a window of them */
     session_reply_mode_apply(s);
     seat_mail_post_control(&seat->ask);
 }

@@ -8,6 +8,7 @@
 #include "repl_log.h"
 #include "replica_mail.h"
 #include "replica_spool.h"
+#include "reserve.h"
 #include "snapshot.h"
 
 struct snapshot_order {
@@ -22,8 +23,7 @@ struct snapshot_order {
 
 static struct snapshot_news *news_new(const struct snapshot_order *order, enum snapshot_stage stage)
 {
-    struct snapshot_news *news = calloc(1, sizeof(*news));
-    CHECK(news);
+    struct snapshot_news *news = must_calloc(1, sizeof(*news));
     news->mail.run = order->news_run;
     news->stage = stage;
     return news;
@@ -88,8 +88,7 @@ static void order_run(struct mail *mail, void *worker)
 void replica_snapshot_order(struct worker *w, const char *replid, bool file,
                             void (*news_run)(struct mail *mail, void *control))
 {
-    struct snapshot_order *order = calloc(1, sizeof(*order));
-    CHECK(order);
+    struct snapshot_order *order = must_calloc(1, sizeof(*order));
     order->mail.run = order_run;
     order->worker = w;
     order->news_run = news_run;
@@ -118,8 +117,7 @@ static void off_run(struct mail *mail, void *worker)
 
 void replica_log_off_order(struct worker *w)
 {
-    struct mail *mail = calloc(1, sizeof(*mail));
-    CHECK(mail);
+    struct mail *mail = must_calloc(1, sizeof(*mail));
     mail->run = off_run;
     mail_post(&w->mailbox, mail);
 }

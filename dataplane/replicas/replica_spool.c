@@ -10,6 +10,7 @@
 #include "log.h"
 #include "replica_mail.h"
 #include "replicas_worker.h"
+#include "reserve.h"
 
 #define BLOCK_BYTES 65520
 #define AHEAD_BYTES (4u << 20) /* of the slowest replica */
@@ -130,8 +131,7 @@ static void *spool_main(void *arg)
 
 struct replica_spool *replica_spool_start(struct node *node, const struct chain_reader *payload)
 {
-    struct replica_spool *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    struct replica_spool *s = must_calloc(1, sizeof(*s));
     s->node = node;
     s->payload = *payload;
     s->fd = file_open();

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
+#include "reserve.h"
 
 struct role_change {
     struct mail mail; /* first */
@@ -24,8 +25,7 @@ static void change(void *arg, uint64_t log_end)
 {
     struct role_change *c = arg;
     struct node *node = c->worker->node;
-    struct role_news *news = calloc(1, sizeof(*news));
-    CHECK(news);
+    struct role_news *news = must_calloc(1, sizeof(*news));
     *news = (struct role_news){.mail.run = c->news_run,
                                .follows = c->follows,
                                .logged = repl_log_on(node->repl_log),
@@ -50,8 +50,7 @@ static void order_run(struct mail *mail, void *worker)
 void role_order(struct worker *w, bool follows, bool logs,
                 void (*news_run)(struct mail *mail, void *control))
 {
-    struct role_change *c = calloc(1, sizeof(*c));
-    CHECK(c);
+    struct role_change *c = must_calloc(1, sizeof(*c));
     *c = (struct role_change){
         .mail.run = order_run, .worker = w, .follows = follows, .logs = logs, .news_run = news_run};
     mail_post(&w->mailbox, &c->mail);

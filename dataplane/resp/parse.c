@@ -3,6 +3,7 @@
 #include "check.h"
 #include "hot.h"
 #include "numbers.h"
+#include "reserve.h"
 #include "short_command.h"
 #include "words.h"
 
@@ -19,6 +20,7 @@ struct sink {
     struct slice *room;
     uint32_t room_size;
     struct resp_command *out;
+    bool no_memory; /* an argument is missing from the table */
 };
 
 void resp_parser_init(struct resp_parser *p)
@@ -70,7 +72,8 @@ size_t resp_parser_mem_bytes(const struct resp_parser *p)
     return used * sizeof(*p->table);
 }
 
-static void table_grow(struct resp_parser *p)
+/* Returns false if there is no memory. */
+static bool table_grow(struct resp_parser *p)
 {
     uint32_t doubled = p->table_size ? p->table_size * 2 : TABLE_FIRST_SIZE;
     uint32_t announced = p->argc + p->args_left, size = doubled;
@@ -81,18 +84,22 @@ static void table_grow(struct resp_parser *p)
     struct slice *table = realloc(p->table, size * sizeof(*table));
     if (!table) { /* no address space for all of them */
         size = doubled;
-        table = realloc(p->table, size * sizeof(*table));
+        table = reserve_realloc(p->table, size * sizeof(*table));
     }
-    CHECK(table);
+    if (!table)
+        return false;
     p->table = table;
     p->table_size = size;
+    return true;
 }
 
-static void table_push(struct resp_parser *p, struct slice arg)
+static void table_push(struct sink *s, struct slice arg)
 {
-    if (p->argc == p->table_size)
-        table_grow(p);
-    p->table[p->argc++] = arg;
+    struct resp_parser *p = s->p;
+    if (likely_false(p->argc == p->table_size) && (s->no_memory || !table_grow(p)))
+        s->no_memory = true;
+    else
+        p->table[p->argc++] = arg;
 }
 
 /* The bytes of the unfinished command are at another address now. */
@@ -111,7 +118,7 @@ static void sink_spill(struct sink *s)
     s->p->argc = 0;
     s->p->base = s->data.data;
     for (uint32_t i = 0; i < count; i++)
-        table_push(s->p, s->room[i]);
+        table_push(s, s->room[i]);
 }
 
 static void sink_add(struct sink *s, size_t offset, size_t len)
@@ -125,7 +132,7 @@ static void sink_add(struct sink *s, size_t offset, size_t len)
         }
         sink_spill(s);
     }
-    table_push(p, arg);
+    table_push(s, arg);
 }
 
 static void parser_restart(struct resp_parser *p)
@@ -314,7 +321,7 @@ static enum resp_result split_inline(struct sink *s, struct slice line)
             p->table_busy = true;
         }
         if (p->table)
-            table_push(p, arg);
+            table_push(s, arg);
         else
             s->room[p->argc++] = arg;
     }
@@ -390,6 +397,7 @@ enum resp_result resp_parse(struct resp_parser *p, struct slice data,
         if (likely_true(out->consumed > 0))
             return RESP_COMMAND;
     }
-    struct sink s = {p, data, argv_room, room, out};
-    return parse_closer(&s, limits);
+    struct sink s = {p, data, argv_room, room, out, false};
+    enum resp_result result = parse_closer(&s, limits);
+    return likely_false(s.no_memory) ? invalid(&s, "out of memory for the arguments") : result;
 }

@@ -29,6 +29,8 @@ const char REPLY_OUT_OF_RANGE[] = "ERR index out of range";
 const char REPLY_OOM[] = "OOM command not allowed when used memory > 'maxmemory'.";
 const char REPLY_NOAUTH[] = "NOAUTH Authentication required.";
 
+_Thread_local uint32_t reply_oom_count;
+
 static void append_text(struct reply *r, const char *text, size_t len)
 {
     if (r->muted)
@@ -63,7 +65,8 @@ static void append_header(struct reply *r, char kind, uint64_t value)
     if (r->muted)
         return;
     uint8_t *to = outbuf_reserve_exact(r->out, HEADER_MAX);
-    outbuf_commit(r->out, header_format(to, kind, value));
+    if (to)
+        outbuf_commit(r->out, header_format(to, kind, value));
 }
 
 void reply_status(struct reply *r, const char *text)
@@ -73,6 +76,8 @@ void reply_status(struct reply *r, const char *text)
     size_t len = strlen(text);
     CHECK(len + 3 <= OUTBUF_EXACT_MAX);
     uint8_t *to = outbuf_reserve_exact(r->out, len + 3);
+    if (!to)
+        return;
     to[0] = '+';
     memcpy(to + 1, text, len);
     memcpy(to + 1 + len, "\r\n", 2);
@@ -92,6 +97,8 @@ void reply_oks(struct reply *r, uint32_t count)
     if (r->muted)
         return;
     uint8_t *to = outbuf_reserve_exact(r->out, len + 3);
+    if (!to)
+        return;
     for (uint8_t *end = to + len; to < end; to += 5)
         memcpy(to, ok, sizeof(ok));
     outbuf_commit(r->out, len);
@@ -138,6 +145,7 @@ static void error_count(struct error_counts *errors, const char *text)
 void reply_error(struct reply *r, const char *text)
 {
     metric_inc(errors_replied);
+    reply_oom_count += text == REPLY_OOM;
     if (r->errors)
         error_count(r->errors, text);
     reply_error_again(r, text);
@@ -195,6 +203,8 @@ void reply_i64(struct reply *r, int64_t value)
     if (r->muted)
         return;
     uint8_t *to = outbuf_reserve_exact(r->out, HEADER_MAX);
+    if (!to)
+        return;
     to[0] = ':';
     size_t len = 1 + format_i64((char *)to + 1, value);
     to[len++] = '\r';
@@ -213,6 +223,8 @@ static hot_apart void bulk_any(struct reply *r, struct slice value)
         return;
     }
     uint8_t *to = outbuf_reserve_exact(r->out, HEADER_MAX + value.len + 2);
+    if (!to)
+        return;
     size_t at = header_format(to, '$', value.len);
     bytes_copy(to + at, value.data, value.len);
     memcpy(to + at + value.len, "\r\n", 2);
@@ -373,7 +385,7 @@ void reply_push(struct reply *r, uint64_t count)
 
 void reply_defer_begin(struct reply *r, struct reply_deferred *d)
 {
-    outbuf_init(&d->inner);
+    outbuf_init_for(&d->inner, r->out);
     d->outer = r->out;
     r->out = &d->inner;
 }
@@ -390,7 +402,7 @@ void reply_defer_end(struct reply *r, struct reply_deferred *d, char kind, uint6
     CHECK(r->out == &d->inner);
     r->out = d->outer;
     reply_aggregate(r, kind, count);
-    if (d->inner.len >= DEFER_MOVE_BYTES && !r->muted) {
+    if ((d->inner.len >= DEFER_MOVE_BYTES || d->inner.failed) && !r->muted) {
         outbuf_splice(r->out, &d->inner);
         return;
     }

@@ -113,3 +113,6 @@ void reply_defer_cancel(struct reply *r, struct reply_deferred *d);
 extern const char REPLY_NO_DATABASE[], REPLY_NO_SELECT[], REPLY_SAME_OBJECT[];
 extern const char REPLY_WRONG_TYPE[], REPLY_NOT_INTEGER[], REPLY_NOT_FLOAT[], REPLY_SYNTAX[],
     REPLY_NO_KEY[], REPLY_OUT_OF_RANGE[], REPLY_OOM[], REPLY_NOAUTH[];
+/* How often this thread has replied REPLY_OOM. It tells a command that ran out of memory, possibly
+ * half-way, from one that failed for its arguments. */
+extern _Thread_local uint32_t reply_oom_count;

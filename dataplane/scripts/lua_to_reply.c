@@ -261,6 +261,8 @@ void lua_result_move(struct lua_result *from, struct reply *reply)
     while (left > 0) {
         size_t room;
         uint8_t *bytes = outbuf_reserve(out, left, &room);
+        if (!bytes)
+            break; /* out has failed, and its client is closed */
         outbuf_copy(old, &at, bytes, room);
         outbuf_commit(out, room);
         left -= room;

@@ -5,6 +5,7 @@
 #include "keyhash.h"
 #include "numbers.h"
 #include "qsbr.h"
+#include "reserve.h"
 
 /* Zeroed memory that costs nothing until it is touched. */
 #define BUCKETS 65536
@@ -41,11 +42,10 @@ struct channels {
 
 struct channels *channels_new(unsigned lcore_count)
 {
-    struct channels *c = aligned_alloc(CACHE_LINE, sizeof(*c));
-    CHECK(c);
+    struct channels *c;
+    MUST(c = aligned_alloc(CACHE_LINE, sizeof(*c)));
     *c = (struct channels){.lcore_count = lcore_count};
-    c->buckets = calloc(BUCKETS, sizeof(*c->buckets));
-    CHECK(c->buckets);
+    c->buckets = must_calloc(BUCKETS, sizeof(*c->buckets));
     return c;
 }
 
@@ -133,8 +133,7 @@ static struct channel *channel_new(const struct channels *c, enum channel_kind k
                                    struct slice name)
 {
     size_t counts = c->lcore_count * sizeof(_Atomic(uint32_t));
-    struct channel *node = calloc(1, sizeof(*node) + counts + name.len);
-    CHECK(node);
+    struct channel *node = must_calloc(1, sizeof(*node) + counts + name.len);
     uint8_t *bytes = (uint8_t *)node->subscribers + counts;
     memcpy(bytes, name.data, name.len);
     node->hash = hash;

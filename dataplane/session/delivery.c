@@ -1,6 +1,8 @@
 #include "delivery.h"
 #include <stdlib.h>
 #include "check.h"
+#include "out_of_memory.h"
+#include "reserve.h"
 #include "session.h"
 #include "session_private.h"
 
@@ -20,10 +22,10 @@ void publication_pattern(struct publication *pub, struct slice pattern)
     pub->pattern = pattern;
 }
 
-static void publication_render(struct publication *pub, uint8_t protocol)
+/* Returns false if there is no memory. */
+static bool publication_render(struct publication *pub, uint8_t protocol)
 {
-    struct outbuf out;
-    outbuf_init(&out);
+    struct outbuf out = {.may_fail = true};
     struct reply r = {.out = &out, .protocol = protocol};
     reply_push(&r, pub->pattern.data ? 4 : 3);
     reply_bulk_str(&r, pub->pattern.data ? "pmessage" : pub->sharded ? "smessage" : "message");
@@ -31,10 +33,14 @@ static void publication_render(struct publication *pub, uint8_t protocol)
         reply_bulk(&r, pub->pattern);
     reply_bulk(&r, pub->channel);
     reply_bulk(&r, pub->message);
-    uint8_t *bytes = malloc(out.len);
-    CHECK(bytes);
+    uint8_t *bytes = out.failed ? NULL : reserve_malloc(out.len);
+    if (!bytes) {
+        outbuf_clear(&out);
+        return false;
+    }
     pub->rendered[protocol - 2] = bytes;
     pub->rendered_len[protocol - 2] = outbuf_take(&out, bytes, out.len);
+    return true;
 }
 
 /* CLIENT REPLY OFF does not silence messages. */
@@ -43,8 +49,10 @@ uint32_t publication_send(struct publication *pub, struct session *s)
     if (s->flags & SESSION_CLOSING || !s->stream)
         return 1;
     unsigned i = s->reply.protocol - 2u;
-    if (!pub->rendered[i])
-        publication_render(pub, s->reply.protocol);
+    if (pub->lost || (!pub->rendered[i] && !publication_render(pub, s->reply.protocol))) {
+        session_out_of_memory(s, "a message"); /* so that it knows that it has missed one */
+        return 1;
+    }
     outbuf_append(&s->stream->out, pub->rendered[i], pub->rendered_len[i]);
     session_flush(s);
     return 1 + (uint32_t)(pub->rendered_len[i] / DELIVERY_UNIT_BYTES);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_names.h"
+#include "reserve.h"
 #include "session_private.h"
 #include "rules.h"
 #include "subscribe.h"
@@ -98,8 +99,7 @@ char *session_describe(const struct session *s)
     const struct tracking_state *tracking = tracking_of(s);
     struct slice user = session_user_name(s);
     size_t room = DESCRIBE_ROOM + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
-    char *text = malloc(room);
-    CHECK(text);
+    char *text = must_malloc(room);
     uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
     snprintf(
         text, room,

@@ -3,6 +3,7 @@
  * chosen for its messages, wherever that lives. */
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 #include "session_private.h"
 #include "tracking_private.h"
 
@@ -110,8 +111,7 @@ static void hold(struct tracker *c, const struct slice *key)
         c->held_everything = true;
         return;
     }
-    struct held_message *m = malloc(bytes);
-    CHECK(m);
+    struct held_message *m = must_malloc(bytes);
     *m = (struct held_message){.len = key->len};
     if (m->len > 0)
         memcpy(m->key, key->data, m->len);
@@ -169,8 +169,7 @@ static void notice_run(struct mail *mail, void *receiver)
 static void notice_post(const struct tracker *c, const struct slice *key)
 {
     size_t len = key ? key->len : 0;
-    struct notice *n = malloc(sizeof(*n) + len);
-    CHECK(n);
+    struct notice *n = must_malloc(sizeof(*n) + len);
     *n = (struct notice){.mail.run = notice_run,
                          .from = c->session->worker,
                          .from_id = c->session->id,
@@ -323,8 +322,7 @@ static void arrived(struct mail *mail, void *receiver)
 static void post(struct worker *from, struct worker *to, const struct key *key)
 {
     size_t len = key ? key->name.len : 0;
-    struct invalidation *m = malloc(sizeof(*m) + len);
-    CHECK(m);
+    struct invalidation *m = must_malloc(sizeof(*m) + len);
     *m = (struct invalidation){.mail.run = arrived, .to = to, .everything = !key};
     if (key) {
         m->spared = from->ks->keeps_tracked ? from->changes_spare : 0;

@@ -1,6 +1,8 @@
 #include "monitor.h"
 #include <stdlib.h>
 #include "check.h"
+#include "out_of_memory.h"
+#include "reserve.h"
 #include "session.h"
 
 struct monitors {
@@ -47,8 +49,7 @@ void monitor_add(struct session *s)
         return;
     if (m->count == m->size) {
         m->size = m->size ? m->size * 2 : 4;
-        m->all = realloc(m->all, m->size * sizeof(struct session *));
-        CHECK(m->all);
+        m->all = must_realloc(m->all, m->size * sizeof(struct session *));
     }
     m->all[m->count++] = s;
     s->flags |= SESSION_MONITOR;
@@ -77,6 +78,8 @@ static void mail_arrived(struct mail *mail, void *receiver)
         struct session *s = w->monitors->all[i];
         if (!s->stream || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
             continue;
+        if (m->len == 0)
+            session_out_of_memory(s, "a line of MONITOR");
         outbuf_append(s->reply.out, m->bytes, m->len);
         session_flush(s);
     }
@@ -93,10 +96,12 @@ void monitor_tell(struct worker *w, struct slice line)
             continue;
         struct worker *to = w->node->workers[i];
         struct monitor_mail *m = malloc(sizeof(*m) + line.len);
-        CHECK(m);
+        size_t len = m ? line.len : 0;
+        if (!m)
+            m = must_malloc(sizeof(*m));
         m->mail.run = mail_arrived;
-        m->len = line.len;
-        memcpy(m->bytes, line.data, line.len);
+        m->len = len;
+        memcpy(m->bytes, line.data, len);
         atomic_fetch_add_explicit(&to->publish_in_flight_bytes, sizeof(*m) + m->len,
                                   memory_order_relaxed);
         mail_post(&to->mailbox, &m->mail);

@@ -2,6 +2,7 @@
 #include "check.h"
 #include "cluster_mail.h"
 #include "delivery.h"
+#include "reserve.h"
 #include "session.h"
 #include "subscribe.h"
 
@@ -27,10 +28,14 @@ static struct publish_mail *mail_new(struct worker *from, struct worker *to,
                                      const struct publication *pub)
 {
     struct slice channel = pub->channel, message = pub->message;
-    size_t len = channel.len + message.len;
-    struct publish_mail *m = malloc(sizeof(*m) + len);
-    CHECK(m);
-    *m = (struct publish_mail){.to = to, .from = from, .len = len};
+    struct publish_mail *m = malloc(sizeof(*m) + channel.len + message.len);
+    bool lost = pub->lost || !m;
+    if (!m) {
+        message.len = 0;
+        m = must_malloc(sizeof(*m) + channel.len);
+    }
+    *m = (struct publish_mail){.to = to, .from = from, .len = channel.len + message.len};
+    m->delivery.pub.lost = lost;
     memcpy(m->bytes, channel.data, channel.len);
     memcpy(m->bytes + channel.len, message.data, message.len);
     m->delivery.pub.sharded = pub->sharded;
@@ -139,8 +144,7 @@ static void publisher_wait(struct session *publisher, struct publish_wait **wait
                            struct publish_mail *m)
 {
     if (!*wait) {
-        *wait = malloc(sizeof(**wait));
-        CHECK(*wait);
+        *wait = must_malloc(sizeof(**wait));
         **wait = (struct publish_wait){.session_id = publisher->id};
         if (publisher->flags & SESSION_PARKED)
             publisher->parked = *wait;
@@ -170,6 +174,7 @@ static struct publish_mail *publish_here(const struct session *publisher,
     m->delivery = d;
     m->delivery.pub.channel = own.channel;
     m->delivery.pub.message = own.message;
+    m->delivery.pub.lost = own.lost;
     m->delivery.done = mail_delivered;
     (void)mail_charge(m);
     delivery_wait(w, &m->delivery);

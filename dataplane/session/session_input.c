@@ -5,6 +5,7 @@
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
+#include "reserve.h"
 #include "session_private.h"
 #ifndef SW_SANITIZE
 #include <jemalloc/jemalloc.h>
@@ -24,8 +25,7 @@
 /* What stands in the shared one is this session's: it takes it along. */
 static void input_own(struct session *s)
 {
-    struct session_input *own = malloc(sizeof(*own));
-    CHECK(own);
+    struct session_input *own = must_malloc(sizeof(*own));
     *own = *s->input;
     own->shared = false;
     resp_parser_init(&s->input->parser);
@@ -91,7 +91,8 @@ static bool query_grow(struct session *s, size_t need)
     uint8_t *query = realloc(s->input->query, size);
     if (!query) { /* no address space for all of it */
         size = doubled;
-        query = realloc(s->input->query, size);
+        query = size <= QUERY_MOVE_MAX ? reserve_realloc(s->input->query, size)
+                                       : realloc(s->input->query, size);
     }
     if (!query) {
         metric_inc(clients_query_limit);

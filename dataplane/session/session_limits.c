@@ -3,6 +3,7 @@
 #include "check.h"
 #include "client_memory.h"
 #include "log.h"
+#include "out_of_memory.h"
 #include "session_private.h"
 
 /* What a client may leave unread before it has given the password. */
@@ -81,6 +82,8 @@ static void output_limits_check(struct session *s)
 
 void session_check_output(struct session *s)
 {
+    if (s->stream && s->stream->out.failed)
+        session_out_of_memory(s, "its replies");
     output_limits_check(s);
     client_memory_update(s);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "hot.h"
+#include "reserve.h"
 
 struct session;
 
@@ -25,8 +26,7 @@ static hot_apart __attribute__((unused)) void session_queue_grow_put(struct sess
                                                                      struct session *s)
 {
     uint32_t count = session_queue_count(q), size = q->size ? 2 * q->size : SESSION_QUEUE_FIRST;
-    struct session **at = malloc(size * sizeof(struct session *));
-    CHECK(at);
+    struct session **at = must_malloc(size * sizeof(struct session *));
     for (uint32_t i = 0; i < count; i++)
         at[i] = q->at[(q->from + i) & (q->size - 1)];
     free(q->at);

@@ -5,6 +5,8 @@
 #include "keyhash.h"
 #include "delivery.h"
 #include "numbers.h"
+#include "out_of_memory.h"
+#include "reserve.h"
 #include "session.h"
 
 /* A channel or pattern that clients of this lcore listen to. */
@@ -40,8 +42,7 @@ struct subscriptions {
 
 struct pubsub *pubsub_new(struct worker *w)
 {
-    struct pubsub *p = calloc(1, sizeof(*p));
-    CHECK(p);
+    struct pubsub *p = must_calloc(1, sizeof(*p));
     p->worker = w;
     deliveries_init(&p->deliveries);
     return p;
@@ -71,11 +72,12 @@ static struct topic *topic_new(struct pubsub *p, enum channel_kind kind, uint64_
                                struct slice name)
 {
     struct topic *t = calloc(1, sizeof(*t) + name.len);
-    CHECK(t);
+    if (!t)
+        return NULL;
     memcpy(t + 1, name.data, name.len);
     t->name = slice_from(t + 1, name.len);
     t->node.hash = hash;
-    CHECK(chain_table_add(&p->topics[kind], &t->node));
+    MUST(chain_table_add(&p->topics[kind], &t->node));
     t->next = p->all[kind];
     if (t->next)
         t->next->prev = t;
@@ -159,19 +161,20 @@ bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice n
     struct topic *t = topic_find(p, kind, hash, name);
     if (t && subscription_find(p, t, s))
         return false;
-    if (!t)
-        t = topic_new(p, kind, hash, name);
-    if (!s->subscriptions) {
-        s->subscriptions = calloc(1, sizeof(*s->subscriptions));
-        CHECK(s->subscriptions);
-    }
     struct subscription *sub = calloc(1, sizeof(*sub));
-    CHECK(sub);
+    if (!sub || (!t && !(t = topic_new(p, kind, hash, name)))) {
+        free(sub);
+        session_out_of_memory(s, "a subscription");
+        return false;
+    }
+    if (!s->subscriptions) {
+        s->subscriptions = must_calloc(1, sizeof(*s->subscriptions));
+    }
     sub->topic = t;
     sub->session = s;
     sub->born = p->deliveries.sequence;
     sub->node.hash = subscription_hash(t, s);
-    CHECK(chain_table_add(&p->subscriptions, &sub->node));
+    MUST(chain_table_add(&p->subscriptions, &sub->node));
     subscription_link(sub, kind);
     channels_add(s->worker->node->channels, kind, name, s->worker->id);
     s->flags |= SESSION_PUBSUB;
@@ -218,8 +221,7 @@ void subscriptions_remove_all(struct session *s, enum channel_kind kind,
     while (s->subscriptions && s->subscriptions->first[kind]) {
         struct subscription *sub = s->subscriptions->first[kind];
         size_t len = sub->topic->name.len;
-        uint8_t *name = malloc(len + 1);
-        CHECK(name);
+        uint8_t *name = must_malloc(len + 1);
         memcpy(name, sub->topic->name.data, len);
         subscription_remove(sub, kind);
         told(arg, slice_from(name, len));
@@ -253,8 +255,7 @@ void subscriptions_drop_topics(struct worker *w, bool (*lost)(void *arg, struct 
         next = t->next;
         if (!lost(arg, t->name))
             continue;
-        struct slice name = slice_from(malloc(t->name.len + 1), t->name.len);
-        CHECK(name.data);
+        struct slice name = slice_from(must_malloc(t->name.len + 1), t->name.len);
         memcpy((uint8_t *)(uintptr_t)name.data, t->name.data, name.len);
         struct subscription *after;
         for (struct subscription *sub = t->first; sub; sub = after) {

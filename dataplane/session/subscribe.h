@@ -52,6 +52,7 @@ bool subscriptions_fit(const struct session *s,
 struct publication {
     struct slice channel, message;
     bool sharded;
+    bool lost;            /* there was no memory for message: its subscribers are closed instead */
     struct slice pattern; /* delivery: NULL data: to the channel itself */
     uint8_t *rendered[2]; /* delivery: RESP2, RESP3; made when first needed */
     size_t rendered_len[2];

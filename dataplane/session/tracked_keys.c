@@ -1,14 +1,15 @@
 /* What an lcore's clients have read, by key and by client. */
 #include <stdlib.h>
 #include "check.h"
+#include "out_of_memory.h"
 #include "qsbr.h"
+#include "reserve.h"
 #include "session_private.h"
 #include "tracking_private.h"
 
 struct reads *reads_new(struct tracker *client)
 {
-    struct reads *r = calloc(1, sizeof(*r));
-    CHECK(r);
+    struct reads *r = must_calloc(1, sizeof(*r));
     r->client = client;
     return r;
 }
@@ -32,17 +33,19 @@ static struct tracked_key *key_find(const struct tracking *t, const struct key *
     return NULL;
 }
 
+/* Returns NULL if there is no memory. */
 static struct tracked_key *key_add(struct tracking *t, const struct key *key)
 {
     struct tracked_key *k = malloc(sizeof(*k) + key->name.len);
-    CHECK(k);
+    if (!k)
+        return NULL;
     k->node.hash = key->hash;
     k->first = NULL;
     k->slot = key->slot;
     k->len = key->name.len;
     if (k->len > 0)
         memcpy(k->name, key->name.data, k->len);
-    CHECK(chain_table_add(&t->keys, &k->node));
+    MUST(chain_table_add(&t->keys, &k->node));
     t->name_bytes += k->len;
     return k;
 }
@@ -75,11 +78,10 @@ static struct interest *interest_find(const struct tracking *t, const struct tra
 
 static void interest_add(struct tracking *t, struct tracked_key *k, struct reads *r)
 {
-    struct interest *i = malloc(sizeof(*i));
-    CHECK(i);
+    struct interest *i = must_malloc(sizeof(*i));
     *i = (struct interest){.key = k, .reads = r, .key_next = k->first, .client_next = r->first};
     i->node.hash = interest_hash(k, r);
-    CHECK(chain_table_add(&t->interests, &i->node));
+    MUST(chain_table_add(&t->interests, &i->node));
     if (k->first)
         k->first->key_prev = i;
     k->first = i;
@@ -200,8 +202,11 @@ void tracking_read(struct session *s, const struct key *key)
     struct tracker *c = tracker_find(t, s->id);
     struct tracked_key *k = key_find(t, key);
     bool is_told = k && k->era == t->era;
-    if (!k)
-        k = key_add(t, key);
+    if (!k && !(k = key_add(t, key))) {
+        ks_untrack(s->worker->ks, key);
+        session_out_of_memory(s, "a tracked key"); /* so that it drops its cache */
+        return;
+    }
     if (!is_told) {
         k->era = t->era;
         ks_track(s->worker->ks, key);
@@ -230,7 +235,8 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
     if (k)
         chain_table_remove(&t->keys, &k->node);
     if (his) {
-        struct tracked_key *again = key_add(t, key);
+        struct tracked_key *again;
+        MUST(again = key_add(t, key));
         again->era = k->era;
         interest_remove(t, his);
         interest_add(t, again, c->reads);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include "channels.h"
 #include "check.h"
+#include "reserve.h"
 #include "tracking_private.h"
 
 #define SHARED_LEN_MAX 63 /* a bit for each length that is in use: node->prefix_lengths */
@@ -71,8 +72,7 @@ static struct prefix *prefix_find(const struct tracking *t, struct slice name)
 
 static struct prefix *prefix_new(struct tracking *t, struct slice name)
 {
-    struct prefix *p = calloc(1, sizeof(*p) + name.len);
-    CHECK(p);
+    struct prefix *p = must_calloc(1, sizeof(*p) + name.len);
     p->len = name.len;
     if (name.len > 0)
         memcpy(p->name, name.data, name.len);
@@ -103,8 +103,7 @@ void tracking_prefix_add(struct session *s, struct slice prefix)
     for (const struct prefix_client *l = c->prefixes; l; l = l->client_next)
         if (slice_equal(slice_from(l->prefix->name, l->prefix->len), prefix))
             return;
-    struct prefix_client *l = calloc(1, sizeof(*l));
-    CHECK(l);
+    struct prefix_client *l = must_calloc(1, sizeof(*l));
     l->client = c;
     l->prefix = prefix_find(t, prefix);
     if (!l->prefix)

@@ -2,12 +2,13 @@
 #include "channels.h"
 #include "check.h"
 #include "qsbr.h"
+#include "reserve.h"
 #include "tracking_private.h"
 
 struct tracking *tracking_new(struct worker *w)
 {
-    struct tracking *t = aligned_alloc(64, sizeof(*t));
-    CHECK(t);
+    struct tracking *t;
+    MUST(t = aligned_alloc(64, sizeof(*t)));
     *t = (struct tracking){.worker = w, .queue.round = UINT64_MAX, .trim_round = UINT64_MAX};
     return t;
 }
@@ -39,12 +40,11 @@ struct tracker *tracker_of(const struct session *s)
 static struct tracker *tracker_new(struct session *s)
 {
     struct tracking *t = s->worker->tracking;
-    struct tracker *c = calloc(1, sizeof(*c));
-    CHECK(c);
+    struct tracker *c = must_calloc(1, sizeof(*c));
     c->session = s;
     c->reads = reads_new(c);
     c->by_id.hash = s->id;
-    CHECK(chain_table_add(&t->clients, &c->by_id));
+    MUST(chain_table_add(&t->clients, &c->by_id));
     c->next = t->all;
     if (c->next)
         c->next->prev = c;

@@ -3,6 +3,8 @@
 #include "check.h"
 #include "log.h"
 #include "metrics.h"
+#include "out_of_memory.h"
+#include "reserve.h"
 #include "session_private.h"
 
 /* Queued commands and watched keys that a transaction's end frees itself. */
@@ -11,8 +13,7 @@
 static struct transaction *transaction_of(struct session *s)
 {
     if (!s->transaction) {
-        s->transaction = calloc(1, sizeof(*s->transaction));
-        CHECK(s->transaction);
+        s->transaction = must_calloc(1, sizeof(*s->transaction));
         s->transaction->worker = s->worker;
         s->transaction->end = &s->transaction->first;
     }
@@ -51,9 +52,13 @@ bool transaction_queue(struct session *s, const struct command *cmd, uint32_t co
     if (s->flags & SESSION_MULTI_FAILED || atomic_load_explicit(&t->dirty, memory_order_relaxed))
         return true;
     struct queued_command *q = malloc(sizeof(*q));
-    CHECK(q);
-    *q = (struct queued_command){.command = cmd, .argc = argc, .database = t->database};
-    CHECK(session_args_keep(s, argv, argc, &q->args));
+    if (q)
+        *q = (struct queued_command){.command = cmd, .argc = argc, .database = t->database};
+    if (!q || !session_args_keep(s, argv, argc, &q->args)) {
+        free(q);
+        session_out_of_memory(s, "its transaction");
+        return false;
+    }
     q->argv = q->args.argv;
     if (q->args.bytes)
         t->taken = q;
@@ -76,9 +81,12 @@ void transaction_watch(struct session *s, const struct key *key)
             return;
     }
     struct watched_key *k = calloc(1, sizeof(*k));
-    CHECK(k);
-    k->watch.name = malloc(key->name.len + 1);
-    CHECK(k->watch.name);
+    if (!k || !(k->watch.name = malloc(key->name.len + 1))) {
+        free(k);
+        atomic_store_explicit(&t->dirty, true, memory_order_relaxed);
+        session_out_of_memory(s, "a watched key");
+        return;
+    }
     memcpy(k->watch.name, key->name.data, key->name.len);
     k->watch.name_len = key->name.len;
     k->database = s->database;
@@ -86,7 +94,7 @@ void transaction_watch(struct session *s, const struct key *key)
     k->key.name = slice_from(k->watch.name, k->watch.name_len);
     ks_watch(s->worker->ks, key, &k->watch, &t->dirty);
     k->node.hash = key->hash;
-    CHECK(chain_table_add(&t->watched_table, &k->node));
+    MUST(chain_table_add(&t->watched_table, &k->node));
     k->next = t->watched;
     t->watched = k;
 }

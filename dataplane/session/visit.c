@@ -1,6 +1,7 @@
 #include "visit.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 struct round;
 
@@ -39,8 +40,7 @@ void workers_visit(struct worker *w, void (*run)(struct worker *w),
                    void (*visited)(struct worker *w, void *arg), void *arg)
 {
     const struct node *node = w->node;
-    struct round *r = calloc(1, sizeof(*r) + node->lcore_count * sizeof(r->visits[0]));
-    CHECK(r);
+    struct round *r = must_calloc(1, sizeof(*r) + node->lcore_count * sizeof(r->visits[0]));
     r->done.run = round_done;
     r->worker = w;
     r->run = run;

@@ -94,6 +94,7 @@ enum write_limits {
     WRITES_HELD = 2,      /* a snapshot's readers are far behind: persistence/snapshot.h */
     WRITES_UNWRITTEN = 4, /* the append-only file cannot be written: persistence/aof_rewrite.h */
     WRITES_BEHIND = 8,    /* it is far behind */
+    WRITES_NO_MEMORY = 16, /* the kernel refuses more memory: lcore/low_memory.h */
 };
 
 struct worker {

@@ -6,6 +6,7 @@
 #include "check.h"
 #include "hash.h"
 #include "list.h"
+#include "reserve.h"
 #include "set.h"
 #include "xstream.h"
 #include "zset.h"
@@ -47,7 +48,7 @@ void digester_free(struct digester *dg)
 
 static void sha1_begin(struct digester *dg)
 {
-    CHECK(EVP_DigestInit_ex2(dg->context, dg->sha1, NULL) == 1);
+    MUST(EVP_DigestInit_ex2(dg->context, dg->sha1, NULL) == 1);
 }
 
 static void sha1_add(struct digester *dg, struct slice bytes)

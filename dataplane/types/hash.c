@@ -3,6 +3,7 @@
 #include "check.h"
 #include "listpack.h"
 #include "listpack_pairs.h"
+#include "reserve.h"
 #include "undo_log.h"
 #include "zset.h"
 
@@ -154,7 +155,7 @@ static bool pair_fits(const struct hash *h, struct slice field, struct slice val
 static void field_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
     if (step->number)
-        CHECK(hash_set_value(object, step->name, step->value, limits) != HASH_NO_MEMORY);
+        MUST(hash_set_value(object, step->name, step->value, limits) != HASH_NO_MEMORY);
     else
         (void)hash_delete(object, step->name);
 }

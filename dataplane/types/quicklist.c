@@ -3,6 +3,7 @@
 #include "check.h"
 #include "mem.h"
 #include "object.h"
+#include "reserve.h"
 #include "undo_log.h"
 
 #define COUNTED_NODE_BYTES_MAX 8192
@@ -257,8 +258,8 @@ static void replaced_undo(void *object, const struct undo_step *step,
                           const struct type_limits *limits)
 {
     struct quicklist *q = object;
-    CHECK(quicklist_replace(q, quicklist_seek(q, step->number), step->value,
-                            limits->list_listpack_size));
+    MUST(quicklist_replace(q, quicklist_seek(q, step->number), step->value,
+                           limits->list_listpack_size));
 }
 
 /* The element stood at number; who stands there now comes after it, or from the end before it. */
@@ -267,10 +268,10 @@ static void deleted_undo(void *object, const struct undo_step *step,
 {
     struct quicklist *q = object;
     bool from_end = step->number < 0;
-    struct quicklist_pos at = quicklist_seek(q, step->number);
-    bool done = at.node ? quicklist_insert(q, at, step->value, from_end, limits->list_listpack_size)
-                        : quicklist_push(q, step->value, from_end, limits->list_listpack_size);
-    CHECK(done);
+    struct quicklist_pos at; /* sought again for each attempt: a failed one may split a node */
+    MUST((at = quicklist_seek(q, step->number)).node
+             ? quicklist_insert(q, at, step->value, from_end, limits->list_listpack_size)
+             : quicklist_push(q, step->value, from_end, limits->list_listpack_size));
 }
 
 typedef void (*undo_fn)(void *object, const struct undo_step *step,

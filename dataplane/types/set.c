@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "intset.h"
+#include "reserve.h"
 #include "undo_log.h"
 
 /* An intset's own limit, whatever the configuration says. */
@@ -107,7 +108,7 @@ static void member_undo(void *object, const struct undo_step *step,
                         const struct type_limits *limits)
 {
     if (step->number)
-        CHECK(set_add(object, step->name, limits) != SET_NO_MEMORY);
+        MUST(set_add(object, step->name, limits) != SET_NO_MEMORY);
     else
         (void)set_remove(object, step->name);
 }

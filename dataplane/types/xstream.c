@@ -1,6 +1,7 @@
 #include "xstream.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 #include "undo_log.h"
 
 struct xstream *xstream_new(void)
@@ -48,10 +49,9 @@ static void node_undo(void *object, const struct undo_step *step, const struct t
     free(lp);
     if (step->value.len == 0)
         return;
-    lp = malloc(step->value.len);
-    CHECK(lp);
+    lp = must_malloc(step->value.len);
     memcpy(lp, step->value.data, step->value.len);
-    CHECK(xstream_adopt_node(s, id, lp, 0));
+    MUST(xstream_adopt_node(s, id, lp, 0));
 }
 
 /* Before the node with that id changes, comes (lp NULL) or goes. */

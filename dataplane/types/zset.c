@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "keyhash.h"
+#include "reserve.h"
 #include "undo_log.h"
 #include "zset_compact.h"
 
@@ -303,7 +304,7 @@ static void member_undo(void *object, const struct undo_step *step,
 {
     struct zset_change change = {.score = step->score};
     if (step->number)
-        CHECK(zset_add(object, step->name, &change, limits) != ZSET_NO_MEMORY);
+        MUST(zset_add(object, step->name, &change, limits) != ZSET_NO_MEMORY);
     else
         (void)zset_remove(object, step->name);
 }

@@ -5,6 +5,7 @@
 #include "expire_time.h"
 #include "families.h"
 #include "propagate.h"
+#include "reserve.h"
 
 /* ---- what became of each field ---- */
 
@@ -38,8 +39,7 @@ void fields_say(struct call *c, const struct field_args *f, const struct field_r
     uint32_t named = results_count(r, f->count, say->result), argc = 0;
     if (!repl_is_on(c->worker) || named == 0)
         return;
-    struct slice *argv = malloc((named + 5) * sizeof(*argv));
-    CHECK(argv);
+    struct slice *argv = must_malloc((named + 5) * sizeof(*argv));
     argv[argc++] = slice_str(say->command);
     argv[argc++] = c->argv[1];
     if (say->when_ms != EXPIRY_NONE)

@@ -4,6 +4,7 @@
 #include "families.h"
 #include "field_times.h"
 #include "propagate.h"
+#include "reserve.h"
 
 static void reply_value(struct call *c, const struct hash *h, struct slice field)
 {
@@ -135,8 +136,7 @@ static void say_fields(struct call *c, const struct hash *h, const struct field_
     uint32_t argc = 2 + 2 * f->count;
     if (!repl_is_on(c->worker))
         return;
-    struct slice *argv = malloc(argc * sizeof(*argv));
-    CHECK(argv);
+    struct slice *argv = must_malloc(argc * sizeof(*argv));
     argv[0] = SAY("HSET");
     argv[1] = c->argv[1];
     memcpy(argv + 2, c->argv + f->first, 2 * f->count * sizeof(*argv));

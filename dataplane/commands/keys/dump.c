@@ -8,6 +8,7 @@
 #include "families.h"
 #include "propagate.h"
 #include "rdb_format.h"
+#include "reserve.h"
 
 /* The cost of one step of dump_payload.h, and of bytes to be encoded, in elements (work.h). */
 #define STEP_COST (DUMP_STEP_BUDGET / 16)
@@ -17,6 +18,10 @@
 
 static void dump_reply(struct reply *r, struct dump_payload *p)
 {
+    if (p->out.failed) {
+        reply_error(r, REPLY_OOM);
+        return;
+    }
     reply_bulk_begin(r, p->out.len);
     if (!r->muted)
         outbuf_splice(r->out, &p->out);
@@ -236,9 +241,8 @@ static void say_restored(struct call *c, const struct restore *r)
 {
     if (!repl_is_on(c->worker) || r->absolute || r->expiry_ms == EXPIRY_NONE)
         return;
-    struct slice *argv = malloc((c->argc + 1) * sizeof(*argv));
+    struct slice *argv = must_malloc((c->argc + 1) * sizeof(*argv));
     char text[NUMBER_TEXT_SIZE];
-    CHECK(argv);
     memcpy(argv, c->argv, c->argc * sizeof(*argv));
     argv[2] = call_number(text, r->expiry_ms);
     argv[c->argc] = SAY("ABSTTL");

@@ -8,7 +8,8 @@
 
 void dump_payload_begin(struct dump_payload *p, const struct rdb_value *v, bool compress)
 {
-    *p = (struct dump_payload){.writer = {.out = &p->out, .compress = compress},
+    *p = (struct dump_payload){.out.may_fail = true,
+                               .writer = {.out = &p->out, .compress = compress},
                                .version = rdb_value_version(v)};
     rdb_write_byte(&p->writer, rdb_value_type(v));
     rdb_encoder_init(&p->encoder, v);
@@ -52,6 +53,8 @@ static bool sum_step(struct dump_payload *p)
 
 bool dump_payload_step(struct dump_payload *p)
 {
+    if (p->out.failed)
+        return true;
     if (!p->encoded) {
         if (!rdb_encoder_step(&p->encoder, &p->writer, DUMP_STEP_BUDGET))
             return false;

@@ -14,7 +14,7 @@
 #define DUMP_STEP_BUDGET 8192
 
 struct dump_payload {
-    struct outbuf out; /* the payload, complete once step() has said so */
+    struct outbuf out; /* the payload, complete once step() has said so, unless out.failed */
     struct rdb_writer writer;
     struct rdb_encoder encoder;
     unsigned version;

@@ -8,6 +8,7 @@
 #include "name_lookup.h"
 #include "notify.h"
 #include "propagate.h"
+#include "reserve.h"
 #include "session.h"
 
 #define KEYS_PER_STEP 64
@@ -173,7 +174,7 @@ static void claim_again(struct migrate *m)
 {
     ks_claim_release(m->job.ks, m->claim);
     claim_free(m->claim);
-    CHECK(claim_make(m));
+    MUST(claim_make(m));
     m->granted = ks_claim(m->job.ks, m->claim, on_granted, m);
 }
 

@@ -287,7 +287,7 @@ static bool keys_step(struct job *j)
     bool ends = k->found.failed || (k->cursor == 0 && !k->found.slow);
     if (j->session)
         client_memory_set_pending(j->session, ends ? 0 : k->text.mem_bytes);
-    if (k->found.failed) {
+    if (k->found.failed || k->text.failed) {
         reply_error(j->reply, REPLY_OOM);
         return true;
     }
@@ -314,7 +314,7 @@ void cmd_keys(struct call *c)
     k->in = c->ks->databases[c->database];
     k->found.type = -1;
     k->found.pattern = is_star(k->pattern) ? slice_from(NULL, 0) : k->pattern;
-    outbuf_init(&k->text);
+    k->text = (struct outbuf){.may_fail = true};
     k->job.step = keys_step;
     k->job.free = keys_free;
     job_start(c, &k->job);

@@ -3,6 +3,7 @@
 #include "check.h"
 #include "families.h"
 #include "introspect.h"
+#include "reserve.h"
 
 /* The channels of SPUBLISH and its kind have a specification, but are no keys. */
 static bool has_keys(const struct command *cmd)
@@ -39,8 +40,7 @@ static const struct command *getkeys_command(struct call *c)
 /* Indexes of keys, relative to argv[2]; *count < 0: an error was replied. */
 static uint32_t *getkeys_find(struct call *c, const struct command *cmd, int *count)
 {
-    uint32_t *at = malloc(c->argc * sizeof(*at));
-    CHECK(at);
+    uint32_t *at = must_malloc(c->argc * sizeof(*at));
     *count = command_keys(cmd, c->argv + 2, c->argc - 2, at, c->argc);
     if (*count < 0 || (*count == 0 && !(cmd->flags & CMD_NO_MANDATORY_KEYS))) {
         reply_error(c->reply, "ERR Invalid arguments specified for command");
@@ -70,8 +70,7 @@ void cmd_command_getkeysandflags(struct call *c)
     if (!cmd)
         return;
     uint32_t *at = getkeys_find(c, cmd, &count);
-    uint16_t *flags = malloc(c->argc * sizeof(*flags));
-    CHECK(flags);
+    uint16_t *flags = must_malloc(c->argc * sizeof(*flags));
     if (count >= 0) {
         reply_array(c->reply, (uint64_t)count);
         command_keys_flags(cmd, c->argv + 2, c->argc - 2, at, (uint32_t)count, flags);

@@ -16,6 +16,7 @@
 #include "log.h"
 #include "numbers.h"
 #include "reload.h"
+#include "reserve.h"
 #include "string_value.h"
 
 enum { DEBUG_NO, DEBUG_YES, DEBUG_LOCAL }; /* words of enable-debug-command */
@@ -62,8 +63,7 @@ static void debug_sleep(struct call *c)
         reply_error(c->reply, "ERR value is out of range, a day at most");
         return;
     }
-    struct job *j = calloc(1, sizeof(*j));
-    CHECK(j);
+    struct job *j = must_calloc(1, sizeof(*j));
     j->step = sleep_step;
     j->free = plain_free;
     if (wait_us > 0) {
@@ -203,8 +203,7 @@ static void debug_populate(struct call *c)
     if (!populate_number(c, 2, INT64_MAX, &count) ||
         (c->argc > 4 && !populate_number(c, 4, c->worker->config->proto_max_bulk_len, &size)))
         return;
-    struct populate_job *p = calloc(1, sizeof(*p));
-    CHECK(p);
+    struct populate_job *p = must_calloc(1, sizeof(*p));
     p->database = c->database;
     p->count = count;
     p->value_size = size;

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "families.h"
 #include "job.h"
+#include "reserve.h"
 
 enum info_set { INFO_DEFAULT = 1, INFO_ALL = 2 };
 
@@ -92,8 +93,7 @@ static void info_free(struct job *j)
 
 void cmd_info(struct call *c)
 {
-    struct info_job *i = calloc(1, sizeof(*i));
-    CHECK(i);
+    struct info_job *i = must_calloc(1, sizeof(*i));
     for (unsigned s = 0; s < count_of(sections); s++) {
         bool wanted = section_wanted(c, &sections[s]);
         i->wanted |= (uint32_t)wanted << s;

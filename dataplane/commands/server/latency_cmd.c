@@ -8,6 +8,7 @@
 #include "job.h"
 #include "latency.h"
 #include "latency_events.h"
+#include "reserve.h"
 #include "text_reply.h"
 
 /* ---- events ---- */
@@ -227,8 +228,7 @@ static bool histograms_step(struct job *j)
 
 void cmd_latency_histogram(struct call *c)
 {
-    struct histograms_job *h = calloc(1, sizeof(*h) + (c->argc - 2) * sizeof(h->asked[0]));
-    CHECK(h);
+    struct histograms_job *h = must_calloc(1, sizeof(*h) + (c->argc - 2) * sizeof(h->asked[0]));
     h->all = c->argc == 2;
     for (uint32_t i = 2; i < c->argc; i++) {
         const struct command *cmd = command_lookup_full(c->argv[i]);

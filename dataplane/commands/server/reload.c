@@ -14,6 +14,7 @@
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "replication_shared.h"
+#include "reserve.h"
 
 #define POLL_US 1000
 
@@ -108,8 +109,8 @@ static void on_told(struct mail *mail, void *receiver)
 static void tell_spoilt(struct reload *r)
 {
     const struct slice self = slice_from(&r, sizeof(r));
-    struct admin_request *request = admin_request_new(ADMIN_REPLICA_SPOILT, &self, 1);
-    CHECK(request);
+    struct admin_request *request;
+    MUST(request = admin_request_new(ADMIN_REPLICA_SPOILT, &self, 1));
     request->reply_to = &r->job.worker->mailbox;
     request->reply = on_told;
     r->stage = RELOAD_TELLING;
@@ -168,8 +169,11 @@ static bool reload_step(struct job *j)
     struct reload *r = container_from(j, struct reload, job);
     if (r->stage == RELOAD_HOLD)
         hold_begin(r);
-    if (r->stage == RELOAD_SAVE && rdb_save_start(j->worker, on_saved, r))
-        r->stage = RELOAD_SAVING;
+    if (r->stage == RELOAD_SAVE) {
+        enum save_start start = rdb_save_start(j->worker, on_saved, r);
+        if (start != SAVE_LATER)
+            r->stage = start == SAVE_STARTED ? RELOAD_SAVING : RELOAD_DONE;
+    }
     if (r->stage == RELOAD_LOAD)
         load_begin(r);
     if (r->stage != RELOAD_DONE) {
@@ -204,8 +208,7 @@ void debug_reload(struct call *c)
         reply_error(c->reply, "ERR DEBUG RELOAD is not possible inside MULTI");
         return;
     }
-    struct reload *r = calloc(1, sizeof(*r));
-    CHECK(r);
+    struct reload *r = must_calloc(1, sizeof(*r));
     r->fd = -1;
     r->saves = saves;
     r->job.step = reload_step;

@@ -9,6 +9,7 @@
 #include "persistence_worker.h"
 #include "repl_feed.h"
 #include "repl_log.h"
+#include "reserve.h"
 #include "session.h"
 
 #define OFFSET_UNKNOWN UINT64_MAX /* its last write is not in the log yet */
@@ -171,8 +172,7 @@ bool replica_wait_unblock(struct session *s, bool error)
 static void wait_begin(struct call *c, const struct replica_wait *what, int64_t timeout_ms)
 {
     struct worker *w = c->worker;
-    struct replica_wait *wait = malloc(sizeof(*wait));
-    CHECK(wait);
+    struct replica_wait *wait = must_malloc(sizeof(*wait));
     *wait = *what;
     wait->session = c->session;
     wait->next = w->server->replica_waits;

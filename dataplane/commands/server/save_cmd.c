@@ -43,7 +43,7 @@ void cmd_bgsave(struct call *c)
         reply_error(c->reply, "ERR Background save already in progress");
     else if (snapshot_runs(c->worker->node))
         bgsave_later(c, schedule);
-    else if (rdb_save_start(c->worker, NULL, NULL))
+    else if (rdb_save_start(c->worker, NULL, NULL) == SAVE_STARTED)
         reply_status(c->reply, "Background saving started");
     else
         reply_error(c->reply, REPLY_OOM);
@@ -86,8 +86,11 @@ static void on_saved(void *arg, bool ok)
 static bool save_step(struct job *j)
 {
     struct save_wait *s = container_from(j, struct save_wait, job);
-    if (!s->begun)
-        s->begun = rdb_save_start(j->worker, on_saved, s);
+    if (!s->begun) {
+        enum save_start start = rdb_save_start(j->worker, on_saved, s);
+        s->begun = start == SAVE_STARTED;
+        s->ended = start == SAVE_FAILED;
+    }
     if (!s->ended) { /* or one for replicas must end first */
         j->due_us = j->worker->now_us + POLL_US;
         return false;

@@ -5,6 +5,7 @@
 #include "client_word.h"
 #include "families.h"
 #include "numbers.h"
+#include "reserve.h"
 #include "session.h"
 #include "visit.h"
 
@@ -144,8 +145,7 @@ static void pause_reply(struct call *c)
         reply_ok(c->reply);
         return;
     }
-    struct pause_wait *wait = malloc(sizeof(*wait));
-    CHECK(wait);
+    struct pause_wait *wait = must_malloc(sizeof(*wait));
     wait->session_id = c->session->id;
     session_park(c->session, wait, NULL);
     workers_visit(c->worker, NULL, pause_holds, wait);

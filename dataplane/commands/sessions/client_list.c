@@ -4,6 +4,7 @@
 #include "check.h"
 #include "client_filter.h"
 #include "families.h"
+#include "reserve.h"
 #include "session.h"
 #include "subscribe.h"
 
@@ -23,6 +24,7 @@ struct list_gather {
     struct client_filter filter;
     char *text; /* a line per client */
     size_t len, size;
+    bool no_memory; /* a line is missing */
 };
 
 static void list_each(struct gather *g, struct session *s)
@@ -33,9 +35,15 @@ static void list_each(struct gather *g, struct session *s)
     char *line = session_describe(s);
     size_t len = strlen(line);
     if (l->len + len + 1 > l->size) {
-        l->size = (l->len + len + 1) * 2;
-        l->text = realloc(l->text, l->size);
-        CHECK(l->text);
+        size_t size = (l->len + len + 1) * 2;
+        char *text = reserve_realloc(l->text, size);
+        if (!text) {
+            l->no_memory = true;
+            free(line);
+            return;
+        }
+        l->text = text;
+        l->size = size;
     }
     memcpy(l->text + l->len, line, len);
     l->text[l->len + len] = '\n';
@@ -47,6 +55,10 @@ static void list_reply(struct gather *g, struct session *s)
 {
     struct list_gather *l = container_from(g, struct list_gather, gather);
     struct slice text = slice_from(l->text, l->len);
+    if (l->no_memory) {
+        reply_error(g->to, REPLY_OOM);
+        return;
+    }
     if (g->to->protocol > 2) {
         reply_verbatim(g->to, text);
         return;
@@ -70,8 +82,7 @@ void cmd_client_list(struct call *c)
         client_filter_free(&filter);
         return;
     }
-    struct list_gather *l = calloc(1, sizeof(*l));
-    CHECK(l);
+    struct list_gather *l = must_calloc(1, sizeof(*l));
     l->gather = (struct gather){.each = list_each, .reply = list_reply, .free = list_free};
     l->filter = filter;
     call_gather(c, &l->gather);
@@ -149,8 +160,7 @@ void cmd_client_kill(struct call *c)
         client_filter_free(&filter);
         return;
     }
-    struct kill_gather *k = calloc(1, sizeof(*k));
-    CHECK(k);
+    struct kill_gather *k = must_calloc(1, sizeof(*k));
     k->gather = (struct gather){.each = kill_each, .reply = kill_reply, .free = kill_free};
     k->filter = filter;
     k->old_form = c->argc == 3;

@@ -8,6 +8,7 @@
 #include "gather.h"
 #include "numbers.h"
 #include "replica_wait.h"
+#include "reserve.h"
 #include "session.h"
 
 struct unblock {
@@ -50,8 +51,7 @@ void cmd_client_unblock(struct call *c)
     }
     if (!arg_i64(c, c->argv[2], &id))
         return;
-    struct unblock *u = calloc(1, sizeof(*u));
-    CHECK(u);
+    struct unblock *u = must_calloc(1, sizeof(*u));
     u->gather = (struct gather){.each = unblock_each, .reply = unblock_reply, .free = unblock_free};
     u->id = (uint64_t)id;
     u->error = error;

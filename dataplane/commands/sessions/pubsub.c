@@ -43,6 +43,8 @@ static void subscribe(struct call *c, enum channel_kind kind, const char *word)
         return;
     for (uint32_t i = 1; i < c->argc && !(c->session->flags & SESSION_CLOSING); i++) {
         subscriptions_add(c->session, kind, c->argv[i]);
+        if (c->session->flags & SESSION_CLOSING)
+            return; /* out of memory: it is not subscribed */
         confirm_at_once(c, kind, word, c->argv[i]);
     }
 }
@@ -268,7 +270,7 @@ static void reply_channels(struct call *c, enum channel_kind kind)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    outbuf_init(&l->text);
+    outbuf_init_for(&l->text, c->reply->out);
     l->hold = channels_hold(channels);
     channels_walk_begin(&l->walk, channels, kind, c->argc == 3 ? c->argv[2] : slice_from(NULL, 0));
     l->job.step = listing_step;

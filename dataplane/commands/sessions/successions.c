@@ -14,6 +14,7 @@
 #include "follow_view.h"
 #include "gather.h"
 #include "redirect.h"
+#include "reserve.h"
 #include "session.h"
 
 #define SLOTS_TEXT_MAX 4096 /* longer: clients find out by themselves */
@@ -97,8 +98,7 @@ static struct slice news_text(const struct cluster_view_node *from,
     reply_bulk(&r, cluster_redirect_for(from, family));
     reply_bulk(&r, cluster_redirect_for(to, family));
     reply_bulk_str(&r, slots);
-    uint8_t *bytes = malloc(out.len);
-    CHECK(bytes);
+    uint8_t *bytes = must_malloc(out.len);
     return slice_from(bytes, outbuf_take(&out, bytes, out.len));
 }
 
@@ -108,8 +108,7 @@ static void tell(struct worker *w, const struct cluster_view *view,
     char slots[SLOTS_TEXT_MAX];
     if (from->successor == CLUSTER_VIEW_NONE || !slots_text(view, from->successor, slots))
         return;
-    struct news *news = calloc(1, sizeof(*news));
-    CHECK(news);
+    struct news *news = must_calloc(1, sizeof(*news));
     for (size_t i = 0; i < count_of(news->text); i++)
         news->text[i] =
             news_text(from, &view->nodes[from->successor], slots, (enum cluster_family)i);

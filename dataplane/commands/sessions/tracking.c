@@ -6,6 +6,7 @@
 #include "families.h"
 #include "gather.h"
 #include "numbers.h"
+#include "reserve.h"
 #include "tracked.h"
 
 /* ---- TRACKING ---- */
@@ -36,8 +37,7 @@ static struct asking *asking_new(const struct call *c)
     size_t bytes = 0;
     for (uint32_t i = 3; i < c->argc; i++)
         bytes += sizeof(struct slice) + kept_len(c->argv[i]);
-    struct asking *a = calloc(1, sizeof(*a) + bytes);
-    CHECK(a);
+    struct asking *a = must_calloc(1, sizeof(*a) + bytes);
     return a;
 }
 

@@ -6,6 +6,7 @@
 #include "families.h"
 #include "geo_args.h"
 #include "propagate.h"
+#include "reserve.h"
 
 #define DISTANCE_TEXT_SIZE 512 /* any double with four decimals */
 
@@ -92,9 +93,8 @@ static bool scores_fill(struct call *c, const struct geoadd *add, double *scores
 static void say_zadd(struct call *c, const struct geoadd *add)
 {
     const struct zset_pairs *pairs = &add->pairs;
-    struct slice *argv = malloc((add->first + 2 * pairs->count) * sizeof(*argv));
-    char(*scores)[NUMBER_TEXT_SIZE] = malloc(pairs->count * sizeof(*scores));
-    CHECK(argv && scores);
+    struct slice *argv = must_malloc((add->first + 2 * pairs->count) * sizeof(*argv));
+    char(*scores)[NUMBER_TEXT_SIZE] = must_malloc(pairs->count * sizeof(*scores));
     memcpy(argv, c->argv, add->first * sizeof(*argv));
     argv[0] = SAY("zadd");
     for (uint32_t i = 0; i < pairs->count; i++) {
