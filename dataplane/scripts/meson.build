@@ -1,12 +1,15 @@
 inc_scripts = include_directories('.')
-lua = dependency('lua5.1')
+# Linked statically, so that string_table.c can take the place of one of its internal functions.
+lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
+lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
+  link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
 # Lua as scripts see it, which needs nothing of the node but script_pace() and protected_calls_open().
 sandbox_lib = static_library('sandbox',
   'collector.c', 'json_decode.c', 'json_encode.c', 'lib_base.c', 'lib_bit.c', 'lib_cjson.c', 'lib_cmsgpack.c',
   'lib_math.c', 'lib_string.c', 'lib_struct.c', 'lib_table.c', 'pattern.c', 'sandbox.c', 'script_buffer.c',
-  'string_format.c',
+  'string_format.c', 'string_table.c',
   include_directories: inc_scripts,
-  dependencies: lua)
+  dependencies: [lua, xxhash])
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
 
 scripts_sources = files('function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',
@@ -22,6 +25,9 @@ if cmocka.found()
   test('scripts/libraries',
     executable('scripts_libraries_test', 'libraries_test.c', dependencies: [common_dep, sandbox_dep, cmocka]),
     suite: 'unit', timeout: 120)
+  test('scripts/string_table',
+    executable('scripts_string_table_test', 'string_table_test.c', link_args: '-Wl,--wrap=memcmp',
+      dependencies: [sandbox_dep, cmocka]), suite: 'unit')
   test('scripts/small_blocks',
     executable('scripts_small_blocks_test', 'small_blocks_test.c', dependencies: [common_dep, cmocka]), suite: 'unit')
 endif

@@ -1,0 +1,92 @@
+/* Hashes all bytes of long Lua strings.
+ *
+ * Lua keeps one copy of each string, in a hash table. Version 5.1 hashes at most 32 bytes of a
+ * string, so values that differ only elsewhere share one chain, and reading n of them takes n * n /
+ * 2 comparisons. Its API offers no way around that. The linker therefore sends Lua's calls of
+ * luaS_newlstr() here (meson.build). Lua still allocates and frees every string; this file only
+ * looks long ones up, and moves a new one to the chain of its full hash.
+ *
+ * The structures below describe the first fields of Lua 5.1.5's private ones. meson.build requires
+ * that version, the last of its series, and string_table_test.c fails if they do not match.
+ *
+ * Owner: the thread of the state. */
+#include <lua.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+/* Lua hashes every byte of shorter strings itself. */
+#define LONG_STRING_BYTES 32
+/* The two whites of the collector, which swap their meaning with each cycle. */
+#define WHITE_BITS 3
+
+struct interned {
+    struct interned *next;
+    uint8_t type, color, keyword;
+    uint32_t hash;
+    size_t len;
+    char bytes[];
+};
+
+struct shared_head {
+    struct interned **chains;
+    uint32_t count, size; /* size is a power of two */
+    lua_Alloc allocate;
+    void *allocate_arg;
+    uint8_t live_white;
+};
+
+struct thread_head {
+    void *next;
+    uint8_t type, color, status;
+    void *top, *base;
+    struct shared_head *shared;
+};
+
+struct interned *__real_luaS_newlstr(struct thread_head *thread, const char *bytes, size_t len);
+struct interned *__wrap_luaS_newlstr(struct thread_head *thread, const char *bytes, size_t len);
+
+static struct interned **chain_of(const struct shared_head *shared, uint32_t hash)
+{
+    return &shared->chains[hash & (shared->size - 1)];
+}
+
+static void move_to_chain(struct shared_head *shared, struct interned *string, uint32_t hash)
+{
+    struct interned **link = chain_of(shared, string->hash);
+    while (*link != string)
+        link = &(*link)->next;
+    *link = string->next;
+    string->hash = hash;
+    string->next = *chain_of(shared, hash);
+    *chain_of(shared, hash) = string;
+}
+
+/* The hash has no secret seed: pairs() must visit a table in the same order on every node. */
+static struct interned *intern_long(struct thread_head *thread, const char *bytes, size_t len)
+{
+    struct shared_head *shared = thread->shared;
+    uint32_t hash = (uint32_t)XXH3_64bits(bytes, len);
+    struct interned *string = *chain_of(shared, hash);
+    while (string &&
+           (string->hash != hash || string->len != len || memcmp(string->bytes, bytes, len) != 0))
+        string = string->next;
+    if (!string) {
+        string = __real_luaS_newlstr(thread, bytes, len); /* may raise a memory error */
+        move_to_chain(shared, string, hash);
+    }
+    /* Garbage that the collector has not yet freed is in use again. */
+    bool is_garbage = string->color & WHITE_BITS & ~shared->live_white;
+    if (is_garbage)
+        string->color ^= WHITE_BITS;
+    return string;
+}
+
+__attribute__((used)) struct interned *__wrap_luaS_newlstr(struct thread_head *thread,
+                                                           const char *bytes, size_t len)
+{
+    return len < LONG_STRING_BYTES ? __real_luaS_newlstr(thread, bytes, len)
+                                   : intern_long(thread, bytes, len);
+}
