@@ -62,7 +62,8 @@ command_tests = {
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'sort'],
   'hashes': ['field_times', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_forget', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
-  'scripts': ['bad_script', 'eval', 'function', 'script_time', 'script_undo', 'short_script'],
+  'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_memory',
+    'script_time', 'script_undo', 'short_script'],
   'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_words', 'pubsub', 'successions', 'tracking', 'transactions'],
 }
 foreach room, names : command_tests

@@ -1,5 +1,6 @@
 /* What a command of our primary is to this node, before it is executed: an effect on keys,
  * something for the link itself, or a library of functions. */
+#include <errno.h>
 #include "barrier.h"
 #include "follower_private.h"
 #include "functions.h"
@@ -18,9 +19,12 @@ static void function_run(void *arg, uint64_t log_end)
     const struct slice *argv = f->function.argv;
     if (!functions_apply_node(f->worker->node->persistence, argv, f->function_argc)) {
         f->running_end = 0;
-        follower_fail(f, FOLLOWER_STUCK,
-                      "the primary sends FUNCTION %s, which this node does not know",
-                      f->function_argc > 1 ? LOG_BYTES(argv[1]) : "");
+        if (errno == ENOMEM)
+            follower_fail(f, FOLLOWER_GOES_ON, "no memory for a library of functions");
+        else
+            follower_fail(f, FOLLOWER_STUCK,
+                          "the primary sends FUNCTION %s, which this node does not know",
+                          f->function_argc > 1 ? LOG_BYTES(argv[1]) : "");
     }
     kept_args_free(&f->function);
 }

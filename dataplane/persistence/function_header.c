@@ -1,23 +1,17 @@
 #include "function_header.h"
 #include <stdio.h>
 #include <string.h>
+#include "words.h"
 
-static bool is_space(uint8_t c)
+static struct slice first_line(struct slice code)
 {
-    return c == ' ' || (c >= '\t' && c <= '\r');
+    const uint8_t *end = code.len > 0 ? memchr(code.data, '\n', code.len) : NULL;
+    return slice_from(code.data, end ? (size_t)(end - code.data) : code.len);
 }
 
-/* The next word of the line, which is passed over; empty at its end. */
-static struct slice word_cut(struct slice *line)
+size_t function_header_scratch_bytes(struct slice code)
 {
-    const uint8_t *at = line->data, *end = at + line->len;
-    while (at < end && is_space(*at))
-        at++;
-    const uint8_t *begin = at;
-    while (at < end && !is_space(*at))
-        at++;
-    *line = slice_from(at, (size_t)(end - at));
-    return slice_from(begin, (size_t)(at - begin));
+    return first_line(code).len;
 }
 
 static struct slice behind(struct slice word, size_t len)
@@ -25,41 +19,53 @@ static struct slice behind(struct slice word, size_t len)
     return slice_from(word.data + len, word.len - len);
 }
 
-bool function_header_parse(struct slice code, struct function_header *header, char *error,
-                           size_t error_size)
+static void error_set(struct function_header *header, const char *text)
+{
+    snprintf(header->error, sizeof(header->error), "%s", text);
+}
+
+/* Reads what follows the engine, and keeps the first error. Returns false at an unbalanced quote.
+ */
+static bool arguments_parse(struct words *words, struct function_header *header)
 {
     static const char name[] = "name=";
     enum { NAME = sizeof(name) - 1 };
-    *header = (struct function_header){.name = slice_from(code.data, 0)};
-    if (code.len < 2 || memcmp(code.data, "#!", 2) != 0) {
-        snprintf(error, error_size, "Missing library metadata");
-        return false;
-    }
-    const uint8_t *end = memchr(code.data, '\n', code.len);
-    header->body_at = (uint32_t)(end ? (size_t)(end - code.data) : code.len);
-    struct slice line = slice_from(code.data, header->body_at);
-    const char *wrong = end ? NULL : "Invalid library metadata";
-    struct slice word = word_cut(&line);
-    header->engine = behind(word, 2);
+    struct slice word;
+    enum words_result result;
     bool named = false;
-    while ((word = word_cut(&line)).len > 0) {
+    while ((result = words_next(words, &word)) == WORDS_ONE) {
         bool names = word.len >= NAME && slice_equal_word(slice_from(word.data, NAME), name);
         if (names && !named)
             header->name = behind(word, NAME);
-        else if (names && !wrong)
-            wrong = "Invalid metadata value, name argument was given multiple times";
-        if (!names && !wrong) {
-            snprintf(error, error_size, "Invalid metadata value given: %.*s",
+        else if (names && !header->error[0])
+            error_set(header, "Invalid metadata value, name argument was given multiple times");
+        else if (!header->error[0])
+            snprintf(header->error, sizeof(header->error), "Invalid metadata value given: %.*s",
                      (int)(word.len < 128 ? word.len : 128), (const char *)word.data);
-            wrong = error;
-        }
         named |= names;
     }
-    if (!named && !wrong)
-        wrong = "Library name was not given";
-    if (wrong && wrong != error)
-        snprintf(error, error_size, "%s", wrong);
-    return !wrong;
+    if (!named && !header->error[0])
+        error_set(header, "Library name was not given");
+    return result == WORDS_END;
+}
+
+void function_header_parse(struct slice code, uint8_t *scratch, struct function_header *header)
+{
+    *header = (struct function_header){.name = slice_from(code.data, 0)};
+    if (code.len < 2 || memcmp(code.data, "#!", 2) != 0) {
+        error_set(header, "Missing library metadata");
+        return;
+    }
+    struct slice line = first_line(code), word;
+    struct words words = {.line = line, .unquoted = scratch, .unquoted_size = line.len};
+    header->body_at = (uint32_t)line.len;
+    bool balanced = words_next(&words, &word) == WORDS_ONE;
+    if (balanced) {
+        header->engine = behind(word, 2);
+        balanced = arguments_parse(&words, header);
+    }
+    if (!balanced || line.len == code.len)
+        error_set(header, "Invalid library metadata");
 }
 
 bool function_name_valid(struct slice name)

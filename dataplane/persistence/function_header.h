@@ -6,13 +6,17 @@
 #include "slice.h"
 
 struct function_header {
-    struct slice engine, name; /* of code; empty: not given */
+    struct slice engine, name; /* in the code or in the scratch buffer; empty: not given */
     uint32_t body_at;          /* of the line feed that ends it */
+    char error[168];           /* without a code; empty: the line is valid */
 };
 
-/* False: error says why, without a code; a name that was found stands in header all the same. */
-bool function_header_parse(struct slice code, struct function_header *header, char *error,
-                           size_t error_size);
+/* The size of the scratch buffer for quoted arguments that function_header_parse() needs. */
+size_t function_header_scratch_bytes(struct slice code);
+/* Arguments are quoted as in inline commands (words.h). A name that was found is in the header even
+ * if the line is invalid. */
+void function_header_parse(struct slice code, uint8_t *scratch, struct function_header *header);
+
 #define FUNCTION_NAME_WRONG                                                                        \
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one " \
     "character long"

@@ -5,17 +5,32 @@
 #include <string.h>
 #include <cmocka.h>
 
+static uint8_t scratch[64];
+
 static void is_read(void **state)
 {
     static const char code[] = "#!LUA \t NAME=a_B9\r\nreturn";
     struct function_header h;
-    char error[64] = "";
     (void)state;
-    assert_true(function_header_parse(slice_str(code), &h, error, sizeof(error)));
+    function_header_parse(slice_str(code), scratch, &h);
     assert_true(slice_equal(h.engine, slice_str("LUA")));
     assert_true(slice_equal(h.name, slice_str("a_B9")));
     assert_string_equal(code + h.body_at, "\nreturn");
-    assert_string_equal(error, "");
+    assert_string_equal(h.error, "");
+}
+
+static void quotes_are_removed(void **state)
+{
+    static const char *const lines[] = {"#!lua name=\"lib\"\n", "#!lua name='lib'\n",
+                                        "#!\"lua\" \"name=lib\"\n", "#!lua name=l\"\\x69b\"\n"};
+    struct function_header h;
+    (void)state;
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+        function_header_parse(slice_str(lines[i]), scratch, &h);
+        assert_string_equal(h.error, "");
+        assert_true(slice_equal(h.engine, slice_str("lua")));
+        assert_true(slice_equal(h.name, slice_str("lib")));
+    }
 }
 
 /* As redis-server 7.0.15 says it. */
@@ -28,15 +43,17 @@ static void is_refused(void **state)
         {"#!lua name=a", "Invalid library metadata"},
         {"#!lua\n", "Library name was not given"},
         {"#!\n", "Library name was not given"},
+        {"#!lua name=\"a\n", "Invalid library metadata"},
+        {"#!lua x=1 name=\"a\n", "Invalid library metadata"},
+        {"#!lua name=\"c\" \"\"\n", "Invalid metadata value given: "},
         {"#!lua b=c name=a\n", "Invalid metadata value given: b=c"},
         {"#!lua name=a name=b\n", "Invalid metadata value, name argument was given multiple times"},
     };
     struct function_header h;
-    char error[96];
     (void)state;
     for (size_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++) {
-        assert_false(function_header_parse(slice_str(pairs[i][0]), &h, error, sizeof(error)));
-        assert_string_equal(error, pairs[i][1]);
+        function_header_parse(slice_str(pairs[i][0]), scratch, &h);
+        assert_string_equal(h.error, pairs[i][1]);
     }
     assert_true(slice_equal(h.name, slice_str("a")));
 }
@@ -53,6 +70,7 @@ static void names(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(is_read), cmocka_unit_test(is_refused),
+                                       cmocka_unit_test(quotes_are_removed),
                                        cmocka_unit_test(names)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

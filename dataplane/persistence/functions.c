@@ -1,8 +1,7 @@
 #include "functions.h"
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
-#include "function_header.h"
 #include "rdb_format.h"
 #include "rdb_write.h"
 
@@ -10,11 +9,7 @@ void (*functions_look)(struct function_library *first, bool brief);
 
 struct slice function_library_name(const struct function_library *library)
 {
-    struct function_header header;
-    char error[1];
-    (void)function_header_parse(slice_from(library->code, library->len), &header, error,
-                                sizeof(error));
-    return header.name;
+    return library->header.name;
 }
 
 static void drop(struct function_library **first, struct slice name)
@@ -45,16 +40,23 @@ static void flush(struct function_library **first)
     *first = NULL;
 }
 
+static bool fail(int error)
+{
+    errno = error;
+    return false;
+}
+
 bool functions_read(struct slice dump, struct function_library **first)
 {
     static const char head[] = "REDIS0010", end[] = "\xff\0\0\0\0\0\0\0"; /* no checksum */
     enum { HEAD = sizeof(head) - 1, END = sizeof(end), FOOTER = 10 };
     const struct rdb_load_options options = {0};
     if (dump.len < FOOTER)
-        return false;
+        return fail(EINVAL);
     size_t len = dump.len - FOOTER;
     uint8_t *file = malloc(HEAD + len + END);
-    CHECK(file);
+    if (!file)
+        return fail(ENOMEM);
     memcpy(file, head, HEAD);
     memcpy(file + HEAD, dump.data, len);
     memcpy(file + HEAD + len, end, END);
@@ -66,9 +68,10 @@ bool functions_read(struct slice dump, struct function_library **first)
         *first = l.info.functions;
         l.info.functions = NULL;
     }
+    int error = l.no_memory ? ENOMEM : EINVAL;
     rdb_load_fini(&l);
     free(file);
-    return good;
+    return good || fail(error);
 }
 
 static void put_all(struct function_library **first, struct function_library *coming, bool alone)
@@ -82,11 +85,13 @@ static void put_all(struct function_library **first, struct function_library *co
     }
 }
 
-static void load(struct function_library **first, struct slice code)
+static bool load(struct function_library **first, struct slice code)
 {
     struct function_library *library = function_library_new(code);
-    CHECK(library);
+    if (!library)
+        return fail(ENOMEM);
     put(first, library);
+    return true;
 }
 
 static bool restore(struct function_library **first, struct slice dump, bool alone)
@@ -102,7 +107,7 @@ static bool restore(struct function_library **first, struct slice dump, bool alo
 bool functions_apply(struct function_library **first, const struct slice *argv, uint32_t argc)
 {
     if (argc >= 3 && slice_equal_word(argv[1], "load") && argv[argc - 1].len > 0) {
-        load(first, argv[argc - 1]);
+        return load(first, argv[argc - 1]);
     } else if (argc == 3 && slice_equal_word(argv[1], "delete")) {
         drop(first, argv[2]);
     } else if (argc >= 2 && slice_equal_word(argv[1], "flush")) {
@@ -110,7 +115,7 @@ bool functions_apply(struct function_library **first, const struct slice *argv, 
     } else if (argc >= 3 && slice_equal_word(argv[1], "restore")) {
         return restore(first, argv[2], argc > 3 && slice_equal_word(argv[3], "flush"));
     } else {
-        return false;
+        return fail(EINVAL);
     }
     return true;
 }
@@ -126,11 +131,12 @@ bool functions_apply_node(struct persistence_node *p, const struct slice *argv, 
 {
     pthread_mutex_lock(&p->functions_lock);
     bool done = functions_apply(&p->functions, argv, argc);
+    int error = errno;
     changed(p);
     pthread_mutex_unlock(&p->functions_lock);
     if (functions_look)
         functions_look(p->functions, true);
-    return done;
+    return done || fail(error);
 }
 
 void functions_put(struct persistence_node *p, struct function_library *coming, bool alone)

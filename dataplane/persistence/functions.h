@@ -10,12 +10,12 @@
 
 /* As its first line says; empty: it does not. */
 struct slice function_library_name(const struct function_library *library);
-/* argv: FUNCTION LOAD, DELETE, FLUSH or RESTORE as a primary sends it. False: another one, nothing
- * has changed. */
+/* argv: FUNCTION LOAD, DELETE, FLUSH or RESTORE as a primary sends it. False: nothing has changed,
+ * and errno is ENOMEM, or EINVAL for any other command. */
 bool functions_apply(struct function_library **first, const struct slice *argv, uint32_t argc);
 
 /* What FUNCTION DUMP gives: the middle of an RDB file, and the footer of DUMP, which is not looked
- * at. False: it is something else. */
+ * at. False: errno is ENOMEM, or EINVAL if it is something else. */
 bool functions_read(struct slice dump, struct function_library **first);
 
 /* ---- of the node ---- */

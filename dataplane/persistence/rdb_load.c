@@ -7,13 +7,16 @@
 
 struct function_library *function_library_new(struct slice code)
 {
-    struct function_library *library = malloc(sizeof(*library) + code.len);
+    struct function_library *library =
+        malloc(sizeof(*library) + code.len + function_header_scratch_bytes(code));
     if (!library)
         return NULL;
     *library = (struct function_library){.len = code.len};
     atomic_init(&library->users, 1);
     if (code.len > 0)
         memcpy(library->code, code.data, code.len);
+    function_header_parse(slice_from(library->code, code.len), library->code + code.len,
+                          &library->header);
     return library;
 }
 
@@ -313,6 +316,7 @@ static enum rdb_load_result fail(struct rdb_load *l, enum rdb_result result, con
                         : result == RDB_NO_MEMORY ? "out of memory"
                                                   : l->file.error;
     uint64_t at = l->offset + (uint64_t)(l->reader.in.data - in->data);
+    l->no_memory = result == RDB_NO_MEMORY;
     snprintf(l->error, sizeof(l->error), "at byte %llu: %s", (unsigned long long)at, error);
     return RDB_LOAD_FAILED;
 }

@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include "function_header.h"
 #include "keyspace.h"
 #include "object.h"
 #include "rdb_file.h"
@@ -44,8 +45,9 @@ struct function_library {
      * thread (functions.h). looked: somebody has tried. */
     _Atomic(struct function_said *) functions;
     _Atomic(bool) looked;
+    struct function_header header;
     size_t len;
-    uint8_t code[];
+    uint8_t code[]; /* followed by the header's scratch buffer */
 };
 /* One user: the caller. NULL: out of memory. */
 struct function_library *function_library_new(struct slice code);
@@ -73,6 +75,7 @@ struct rdb_load {
     struct rdb_load_options options;
     struct rdb_load_info info; /* complete after RDB_LOAD_DONE */
     char error[RDB_LOAD_ERROR_SIZE];
+    bool no_memory; /* the cause of RDB_LOAD_FAILED */
     /* For rdb_load.c. */
     struct rdb_file file;
     struct rdb_reader reader;

@@ -1,6 +1,7 @@
 #include "protected_calls.h"
 #include <lauxlib.h>
 #include "lua_values.h"
+#include "sandbox.h"
 #include "script_run.h"
 #include "script_state.h"
 #include "script_turns.h"
@@ -16,6 +17,11 @@ static void set_raw(lua_State *L, const char *name)
 int caught_error(lua_State *L)
 {
     lua_Debug at;
+    lua_settop(L, 1); /* scripts can call it, with any number of arguments */
+    if (sandbox_is_protected(L, 1)) {
+        lua_pushliteral(L, SANDBOX_READ_ONLY);
+        lua_replace(L, 1);
+    }
     bool known = lua_getstack(L, 1, &at) && lua_getinfo(L, "Sl", &at);
     if (known && *at.what == 'C')
         known = lua_getstack(L, 2, &at) && lua_getinfo(L, "Sl", &at);
@@ -93,10 +99,40 @@ static int base_xpcall(lua_State *L)
     return lua_gettop(L);
 }
 
+/* Lua grows a coroutine's stack for the arguments, which start at first, before it checks the
+ * coroutine's status, and raises a memory error on the coroutine. For a suspended one the panic
+ * function passes that on to L (script_state.c). An active one cannot be resumed and gets no
+ * arguments: the error would unwind to its own, older protected call. */
+static void resume_prepare(lua_State *L, lua_State *coroutine, int first)
+{
+    lua_Debug at;
+    if (lua_status(coroutine) == 0 && lua_getstack(coroutine, 0, &at))
+        lua_settop(L, first - 1);
+    script_state_of(L)->resumer = L;
+}
+
+/* Upvalues: the coroutine, where Lua's function expects it, and that function. */
+static int wrapped_resume(lua_State *L)
+{
+    resume_prepare(L, lua_tothread(L, lua_upvalueindex(1)), 1);
+    return lua_tocfunction(L, lua_upvalueindex(2))(L);
+}
+
+/* Upvalue: Lua's own. */
+static int coroutine_wrap(lua_State *L)
+{
+    lua_tocfunction(L, lua_upvalueindex(1))(L);
+    lua_getupvalue(L, -1, 1);
+    lua_insert(L, -2);
+    lua_pushcclosure(L, wrapped_resume, 2);
+    return 1;
+}
+
 /* Upvalue: Lua's own. */
 static int coroutine_resume(lua_State *L)
 {
     luaL_argcheck(L, lua_tothread(L, 1), 1, "coroutine expected");
+    resume_prepare(L, lua_tothread(L, 1), 2);
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);
     lua_call(L, lua_gettop(L) - 1, LUA_MULTRET);
@@ -127,6 +163,9 @@ void protected_calls_open(lua_State *L)
     lua_getfield(L, -1, "resume");
     lua_pushcclosure(L, coroutine_resume, 1);
     lua_setfield(L, -2, "resume");
+    lua_getfield(L, -1, "wrap");
+    lua_pushcclosure(L, coroutine_wrap, 1);
+    lua_setfield(L, -2, "wrap");
     lua_pushcfunction(L, coroutine_running);
     lua_setfield(L, -2, "running");
     lua_pop(L, 1);

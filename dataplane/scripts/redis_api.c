@@ -141,28 +141,10 @@ static int api_log(lua_State *L)
     return 0;
 }
 
-/* There is one user, who may do everything. */
 static int api_acl_check_cmd(lua_State *L)
 {
-    struct slice words[2] = {{0}};
-    int count = lua_gettop(L);
-    if (count == 0)
-        return raise(L, "Please specify at least one argument for this redis lib call");
-    for (int i = count; i > 0; i--) {
-        size_t len;
-        const char *text = lua_tolstring(L, i, &len);
-        if (!text)
-            return raise(L, "Lua redis lib command arguments must be strings or integers");
-        if (i <= 2)
-            words[i - 1] = slice_from((const uint8_t *)text, len);
-    }
-    const struct command *command = command_lookup_called(words[0]);
-    if (command && command->subcommands && count > 1)
-        command = command_sub_lookup(command, words[1]);
-    if (!command)
-        return raise(L, "Invalid command passed to redis.acl_check_cmd()");
-    lua_pushboolean(L, true);
-    return 1;
+    struct script_run *run = run_of(L, "redis.acl_check_cmd");
+    return script_acl_check(run, L) ? lua_error(L) : 1;
 }
 
 static int api_true(lua_State *L)

@@ -16,7 +16,7 @@
 /* Keys of the registry: proxy → real table, the reverse, and the table behind the globals. */
 static char real_of, proxy_of, globals;
 
-static const char read_only[] = "Attempt to modify a readonly table";
+static const char read_only[] = SANDBOX_READ_ONLY;
 
 /* ---- proxies ---- */
 
@@ -63,12 +63,20 @@ void sandbox_see_through(lua_State *L, int argument)
         lua_replace(L, argument);
 }
 
-void sandbox_refuse_protected(lua_State *L, int argument)
+bool sandbox_is_protected(lua_State *L, int argument)
 {
     if (!lua_getmetatable(L, argument))
-        return; /* most tables, at little cost */
+        return false; /* most tables, at little cost */
     lua_pop(L, 1);
     if (!lua_istable(L, argument) || !push_mapped(L, &real_of, argument))
+        return false;
+    lua_pop(L, 1);
+    return true;
+}
+
+void sandbox_refuse_protected(lua_State *L, int argument)
+{
+    if (!sandbox_is_protected(L, argument))
         return;
     lua_pushstring(L, read_only); /* without a line, as in Redis */
     lua_error(L);

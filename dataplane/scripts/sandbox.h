@@ -9,6 +9,9 @@
  * Owner: the lcore of the state. All may raise a Lua error for want of memory. */
 #pragma once
 #include <lua.h>
+#include <stdbool.h>
+
+#define SANDBOX_READ_ONLY "Attempt to modify a readonly table"
 
 /* Fills a new state; threads that are made afterwards have its globals, too. */
 void sandbox_open(lua_State *L);
@@ -30,5 +33,8 @@ void sandbox_ease_globals(lua_State *L);
 /* For functions that pass by metatables. If the argument is a proxy, the table behind it takes its
  * place; the script must not get hold of that. */
 void sandbox_see_through(lua_State *L, int argument);
+/* Whether the argument is a proxy. A raw write to one would shadow the real table for all scripts.
+ */
+bool sandbox_is_protected(lua_State *L, int argument);
 /* Raises an error if the argument is a proxy. */
 void sandbox_refuse_protected(lua_State *L, int argument);

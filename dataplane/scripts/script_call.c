@@ -30,13 +30,6 @@
 #define ARGS_AT_ONCE 128
 #define STEPS_PER_ARG 40
 
-/* What is wrong with the call itself counts as an error of the script. */
-static bool refuse(lua_State *L, const char *text)
-{
-    lua_push_error(L, text);
-    return true;
-}
-
 /* An error has been counted as the command's. What that has got makes room. */
 static bool push_reply(struct script_run *run, lua_State *L)
 {
@@ -288,6 +281,7 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
 static void claim_keys_or_end(struct script_run *run, lua_State *L, struct call *call)
 {
     enum script_kept kept = claim_keys(run, call);
+    script_run_resumed(run, L);
     if (kept == SCRIPT_KEPT_NOT)
         ask_for_whole(run, L);
     if (kept == SCRIPT_NO_MEMORY)
@@ -384,6 +378,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     call.reply = &run->reply;
     call.nested = NESTED_IN_SCRIPT;
     keys_find(run, L, &call, room);
+    script_run_resumed(run, L); /* many keys take several turns, and the call may be refused next */
     const char *refused =
         has_written(run) ? NULL : admit_within(&call, run->script->flags & SCRIPT_ALLOW_OOM);
     if (refused)
@@ -414,25 +409,79 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     return push_reply(run, L);
 }
 
-bool script_call(struct script_run *run, lua_State *L)
+/* Reads the count values on L's stack into room, or into a block that it pushes. Returns NULL, with
+ * an error pushed, if they are no arguments of a command. */
+static inline struct slice *arguments_read(lua_State *L, int count, struct slice room[ARGS_INLINE])
 {
-    int count = lua_gettop(L);
-    if (count == 0)
-        return refuse(L, "Please specify at least one argument for this redis lib call");
-    struct slice room[ARGS_INLINE], *argv = room;
+    struct slice *argv = room;
+    if (count == 0) {
+        lua_push_error(L, "Please specify at least one argument for this redis lib call");
+        return NULL;
+    }
     if (count > ARGS_INLINE) /* Lua gives each function room for some more values */
         argv = lua_newuserdata(L, (size_t)count * sizeof(*argv));
     for (int i = 0; i < count; i++) {
-        if (!argument(L, i + 1, &argv[i]))
-            return refuse(L, "Lua redis lib command arguments must be strings or integers");
+        if (!argument(L, i + 1, &argv[i])) {
+            lua_push_error(L, "Lua redis lib command arguments must be strings or integers");
+            return NULL;
+        }
         if (likely_false(i % ARGS_AT_ONCE == ARGS_AT_ONCE - 1))
             script_pace(L, ARGS_AT_ONCE * STEPS_PER_ARG);
     }
+    return argv;
+}
+
+static inline const struct command *command_find(const struct script_run *run, struct slice *argv,
+                                                 int count)
+{
     const struct command *command = command_lookup(argv[0]);
     if (!command)
         command = command_lookup_renamed(&argv[0], call_is_applied(run->call));
     if (command && command->subcommands && count > 1)
         command = command_sub_lookup(command, argv[1]);
+    return command;
+}
+
+/* Redis does not check the arity here: it checks the keys and channels that are given. */
+static bool is_permitted(const struct script_run *run, const struct command *command,
+                         const struct slice *argv, uint32_t argc)
+{
+    struct command name_only;
+    if (argc < 2 || (command->flags & CMD_ONE_KEY && (int)argc <= command->keys[0].begin)) {
+        name_only = *command;
+        name_only.flags &= ~(uint32_t)CMD_ONE_KEY;
+        name_only.keys[0].begin = 0;
+        name_only.channels = CHANNELS_NONE;
+        command = &name_only;
+    }
+    struct call call = call_within(run->call, command, argv, argc, run->database);
+    call.paced = false;
+    uint32_t at;
+    return call_is_applied(run->call) || call_permit(&call, &at) == PERMIT_GIVEN;
+}
+
+bool script_acl_check(struct script_run *run, lua_State *L)
+{
+    int count = lua_gettop(L);
+    struct slice room[ARGS_INLINE], *argv = arguments_read(L, count, room);
+    if (!argv)
+        return true;
+    const struct command *command = command_find(run, argv, count);
+    if (!command) {
+        lua_push_error(L, "Invalid command passed to redis.acl_check_cmd()");
+        return true;
+    }
+    lua_pushboolean(L, is_permitted(run, command, argv, (uint32_t)count));
+    return false;
+}
+
+bool script_call(struct script_run *run, lua_State *L)
+{
+    int count = lua_gettop(L);
+    struct slice room[ARGS_INLINE], *argv = arguments_read(L, count, room);
+    if (!argv)
+        return true; /* counts as an error of the script, not of a command */
+    const struct command *command = command_find(run, argv, count);
     const char *text = refusal(run, command, argv, (uint32_t)count);
     if (text)
         return reject(run, L, command, text);

@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "function_env.h"
 #include "function_header.h"
 #include "functions.h"
@@ -90,6 +89,7 @@ bool script_library_add(struct script_library *library, const struct script_func
     if (!f || !script) {
         free(f);
         free(script);
+        library->state->heap_failures++;
         return false;
     }
     *f = (struct script_function){
@@ -189,7 +189,10 @@ static bool run_code(struct call *c, struct script_library *library, struct slic
         .running = {.function = true, .fate = is_new ? SCRIPT_OPEN : SCRIPT_HAS_WRITTEN},
     };
     struct loading loading = {.body = body, .doing = ""};
-    script_run_begin(&run);
+    if (!script_run_begin(&run)) {
+        snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "not enough memory");
+        return false;
+    }
     bool failed = lua_cpcall(run.thread, load_protected, &loading) != 0;
     lua_sethook(run.thread, NULL, 0, 0);
     if (failed)
@@ -199,12 +202,12 @@ static bool run_code(struct call *c, struct script_library *library, struct slic
     return !failed;
 }
 
-static bool header_read(struct slice code, struct function_header *header, char *error)
+static bool header_check(const struct function_header *header, char *error)
 {
-    if (!function_header_parse(code, header, error, SCRIPT_LIBRARY_ERROR_SIZE))
-        return false;
     struct slice engine = header->engine;
-    if (!function_name_valid(header->name))
+    if (header->error[0])
+        snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "%s", header->error);
+    else if (!function_name_valid(header->name))
         snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "%s", FUNCTION_NAME_WRONG);
     else if (!slice_equal_word(engine, "lua"))
         snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "Engine '%.*s' not found",
@@ -214,19 +217,33 @@ static bool header_read(struct slice code, struct function_header *header, char 
     return false;
 }
 
+/* Returns a library without functions, or NULL if out of memory. */
+static struct script_library *library_new(struct script_state *state,
+                                          struct function_library *source)
+{
+    struct script_library *library = calloc(1, sizeof(*library));
+    if (!library) {
+        state->heap_failures++;
+        return NULL;
+    }
+    atomic_fetch_add_explicit(&source->users, 1, memory_order_relaxed);
+    library->source = source;
+    library->state = state;
+    return library;
+}
+
 struct script_library *script_library_compile(struct call *c, struct function_library *source,
                                               char error[SCRIPT_LIBRARY_ERROR_SIZE], bool is_new)
 {
-    struct function_header header;
-    struct slice code = slice_from(source->code, source->len);
-    if (!header_read(code, &header, error))
+    if (!header_check(&source->header, error))
         return NULL;
-    struct script_library *library = calloc(1, sizeof(*library));
-    CHECK(library);
-    atomic_fetch_add_explicit(&source->users, 1, memory_order_relaxed);
-    library->source = source;
-    library->state = c->worker->scripts;
-    struct slice body = slice_from(code.data + header.body_at, code.len - header.body_at);
+    struct script_library *library = library_new(c->worker->scripts, source);
+    if (!library) {
+        snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "not enough memory");
+        return NULL;
+    }
+    uint32_t body_at = source->header.body_at;
+    struct slice body = slice_from(source->code + body_at, source->len - body_at);
     bool good = run_code(c, library, body, error, is_new);
     if (good && library->count == 0)
         snprintf(error, SCRIPT_LIBRARY_ERROR_SIZE, "No functions registered");
@@ -255,7 +272,10 @@ static void tell_functions(const struct script_library *library)
     for (const struct script_function *f = library->functions; f; f = f->next) {
         const struct script *script = f->compiled.script;
         struct function_said *said = malloc(sizeof(*said) + script->len + 1);
-        CHECK(said);
+        if (!said) { /* the next lcore that compiles the library tries again */
+            function_said_free(first);
+            return;
+        }
         *said = (struct function_said){.flags = script->flags};
         memcpy(said->name, script->text, script->len + 1);
         *end = said;
@@ -264,16 +284,21 @@ static void tell_functions(const struct script_library *library)
     function_library_says(library->source, first);
 }
 
-static void library_add(struct script_libraries *all, struct script_library *library)
+/* Takes the library over. Returns false if out of memory; the library is freed then. */
+static bool library_add(struct script_libraries *all, struct script_library *library)
 {
+    for (struct script_function *f = library->functions; f; f = f->next)
+        if (!chain_table_add(&all->functions, &f->compiled.node)) {
+            script_library_free(library); /* only a table's first node can fail */
+            return false;
+        }
     tell_functions(library);
     struct script_library **end = &all->first;
     while (*end)
         end = &(*end)->next;
     *end = library;
     library->next = NULL;
-    for (struct script_function *f = library->functions; f; f = f->next)
-        CHECK(chain_table_add(&all->functions, &f->compiled.node));
+    return true;
 }
 
 void script_libraries_free(struct script_state *state)
@@ -329,7 +354,7 @@ void script_libraries_adopt(struct script_state *state, struct script_library *f
             at = &(*at)->next;
     while (first) {
         struct script_library *next = first->next;
-        library_add(all, first);
+        (void)library_add(all, first); /* script_libraries_follow() adds what is missing */
         first = next;
     }
 }
@@ -367,23 +392,15 @@ static void tell(struct function_library *source, const char *error)
                     (int)(name.len < 128 ? name.len : 128), (const char *)name.data, error);
 }
 
-/* It has none, but is there. */
-static struct script_library *without_functions(struct script_state *state,
-                                                struct function_library *source)
-{
-    struct script_library *library = calloc(1, sizeof(*library));
-    CHECK(library);
-    atomic_fetch_add_explicit(&source->users, 1, memory_order_relaxed);
-    library->source = source;
-    library->state = state;
-    return library;
-}
-
-static void library_come(struct call *c, struct function_library *source)
+/* Returns false if the heap is exhausted: that passes, so the library is not marked as unusable. */
+static bool library_come(struct call *c, struct function_library *source)
 {
     char error[SCRIPT_LIBRARY_ERROR_SIZE];
     struct script_state *state = c->worker->scripts;
+    uint32_t failures = state->heap_failures;
     struct script_library *library = script_library_compile(c, source, error, false);
+    if (!library && state->heap_failures != failures)
+        return false;
     const struct script_function *clash =
         library ? script_libraries_clash(c, library, false) : NULL;
     if (clash) {
@@ -394,12 +411,13 @@ static void library_come(struct call *c, struct function_library *source)
     if (!library) {
         if (!state->libraries->brief)
             tell(source, error);
-        library = without_functions(state, source);
+        library = library_new(state, source);
     }
-    if (is_compiled(state->libraries, source))
+    if (library && is_compiled(state->libraries, source)) {
         script_library_free(library); /* another call has come first, while this one paced */
-    else
-        library_add(state->libraries, library);
+        return true;
+    }
+    return library && library_add(state->libraries, library);
 }
 
 bool script_libraries_follow(struct call *c)
@@ -408,7 +426,8 @@ bool script_libraries_follow(struct call *c)
     struct functions_used used;
     if (!state->libraries)
         state->libraries = calloc(1, sizeof(*state->libraries));
-    CHECK(state->libraries);
+    if (!state->libraries)
+        return false;
     struct script_libraries *all = state->libraries;
     while (!script_libraries_are_current(c)) {
         if (!functions_use(c->worker->node->persistence, &used))
@@ -418,12 +437,15 @@ bool script_libraries_follow(struct call *c)
                 at = &(*at)->next;
             else
                 library_drop(all, at);
-        for (uint32_t i = 0; i < used.count; i++)
-            if (!is_compiled(all, used.libraries[i]))
-                library_come(c, used.libraries[i]);
-        all->generation = used.generation;
+        bool good = true;
+        for (uint32_t i = 0; good && i < used.count; i++)
+            good = is_compiled(all, used.libraries[i]) || library_come(c, used.libraries[i]);
+        if (good)
+            all->generation = used.generation;
         functions_unuse(&used);
         script_state_collect(state, c);
+        if (!good)
+            return false;
     }
     return true;
 }
@@ -460,7 +482,7 @@ void script_libraries_look(struct function_library *first, bool brief)
         aside->libraries.brief = brief;
         w->scripts->libraries = &aside->libraries;
         for (; first; first = next_new(first->next))
-            library_come(&call, first);
+            (void)library_come(&call, first);
         while (aside->libraries.first)
             library_drop(&aside->libraries, &aside->libraries.first);
         w->scripts->libraries = NULL;

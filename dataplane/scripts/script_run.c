@@ -74,12 +74,15 @@ static int reply_failure(lua_State *L)
 #define KEYS_NAME lua_upvalueindex(1)
 #define ARGV_NAME lua_upvalueindex(2)
 #define GLOBALS lua_upvalueindex(3)
+#define RECORD lua_upvalueindex(4) /* script_turns.h */
 
 /* Each run gets new tables: a script may store anything in them. */
-static void global_list_set(lua_State *L, int name, const struct slice *items, uint32_t count)
+static void global_list_set(lua_State *L, int field, const struct slice *items, uint32_t count)
 {
-    lua_pushvalue(L, name);
+    lua_pushvalue(L, field == THREAD_KEYS ? KEYS_NAME : ARGV_NAME);
     push_list(L, items, count);
+    lua_pushvalue(L, -1);
+    lua_rawseti(L, RECORD, field);
     lua_rawset(L, GLOBALS);
 }
 
@@ -88,8 +91,8 @@ static void global_list_set(lua_State *L, int name, const struct slice *items, u
 static int push_function(lua_State *L, const struct arguments *a)
 {
     if (script_run_has_globals(a->run)) {
-        global_list_set(L, KEYS_NAME, a->argv, a->key_count);
-        global_list_set(L, ARGV_NAME, a->argv + a->key_count, a->argc - a->key_count);
+        global_list_set(L, THREAD_KEYS, a->argv, a->key_count);
+        global_list_set(L, THREAD_ARGV, a->argv + a->key_count, a->argc - a->key_count);
         lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
         return 0;
     }
@@ -123,24 +126,38 @@ static int run_protected(lua_State *L)
 /* What lies on each one's stack for good. */
 enum { HANDLER = 1, RUN, FAILURE, BOTTOM = FAILURE };
 
-/* One stands ready, with what it takes to run a script; the registry keeps the garbage collector
- * from them. */
+/* Protected; 1: where the new thread is stored. Everything is allocated on L, because an error on
+ * the new thread would not be caught. */
+static int thread_new(lua_State *L)
+{
+    lua_State *thread = lua_newthread(L);
+    lua_createtable(L, THREAD_FIELDS, 0);
+    lua_insert(L, -2);
+    lua_rawseti(L, -2, THREAD_ITSELF);
+    lua_pushcfunction(L, caught_error);
+    lua_pushliteral(L, "KEYS");
+    lua_pushliteral(L, "ARGV");
+    sandbox_push_globals(L);
+    lua_pushvalue(L, 2);
+    lua_pushcclosure(L, run_protected, 4);
+    lua_pushcfunction(L, reply_failure);
+    lua_xmove(L, thread, BOTTOM);
+    registry_set(L, thread);
+    *(lua_State **)lua_touserdata(L, 1) = thread;
+    return 0;
+}
+
+/* One thread usually stands ready. Returns NULL if out of memory. */
 static lua_State *thread_take(struct script_state *state)
 {
     lua_State *thread = state->thread;
     state->thread = NULL;
     if (likely_true(thread != NULL))
         return thread;
-    bool before = script_state_unlimited(state, true); /* nobody would catch an error */
-    thread = lua_newthread(state->L);
-    registry_set(state->L, thread);
-    lua_pushcfunction(thread, caught_error);
-    lua_pushliteral(thread, "KEYS");
-    lua_pushliteral(thread, "ARGV");
-    sandbox_push_globals(thread);
-    lua_pushcclosure(thread, run_protected, 3);
-    lua_pushcfunction(thread, reply_failure);
-    script_state_unlimited(state, before);
+    state->unlimited = true;
+    if (lua_cpcall(state->L, thread_new, &thread) != 0)
+        lua_pop(state->L, 1);
+    state->unlimited = false;
     return thread;
 }
 
@@ -162,10 +179,15 @@ void script_run_hold(struct script_run *run)
     run->held = true;
 }
 
-void script_run_begin(struct script_run *run)
+bool script_run_begin(struct script_run *run)
 {
     run->thread = thread_take(run->state);
-    script_run_take_turn(run);
+    if (likely_false(!run->thread)) {
+        script_state_collect(run->state, run->call);
+        return false;
+    }
+    run->state->running = run;
+    return true;
 }
 
 /* For INFO; small changes wait for others. */
@@ -183,8 +205,6 @@ static void tell_memory(struct script_state *state, struct script_store *store)
 void script_run_end(struct script_run *run)
 {
     struct script_state *state = run->state;
-    if (run->globals_kept)
-        registry_clear(state->L, run);
     thread_give(state, run);
     if (state->running == run)
         state->running = NULL;
@@ -198,6 +218,12 @@ static void tell_shown(struct script_run *run)
         monitor_line_tell(run->call);
     run->has_shown = true;
     monitor_lines_tell(run->call->worker, &run->shown);
+}
+
+void script_show_unstarted(const struct call *c)
+{
+    if (monitor_is_on(c->worker) && c->verdict == CALL_DONE)
+        monitor_line_tell(c);
 }
 
 void script_run_show(struct script_run *run, const struct call *called)
@@ -246,10 +272,14 @@ static void tell_failure(struct script_run *run)
 static void run_script(struct script_run *run, struct arguments *a)
 {
     a->run = run;
+    if (likely_false(!script_run_begin(run))) {
+        reply_error(run->call->reply, REPLY_OOM);
+        script_show_unstarted(run->call);
+        return;
+    }
     replies_begin(run);
     if (run->call->paced)
         script_run_hold(run);
-    script_run_begin(run);
     script_undo_begin(run);
     lua_pushvalue(run->thread, RUN);
     lua_pushlightuserdata(run->thread, a);

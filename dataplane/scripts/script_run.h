@@ -45,7 +45,6 @@ struct script_run {
     bool muted; /* redis.set_repl(): what it changes is not propagated */
     bool read_only, reached /* an undeclared key */;
     bool waits; /* begins anew with a claim of its keys; else with one of the whole keyspace */
-    bool globals_kept;  /* KEYS and ARGV, for when another script has run meanwhile */
     uint8_t end;        /* enum script_end */
     uint32_t steps;     /* that nobody was told of yet; under locks: all */
     struct reply reply; /* of the command that it calls */
@@ -63,8 +62,12 @@ struct script_run {
 void script_run(struct call *c, struct script_state *state, struct compiled_script *script,
                 const struct slice *argv, uint32_t argc, uint32_t key_count, bool read_only);
 
-/* For what runs Lua by itself: between the two run->thread is its own, for lua_cpcall(). */
-void script_run_begin(struct script_run *run);
+/* Shows MONITOR a call that was answered without script_run(). A deferred call is not shown yet. */
+void script_show_unstarted(const struct call *c);
+
+/* For what runs Lua by itself: between the two run->thread is its own, for lua_cpcall().
+ * script_run_begin() returns false if out of memory; there is nothing to end then. */
+bool script_run_begin(struct script_run *run);
 void script_run_end(struct script_run *run);
 
 /* Others may run before its end: SCRIPT FLUSH, too. */

@@ -70,7 +70,12 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
         return NULL;
     }
     void *memory = old ? realloc(old, small_room(bytes)) : small_blocks_take(&state->small, bytes);
-    CHECK(memory || !state->unlimited);
+    if (likely_false(!memory) && bytes <= old_bytes)
+        memory = old; /* Lua shrinks blocks where it cannot handle an error */
+    if (likely_false(!memory)) {
+        state->refused = true;
+        state->heap_failures++;
+    }
     if (memory)
         state->used_bytes += bytes - old_bytes;
     if (likely_false(bytes >= LONG_BYTES))
@@ -79,16 +84,16 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
     return memory;
 }
 
-bool script_state_unlimited(struct script_state *state, bool unlimited)
-{
-    bool before = state->unlimited;
-    state->unlimited = unlimited;
-    return before;
-}
-
-/* An error that no call catches. Lua would end the process without a word. */
+/* An error that no call catches. Lua raises one on a suspended coroutine if it cannot allocate
+ * while it passes arguments to it; that error belongs to the thread that resumes. Any other is a
+ * bug. */
 static int panic(lua_State *L)
 {
+    lua_State *resumer = script_state_of(L)->resumer;
+    if (resumer && resumer != L && lua_status(L) == LUA_ERRMEM) {
+        lua_pushliteral(resumer, "not enough memory");
+        lua_error(resumer);
+    }
     log_warning("Lua: uncaught error: %s", lua_tostring(L, -1));
     CHECK(!"an error is caught");
     return 0;
@@ -101,10 +106,34 @@ struct script_state *script_state_of(lua_State *L)
     return state;
 }
 
+/* Steps of the collector between which others may run: some 100 us. */
+#define COLLECT_STEPS 32
+
+/* Keys of the registry. */
+static char collect_key, handler_error_key;
+
+/* Protected; 1: the collector, or NULL for a whole cycle in one go. Returns whether it is done. */
+static int collect_protected(lua_State *L)
+{
+    struct collector *collector = lua_touserdata(L, 1);
+    bool done = !collector;
+    if (!collector)
+        lua_gc(L, LUA_GCCOLLECT, 0);
+    for (int i = 0; i < COLLECT_STEPS && !done; i++)
+        done = collector_step(collector, L);
+    lua_pushboolean(L, done);
+    return 1;
+}
+
 static int open_all(lua_State *L)
 {
     sandbox_open(L);
     redis_api_open(L);
+    lua_pushcfunction(L, collect_protected);
+    registry_set(L, &collect_key);
+    /* lua_pcall() would allocate this message outside of its protection. */
+    lua_pushliteral(L, "error in error handling");
+    registry_set(L, &handler_error_key);
     return 0;
 }
 
@@ -145,20 +174,46 @@ static void forgotten_drop(struct script_state *state, uint32_t count)
     }
 }
 
+static void recent_forget(struct script_state *state)
+{
+    memset(state->recent_sha, 0, sizeof(state->recent_sha));
+    memset(state->recent_text, 0, sizeof(state->recent_text));
+}
+
+static void compiled_remove(struct script_state *state, const char *sha)
+{
+    struct compiled_script *c = script_compiled(state, sha);
+    if (!c)
+        return;
+    chain_table_remove(&state->compiled, &c->node);
+    compiled_drop(state, c);
+    recent_forget(state);
+}
+
 static void compiled_forget(struct script_state *state)
 {
     forgotten_drop(state, UINT32_MAX);
     state->forgotten = state->compiled;
     state->forgotten_at = UINT32_MAX;
     state->compiled = (struct chain_table){0};
-    memset(state->recent_sha, 0, sizeof(state->recent_sha));
-    memset(state->recent_text, 0, sizeof(state->recent_text));
+    recent_forget(state);
 }
 
 /* ---- memory ---- */
 
-/* Of the collector, between which others may run: some 100 us. */
-#define COLLECT_STEPS 32
+/* Returns false if the collector could not allocate. */
+static bool collect_some(struct script_state *state, struct collector *collector, bool *done)
+{
+    lua_State *L = state->L;
+    registry_get(L, &collect_key);
+    lua_pushlightuserdata(L, collector);
+    state->unlimited = true;
+    bool good = lua_pcall(L, 1, 1, 0) == 0;
+    state->unlimited = false;
+    *done = !good || lua_toboolean(L, -1);
+    lua_pop(L, 1);
+    return good;
+}
 
 void script_state_collect(struct script_state *state, struct call *c)
 {
@@ -170,10 +225,9 @@ void script_state_collect(struct script_state *state, struct call *c)
         forgotten_drop(state, FORGOTTEN_AT_ONCE);
     struct collector collector = {0};
     for (bool done = false; !done; call_pace(c, WORK_PIECE)) {
-        state->unlimited = true;
-        for (int i = 0; i < COLLECT_STEPS && !done; i++)
-            done = collector_step(&collector, state->L);
-        state->unlimited = false;
+        /* The incremental collector needs a little memory; a whole cycle does not. */
+        if (!collect_some(state, &collector, &done))
+            (void)collect_some(state, NULL, &done);
     }
     state->refused = false;
     size_t half = state->limit_bytes / 2;
@@ -197,11 +251,27 @@ void script_state_free(struct script_state *state)
     free(state);
 }
 
-void script_state_follow(struct script_state *state, const struct script_store *store)
+/* An lcore that has missed more evictions than the store remembers compiles its scripts again. */
+static void evictions_follow(struct script_state *state, struct script_store *store)
+{
+    char sha[SCRIPT_SHA_LEN];
+    for (uint64_t end = script_store_evictions(store); state->evictions < end; state->evictions++) {
+        if (!script_store_evicted(store, state->evictions, sha)) {
+            compiled_forget(state);
+            state->evictions = end;
+            return;
+        }
+        compiled_remove(state, sha);
+    }
+}
+
+void script_state_follow(struct script_state *state, struct script_store *store)
 {
     uint64_t generation = script_store_generation(store);
     if (likely_false(state->forgotten.count > 0))
         forgotten_drop(state, FORGOTTEN_AT_ONCE);
+    if (likely_false(state->evictions != script_store_evictions(store)))
+        evictions_follow(state, store);
     if (likely_true(generation == state->generation))
         return;
     compiled_forget(state);
@@ -258,10 +328,16 @@ struct compiled_script *script_compiled_text(struct script_state *state, struct 
 struct compiled_script *script_compiled_add(struct script_state *state, struct script *script,
                                             int function)
 {
+    compiled_remove(state, script->sha);
     struct compiled_script *c = malloc(sizeof(*c));
-    CHECK(c);
-    *c = (struct compiled_script){.script = script, .function = function};
-    c->node.hash = sha_hash(script->sha);
-    CHECK(chain_table_add(&state->compiled, &c->node));
-    return c;
+    if (c) {
+        *c = (struct compiled_script){.script = script, .function = function};
+        c->node.hash = sha_hash(script->sha);
+        if (chain_table_add(&state->compiled, &c->node))
+            return c;
+    }
+    free(c);
+    registry_remove(state->L, function);
+    script_release(script);
+    return NULL;
 }

@@ -32,6 +32,7 @@ struct script_state {
     struct chain_table forgotten; /* compiled before SCRIPT FLUSH, and freed bit by bit */
     uint32_t forgotten_at;
     uint64_t generation;                /* of the store, that they belong to */
+    uint64_t evictions;                 /* of the store, that have been applied to them */
     struct script_libraries *libraries; /* script_libraries.h; NULL: none was asked for */
     struct small_blocks small;
     size_t used_bytes, limit_bytes;
@@ -39,7 +40,10 @@ struct script_state {
     size_t level_from, level_until; /* of used_bytes: the collector works as it does until then */
     bool refused;                   /* more memory, since garbage was collected */
     size_t told_bytes;              /* of used_bytes, to the store */
-    bool unlimited;                 /* what goes on is no script's, and must not fail */
+    bool unlimited;         /* the node's own bookkeeping runs: limit_bytes does not apply */
+    uint32_t heap_failures; /* allocations that failed below the limit */
+    int last_reference;     /* registry.h */
+    lua_State *resumer;     /* the thread that last resumed a coroutine */
 };
 
 /* A script that this lcore can call: the function behind a reference into Lua's registry. */
@@ -55,19 +59,18 @@ void script_state_free(struct script_state *state);
 /* Where memory runs short, what is used no more is given back, in pieces where the call runs in
  * pieces: the next script is to have it. */
 void script_state_collect(struct script_state *state, struct call *c);
-/* While it is, nothing fails for want of memory: for what nobody would catch. Returns what it was.
- * Not while others could run. */
-bool script_state_unlimited(struct script_state *state, bool unlimited);
 /* Of any thread of the state. */
 struct script_state *script_state_of(lua_State *L);
 
-/* Forgets what SCRIPT FLUSH has flushed. Before a script is looked up. */
-void script_state_follow(struct script_state *state, const struct script_store *store);
+/* Forgets the scripts that the store has flushed or evicted. Call it before a script is looked up;
+ * it invalidates the results of earlier lookups. */
+void script_state_follow(struct script_state *state, struct script_store *store);
 /* By its digest in lower case; NULL: not compiled here. */
 struct compiled_script *script_compiled(const struct script_state *state, const char *sha);
 /* The same for a client's digest, and for a script's text. */
 struct compiled_script *script_compiled_sha(struct script_state *state, struct slice sha);
 struct compiled_script *script_compiled_text(struct script_state *state, struct slice text);
-/* Takes the caller's hold of script over, and the function's reference (registry.h). */
+/* Takes over the caller's hold of script and the function's reference (registry.h), also if it
+ * fails. Replaces an entry with the same digest. Returns NULL if out of memory. */
 struct compiled_script *script_compiled_add(struct script_state *state, struct script *script,
                                             int function);

@@ -6,12 +6,24 @@
 #include <string.h>
 #include "check.h"
 #include "handler.h"
+#include "metrics.h"
+
+/* An lcore applies at most so many evictions one by one, in some 100 us. */
+#define EVICTIONS_KEPT 256
+
+/* The scripts that are not pinned. */
+struct eviction_queue {
+    struct script *oldest, *newest;
+    uint64_t count, bytes;
+};
 
 struct script_store {
     pthread_mutex_t lock;
     struct chain_table table;
-    _Atomic(uint64_t) generation, count, bytes; /* w: under the lock */
+    _Atomic(uint64_t) generation, evictions, count, bytes; /* w: under the lock */
     _Atomic(uint64_t) vm_bytes;
+    struct eviction_queue queue;
+    char evicted[EVICTIONS_KEPT][SCRIPT_SHA_LEN]; /* a ring, by the eviction's number */
 };
 
 struct script_store *script_store_new(void)
@@ -137,14 +149,117 @@ static void size_add(struct script_store *store, int64_t count, int64_t bytes)
     atomic_fetch_add_explicit(&store->bytes, (uint64_t)bytes, memory_order_relaxed);
 }
 
-void script_add(struct script_store *store, struct script *script)
+static uint64_t script_bytes(const struct script *script)
+{
+    return sizeof(*script) + script->len + 1;
+}
+
+static void queue_push(struct eviction_queue *q, struct script *script)
+{
+    script->older = q->newest;
+    script->newer = NULL;
+    *(q->newest ? &q->newest->newer : &q->oldest) = script;
+    q->newest = script;
+    q->count++;
+    q->bytes += script_bytes(script);
+}
+
+static void queue_remove(struct eviction_queue *q, struct script *script)
+{
+    *(script->older ? &script->older->newer : &q->oldest) = script->newer;
+    *(script->newer ? &script->newer->older : &q->newest) = script->older;
+    q->count--;
+    q->bytes -= script_bytes(script);
+}
+
+static void evict(struct script_store *store, struct script *script)
+{
+    uint64_t number = atomic_load_explicit(&store->evictions, memory_order_relaxed);
+    chain_table_remove(&store->table, &script->node);
+    size_add(store, -1, -(int64_t)script_bytes(script));
+    memcpy(store->evicted[number % EVICTIONS_KEPT], script->sha, SCRIPT_SHA_LEN);
+    atomic_store_explicit(&store->evictions, number + 1, memory_order_release);
+    metric_inc(evicted_scripts);
+}
+
+/* Evicts scripts until one more of that size fits. Returns them, linked by .older, for the caller
+ * to release outside the lock. */
+static struct script *make_room(struct script_store *store, uint64_t bytes)
+{
+    struct eviction_queue *q = &store->queue;
+    struct script *evicted = NULL;
+    uint64_t chances = q->count; /* other lcores may keep calling them all */
+    while (q->oldest &&
+           (q->count >= SCRIPT_EVAL_COUNT_MAX || q->bytes + bytes > SCRIPT_EVAL_BYTES_MAX)) {
+        struct script *script = q->oldest;
+        queue_remove(q, script);
+        if (chances > 0 && atomic_exchange_explicit(&script->called, false, memory_order_relaxed)) {
+            chances--;
+            queue_push(q, script);
+            continue;
+        }
+        evict(store, script);
+        script->older = evicted;
+        evicted = script;
+    }
+    return evicted;
+}
+
+static void pin_stored(struct script_store *store, struct script *script)
+{
+    if (!script->pinned)
+        queue_remove(&store->queue, script);
+    script->pinned = true;
+}
+
+struct script *script_add(struct script_store *store, struct script *script, bool pin)
+{
+    struct script *evicted = NULL;
+    pthread_mutex_lock(&store->lock);
+    struct script *stored = find(store, script->sha);
+    if (!stored && chain_table_add(&store->table, &script->node)) {
+        stored = script;
+        script_hold(stored); /* for the store */
+        size_add(store, 1, (int64_t)script_bytes(stored));
+        evicted = pin ? NULL : make_room(store, script_bytes(stored));
+        queue_push(&store->queue, stored);
+    }
+    if (stored && pin)
+        pin_stored(store, stored);
+    if (stored)
+        script_hold(stored);
+    pthread_mutex_unlock(&store->lock);
+    for (struct script *next; evicted; evicted = next) {
+        next = evicted->older;
+        script_release(evicted);
+    }
+    script_release(script);
+    return stored;
+}
+
+bool script_pin(struct script_store *store, const char *sha)
 {
     pthread_mutex_lock(&store->lock);
-    if (!find(store, script->sha) && chain_table_add(&store->table, &script->node)) {
-        size_add(store, 1, (int64_t)(sizeof(*script) + script->len + 1));
-        script_hold(script);
-    }
+    struct script *script = find(store, sha);
+    if (script)
+        pin_stored(store, script);
     pthread_mutex_unlock(&store->lock);
+    return script != NULL;
+}
+
+uint64_t script_store_evictions(const struct script_store *store)
+{
+    return atomic_load_explicit(&store->evictions, memory_order_acquire);
+}
+
+bool script_store_evicted(struct script_store *store, uint64_t number, char sha[SCRIPT_SHA_LEN])
+{
+    pthread_mutex_lock(&store->lock);
+    bool known = script_store_evictions(store) - number <= EVICTIONS_KEPT;
+    if (known)
+        memcpy(sha, store->evicted[number % EVICTIONS_KEPT], SCRIPT_SHA_LEN);
+    pthread_mutex_unlock(&store->lock);
+    return known;
 }
 
 void script_store_flush(struct script_store *store, struct call *c)
@@ -152,6 +267,7 @@ void script_store_flush(struct script_store *store, struct call *c)
     pthread_mutex_lock(&store->lock);
     struct chain_table old = store->table;
     store->table = (struct chain_table){0};
+    store->queue = (struct eviction_queue){0};
     atomic_store_explicit(&store->count, 0, memory_order_relaxed);
     atomic_store_explicit(&store->bytes, 0, memory_order_relaxed);
     atomic_fetch_add_explicit(&store->generation, 1, memory_order_release);

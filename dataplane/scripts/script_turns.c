@@ -30,41 +30,17 @@ bool script_run_has_globals(const struct script_run *run)
     return run->script && !(run->script->flags & SCRIPT_FUNCTION);
 }
 
-/* Those of whoever had the last turn stand there still. */
-static void globals_keep(struct script_state *state)
-{
-    struct script_run *last = state->running;
-    lua_State *L = state->L;
-    if (!last || last->globals_kept || !script_run_has_globals(last))
-        return;
-    bool before = script_state_unlimited(state, true); /* nobody would catch an error */
-    lua_createtable(L, 2, 0);
-    lua_getglobal(L, "KEYS");
-    lua_rawseti(L, -2, 1);
-    lua_getglobal(L, "ARGV");
-    lua_rawseti(L, -2, 2);
-    registry_set(L, last);
-    script_state_unlimited(state, before);
-    last->globals_kept = true;
-}
-
-void script_run_take_turn(struct script_run *run)
-{
-    globals_keep(run->state);
-    run->state->running = run;
-}
-
 void script_run_resumed(struct script_run *run, lua_State *L)
 {
     if (likely_true(run->state->running == run))
         return;
-    script_run_take_turn(run);
-    if (!run->globals_kept)
+    run->state->running = run;
+    if (!script_run_has_globals(run))
         return;
-    registry_get(L, run);
-    lua_rawgeti(L, -1, 1);
+    registry_get(L, run->thread);
+    lua_rawgeti(L, -1, THREAD_KEYS);
     sandbox_set_global(L, "KEYS");
-    lua_rawgeti(L, -1, 2);
+    lua_rawgeti(L, -1, THREAD_ARGV);
     sandbox_set_global(L, "ARGV");
     lua_pop(L, 1);
 }

@@ -8,6 +8,10 @@
 
 struct script_run;
 
+/* The registry has a record for each thread that runs scripts, under the thread's address. It keeps
+ * the thread alive, and the run's KEYS and ARGV while other scripts use the globals. */
+enum { THREAD_ITSELF = 1, THREAD_KEYS, THREAD_ARGV, THREAD_FIELDS = THREAD_ARGV };
+
 /* From now on instructions of L count; until lua_sethook(L, NULL, 0, 0). */
 void script_turns_begin(lua_State *L);
 /* An instruction of it takes long, as those do that make long strings: others have their turn right
@@ -15,8 +19,6 @@ void script_turns_begin(lua_State *L);
 void script_turns_soon(const struct script_run *run);
 /* Raises what no pcall() catches when the run is to end. */
 void script_run_check(struct script_run *run, lua_State *L);
-/* It begins, or goes on: the globals of the one before are kept for when that goes on. */
-void script_run_take_turn(struct script_run *run);
 /* Others may have run since: its globals are there again. */
 void script_run_resumed(struct script_run *run, lua_State *L);
 /* It is about to do what takes long: under locks no more. */

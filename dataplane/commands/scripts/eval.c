@@ -1,5 +1,6 @@
 /* EVAL and its like, and SCRIPT. */
 #include "eval.h"
+#include "admit.h"
 #include "claim.h"
 #include "families.h"
 #include "log.h"
@@ -74,31 +75,37 @@ const struct command_claims eval_claims = {make, note_slots};
 
 /* ---- EVAL, EVALSHA, EVAL_RO, EVALSHA_RO ---- */
 
+/* Returns the error for arguments that no script can start with, or NULL. */
+static const char *arguments_check(const struct call *c, bool by_sha, int64_t *count)
+{
+    if (by_sha && c->argv[1].len != SCRIPT_SHA_LEN)
+        return SCRIPT_UNKNOWN;
+    if (!parse_i64(c->argv[2], count))
+        return REPLY_NOT_INTEGER;
+    if (*count > (int64_t)c->argc - 3)
+        return "ERR Number of keys can't be greater than number of args";
+    return *count < 0 ? "ERR Number of keys can't be negative" : NULL;
+}
+
 static void eval(struct call *c, bool by_sha, bool read_only)
 {
     int64_t count;
-    if (by_sha && c->argv[1].len != SCRIPT_SHA_LEN) {
-        reply_error(c->reply, SCRIPT_UNKNOWN);
+    const char *error = arguments_check(c, by_sha, &count);
+    if (error) {
+        reply_error(c->reply, error);
+        script_show_unstarted(c);
         return;
     }
-    if (!parse_i64(c->argv[2], &count)) {
-        reply_error(c->reply, REPLY_NOT_INTEGER);
-        return;
-    }
-    if (count > (int64_t)c->argc - 3) {
-        reply_error(c->reply, "ERR Number of keys can't be greater than number of args");
-        return;
-    }
-    if (count < 0) {
-        reply_error(c->reply, "ERR Number of keys can't be negative");
-        return;
-    }
-    struct compiled_script *script =
-        by_sha ? call_script_by_sha(c, c->argv[1]) : call_script_by_text(c, c->argv[1]);
+    /* A primary before Redis 7.0 replicates EVALSHA for scripts that it has sent before. */
+    struct compiled_script *script = by_sha
+                                         ? call_script_by_sha(c, c->argv[1])
+                                         : call_script_by_text(c, c->argv[1], call_is_applied(c));
     uint32_t flags = script ? script->script->flags : 0;
     if (script && call_script_admit(c, flags, read_only))
         script_run(c, c->worker->scripts, script, c->argv + 3, c->argc - 3, (uint32_t)count,
                    read_only || flags & SCRIPT_NO_WRITES);
+    else
+        script_show_unstarted(c);
 }
 
 void cmd_eval(struct call *c)
@@ -130,7 +137,7 @@ void cmd_script_load(struct call *c)
 {
     if (call_is_long(c, c->argv[2].len / BYTES_PER_ELEMENT))
         return;
-    const struct compiled_script *script = call_script_by_text(c, c->argv[2]);
+    const struct compiled_script *script = call_script_by_text(c, c->argv[2], true);
     if (script)
         reply_bulk(c->reply, slice_str(script->script->sha));
 }

@@ -27,22 +27,30 @@ static struct script_function *find(struct call *c)
     return function;
 }
 
+/* Returns false if an error was replied. */
+static bool key_count_read(struct call *c, int64_t *count)
+{
+    if (!parse_i64(c->argv[2], count))
+        reply_error(c->reply, "ERR Bad number of keys provided");
+    else if (*count > (int64_t)c->argc - 3)
+        reply_error(c->reply, "ERR Number of keys can't be greater than number of args");
+    else if (*count < 0)
+        reply_error(c->reply, "ERR Number of keys can't be negative");
+    else
+        return true;
+    return false;
+}
+
 static void fcall(struct call *c, bool read_only)
 {
     int64_t count;
     struct script_function *function = find(c);
-    if (!function)
-        return;
-    uint32_t flags = function->compiled.script->flags;
-    if (!parse_i64(c->argv[2], &count))
-        reply_error(c->reply, "ERR Bad number of keys provided");
-    else if (count > (int64_t)c->argc - 3)
-        reply_error(c->reply, "ERR Number of keys can't be greater than number of args");
-    else if (count < 0)
-        reply_error(c->reply, "ERR Number of keys can't be negative");
-    else if (call_script_admit(c, flags, read_only))
+    uint32_t flags = function ? function->compiled.script->flags : 0;
+    if (function && key_count_read(c, &count) && call_script_admit(c, flags, read_only))
         script_run(c, c->worker->scripts, &function->compiled, c->argv + 3, c->argc - 3,
                    (uint32_t)count, read_only || flags & SCRIPT_NO_WRITES);
+    else
+        script_show_unstarted(c);
 }
 
 void cmd_fcall(struct call *c)

@@ -1,4 +1,5 @@
 /* FUNCTION LOAD and FUNCTION RESTORE: libraries that clients bring, all of them or none. */
+#include <errno.h>
 #include "dump_payload.h"
 #include "families.h"
 #include "function_header.h"
@@ -11,11 +12,6 @@
 static int shown(struct slice s)
 {
     return (int)(s.len < 128 ? s.len : 128);
-}
-
-static struct slice code_of(const struct function_library *library)
-{
-    return slice_from(library->code, library->len);
 }
 
 /* ---- all or none ---- */
@@ -136,11 +132,9 @@ void cmd_function_load(struct call *c)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    struct function_header header;
-    char error[1];
-    bool named = function_header_parse(code_of(coming.sources), &header, error, sizeof(error)) &&
-                 function_name_valid(header.name);
-    if (named && !coming.replace && !is_new(c, header.name))
+    const struct function_header *header = &coming.sources->header;
+    bool named = !header->error[0] && function_name_valid(header->name);
+    if (named && !coming.replace && !is_new(c, header->name))
         coming_free(&coming);
     else if (place(c, &coming))
         reply_bulk(c->reply, function_library_name(coming.sources));
@@ -182,7 +176,7 @@ void cmd_function_restore(struct call *c)
         return;
     }
     if (!functions_read(c->argv[2], &coming.sources))
-        reply_error(c->reply, "ERR given type is not a function");
+        reply_error(c->reply, errno == ENOMEM ? REPLY_OOM : "ERR given type is not a function");
     else if (call_libraries_follow(c) && place(c, &coming))
         reply_ok(c->reply);
 }

@@ -212,6 +212,63 @@ static void monitor_shows_all(void **state)
     }
 }
 
+static void monitor_shows_calls_that_fail_to_start(void **state)
+{
+    static const char *const calls[][2] = {
+        {"fcall missing 0", "\"fcall\" \"missing\" \"0\""},
+        {"fcall f -1", "\"fcall\" \"f\" \"-1\""},
+        {"fcall_ro f 0", "\"fcall_ro\" \"f\" \"0\""},
+        {"evalsha abc 0", "\"evalsha\" \"abc\" \"0\""},
+        {"evalsha 0123456789012345678901234567890123456789 0", "\"evalsha\" \"0123"},
+        {"eval return x", "\"eval\" \"return\" \"x\""},
+        {"eval ( 0", "\"eval\" \"(\" \"0\""},
+    };
+    test_node_free(node);
+    node = test_node_new(2);
+    client = test_connect(node, 0);
+    struct test_client *monitor = test_connect(node, 0);
+    SAYS(LOAD("redis.register_function('f', function() return 1 end)"), LOADED);
+    TEST_SAYS(monitor, "monitor\r\n", OK);
+    for (size_t i = 0; i < count_of(calls); i++) {
+        /* The other lcore defers its first FCALL to compile the library. */
+        struct test_client *caller = test_connect(node, 1);
+        test_send(caller, calls[i][0], strlen(calls[i][0]));
+        TEST_SEND(caller, "\r\n");
+        assert_int_equal(*test_replies(caller, NULL), '-');
+        const char *lines = test_replies(monitor, NULL);
+        assert_non_null(strstr(lines, calls[i][1]));
+        assert_string_equal(strchr(lines, '\r'), "\r\n"); /* one line */
+    }
+}
+
+#define QUOTED "#!lua name=\"lib\"\nredis.register_function('f', function() return 1 end)"
+
+static void the_name_may_be_quoted(void **state)
+{
+    SAYS("function load \"#!lua name=\\\"lib\\\"\\nredis.register_function('f', function() end)\"",
+         LOADED);
+    SAYS("function load \"#!lua name=lib\\nredis.register_function('g', function() end)\"",
+         "-ERR Library 'lib' already exists\r\n");
+    SAYS("function delete lib", OK);
+    /* As from a primary. */
+    const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"), slice_str(QUOTED)};
+    assert_true(functions_apply_node(test_node_shared(node)->persistence, load, 3));
+    SAYS("fcall f 0", ":1\r\n");
+    /* Through the RDB loader. */
+    size_t len;
+    char dump[256];
+    TEST_SEND(client, "function dump\r\n");
+    const char *reply = test_replies(client, &len);
+    assert_in_range(len, 1, sizeof(dump));
+    memcpy(dump, reply, len);
+    SAYS("function delete lib", OK);
+    TEST_SEND(client, "*3\r\n$8\r\nfunction\r\n$7\r\nrestore\r\n");
+    test_send(client, dump, len);
+    assert_string_equal(test_replies(client, NULL), OK);
+    SAYS("fcall f 0", ":1\r\n");
+    SAYS("function delete lib", OK);
+}
+
 /* Without waiting for its end. */
 static void begin(struct test_client *c, const char *text)
 {
@@ -372,6 +429,8 @@ int main(void)
         TEST(what_cannot_be_loaded),
         TEST(each_lcore_has_them),
         TEST(monitor_shows_all),
+        TEST(monitor_shows_calls_that_fail_to_start),
+        TEST(the_name_may_be_quoted),
         TEST(a_result_changes_while_it_is_replied),
         TEST(a_library_may_hoard),
         TEST(a_function_is_busy),

@@ -57,21 +57,22 @@ static int load_chunk(lua_State *L)
 /* Of what was raised, which is a table if SCRIPT KILL has ended it. */
 static const char *error_text(lua_State *L)
 {
-    if (lua_istable(L, -1)) {
-        lua_pushliteral(L, "err");
-        lua_rawget(L, -2);
-    }
+    if (lua_istable(L, -1))
+        lua_getfield(L, -1, "err"); /* no step of the collector, which could raise an error */
     return lua_tostring(L, -1);
 }
 
-/* On a thread of its own: others may run, and compile, meanwhile. Takes the caller's hold of script
- * over. NULL: an error was replied. */
-static struct compiled_script *compile(struct call *c, struct script_state *state,
-                                       struct script *script)
+/* On a thread of its own: others may run, and compile, meanwhile. *function: its reference in the
+ * registry. Returns false if an error was replied. */
+static bool compile(struct call *c, struct script_state *state, const struct script *script,
+                    int *function)
 {
     struct chunk chunk = {.script = script};
     struct script_run run = {.call = c, .state = state, .may_move = call_goes_in_pieces(c)};
-    script_run_begin(&run);
+    if (!script_run_begin(&run)) {
+        reply_error(c->reply, REPLY_OOM);
+        return false;
+    }
     bool good = lua_cpcall(run.thread, load_chunk, &chunk) == 0;
     script_running_remove(c->worker->node, &run.running);
     /* It may have been too late for this to end the compiler; the script is not to run for that. */
@@ -82,12 +83,26 @@ static struct compiled_script *compile(struct call *c, struct script_state *stat
         reply_errorf(c->reply, "ERR Error compiling script (new function): %s",
                      error_text(run.thread));
     script_run_end(&run);
-    struct compiled_script *compiled = good && !killed ? script_compiled(state, script->sha) : NULL;
-    if (good && !killed && !compiled)
-        return script_compiled_add(state, script, chunk.function);
-    if (good) /* another call has come first, or SCRIPT KILL */
+    if (good && killed)
         registry_remove(state->L, chunk.function);
-    script_release(script);
+    *function = chunk.function;
+    return good && !killed;
+}
+
+/* stored comes from the store after the compiler has finished, so the lcore has not yet seen its
+ * eviction. If it is NULL, missing is replied. Takes over the hold of stored and the function. */
+static struct compiled_script *keep(struct call *c, struct script *stored, int function,
+                                    const char *missing)
+{
+    struct script_state *state = c->worker->scripts;
+    if (!stored) {
+        registry_remove(state->L, function);
+        reply_error(c->reply, missing);
+        return NULL;
+    }
+    struct compiled_script *compiled = script_compiled_add(state, stored, function);
+    if (!compiled)
+        reply_error(c->reply, REPLY_OOM);
     return compiled;
 }
 
@@ -99,14 +114,22 @@ struct compiled_script *call_script_by_sha(struct call *c, struct slice sha)
     if (!state)
         return NULL;
     struct compiled_script *compiled = script_compiled_sha(state, sha);
-    if (likely_true(compiled != NULL))
+    if (likely_true(compiled != NULL)) {
+        script_touch(compiled->script);
         return compiled;
+    }
     struct script *script = script_find(c->worker->node->scripts, sha);
     if (!script) {
         reply_error(c->reply, SCRIPT_UNKNOWN);
         return NULL;
     }
-    return compile(c, state, script);
+    int function;
+    script_touch(script);
+    bool good = compile(c, state, script, &function);
+    script_release(script);
+    if (!good)
+        return NULL;
+    return keep(c, script_find(c->worker->node->scripts, sha), function, SCRIPT_UNKNOWN);
 }
 
 static void pace_digest(void *c)
@@ -115,7 +138,7 @@ static void pace_digest(void *c)
 }
 
 /* What cannot be compiled is not kept. */
-struct compiled_script *call_script_by_text(struct call *c, struct slice text)
+struct compiled_script *call_script_by_text(struct call *c, struct slice text, bool pin)
 {
     char sha[SCRIPT_SHA_LEN + 1], error[256];
     struct script_header header;
@@ -127,8 +150,11 @@ struct compiled_script *call_script_by_text(struct call *c, struct slice text)
         script_digest_paced(text, sha, pace_digest, c);
     struct compiled_script *compiled =
         is_long ? script_compiled(state, sha) : script_compiled_text(state, text);
-    if (likely_true(compiled != NULL))
+    struct script_store *store = c->worker->node->scripts;
+    if (likely_true(compiled && (!pin || script_pin(store, compiled->script->sha)))) {
+        script_touch(compiled->script);
         return compiled;
+    }
     if (!script_header_parse(text, &header, error, sizeof(error))) {
         reply_errorf(c->reply, "ERR %s", error);
         return NULL;
@@ -140,8 +166,9 @@ struct compiled_script *call_script_by_text(struct call *c, struct slice text)
         reply_error(c->reply, REPLY_OOM);
         return NULL;
     }
-    compiled = compile(c, state, script);
-    if (compiled)
-        script_add(c->worker->node->scripts, compiled->script);
-    return compiled;
+    int function;
+    if (compile(c, state, script, &function))
+        return keep(c, script_add(store, script, pin), function, REPLY_OOM);
+    script_release(script);
+    return NULL;
 }

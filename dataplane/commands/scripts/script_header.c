@@ -63,14 +63,12 @@ static bool options_parse(struct words *words, uint32_t *flags, char *error, siz
 }
 
 /* An open quote anywhere spoils the whole line. */
-static bool is_balanced(struct slice line)
+static bool is_balanced(struct words words)
 {
-    struct words words = {.line = line};
     struct slice word;
     enum words_result result;
     while ((result = words_next(&words, &word)) == WORDS_ONE) {
     }
-    free(words.unquoted);
     return result == WORDS_END;
 }
 
@@ -87,10 +85,19 @@ bool script_header_parse(struct slice text, struct script_header *header, char *
     }
     header->body_at = (uint32_t)(end - text.data);
     header->flags = 0;
-    struct words words = {.line = slice_from(text.data, header->body_at)};
-    if (!is_balanced(words.line))
+    uint8_t room[256];
+    struct words words = {.line = slice_from(text.data, header->body_at),
+                          .unquoted =
+                              header->body_at <= sizeof(room) ? room : malloc(header->body_at),
+                          .unquoted_size = header->body_at};
+    if (!words.unquoted) {
+        snprintf(error, error_size, "not enough memory");
+        return false;
+    }
+    if (!is_balanced(words))
         words.line.len = 0;
     bool good = options_parse(&words, &header->flags, error, error_size);
-    free(words.unquoted);
+    if (words.unquoted != room)
+        free(words.unquoted);
     return good;
 }

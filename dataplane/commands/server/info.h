@@ -43,5 +43,8 @@ struct memory_view {
     uint64_t retired;            /* waits for readers; no longer counted by maxmemory */
     uint64_t overhead;           /* what is used besides the data and retired memory */
     uint64_t clients;            /* a part of it, but for values that replies refer to */
+    uint64_t backlog;            /* of the replication log */
+    uint64_t replicas;      /* what the log holds beyond the backlog, while there are replicas */
+    uint64_t cluster_links; /* queued on the cluster bus */
 };
 void memory_view_read(const struct worker *w, struct memory_view *out);

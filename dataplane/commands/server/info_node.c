@@ -20,6 +20,12 @@
 #include "session.h"
 #include "tracking.h"
 
+static const char *supervisor_name(const struct config *config)
+{
+    bool wanted = config->supervised == SUPERVISED_SYSTEMD || config->supervised == SUPERVISED_AUTO;
+    return wanted && getenv("NOTIFY_SOCKET") ? "systemd" : "no";
+}
+
 void info_server(const struct worker *w, struct text *t)
 {
     const struct node *node = w->node;
@@ -43,16 +49,16 @@ void info_server(const struct worker *w, struct text *t)
     text_printf(t,
                 "gcc_version:%d.%d.%d\r\n"
                 "process_id:%d\r\n"
-                "process_supervised:no\r\n"
+                "process_supervised:%s\r\n"
                 "run_id:%s\r\n"
                 "tcp_port:%lld\r\n"
                 "server_time_usec:%lld\r\n"
                 "uptime_in_seconds:%lld\r\n"
                 "uptime_in_days:%lld\r\n",
-                __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__, (int)getpid(), node->run_id,
+                __GNUC__, __GNUC_MINOR__, __GNUC_PATCHLEVEL__, (int)getpid(),
+                supervisor_name(w->config), node->run_id,
                 (long long)(w->config->port != 0 ? w->config->port : w->config->tls_port),
-                (long long)clock_wall_us(), (long long)up_s,
-                (long long)(up_s / 86400));
+                (long long)clock_wall_us(), (long long)up_s, (long long)(up_s / 86400));
     text_printf(t,
                 "hz:%lld\r\n"
                 "configured_hz:%lld\r\n"
@@ -68,6 +74,13 @@ void info_server(const struct worker *w, struct text *t)
                     until_us > w->now_us ? (long long)((until_us - w->now_us) / 1000) : 0LL);
 }
 
+/* As Redis counts them: one link to and one from every other known node. */
+static unsigned cluster_connections(const struct node *node)
+{
+    const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
+    return view ? 2 * (view->node_count - 1 - CLUSTER_VIEW_SELF) : 0;
+}
+
 void info_clients(const struct worker *w, struct text *t)
 {
     const struct node *node = w->node;
@@ -75,18 +88,35 @@ void info_clients(const struct worker *w, struct text *t)
     uint32_t replicas = repl_replicas_count(&w->node->repl); /* are told apart, as in Redis */
     text_printf(t,
                 "connected_clients:%u\r\n"
-                "cluster_connections:0\r\n"
+                "cluster_connections:%u\r\n"
                 "maxclients:%lld\r\n"
                 "client_recent_max_input_buffer:0\r\n"
                 "client_recent_max_output_buffer:0\r\n"
                 "blocked_clients:%u\r\n"
                 "tracking_clients:%llu\r\n"
                 "clients_in_timeout_table:0\r\n",
-                clients - (replicas < clients ? replicas : clients),
+                clients - (replicas < clients ? replicas : clients), cluster_connections(node),
                 (long long)w->config->maxclients,
                 blocking_clients(node) + session_paused_count(node) +
                     atomic_load_explicit(&node->repl.waiting_clients, memory_order_relaxed),
                 (unsigned long long)tracking_totals(node).clients);
+}
+
+static unsigned long long links_bytes(const struct worker *w)
+{
+    struct cluster_shared *cluster = w->node->cluster;
+    return cluster ? atomic_load_explicit(&cluster->links_bytes, memory_order_relaxed) : 0;
+}
+
+static unsigned long long backlog_bytes(struct node *node)
+{
+    const struct repl_log *log = node->repl_log;
+    return repl_log_has_history(node) ? repl_log_end(log) - repl_log_start(log) : 0;
+}
+
+static unsigned long long repl_buffers_bytes(struct node *node)
+{
+    return repl_log_has_history(node) ? repl_log_held(node->repl_log) : 0;
 }
 
 void memory_view_read(const struct worker *w, struct memory_view *out)
@@ -94,6 +124,11 @@ void memory_view_read(const struct worker *w, struct memory_view *out)
     uint64_t data = ks_used_bytes(w->ks->shared), retired = ks_retired_bytes(w->ks->shared);
     *out = (struct memory_view){.data = data, .retired = retired};
     allocator_stats_read(&out->heap, data + retired);
+    out->backlog = backlog_bytes(w->node);
+    uint64_t held = repl_buffers_bytes(w->node);
+    out->replicas =
+        repl_replicas_count(&w->node->repl) > 0 && held > out->backlog ? held - out->backlog : 0;
+    out->cluster_links = links_bytes(w);
     out->overhead = out->heap.used - data - retired;
     for (unsigned i = 0; i < w->node->lcore_count; i++)
         out->clients +=
@@ -176,23 +211,6 @@ static void memory_ratios(struct text *t, const struct memory_view *m)
                 (long long)(h->process_resident - h->used));
 }
 
-static unsigned long long links_bytes(const struct worker *w)
-{
-    struct cluster_shared *cluster = w->node->cluster;
-    return cluster ? atomic_load_explicit(&cluster->links_bytes, memory_order_relaxed) : 0;
-}
-
-static unsigned long long backlog_bytes(struct node *node)
-{
-    const struct repl_log *log = node->repl_log;
-    return repl_log_has_history(node) ? repl_log_end(log) - repl_log_start(log) : 0;
-}
-
-static unsigned long long repl_buffers_bytes(struct node *node)
-{
-    return repl_log_has_history(node) ? repl_log_held(node->repl_log) : 0;
-}
-
 void info_memory(const struct worker *w, struct text *t)
 {
     struct memory_view m;
@@ -209,7 +227,7 @@ void info_memory(const struct worker *w, struct text *t)
                 "mem_not_counted_for_evict:%llu\r\n"
                 "mem_replication_backlog:%llu\r\n"
                 "mem_total_replication_buffers:%llu\r\n"
-                "mem_clients_slaves:0\r\n"
+                "mem_clients_slaves:%llu\r\n"
                 "mem_clients_normal:%llu\r\n"
                 "mem_cluster_links:%llu\r\n"
                 "mem_aof_buffer:0\r\n"
@@ -218,8 +236,9 @@ void info_memory(const struct worker *w, struct text *t)
                 "lazyfree_pending_objects:0\r\n"
                 "lazyfreed_objects:%llu\r\n",
                 (unsigned long long)(m.heap.used - m.data), backlog_bytes(w->node),
-                repl_buffers_bytes(w->node), (unsigned long long)m.clients, links_bytes(w),
-                allocator_name(), (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
+                repl_buffers_bytes(w->node), (unsigned long long)m.replicas,
+                (unsigned long long)m.clients, links_bytes(w), allocator_name(),
+                (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
 }
 
 static void loading_lines(struct load_progress *p, struct text *t)
@@ -371,6 +390,7 @@ void info_stats(const struct worker *w, struct text *t)
                 "expired_stale_perc:%.2f\r\n"
                 "evicted_keys:%llu\r\n"
                 "evicted_clients:%llu\r\n"
+                "evicted_scripts:%llu\r\n"
                 "keyspace_hits:%llu\r\n"
                 "keyspace_misses:%llu\r\n"
                 "pubsub_channels:%llu\r\n"
@@ -394,8 +414,8 @@ void info_stats(const struct worker *w, struct text *t)
                 counter(&node->repl.sync_full), counter(&node->repl.sync_partial_ok),
                 counter(&node->repl.sync_partial_err), sum(METRIC_expired_keys),
                 100 * ks_expiry_means(w->ks->shared, 0).stale, sum(METRIC_evicted_keys),
-                sum(METRIC_clients_evicted),
-                sum(METRIC_keyspace_hits), sum(METRIC_keyspace_misses),
+                sum(METRIC_clients_evicted), sum(METRIC_evicted_scripts), sum(METRIC_keyspace_hits),
+                sum(METRIC_keyspace_misses),
                 (unsigned long long)channels_count(node->channels, CHANNEL_NAME),
                 (unsigned long long)channels_count(node->channels, CHANNEL_PATTERN),
                 (unsigned long long)channels_count(node->channels, CHANNEL_SHARD),

@@ -68,10 +68,10 @@ void cmd_memory_stats(struct call *c)
     pair_i64(r, "peak.allocated", m.heap.peak);
     pair_i64(r, "total.allocated", m.heap.used);
     pair_i64(r, "startup.allocated", m.heap.startup);
-    pair_i64(r, "replication.backlog", 0);
-    pair_i64(r, "clients.slaves", 0);
+    pair_i64(r, "replication.backlog", m.backlog);
+    pair_i64(r, "clients.slaves", m.replicas);
     pair_i64(r, "clients.normal", m.clients);
-    pair_i64(r, "cluster.links", 0);
+    pair_i64(r, "cluster.links", m.cluster_links);
     pair_i64(r, "aof.buffer", 0);
     pair_i64(r, "lua.caches", script_store_size(c->worker->node->scripts).bytes);
     pair_i64(r, "functions.caches", functions_size(c->worker->node->persistence).bytes);

@@ -11,9 +11,11 @@
 #include "allocator.h"
 #include "check.h"
 #include "claim.h"
+#include "cluster_view.h"
 #include "command_history.h"
 #include "families.h"
 #include "job.h"
+#include "test_log.h"
 #include "test_node.h"
 
 struct fake_control {
@@ -590,6 +592,44 @@ static void test_lolwut(void **state)
     assert_non_null(strstr(test_replies(client, NULL), "Redis ver. 7.0.15\n\r\n"));
 }
 
+/* The number that follows name in the reply to a command. */
+static long long figure_of(const char *command, const char *name)
+{
+    test_send(client, command, strlen(command));
+    const char *at = strstr(test_replies(client, NULL), name);
+    assert_non_null(at);
+    return atoll(at + strlen(name));
+}
+
+static void test_cluster_and_backlog_are_reported(void **state)
+{
+    char *text;
+    struct cluster_view *view = cluster_view_alloc(4, 0, 0, &text);
+    struct cluster_shared shared = {.view = view, .links_bytes = 123};
+    struct test_log *log = test_log_new(node);
+    TEST_SAYS(client, "SET k v\r\n", "+OK\r\n");
+    assert_int_equal(figure_of("MEMORY STATS\r\n", "replication.backlog\r\n:"),
+                     figure_of("INFO memory\r\n", "mem_replication_backlog:"));
+    test_log_free(log);
+    test_node_shared(node)->cluster = &shared;
+    assert_int_equal(figure_of("INFO clients\r\n", "cluster_connections:"), 4);
+    assert_int_equal(figure_of("MEMORY STATS\r\n", "cluster.links\r\n:"), 123);
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
+static void test_supervision_is_reported(void **state)
+{
+    test_node_config(node, "supervised", "auto");
+    unsetenv("NOTIFY_SOCKET");
+    TEST_SEND(client, "INFO server\r\n");
+    assert_non_null(strstr(test_replies(client, NULL), "process_supervised:no\r\n"));
+    setenv("NOTIFY_SOCKET", "/never/opened", 1);
+    TEST_SEND(client, "INFO server\r\n");
+    assert_non_null(strstr(test_replies(client, NULL), "process_supervised:systemd\r\n"));
+    unsetenv("NOTIFY_SOCKET");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -610,6 +650,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_long_reports_go_in_pieces, setup, teardown),
         cmocka_unit_test_setup_teardown(test_memory_is_that_of_the_process, setup, teardown),
         cmocka_unit_test_setup_teardown(test_memory, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_cluster_and_backlog_are_reported, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_supervision_is_reported, setup, teardown),
         cmocka_unit_test_setup_teardown(test_small_ones, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lolwut, setup, teardown),
         cmocka_unit_test_setup_teardown(test_command_getkeys, setup, teardown),

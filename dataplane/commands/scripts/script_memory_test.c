@@ -1,0 +1,141 @@
+/* Lua's allocations fail from the n-th on, for each n: the client gets an error, and the same
+ * command succeeds once there is memory again. */
+#include "functions.h"
+#include "one_client.h"
+#include "script_state.h"
+
+static lua_Alloc real_allocate;
+static int64_t allowed = -1; /* allocations that still succeed; negative: all */
+static bool failing, has_failed;
+
+void *__real_malloc(size_t bytes);
+void *__real_realloc(void *old, size_t bytes);
+void *__wrap_malloc(size_t bytes);
+void *__wrap_realloc(void *old, size_t bytes);
+
+__attribute__((used)) void *__wrap_malloc(size_t bytes)
+{
+    return failing ? NULL : __real_malloc(bytes);
+}
+
+__attribute__((used)) void *__wrap_realloc(void *old, size_t bytes)
+{
+    return failing ? NULL : __real_realloc(old, bytes);
+}
+
+/* Lets the heap fail inside the node's own allocator for Lua. */
+static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
+{
+    struct script_state *scripts = arg;
+    small_blocks_clear(&scripts->small);
+    failing = bytes > 0 && allowed == 0;
+    has_failed |= failing;
+    allowed -= bytes > 0 && allowed > 0;
+    void *memory = real_allocate(arg, old, old_bytes, bytes);
+    failing = false;
+    return memory;
+}
+
+static int setup_lua(void **state)
+{
+    void *arg;
+    setup(state);
+    SAYS("EVAL \"return 1\" 0", ":1\r\n");
+    lua_State *L = test_worker(node, 0)->scripts->L;
+    real_allocate = lua_getallocf(L, &arg);
+    lua_setallocf(L, allocate, arg);
+    return 0;
+}
+
+static const char *say(const char *command)
+{
+    test_send(client, command, strlen(command));
+    TEST_SEND(client, "\r\n");
+    return test_replies(client, NULL);
+}
+
+static void sweep(void (*prepare)(void), const char *command, const char *want)
+{
+    int64_t n = 0;
+    for (has_failed = true; has_failed; n++) {
+        prepare();
+        has_failed = false;
+        allowed = n;
+        const char *reply = say(command);
+        allowed = -1;
+        if (*reply != '-')
+            assert_string_equal(reply, want);
+        assert_string_equal(say(command), want);
+    }
+    assert_true(n > 5);
+}
+
+static void scripts_flush(void)
+{
+    SAYS("SCRIPT FLUSH", OK);
+}
+
+static void nothing(void)
+{
+}
+
+static void test_eval(void **state)
+{
+    SAYS("SET k 0123456789012345678901234567890123456789", OK);
+    sweep(scripts_flush, "EVAL \"return {#redis.call('GET', KEYS[1]), ARGV[1]}\" 1 k a",
+          "*2\r\n:40\r\n" ONE("a"));
+}
+
+/* Lua grows the stack of a suspended coroutine for its arguments. */
+static void test_coroutines(void **state)
+{
+    sweep(nothing,
+          "EVAL \"local function count(...) return select('#', ...) end "
+          "local _, n = assert(coroutine.resume(coroutine.create(count), unpack({}, 1, 200))) "
+          "return n + coroutine.wrap(count)(unpack({}, 1, 200))\" 0",
+          ":400\r\n");
+}
+
+static void test_a_coroutine_that_resumes_an_active_one(void **state)
+{
+    sweep(nothing,
+          "EVAL \"local outer outer = coroutine.create(function() return coroutine.wrap(function() "
+          "return coroutine.resume(outer, unpack({}, 1, 200)) end)() end) "
+          "local _, _, text = assert(coroutine.resume(outer)) return text\" 0",
+          "$30\r\ncannot resume normal coroutine\r\n");
+}
+
+#define LIBRARY "#!lua name=l\nredis.register_function('f', function() return 1 end)"
+
+static void test_function_load(void **state)
+{
+    sweep(nothing,
+          "FUNCTION LOAD REPLACE \"#!lua name=l\\nredis.register_function('f', function() end)\"",
+          ONE("l"));
+}
+
+static void library_arrives(void)
+{
+    const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"), slice_str(LIBRARY)};
+    assert_true(functions_apply_node(test_node_shared(node)->persistence, load, 3));
+}
+
+/* A library that an lcore could not compile for lack of memory is not lost. */
+static void test_first_function_call(void **state)
+{
+    sweep(library_arrives, "FCALL f 0", ":1\r\n");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_lua, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_eval),
+        TEST(test_coroutines),
+        TEST(test_a_coroutine_that_resumes_an_active_one),
+        TEST(test_function_load),
+        TEST(test_first_function_call),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
