@@ -5,13 +5,23 @@
 #include "session_private.h"
 
 #define SIZE_CLASSES 64
+#define ORPHAN_TIMEOUT_US 60000000 /* as TCP_ORPHAN_MS, for a stream that has been closed */
 
 struct large_client {
     struct chain_node by_id;
     struct large_client *next, **from; /* in the list of its size class */
-    struct session *session;
-    size_t bytes; /* includes pending_bytes */
+    struct session *session;           /* NULL: it is a struct orphan */
+    size_t bytes;                      /* includes pending_bytes */
     size_t pending_bytes;
+};
+
+struct orphan {
+    struct large_client client; /* in no size class once it has been evicted */
+    struct orphan *next, **from;
+    struct worker *worker;
+    struct stream *stream;
+    uint64_t progress_us;
+    bool evicted;
 };
 
 /* The atomics are relaxed: a stale total delays an eviction until the next update or scan. */
@@ -22,6 +32,7 @@ struct client_memory {
     struct mail mail;          /* asks this lcore to enforce the limit */
     struct chain_table by_id;
     struct large_client *by_class[SIZE_CLASSES];
+    struct orphan *orphans;
 };
 
 struct client_memory *client_memory_new(void)
@@ -31,6 +42,11 @@ struct client_memory *client_memory_new(void)
 
 void client_memory_free(struct client_memory *m)
 {
+    while (m->orphans) {
+        struct orphan *o = m->orphans;
+        m->orphans = o->next;
+        free(o);
+    }
     free(m);
 }
 
@@ -100,10 +116,15 @@ void client_memory_forget(struct session *s)
     s->output_watch &= ~OUTPUT_WATCH_MEMORY;
 }
 
+static bool limit_applies(const struct session *s)
+{
+    const uint32_t exempt = SESSION_NO_EVICT | SESSION_REPLICA | SESSION_PRIMARY;
+    return !(s->flags & exempt) && config_clients_limit(s->worker->config) != 0;
+}
+
 static bool is_limited(const struct session *s)
 {
-    const uint32_t exempt = SESSION_NO_EVICT | SESSION_REPLICA | SESSION_PRIMARY | SESSION_CLOSING;
-    return !(s->flags & exempt) && config_clients_limit(s->worker->config) != 0;
+    return !(s->flags & SESSION_CLOSING) && limit_applies(s);
 }
 
 static void evict(struct session *s)
@@ -135,6 +156,109 @@ static void measure(struct session *s, size_t pending_bytes)
     }
     c->pending_bytes = pending_bytes;
     class_insert(m, c, bytes);
+}
+
+/* ---- orphans ---- */
+
+static size_t stream_mem_bytes(const struct stream *stream)
+{
+    return stream->out.mem_bytes + (stream->ops->held_bytes ? stream->ops->held_bytes(stream) : 0);
+}
+
+static void orphan_free(struct orphan *o)
+{
+    if (!o->evicted)
+        class_remove(o->worker->sessions->memory, &o->client);
+    *o->from = o->next;
+    if (o->next)
+        o->next->from = o->from;
+    o->stream->user = NULL;
+    free(o);
+}
+
+static void orphan_drained(struct stream *stream)
+{
+    struct orphan *o = stream->user;
+    struct client_memory *m = o->worker->sessions->memory;
+    size_t bytes = stream_mem_bytes(stream);
+    if (o->evicted)
+        return;
+    if (bytes <= CLIENT_LARGE_BYTES || stream->out.len == 0) {
+        orphan_free(o);
+        stream_end_in_order(stream);
+        return;
+    }
+    o->progress_us = o->worker->now_us;
+    class_remove(m, &o->client);
+    class_insert(m, &o->client, bytes);
+}
+
+static void orphan_eof(struct stream *stream)
+{
+    /* The peer may still be reading. */
+}
+
+static void orphan_ended(struct stream *stream, enum stream_end why)
+{
+    orphan_free(stream->user);
+}
+
+static const struct stream_user_ops orphan_ops = {
+    .readable = stream_discard_input,
+    .drained = orphan_drained,
+    .eof = orphan_eof,
+    .ended = orphan_ended,
+};
+
+bool client_memory_adopt(struct session *s)
+{
+    struct client_memory *m = s->worker->sessions->memory;
+    struct stream *stream = s->stream;
+    size_t bytes = limit_applies(s) ? stream_mem_bytes(stream) : 0;
+    struct orphan *o =
+        bytes > CLIENT_LARGE_BYTES && stream->out.len > 0 ? malloc(sizeof(*o)) : NULL;
+    if (!o)
+        return false;
+    *o = (struct orphan){.next = m->orphans,
+                         .from = &m->orphans,
+                         .worker = s->worker,
+                         .stream = stream,
+                         .progress_us = s->worker->now_us};
+    if (o->next)
+        o->next->from = &o->next;
+    m->orphans = o;
+    class_insert(m, &o->client, bytes);
+    stream->user = o;
+    stream->user_ops = &orphan_ops;
+    stream_discard_input(stream);
+    stream->ops->kick(stream);
+    return true;
+}
+
+/* The abort is left to client_memory_sweep(): the caller may be inside the transport. */
+static void orphan_evict(struct orphan *o)
+{
+    char peer[STREAM_NAME_SIZE];
+    o->stream->ops->name_peer(o->stream, peer);
+    metric_inc(clients_evicted);
+    log_notice("Evicting client: addr=%s, which has quit with %zu bytes of replies unread", peer,
+               o->client.bytes);
+    class_remove(o->worker->sessions->memory, &o->client);
+    o->evicted = true;
+    o->worker->sessions->orphans_evicted = true;
+}
+
+void client_memory_sweep(struct worker *w)
+{
+    w->sessions->orphans_evicted = false;
+    for (struct orphan *o = w->sessions->memory->orphans, *next; o; o = next) {
+        struct stream *stream = o->stream;
+        next = o->next;
+        if (o->evicted || w->now_us - o->progress_us > ORPHAN_TIMEOUT_US) {
+            orphan_free(o);
+            stream->ops->abort(stream);
+        }
+    }
 }
 
 /* ---- eviction ---- */
@@ -196,6 +320,10 @@ static void enforce(struct worker *w)
             delegate(w->node, highest_bit(all.classes));
             return;
         }
+        if (!c->session) {
+            orphan_evict(container_from(c, struct orphan, client));
+            continue;
+        }
         /* It may have released memory or become exempt since it was measured. */
         if (is_limited(c->session) && session_mem_bytes(c->session) + c->pending_bytes >= c->bytes)
             evict(c->session);
@@ -234,6 +362,8 @@ void client_memory_scan(struct session *s, size_t bytes)
         client_memory_update(s);
     if (client_is_large(s) || !is_limited(s))
         return;
+    if (w->sessions->memory->orphans)
+        enforce(w); /* the limit may have been lowered */
     if (small_client_must_go(w, bytes)) {
         size_t sum = atomic_load_explicit(&w->clients_bounded_bytes, memory_order_relaxed);
         atomic_store_explicit(&w->clients_bounded_bytes, sum > bytes ? sum - bytes : 0,

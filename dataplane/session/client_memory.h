@@ -7,6 +7,9 @@
  * Clients are evicted by size class (powers of two), the highest class of all lcores first.
  * Replicas, the primary and CLIENT NO-EVICT clients are neither counted nor evicted.
  *
+ * A client that closes in order (QUIT, end of input) may leave a large reply unread. Its stream
+ * outlives the session as an orphan, which counts and can be evicted like a client.
+ *
  * Owner: the lcore of the sessions. Other lcores read its totals and ask it by mail to evict. */
 #pragma once
 #include "session.h"
@@ -24,6 +27,7 @@ static inline bool client_is_large(const struct session *s)
 struct client_memory; /* one per lcore */
 /* Returns NULL when out of memory. */
 struct client_memory *client_memory_new(void);
+/* The transport is gone: does not touch the streams of orphans. */
 void client_memory_free(struct client_memory *m);
 
 /* Measures the client again and enforces the limit. May close any client of this lcore. */
@@ -36,3 +40,9 @@ void client_memory_set_pending(struct session *s, size_t bytes);
 void client_memory_scan(struct session *s, size_t bytes);
 /* Stops accounting for a client that closes. */
 void client_memory_forget(struct session *s);
+
+/* For a session that ends in order. Returns true if its stream has become an orphan, which is
+ * closed once it has drained. Otherwise the caller closes the stream. */
+bool client_memory_adopt(struct session *s);
+/* Aborts the orphans that were evicted or have made no progress for a minute. */
+void client_memory_sweep(struct worker *w);

@@ -182,6 +182,8 @@ void session_close(struct session *s, bool after_reply)
         s->flags |= SESSION_CLOSE_AFTER_REPLY;
     else
         s->flags &= ~(uint32_t)SESSION_CLOSE_AFTER_REPLY;
+    if (after_reply)
+        client_memory_update(s); /* its last replies are not flushed; this may evict it */
     if (s->flags & SESSION_CLOSING)
         return;
     s->flags |= SESSION_CLOSING;
@@ -290,14 +292,19 @@ void session_reset(struct session *s)
                             SESSION_HEARS_MOVES);
 }
 
-/* In order: what is queued is sent, then FIN, which is repeated until it arrives. Bytes that nobody
- * will read are taken first, for a TCP that closes over unread bytes resets (RFC 1122, 4.2.2.13).
- */
-static void stream_end_in_order(struct stream *stream)
+void stream_discard_input(struct stream *stream)
 {
     struct slice piece;
     while ((piece = stream->ops->peek(stream)).len > 0)
         stream->ops->consume(stream, piece.len);
+}
+
+/* In order: what is queued is sent, then FIN, which is repeated until it arrives. Bytes that nobody
+ * will read are taken first, for a TCP that closes over unread bytes resets (RFC 1122, 4.2.2.13).
+ */
+void stream_end_in_order(struct stream *stream)
+{
+    stream_discard_input(stream);
     stream->ops->close(stream);
 }
 
@@ -318,10 +325,10 @@ static void session_end(struct session *s)
     atomic_fetch_sub_explicit(&s->worker->node->client_count, 1, memory_order_relaxed);
     if (s->stream) {
         s->stream->user = NULL;
-        if (s->flags & SESSION_CLOSE_AFTER_REPLY)
-            stream_end_in_order(s->stream);
-        else
+        if (!(s->flags & SESSION_CLOSE_AFTER_REPLY))
             s->stream->ops->abort(s->stream);
+        else if (!client_memory_adopt(s))
+            stream_end_in_order(s->stream);
     }
     session_input_free(s);
     client_words_drop(s);
@@ -351,6 +358,8 @@ bool session_reap(struct worker *w)
         transaction_trash_free(w->sessions, TRASH_PIECE);
     if (likely_false(w->sessions->held != NULL))
         held_go_on(w->sessions);
+    if (likely_false(w->sessions->orphans_evicted))
+        client_memory_sweep(w);
     while (likely_false(*place != NULL)) {
         struct session *s = *place;
         bool waits = s->flags & (SESSION_READABLE | SESSION_BUSY);
@@ -454,6 +463,7 @@ bool session_cron_go_on(struct worker *w)
 bool session_cron(struct worker *w, uint32_t budget)
 {
     tracking_enforce_limit(w);
+    client_memory_sweep(w);
     w->sessions->cron_left = cron_budget(w, budget);
     return session_cron_go_on(w);
 }

@@ -21,9 +21,14 @@ struct session_list {
     struct client_names *names;   /* that clients share */
     uint32_t names_shared;        /* how many */
     struct client_memory *memory; /* client_memory.h */
+    bool orphans_evicted;         /* client_memory_sweep() has streams to abort */
     uint64_t refusal_log_due_us;  /* no refused client is logged before this time */
 };
 
+/* session.c: consumes all received bytes. */
+void stream_discard_input(struct stream *stream);
+/* session.c: closes the stream after its queued bytes, without a reset. */
+void stream_end_in_order(struct stream *stream);
 /* session_limits.c: closes s when its output is over a limit, and enforces maxmemory-clients. */
 void session_check_output(struct session *s);
 /* What no limit counts, as in Redis: a limit of a few bytes leaves the node reachable. */

@@ -142,6 +142,32 @@ static void exempt_clients_do_not_count(void **state)
                  test_is_closed(clients[3]));
 }
 
+static void replies_of_clients_that_have_quit_count(void **state)
+{
+    list_create("l", 50, 2 * KB);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        push(clients[i], i % 4 < 2 ? "LRANGE l 0 -1\r\nQUIT\r\n" : "LRANGE l 0 -1\r\n");
+        test_stream_eof(clients[i]->stream);
+        test_node_run(node);
+    }
+    struct test_client *kept[CLIENTS];
+    unsigned count = 0;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        if (!clients[i]->stream->aborted)
+            kept[count++] = clients[i];
+    }
+    assert_in_range(count, 3, 10);
+    /* One reads its reply, one resets the connection, and the others time out. */
+    size_t len;
+    (void)test_replies(kept[0], &len);
+    assert_true(len > 100 * KB && kept[0]->stream->closed && !kept[0]->stream->aborted);
+    test_stream_reset(kept[1]->stream);
+    test_node_advance(node, 60001);
+    test_node_run(node);
+    for (unsigned i = 2; i < count; i++)
+        assert_true(kept[i]->stream->aborted);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -152,6 +178,7 @@ int main(void)
         TEST(clients_that_read_are_not_evicted),
         TEST(the_largest_client_is_evicted_on_another_lcore),
         TEST(exempt_clients_do_not_count),
+        TEST(replies_of_clients_that_have_quit_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
