@@ -161,6 +161,18 @@ static void entry_reply(struct reply *r, const struct slow_entry *e)
     reply_bulk_str(r, e->name);
 }
 
+void slowlog_trim(struct slowlog *log, uint64_t max)
+{
+    for (;;) {
+        spin_lock(&log->lock);
+        struct slow_entry *e = log->len > max ? take_oldest(log) : NULL;
+        spin_unlock(&log->lock);
+        if (!e)
+            return;
+        entry_put(e);
+    }
+}
+
 uint64_t slowlog_len(struct slowlog *log)
 {
     spin_lock(&log->lock);

@@ -13,6 +13,8 @@ struct slowlog;
 struct slowlog *slowlog_new(void);
 void slowlog_free(struct slowlog *log);
 uint64_t slowlog_len(struct slowlog *log);
+/* Drops the oldest entries until at most max are left. */
+void slowlog_trim(struct slowlog *log, uint64_t max);
 void slowlog_clear(struct slowlog *log);
 /* An array of the newest entries, at most max, as SLOWLOG GET has them. False: out of memory,
  * nothing was replied. */

@@ -129,9 +129,31 @@ static void test_many_arguments_are_cut_a_little(void **state)
     slowlog_free(slowlog);
 }
 
+static void test_lowered_max_len_applies_without_a_new_entry(void **state)
+{
+    struct lcore l;
+    struct outbuf out;
+    struct slice argv[2] = {slice_str("slowlog"), slice_str("len")};
+    char reply[16] = "";
+    slowlog = slowlog_new();
+    lcore_init(&l);
+    outbuf_init(&out);
+    for (uint64_t i = 0; i < RACE_LEN; i++)
+        slowlog_note(&l.worker, &l.session, argv, 2, i);
+    config.slowlog_max_len = 3;
+    ask(&l, cmd_slowlog_len, argv, 2, &out);
+    config.slowlog_max_len = RACE_LEN;
+    outbuf_take(&out, (uint8_t *)reply, sizeof(reply) - 1);
+    assert_string_equal(reply, ":3\r\n");
+    outbuf_clear(&out);
+    slowlog_free(slowlog);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lowered_max_len_applies_without_a_new_entry),
+
         cmocka_unit_test(test_race),
         cmocka_unit_test(test_trims_after_the_limit_was_lowered),
         cmocka_unit_test(test_many_arguments_are_cut_a_little),

@@ -4,6 +4,13 @@
 #include "numbers.h"
 #include "slowlog.h"
 
+/* Applies slowlog-max-len first: it may have been lowered since the last entry. */
+static struct slowlog *log_of(const struct call *c)
+{
+    slowlog_trim(c->worker->exec->slowlog, (uint64_t)c->worker->config->slowlog_max_len);
+    return c->worker->exec->slowlog;
+}
+
 void cmd_slowlog_get(struct call *c)
 {
     int64_t count = 10;
@@ -15,14 +22,13 @@ void cmd_slowlog_get(struct call *c)
         reply_error(c->reply, "ERR count should be greater than or equal to -1");
         return;
     }
-    if (!slowlog_reply(c->worker->exec->slowlog, c->reply,
-                       count < 0 ? UINT64_MAX : (uint64_t)count))
+    if (!slowlog_reply(log_of(c), c->reply, count < 0 ? UINT64_MAX : (uint64_t)count))
         reply_error(c->reply, REPLY_OOM);
 }
 
 void cmd_slowlog_len(struct call *c)
 {
-    reply_i64(c->reply, (int64_t)slowlog_len(c->worker->exec->slowlog));
+    reply_i64(c->reply, (int64_t)slowlog_len(log_of(c)));
 }
 
 void cmd_slowlog_reset(struct call *c)
