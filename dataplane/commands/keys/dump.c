@@ -225,13 +225,16 @@ static struct entry *restore_entry(struct call *c, const struct restore *r,
     return ks_entry_string(c->ks, key, v->text, r->expiry_ms);
 }
 
+#define FREQUENCY_OF_NEW_KEY 5 /* LFU_INIT_VAL in Redis */
+
 /* As Redis: the policy says which of the two counts. */
 static void restore_past(struct call *c, const struct restore *r, struct entry *e)
 {
     int policy = c->worker->config->maxmemory_policy;
     bool lfu = policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU;
-    if (lfu && r->frequency >= 0)
-        entry_frequency_set(e, c->ks->now_ms, (uint8_t)r->frequency);
+    uint8_t frequency = r->frequency >= 0 ? (uint8_t)r->frequency : FREQUENCY_OF_NEW_KEY;
+    if (lfu) /* also without FREQ: it must not inherit the counter of a key that it replaces */
+        entry_frequency_set(e, c->ks->now_ms, frequency);
     if (!lfu && r->idle_s >= 0)
         entry_idle_set(e, c->ks->now_ms, (uint64_t)r->idle_s);
 }

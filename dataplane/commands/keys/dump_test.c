@@ -249,6 +249,8 @@ static void test_idle_time_and_frequency(void **state)
     SAYS("OBJECT FREQ b", ":200\r\n"); /* the value's, whatever its name */
     restore_says("c", "0", text_slice(&hello), "IDLETIME 1000", OK);
     SAYS("OBJECT FREQ c", ":5\r\n");
+    restore_says("b", "0", text_slice(&hello), "REPLACE", OK);
+    SAYS("OBJECT FREQ b", ":5\r\n"); /* a new key: it does not inherit the counter */
     free(hello.data);
     free(list.data);
 }

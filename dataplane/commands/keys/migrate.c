@@ -4,12 +4,14 @@
 #include <string.h>
 #include "aggregate.h"
 #include "check.h"
+#include "exec_worker.h"
 #include "families.h"
 #include "name_lookup.h"
 #include "notify.h"
 #include "propagate.h"
 #include "reserve.h"
 #include "session.h"
+#include "stats.h"
 
 #define KEYS_PER_STEP 64
 #define SLOTS_PER_STEP 64
@@ -123,6 +125,9 @@ static enum migrate_step say(struct migrate *m)
         reply_error(m->job.reply, m->error);
     else
         reply_ok(m->job.reply);
+    /* The call itself was counted when it parked its client. */
+    if (m->found > 0 && m->error[0])
+        stat_add(&m->job.worker->exec->command_stats[m->command_id].failed, 1);
     return MIGRATE_NEXT;
 }
 
@@ -357,6 +362,7 @@ void cmd_migrate(struct call *c)
     }
     m->job = (struct job){
         .step = step, .free = job_free, .worker = c->worker, .session = c->session, .ks = c->ks};
+    m->command_id = c->command->id;
     bool parsed = parse(c, m, &request);
     bool prepared = parsed && prepare(c, m, &request);
     if (prepared) {

@@ -53,6 +53,7 @@ struct migrate {
     bool cancelled; /* the client has gone, the mail is still under way */
     /* What was asked for; in block. */
     uint8_t *block;
+    uint16_t command_id;
     struct slice user, password; /* data NULL: none */
     struct slice host;           /* to be looked up; empty: there is an address, or nonsense */
     bool has_address, copy, replace;

@@ -478,6 +478,8 @@ static void test_errors_of_the_link(void **state)
     assert_replied("-IOERR error or timeout connecting to the client\r\n");
     targets.unreachable = true;
     SAYS("MIGRATE 10.0.0.2 7001 a 0 1000", "-IOERR error or timeout connecting to the client\r\n");
+    SEND("INFO commandstats");
+    assert_non_null(strstr(test_replies(client, NULL), ",failed_calls=3\r\n"));
     targets.unreachable = false;
     /* Nothing is read by the peer: it is still being written. */
     SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
