@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "clock.h"
 #include "log.h"
+#include "reserve.h"
 
 #define MS_PER_S 1000
 
@@ -28,8 +28,7 @@ static void error_set(struct admin_request *request, const char *text)
 
 static void path_answer(struct admin_request *request, const struct capture_status *s)
 {
-    request->text = strdup(s->path[0] != '\0' ? s->path : s->spec.file);
-    CHECK(request->text);
+    request->text = must_strdup(s->path[0] != '\0' ? s->path : s->spec.file);
     request->text_len = strlen(request->text);
 }
 
@@ -44,7 +43,10 @@ static void spec_print(FILE *out, const struct capture_spec *spec)
 static void status_answer(struct admin_request *request, const struct capture_status *s)
 {
     FILE *out = open_memstream(&request->text, &request->text_len);
-    CHECK(out);
+    if (!out) {
+        error_set(request, "out of memory");
+        return;
+    }
     fprintf(out, "capture_state:%s\r\n", state_names[s->state]);
     if (s->state != CAPTURE_NONE) {
         fprintf(out, "capture_file:%s\r\n", s->path[0] != '\0' ? s->path : s->spec.file);
@@ -56,7 +58,9 @@ static void status_answer(struct admin_request *request, const struct capture_st
         fprintf(out, "capture_seconds:%.3f\r\n", (double)s->duration_us / 1e6);
         spec_print(out, &s->spec);
     }
-    CHECK(fclose(out) == 0);
+    bool incomplete = ferror(out);
+    if (fclose(out) != 0 || incomplete || !request->text)
+        error_set(request, "out of memory");
 }
 
 /* False: not yet. */

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
-#include "check.h"
 #include "redis_directives.h"
+#include "reserve.h"
 
 #define READ_BYTES 65536
 #define SHOWN_BYTES 200 /* of a line in an error */
@@ -122,9 +122,7 @@ static char *read_all(int fd, size_t *len)
     while (true) {
         if (size - *len < READ_BYTES) {
             size = size * 2 + READ_BYTES;
-            char *larger = realloc(text, size + 1);
-            CHECK(larger);
-            text = larger;
+            text = must_realloc(text, size + 1);
         }
         ssize_t got = read(fd, text + *len, size - *len);
         if (got < 0 && errno == EINTR)

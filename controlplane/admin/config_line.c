@@ -2,6 +2,7 @@
 #include "config_file.h"
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 #include "words.h"
 
 static bool is_around(uint8_t c)
@@ -42,8 +43,7 @@ struct slice config_line_take(struct slice *text)
 int config_line_split(struct slice line, struct slice **words)
 {
     size_t room = line.len / 2 + 1; /* something stands between two of them */
-    struct slice *all = malloc(room * sizeof(*all) + line.len);
-    CHECK(all);
+    struct slice *all = must_malloc(room * sizeof(*all) + line.len);
     struct words split = {
         .line = line, .unquoted = (uint8_t *)(all + room), .unquoted_size = line.len};
     int count = 0;

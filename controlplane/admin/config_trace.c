@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
+#include "reserve.h"
 
 struct origin {
     char *file; /* NULL: not set by a file */
@@ -19,18 +19,11 @@ struct config_trace {
     int notes_dropped;
 };
 
-static void *zeroed(size_t count, size_t size)
-{
-    void *memory = calloc(count, size);
-    CHECK(memory);
-    return memory;
-}
-
 struct config_trace *config_trace_new(void)
 {
-    struct config_trace *trace = zeroed(1, sizeof(*trace));
-    trace->origins = zeroed((size_t)config_option_count(), sizeof(*trace->origins));
-    trace->notes = zeroed(CONFIG_NOTES_MAX, sizeof(*trace->notes));
+    struct config_trace *trace = must_calloc(1, sizeof(*trace));
+    trace->origins = must_calloc((size_t)config_option_count(), sizeof(*trace->origins));
+    trace->notes = must_calloc(CONFIG_NOTES_MAX, sizeof(*trace->notes));
     return trace;
 }
 
@@ -52,18 +45,11 @@ void config_trace_free(struct config_trace *trace)
     free(trace);
 }
 
-static char *text_copy(const char *text)
-{
-    char *copy = strdup(text);
-    CHECK(copy);
-    return copy;
-}
-
 static void user_set(struct config_trace *trace, const char *file, int line)
 {
-    trace->users = realloc(trace->users, (trace->user_count + 1) * sizeof(*trace->users));
-    CHECK(trace->users);
-    trace->users[trace->user_count++] = (struct origin){file ? text_copy(file) : NULL, line, NULL};
+    trace->users = must_realloc(trace->users, (trace->user_count + 1) * sizeof(*trace->users));
+    trace->users[trace->user_count++] =
+        (struct origin){file ? must_strdup(file) : NULL, line, NULL};
 }
 
 static bool has_word(const char *text, const char *word, size_t len)
@@ -122,7 +108,7 @@ void config_trace_set(struct config_trace *trace, const struct config *config, s
         return;
     struct origin before = trace->origins[index];
     struct origin *now = &trace->origins[index];
-    *now = (struct origin){file ? text_copy(file) : NULL, line, NULL};
+    *now = (struct origin){file ? must_strdup(file) : NULL, line, NULL};
     if (config_option_more(index)) {
         now->value = config_option_print(config, index);
         note_twice(trace, index, &before, now);
@@ -138,7 +124,7 @@ void config_trace_note(struct config_trace *trace, const char *text)
     if (trace->note_count == CONFIG_NOTES_MAX)
         trace->notes_dropped++;
     else
-        trace->notes[trace->note_count++] = text_copy(text);
+        trace->notes[trace->note_count++] = must_strdup(text);
 }
 
 void config_trace_notes(const struct config_trace *trace, void (*tell)(const char *note))

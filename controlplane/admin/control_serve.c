@@ -14,6 +14,7 @@
 #include "peer_ping.h"
 #include "qsbr.h"
 #include "replication_shell.h"
+#include "reserve.h"
 #include "users_serve.h"
 
 _Static_assert(ADMIN_ERROR_SIZE >= CONFIG_APPLY_ERROR_SIZE, "errors fit into the request");
@@ -103,14 +104,12 @@ static void rewrite_take_users(struct config *config)
     free(config->users);
     config->users = config->aclfile[0] == '\0'
                         ? users_print_words(users_get(), config->requirepass)
-                        : strdup("");
-    CHECK(config->users);
+                        : must_strdup("");
 }
 
 static void rewrite_start(struct control_server *server, struct admin_request *request)
 {
-    struct rewrite *rewrite = calloc(1, sizeof(*rewrite));
-    CHECK(rewrite);
+    struct rewrite *rewrite = must_calloc(1, sizeof(*rewrite));
     rewrite->mail.run = rewrite_done;
     rewrite->control = control_mailbox(server->control);
     rewrite->path = server->config_path;
@@ -267,8 +266,7 @@ void control_server_init(struct control_server *server, struct control *control,
     server->admin.serve = serve;
     server->to_settle_end = &server->to_settle;
     server->control = control;
-    server->config_path = strdup(config_path ? config_path : "");
-    CHECK(server->config_path);
+    server->config_path = must_strdup(config_path ? config_path : "");
 }
 
 void control_server_fini(struct control_server *server)

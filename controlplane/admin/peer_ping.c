@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "clock.h"
 #include "links.h"
 #include "numbers.h"
+#include "reserve.h"
 
 #define PING "*1\r\n$4\r\nPING\r\n"
 #define PONG "+PONG\r\n"
@@ -41,9 +41,8 @@ static void ping_done(struct peer_ping *p)
     uint64_t took_us = clock_now_us() - p->start_us;
     int len = snprintf(text, sizeof(text), "PONG from %s in %llu us", p->name,
                        (unsigned long long)took_us);
-    p->request->text = strdup(text);
+    p->request->text = must_strdup(text);
     p->request->text_len = (size_t)len;
-    CHECK(p->request->text);
     ping_answer(p);
 }
 
@@ -122,8 +121,7 @@ static bool target_parse(const struct admin_request *request, struct link_target
 
 enum admin_outcome peer_ping_serve(struct control_server *server, struct admin_request *request)
 {
-    struct peer_ping *p = calloc(1, sizeof(*p));
-    CHECK(p);
+    struct peer_ping *p = must_calloc(1, sizeof(*p));
     struct link_target to = {.timeout_us = PEER_PING_TIMEOUT_US};
     if (!target_parse(request, &to, p->name)) {
         strcpy(request->error, "ERR peer needs an address and a port, for example 10.77.0.2 6379");

@@ -3,10 +3,11 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include "check.h"
+#include <string.h>
 #include "config_file.h"
 #include "file_replace.h"
 #include "log.h"
+#include "reserve.h"
 
 static void set_user(struct admin_request *request)
 {
@@ -18,10 +19,8 @@ static void set_user(struct admin_request *request)
 
 static void delete_users(struct admin_request *request)
 {
-    int len =
-        asprintf(&request->text, ":%u\r\n", users_remove(request->words, request->word_count));
-    CHECK(len > 0);
-    request->text_len = (size_t)len;
+    request->text = must_printf(":%u\r\n", users_remove(request->words, request->word_count));
+    request->text_len = strlen(request->text);
 }
 
 enum admin_outcome users_serve(struct admin_request *request)

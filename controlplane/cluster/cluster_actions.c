@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 void cluster_actions_init(struct cluster_actions *actions)
 {
@@ -39,8 +40,7 @@ struct cluster_action *cluster_emit(struct cluster *c, enum cluster_action_kind 
     struct cluster_actions *out = c->out;
     if (out->count == out->size) {
         out->size = out->size ? out->size * 2 : 16;
-        out->items = realloc(out->items, out->size * sizeof(*out->items));
-        CHECK(out->items);
+        out->items = must_realloc(out->items, out->size * sizeof(*out->items));
     }
     struct cluster_action *action = &out->items[out->count++];
     memset(action, 0, sizeof(*action));
@@ -106,8 +106,7 @@ void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluste
         return; /* as if it were lost: the other side asks again */
     if (c->held_count == c->held_size) {
         c->held_size = c->held_size ? c->held_size * 2 : 16;
-        c->held = realloc(c->held, c->held_size * sizeof(*c->held));
-        CHECK(c->held);
+        c->held = must_realloc(c->held, c->held_size * sizeof(*c->held));
     }
     c->held[c->held_count++] = (struct cluster_held){ticket, link, frame};
     frame->refs++;

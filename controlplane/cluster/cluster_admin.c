@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_reply.h"
+#include "reserve.h"
 
 #define ERROR_MAX 400
 
@@ -11,8 +12,7 @@ static void text_reply(struct cluster *c, uint64_t id, const char *text, size_t 
 {
     struct cluster_action *action = cluster_emit(c, CLUSTER_ACTION_REPLY);
     action->reply.id = id;
-    action->reply.text = malloc(len);
-    CHECK(action->reply.text);
+    action->reply.text = must_malloc(len);
     memcpy(action->reply.text, text, len);
     action->reply.len = len;
 }
@@ -59,13 +59,11 @@ static struct cluster_pending *pending_add(struct cluster *c, const struct clust
     }
     if (c->pending_count == c->pending_size) {
         c->pending_size = c->pending_size ? c->pending_size * 2 : 8;
-        c->pending = realloc(c->pending, c->pending_size * sizeof(*c->pending));
-        CHECK(c->pending);
+        c->pending = must_realloc(c->pending, c->pending_size * sizeof(*c->pending));
     }
     struct cluster_pending *p = &c->pending[c->pending_count++];
     *p = (struct cluster_pending){.id = admin->id};
-    p->text = strdup(text);
-    CHECK(p->text);
+    p->text = must_strdup(text);
     p->len = strlen(text);
     return p;
 }
@@ -159,6 +157,7 @@ static void verbatim(struct cluster *c, const struct cluster_admin *admin,
     struct cluster_reply r = {.resp3 = admin->resp3};
     struct nodes_text text = {0};
     print(c, &text);
+    r.text.failed = text.failed;
     cluster_reply_verbatim(&r, slice_from(text.data, text.len));
     free(text.data);
     cluster_reply_send(c, admin, &r);

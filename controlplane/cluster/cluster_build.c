@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 #define GOSSIP_MIN 3
 #define GOSSIP_SHARE 10 /* one in so many nodes */
@@ -52,18 +53,16 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->config_epoch = primary ? primary->config_epoch : 0;
 }
 
-static struct cluster_frame *frame_new(size_t size)
-{
-    struct cluster_frame *frame = malloc(sizeof(*frame) + size);
-    CHECK(frame);
-    frame->refs = 1;
-    return frame;
-}
-
+/* Returns NULL only for a client's message, whose size the client controls, if memory is short. */
 static struct cluster_frame *frame_begin(struct cluster *c, struct bus_writer *w, size_t size,
                                          unsigned type, unsigned mflags)
 {
-    struct cluster_frame *frame = frame_new(size);
+    size_t bytes = sizeof(struct cluster_frame) + size;
+    struct cluster_frame *frame =
+        bus_type_is_publish((uint16_t)type) ? malloc(bytes) : must_malloc(bytes);
+    if (!frame)
+        return NULL;
+    frame->refs = 1;
     struct bus_header h;
     header_fill(c, type, mflags, &h);
     bus_write_begin(w, frame->bytes, size, &h);
@@ -115,6 +114,8 @@ struct cluster_frame *cluster_build_publish(struct cluster *c, const struct clus
     struct cluster_frame *frame =
         frame_begin(c, &w, bus_publish_size(p->channel, p->message, false),
                     p->sharded ? BUS_PUBLISHSHARD : BUS_PUBLISH, 0);
+    if (!frame)
+        return NULL;
     bus_write_publish(&w, p->channel, p->message);
     return frame_end(frame, &w);
 }

@@ -17,9 +17,12 @@ bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluste
             return false;
         }
     if (n->report_count == n->report_size) {
-        n->report_size = n->report_size ? n->report_size * 2 : 4;
-        n->reports = realloc(n->reports, n->report_size * sizeof(*n->reports));
-        CHECK(n->reports);
+        uint32_t size = n->report_size ? n->report_size * 2 : 4;
+        struct cluster_report *reports = realloc(n->reports, size * sizeof(*reports));
+        if (!reports)
+            return false; /* the reporter repeats it in its next PING */
+        n->reports = reports;
+        n->report_size = size;
     }
     n->reports[n->report_count++] = (struct cluster_report){by, c->event_us};
     return true;

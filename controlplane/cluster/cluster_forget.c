@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 static struct cluster_forgotten *forgotten_find(const struct cluster *c, const void *id)
 {
@@ -26,8 +27,7 @@ static struct cluster_forgotten *forgotten_take(struct cluster *c)
     }
     if (c->forgotten_count == c->forgotten_size) {
         c->forgotten_size = c->forgotten_size ? c->forgotten_size * 2 : 8;
-        c->forgotten = realloc(c->forgotten, c->forgotten_size * sizeof(*c->forgotten));
-        CHECK(c->forgotten);
+        c->forgotten = must_realloc(c->forgotten, c->forgotten_size * sizeof(*c->forgotten));
     }
     return &c->forgotten[c->forgotten_count++];
 }

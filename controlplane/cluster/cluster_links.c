@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 #define LINKS_MAX (2 * CLUSTER_NODES_MAX + 1024)
 #define BACKOFF_FIRST_MS 100u
@@ -28,15 +29,13 @@ struct cluster_link *cluster_link_find(const struct cluster *c, cluster_link_id 
 
 static struct cluster_link *link_add(struct cluster *c, cluster_link_id id)
 {
-    struct cluster_link *link = calloc(1, sizeof(*link));
-    CHECK(link);
+    struct cluster_link *link = must_calloc(1, sizeof(*link));
     link->id = id;
     link->created_us = c->now_us;
     link->created_wall_ms = c->wall_ms;
     if (c->link_count == c->link_size) {
         c->link_size = c->link_size ? c->link_size * 2 : 16;
-        c->links = realloc(c->links, c->link_size * sizeof(*c->links));
-        CHECK(c->links);
+        c->links = must_realloc(c->links, c->link_size * sizeof(*c->links));
     }
     uint32_t at = link_place(c, id);
     memmove(c->links + at + 1, c->links + at, (c->link_count - at) * sizeof(*c->links));

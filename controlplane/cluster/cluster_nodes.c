@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 /* Orders as memcmp() does; nearly always enough to tell two ids apart, without touching the nodes.
  */
@@ -43,12 +44,9 @@ static void table_insert(struct cluster *c, struct cluster_node *n)
     CHECK(!found);
     if (c->node_count == c->node_size) {
         c->node_size = c->node_size ? c->node_size * 2 : 16;
-        c->nodes = realloc(c->nodes, c->node_size * sizeof(*c->nodes));
-        c->node_keys = realloc(c->node_keys, c->node_size * sizeof(*c->node_keys));
-        c->node_due_us = realloc(c->node_due_us, c->node_size * sizeof(*c->node_due_us));
-        CHECK(c->nodes);
-        CHECK(c->node_keys);
-        CHECK(c->node_due_us);
+        c->nodes = must_realloc(c->nodes, c->node_size * sizeof(*c->nodes));
+        c->node_keys = must_realloc(c->node_keys, c->node_size * sizeof(*c->node_keys));
+        c->node_due_us = must_realloc(c->node_due_us, c->node_size * sizeof(*c->node_due_us));
     }
     memmove(c->nodes + at + 1, c->nodes + at, after * sizeof(*c->nodes));
     memmove(c->node_keys + at + 1, c->node_keys + at, after * sizeof(*c->node_keys));
@@ -78,8 +76,7 @@ static uint16_t handle_take(struct cluster *c, struct cluster_node *n)
         handle++;
     if (handle >= c->handle_size) {
         uint32_t size = c->handle_size ? c->handle_size * 2 : 16;
-        c->handles = realloc(c->handles, size * sizeof(*c->handles));
-        CHECK(c->handles);
+        c->handles = must_realloc(c->handles, size * sizeof(*c->handles));
         memset(c->handles + c->handle_size, 0, (size - c->handle_size) * sizeof(*c->handles));
         c->handle_size = size;
     }
@@ -114,8 +111,8 @@ struct cluster_node *cluster_node_add(struct cluster *c, const void *id, unsigne
 {
     if (c->node_count >= CLUSTER_NODES_MAX)
         return NULL;
-    struct cluster_node *n = aligned_alloc(alignof(struct cluster_node), sizeof(*n));
-    CHECK(n);
+    struct cluster_node *n;
+    MUST(n = aligned_alloc(alignof(struct cluster_node), sizeof(*n)));
     memset(n, 0, sizeof(*n));
     memcpy(n->id, id, BUS_NAME_SIZE);
     n->flags = (uint16_t)flags;
@@ -179,8 +176,7 @@ void cluster_node_set_hostname(struct cluster *c, struct cluster_node *n, struct
     free(n->hostname);
     n->hostname = NULL;
     if (hostname.len > 0) {
-        n->hostname = calloc(1, hostname.len + 1);
-        CHECK(n->hostname);
+        n->hostname = must_calloc(1, hostname.len + 1);
         memcpy(n->hostname, hostname.data, hostname.len);
     }
     cluster_persist_soon(c);

@@ -3,17 +3,29 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "reserve.h"
 
 #define PRINT_MAX 512
 #define CHAIN_MAX 16
 
+bool cluster_text_grow(struct nodes_text *text, size_t len)
+{
+    if (text->failed || text->size - text->len >= len)
+        return !text->failed;
+    size_t size = (text->len + len) * 2;
+    char *data = realloc(text->data, size);
+    text->failed = !data;
+    if (data) {
+        text->data = data;
+        text->size = size;
+    }
+    return !text->failed;
+}
+
 void cluster_print(struct nodes_text *text, const char *format, ...)
 {
-    if (text->size - text->len < PRINT_MAX) {
-        text->size = text->size ? text->size * 2 : 2 * PRINT_MAX;
-        text->data = realloc(text->data, text->size);
-        CHECK(text->data);
-    }
+    if (!cluster_text_grow(text, PRINT_MAX))
+        return;
     va_list args;
     va_start(args, format);
     int len = vsnprintf(text->data + text->len, PRINT_MAX, format, args);
@@ -32,13 +44,11 @@ static struct slot_sets slot_sets_make(const struct cluster *c)
 {
     struct slot_sets sets;
     size_t owners = 0;
-    sets.place = calloc(c->handle_size, sizeof(*sets.place));
-    CHECK(sets.place);
+    sets.place = must_calloc(c->handle_size, sizeof(*sets.place));
     for (uint32_t i = 0; i < c->node_count; i++)
         if (c->nodes[i]->slot_count > 0)
             sets.place[c->nodes[i]->handle] = (uint16_t)++owners;
-    sets.bits = calloc(owners + 1, BUS_SLOTS_SIZE);
-    CHECK(sets.bits);
+    sets.bits = must_calloc(owners + 1, BUS_SLOTS_SIZE);
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (c->slots[slot])
             bus_slot_set(sets.bits + (size_t)sets.place[c->slots[slot]] * BUS_SLOTS_SIZE, slot,
@@ -66,8 +76,7 @@ static struct nodes_conf_move *moves_make(const struct cluster *c, uint32_t *cou
     *count = 0;
     if (c->moving_count == 0)
         return NULL;
-    struct nodes_conf_move *moves = calloc(c->moving_count, sizeof(*moves));
-    CHECK(moves);
+    struct nodes_conf_move *moves = must_calloc(c->moving_count, sizeof(*moves));
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         const struct cluster_node *to = cluster_slot_migrating(c, slot);
         const struct cluster_node *from = cluster_slot_importing(c, slot);

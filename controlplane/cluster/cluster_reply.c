@@ -1,6 +1,7 @@
 #include "cluster_reply.h"
 #include <stdlib.h>
 #include <string.h>
+#include "reserve.h"
 
 void cluster_reply_array(struct cluster_reply *r, size_t count)
 {
@@ -22,13 +23,9 @@ void cluster_reply_integer(struct cluster_reply *r, int64_t value)
 
 static void append(struct nodes_text *text, struct slice bytes)
 {
-    if (text->size - text->len < bytes.len) {
-        text->size = (text->size + bytes.len) * 2;
-        text->data = realloc(text->data, text->size);
-        CHECK(text->data);
-    }
-    if (bytes.len > 0)
-        memcpy(text->data + text->len, bytes.data, bytes.len);
+    if (bytes.len == 0 || !cluster_text_grow(text, bytes.len))
+        return;
+    memcpy(text->data + text->len, bytes.data, bytes.len);
     text->len += bytes.len;
 }
 
@@ -262,6 +259,11 @@ void cluster_reply_links(const struct cluster *c, struct cluster_reply *r)
 void cluster_reply_send(struct cluster *c, const struct cluster_admin *admin,
                         struct cluster_reply *r)
 {
+    if (r->text.failed) {
+        free(r->text.data);
+        r->text.data = must_strdup("-OOM not enough memory for the reply\r\n");
+        r->text.len = strlen(r->text.data);
+    }
     struct cluster_action *action = cluster_emit(c, CLUSTER_ACTION_REPLY);
     action->reply.id = admin->id;
     action->reply.text = r->text.data;

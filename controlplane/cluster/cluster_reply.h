@@ -22,6 +22,6 @@ void cluster_reply_slots(const struct cluster *c, struct cluster_reply *r);
 void cluster_reply_shards(const struct cluster *c, struct cluster_reply *r);
 void cluster_reply_links(const struct cluster *c, struct cluster_reply *r);
 
-/* Sends it; takes the text. */
+/* Sends it, or -OOM if the text is incomplete; takes the text. */
 void cluster_reply_send(struct cluster *c, const struct cluster_admin *admin,
                         struct cluster_reply *r);

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 static void move_set(struct cluster *c, uint16_t **table, unsigned slot, struct cluster_node *n)
 {
@@ -8,8 +9,7 @@ static void move_set(struct cluster *c, uint16_t **table, unsigned slot, struct 
     if (!*table) {
         if (handle == 0)
             return;
-        *table = calloc(SLOTS, sizeof(**table));
-        CHECK(*table);
+        *table = must_calloc(SLOTS, sizeof(**table));
     }
     uint16_t *at = &(*table)[slot];
     if (*at == handle)
@@ -96,8 +96,7 @@ static void before_note(struct cluster *c, unsigned slot, const struct cluster_n
 {
     const struct cluster_node *from = cluster_slot_importing(c, slot);
     if (!c->before) {
-        c->before = calloc(SLOTS, sizeof(*c->before));
-        CHECK(c->before);
+        c->before = must_calloc(SLOTS, sizeof(*c->before));
     }
     c->before[slot] = (struct cluster_before){old ? old->handle : 0, from ? from->handle : 0};
 }

@@ -419,6 +419,7 @@ uint64_t cluster_link_heard_us(const struct cluster *c, const struct cluster_lin
 struct cluster_frame *cluster_build_plain(struct cluster *c, unsigned type, unsigned mflags);
 struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster_node *failed);
 struct cluster_frame *cluster_build_update(struct cluster *c, const struct cluster_node *about);
+/* Returns NULL if memory is short. */
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p);
 /* random: how many nodes besides the PFAIL ones; CLUSTER_GOSSIP_USUAL for a tenth of them. */
 #define CLUSTER_GOSSIP_USUAL UINT32_MAX

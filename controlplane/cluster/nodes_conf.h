@@ -72,6 +72,7 @@ void nodes_conf_free(struct nodes_conf *conf);
 struct nodes_text {
     char *data;
     size_t len, size;
+    bool failed; /* a reply only (cluster_print.h): an allocation failed; the text is incomplete */
 };
 
 /* One line with its newline, as CLUSTER NODES shows it; aux: as 7.2 writes it to its file. */

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "nodes_conf_words.h"
 #include "numbers.h"
+#include "reserve.h"
 
 #define EPOCH_LIMIT (UINT64_C(1) << 63)
 
@@ -238,8 +239,7 @@ static bool read_slots(struct reader *r, struct nodes_conf_node *n, struct slice
         return refuse(r, "a replica owns slots");
     uint8_t *slots = (uint8_t *)n->slots;
     if (!slots)
-        n->slots = slots = calloc(1, BUS_SLOTS_SIZE);
-    CHECK(slots);
+        n->slots = slots = must_calloc(1, BUS_SLOTS_SIZE);
     for (unsigned slot = from; slot <= to; slot++) {
         if (bus_slot_get(r->owned, slot))
             return refuse(r, "slot %u is owned twice", slot);
@@ -270,8 +270,7 @@ static bool read_move(struct reader *r, struct nodes_conf_node *n, struct slice 
         return refuse(r, "slot %u moves twice, or out of order", move.slot);
     struct nodes_conf_move *moves = (struct nodes_conf_move *)n->moves;
     if ((n->move_count & (n->move_count - 1)) == 0) /* full: its size is a power of two */
-        moves = realloc(moves, (n->move_count ? n->move_count * 2 : 1) * sizeof(*moves));
-    CHECK(moves);
+        moves = must_realloc(moves, (n->move_count ? n->move_count * 2 : 1) * sizeof(*moves));
     moves[n->move_count++] = move;
     n->moves = moves;
     return true;
@@ -323,10 +322,8 @@ static bool read_node(struct reader *r, struct slice line)
         return refuse(r, "more than %d nodes", NODES_CONF_NODES_MAX);
     if (conf->node_count == r->size) {
         r->size = r->size ? r->size * 2 : 8;
-        conf->nodes = realloc(conf->nodes, r->size * sizeof(*conf->nodes));
-        r->lines = realloc(r->lines, r->size * sizeof(*r->lines));
-        CHECK(conf->nodes);
-        CHECK(r->lines);
+        conf->nodes = must_realloc(conf->nodes, r->size * sizeof(*conf->nodes));
+        r->lines = must_realloc(r->lines, r->size * sizeof(*r->lines));
     }
     struct nodes_conf_node *n = &conf->nodes[conf->node_count];
     memset(n, 0, sizeof(*n));
@@ -359,8 +356,7 @@ static bool sort_nodes(struct reader *r)
     struct nodes_conf *conf = r->conf;
     if (!r->has_myself)
         return refuse(r, "no node before it is myself");
-    r->by_id = malloc(conf->node_count * sizeof(*r->by_id));
-    CHECK(r->by_id);
+    r->by_id = must_malloc(conf->node_count * sizeof(*r->by_id));
     for (uint32_t i = 0; i < conf->node_count; i++)
         r->by_id[i] = &conf->nodes[i];
     qsort(r->by_id, conf->node_count, sizeof(*r->by_id), compare_ids);
@@ -497,8 +493,7 @@ struct nodes_conf *nodes_conf_parse(struct slice text, char err[NODES_CONF_ERROR
 {
     struct reader r = {.text = text, .err = err};
     err[0] = '\0';
-    r.conf = calloc(1, sizeof(*r.conf));
-    CHECK(r.conf);
+    r.conf = must_calloc(1, sizeof(*r.conf));
     bool read = read_file(&r);
     free(r.lines);
     free(r.by_id);

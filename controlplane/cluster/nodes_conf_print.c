@@ -7,6 +7,7 @@
 #include <xxhash.h>
 #include "check.h"
 #include "nodes_conf_words.h"
+#include "reserve.h"
 
 #define PIECE_SIZE 512 /* what one text_add() adds at most */
 
@@ -15,8 +16,7 @@ __attribute__((format(printf, 2, 3))) static void text_add(struct nodes_text *ou
 {
     if (out->size - out->len < PIECE_SIZE) {
         out->size = out->size * 2 + PIECE_SIZE;
-        out->data = realloc(out->data, out->size);
-        CHECK(out->data);
+        out->data = must_realloc(out->data, out->size);
     }
     va_list args;
     va_start(args, format);

@@ -8,10 +8,10 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "check.h"
 #include "folder_sync.h"
 #include "nodes_conf.h"
 #include "patience.h"
+#include "reserve.h"
 
 struct nodes_file {
     int folder_fd, lock_fd;
@@ -140,8 +140,7 @@ static struct nodes_file *file_new(bool (*open_it)(struct nodes_file *f, const c
                                                    char *err),
                                    const char *path, char *err)
 {
-    struct nodes_file *f = calloc(1, sizeof(*f));
-    CHECK(f);
+    struct nodes_file *f = must_calloc(1, sizeof(*f));
     f->folder_fd = f->lock_fd = f->current_fd = -1;
     if (open_it(f, path, err))
         return f;
@@ -185,8 +184,7 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
     if (st.st_size > NODES_CONF_SIZE_MAX)
         return fail(f, err, "can't be read");
     size_t size = (size_t)st.st_size;
-    char *data = malloc(size + 1);
-    CHECK(data);
+    char *data = must_malloc(size + 1);
     ssize_t got = 0;
     while (*len < size && (got = pread(f->current_fd, data + *len, size - *len, (off_t)*len)) > 0)
         *len += (size_t)got;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include "check.h"
 #include "metrics.h"
+#include "reserve.h"
 
 #define STACK_BYTES 262144
 
@@ -116,9 +117,8 @@ static void on_saved(struct mail *mail, void *control)
 struct nodes_writer *nodes_writer_start(struct nodes_file *file, struct mailbox *control,
                                         nodes_saved_fn done, void *arg)
 {
-    struct nodes_writer *w =
-        aligned_alloc(CACHE_LINE, (sizeof(*w) + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE);
-    CHECK(w);
+    struct nodes_writer *w;
+    MUST(w = aligned_alloc(CACHE_LINE, (sizeof(*w) + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE));
     memset(w, 0, sizeof(*w));
     w->file = file;
     w->control = control;

@@ -6,6 +6,7 @@
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
+#include "reserve.h"
 
 #define TABLE_SIZE 1024 /* chains of links by id */
 #define LOST_LOG_US 10000000
@@ -73,8 +74,7 @@ static struct bus_conn *conn_get(const struct bus_port *p, cluster_link_id id)
 /* link NULL: none could be made; it is cut already. */
 static struct bus_conn *conn_new(struct bus_port *p, cluster_link_id id, struct bus_link *link)
 {
-    struct bus_conn *c = calloc(1, sizeof(*c));
-    CHECK(c);
+    struct bus_conn *c = must_calloc(1, sizeof(*c));
     CHECK(conn_get(p, id) == NULL);
     *c = (struct bus_conn){.port = p, .id = id, .link = link, .next = p->table[id % TABLE_SIZE]};
     p->table[id % TABLE_SIZE] = c;
@@ -216,8 +216,7 @@ static void on_sent(struct bus_send *send, void *control_end)
 
 struct bus_port *bus_port_new(struct mailbox *control, const struct bus_port_user *user, void *arg)
 {
-    struct bus_port *p = calloc(1, sizeof(*p));
-    CHECK(p);
+    struct bus_port *p = must_calloc(1, sizeof(*p));
     p->user = user;
     p->arg = arg;
     TAILQ_INIT(&p->behind);
@@ -259,7 +258,7 @@ static void lost_tell(struct bus_port *p)
         return;
     log_warning(
         "Cluster bus: %llu messages of clients were lost on their way to other nodes, whose "
-        "links ended",
+        "links ended, or for lack of memory",
         (unsigned long long)p->lost);
     p->lost = 0;
     p->lost_logged_us = p->now_us;
@@ -402,12 +401,13 @@ void bus_port_send(struct bus_port *p, cluster_link_id id, struct cluster_frame 
         log_warning("A cluster bus link is cut: more than its limit waits to be sent");
         conn_cut(c);
     }
-    if (c == NULL || c->state != CONN_UP) {
+    struct port_send *send = NULL;
+    if (c != NULL && c->state == CONN_UP)
+        send = from_client ? malloc(sizeof(*send)) : must_malloc(sizeof(*send));
+    if (send == NULL) {
         bus_port_lost(p, from_client);
         return;
     }
-    struct port_send *send = malloc(sizeof(*send));
-    CHECK(send);
     *send = (struct port_send){
         .send = {.link = c->link,
                  .data = frame->bytes,

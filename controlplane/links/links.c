@@ -6,6 +6,7 @@
 #include "check.h"
 #include "inbuf.h"
 #include "log.h"
+#include "reserve.h"
 
 struct link_listener {
     struct links *links;
@@ -427,8 +428,7 @@ static void on_mail(struct link *link, struct link_mail *mail, void *control)
 struct links *links_new(struct mailbox *control,
                         void (*lcore_run)(struct link *link, struct link_mail *mail, void *worker))
 {
-    struct links *l = calloc(1, sizeof(*l));
-    CHECK(l);
+    struct links *l = must_calloc(1, sizeof(*l));
     l->control = control;
     l->lcore_run = lcore_run;
     return l;

@@ -14,6 +14,7 @@
 #include "log.h"
 #include "loopback.h"
 #include "metrics.h"
+#include "reserve.h"
 
 #define ACCEPT_BURST 16
 #define REFUSAL_LOG_INTERVAL_US 60000000
@@ -307,8 +308,7 @@ struct unix_pump *unix_pump_new(const struct unix_pump_options *options, char *e
                  : unix_listen(options->path, options->permissions, err, err_size);
     if (fd < 0)
         return NULL;
-    struct unix_pump *p = calloc(1, sizeof(*p));
-    CHECK(p);
+    struct unix_pump *p = must_calloc(1, sizeof(*p));
     p->source.ready = listener_ready;
     p->fd = fd;
     p->tcp = tcp;

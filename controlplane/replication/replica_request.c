@@ -2,14 +2,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
+#include "reserve.h"
 
 static void add(struct replica_request *r, const void *data, size_t len)
 {
     if (r->len + len > r->size) {
         r->size = 2 * (r->len + len);
-        r->data = realloc(r->data, r->size);
-        CHECK(r->data);
+        r->data = must_realloc(r->data, r->size);
     }
     if (len > 0)
         memcpy(r->data + r->len, data, len);

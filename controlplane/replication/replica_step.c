@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "numbers.h"
 #include "replica_request.h"
+#include "reserve.h"
 
 #define FAILURES_MAX 2
 /* Whose data sets this node reads. Valkey sends what 7.2 knows to those that do not tell, and none
@@ -47,8 +47,7 @@ struct replica {
 
 struct replica *replica_new(void)
 {
-    struct replica *r = calloc(1, sizeof(*r));
-    CHECK(r);
+    struct replica *r = must_calloc(1, sizeof(*r));
     return r;
 }
 

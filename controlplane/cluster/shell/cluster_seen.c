@@ -2,6 +2,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include "check.h"
+#include "reserve.h"
 
 struct visit {
     struct mail mail;
@@ -55,8 +56,7 @@ static void on_done(struct mail *mail, void *control)
 
 struct cluster_seen *cluster_seen_new(struct mailbox *control, cluster_seen_fn fn, void *arg)
 {
-    struct cluster_seen *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    struct cluster_seen *s = must_calloc(1, sizeof(*s));
     s->done.run = on_done;
     s->control = control;
     s->fn = fn;
@@ -68,8 +68,7 @@ void cluster_seen_start(struct cluster_seen *s, struct mailbox *const *lcores, u
 {
     s->lcores = lcores;
     s->lcore_count = count;
-    s->visits = calloc(count + 1, sizeof(*s->visits));
-    CHECK(s->visits);
+    s->visits = must_calloc(count + 1, sizeof(*s->visits));
     for (unsigned i = 0; i < count; i++)
         s->visits[i] = (struct visit){.mail.run = on_visit, .seen = s};
 }

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include "check.h"
 #include "folder_sync.h"
 #include "log.h"
+#include "reserve.h"
 
 struct marker_job {
     pthread_t thread;
@@ -53,8 +53,7 @@ static void *job_main(void *arg)
 
 static void job_start(struct replicas_marker *m, bool wanted)
 {
-    struct marker_job *job = calloc(1, sizeof(*job));
-    CHECK(job);
+    struct marker_job *job = must_calloc(1, sizeof(*job));
     job->path = m->path;
     job->wanted = wanted;
     m->job = job;

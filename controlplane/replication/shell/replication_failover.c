@@ -9,6 +9,7 @@
 #include "name_lookup.h"
 #include "numbers.h"
 #include "replication_private.h"
+#include "reserve.h"
 
 /* ---- writes stand still ---- */
 
@@ -30,8 +31,7 @@ static void on_released(struct mail *mail, void *control)
 
 void repl_writes_stop(struct repl_shell *s)
 {
-    struct barrier_mail *barrier = calloc(1, sizeof(*barrier));
-    CHECK(barrier);
+    struct barrier_mail *barrier = must_calloc(1, sizeof(*barrier));
     barrier->held.run = on_held;
     barrier->released.run = on_released;
     barrier->control = s->following.control;

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "clock.h"
 #include "config.h"
 #include "log.h"
 #include "replication_private.h"
+#include "reserve.h"
 
 static const char ping_command[] = "*1\r\n$4\r\nPING\r\n";
 static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
@@ -180,8 +180,7 @@ static void places_tell(struct repl_shell *s)
 static void place_take(struct repl_shell *s, struct replica_seat *seat)
 {
     struct repl_replica *r = &s->host.shared->replicas[seat->place];
-    struct repl_card *card = malloc(sizeof(*card));
-    CHECK(card);
+    struct repl_card *card = must_malloc(sizeof(*card));
     *card = seat->card;
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);

@@ -1,10 +1,10 @@
 #include "replication_shell.h"
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
 #include "clock.h"
 #include "qsbr.h"
 #include "replication_private.h"
+#include "reserve.h"
 
 #define ROUND_US 100000
 #define GRACE_POLL_US 1000
@@ -20,8 +20,7 @@ void repl_shell_retire(struct repl_shell *s, void *memory)
 {
     if (memory == NULL)
         return;
-    struct repl_retired *r = malloc(sizeof(*r));
-    CHECK(r);
+    struct repl_retired *r = must_malloc(sizeof(*r));
     *r = (struct repl_retired){.grace = qsbr_grace_begin(), .memory = memory};
     *s->retired_end = r;
     s->retired_end = &r->next;
@@ -40,8 +39,7 @@ static void retired_free(struct repl_shell *s)
 
 void repl_shell_publish(struct repl_shell *s)
 {
-    struct repl_view *view = malloc(sizeof(*view));
-    CHECK(view);
+    struct repl_view *view = must_malloc(sizeof(*view));
     s->view.version++;
     memcpy(s->view.replid, s->ids.replid, sizeof(s->view.replid));
     memcpy(s->view.replid2, s->ids.replid2, sizeof(s->view.replid2));
@@ -52,9 +50,8 @@ void repl_shell_publish(struct repl_shell *s)
 
 struct repl_shell *repl_shell_new(const struct repl_host *host)
 {
-    struct repl_shell *s = calloc(1, sizeof(*s));
+    struct repl_shell *s = must_calloc(1, sizeof(*s));
     uint64_t seed;
-    CHECK(s);
     s->host = *host;
     s->retired_end = &s->retired;
     random_secret(&seed, sizeof(seed));
