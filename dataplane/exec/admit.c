@@ -301,8 +301,10 @@ static enum admit_result check_subscribers(struct call *c)
 static enum admit_result check_memory(struct call *c)
 {
     uint32_t flags = effective_flags(c);
-    bool grows = flags & CMD_DENYOOM;                /* a queue has a bound of its own */
-    bool may_grow = c->command->acl & ACL_SCRIPTING; /* each of its commands is asked */
+    bool grows = flags & CMD_DENYOOM; /* a queue has a bound of its own */
+    /* A script, also in a transaction: each of its commands is asked. */
+    bool may_grow = c->command->acl & ACL_SCRIPTING ||
+                    (flags & (CMD_EXEC | CMD_MAY_REPLICATE)) == (CMD_EXEC | CMD_MAY_REPLICATE);
     uint8_t limits = c->worker->write_limits;
     if (likely_false(limits & WRITES_REFUSED) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
@@ -347,10 +349,18 @@ bool admit_has_replicas(const struct call *c)
     return good >= c->worker->config->min_replicas_to_write || repl_is_replica(repl);
 }
 
+static bool has_key_to_evict(const struct call *c)
+{
+    int64_t policy = c->worker->config->maxmemory_policy;
+    if (policy == POLICY_NOEVICTION || !ks_deletes_expired(c->ks))
+        return false;
+    return (policy <= POLICY_VOLATILE_TTL ? ks_expiring_count : ks_count)(c->ks->shared) > 0;
+}
+
 bool admit_is_full(const struct call *c)
 {
     uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
-    return (most && ks_used_bytes(c->ks->shared) > most) ||
+    return (most && ks_used_bytes(c->ks->shared) > most && !has_key_to_evict(c)) ||
            c->worker->write_limits & WRITES_NO_MEMORY;
 }
 

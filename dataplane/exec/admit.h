@@ -26,7 +26,8 @@ bool admit_reloads(struct node *node);
 
 /* As many as min-replicas-to-write says. */
 bool admit_has_replicas(const struct call *c);
-/* More is in use than maxmemory, or the kernel refuses more. */
+/* More is in use than maxmemory and eviction cannot help, or the kernel refuses more. While
+ * keys can be evicted, admit() has made a script wait for its share of the eviction. */
 bool admit_is_full(const struct call *c);
 
 /* The same for a command of a script that has changed nothing so far (after that nothing may stop

@@ -259,6 +259,69 @@ static void what_was_flushed_makes_room(void **state)
     }
 }
 
+/* ---- scripts in a full cache ---- */
+
+#define CACHE_BYTES (4u << 20)
+#define SET_100_KEYS                                         \
+    "local n = ARGV[1] local value = string.rep('v', 1000) " \
+    "for i = 1, 100 do redis.call('SET', n .. ':' .. i, value) end return 1"
+
+/* Pipelines 150 requests that add 100 KB each, formatted with their number. All succeed, and the
+ * data stays near the limit although the arguments say nothing about the growth. */
+static void fill_by(const char *format, const char *reply)
+{
+    enum { REQUESTS = 150 };
+    struct keyspace *keyspace = test_worker(node, 0)->ks->shared;
+    test_node_config(node, "maxmemory-policy", "allkeys-lru");
+    test_node_config(node, "maxmemory", "4mb");
+    for (unsigned i = 0; i < REQUESTS; i++) {
+        char text[512];
+        int len = snprintf(text, sizeof(text), format, i);
+        test_stream_push(writers[0]->stream, text, (size_t)len);
+    }
+    while (somebody_waits() || test_is_waiting(writers[0])) {
+        rounds(1);
+        assert_in_range(ks_used_bytes(keyspace), 0, CACHE_BYTES + CACHE_BYTES / 2);
+    }
+    const char *at = test_replies(writers[0], NULL);
+    for (unsigned i = 0; i < REQUESTS; i++, at += strlen(reply))
+        if (strncmp(at, reply, strlen(reply)) != 0)
+            fail_msg("request %u: %.100s", i, at);
+}
+
+static void scripts_evict(void **state)
+{
+    fill_by("EVAL \"" SET_100_KEYS "\" 0 a%u\r\n", ":1\r\n");
+    fill_by("EVAL \"#!lua\\n" SET_100_KEYS "\" 0 b%u\r\n", ":1\r\n");
+}
+
+static void scripts_in_transactions_evict(void **state)
+{
+    fill_by("MULTI\r\nEVAL \"" SET_100_KEYS "\" 0 %u\r\nEXEC\r\n",
+            "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
+}
+
+static void functions_evict(void **state)
+{
+    TEST_SAYS(writers[0],
+              "FUNCTION LOAD \"#!lua name=lib\\n"
+              "redis.register_function('f', function(_, ARGV) " SET_100_KEYS " end)\"\r\n",
+              "$3\r\nlib\r\n");
+    fill_by("FCALL f 0 %u\r\n", ":1\r\n");
+}
+
+static void scripts_are_refused_if_no_key_can_be_evicted(void **state)
+{
+    static const char *const policies[] = {"noeviction", "volatile-lru"};
+    TEST_SAYS(writers[0], "SETRANGE large 2000000 x\r\n", ":2000001\r\n");
+    test_node_config(node, "maxmemory", "1");
+    for (size_t i = 0; i < count_of(policies); i++) {
+        test_node_config(node, "maxmemory-policy", policies[i]);
+        TEST_SEND(writers[0], "EVAL \"redis.call('SET', 'k', 1)\" 0\r\n");
+        assert_memory_equal(test_replies(writers[0], NULL), "-OOM", 4);
+    }
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -269,6 +332,10 @@ int main(void)
         WITH_NODE(held_clients_may_leave),
         WITH_NODE(commands_that_do_not_grow_wait_too),
         WITH_NODE(what_was_flushed_makes_room),
+        WITH_NODE(scripts_evict),
+        WITH_NODE(scripts_in_transactions_evict),
+        WITH_NODE(functions_evict),
+        WITH_NODE(scripts_are_refused_if_no_key_can_be_evicted),
     };
     return cmocka_run_group_tests_name("maxmemory", tests, NULL, NULL);
 }

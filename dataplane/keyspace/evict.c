@@ -9,7 +9,7 @@
  * so: eligible keys are found though nearly all others are not. */
 
 #define CHAINS_PER_SAMPLING 64
-#define CREDIT_MAX_BYTES (UINT64_C(1) << 20)
+#define CREDIT_MAX_BYTES (INT64_C(1) << 20)
 #define COMMAND_BYTES 128 /* what a small command adds besides its arguments, and more */
 
 /* What one lcore evicts in a round of its loop, for all commands together and on its own, in steps
@@ -247,6 +247,34 @@ static bool over_limit(const struct ks *ks, uint64_t max)
     return max > 0 && ks_used_bytes(ks->shared) > max && ks_deletes_expired(ks);
 }
 
+static int64_t own_used_bytes(const struct ks_private *p)
+{
+    return atomic_load_explicit(&p->share->used_bytes, memory_order_relaxed);
+}
+
+/* A script, COPY or SETRANGE can add far more than its arguments suggest. The excess is charged
+ * afterwards, or such commands would outrun eviction. */
+static void credit_charge_excess(struct ks_private *p)
+{
+    int64_t used = own_used_bytes(p);
+    if (p->evict_expected != 0 && used > p->evict_expected)
+        p->evict_credit -= (used - p->evict_expected) * 5 / 4;
+    p->evict_expected = 0;
+}
+
+/* Far over the limit, a command may take most of what was evicted for it and others, so that
+ * clients go on while the data shrinks. Returns false if too little was evicted. */
+static bool credit_take(struct ks_private *p, size_t bytes)
+{
+    int64_t cost = (int64_t)(bytes + bytes / 4 + COMMAND_BYTES);
+    if (p->evict_credit < cost)
+        return false;
+    p->evict_credit -= cost;
+    if (p->evict_credit > CREDIT_MAX_BYTES)
+        p->evict_credit = CREDIT_MAX_BYTES;
+    return true;
+}
+
 enum ks_room ks_make_room(struct ks *ks, size_t bytes)
 {
     const struct config *config = config_get();
@@ -255,25 +283,24 @@ enum ks_room ks_make_room(struct ks *ks, size_t bytes)
     CHECK(p->held == NO_SLOT && !p->many);
     if (!over_limit(ks, max)) {
         p->evict_credit = 0;
+        p->evict_expected = 0;
         return KS_ROOM_FREE;
     }
     if (dropped_room_comes(ks))
         return KS_ROOM_LATER;
     if (config->maxmemory_policy == POLICY_NOEVICTION)
         return KS_ROOM_NONE;
+    credit_charge_excess(p);
     enum ks_room room = evict_some(ks, max, config->maxmemory_policy, &freed);
-    p->evict_credit += freed;
-    if (room != KS_ROOM_LATER)
+    p->evict_credit += (int64_t)freed;
+    if (room != KS_ROOM_LATER) {
+        if (p->evict_credit < 0)
+            p->evict_credit = 0;
         return room;
-    /* Far over the limit, a command may take most of what was evicted for it and others, so that
-     * clients go on while the data shrinks. */
-    uint64_t cost = bytes + bytes / 4 + COMMAND_BYTES;
-    if (p->evict_credit < cost)
-        return KS_ROOM_LATER;
-    p->evict_credit -= cost;
-    if (p->evict_credit > CREDIT_MAX_BYTES)
-        p->evict_credit = CREDIT_MAX_BYTES;
-    return KS_ROOM_FREE;
+    }
+    bool admitted = credit_take(p, bytes);
+    p->evict_expected = own_used_bytes(p) + (admitted ? (int64_t)bytes + COMMAND_BYTES : 0);
+    return admitted ? KS_ROOM_FREE : KS_ROOM_LATER;
 }
 
 bool ks_evict(struct ks *ks)
@@ -290,6 +317,8 @@ bool ks_evict(struct ks *ks)
         room = evict_some(ks, max, config->maxmemory_policy, &freed);
         p->evict_again_ms = room == KS_ROOM_NONE ? ks_now(ks) + NONE_AGAIN_MS : 0;
     }
+    if (max == 0) /* ks_make_room() is not called, and growth is nobody's debt */
+        p->evict_expected = 0;
     p->evict_steps = STEPS_PER_ROUND;
     p->evict_summed = false;
     return room == KS_ROOM_LATER && !retired_over(ks, RETIRED_HALF);

@@ -79,6 +79,7 @@ struct keyspace {
     _Alignas(CACHE_LINE) _Atomic(uint64_t) occupied[BITMAP_WORDS];
     _Atomic(uint64_t) volatiles[BITMAP_WORDS];
     _Atomic(uint64_t) tracked[BITMAP_WORDS]; /* slots with tracked keys; the same */
+    _Atomic(uint64_t) waited[BITMAP_WORDS];  /* slots with blocked clients; the same */
     _Atomic(int64_t) tracked_count;          /* of those keys; w: any lcore */
     struct ks_share shares[LCORES_MAX];
     struct claim_queues claims;
@@ -165,7 +166,8 @@ struct ks_private {
     uint16_t search_slot;   /* searched for eligible keys … */
     uint64_t search_prefix; /* … from this hash on; */
     uint64_t search_left;   /* 0: none is */
-    uint64_t evict_credit;  /* evicted while over maxmemory, less what was let in since */
+    int64_t evict_credit;   /* evicted while over maxmemory, less what was let in since */
+    int64_t evict_expected; /* share->used_bytes with what was let in; 0: not known */
     int32_t evict_steps;    /* left of the round's */
     bool evict_summed;      /* in this round: evict_sums */
     int64_t evict_again_ms; /* not on our own before that */
