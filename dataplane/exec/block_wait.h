@@ -5,6 +5,7 @@
 #include "claim.h"
 #include "mailbox.h"
 #include "session.h"
+#include "tracking_served.h"
 
 enum block_status {
     BLOCK_WAITING, /* in the tables: whoever takes it away from here decides */
@@ -44,7 +45,8 @@ struct block_wait {
     struct ready_key *put_off; /* handed over: to be looked at after it */
     uint32_t ready;            /* the key that did it */
     bool remembers;            /* that key was read: its client's cache may have it */
-    struct reply reply;        /* aside */
+    struct served_changes changes;
+    struct reply reply; /* aside */
     struct outbuf out;
     const char *end_text; /* ENDED by mail: the error; NULL: as a timeout */
     uint64_t cycles;

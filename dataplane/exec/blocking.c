@@ -76,11 +76,15 @@ static struct block_wait *wait_new(struct call *c, const struct block_on *on)
         .argc = c->argc,
         .database = c->database,
         .asking = c->asking,
-        .tracks = c->tracks & CALL_REMEMBERS,
+        .tracks = c->tracks,
         .wait = wait,
     };
     command_keys_find(&wait->call, wait->room, &wait->keys_allocated);
     CHECK(wait->call.key_count == c->key_count);
+    if (c->session->flags & SESSION_TRACKS) {
+        wait->changes.owner = c->worker;
+        wait->changes.spared = c->tracks & CALL_SPARES ? c->session->id : 0;
+    }
     wait->type = on->type;
     wait->also_gone = on->also_gone;
     wait->state = on->state;

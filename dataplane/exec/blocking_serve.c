@@ -5,6 +5,7 @@
 #include "clock.h"
 #include "exec_worker.h"
 #include "propagate.h"
+#include "reserve.h"
 #include "tracked.h"
 #include "work.h"
 
@@ -27,8 +28,10 @@ static void tell_owner(struct block_wait *wait, void (*run)(struct mail *mail, v
 /* The reply is complete: the owner's lcore sends it. */
 static void served(struct worker *w, struct block_wait *wait)
 {
+    struct served_changes changes = wait->changes; /* the owner frees the wait */
     block_places_leave(w->ks, wait);
     tell_owner(wait, mail_served);
+    tracking_served_post(&changes);
 }
 
 /* Everything it may look at is held by this lcore, and nobody's claim is in the way. One that
@@ -60,8 +63,8 @@ static void remember(struct worker *w, struct block_wait *wait, uint32_t ready)
 static enum call_verdict run_for(struct worker *w, struct block_wait *wait, uint32_t ready)
 {
     struct call call = wait->call;
-    uint64_t start = clock_tsc(), keeps = w->ks->keeps_tracked;
-    w->ks->keeps_tracked = 0;
+    uint64_t start = clock_tsc();
+    struct changer before = tracking_served_begin(w, &wait->changes);
     call.worker = w;
     call.ks = w->ks;
     call.reply = &wait->reply;
@@ -70,12 +73,14 @@ static enum call_verdict run_for(struct worker *w, struct block_wait *wait, uint
     wait->reply.errors = w->errors;
     wait->reply.failed = false;
     call_handle(&call);
-    w->ks->keeps_tracked = keeps;
+    tracking_served_end(w, before);
     wait->cycles += clock_tsc() - start;
-    if (call.verdict == CALL_DONE)
+    if (call.verdict == CALL_DONE) {
         remember(w, wait, ready);
-    else
+    } else {
         outbuf_clear(&wait->out);
+        tracking_served_post(&wait->changes);
+    }
     return call.verdict;
 }
 
@@ -117,8 +122,9 @@ static void granted_later(void *arg)
 static void hand_over(struct worker *w, struct block_wait *wait, uint32_t ready, bool too_much)
 {
     struct blocking *b = w->exec->blocking;
-    struct claim *claim = claim_new(wait->call.key_count + block_ready_put_off(b, wait));
-    CHECK(claim);
+    unsigned key_count = wait->call.key_count + block_ready_put_off(b, wait);
+    struct claim *claim;
+    MUST(claim = claim_new(key_count));
     for (uint32_t i = 0; i < wait->call.key_count; i++)
         claim_add_key(claim, &wait->call.keys[i], true);
     for (const struct ready_key *r = wait->put_off; r; r = r->next)

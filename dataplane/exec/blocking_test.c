@@ -152,16 +152,15 @@ static void overtake(void *arg, const struct key *key)
 }
 
 /* The element is there for who waits; all else goes. */
-static void test_overtaken_by_flushall(void **state)
+static void overtake_by(struct fixture *f, const char *request, const char *reply)
 {
     static const char *const waits[] = {"BLPOP k 0\r\n", "BLPOP other k 0\r\n"};
-    struct fixture *f = *state;
     struct ks *ks = test_worker(f->node, 0)->ks;
     void (*on_add)(void *arg, const struct key *key) = ks->on_add;
     for (size_t i = 0; i < count_of(waits); i++) {
         test_send(f->c[0], waits[i], strlen(waits[i]));
         expect_blocked(f, 1);
-        test_stream_push(f->c[1]->stream, "FLUSHALL\r\n", strlen("FLUSHALL\r\n"));
+        test_stream_push(f->c[1]->stream, request, strlen(request));
         test_stream_push(f->writer->stream, "RPUSH k 1 2\r\n", strlen("RPUSH k 1 2\r\n"));
         overtaken = f;
         ks->on_add = overtake;
@@ -171,9 +170,64 @@ static void test_overtaken_by_flushall(void **state)
         test_node_run(f->node);
         expect(f->writer, ":2\r\n");
         expect(f->c[0], "*2\r\n$1\r\nk\r\n$1\r\n1\r\n");
-        expect(f->c[1], "+OK\r\n");
+        expect(f->c[1], reply);
         TEST_SAYS(f->writer, "DBSIZE\r\n", ":0\r\n");
     }
+}
+
+static void test_overtaken_by_flushall(void **state)
+{
+    overtake_by(*state, "FLUSHALL\r\n", "+OK\r\n");
+}
+
+static void test_overtaken_by_flushall_in_exec(void **state)
+{
+    overtake_by(*state, "MULTI\r\nFLUSHALL\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+}
+
+static void test_overtaken_by_flushall_in_script(void **state)
+{
+    overtake_by(*state, "EVAL \"return redis.call('FLUSHALL')\" 0\r\n", "+OK\r\n");
+}
+
+#define INVALIDATED(key) ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\n" key "\r\n"
+
+/* As in Redis: the push is reported before the reply, the client's own change after it, and with
+ * NOLOOP not at all. */
+static void test_invalidation_follows_the_reply(void **state)
+{
+    static const char *const moves[] = {"BLMOVE s d LEFT LEFT 0\r\n", "BRPOPLPUSH s d 0\r\n"};
+    static const char *const pushes[] = {"RPUSH s x\r\n",
+                                         "MULTI\r\nRPUSH s x\r\nLLEN d\r\nEXEC\r\n"};
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < 8 * LCORES; i++) {
+        struct test_client *c = test_connect(f->node, i / 8);
+        const char *move = moves[i % 2], *push = pushes[i / 2 % 2];
+        bool noloop = i / 4 % 2;
+        TEST_SEND(c, "DEL d\r\nHELLO 3\r\nCLIENT TRACKING ON\r\n");
+        if (noloop)
+            TEST_SEND(c, "CLIENT TRACKING ON NOLOOP\r\n");
+        TEST_SEND(c, "EXISTS s d\r\n");
+        test_replies(c, NULL);
+        test_send(c, move, strlen(move));
+        test_send(f->writer, push, strlen(push));
+        expect(c, noloop ? INVALIDATED("s") "$1\r\nx\r\n"
+                         : INVALIDATED("s") "$1\r\nx\r\n" INVALIDATED("d"));
+        TEST_SEND(f->writer, "DEL d\r\n");
+        expect(c, noloop ? INVALIDATED("d") : "");
+        test_stream_reset(c->stream);
+    }
+}
+
+/* With BCAST the client hears of the push and of its own pop. */
+static void test_invalidation_follows_the_reply_of_a_pop(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SEND(f->c[0], "HELLO 3\r\nCLIENT TRACKING ON BCAST\r\n");
+    test_replies(f->c[0], NULL);
+    TEST_SAYS(f->c[0], "BZPOPMIN z 0\r\n", "");
+    TEST_SAYS(f->writer, "ZADD z 1 m\r\n", ":1\r\n");
+    expect(f->c[0], INVALIDATED("z") "*3\r\n$1\r\nz\r\n$1\r\nm\r\n,1\r\n" INVALIDATED("z"));
 }
 
 struct holder {
@@ -513,6 +567,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_handed_over_behind_another, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_at_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_overtaken_by_flushall, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_overtaken_by_flushall_in_exec, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_overtaken_by_flushall_in_script, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invalidation_follows_the_reply, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invalidation_follows_the_reply_of_a_pop, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_expired_while_another_had_it, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_for_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pushed_and_gone_in_exec, setup, teardown),

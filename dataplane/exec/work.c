@@ -16,6 +16,7 @@
 #include "permit.h"
 #include "propagate.h"
 #include "redirect.h"
+#include "reserve.h"
 #include "session.h"
 #include "slot_stats.h"
 #include "tracked.h"
@@ -83,6 +84,14 @@ static void keys_find(struct work *w)
     w->keys_found = true;
     if (w->call.command->keys[0].begin != 0)
         command_keys_find(&w->call, w->room, &w->keys);
+}
+
+static void keys_forget(struct work *w)
+{
+    free(w->keys);
+    w->keys = w->call.keys = NULL;
+    w->call.key_count = 0;
+    w->keys_found = false;
 }
 
 static struct claim *claim_whole(struct work *w, bool exclusive)
@@ -188,11 +197,27 @@ static void claim_end(struct call *c)
         call_pace(c, WORK_PIECE);
 }
 
+/* On the fiber. A claim of the whole keyspace can be granted between a push on another lcore and
+ * the service of the client that is blocked on its key. Returns true if such a client waits behind
+ * the claim: it must get its element first. */
+static bool overtakes_blocked_client(struct call *c)
+{
+    if (c->worker->node->lcore_count == 1 || !ks_claim_covers_all(c->ks))
+        return false;
+    for (uint32_t cursor = 0; ks_claim_awaits_push(c->ks, &cursor);)
+        call_pace(c, WORK_PIECE);
+    return ks_claims_ahead(c->ks);
+}
+
 /* On the fiber. */
 static void work_main(void *arg)
 {
     struct work *w = arg;
     struct call *c = &w->call;
+    if (overtakes_blocked_client(c)) {
+        call_begins_anew(c);
+        return;
+    }
     if (!w->keys_found)
         keys_find(w);
     if (!slots_note(w)) {
@@ -332,7 +357,7 @@ static void work_end(struct work *w)
         blocking_handed_end(c);
     else if (c->verdict == CALL_WAITS)
         blocking_park(c, true);
-    if (w->whole)
+    if (w->whole && w->claim)
         call_alone_end(c); /* nobody else can be alone meanwhile */
     if (w->claim)
         blocking_claim_release(c->worker, w->claim);
@@ -361,9 +386,10 @@ static void work_begin_anew(struct work *w)
     outbuf_init(&w->out);
     blocking_claim_release(c->worker, w->claim);
     claim_free(w->claim);
+    keys_forget(w); /* SWAPDB may come before the new claim */
     w->claim = claim_anew(w);
-    CHECK(w->claim);
-    if (ks_claim(c->ks, w->claim, work_granted, w))
+    w->no_memory = !w->claim;
+    if (w->no_memory || ks_claim(c->ks, w->claim, work_granted, w))
         return;
     w->begins_anew = true;
     w->job.due_us = UINT64_MAX;
@@ -385,7 +411,7 @@ static bool work_step(struct job *j)
         if (!w->fiber && !alone)
             return false;
         if (!w->fiber) {
-            reply_error(w->call.reply, REPLY_OOM);
+            work_refuse(&w->call, REPLY_OOM);
             work_end(w);
             return true;
         }
@@ -440,11 +466,9 @@ static bool claim_again(struct work *w)
     struct call *c = &w->call;
     ks_claim_release(c->ks, w->claim);
     claim_free(w->claim);
-    free(w->keys);
     w->claim = NULL;
-    w->keys = c->keys = NULL;
-    c->key_count = 0;
-    w->keys_found = w->whole = c->paced = c->waits_for_slot = false;
+    keys_forget(w);
+    w->whole = c->paced = c->waits_for_slot = false;
     w->no_memory = !claim_make(w);
     c->paced = true;
     return !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
@@ -586,7 +610,7 @@ void work_start(struct call *c)
 {
     struct work *w = work_new(c);
     if (!w) {
-        reply_error(c->reply, REPLY_OOM);
+        work_refuse(c, REPLY_OOM);
         return;
     }
     metric_inc(long_commands);
@@ -642,35 +666,50 @@ void work_follow_busy(struct worker *w)
     }
 }
 
-bool call_may_go_on(struct call *c)
+/* Returns NULL if the keys cannot be claimed immediately, or memory is short. */
+static struct claim *claim_locked_keys(struct call *c)
 {
     struct claim *claim = claim_new(c->key_count);
-    CHECK(claim);
+    if (!claim)
+        return NULL;
     for (uint32_t i = 0; i < c->key_count; i++)
         claim_add_key(claim, &c->keys[i], true);
     claim_show(claim);
     claim_go_ahead(claim);
-    if (!ks_claim_at_once(c->ks, claim)) {
+    if (ks_claim_at_once(c->ks, claim))
+        return claim;
+    claim_free(claim);
+    return NULL;
+}
+
+/* All that work_take_over() needs is allocated here, where the call can still be undone. */
+bool call_may_go_on(struct call *c)
+{
+    struct claim *claim = claim_locked_keys(c);
+    if (!claim)
+        return false;
+    struct work *w = calloc(1, sizeof(*w));
+    if (!w || !session_args_keep(c->session, c->argv, c->argc, &w->args)) {
+        ks_claim_release(c->ks, claim);
         claim_free(claim);
+        free(w);
         return false;
     }
-    c->worker->exec->stack->claim = claim;
+    w->claim = claim;
+    c->worker->exec->stack->work = w;
     return true;
 }
 
 void work_take_over(struct call *c)
 {
     struct call_stack *stack = c->worker->exec->stack;
-    struct work *w = calloc(1, sizeof(*w));
-    CHECK(w);
-    CHECK(session_args_keep(c->session, c->argv, c->argc, &w->args));
+    struct work *w = stack->work;
     metric_inc(long_commands);
     work_init(w, c);
     w->call.argv = w->args.argv;
     w->call.paced = false;
     keys_find(w);
     w->call.paced = true;
-    w->claim = stack->claim;
     ks_claim_from_locks(c->ks, w->claim);
     repl_unit_swap(c->worker, &w->repl);
     w->withheld = c->worker->exec->withheld;
@@ -694,8 +733,7 @@ void work_taken_end(struct call *c)
 void work_start_handed(struct call *c, struct claim *claim)
 {
     struct session *s = c->session;
-    struct work *w = calloc(1, sizeof(*w));
-    CHECK(w);
+    struct work *w = must_calloc(1, sizeof(*w));
     metric_inc(long_commands);
     blocking_handed_begin(c);
     work_init(w, c);

@@ -50,11 +50,11 @@ struct call_stack {
     struct fiber *fiber;
     void (*moved)(void *arg, struct call *c);
     void *arg;
-    struct claim *claim; /* call_may_go_on() */
+    struct work *work; /* call_may_go_on() */
 };
 /* [locked] From that stack, before it yields. False: somebody has been granted a claim of one of
- * its keys since, and waits for the locks, or FLUSHALL has come: undo all, and end with CALL_LONG.
- */
+ * its keys since, and waits for the locks, or FLUSHALL has come, or memory is short: undo all, and
+ * end with CALL_LONG. */
 bool call_may_go_on(struct call *c);
 /* [locked] For dispatch: the call has said CALL_GOES_ON, and left worker->exec->stack. */
 void work_take_over(struct call *c);

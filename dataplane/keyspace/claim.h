@@ -98,8 +98,12 @@ bool ks_claim_open_slot(struct ks *ks, uint16_t slot);
  * changing the key; nor, if none is entered, a queued one that goes ahead. Nor has one that flushed
  * all come and gone since the lock was taken. */
 bool ks_claim_allows(struct ks *ks, const struct key *key, bool exclusive);
-/* Under a claim of the whole keyspace, when all lcores were visited: somebody waits who goes ahead,
- * for a change that was made before it was granted. */
+/* Under a claim of the whole keyspace: returns true while a slot with blocked clients is locked, by
+ * a command that may have begun before the claim and be about to serve them. Call it again later,
+ * with the same cursor, which starts at 0. */
+bool ks_claim_awaits_push(struct ks *ks, uint32_t *cursor);
+/* Under a claim of the whole keyspace, after that or when all lcores were visited: somebody waits
+ * who goes ahead, for a change that was made before it was granted. */
 bool ks_claims_ahead(struct ks *ks);
 /* Invariants of all queues, for tests. */
 void ks_claims_validate(struct keyspace *k);

@@ -1,4 +1,5 @@
 #include <stdlib.h>
+#include "claim.h"
 #include "ks_internal.h"
 #include "reserve.h"
 
@@ -48,6 +49,7 @@ static void table_drop(struct keyspace *k, uint16_t slot, struct ks_wait_table *
     if (t->queues.count > 0)
         return;
     atomic_store_explicit(&k->writes[slot].waits, NULL, memory_order_relaxed);
+    bitmap_clear(k->waited, slot);
     free(t);
 }
 
@@ -57,8 +59,10 @@ static struct ks_wait_table *table_make(struct keyspace *k, uint16_t slot)
     if (t)
         return t;
     t = calloc(1, sizeof(*t));
-    if (t)
-        atomic_store_explicit(&k->writes[slot].waits, t, memory_order_relaxed);
+    if (!t)
+        return NULL;
+    atomic_store_explicit(&k->writes[slot].waits, t, memory_order_relaxed);
+    bitmap_set(k->waited, slot);
     return t;
 }
 
@@ -195,6 +199,27 @@ static void queue_sort(struct ks_wait_queue *q)
 bool ks_wait_any(struct ks *ks, uint16_t slot)
 {
     return wait_any(ks->shared, slot);
+}
+
+/* The claim was counted before a fence (ks_claim()), so a command that takes a lock after it was
+ * seen free here meets the claim. */
+bool ks_claim_awaits_push(struct ks *ks, uint32_t *cursor)
+{
+    struct keyspace *k = ks->shared;
+    if (atomic_load_explicit(&k->watch_count, memory_order_acquire) == 0)
+        return false;
+    for (uint32_t i = *cursor / 64; i < (k->slots + 63) / 64; i++) {
+        uint64_t word = atomic_load_explicit(&k->waited[i], memory_order_relaxed);
+        for (; word; word &= word - 1) {
+            uint32_t slot = 64 * i + (uint32_t)__builtin_ctzll(word);
+            if (slot >= *cursor &&
+                atomic_load_explicit(&k->writes[slot].lock, memory_order_acquire) != LOCK_FREE) {
+                *cursor = slot;
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 struct ks_wait *ks_wait_first(struct ks *ks, const struct key *key, enum obj_type type)

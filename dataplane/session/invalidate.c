@@ -319,6 +319,41 @@ static void arrived(struct mail *mail, void *receiver)
 
 /* ---- from the lcore of the change ---- */
 
+struct changer tracking_served_begin(struct worker *w, struct served_changes *changes)
+{
+    struct changer before = {.spared = w->changes_spare, .keeps_tracked = w->ks->keeps_tracked};
+    w->changes_spare = changes->spared;
+    w->ks->keeps_tracked = changes->spared ? UINT64_C(1) << changes->owner->id : 0;
+    w->tracking->served = changes;
+    return before;
+}
+
+void tracking_served_end(struct worker *w, struct changer before)
+{
+    w->changes_spare = before.spared;
+    w->ks->keeps_tracked = before.keeps_tracked;
+    w->tracking->served = NULL;
+}
+
+void tracking_served_post(struct served_changes *changes)
+{
+    while (changes->first) {
+        struct invalidation *m = changes->first;
+        changes->first = m->next;
+        mail_post(&m->to->mailbox, &m->mail);
+    }
+}
+
+static void post_or_keep(struct served_changes *changes, struct invalidation *m)
+{
+    if (likely_true(!changes || changes->owner != m->to)) {
+        mail_post(&m->to->mailbox, &m->mail);
+        return;
+    }
+    *(changes->first ? &changes->last->next : &changes->first) = m;
+    changes->last = m;
+}
+
 static void post(struct worker *from, struct worker *to, const struct key *key)
 {
     size_t len = key ? key->name.len : 0;
@@ -331,7 +366,7 @@ static void post(struct worker *from, struct worker *to, const struct key *key)
             memcpy(m->bytes, key->name.data, len);
     }
     atomic_fetch_add_explicit(&to->tracking->in_flight_bytes, mail_bytes(m), memory_order_relaxed);
-    mail_post(&to->mailbox, &m->mail);
+    post_or_keep(from->tracking->served, m);
 }
 
 /* An lcore that has not told its clients of so much need not be told more: one mail stands for all

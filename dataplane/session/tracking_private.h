@@ -2,6 +2,7 @@
  * read), tracked_prefixes.c (BCAST), invalidate.c (what they are told). */
 #pragma once
 #include "tracking.h"
+#include "tracking_served.h"
 
 struct prefix;
 struct prefix_client;
@@ -76,6 +77,7 @@ struct tracking {
      * not of it by name. */
     uint32_t era;
     struct invalidations queue;
+    struct served_changes *served; /* of the blocked client whose command runs; NULL: none does */
     /* Keys that nobody is told of any longer, or that are too many, are dropped in pieces. */
     bool trims; /* mail for that is under way */
     struct mail trim;
