@@ -8,7 +8,7 @@
 #include "xstream.h"
 #include "zset.h"
 
-static void *object_new(enum obj_type type)
+void *aggregate_object_new(enum obj_type type)
 {
     switch (type) {
     case OBJ_HASH:
@@ -76,7 +76,7 @@ bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, s
     if (a->object)
         return true;
     a->fresh = true;
-    a->object = object_new(type);
+    a->object = aggregate_object_new(type);
     if (!a->object)
         reply_error(c->reply, REPLY_OOM);
     return a->object;

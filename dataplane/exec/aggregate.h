@@ -46,6 +46,9 @@ void call_object_free(struct call *c, enum obj_type type, void *object);
 /* call_pace() for what types/ does at length. */
 struct pace call_pacer(struct call *c);
 
+/* An empty value of the type. NULL: out of memory. */
+void *aggregate_object_new(enum obj_type type);
+
 /* The limits of the configuration in force. */
 struct type_limits call_type_limits(const struct call *c);
 /* Bytes that a string may have: proto-max-bulk-len is for clients, not for what a primary or our

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "block_wait.h"
 #include "exec_worker.h"
+#include "reserve.h"
 
 static void place(struct blocking *b, uint32_t at, struct block_wait *wait)
 {
@@ -39,8 +40,7 @@ void block_deadline_add(struct blocking *b, struct block_wait *wait)
         return;
     if (b->heap_count == b->heap_size) {
         b->heap_size = b->heap_size ? b->heap_size * 2 : HEAP_SIZE_FIRST;
-        b->heap = realloc(b->heap, b->heap_size * sizeof(struct block_wait *));
-        CHECK(b->heap);
+        b->heap = must_realloc(b->heap, b->heap_size * sizeof(struct block_wait *));
     }
     sift_up(b, b->heap_count++, wait);
 }

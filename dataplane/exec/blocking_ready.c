@@ -3,13 +3,13 @@
 #include "block_wait.h"
 #include "exec_worker.h"
 #include "notify.h"
+#include "reserve.h"
 
 static struct ready_key *note(struct worker *w, const struct key *key, enum obj_type type,
                               uint64_t after)
 {
     struct blocking *b = w->exec->blocking;
-    struct ready_key *r = malloc(sizeof(*r) + key->name.len);
-    CHECK(r);
+    struct ready_key *r = must_malloc(sizeof(*r) + key->name.len);
     *r = (struct ready_key){.key = *key, .type = type, .after = after};
     if (key->name.len > 0)
         memcpy(r->name, key->name.data, key->name.len);

@@ -15,8 +15,8 @@ exec_dep = declare_dependency(
   link_with: exec_lib,
   dependencies: replicas_dep)
 
-foreach name : ['aggregate', 'blocking', 'burst', 'burst_random', 'disconnect', 'dispatch', 'job', 'large', 'maxmemory', 'monitor', 'notify', 'propagate',
-                'redirect', 'stats', 'work']
+foreach name : ['aggregate', 'blocking', 'burst', 'burst_random', 'disconnect', 'dispatch', 'failed_allocation', 'job', 'large', 'maxmemory',
+                'monitor', 'notify', 'propagate', 'redirect', 'stats', 'work']
   node_tests += {'exec/' + name: files(name + '_test.c')}
 endforeach
 foreach name : ['blocking_race', 'latency', 'slowlog', 'work_race']

@@ -3,6 +3,7 @@
 #include "check.h"
 #include "claim.h"
 #include "repl_log.h"
+#include "reserve.h"
 #include "visit.h"
 
 struct visit {
@@ -84,14 +85,12 @@ static struct write_barrier *held_begin(struct worker *w, bool alone, write_stil
                                         void *arg)
 {
     size_t visits = w->node->lcore_count * sizeof(struct visit);
-    struct write_barrier *p = calloc(1, sizeof(*p) + visits);
-    CHECK(p);
+    struct write_barrier *p = must_calloc(1, sizeof(*p) + visits);
     p->mail.run = mail_granted;
     p->worker = w;
     p->held = held;
     p->arg = arg;
-    p->claim = claim_new(1);
-    CHECK(p->claim);
+    MUST(p->claim = claim_new(1));
     claim_add_all(p->claim, alone);
     if (ks_claim(w->ks, p->claim, granted, p))
         lcores_visit(p);
@@ -152,8 +151,7 @@ static void moment_held(void *arg, uint64_t log_end)
 
 void write_barrier(struct worker *w, write_still_fn fn, void *arg)
 {
-    struct moment *m = malloc(sizeof(*m));
-    CHECK(m);
+    struct moment *m = must_malloc(sizeof(*m));
     *m = (struct moment){.fn = fn, .arg = arg};
     m->barrier = write_barrier_begin(w, moment_held, m);
 }

@@ -6,6 +6,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "repl_record.h"
+#include "reserve.h"
 
 #define CHAIN_BLOCK_BYTES (64 * 1024)
 /* Per call: some 50 us. */
@@ -99,8 +100,8 @@ static void chain_replace(struct repl_log *l, struct byte_chain *chain, uint64_t
 
 void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database)
 {
-    struct byte_chain *chain = byte_chain_new(offset, CHAIN_BLOCK_BYTES);
-    CHECK(chain);
+    struct byte_chain *chain;
+    MUST(chain = byte_chain_new(offset, CHAIN_BLOCK_BYTES));
     settle(l);
     while (atomic_exchange_explicit(&l->merging, true, memory_order_seq_cst))
         sched_yield();

@@ -7,6 +7,7 @@
 #include "hash.h"
 #include "object.h"
 #include "repl_feed.h"
+#include "reserve.h"
 #include "script_run.h"
 #include "undo_log.h"
 
@@ -208,20 +209,41 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
 
 /* ---- the end ---- */
 
-static void take_back(struct call *c, struct script_undo *u)
+static void steps_take_back(struct call *c, struct script_undo *u, void *object)
 {
     const struct type_limits limits = call_type_limits(c);
     const struct pace pace = call_pacer(c);
+    if (u->type == OBJ_HASH)
+        hash_times_forget(object);
+    undo_log_take_back(&u->log, object, &limits, &pace);
+}
+
+/* The script has emptied the value, which deleted the key. */
+static void rebuild(struct call *c, struct script_undo *u)
+{
+    void *object;
+    struct entry *e;
+    MUST(object = aggregate_object_new(u->type));
+    steps_take_back(c, u, object);
+    enum obj_encoding encoding = object_encoding(u->type, object);
+    MUST(e = ks_entry_object(c->ks, &u->key, u->type, encoding, object, EXPIRY_NONE));
+    ks_put(c->ks, &u->key, e);
+}
+
+static void take_back(struct call *c, struct script_undo *u)
+{
     struct aggregate a;
     undo_log_leave(&u->log);
     if (u->gone)
         ks_delete(c->ks, &u->key);
-    CHECK(aggregate_open(c, &u->key, u->type, &a));
-    if (u->type == OBJ_HASH)
-        hash_times_forget(a.object);
-    undo_log_take_back(&u->log, a.object, &limits, &pace);
-    CHECK(aggregate_close(c, &a, true));
-    CHECK(ks_set_expiry(c->ks, &u->key, u->expiry_ms));
+    CHECK(aggregate_find(c, &u->key, u->type, &a)); /* only its elements were changed */
+    if (a.object) {
+        steps_take_back(c, u, a.object);
+        aggregate_close(c, &a, true);
+    } else {
+        rebuild(c, u);
+    }
+    MUST(ks_set_expiry(c->ks, &u->key, u->expiry_ms));
 }
 
 static void put_back(struct call *c, struct script_undo *u)

@@ -29,6 +29,7 @@ test_node_hasty_dep = declare_dependency(
 
 node_test_options = {
   'scripts/script_memory': ['-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
+  'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'exec/propagate': ['-Wl,--wrap=malloc'],
   'sessions/client_words': ['-Wl,--wrap=malloc'],
 }

@@ -1,0 +1,214 @@
+/* Long commands, undone scripts, blocked clients and write barriers when the n-th allocation fails,
+ * for every n: the node survives, and each client gets an answer or is closed. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <cmocka.h>
+#include "barrier.h"
+#include "test_log.h"
+
+void *__real_malloc(size_t size);
+void *__real_calloc(size_t count, size_t size);
+void *__real_realloc(void *memory, size_t size);
+void *__wrap_malloc(size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+void *__wrap_realloc(void *memory, size_t size);
+
+static _Thread_local unsigned countdown; /* the allocation that takes it to 0 fails */
+
+static bool fails(void)
+{
+    return countdown > 0 && --countdown == 0;
+}
+
+void *__wrap_malloc(size_t size)
+{
+    return fails() ? NULL : __real_malloc(size);
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return fails() ? NULL : __real_calloc(count, size);
+}
+
+void *__wrap_realloc(void *memory, size_t size)
+{
+    return fails() ? NULL : __real_realloc(memory, size);
+}
+
+static struct test_node *node;
+static struct test_log *written;
+static struct test_client *client, *other;
+
+static int setup(void **state)
+{
+    node = test_node_new(2);
+    written = test_log_new(node);
+    client = test_connect(node, 0);
+    other = test_connect(node, 1);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    test_log_free(written);
+    test_node_free(node);
+    return 0;
+}
+
+static const char *ask(struct test_client *c, const char *text)
+{
+    test_send(c, text, strlen(text));
+    return test_replies(c, NULL);
+}
+
+static void push(struct test_client *c, const char *text)
+{
+    test_stream_push(c->stream, text, strlen(text));
+}
+
+/* The client is neither stuck nor inside a transaction. One that was closed is replaced. */
+static void expect_usable(struct test_client **c)
+{
+    if (test_is_closed(*c))
+        *c = test_connect(node, (*c)->lcore);
+    test_replies(*c, NULL);
+    TEST_SAYS(*c, "PING\r\n", "+PONG\r\n");
+}
+
+/* Calls begin(), lets the node work with one failing allocation, and calls check(), until the node
+ * needs fewer allocations than that. */
+static void fail_each(void (*begin)(void), void (*check)(void))
+{
+    for (unsigned n = 1, left = 0; left == 0; n++) {
+        begin();
+        countdown = n;
+        test_node_run(node);
+        left = countdown;
+        countdown = 0;
+        assert_true(n > 1 || left == 0);
+        check();
+        expect_usable(&client);
+        expect_usable(&other);
+    }
+}
+
+static void fill_list(const char *key)
+{
+    char text[4096];
+    size_t len = (size_t)snprintf(text, sizeof(text), "DEL %s\r\nRPUSH %s", key, key);
+    for (unsigned i = 0; i < 600; i++)
+        len += (size_t)snprintf(text + len, sizeof(text) - len, " e%u", i);
+    snprintf(text + len, sizeof(text) - len, "\r\n");
+    assert_non_null(strstr(ask(other, text), ":600\r\n"));
+}
+
+/* ---- a script that outgrows its locks, empties a large value, is undone and starts again ---- */
+
+static void script_begin(void)
+{
+    static unsigned version;
+    char text[512];
+    snprintf(text, sizeof(text),
+             "FUNCTION LOAD REPLACE \"#!lua name=lib\\n-- %u\\nlocal again "
+             "redis.register_function('f', function(keys, args) "
+             "if #args == 0 or again then return 1 end again = true "
+             "for _ = 1, 20000 do end redis.call('LTRIM', keys[1], 1, 0) "
+             "redis.call('EXISTS', 'undeclared') end)\"\r\nFCALL f 1 k\r\n",
+             version++);
+    assert_string_equal(ask(client, text), "$3\r\nlib\r\n:1\r\n");
+    ask(client, "DEL k\r\n");
+    ask(client, "EVAL \"for i = 1, 5 do redis.call('RPUSH', 'k', ('x'):rep(1000)) end\" 0\r\n");
+    push(client, "FCALL f 1 k reach\r\n");
+}
+
+/* A script that has failed may have written; one that has succeeded was undone. */
+static void script_check(void)
+{
+    if (strcmp(test_replies(client, NULL), ":1\r\n") == 0)
+        TEST_SAYS(other, "LLEN k\r\n", ":5\r\n");
+}
+
+static void a_script_is_undone(void **state)
+{
+    fail_each(script_begin, script_check);
+}
+
+/* ---- a long transaction ---- */
+
+static void transaction_begin(void)
+{
+    TEST_SAYS(client, "MULTI\r\nFLUSHALL\r\nSET k 1\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
+    push(client, "EXEC\r\n");
+}
+
+static void transaction_check(void)
+{
+    assert_true(test_is_closed(client) || test_replies(client, NULL)[0] != '\0');
+}
+
+static void exec_ends_its_transaction(void **state)
+{
+    fail_each(transaction_begin, transaction_check);
+}
+
+/* ---- a blocked client that is handed over and runs in time slices ---- */
+
+static void blocked_begin(void)
+{
+    ask(other, "DEL queue\r\n");
+    fill_list("filled");
+    push(client, "BLMPOP 1 2 elsewhere queue LEFT COUNT 600\r\n");
+    push(other, "RENAME filled queue\r\n");
+}
+
+/* It waits on only if there is nothing for it. */
+static void blocked_check(void)
+{
+    expect_usable(&other);
+    if (!test_is_closed(client) && test_is_waiting(client))
+        TEST_SAYS(other, "EXISTS queue\r\n", ":0\r\n");
+    test_node_advance(node, 2000);
+    test_node_run(node);
+}
+
+static void a_blocked_client_is_served(void **state)
+{
+    fail_each(blocked_begin, blocked_check);
+}
+
+/* ---- a write barrier ---- */
+
+static void count_barrier(void *count, uint64_t log_end)
+{
+    ++*(unsigned *)count;
+}
+
+static void a_write_barrier_is_reached(void **state)
+{
+    unsigned reached = 0, n = 0;
+    for (unsigned left = 0; left == 0;) {
+        countdown = ++n;
+        write_barrier(test_worker(node, 0), count_barrier, &reached);
+        left = countdown;
+        countdown = 0;
+        test_node_run(node);
+        assert_int_equal(reached, n);
+    }
+    assert_true(n > 1);
+}
+
+int main(void)
+{
+#define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        WITH_NODE(a_script_is_undone),
+        WITH_NODE(exec_ends_its_transaction),
+        WITH_NODE(a_blocked_client_is_served),
+        WITH_NODE(a_write_barrier_is_reached),
+    };
+    return cmocka_run_group_tests_name("failed_allocation", tests, NULL, NULL);
+}
