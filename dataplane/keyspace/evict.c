@@ -283,7 +283,6 @@ enum ks_room ks_make_room(struct ks *ks, size_t bytes)
     CHECK(p->held == NO_SLOT && !p->many);
     if (!over_limit(ks, max)) {
         p->evict_credit = 0;
-        p->evict_expected = 0;
         return KS_ROOM_FREE;
     }
     if (dropped_room_comes(ks))
@@ -309,16 +308,16 @@ bool ks_evict(struct ks *ks)
     struct ks_private *p = ks->p;
     uint64_t max = config->maxmemory_bytes, freed;
     enum ks_room room = KS_ROOM_FREE;
-    bool wanted = likely_false(over_limit(ks, max)) &&
-                  config->maxmemory_policy != POLICY_NOEVICTION &&
+    bool over = over_limit(ks, max);
+    if (!over) /* growth under the limit is not charged */
+        p->evict_expected = 0;
+    bool wanted = likely_false(over) && config->maxmemory_policy != POLICY_NOEVICTION &&
                   ks_now(ks) >= p->evict_again_ms && !retired_over(ks, RETIRED_HALF) &&
                   !dropped_room_comes(ks);
     if (wanted) {
         room = evict_some(ks, max, config->maxmemory_policy, &freed);
         p->evict_again_ms = room == KS_ROOM_NONE ? ks_now(ks) + NONE_AGAIN_MS : 0;
     }
-    if (max == 0) /* ks_make_room() is not called, and growth is nobody's debt */
-        p->evict_expected = 0;
     p->evict_steps = STEPS_PER_ROUND;
     p->evict_summed = false;
     return room == KS_ROOM_LATER && !retired_over(ks, RETIRED_HALF);

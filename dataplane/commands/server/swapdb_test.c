@@ -217,7 +217,8 @@ static void waits_for_who_works_on_it(const char *answer)
     assert_non_null(strstr(test_replies(reads, NULL), answer));
 }
 
-/* Somebody has written a key just before SWAPDB, so who waits for it gets a claim behind that. */
+/* A key is ready just as SWAPDB begins, and lcore 1 has not seen that yet: the client that waits
+ * for it gets a claim behind SWAPDB's. */
 static void who_is_served_behind_it_claims_anew(void **state)
 {
     struct ks *ks = test_worker(node, 1)->ks;
@@ -225,9 +226,13 @@ static void who_is_served_behind_it_claims_anew(void **state)
     TEST_SAYS(changes, "SELECT 1\r\nRPUSH k new\r\n", "+OK\r\n:1\r\n");
     TEST_SEND(reads, "BLPOP k 0\r\n");
     swap_is_about_to_run();
+    while (!(test_node_shared(node)->holds & HOLD_ALL))
+        test_lcore_run(node, 0);
     ks_lock(ks, key.slot);
     ks_put(ks, &key, ks_entry_object(ks, &key, OBJ_LIST, ENC_QUICKLIST, list_new(), EXPIRY_NONE));
+    test_node_shared(node)->holds ^= HOLD_ALL;
     blocking_serve(test_worker(node, 1));
+    test_node_shared(node)->holds ^= HOLD_ALL;
     ks_unlock(ks, key.slot);
     waits_for_who_works_on_it("*2\r\n$1\r\nk\r\n$3\r\nnew\r\n");
 }
