@@ -172,7 +172,7 @@ static struct rte_ring *ring_new(uint32_t frames)
     size_t rounded = ((size_t)size + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE;
     struct rte_ring *ring = aligned_alloc(CACHE_LINE, rounded);
     const unsigned flags = RING_F_SP_ENQ | RING_F_SC_DEQ | RING_F_EXACT_SZ;
-    CHECK(ring != NULL && rte_ring_init(ring, "capture", frames, flags) == 0);
+    CHECK(ring == NULL || rte_ring_init(ring, "capture", frames, flags) == 0);
     return ring;
 }
 
@@ -189,7 +189,7 @@ bool capture_queue_init(struct capture_queue *queue, uint32_t frames)
     if (queue->pool == NULL)
         return false;
     queue->ring = ring_new(frames);
-    return true;
+    return queue->ring != NULL;
 }
 
 unsigned capture_queue_take(struct capture_queue *queue, struct rte_mbuf **copies, unsigned n)

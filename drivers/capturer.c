@@ -157,7 +157,7 @@ static void state_set(struct capturer *c, enum capture_state state)
 
 static void queues_free(struct capturer *c)
 {
-    for (int i = 0; i < c->options.hook_count; i++) {
+    for (int i = 0; c->queues != NULL && c->sources != NULL && i < c->options.hook_count; i++) {
         struct source *s = &c->sources[i];
         rte_pktmbuf_free_bulk(s->taken + s->next, s->count - s->next);
         capture_queue_fini(&c->queues[i]);
@@ -174,8 +174,12 @@ static bool queues_make(struct capturer *c)
     const struct capture_spec *spec = &c->now.spec;
     c->queues = aligned_alloc(CACHE_LINE, count * sizeof(*c->queues));
     c->sources = calloc(count, sizeof(*c->sources));
-    CHECK(c->queues != NULL && c->sources != NULL);
-    memset(c->queues, 0, count * sizeof(*c->queues));
+    if (c->queues != NULL)
+        memset(c->queues, 0, count * sizeof(*c->queues));
+    if (c->queues == NULL || c->sources == NULL) {
+        snprintf(c->now.error, sizeof(c->now.error), "out of memory");
+        return false;
+    }
     for (size_t i = 0; i < count; i++) {
         struct capture_queue *queue = &c->queues[i];
         queue->snaplen = spec->snaplen;
@@ -265,8 +269,8 @@ struct capturer *capturer_new(const struct capturer_options *options)
 {
     CHECK(options->hook_count > 0 && options->hook_count <= CAPTURER_HOOKS_MAX);
     struct capturer *c = calloc(1, sizeof(*c));
-    CHECK(c != NULL);
-    c->options = *options;
+    if (c != NULL)
+        c->options = *options;
     return c;
 }
 

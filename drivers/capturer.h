@@ -21,6 +21,7 @@ struct capturer_options {
     const char *port_name; /* borrowed */
 };
 
+/* Returns NULL if there is no memory. */
 struct capturer *capturer_new(const struct capturer_options *options);
 /* As struct capture_ops says. */
 bool capturer_start(struct capturer *c, const struct capture_spec *spec,

@@ -34,6 +34,17 @@ static char folder[] = "/tmp/slotwire-test-XXXXXX";
 static struct port_memory *port;
 static struct capturer *capturer;
 
+static _Atomic(int) allocation_that_fails; /* 1: the next aligned one; 0: none */
+
+void *__real_aligned_alloc(size_t alignment, size_t size);
+void *__wrap_aligned_alloc(size_t alignment, size_t size);
+void *__wrap_aligned_alloc(size_t alignment, size_t size)
+{
+    if (allocation_that_fails > 0 && --allocation_that_fails == 0)
+        return NULL;
+    return __real_aligned_alloc(alignment, size);
+}
+
 /* ---- a wire with a capture at both of its ends ---- */
 
 static void wire_open(uint32_t ring_frames)
@@ -437,6 +448,11 @@ static void test_starts_that_fail(void **state)
     failing_start(&spec, "no memory for 65536 packets of 65000 bytes per lcore: lower QUEUE or "
                          "SNAPLEN");
     spec = spec_any();
+    allocation_that_fails = 1;
+    failing_start(&spec, "out of memory");
+    allocation_that_fails = 3; /* the second lcore's ring */
+    failing_start(&spec, "no memory for 1024 packets of 1522 bytes per lcore: lower QUEUE or "
+                         "SNAPLEN");
     capture_begin(&spec);
     assert_false(capturer_start(capturer, &spec, err));
     assert_string_equal(err, "a capture runs already");

@@ -238,7 +238,10 @@ int eal_lcores_check(const char *lcores, char err[EAL_ERROR_SIZE])
 {
     struct eal_machine *machine = malloc(sizeof(*machine));
     int cpus[EAL_LCORES_MAX];
-    CHECK(machine);
+    if (machine == NULL) {
+        snprintf(err, EAL_ERROR_SIZE, "lcores: out of memory");
+        return 0;
+    }
     eal_machine_look(machine, "");
     int count = eal_lcores_parse(lcores, machine, cpus, err);
     free(machine);

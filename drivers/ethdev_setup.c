@@ -170,7 +170,11 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
 {
     char ignored[8];
     struct ethdev_port *port = calloc(1, sizeof(*port));
-    CHECK(port != NULL);
+    if (port == NULL || !(port->queue = calloc((size_t)eal->lcore_count, sizeof(*port->queue)))) {
+        snprintf(err, PORT_ERROR_SIZE, "nic: out of memory");
+        free(port);
+        return NULL;
+    }
     port->spec = *spec;
     port->kind = port_kind_get(spec->kind);
     port->control_fd = -1;
@@ -190,8 +194,6 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
     port->rss_refused = options->rss_key == NULL;
     if (options->rss_key != NULL)
         memcpy(port->rss_key, options->rss_key, RSS_KEY_SIZE);
-    port->queue = calloc((size_t)eal->lcore_count, sizeof(*port->queue));
-    CHECK(port->queue != NULL);
     for (int i = 0; i < eal->lcore_count; i++)
         ethdev_queue_init(&port->queue[i], port, (uint16_t)i);
     dpdk_log_collect();

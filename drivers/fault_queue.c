@@ -3,11 +3,11 @@
 #include <rte_mbuf.h>
 #include "check.h"
 
-void fault_queue_init(struct fault_queue *queue, uint32_t max)
+bool fault_queue_init(struct fault_queue *queue, uint32_t max)
 {
     *queue = (struct fault_queue){.max = max};
     queue->heap = calloc(max, sizeof(*queue->heap));
-    CHECK(queue->heap != NULL);
+    return queue->heap != NULL;
 }
 
 static bool before(const struct fault_frame *a, const struct fault_frame *b)

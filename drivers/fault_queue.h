@@ -18,7 +18,8 @@ struct fault_queue {
     struct fault_frame *heap;
 };
 
-void fault_queue_init(struct fault_queue *queue, uint32_t max);
+/* Returns false if there is no memory; fault_queue_fini() may follow. */
+bool fault_queue_init(struct fault_queue *queue, uint32_t max);
 /* False: full. */
 bool fault_queue_push(struct fault_queue *queue, struct rte_mbuf *frame, uint64_t release_us);
 /* The first to leave; the queue must not be empty. */

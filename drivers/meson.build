@@ -87,7 +87,7 @@ if cmocka.found()
   foreach suite, names : drivers_tests
     foreach name : names
       drivers_test = executable(name + '_test', name + '_test.c', link_with: drivers_test_lib,
-        link_args: name.startswith('port_card') ? test_card_link_args : [],
+        link_args: [name.startswith('port_card') ? test_card_link_args : [], name == 'capturer' ? '-Wl,--wrap=aligned_alloc' : []],
         c_args: get_option('mlx5') ? '-DWITH_MLX5' : [],
         dependencies: [drivers_dep, dpdk_headers, dpdk_link_dep, cmocka])
       test('drivers/' + name, drivers_test, env: drivers_test_env, suite: suite == 'vm' ? suite : [suite, 'vm'],

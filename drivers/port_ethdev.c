@@ -343,7 +343,8 @@ static void memif_end(const struct ethdev_port *port)
 {
     struct ending ending = {.port_id = port->port_id};
     sem_init(&ending.done, 0, 0);
-    CHECK(rte_eal_alarm_set(1, end_there, &ending) == 0);
+    if (rte_eal_alarm_set(1, end_there, &ending) != 0)
+        end_there(&ending); /* no memory for the alarm: the race is the lesser evil */
     while (sem_wait(&ending.done) != 0)
         continue;
     sem_destroy(&ending.done);

@@ -261,7 +261,9 @@ struct port_queue *port_fault_new(struct port_queue *inner, const struct fault_s
     static int number;
     char name[32];
     struct fault_port *f = calloc(1, sizeof(*f));
-    CHECK(f != NULL);
+    if (f == NULL)
+        return NULL;
+    bool complete = true;
     f->inner = inner;
     f->spec = *spec;
     f->clock = clock;
@@ -269,7 +271,7 @@ struct port_queue *port_fault_new(struct port_queue *inner, const struct fault_s
     for (int i = 0; i < 2; i++) {
         rng_seed(&f->direction[i].rng,
                  spec->seed * 1000003 + (uint64_t)inner->id * 2 + (uint64_t)i);
-        fault_queue_init(&f->direction[i].queue, PORT_FAULT_QUEUE_MAX);
+        complete &= fault_queue_init(&f->direction[i].queue, PORT_FAULT_QUEUE_MAX);
     }
     info_init(f);
     f->base = *inner;
@@ -285,8 +287,10 @@ struct port_queue *port_fault_new(struct port_queue *inner, const struct fault_s
         .frame_bytes = (uint32_t)f->info.mtu + 18,
         .pool = inner->pool,
         .indirect = rte_pktmbuf_pool_create(name, INDIRECT_BUFFERS, 0, 0, 0, SOCKET_ID_ANY)};
-    CHECK(f->offload.indirect != NULL);
-    return &f->base;
+    if (complete && f->offload.indirect != NULL)
+        return &f->base;
+    port_fault_free(&f->base);
+    return NULL;
 }
 
 struct port_fault_stats port_fault_stats_get(const struct port_queue *fault,

@@ -32,7 +32,7 @@ struct port_fault_stats {
 
 enum port_fault_direction { PORT_FAULT_RX, PORT_FAULT_TX };
 
-/* Wraps inner, which stays the caller's. */
+/* Wraps inner, which stays the caller's. Returns NULL if there is no memory. */
 struct port_queue *port_fault_new(struct port_queue *inner, const struct fault_spec *spec,
                                   struct port_fault_clock clock);
 /* Any thread, values may be a little old. */

@@ -1,4 +1,5 @@
 #include "port_open.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
@@ -38,14 +39,18 @@ static uint64_t real_now_us(void *arg)
     return clock_now_us();
 }
 
-static void queues_set(struct port *port, const struct fault_spec *fault)
+/* Returns false if there is no memory. */
+static bool queues_set(struct port *port, const struct fault_spec *fault)
 {
     port->faulty = fault_spec_any(fault);
     for (int i = 0; i < port->ethdev->queue_count; i++) {
         struct port_queue *inner = &port->ethdev->queue[i].base;
         struct port_fault_clock clock = {real_now_us, NULL};
         port->queue[i] = port->faulty ? port_fault_new(inner, fault, clock) : inner;
+        if (port->queue[i] == NULL)
+            return false;
     }
+    return true;
 }
 
 struct port *port_open(const struct port_options *options, const struct eal *eal,
@@ -57,14 +62,20 @@ struct port *port_open(const struct port_options *options, const struct eal *eal
         !fault_spec_parse(options->fault, &fault, err))
         return NULL;
     struct port *port = calloc(1, sizeof(*port));
-    CHECK(port != NULL);
+    if (port == NULL) {
+        snprintf(err, PORT_ERROR_SIZE, "nic: out of memory");
+        return NULL;
+    }
     port->ethdev = ethdev_open(options, &spec, eal, err);
     if (port->ethdev == NULL) {
         free(port);
         return NULL;
     }
-    queues_set(port, &fault);
-    return port;
+    if (queues_set(port, &fault))
+        return port;
+    snprintf(err, PORT_ERROR_SIZE, "nic-fault: out of memory");
+    port_close(port);
+    return NULL;
 }
 
 struct port_queue *port_queue_get(struct port *port, int index)
@@ -111,7 +122,7 @@ void port_close(struct port *port)
     int count = port->ethdev->queue_count;
     /* The driver first: it may still hold frames made of the wrapper's buffers. */
     ethdev_close(port->ethdev);
-    for (int i = 0; port->faulty && i < count; i++)
+    for (int i = 0; port->faulty && i < count && port->queue[i] != NULL; i++)
         port_fault_free(port->queue[i]);
     free(port);
 }

@@ -146,7 +146,8 @@ static bool probe_socket(const struct port_spec *spec, char *err)
     if (socket.state == DOCTOR_SOCKET_FINE)
         return true;
     struct doctor_findings *findings = calloc(1, sizeof(*findings));
-    CHECK(findings != NULL);
+    if (findings == NULL)
+        return fail(err, spec, "its socket cannot be used");
     doctor_judge_socket(&socket, findings);
     doctor_say_stops(findings, why, sizeof(why));
     free(findings);

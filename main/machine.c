@@ -315,6 +315,10 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         return false;
     m->lcore_count = (unsigned)m->eal.lcore_count;
     m->capturer = machine_capturer_new(m);
+    if (m->capturer == NULL) {
+        snprintf(err, MACHINE_ERROR_SIZE, "packet capture cannot be set up: out of memory");
+        return false;
+    }
     m->node.lcore_count = m->lcore_count;
     m->node.control = control;
     m->node.info_network = machine_info_network;
