@@ -241,6 +241,7 @@ static bool lcore_cron(struct lcore *l)
         tcp_keepalive_set(l->tcp, (uint32_t)l->keepalive_s);
     }
     tcp_cc_set(l->tcp, (enum tcp_cc)config->tcp_congestion_control);
+    tcp_fast_paths_set(l->tcp, config->fast_paths);
     return true;
 }
 

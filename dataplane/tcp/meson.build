@@ -24,11 +24,15 @@ if cmocka.found()
 
   foreach name : ['tcp_address', 'tcp_again', 'tcp_attack', 'tcp_bbr', 'tcp_board', 'tcp_cc', 'tcp_close', 'tcp_ecn', 'tcp_fair', 'tcp_fair_kernel', 'tcp_handshake', 'tcp_isn', 'tcp_loss', 'tcp_memory',
                   'tcp_options', 'tcp_pace', 'tcp_port', 'tcp_prr', 'tcp_rack', 'tcp_rate', 'tcp_report', 'tcp_rtt', 'tcp_rx', 'tcp_sim', 'tcp_usual', 'tcp_wheel', 'tcp_window', 'tcp_window_grow', 'tcp_window_sim']
-    tcp_test_program = executable(name + '_test', name + '_test.c', dependencies: tcp_test_dep)
+    tcp_test_program = executable(name + '_test', name + '_test.c', dependencies: tcp_test_dep,
+                                  link_args: name == 'tcp_memory' ? '-Wl,--wrap=calloc' : [])
     test('tcp/' + name, tcp_test_program, suite: 'unit', timeout: 600)
     # Once more over a port that verifies sums: what is usual takes the short way of tcp_usual.c then.
     if name in ['tcp_address', 'tcp_again', 'tcp_attack', 'tcp_close', 'tcp_loss', 'tcp_port', 'tcp_rack', 'tcp_rx', 'tcp_sim', 'tcp_window']
       test('tcp/' + name + '_usual', tcp_test_program, env: ['SLOTWIRE_TEST_PORT_SUMS=1'], suite: 'unit', timeout: 600)
+    endif
+    if name in ['tcp_close', 'tcp_loss', 'tcp_rx', 'tcp_window']
+      test('tcp/' + name + '_general', tcp_test_program, env: ['SLOTWIRE_TEST_NO_FAST_PATHS=1'], suite: 'unit', timeout: 600)
     endif
   endforeach
 
@@ -44,6 +48,7 @@ if cmocka.found()
                  'traces/hystart.txt', 'traces/open_close.txt', 'traces/pace.txt', 'traces/prr.txt', 'traces/rack.txt', 'traces/reno.txt', 'traces/sack.txt', 'traces/timeout.txt', 'traces/timestamps.txt', 'traces/window.txt')
   test('tcp/tcp_trace', tcp_trace_test, args: traces, suite: 'unit', timeout: 120)
   test('tcp/tcp_trace_usual', tcp_trace_test, args: traces, env: ['SLOTWIRE_TEST_PORT_SUMS=1'], suite: 'unit', timeout: 120)
+  test('tcp/tcp_trace_general', tcp_trace_test, args: traces, env: ['SLOTWIRE_TEST_NO_FAST_PATHS=1'], suite: 'unit', timeout: 120)
 
   # The fuzzer's target on random input.
   tcp_fuzz_test = executable('tcp_fuzz_test', 'tcp_fuzz_test.c', 'tcp_fuzz.c', 'tcp_fuzz_peer.c', 'tcp_fuzz_user.c', dependencies: tcp_test_dep)

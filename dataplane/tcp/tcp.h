@@ -35,6 +35,7 @@ struct tcp_config {
     void *pool;
 };
 
+/* Returns NULL if there is no memory. */
 struct tcp *tcp_new(struct netif *nif, const struct tcp_config *config);
 /* Aborts every connection (RST is queued and flushed) and returns every buffer. */
 void tcp_free(struct tcp *t);
@@ -73,6 +74,9 @@ bool tcp_flush_pending(const struct tcp *t);
 void tcp_keepalive_set(struct tcp *t, uint32_t keepalive_s);
 /* For connections whose handshake ends from now on. */
 void tcp_cc_set(struct tcp *t, enum tcp_cc cc);
+/* Off: every segment, of existing connections too, takes the general path in both directions. This
+ * replaces the netif's l4_ops, so that the fast paths need not test a flag. */
+void tcp_fast_paths_set(struct tcp *t, bool on);
 /* After the netif's addresses have changed: connections from an address that has gone are reset, so
  * that their peers look for its new holder; so are those to one that has come here. Some at a time,
  * by tcp_timers(), after the next tcp_flush(). */
@@ -107,7 +111,8 @@ void tcp_stream_tuple(const struct stream *s, struct flow_tuple *tuple);
     X(backlog_full) X(conns_full) X(accepts) X(connects) X(connect_failures) \
     X(keepalive_drops) X(persist_probes) X(ooo_drops) X(rx_memory_drops) X(paws_drops) \
     X(time_wait_reused) X(time_wait_recycled) X(zero_window_out) X(pmtu_reduced) \
-    X(mbuf_failures) X(address_resets) X(conns_open) X(conns_half_open) X(conns_time_wait)
+    X(mbuf_failures) X(address_resets) X(conns_open) X(conns_half_open) X(conns_time_wait) \
+    X(slow_path_in) X(slow_path_out)
 /* clang-format on */
 
 struct tcp_stats {

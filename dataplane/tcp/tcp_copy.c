@@ -57,7 +57,7 @@ static void ops_register(void)
 
 /* Processes that share memory (dpdk-dumpcap) know a pool's functions by their place in DPDK's
  * table. So these stand behind DPDK's own, which register themselves before main(). */
-void tcp_copies_init(struct tcp *t)
+bool tcp_copies_init(struct tcp *t)
 {
     static pthread_once_t registered = PTHREAD_ONCE_INIT;
     char name[RTE_MEMPOOL_NAMESIZE];
@@ -65,8 +65,10 @@ void tcp_copies_init(struct tcp *t)
     snprintf(name, sizeof(name), "copies_%p", (void *)t);
     t->copies.pool = rte_mempool_create_empty(name, 1, sizeof(struct rte_mbuf), 0,
                                               sizeof(struct rte_pktmbuf_pool_private), -1, 0);
-    CHECK(t->copies.pool);
+    if (!t->copies.pool)
+        return false;
     CHECK(rte_mempool_set_ops_byname(t->copies.pool, OPS_NAME, &t->copies) == 0);
+    return true;
 }
 
 void tcp_copies_end(struct tcp *t)

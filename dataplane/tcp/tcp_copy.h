@@ -5,6 +5,7 @@
  *
  * Owner: the engine's lcore. Bound: tcp_config.rx_memory_bytes, the buffers' headers included. */
 #pragma once
+#include <stdbool.h>
 #include <stdint.h>
 
 struct rte_mbuf;
@@ -17,7 +18,8 @@ struct tcp_copies {
     uint64_t bytes; /* of memory */
 };
 
-void tcp_copies_init(struct tcp *t);
+/* Returns false if there is no memory. */
+bool tcp_copies_init(struct tcp *t);
 /* All of them have been freed. */
 void tcp_copies_end(struct tcp *t);
 

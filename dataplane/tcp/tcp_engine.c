@@ -5,39 +5,53 @@
 #include <rte_mempool.h>
 #include "tcp_left.h"
 
-/* Zeroed, and not resident before it is touched. */
-static void *pool_alloc(size_t count, size_t size)
+/* Twice the connections: compacting frees at least half of it. */
+bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max)
 {
-    void *p = calloc(count, size);
-    CHECK(p);
-    return p;
-}
-
-void tcp_queue_init(struct tcp_queue *q)
-{
-    q->at = q->from = q->to = pool_alloc(TCP_QUEUE_FIRST, sizeof(q->at[0]));
-    q->end = q->at + TCP_QUEUE_FIRST;
+    size_t size = 2 * (size_t)conns_max + 1;
+    q->at = q->from = q->to = calloc(size, sizeof(q->at[0]));
+    if (!q->at)
+        return false;
+    q->end = q->at + size;
+    return true;
 }
 
 void tcp_queue_make_room(struct tcp_queue *q)
 {
-    uint32_t count = tcp_queue_count(q), size = (uint32_t)(q->end - q->at);
-    uint32_t *at = q->at;
-    if (count > size / 2)
-        at = pool_alloc(size *= 2, sizeof(at[0]));
-    memmove(at, q->from, count * sizeof(at[0]));
-    if (at != q->at)
-        free(q->at);
-    *q = (struct tcp_queue){.from = at, .to = at + count, .end = at + size, .at = at};
+    uint32_t count = tcp_queue_count(q);
+    memmove(q->at, q->from, count * sizeof(q->at[0]));
+    q->from = q->at;
+    q->to = q->at + count;
 }
 
-static void table_init(struct tcp *t)
+/* Everything that a peer can make the engine need. calloc() leaves pages non-resident until they
+ * are used. Returns false if there is no memory; storage_free() releases what was allocated. */
+static bool storage_init(struct tcp *t)
 {
-    uint32_t buckets = 64;
-    while (buckets < t->config.conns_max)
+    uint32_t conns = t->config.conns_max, buckets = 64;
+    while (buckets < conns)
         buckets *= 2;
-    t->buckets = pool_alloc(buckets, sizeof(t->buckets[0]));
+    t->buckets = calloc(buckets, sizeof(t->buckets[0]));
     t->bucket_mask = buckets - 1;
+    t->conns = t->config.pool != NULL ? t->config.pool : calloc(1, tcp_pool_bytes(conns));
+    t->waits = calloc(conns / 2 + 1, sizeof(t->waits[0]));
+    t->wait_addresses = calloc(conns / 2 + 1, sizeof(t->wait_addresses[0]));
+    return t->buckets && t->conns && t->waits && t->wait_addresses &&
+           tcp_queue_init(&t->deliver, conns) && tcp_queue_init(&t->flush, conns) &&
+           tcp_copies_init(t);
+}
+
+static void storage_free(struct tcp *t)
+{
+    tcp_copies_end(t);
+    free(t->deliver.at);
+    free(t->flush.at);
+    free(t->buckets);
+    free(t->waits);
+    free(t->wait_addresses);
+    if (t->config.pool == NULL)
+        free(t->conns);
+    free(t);
 }
 
 /* Payload of a large frame. Drivers drop one for good that has more mbufs than their device takes,
@@ -69,23 +83,22 @@ struct tcp *tcp_new(struct netif *nif, const struct tcp_config *config)
     CHECK(config->conns_max > 0);
     CHECK(config->conns_max < TCP_NUMBER_WAIT);
     CHECK(config->steering);
-    struct tcp *t = pool_alloc(1, sizeof(*t));
+    struct tcp *t = calloc(1, sizeof(*t));
+    if (!t)
+        return NULL;
     t->nif = nif;
     t->config = *config;
     rng_seed(&t->rng, config->seed);
     tcp_clock(t);
     tcp_wheel_init(&t->wheel, t->now_ms);
     t->stream_ops = tcp_stream_ops;
-    t->conns =
-        config->pool != NULL ? config->pool : pool_alloc(1, tcp_pool_bytes(config->conns_max));
+    if (!storage_init(t)) {
+        storage_free(t);
+        return NULL;
+    }
     t->conn_addresses = (struct tcp_addresses *)(t->conns + config->conns_max);
-    t->waits = pool_alloc(config->conns_max / 2 + 1, sizeof(t->waits[0]));
-    t->wait_addresses = pool_alloc(config->conns_max / 2 + 1, sizeof(t->wait_addresses[0]));
-    table_init(t);
-    tcp_queue_init(&t->deliver);
-    tcp_queue_init(&t->flush);
     port_limits_init(t);
-    tcp_copies_init(t);
+    tcp_fast_paths_set(t, true);
     t->port_cursor = (uint16_t)rng_next(&t->rng);
     return t;
 }
@@ -102,15 +115,7 @@ void tcp_free(struct tcp *t)
     netif_flush(t->nif);
     CHECK(t->rx_bytes == 0);
     CHECK(t->rx_mbufs == 0);
-    tcp_copies_end(t);
-    free(t->deliver.at);
-    free(t->flush.at);
-    free(t->buckets);
-    free(t->waits);
-    free(t->wait_addresses);
-    if (t->config.pool == NULL)
-        free(t->conns);
-    free(t);
+    storage_free(t);
 }
 
 void tcp_cc_set(struct tcp *t, enum tcp_cc cc)
@@ -121,6 +126,11 @@ void tcp_cc_set(struct tcp *t, enum tcp_cc cc)
 static const struct l4_ops l4_ops_tcp = {
     .tcp_frames = tcp_usual_input,
     .tcp_input = tcp_input_segment,
+    .tcp_icmp_error = tcp_icmp_input,
+};
+
+static const struct l4_ops l4_ops_general = {
+    .tcp_input = tcp_input_general,
     .tcp_icmp_error = tcp_icmp_input,
 };
 
@@ -166,7 +176,7 @@ void tcp_deliver(struct tcp *t)
     tcp_queue_rest(&t->deliver);
 }
 
-void tcp_flush(struct tcp *t)
+static inline __attribute__((always_inline)) void flush(struct tcp *t, bool fast_paths)
 {
     tcp_clock(t);
     uint32_t waiting = tcp_queue_count(&t->flush); /* who comes back waits for the next one */
@@ -174,13 +184,36 @@ void tcp_flush(struct tcp *t)
     for (; waiting && t->stats.bytes_out < until; waiting--) {
         struct tcp_conn *c = conn_at(t, *t->flush.from++);
         c->flags &= ~(uint32_t)TCPF_IN_FLUSH;
-        if (!tcp_usual_reply(t, c) && c->state != TCP_CLOSED && !tcp_output_conn(t, c))
+        if ((fast_paths && tcp_usual_reply(t, c)) || c->state == TCP_CLOSED)
+            continue;
+        if (!(fast_paths ? tcp_output_conn(t, c) : tcp_output_general(t, c)))
             tcp_conn_flush_later(t, c);
     }
     tcp_queue_rest(&t->flush);
     tcp_conn_reap(t);
     if (likely_false(t->spare_count))
         tcp_mbufs_return(t);
+}
+
+static void flush_fast(struct tcp *t)
+{
+    flush(t, true);
+}
+
+static void flush_general(struct tcp *t)
+{
+    flush(t, false);
+}
+
+void tcp_flush(struct tcp *t)
+{
+    t->flush_run(t);
+}
+
+void tcp_fast_paths_set(struct tcp *t, bool on)
+{
+    t->nif->l4 = on ? &l4_ops_tcp : &l4_ops_general;
+    t->flush_run = on ? flush_fast : flush_general;
 }
 
 bool tcp_flush_pending(const struct tcp *t)

@@ -93,6 +93,7 @@ struct tcp {
 
     struct tcp_cursor cursors[TCP_CURSORS]; /* by number, modulo */
     struct tcp_queue deliver, flush;
+    void (*flush_run)(struct tcp *t); /* with or without the fast paths */
     uint32_t dead; /* list by key.next: killed, freed at the end of tcp_flush() */
     struct tcp_wheel wheel;
     struct tcp_pace_wheel paced;
@@ -279,6 +280,8 @@ void tcp_time_wait_expire(struct tcp *t, uint32_t max);
 
 /* tcp_input.c */
 void tcp_input_segment(void *l4, struct rte_mbuf *m, const struct l4_packet *p);
+/* The same without header prediction. */
+void tcp_input_general(void *l4, struct rte_mbuf *m, const struct l4_packet *p);
 /* Steps that other states share with LISTEN. */
 void tcp_input_synchronized(struct tcp *t, struct tcp_conn *c, struct tcp_segment *s);
 
@@ -370,6 +373,8 @@ void tcp_ooo_validate(const struct tcp_conn *c, uint32_t *bytes, uint32_t *mbufs
 /* tcp_output.c */
 /* Sends what the connection may send now. False: work is left that needs no event. */
 bool tcp_output_conn(struct tcp *t, struct tcp_conn *c);
+/* The same without the fast path for short replies. */
+bool tcp_output_general(struct tcp *t, struct tcp_conn *c);
 /* tcp_emit.c */
 /* A buffer as rte_pktmbuf_alloc() gives it; NULL: none (counted). */
 struct rte_mbuf *tcp_mbuf_new(struct tcp *t);

@@ -178,6 +178,7 @@ static void operator_step(struct fuzz_input *in)
     uint32_t how = take(in, 1);
     if (how % 4 == 0) {
         tcp_cc_set(engine, how / 4 % 3);
+        tcp_fast_paths_set(engine, how / 12 % 3 != 2);
         return;
     }
     if (how % 4 == 1) {

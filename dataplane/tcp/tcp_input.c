@@ -320,7 +320,8 @@ static uint32_t header_read(const struct rte_tcp_hdr *h, struct tcp_segment *s)
     return (uint32_t)(h->data_off >> 4) * 4;
 }
 
-static void segment_input(struct tcp *t, struct tcp_segment *s)
+static inline __attribute__((always_inline)) void
+segment_input(struct tcp *t, struct tcp_segment *s, bool predicts)
 {
     const struct rte_tcp_hdr *h = rte_pktmbuf_mtod(s->m, const struct rte_tcp_hdr *);
     uint32_t hlen = header_read(h, s);
@@ -333,12 +334,13 @@ static void segment_input(struct tcp *t, struct tcp_segment *s)
     tcp_segment_tuple(s, &tuple);
     uint32_t number = 0;
     struct tcp_key *key = tcp_table_find(t, &tuple, s->packet->flow_hash, &number);
-    if (key && !(number & TCP_NUMBER_WAIT)) {
+    if (predicts && key && !(number & TCP_NUMBER_WAIT)) {
         struct tcp_conn *c = conn_at(t, number);
         if (fast_path(t, c, h, s, hlen, UNUSUAL | TCPF_ECN) ||
             ((c->flags & TCPF_ECN) && fast_path_ecn(t, c, h, s, hlen)))
             return;
     }
+    t->stats.slow_path_in++;
     if (addresses_bad(s)) { /* no connection has such */
         t->stats.header_bad++;
         return;
@@ -349,9 +351,9 @@ static void segment_input(struct tcp *t, struct tcp_segment *s)
     segment_dispatch(t, key, number, s);
 }
 
-void tcp_input_segment(void *l4, struct rte_mbuf *m, const struct l4_packet *p)
+static inline __attribute__((always_inline)) void
+packet_input(struct tcp *t, struct rte_mbuf *m, const struct l4_packet *p, bool predicts)
 {
-    struct tcp *t = l4;
     tcp_clock(t);
     t->stats.segments_in++;
     struct tcp_segment s;
@@ -362,7 +364,17 @@ void tcp_input_segment(void *l4, struct rte_mbuf *m, const struct l4_packet *p)
     else if (m->data_len < HEADER_LEN)
         t->stats.header_bad++;
     else
-        segment_input(t, &s);
+        segment_input(t, &s, predicts);
     if (s.m)
         rte_pktmbuf_free(s.m);
+}
+
+void tcp_input_segment(void *l4, struct rte_mbuf *m, const struct l4_packet *p)
+{
+    packet_input(l4, m, p, true);
+}
+
+void tcp_input_general(void *l4, struct rte_mbuf *m, const struct l4_packet *p)
+{
+    packet_input(l4, m, p, false);
 }

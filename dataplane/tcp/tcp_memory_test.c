@@ -214,6 +214,56 @@ static void test_row52_our_sequence_numbers_wrap(void **state)
     assert_true(tcp_test_conn()->snd_una < 0x80000000);
 }
 
+/* --- failed allocations --- */
+
+static int callocs_left = -1; /* until all fail; negative: none does */
+
+void *__real_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+void *__wrap_calloc(size_t count, size_t size)
+{
+    if (callocs_left == 0)
+        return NULL;
+    callocs_left -= callocs_left > 0;
+    return __real_calloc(count, size);
+}
+
+/* A burst puts every connection into the delivery and flush queues. */
+static void test_a_burst_needs_no_memory_to_be_queued(void **state)
+{
+    const uint32_t conns = 1000;
+    T.config.conns_max = conns;
+    tcp_test_start(0);
+    assert_true(tcp_listen(T.tcp, 7000, idle_accept, NULL));
+    for (uint32_t i = 0; i < conns; i++)
+        connect_one(i);
+    tcp_test_round();
+    ended = 0;
+    callocs_left = 0;
+    for (uint32_t number = 1; number <= conns; number++) {
+        tcp_conn_flush_later(T.tcp, conn_at(T.tcp, number));
+        tcp_conn_kill(T.tcp, conn_at(T.tcp, number), STREAM_END_RESET);
+    }
+    callocs_left = -1;
+    tcp_test_round();
+    test_port_drop_sent(&T.net.port);
+    assert_int_equal(ended, conns);
+}
+
+static void test_an_engine_without_memory_is_refused(void **state)
+{
+    struct tcp *second = NULL;
+    int attempts = 0;
+    tcp_test_start(0);
+    while (second == NULL) {
+        callocs_left = attempts++;
+        second = tcp_new(T.net.nif, &T.config);
+        callocs_left = -1;
+    }
+    assert_true(attempts > 1);
+    tcp_free(second);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -221,6 +271,8 @@ int main(void)
         TCP_TEST(test_100000_requests_wait),
         TCP_TEST(test_pool_of_copies_comes_last),
         TCP_TEST(test_row52_our_sequence_numbers_wrap),
+        TCP_TEST(test_a_burst_needs_no_memory_to_be_queued),
+        TCP_TEST(test_an_engine_without_memory_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -414,8 +414,9 @@ static bool output_paced(struct tcp *t, struct tcp_conn *c, const struct quota *
 }
 
 /* On its own, so that the usual case does not pay for its registers. */
-static hot_apart bool output_all(struct tcp *t, struct tcp_conn *c)
+hot_apart bool tcp_output_general(struct tcp *t, struct tcp_conn *c)
 {
+    t->stats.slow_path_out++;
     if (c->state <= TCP_SYN_RECEIVED)
         return output_syn(t, c);
     struct quota q = {.bytes = t->flush_bytes_max < TCP_FLUSH_BYTES_MAX ? t->flush_bytes_max
@@ -447,5 +448,5 @@ static hot_apart bool output_all(struct tcp *t, struct tcp_conn *c)
 
 bool tcp_output_conn(struct tcp *t, struct tcp_conn *c)
 {
-    return likely_true(output_reply(t, c)) || output_all(t, c);
+    return likely_true(output_reply(t, c)) || tcp_output_general(t, c);
 }

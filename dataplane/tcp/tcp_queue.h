@@ -1,11 +1,11 @@
 /* Connections that wait for their turn, by number, first in, first out: in a list beside them, so
  * that those that wait for nothing need no room for it. Each stands in it once at most, which a
- * flag of the connection says. Grows, and never shrinks. Owner: one lcore. */
+ * flag of the connection says. It has room for all of them from the start, so that queueing cannot
+ * fail. Owner: one lcore. */
 #pragma once
+#include <stdbool.h>
 #include <stdint.h>
 #include "check.h"
-
-#define TCP_QUEUE_FIRST 64u
 
 struct tcp_queue {
     uint32_t *from, *to; /* those that wait */
@@ -13,8 +13,9 @@ struct tcp_queue {
     uint32_t *at;        /* the memory */
 };
 
-void tcp_queue_init(struct tcp_queue *q);
-/* Room at the end: where others have left, or in more memory. */
+/* Returns false if there is no memory. */
+bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max);
+/* Moves the waiting connections to the front of the memory. */
 void tcp_queue_make_room(struct tcp_queue *q);
 
 static inline uint32_t tcp_queue_count(const struct tcp_queue *q)

@@ -1,4 +1,5 @@
 #include "tcp_test.h"
+#include <stdlib.h>
 #include <string.h>
 
 struct tcp_test T;
@@ -110,6 +111,7 @@ void tcp_test_start(uint32_t caps)
     T.config.steering = &T.net.steering;
     T.tcp = tcp_new(T.net.nif, &T.config);
     T.net.nif->l4_arg = T.tcp;
+    tcp_fast_paths_set(T.tcp, getenv(TEST_NO_FAST_PATHS) == NULL);
     test_net_resolve(&T.net, &T.peer.addr, test_mac_peer);
     assert_true(tcp_listen(T.tcp, T.port, user_accept, NULL));
 }

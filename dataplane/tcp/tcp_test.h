@@ -83,6 +83,9 @@ struct tcp_test {
 
 extern struct tcp_test T;
 
+/* Set in the environment, this turns the fast paths of every engine in a test off. */
+#define TEST_NO_FAST_PATHS "SLOTWIRE_TEST_NO_FAST_PATHS"
+
 /* Defaults, changed by the test before tcp_test_start(): conns_max 64, backlog 16, no keepalive,
  * NewReno; peer with MSS 1460 and nothing else. caps: enum port_caps. */
 void tcp_test_defaults(void);

@@ -311,6 +311,31 @@ static void test_after_a_reply(void **state)
     assert_int_equal(T.user.why, STREAM_END_TIMEOUT);
 }
 
+/* --- fast-paths no --- */
+
+/* One connection across both changes. Without verified checksums a segment misses tcp_usual.c and
+ * meets header prediction; a reply after a change of neighbours meets tcp_output.c's fast path. */
+static void test_fast_paths_can_be_turned_off(void **state)
+{
+    answer_once();
+    for (uint32_t i = 0; i < 6; i++) {
+        bool fast = i / 2 != 1, usual = i % 2 == 0;
+        uint64_t in = STAT(slow_path_in), out = STAT(slow_path_out);
+        tcp_fast_paths_set(T.tcp, fast);
+        tcp_test_conn()->path.generation -= !usual;
+        WRITE("+PONG");
+        EXPECT(.seq = 6 + 5 * i, .ack = 9 + 4 * i, .data = "+PONG");
+        assert_int_equal(STAT(slow_path_out) - out, !fast);
+        struct rte_mbuf *m = request(9 + 4 * i, 11 + 5 * i, "PING");
+        if (!usual)
+            m->ol_flags &= ~RTE_MBUF_F_RX_L4_CKSUM_MASK;
+        netif_input(T.net.nif, &m, 1);
+        tcp_deliver(T.tcp);
+        assert_int_equal(T.user.received_len, 12 + 4 * i);
+        assert_int_equal(STAT(slow_path_in) - in, !fast);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +351,7 @@ int main(void)
         TCP_TEST(test_what_is_unusual_about_a_reply),
         TCP_TEST(test_a_reply_above_a_buffer_is_left),
         TCP_TEST(test_after_a_reply),
+        TCP_TEST(test_fast_paths_can_be_turned_off),
     };
     setenv(TEST_PORT_SUMS, "1", 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
