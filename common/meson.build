@@ -72,11 +72,15 @@ if cmocka.found()
 endif
 
 if cmocka.found()
-  foreach name : ['tls_stream', 'tls_bad_input', 'tls_seal']
+  foreach name : ['tls_stream', 'tls_bad_input', 'tls_seal', 'tls_peers']
     test('common/' + name,
-      executable(name + '_test', 'tls' / name + '_test.c', link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, cmocka]),
+      executable(name + '_test', 'tls' / name + '_test.c', link_with: [test_tls_lib, test_stream_lib, test_folder_lib], dependencies: [common_dep, cmocka]),
       suite: ['unit', 'race-tsan'], timeout: 120)
   endforeach
+  test('common/tls_memory',
+    executable('tls_memory_test', 'tls/tls_memory_test.c', link_with: [test_tls_lib, test_stream_lib],
+      link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup', dependencies: [common_dep, cmocka]),
+    suite: 'unit', timeout: 120)
   test('common/tls_sealed',
     executable('tls_sealed_test', 'tls/tls_sealed_test.c', 'tls/test_seal.c', link_with: [test_tls_lib, test_stream_lib],
       dependencies: [common_dep, cmocka]),

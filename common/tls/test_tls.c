@@ -199,12 +199,16 @@ void test_tls_say(struct test_tls *t, const void *data, size_t len)
 
 /* ---- life ---- */
 
+const struct config *test_tls_config;
+
 void test_tls_begin(struct test_tls *t, uint64_t seed, bool server, SSL_CTX *ours, SSL_CTX *peers)
 {
     *t = (struct test_tls){.now_us = 1000000, .piece_max = 20000};
     rng_seed(&t->rng, seed);
     CHECK(mailbox_init(&t->home));
-    t->tls = tls_new(&(struct tls_options){.home = &t->home, .now_us = &t->now_us});
+    t->tls = tls_new(&(struct tls_options){.home = &t->home,
+                                           .now_us = &t->now_us,
+                                           .config = test_tls_config ? &test_tls_config : NULL});
     t->below = test_stream_new("10.0.0.9:4711");
     if (server)
         tls_server_prepare(ours);

@@ -36,6 +36,9 @@ struct test_tls {
     bool peer_ready, peer_eof, peer_failed;
 };
 
+/* The configuration of the streams that begin from now on; NULL: the defaults. */
+extern const struct config *test_tls_config;
+
 /* server: ours is one. The references of the contexts are taken. */
 void test_tls_begin(struct test_tls *t, uint64_t seed, bool server, SSL_CTX *ours, SSL_CTX *peers);
 void test_tls_end(struct test_tls *t);

@@ -316,6 +316,43 @@ static void test_key_updates_are_bounded(void **state)
     expect_end(&t, METRIC_tls_records_refused, before);
 }
 
+static void peer_updates_keys(struct test_tls *t)
+{
+    assert_int_equal(SSL_key_update(t->peer, SSL_KEY_UPDATE_NOT_REQUESTED), 1);
+    assert_int_equal(SSL_do_handshake(t->peer), 1);
+    while (BIO_ctrl_pending(t->peer_out) > 0 && !t->ended)
+        test_tls_step(t);
+}
+
+/* With the node's own record layer and with OpenSSL's. A flood still ends the connection. */
+static void test_a_subscriber_may_send_only_key_updates(void **state)
+{
+    static const char *const suites[] = {"TLS_AES_128_GCM_SHA256", "TLS_CHACHA20_POLY1305_SHA256"};
+    for (size_t suite = 0; suite < count_of(suites); suite++) {
+        struct test_tls t;
+        uint64_t before = metric_sum(METRIC_tls_records_refused);
+        SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, TLS1_3_VERSION);
+        assert_int_equal(SSL_CTX_set_ciphersuites(ours, suites[suite]), 1);
+        test_tls_begin(&t, 1, true, ours, test_client_context(NULL, TLS1_3_VERSION));
+        t.tls->key_records = 1; /* each message asks for new keys */
+        for (size_t i = 1; i <= 3 * TLS_QUIET_MAX; i++) {
+            assert_false(t.ended);
+            test_tls_say(&t, "m", 1);
+            assert_true(test_tls_until_bytes(&t, &t.peer_got.len, i));
+            peer_updates_keys(&t);
+        }
+        for (int i = 0; i < 3 * TLS_QUIET_MAX; i++) { /* an idle one that renews keys by a timer */
+            t.now_us += 2000000;
+            peer_updates_keys(&t);
+            assert_false(t.ended);
+        }
+        assert_int_equal(metric_sum(METRIC_tls_records_refused), before);
+        for (int i = 0; i < TLS_QUIET_MAX; i++)
+            peer_updates_keys(&t);
+        expect_end(&t, METRIC_tls_records_refused, before);
+    }
+}
+
 static void kick_takes_all(struct stream *below)
 {
     outbuf_clear(&below->out);
@@ -462,6 +499,7 @@ int main(void)
         cmocka_unit_test(test_a_peer_that_gives_up_has_not_ended),
         cmocka_unit_test(test_a_truncated_record_is_none),
         cmocka_unit_test(test_key_updates_are_bounded),
+        cmocka_unit_test(test_a_subscriber_may_send_only_key_updates),
         cmocka_unit_test(test_answers_that_are_taken_do_not_count),
         cmocka_unit_test(test_renegotiation_is_refused),
         cmocka_unit_test(test_small_records_may_be_asked_for),

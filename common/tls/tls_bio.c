@@ -83,22 +83,26 @@ static long on_ctrl(BIO *bio, int what, long number, void *arg)
     return what == BIO_CTRL_FLUSH;
 }
 
-static BIO_METHOD *method;
-
-static void method_make(void)
+/* Returns NULL if there is no memory; the next call tries again. */
+static const BIO_METHOD *method_get(void)
 {
-    method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "stream");
-    CHECK(method);
-    BIO_meth_set_read_ex(method, on_read);
-    BIO_meth_set_write_ex(method, on_write);
-    BIO_meth_set_ctrl(method, on_ctrl);
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static BIO_METHOD *method;
+    pthread_mutex_lock(&lock);
+    if (!method && (method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream")) != NULL) {
+        BIO_meth_set_read_ex(method, on_read);
+        BIO_meth_set_write_ex(method, on_write);
+        BIO_meth_set_ctrl(method, on_ctrl);
+    }
+    const BIO_METHOD *made = method;
+    pthread_mutex_unlock(&lock);
+    return made;
 }
 
 bool tls_bio_attach(struct tls_stream *s)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, method_make);
-    BIO *bio = BIO_new(method);
+    const BIO_METHOD *method = method_get();
+    BIO *bio = method ? BIO_new(method) : NULL;
     if (!bio)
         return false;
     BIO_set_data(bio, s);

@@ -114,7 +114,11 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct config *confi
     if (!protocols_parse(config->tls_protocols, &off, err))
         return NULL;
     SSL_CTX *ctx = SSL_CTX_new(method);
-    CHECK(ctx);
+    if (ctx == NULL) {
+        snprintf(err, CONFIG_ERROR_SIZE, "OpenSSL cannot create a context: out of memory");
+        ERR_clear_error();
+        return NULL;
+    }
     SSL_CTX_set_options(ctx, off | SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set1_cert_store(ctx, authorities);
@@ -134,6 +138,7 @@ static void sessions_set(SSL_CTX *ctx, const struct config *config)
     SSL_CTX_set_num_tickets(ctx, config->tls_session_caching ? 1 : 0);
     if (!config->tls_session_caching) {
         SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+        SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET); /* TLS 1.2 ignores the number of tickets */
         return;
     }
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_SERVER);

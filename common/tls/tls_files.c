@@ -8,7 +8,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "check.h"
 #include "log.h"
 
 static bool __attribute__((format(printf, 2, 3)))
@@ -111,7 +110,40 @@ void tls_identity_warn(const SSL_CTX *ctx, const char *directive)
         log_warning("The certificate of %s is not valid yet: others will refuse it", directive);
 }
 
-/* ---- the rest ---- */
+/* ---- CAs and their revocation lists ---- */
+
+/* OpenSSL demands a current CRL for every certificate of a chain. Here CRLs are optional, CA by CA,
+ * and an outdated one still revokes what it lists without locking out every other peer. */
+static int verify_with_optional_crls(int ok, X509_STORE_CTX *chain)
+{
+    if (ok)
+        return ok;
+    switch (X509_STORE_CTX_get_error(chain)) {
+    case X509_V_ERR_UNABLE_TO_GET_CRL:
+    case X509_V_ERR_DIFFERENT_CRL_SCOPE:
+    case X509_V_ERR_CRL_HAS_EXPIRED:
+    case X509_V_ERR_CRL_NOT_YET_VALID:
+        X509_STORE_CTX_set_error(chain, X509_V_OK);
+        return 1;
+    default:
+        return 0;
+    }
+}
+
+static void expired_crls_warn(X509_STORE *store)
+{
+    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+    for (int i = 0; i < sk_X509_OBJECT_num(objects); i++) {
+        const X509_CRL *crl = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
+        const ASN1_TIME *next_update = crl ? X509_CRL_get0_nextUpdate(crl) : NULL;
+        char issuer[128];
+        if (next_update && X509_cmp_current_time(next_update) < 0 &&
+            X509_NAME_oneline(X509_CRL_get_issuer(crl), issuer, sizeof(issuer)))
+            log_warning("The CRL of %s in tls-ca-cert-file has expired. It still applies, but "
+                        "may lack recent revocations: replace it",
+                        issuer);
+    }
+}
 
 X509_STORE *tls_authorities_load(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
@@ -121,16 +153,25 @@ X509_STORE *tls_authorities_load(const struct config *config, char err[CONFIG_ER
     if (folder[0] && !file_is_there("tls-ca-cert-dir", folder, true, err))
         return NULL;
     X509_STORE *store = X509_STORE_new();
-    CHECK(store);
+    if (store == NULL) {
+        refuse(err, "OpenSSL cannot create a certificate store: out of memory");
+        return NULL;
+    }
+    X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+    X509_STORE_set_verify_cb(store, verify_with_optional_crls);
     if (file[0] && X509_STORE_load_file(store, file) != 1)
         refuse(err, "tls-ca-cert-file '%.128s' holds no certificate in PEM format", file);
     else if (folder[0] && X509_STORE_load_path(store, folder) != 1)
         refuse(err, "tls-ca-cert-dir '%.128s' cannot be used", folder);
-    else
+    else {
+        expired_crls_warn(store);
         return store;
+    }
     X509_STORE_free(store);
     return NULL;
 }
+
+/* ---- DH parameters ---- */
 
 bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SIZE])
 {

@@ -21,12 +21,13 @@ static bool is_address(const char *host)
 struct tls_handshake *tls_handshake_new(SSL_CTX *ctx, const char *host)
 {
     struct tls_handshake *h = calloc(1, sizeof(*h));
-    CHECK(h);
+    if (!h)
+        return NULL;
     h->ctx = ctx;
-    outbuf_init(&h->out);
-    if (host && !is_address(host)) {
-        h->host = strdup(host);
-        CHECK(h->host);
+    h->out = (struct outbuf){.may_fail = true};
+    if (host && !is_address(host) && !(h->host = strdup(host))) {
+        free(h);
+        return NULL;
     }
     return h;
 }
@@ -41,6 +42,7 @@ void tls_handshake_free(struct tls_stream *s)
     outbuf_clear(&h->out);
     free(h->host);
     free(h->in);
+    free(h->sent.last);
     OPENSSL_cleanse(&h->secrets, sizeof(h->secrets));
     free(h);
 }
@@ -76,7 +78,7 @@ static bool ssl_make(struct tls_stream *s)
 static void failure_text(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
-    long verified = s->ssl ? SSL_get_verify_result(s->ssl) : X509_V_OK;
+    long verified = SSL_get_verify_result(s->ssl);
     tls_error_text(h->why, sizeof(h->why));
     if (verified != X509_V_OK) {
         size_t len = strlen(h->why);
@@ -88,7 +90,8 @@ static void failure_text(struct tls_stream *s)
 static void on_secret(const SSL *ssl, const char *line)
 {
     struct tls_stream *s = BIO_get_data(SSL_get_rbio(ssl));
-    if (s->handshake) /* else these are new keys of a connection that keeps its SSL object */
+    /* After the handshake these are new keys of a connection that keeps its SSL object. */
+    if (s->handshake && s->handshake->may_seal)
         tls_secrets_take(&s->handshake->secrets, line);
 }
 
@@ -97,27 +100,42 @@ void tls_server_prepare(SSL_CTX *ctx)
     SSL_CTX_set_keylog_callback(ctx, on_secret);
 }
 
-/* Of a step. */
-static uint32_t records_count(const struct outbuf *out)
+/* Counts the records that a step has written and keeps a copy of the last one. Returns false if
+ * there is no memory for it, or if the output does not end with a whole record. */
+static bool sent_note(struct tls_sent *sent, const struct outbuf *out, bool had_keys)
 {
-    uint32_t count = 0;
     uint8_t header[TLS_HEADER_BYTES];
     struct outbuf_cursor at;
-    for (size_t begin = 0; begin + sizeof(header) <= out->len; count++) {
-        outbuf_seek(out, &at, begin);
+    size_t end = 0, len = 0;
+    while (end + sizeof(header) <= out->len) {
+        outbuf_seek(out, &at, end);
         outbuf_copy(out, &at, header, sizeof(header));
-        begin += sizeof(header) + (size_t)(header[3] << 8 | header[4]);
+        len = sizeof(header) + (size_t)(header[3] << 8 | header[4]);
+        end += len;
+        sent->all++;
+        sent->with_own_keys += had_keys;
     }
-    return count;
+    if (end != out->len)
+        return false;
+    if (len == 0)
+        return true;
+    free(sent->last);
+    sent->last = malloc(len);
+    sent->last_len = len;
+    if (!sent->last)
+        return false;
+    outbuf_seek(out, &at, end - len);
+    outbuf_copy(out, &at, sent->last, len);
+    return true;
 }
 
 /* The handshake is over. An SSL object that ends without having said goodbye would take its session
  * along. */
 static void seal(struct tls_stream *s)
 {
-    struct tls_secrets *secrets = &s->handshake->secrets;
-    s->seal = s->is_server ? tls_seal_new(s->ssl, secrets, s->handshake->sent) : NULL;
-    OPENSSL_cleanse(secrets, sizeof(*secrets));
+    struct tls_handshake *h = s->handshake;
+    s->seal = h->may_seal ? tls_seal_new(s->ssl, &h->secrets, &h->sent) : NULL;
+    OPENSSL_cleanse(&h->secrets, sizeof(h->secrets));
     if (!s->seal)
         return;
     SSL_set_shutdown(s->ssl, SSL_SENT_SHUTDOWN);
@@ -130,21 +148,25 @@ static void step(struct tls_stream *s)
     struct tls_handshake *h = s->handshake;
     bool has_keys = h->secrets.own_len > 0;
     ERR_clear_error();
-    int done = s->ssl || ssl_make(s) ? SSL_do_handshake(s->ssl) : 0;
+    if (!s->ssl && !ssl_make(s)) {
+        h->step = STEP_FAILED;
+        snprintf(h->why, sizeof(h->why), "out of memory");
+        ERR_clear_error();
+        return;
+    }
+    int done = SSL_do_handshake(s->ssl);
     if (done == 1) {
         h->step = STEP_DONE;
-    } else if (s->ssl && SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ) {
+    } else if (SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ) {
         h->step = STEP_MORE;
     } else {
         h->step = STEP_FAILED;
         failure_text(s);
     }
-    if (s->ssl) {
-        SSL_CTX_free(h->ctx); /* the SSL object has one of its own */
-        h->ctx = NULL;
-    }
-    if (has_keys)
-        h->sent += records_count(&h->out);
+    SSL_CTX_free(h->ctx); /* the SSL object has one of its own */
+    h->ctx = NULL;
+    if (h->may_seal)
+        h->may_seal = sent_note(&h->sent, &h->out, has_keys);
     if (done == 1)
         seal(s);
     ERR_clear_error();
@@ -213,7 +235,9 @@ static void step_back(struct mail *mail, void *receiver)
     outbuf_splice(&s->below->out, &h->out);
     s->wrote = false;
     s->below->ops->kick(s->below);
-    if (h->step == STEP_DONE)
+    if (s->below->out.failed)
+        fail(s, "out of memory");
+    else if (h->step == STEP_DONE)
         tls_opened(s);
     else if (h->step == STEP_MORE)
         answered(s);
@@ -222,7 +246,8 @@ static void step_back(struct mail *mail, void *receiver)
     tls_leave(s);
 }
 
-static void collect(struct tls_handshake *h, struct slice piece)
+/* Returns false if there is no memory. */
+static bool collect(struct tls_handshake *h, struct slice piece)
 {
     if (h->in_at > 0) {
         h->in_len -= h->in_at;
@@ -231,12 +256,16 @@ static void collect(struct tls_handshake *h, struct slice piece)
         h->in_at = 0;
     }
     if (h->in_len + piece.len > h->in_size) {
-        h->in_size = (h->in_len + piece.len) * 2;
-        h->in = realloc(h->in, h->in_size);
-        CHECK(h->in);
+        size_t size = (h->in_len + piece.len) * 2;
+        uint8_t *in = realloc(h->in, size);
+        if (!in)
+            return false;
+        h->in = in;
+        h->in_size = size;
     }
     memcpy(h->in + h->in_len, piece.data, piece.len);
     h->in_len += piece.len;
+    return true;
 }
 
 /* Somebody who speaks RESP, or HTTP, to this port. */
@@ -293,7 +322,10 @@ void tls_handshake_go_on(struct tls_stream *s)
     /* Behind the handshake there may be any amount of data. */
     while (h->in_len - h->in_at < TLS_HELLO_BYTES &&
            (piece = s->below->ops->peek(s->below)).len > 0) {
-        collect(h, piece);
+        if (!collect(h, piece)) {
+            fail(s, "out of memory");
+            return;
+        }
         s->below->ops->consume(s->below, piece.len);
     }
     if ((h->steps == 0 && !first_bytes_check(s)) || !records_measure(s))

@@ -33,7 +33,8 @@ struct tls_handshake {
     size_t in_whole;   /* where the records end that are there in full */
     struct outbuf out; /* for the peer, of one step */
     struct tls_secrets secrets;
-    uint32_t sent; /* records since the secret of ours is known */
+    bool may_seal;        /* the SSL object may be replaced by struct tls_seal */
+    struct tls_sent sent; /* with may_seal */
     uint32_t steps;
     enum { STEP_MORE, STEP_DONE, STEP_FAILED } step;
     char why[160];
@@ -68,11 +69,12 @@ struct tls_stream {
     bool wrote;       /* for the peer, below has not been told */
     bool owes_update; /* with seal: new keys of ours, before the next data */
     uint32_t records; /* both ways, since keys were renewed for their number */
+    uint32_t quiet_s; /* when the last record without data arrived */
 
     uint8_t state;   /* enum tls_state */
     uint8_t why;     /* with TLS_FAILED: enum stream_end */
     uint8_t busy;    /* calls of ours that still need it */
-    uint8_t quiet;   /* records without data in a row */
+    uint8_t quiet;   /* records without data in a row, see TLS_QUIET_MAX */
     uint8_t answers; /* of ours to such, since the peer has last taken something */
     bool is_server, in_flush, mail_out;
     bool hurries; /* tls_hurry() */
@@ -119,6 +121,8 @@ void tls_state_set(struct tls_stream *s, enum tls_state state);
 void tls_fail(struct tls_stream *s, enum stream_end why);
 /* The same for what the peer has done, with a line in the log. what: "handshake", "connection". */
 void tls_fail_because(struct tls_stream *s, const char *what, const char *why);
+/* Ends an open connection because an allocation failed. Returns false. */
+bool tls_fail_for_memory(struct tls_stream *s);
 /* The peer sends no more. */
 void tls_tell_later(struct tls_stream *s);
 /* The handshake is over. */
@@ -130,6 +134,7 @@ void tls_enter(struct tls_stream *s);
 void tls_leave(struct tls_stream *s);
 
 /* ---- tls_handshake.c ---- */
+/* Returns NULL if there is no memory; the reference to ctx is not taken then. */
 struct tls_handshake *tls_handshake_new(SSL_CTX *ctx, const char *host);
 void tls_handshake_free(struct tls_stream *s);
 /* The same, if nothing is left that came with it. */
@@ -153,7 +158,7 @@ static inline bool tls_record_begun(const struct tls_stream *s)
 /* Whether there is something decrypted; else decrypts the next record. */
 bool tls_receive(struct tls_stream *s);
 void tls_plain_drop(struct tls_stream *s);
-struct tls_plain *tls_plain_take(struct tls *t);
+struct tls_plain *tls_plain_take(struct tls *t); /* NULL: out of memory */
 void tls_plain_give_back(struct tls *t, struct tls_plain *plain);
 /* After a record without data. False: there were too many, and it has ended. */
 bool tls_quiet_is_fine(struct tls_stream *s);
@@ -165,8 +170,9 @@ void tls_error_text(char *text, size_t size);
 /* The next record with data, to s->plain. False: there is none yet, or it has ended. */
 bool tls_sealed_receive(struct tls_stream *s);
 #define TLS_SEALED_DATA_MAX (OUTBUF_EXACT_MAX - TLS_SEAL_BYTES)
-void tls_sealed_send(struct tls_stream *s, const uint8_t *data, size_t len);
+/* Both return false if there is no memory for the record or new keys: the connection must end. */
+bool tls_sealed_send(struct tls_stream *s, const uint8_t *data, size_t len);
 /* New keys for both ways: ours at once, the peer's when it has heard of it. */
-void tls_sealed_renew(struct tls_stream *s);
+bool tls_sealed_renew(struct tls_stream *s);
 /* The last record. */
 void tls_sealed_goodbye(struct tls_stream *s);

@@ -22,9 +22,7 @@ struct tls_plain *tls_plain_take(struct tls *t)
         t->spare_count--;
         return plain;
     }
-    plain = malloc(sizeof(*plain));
-    CHECK(plain);
-    return plain;
+    return malloc(sizeof(*plain));
 }
 
 void tls_plain_give_back(struct tls *t, struct tls_plain *plain)
@@ -49,6 +47,10 @@ void tls_plain_drop(struct tls_stream *s)
  * waited for it. */
 bool tls_quiet_is_fine(struct tls_stream *s)
 {
+    uint32_t now_s = (uint32_t)(tls_now_us(s->tls) / 1000000);
+    if (now_s - s->quiet_s > 1)
+        s->quiet = 0;
+    s->quiet_s = now_s;
     s->quiet++;
     if (s->wrote) {
         s->wrote = false;
@@ -114,6 +116,8 @@ bool tls_receive(struct tls_stream *s)
         return false;
     }
     struct tls_plain *plain = tls_plain_take(s->tls);
+    if (likely_false(!plain))
+        return tls_fail_for_memory(s);
     size_t len = 0;
     do {
         s->record_over = false;
@@ -161,13 +165,14 @@ void tls_flush_later(struct tls_stream *s)
 }
 
 /* TLS 1.2 has no way to do it. */
-static void keys_renew(struct tls_stream *s)
+static bool keys_renew(struct tls_stream *s)
 {
     s->records = 0;
     if (s->seal)
-        tls_sealed_renew(s);
-    else if (SSL_key_update(s->ssl, SSL_KEY_UPDATE_REQUESTED) != 1 || SSL_do_handshake(s->ssl) != 1)
+        return tls_sealed_renew(s);
+    if (SSL_key_update(s->ssl, SSL_KEY_UPDATE_REQUESTED) != 1 || SSL_do_handshake(s->ssl) != 1)
         ERR_clear_error();
+    return true;
 }
 
 /* One record. Replies that lie in several pieces are gathered; a large value is read where it is.
@@ -184,16 +189,17 @@ static bool record_send(struct tls_stream *s, size_t len)
         data = s->tls->gathered;
     }
     if (likely_true(s->seal != NULL)) {
-        tls_sealed_send(s, data, len);
+        if (likely_false(!tls_sealed_send(s, data, len)))
+            return false;
     } else {
         size_t put;
-        if (!SSL_write_ex(s->ssl, data, len, &put))
+        if (!SSL_write_ex(s->ssl, data, len, &put) || s->below->out.failed)
             return false;
         CHECK(put == len);
     }
     outbuf_drop(out, len);
     if (likely_false(++s->records >= s->tls->key_records))
-        keys_renew(s);
+        return keys_renew(s);
     return true;
 }
 
@@ -206,6 +212,10 @@ static size_t send_some(struct tls_stream *s)
            s->below->out.len < TLS_UNDER_WAY_BYTES) {
         size_t len = out->len < max ? out->len : max;
         if (likely_false(!record_send(s, len))) {
+            if (s->seal || s->below->out.failed) {
+                tls_fail_for_memory(s);
+                return sent;
+            }
             /* Half a message of the handshake's kind is here, a ticket say; the rest comes first.
              */
             if (SSL_want_read(s->ssl))
@@ -218,6 +228,7 @@ static size_t send_some(struct tls_stream *s)
         sent += len + TLS_RECORD_COST;
     }
     if (sent > 0) {
+        s->quiet = 0; /* a subscriber may never send anything but key updates */
         s->wrote = false;
         s->below->ops->kick(s->below);
     }

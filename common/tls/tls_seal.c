@@ -3,9 +3,11 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 #include <openssl/ssl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "log.h"
 
 #define TAG_BYTES 16
 #define IV_BYTES 12
@@ -43,8 +45,9 @@ void tls_secrets_take(struct tls_secrets *s, const char *line)
     s->own_len = own ? own : s->own_len;
 }
 
-/* HKDF-Expand-Label (RFC 8446, 7.1) for no more than a digest's length. */
-static void expand(const struct tls_seal *s, const uint8_t *secret, const char *label, uint8_t *to,
+/* HKDF-Expand-Label (RFC 8446, 7.1) for no more than a digest's length. Returns false if
+ * OpenSSL has no memory. */
+static bool expand(const struct tls_seal *s, const uint8_t *secret, const char *label, uint8_t *to,
                    size_t len)
 {
     static const char prefix[] = "tls13 ";
@@ -57,38 +60,39 @@ static void expand(const struct tls_seal *s, const uint8_t *secret, const char *
     memcpy(info + 3 + strlen(prefix), label, strlen(label));
     info[at++] = 0; /* no context */
     info[at++] = 1; /* the first block */
-    CHECK(HMAC(s->digest, secret, EVP_MD_get_size(s->digest), info, at, out, NULL));
+    if (!HMAC(s->digest, secret, EVP_MD_get_size(s->digest), info, at, out, NULL))
+        return false;
     memcpy(to, out, len);
     OPENSSL_cleanse(out, sizeof(out));
+    return true;
 }
 
-static void way_key(struct tls_seal *s, struct way *w, int encrypts)
+static bool way_key(struct tls_seal *s, struct way *w, int encrypts)
 {
     uint8_t key[32];
-    expand(s, w->secret, "key", key, (size_t)EVP_CIPHER_get_key_length(s->cipher));
-    expand(s, w->secret, "iv", w->iv, IV_BYTES);
-    CHECK(EVP_CipherInit_ex(w->cipher, NULL, NULL, key, NULL, encrypts) == 1);
+    bool done = expand(s, w->secret, "key", key, (size_t)EVP_CIPHER_get_key_length(s->cipher)) &&
+                expand(s, w->secret, "iv", w->iv, IV_BYTES) &&
+                EVP_CipherInit_ex(w->cipher, NULL, NULL, key, NULL, encrypts) == 1;
     OPENSSL_cleanse(key, sizeof(key));
-    w->number = 0;
+    if (done) /* the old key must never see a number twice */
+        w->number = 0;
+    return done;
 }
 
-static void way_next(struct tls_seal *s, struct way *w, int encrypts)
+static bool way_next(struct tls_seal *s, struct way *w, int encrypts)
 {
-    uint8_t next[TLS_SECRET_MAX];
-    expand(s, w->secret, "traffic upd", next, (size_t)EVP_MD_get_size(s->digest));
-    memcpy(w->secret, next, sizeof(next));
-    OPENSSL_cleanse(next, sizeof(next));
-    way_key(s, w, encrypts);
+    return expand(s, w->secret, "traffic upd", w->secret, (size_t)EVP_MD_get_size(s->digest)) &&
+           way_key(s, w, encrypts);
 }
 
-void tls_seal_next_peer(struct tls_seal *s)
+bool tls_seal_next_peer(struct tls_seal *s)
 {
-    way_next(s, &s->peer, 0);
+    return way_next(s, &s->peer, 0);
 }
 
-void tls_seal_next_own(struct tls_seal *s)
+bool tls_seal_next_own(struct tls_seal *s)
 {
-    way_next(s, &s->own, 1);
+    return way_next(s, &s->own, 1);
 }
 
 /* ---- life ---- */
@@ -97,10 +101,8 @@ static bool way_begin(struct tls_seal *s, struct way *w, const uint8_t *secret, 
 {
     memcpy(w->secret, secret, TLS_SECRET_MAX);
     w->cipher = EVP_CIPHER_CTX_new();
-    if (!w->cipher || EVP_CipherInit_ex(w->cipher, s->cipher, NULL, NULL, NULL, encrypts) != 1)
-        return false;
-    way_key(s, w, encrypts);
-    return true;
+    return w->cipher && EVP_CipherInit_ex(w->cipher, s->cipher, NULL, NULL, NULL, encrypts) == 1 &&
+           way_key(s, w, encrypts);
 }
 
 /* Whether it is agreed on: sets cipher and digest. */
@@ -125,18 +127,55 @@ static bool suits(struct tls_seal *s, const SSL *ssl, const struct tls_secrets *
     return secrets->peer_len == EVP_MD_get_size(s->digest) && secrets->own_len == secrets->peer_len;
 }
 
+/* Finds the number of the next record by decrypting OpenSSL's last one as the client would. If no
+ * number opens it, it was written with the handshake's keys, and ours are unused. Returns false if
+ * there is no memory. */
+static bool next_number_find(const struct tls_seal *s, const struct tls_sent *sent, uint64_t *next)
+{
+    struct tls_seal client = {.cipher = s->cipher, .digest = s->digest};
+    uint8_t *text = malloc(sent->last_len);
+    bool ready = text && way_begin(&client, &client.peer, s->own.secret, 0);
+    *next = 0;
+    for (uint64_t number = 0; ready && number < sent->all && *next == 0; number++) {
+        size_t len;
+        client.peer.number = number;
+        if (tls_seal_read(&client, sent->last, sent->last_len, text, &len) >= 0)
+            *next = number + 1;
+    }
+    EVP_CIPHER_CTX_free(client.peer.cipher);
+    OPENSSL_cleanse(&client, sizeof(client));
+    free(text);
+    return ready;
+}
+
+/* A number that is used twice with one key reveals both records, so the count must be proved. */
+static bool number_verify(const struct tls_seal *s, const struct tls_sent *sent)
+{
+    static atomic_flag logged = ATOMIC_FLAG_INIT;
+    uint64_t next;
+    if (!sent->last || !next_number_find(s, sent, &next))
+        return false;
+    if (next == sent->with_own_keys)
+        return true;
+    if (!atomic_flag_test_and_set_explicit(&logged, memory_order_relaxed))
+        log_warning("%s numbers TLS 1.3 records in an unexpected way. Affected connections use "
+                    "OpenSSL's record layer, which is safe but needs more memory and CPU time",
+                    OpenSSL_version(OPENSSL_VERSION));
+    return false;
+}
+
 struct tls_seal *tls_seal_new(const SSL *ssl, const struct tls_secrets *secrets,
-                              uint64_t own_number)
+                              const struct tls_sent *sent)
 {
     struct tls_seal *s = calloc(1, sizeof(*s));
     if (!s)
         return NULL;
     if (!suits(s, ssl, secrets) || !way_begin(s, &s->peer, secrets->peer, 0) ||
-        !way_begin(s, &s->own, secrets->own, 1)) {
+        !way_begin(s, &s->own, secrets->own, 1) || !number_verify(s, sent)) {
         tls_seal_free(s);
         return NULL;
     }
-    s->own.number = own_number;
+    s->own.number = sent->with_own_keys;
     return s;
 }
 

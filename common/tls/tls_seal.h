@@ -35,10 +35,19 @@ void tls_secrets_take(struct tls_secrets *secrets, const char *line);
 
 struct tls_seal;
 
-/* own_number: records that were sent with own's keys already. NULL: what the handshake has agreed
- * on is not for us (another version or cipher, shorter records), or there is no memory. */
+/* The records that OpenSSL has written during a handshake. */
+struct tls_sent {
+    uint32_t all;
+    uint32_t with_own_keys; /* inferred: those of the steps after the one that logged the secret */
+    uint8_t *last;          /* a copy of the last record, with its header */
+    size_t last_len;
+};
+
+/* Continues with record number sent->with_own_keys, after verifying it against sent->last. Returns
+ * NULL if that fails, if the handshake has agreed on something else (another version or cipher,
+ * shorter records), or if there is no memory. The SSL object is unchanged and can carry on. */
 struct tls_seal *tls_seal_new(const SSL *ssl, const struct tls_secrets *secrets,
-                              uint64_t own_number);
+                              const struct tls_sent *sent);
 void tls_seal_free(struct tls_seal *seal);
 
 /* One record with len (<= 16384) bytes into to, where there is room for TLS_SEAL_BYTES more; its
@@ -50,6 +59,6 @@ size_t tls_seal_write(struct tls_seal *seal, enum tls_record_type type, const vo
  * what the peer has sent. */
 int tls_seal_read(struct tls_seal *seal, const uint8_t *record, size_t len, uint8_t *to,
                   size_t *text_len);
-/* The next keys, after a KeyUpdate. */
-void tls_seal_next_peer(struct tls_seal *seal);
-void tls_seal_next_own(struct tls_seal *seal);
+/* The next keys, after a KeyUpdate. Return false if there is no memory: the connection must end. */
+bool tls_seal_next_peer(struct tls_seal *seal);
+bool tls_seal_next_own(struct tls_seal *seal);

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 #include <string.h>
+#include "config.h"
 #include "test_tls.h"
 #include "tls_private.h"
 
@@ -58,6 +59,93 @@ static void test_suites(void **state)
     free(value);
 }
 
+/* ---- when the SSL object stays ---- */
+
+/* Stand-ins for an OpenSSL whose key log does not fit its records. */
+static SSL_CTX_keylog_cb_func key_log;
+static char held_line[256];
+
+static bool is_own_secret(const char *line)
+{
+    return strstr(line, "SERVER_TRAFFIC_SECRET_0 ") == line;
+}
+
+/* The secret comes in the step that also sends the tickets, so they are not counted. */
+static void log_late(const SSL *ssl, const char *line)
+{
+    if (is_own_secret(line)) {
+        snprintf(held_line, sizeof(held_line), "%s", line);
+        return;
+    }
+    if (strstr(line, "CLIENT_TRAFFIC_SECRET_0 ") == line)
+        key_log(ssl, held_line);
+    key_log(ssl, line);
+}
+
+static void log_another_secret(const SSL *ssl, const char *line)
+{
+    snprintf(held_line, sizeof(held_line), "%s", line);
+    char *last = held_line + strlen(held_line) - 1;
+    if (is_own_secret(line))
+        *last = *last == '0' ? '1' : '0';
+    key_log(ssl, held_line);
+}
+
+/* Data must flow both ways, whichever record layer the connection has. */
+static void expect_sealed(struct test_tls *t, bool sealed)
+{
+    uint8_t value[100];
+    assert_true(test_tls_until(t, &t->peer_ready));
+    test_tls_peer_says(t, "x", 1);
+    assert_true(test_tls_until_bytes(t, &t->got.len, 1));
+    assert_int_equal(tls_of(t->stream)->seal != NULL, sealed);
+    assert_int_equal(tls_of(t->stream)->ssl == NULL, sealed);
+    echo(t, value, sizeof(value));
+}
+
+static void test_the_first_record_number_is_verified(void **state)
+{
+    static const struct {
+        SSL_CTX_keylog_cb_func log;
+        size_t tickets;
+        bool sealed;
+    } cases[] = {{NULL, 0, true},
+                 {NULL, 1, true},
+                 {NULL, 3, true},
+                 {log_late, 0, true},
+                 {log_late, 1, false},
+                 {log_late, 3, false},
+                 {log_another_secret, 1, false}};
+    for (size_t i = 0; i < count_of(cases); i++) {
+        struct test_tls t;
+        SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, TLS1_3_VERSION);
+        assert_int_equal(SSL_CTX_set_num_tickets(ours, cases[i].tickets), 1);
+        test_tls_begin(&t, i, true, ours, test_client_context(NULL, TLS1_3_VERSION));
+        key_log = SSL_CTX_get_keylog_callback(ours);
+        if (cases[i].log)
+            SSL_CTX_set_keylog_callback(ours, cases[i].log);
+        expect_sealed(&t, cases[i].sealed);
+        test_tls_end(&t);
+    }
+}
+
+static void test_without_fast_paths_the_ssl_object_stays(void **state)
+{
+    struct config *config = config_new();
+    test_tls_config = config;
+    for (int fast = 0; fast < 2; fast++) {
+        struct test_tls t;
+        config->fast_paths = fast;
+        test_tls_begin(&t, 1, true, test_server_context(SSL_VERIFY_NONE, TLS1_3_VERSION),
+                       test_client_context(NULL, TLS1_3_VERSION));
+        config->fast_paths = !fast; /* a connection keeps what it was accepted with */
+        expect_sealed(&t, fast);
+        test_tls_end(&t);
+    }
+    test_tls_config = NULL;
+    config_free(config);
+}
+
 /* What is no key is none. */
 static void test_lines_of_the_key_log(void **state)
 {
@@ -75,6 +163,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_suites),
+        cmocka_unit_test(test_the_first_record_number_is_verified),
+        cmocka_unit_test(test_without_fast_paths_the_ssl_object_stays),
         cmocka_unit_test(test_lines_of_the_key_log),
     };
     return cmocka_run_group_tests(tests, test_tls_set_up, test_tls_tear_down);

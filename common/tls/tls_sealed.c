@@ -41,26 +41,29 @@ static bool refuse(struct tls_stream *s, enum tls_alert what, const char *why)
 
 /* ---- sending ---- */
 
-static void own_update(struct tls_stream *s, bool asks)
+static bool own_update(struct tls_stream *s, bool asks)
 {
     const uint8_t message[KEY_UPDATE_BYTES] = {KEY_UPDATE, 0, 0, 1, asks};
     say(s, TLS_RECORD_HANDSHAKE, message, sizeof(message));
-    tls_seal_next_own(s->seal);
     s->owes_update = false;
+    return tls_seal_next_own(s->seal);
 }
 
-void tls_sealed_renew(struct tls_stream *s)
+bool tls_sealed_renew(struct tls_stream *s)
 {
-    own_update(s, true);
+    return own_update(s, true);
 }
 
-void tls_sealed_send(struct tls_stream *s, const uint8_t *data, size_t len)
+bool tls_sealed_send(struct tls_stream *s, const uint8_t *data, size_t len)
 {
-    if (likely_false(s->owes_update))
-        own_update(s, false);
+    if (likely_false(s->owes_update) && !own_update(s, false))
+        return false;
     struct outbuf *out = &s->below->out;
     uint8_t *to = outbuf_reserve_exact(out, len + TLS_SEAL_BYTES);
+    if (likely_false(!to))
+        return false;
     outbuf_commit(out, tls_seal_write(s->seal, TLS_RECORD_DATA, data, len, to));
+    return true;
 }
 
 /* ---- receiving ---- */
@@ -77,6 +80,8 @@ static bool collect(struct tls_stream *s)
     struct slice piece;
     if (!s->part) {
         s->part = tls_plain_take(s->tls);
+        if (likely_false(!s->part))
+            return tls_fail_for_memory(s);
         s->part->len = 0;
     }
     struct tls_plain *part = s->part;
@@ -116,7 +121,8 @@ static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
     uint8_t asks = s->header[sizeof(begin)];
     if (asks > 1)
         return refuse(s, TLS_ALERT_PARAMETER, "an update of keys that says nothing known");
-    tls_seal_next_peer(s->seal);
+    if (!tls_seal_next_peer(s->seal))
+        return tls_fail_for_memory(s);
     s->owes_update |= asks;
     return tls_quiet_is_fine(s);
 }

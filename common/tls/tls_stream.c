@@ -2,6 +2,7 @@
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include "config.h"
 #include "log.h"
 #include "metrics.h"
 #include "tls_helpers.h"
@@ -165,6 +166,13 @@ void tls_fail_because(struct tls_stream *s, const char *what, const char *why)
         log_notice("TLS %s with %s ended: %s", what, peer, why);
     }
     tls_fail(s, STREAM_END_ABORTED);
+}
+
+bool tls_fail_for_memory(struct tls_stream *s)
+{
+    ERR_clear_error();
+    tls_fail_because(s, "connection", "out of memory");
+    return false;
 }
 
 void tls_finish(struct tls_stream *s)
@@ -369,34 +377,39 @@ void tls_opened(struct tls_stream *s)
         below_eof(s->below);
 }
 
-static struct tls_stream *stream_new(struct tls *t, struct stream *below, SSL_CTX *ctx,
-                                     const char *host, bool is_server)
+static struct stream *stream_new(struct tls *t, struct stream *below, SSL_CTX *ctx,
+                                 const char *host, bool is_server)
 {
     struct tls_stream *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    if (!s || !(s->handshake = tls_handshake_new(ctx, host))) {
+        free(s);
+        SSL_CTX_free(ctx);
+        return NULL;
+    }
+    s->handshake->may_seal = is_server && (!t->options.config || (*t->options.config)->fast_paths);
     s->stream = (struct stream){.ops = &tls_stream_ops, .kind = below->kind, .tls = true};
     outbuf_init(&s->stream.out);
     s->tls = t;
     s->below = below;
     s->is_server = is_server;
     s->hurries = !is_server;
-    s->handshake = tls_handshake_new(ctx, host);
     s->state = is_server ? TLS_HELLO : TLS_CONNECTING;
     s->since_us = tls_now_us(t);
     list_add(&t->lists[s->state], s);
+    below->out.may_fail = true; /* checked after each record and handshake step */
     below->user = s;
     below->user_ops = &below_user_ops;
-    return s;
+    return &s->stream;
 }
 
 struct stream *tls_accept(struct tls *t, struct stream *below, SSL_CTX *ctx)
 {
-    return &stream_new(t, below, ctx, NULL, true)->stream;
+    return stream_new(t, below, ctx, NULL, true);
 }
 
 struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, const char *host)
 {
-    return &stream_new(t, below, ctx, host, false)->stream;
+    return stream_new(t, below, ctx, host, false);
 }
 
 void tls_hurry(struct stream *s)

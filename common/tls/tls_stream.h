@@ -35,19 +35,24 @@
 #define TLS_ANSWERED_MAX 1024
 /* Times that a helper looks at one handshake. */
 #define TLS_STEPS_MAX 16
-/* Records without data (KeyUpdate, refused renegotiation) in a row, and of those that we answer
- * before the peer has taken anything. */
+/* Records without data (KeyUpdate, refused renegotiation) in a row: data in either direction, or a
+ * pause of two seconds, restarts the count. Also the limit of those that we answer before the peer
+ * has taken anything. */
 #define TLS_QUIET_MAX 32
 /* With TLS 1.3, both ways get new keys after so many records of either. Those of AES-GCM are good
  * for 2^24.5 (RFC 8446, 5.5), which OpenSSL leaves to its user. */
 #define TLS_KEY_RECORDS (1U << 24)
 
+struct config;
 struct tls;
 
 struct tls_options {
     struct mailbox *home;   /* of the owner: it must be run, with any receiver */
     const uint64_t *now_us; /* monotonic, as of the owner's round */
     bool *waits;            /* becomes true when tls_flush() has something to do; may be NULL */
+    /* Where the owner keeps its current configuration; may be NULL. With fast-paths no, new
+     * connections keep their SSL objects. */
+    const struct config *const *config;
 };
 
 struct tls *tls_new(const struct tls_options *options);
@@ -59,7 +64,9 @@ void tls_free(struct tls *t);
 void tls_server_prepare(SSL_CTX *ctx);
 /* below: a stream that was accepted, or one that is still being connected (connected() has not been
  * called); TLS becomes its user. ctx: the reference becomes the stream's. Set user_ops and user of
- * what is returned at once. As with any accepted stream there is no call of connected(). */
+ * what is returned at once. As with any accepted stream there is no call of connected().
+ * Both functions return NULL if there is no memory: ctx is released, below is still the caller's.
+ */
 struct stream *tls_accept(struct tls *t, struct stream *below, SSL_CTX *ctx);
 /* connected() is called when the handshake is over. host: the name to ask for (SNI); NULL or an
  * address: none. Whether the certificate has that name is not looked at; ctx says what it must be

@@ -20,9 +20,10 @@ static bool accept_tls(void *arg, struct stream *below)
 {
     struct lcore *l = arg;
     SSL_CTX *ctx = tls_context_server();
-    if (ctx == NULL)
+    struct stream *stream = ctx != NULL ? tls_accept(l->worker.tls, below, ctx) : NULL;
+    if (stream == NULL)
         return false;
-    (void)accept_plain(l, tls_accept(l->worker.tls, below, ctx));
+    (void)accept_plain(l, stream);
     return true;
 }
 

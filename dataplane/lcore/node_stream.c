@@ -17,7 +17,12 @@ struct stream *node_stream_open(struct lcore *l, const uint8_t address[16], uint
         SSL_CTX_free(ctx);
         return NULL;
     }
-    s = tls_connect(l->worker.tls, s, ctx, NULL);
+    struct stream *below = s;
+    s = tls_connect(l->worker.tls, below, ctx, NULL);
+    if (s == NULL) {
+        below->ops->abort(below);
+        return NULL;
+    }
     s->user_ops = user_ops;
     s->user = user;
     return s;
@@ -29,9 +34,8 @@ bool node_stream_accept_bus(void *lcore, struct stream *s)
     if (!l->worker.config->tls_cluster)
         return bus_links_accept(l->bus, s);
     SSL_CTX *ctx = tls_context_bus();
-    if (ctx == NULL)
+    if (ctx == NULL || (s = tls_accept(l->worker.tls, s, ctx)) == NULL)
         return false;
-    s = tls_accept(l->worker.tls, s, ctx);
     tls_hurry(s);
     if (bus_links_accept(l->bus, s))
         return true;

@@ -161,7 +161,7 @@ static void mail_open(struct unix_link *link, struct worker *w)
     link->lcore_state = u;
     SSL_CTX *ctx = link->tls ? tls_context_server() : NULL;
     struct stream *stream = ctx ? tls_accept(w->tls, &u->stream, ctx) : &u->stream;
-    if (link->tls && !ctx)
+    if (link->tls && (!ctx || !stream))
         stream_end(u, true);
     else
         (void)session_new(w, stream); /* refused at maxclients: it has closed the stream */

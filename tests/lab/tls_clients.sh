@@ -108,6 +108,32 @@ for version in -tls1_2 -tls1_3; do
   expect OK plain config set tls-ca-cert-file "$certs/ca.crt"
 done
 
+echo "a revoked certificate is refused, also with a session from before"
+(cd "$certs" && : > index && printf '[ca]\ndefault_ca=lab\n[lab]\ndatabase=index\ndefault_md=sha256\n' > ca.cnf &&
+  openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key -revoke client.crt 2> /dev/null &&
+  openssl ca -config ca.cnf -cert ca.crt -keyfile ca.key -gencrl -crldays 30 2> /dev/null | cat ca.crt - > with-crl.pem)
+for version in -tls1_2 -tls1_3; do
+  expect PONG returns $version -sess_out "$dir/session"
+  expect OK plain config set tls-ca-cert-file "$certs/with-crl.pem"
+  expect "" returns $version -sess_in "$dir/session"
+  expect PONG as node ping
+  expect OK plain config set tls-ca-cert-file "$certs/ca.crt"
+done
+await "certificate revoked" cat "$dir/node-1/slotwire.log"
+
+echo "fast-paths no"
+general_only() { # whether all segments of 100 requests over TLS take the general path
+  local before; before=$(counter tcp_slow_path_in)
+  [ "$(cli -r 100 get k | grep -cx v)" = 100 ] || fail "wrong replies"
+  [ $(($(counter tcp_slow_path_in) - before)) -ge 100 ] && echo yes || echo no
+}
+expect no general_only
+expect OK plain config set fast-paths no
+await yes general_only
+cli --raw get big | head -c 20000000 | cmp - "$dir/big" || fail "other bytes came back without fast paths"
+expect OK plain config set fast-paths yes
+await no general_only
+
 echo "each port has its own language"
 expect "ERR this port is for TLS: redis-cli --tls" lab exec timeout 10 redis-cli -h 10.77.0.1 -p 7000 ping
 expect 1 counter tls_plain_text

@@ -1,0 +1,248 @@
+/* Which peers the node's contexts accept, and whose sessions they resume. Each handshake runs
+ * between a context made from directives and a plain OpenSSL peer, in memory. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+#include <openssl/pem.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include "log.h"
+#include "test_folder.h"
+#include "test_tls.h"
+#include "tls_context.h"
+
+#define DAY_S 86400L
+
+static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
+static struct test_folder folder;
+static struct config *config;
+static struct tls_contexts node;
+/* ca signs good, bad and the intermediate CA, which signs below; other_ca signs other. */
+static struct test_certificate ca, good, bad, intermediate, below, other_ca, other;
+
+static const char *path(const char *name)
+{
+    return test_path(&folder, name);
+}
+
+static void set(const char *name, const char *value)
+{
+    char err[CONFIG_ERROR_SIZE];
+    struct slice word = slice_str(value);
+    assert_true(config_set(config, slice_str(name), &word, 1, true, err));
+}
+
+static void reload(void)
+{
+    char err[CONFIG_ERROR_SIZE];
+    tls_contexts_free(&node);
+    if (!tls_contexts_make(config, &node, err))
+        fail_msg("%s", err);
+}
+
+static int set_up(void **state)
+{
+    test_folder_make(&folder);
+    ca = test_authority_new("ca", NULL);
+    good = test_certificate_new("good", &ca, -60, DAY_S);
+    bad = test_certificate_new("bad", &ca, -60, DAY_S);
+    intermediate = test_authority_new("intermediate", &ca);
+    below = test_certificate_new("below", &intermediate, -60, DAY_S);
+    other_ca = test_authority_new("other ca", NULL);
+    other = test_certificate_new("other", &other_ca, -60, DAY_S);
+    test_certificate_save(&good, folder.path, "node", NULL);
+    FILE *file = fopen(path("ca.pem"), "w");
+    assert_non_null(file);
+    assert_true(PEM_write_X509(file, ca.x509) && PEM_write_X509(file, intermediate.x509) &&
+                PEM_write_X509(file, other_ca.x509));
+    assert_int_equal(fclose(file), 0);
+    config = config_new();
+    set("tls-port", "6380");
+    set("tls-cert-file", path("node.crt"));
+    set("tls-key-file", path("node.key"));
+    set("tls-ca-cert-file", path("ca.pem"));
+    reload();
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct test_certificate *all[] = {&ca, &good, &bad, &intermediate, &below, &other_ca, &other};
+    for (size_t i = 0; i < count_of(all); i++)
+        test_certificate_free(all[i]);
+    tls_contexts_free(&node);
+    config_free(config);
+    test_folder_remove(&folder);
+    return 0;
+}
+
+struct outcome {
+    bool accepted, resumed;
+    long verify_result;   /* the node's */
+    SSL_SESSION *session; /* the peer's */
+};
+
+/* session: the peer offers it; may be NULL. */
+static struct outcome handshake(SSL_CTX *ctx, const struct test_certificate *certificate,
+                                int version, SSL_SESSION *session)
+{
+    bool peer_serves = ctx == node.client;
+    SSL_CTX_set_keylog_callback(ctx, NULL); /* the node's expects a TLS stream behind the BIO */
+    SSL_CTX *peer_ctx = test_context(peer_serves, certificate, NULL, SSL_VERIFY_NONE, version);
+    SSL *ours = SSL_new(ctx), *peer = SSL_new(peer_ctx);
+    BIO *ends[2];
+    assert_true(ours && peer && BIO_new_bio_pair(&ends[0], 0, &ends[1], 0));
+    SSL_set_bio(ours, ends[0], ends[0]);
+    SSL_set_bio(peer, ends[1], ends[1]);
+    SSL_set_accept_state(peer_serves ? peer : ours);
+    SSL_set_connect_state(peer_serves ? ours : peer);
+    assert_int_equal(SSL_set_session(peer, session), 1);
+    struct outcome outcome = {0};
+    for (int flight = 0; flight < 5; flight++) {
+        char byte;
+        (void)SSL_read(peer, &byte, 1); /* the handshake, then tickets */
+        outcome.accepted = SSL_do_handshake(ours) == 1;
+        if (!outcome.accepted && !SSL_want_read(ours))
+            break;
+    }
+    outcome.resumed = SSL_session_reused(ours);
+    outcome.verify_result = SSL_get_verify_result(ours);
+    outcome.session = SSL_get1_session(peer);
+    SSL_set_shutdown(ours, SSL_SENT_SHUTDOWN); /* or OpenSSL discards the session */
+    SSL_set_shutdown(peer, SSL_SENT_SHUTDOWN);
+    SSL_free(ours);
+    SSL_free(peer);
+    SSL_CTX_free(peer_ctx);
+    return outcome;
+}
+
+/* As a client, as a node on the cluster bus, and as a primary or node that we connect to. */
+static void expect(const struct test_certificate *certificate, long verify_result)
+{
+    SSL_CTX *const contexts[] = {node.server, node.bus, node.client};
+    for (size_t i = 0; i < count_of(contexts) * count_of(versions); i++) {
+        struct outcome outcome = handshake(contexts[i / 2], certificate, versions[i % 2], NULL);
+        SSL_SESSION_free(outcome.session);
+        assert_int_equal(outcome.verify_result, verify_result);
+        assert_int_equal(outcome.accepted, verify_result == X509_V_OK);
+    }
+}
+
+static void test_session_caching_decides_on_resumption(void **state)
+{
+    for (size_t i = 0; i < 8; i++) {
+        bool caching = i & 4;
+        set("tls-session-caching", caching ? "yes" : "no");
+        reload();
+        SSL_CTX *ctx = i & 2 ? node.bus : node.server;
+        struct outcome first = handshake(ctx, &good, versions[i % 2], NULL);
+        struct outcome second = handshake(ctx, &good, versions[i % 2], first.session);
+        assert_true(first.accepted && second.accepted);
+        assert_int_equal(SSL_SESSION_has_ticket(first.session), caching);
+        assert_int_equal(second.resumed, caching);
+        SSL_SESSION_free(first.session);
+        SSL_SESSION_free(second.session);
+    }
+}
+
+static void test_a_crl_revokes_what_it_lists(void **state)
+{
+    expect(&bad, X509_V_OK);
+    test_crl_append(path("ca.pem"), &ca, &bad, DAY_S);
+    reload();
+    expect(&bad, X509_V_ERR_CERT_REVOKED);
+    expect(&good, X509_V_OK);
+    expect(&below, X509_V_OK); /* the CAs of these two have no CRL */
+    expect(&other, X509_V_OK);
+}
+
+static void test_a_revoked_ca_takes_its_certificates_along(void **state)
+{
+    test_crl_append(path("ca.pem"), &ca, &intermediate, DAY_S);
+    reload();
+    expect(&below, X509_V_ERR_CERT_REVOKED);
+    expect(&good, X509_V_OK);
+}
+
+static void test_a_crl_in_the_directory_counts(void **state)
+{
+    char name[32];
+    unsigned long hash = X509_subject_name_hash(ca.x509);
+    test_certificate_save(&ca, folder.path, "ca", NULL);
+    snprintf(name, sizeof(name), "%08lx.0", hash);
+    assert_int_equal(symlink("ca.crt", path(name)), 0);
+    set("tls-ca-cert-file", "");
+    set("tls-ca-cert-dir", folder.path);
+    reload();
+    expect(&bad, X509_V_OK);
+    snprintf(name, sizeof(name), "%08lx.r0", hash);
+    test_crl_append(path(name), &ca, &bad, DAY_S);
+    reload();
+    expect(&bad, X509_V_ERR_CERT_REVOKED);
+    expect(&good, X509_V_OK);
+    expect(&other, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY);
+}
+
+static void test_an_expired_crl_still_applies(void **state)
+{
+    test_crl_append(path("ca.pem"), &ca, &bad, -60);
+    assert_true(log_open(path("log"), LOG_LEVEL_WARNING));
+    reload();
+    log_close();
+    expect(&bad, X509_V_ERR_CERT_REVOKED);
+    expect(&good, X509_V_OK);
+    char *text = test_file_read(path("log"));
+    assert_non_null(strstr(text, "The CRL of /CN=ca in tls-ca-cert-file has expired"));
+    free(text);
+}
+
+static void test_a_crl_excuses_no_other_fault(void **state)
+{
+    struct test_certificate expired = test_certificate_new("expired", &other_ca, -DAY_S, -60);
+    struct test_certificate impostor = test_authority_new("ca", NULL);
+    test_crl_append(path("ca.pem"), &impostor, NULL, DAY_S);
+    reload();
+    expect(&expired, X509_V_ERR_CERT_HAS_EXPIRED);
+    expect(&good, X509_V_ERR_CRL_SIGNATURE_FAILURE);
+    test_certificate_free(&expired);
+    test_certificate_free(&impostor);
+}
+
+static void test_a_session_does_not_survive_revocation(void **state)
+{
+    struct outcome first[4];
+    for (size_t i = 0; i < count_of(first); i++) {
+        first[i] = handshake(i & 2 ? node.bus : node.server, &bad, versions[i % 2], NULL);
+        assert_true(first[i].accepted && SSL_SESSION_is_resumable(first[i].session));
+    }
+    test_crl_append(path("ca.pem"), &ca, &bad, DAY_S);
+    reload();
+    for (size_t i = 0; i < count_of(first); i++) {
+        struct outcome second =
+            handshake(i & 2 ? node.bus : node.server, &bad, versions[i % 2], first[i].session);
+        assert_false(second.accepted || second.resumed);
+        assert_int_equal(second.verify_result, X509_V_ERR_CERT_REVOKED);
+        SSL_SESSION_free(first[i].session);
+        SSL_SESSION_free(second.session);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_session_caching_decides_on_resumption),
+        TEST(test_a_crl_revokes_what_it_lists),
+        TEST(test_a_revoked_ca_takes_its_certificates_along),
+        TEST(test_a_crl_in_the_directory_counts),
+        TEST(test_an_expired_crl_still_applies),
+        TEST(test_a_crl_excuses_no_other_fault),
+        TEST(test_a_session_does_not_survive_revocation),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
