@@ -6,6 +6,7 @@
 #include "blocking.h"
 #include "check.h"
 #include "claim.h"
+#include "client_memory.h"
 #include "clock.h"
 #include "each_lcore.h"
 #include "exec_worker.h"
@@ -317,6 +318,20 @@ void work_sleep(struct work *w, uint64_t until_us)
     w->job.due_us = 0;
 }
 
+/* The incomplete reply counts against maxmemory-clients: many commands build theirs at once. */
+static void reply_account(struct work *w, bool ended)
+{
+    struct session *s = w->call.session;
+    size_t bytes = w->out.mem_bytes;
+    if (!ended && w->reply.out != &w->out) /* reply_defer_begin() */
+        bytes += w->reply.out->mem_bytes;
+    if (s && (bytes > CLIENT_LARGE_BYTES || client_is_large(s)))
+        client_memory_set_pending(s, ended ? 0 : bytes);
+    /* Writes and transactions continue without their client, but their replies must not grow. */
+    if (s && s->flags & SESSION_CLOSING)
+        w->reply.muted |= s->reply.muted;
+}
+
 /* One piece; true: the command has ended. */
 static bool work_piece(struct work *w)
 {
@@ -346,6 +361,7 @@ static bool work_piece(struct work *w)
     w->part_cycles = end - worker->tsc;
     w->cycles += end - start;
     worker->tsc = 0;
+    reply_account(w, ended);
     return ended;
 }
 

@@ -91,6 +91,33 @@ static void unread_replies_stay_within_the_limit(void **state)
     TEST_SAYS(admin, "PING\r\n", "+PONG\r\n");
 }
 
+/* Long commands take turns, so that many incomplete replies exist at the same time. */
+static void incomplete_replies_count(void **state)
+{
+    static const char *const commands[] = {"LRANGE l 0 -1\r\n", "KEYS *\r\n",
+                                           "SCAN 0 COUNT 99999\r\n",
+                                           "MULTI\r\nLRANGE l 0 -1\r\nEXEC\r\n"};
+    enum { GROUP = CLIENTS / 4 };
+    list_create("l", 20000, 10);
+    test_node_config(node, "enable-debug-command", "yes");
+    TEST_SAYS(admin, "DEBUG POPULATE 20000\r\n", "+OK\r\n");
+    test_node_job_budget(node, 0);
+    for (unsigned group = 0; group < 4; group++) {
+        struct test_client **first = &clients[group * GROUP];
+        metrics_reset();
+        for (unsigned i = 0; i < GROUP; i++)
+            push(first[i], commands[group]);
+        while (unread_bytes() < 250 * KB) { /* until the first reply is complete */
+            for (unsigned lcore = 0; lcore < LCORES; lcore++)
+                (void)test_lcore_run(node, lcore);
+        }
+        assert_in_range(metric_sum(METRIC_clients_evicted), GROUP - 6, GROUP - 1);
+        test_node_run(node);
+        for (unsigned i = 0; i < GROUP; i++)
+            (void)test_replies(first[i], NULL);
+    }
+}
+
 static void unfinished_commands_count(void **state)
 {
     static char request[200 * KB] = "*2\r\n$3\r\nGET\r\n$9999999\r\n";
@@ -174,6 +201,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(unread_replies_stay_within_the_limit),
+        TEST(incomplete_replies_count),
         TEST(unfinished_commands_count),
         TEST(clients_that_read_are_not_evicted),
         TEST(the_largest_client_is_evicted_on_another_lcore),
