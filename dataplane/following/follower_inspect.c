@@ -1,6 +1,7 @@
 /* What a command of our primary is to this node, before it is executed: an effect on keys,
  * something for the link itself, or a library of functions. */
 #include <errno.h>
+#include <string.h>
 #include "barrier.h"
 #include "follower_private.h"
 #include "functions.h"
@@ -120,6 +121,40 @@ static bool is_for_us(const struct follower_command *c)
            slice_equal_word(c->hint.argv[0], "discard");
 }
 
+/* Returns true for the commands whose subcommands never change data, in any version. */
+static bool is_container_without_data(const struct command *command)
+{
+    static const char *const names[] = {"acl",    "client", "command", "config",  "latency",
+                                        "memory", "object", "pubsub",  "slowlog", "xinfo"};
+    for (size_t i = 0; i < count_of(names); i++) {
+        if (strcmp(command->name, names[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Valkey 9 sends CLUSTER SYNCSLOTS while it imports slots. That only records the state of the
+ * import: the keys, and their deletion if it fails, come as ordinary commands. */
+static bool is_import_state(const struct follower_command *c)
+{
+    return strcmp(c->hint.command->name, "cluster") == 0 &&
+           slice_equal_word(c->hint.argv[1], "syncslots");
+}
+
+static enum inspected subcommand_inspect(struct follower *f, const struct follower_command *c)
+{
+    const struct command *container = c->hint.command;
+    const struct command *sub = command_sub_lookup(container, c->hint.argv[1]);
+    if (sub != NULL && sub->flags & CMD_WRITE) /* CLUSTER FLUSHSLOT is for all databases */
+        return f->foreign && sub->keys[0].begin != 0 ? foreign_inspect(f, c) : INSPECTED_RUN;
+    if (sub != NULL || is_container_without_data(container) || is_import_state(c))
+        return INSPECTED_DONE;
+    follower_fail(f, FOLLOWER_STUCK,
+                  "the primary sends '%s %s', a subcommand that this node does not know",
+                  container->name, LOG_BYTES(c->hint.argv[1]));
+    return INSPECTED_STOP;
+}
+
 /* Neither a write nor SELECT. */
 static enum inspected others_inspect(struct follower *f, const struct follower_command *c)
 {
@@ -135,6 +170,8 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
         return function_wait(f, c);
     if (keeps_scripts(c))
         return INSPECTED_RUN; /* EVALSHA may follow */
+    if (c->hint.command && c->hint.command->subcommands && c->hint.argc > 1)
+        return subcommand_inspect(f, c);
     if (c->hint.command && !is_for_us(c))
         return INSPECTED_DONE;
     if (c->hint.command)

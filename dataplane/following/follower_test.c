@@ -326,10 +326,38 @@ static void test_what_is_not_known_stops(void **state)
 {
     stops("*2\r\n$6\r\nFOOSET\r\n$1\r\na\r\n" SET_A_B,
           "the primary sends 'FOOSET', a command that this node does not know");
+    stops("*3\r\n$7\r\nCLUSTER\r\n$8\r\nDROPSLOT\r\n$1\r\n1\r\n" SET_A_B,
+          "the primary sends 'cluster DROPSLOT', a subcommand that this node does not know");
+    stops("*2\r\n$6\r\nSCRIPT\r\n$5\r\nEVICT\r\n" SET_A_B,
+          "the primary sends 'script EVICT', a subcommand that this node does not know");
     stops("*2\r\n$6\r\nSELECT\r\n$5\r\n65535\r\n" SET_A_B,
           "the primary selects database 65535, which cannot be");
     stops("*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nSET\r\n$1\r\na\r\n*1\r\n$4\r\nEXEC\r\n",
           "'SET' is refused in a transaction");
+}
+
+/* Valkey 9 sends SYNCSLOTS while it imports slots; the keys come as ordinary commands. */
+static void test_subcommands_that_do_not_write_are_skipped(void **state)
+{
+    begin("*3\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$3\r\nACK\r\n"
+          "*2\r\n$7\r\nCLUSTER\r\n$5\r\nRESET\r\n*2\r\n$6\r\nCLIENT\r\n$3\r\nNEW\r\n" SET_A_B);
+    assert_int_equal(gone, 0);
+    TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
+}
+
+/* The key "a" is in slot 15495. A key whose TTL has passed goes too: no DEL will come for it. */
+static void test_flushslot(void **state)
+{
+    atomic_store(&test_node_shared(node)->follows, true);
+    ks_follow(test_worker(node, 0)->ks->shared, true);
+    begin(SET_A_B "*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$1\r\nb\r\n"
+                  "*5\r\n$3\r\nSET\r\n$4\r\n{a}1\r\n$1\r\nb\r\n$4\r\nPXAT\r\n$1\r\n1\r\n"
+                  "*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n" SET_A_B);
+    TEST_SAYS(client, "DBSIZE\r\n", ":3\r\n");
+    say("*3\r\n$7\r\ncluster\r\n$9\r\nflushslot\r\n$5\r\n15495\r\n");
+    assert_int_equal(gone, 0);
+    TEST_SAYS(client, "DBSIZE\r\nGET b\r\nSELECT 1\r\nDBSIZE\r\n",
+              ":1\r\n$1\r\nb\r\n+OK\r\n:0\r\n");
 }
 
 #define SELECT_99 "*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n" /* 24 bytes */
@@ -379,7 +407,7 @@ static void test_subcommands_that_write(void **state)
     TEST_SAYS(client, "EXISTS s\r\n", ":1\r\n");
     end();
     stops("*4\r\n$6\r\nXGROUP\r\n$5\r\nNEWER\r\n$1\r\ns\r\n$1\r\ng\r\n",
-          "the primary's command 'xgroup' fails here, and the data would differ");
+          "the primary sends 'xgroup NEWER', a subcommand that this node does not know");
 }
 
 static void test_what_is_about_clients_is_passed_over(void **state)
@@ -620,6 +648,8 @@ int main(void)
         TEST(test_renamed_commands_keep_their_names),
         TEST(test_a_number_without_a_counterpart),
         TEST(test_what_is_not_known_stops),
+        TEST(test_subcommands_that_do_not_write_are_skipped),
+        TEST(test_flushslot),
         TEST(test_what_fails_here_stops),
         TEST(test_what_fails_where_data_may_differ),
         TEST(test_what_changes_no_key_stops_nothing),

@@ -36,7 +36,7 @@ struct scan {
     void *arg;
 };
 
-/* True: it has expired keys. */
+/* True: it has expired keys. For the commands of our primary no key has expired. */
 static bool bucket_visit(const struct scan *scan, const struct bucket *b)
 {
     int64_t now_ms = ks_now(scan->ks);
@@ -47,7 +47,7 @@ static bool bucket_visit(const struct scan *scan, const struct bucket *b)
             word = bucket_word(b, i);
             if (!word_is_entry(word))
                 continue;
-            if (entry_expired(word_entry(word), now_ms))
+            if (entry_expired(word_entry(word), now_ms) && !scan->ks->applying)
                 expired = true;
             else
                 scan->each(scan->arg, word_entry(word));

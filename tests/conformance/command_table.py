@@ -40,7 +40,7 @@ class Server:
 OWN = {"capture", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
        "httl", "hpttl", "hexpiretime", "hpexpiretime", "hpersist", "hgetex", "hsetex", "hgetdel", "msetex", "delex",
        "delifeq", "digest", "client|no-touch", "client|setinfo",
-       "cluster|slot-stats", "waitaof", "script|show", "xackdel", "xdelex"}
+       "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex"}
 
 
 def is_later(version):

@@ -20,12 +20,12 @@ bool cluster_is_enabled(struct call *c)
 }
 
 /* Subcommands whose last argument may be left out, and what Redis says to one argument too many. */
-static bool arguments_fit(struct call *c)
+bool cluster_arguments_fit(struct call *c)
 {
     static const struct {
         const char *name;
         uint32_t argc_max;
-    } subs[] = {{"meet", 5}, {"failover", 3}, {"reset", 3}};
+    } subs[] = {{"meet", 5}, {"failover", 3}, {"reset", 3}, {"flushslot", 4}};
     for (size_t i = 0; i < count_of(subs); i++) {
         if (c->argc <= subs[i].argc_max || strcmp(c->command->name, subs[i].name) != 0)
             continue;
@@ -41,7 +41,7 @@ static bool arguments_fit(struct call *c)
 
 void cmd_cluster_ask(struct call *c)
 {
-    if (cluster_is_enabled(c) && arguments_fit(c))
+    if (cluster_is_enabled(c) && cluster_arguments_fit(c))
         admin_ask(c, ADMIN_CLUSTER, c->argv + 1, c->argc - 1);
 }
 
@@ -117,6 +117,8 @@ void cmd_cluster_help(struct call *c)
         "    The same with ranges, both ends included.",
         "FAILOVER [FORCE|TAKEOVER]",
         "    This replica takes its primary's place.",
+        "FLUSHSLOT <slot> [ASYNC|SYNC]",
+        "    Deletes all keys of the slot.",
         "FLUSHSLOTS",
         "    This node gives all of its slots up.",
         "FORGET <node-id>",

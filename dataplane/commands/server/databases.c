@@ -1,8 +1,11 @@
-/* Commands on whole databases. */
+/* Commands on whole databases, and on whole hash slots. */
 #include "databases.h"
 #include "claim.h"
+#include "cluster_cmd.h"
 #include "each_lcore.h"
 #include "families.h"
+#include "keyhash.h"
+#include "notify.h"
 #include "numbers.h"
 #include "propagate.h"
 #include "tracking.h"
@@ -94,6 +97,101 @@ static bool flushdb_note(struct call *c, struct claim *claim)
 }
 
 const struct command_claims flushdb_claims = {flushdb_claim, flushdb_note};
+
+/* ---- CLUSTER FLUSHSLOT ---- */
+
+#define FLUSH_BATCH_KEYS 32
+
+struct flush_batch {
+    uint16_t hash_slot;
+    struct slice names[FLUSH_BATCH_KEYS];
+    unsigned count;
+    bool overflowed;
+};
+
+static bool hash_slot_parse(struct slice word, uint16_t *hash_slot)
+{
+    int64_t number;
+    if (!parse_i64(word, &number) || number < 0 || number >= SLOTS)
+        return false;
+    *hash_slot = (uint16_t)number;
+    return true;
+}
+
+/* The keyspace's slot with a database's keys of that hash slot. Outside a cluster it has the keys
+ * of other hash slots too. */
+static uint16_t slot_in(struct ks_database in, uint16_t hash_slot)
+{
+    return (uint16_t)(in.first + (hash_slot & in.mask));
+}
+
+static void flush_batch_add(void *arg, const struct entry *e)
+{
+    struct flush_batch *batch = arg;
+    if (key_slot(entry_key(e)) != batch->hash_slot)
+        return;
+    if (batch->count < FLUSH_BATCH_KEYS)
+        batch->names[batch->count++] = entry_key(e);
+    else
+        batch->overflowed = true;
+}
+
+/* Propagated as one DEL for each key, because Redis and older replicas do not know the command.
+ * The DEL comes first: the name belongs to the entry, and call_says() may yield. */
+static void hash_slot_flush(struct call *c, struct ks_database in, uint16_t hash_slot, bool lazy)
+{
+    uint64_t cursor = 0;
+    struct flush_batch batch = {.hash_slot = hash_slot};
+    do {
+        batch.count = 0;
+        batch.overflowed = false;
+        uint64_t next =
+            ks_scan_slot(c->ks, slot_in(in, hash_slot), cursor, 1, flush_batch_add, &batch);
+        for (unsigned i = 0; i < batch.count; i++) {
+            const struct key key = key_in(in, batch.names[i]);
+            call_says(c, SAY_DEL(lazy), key.name);
+            if (ks_delete(c->ks, &key))
+                call_notify_del(c, &key);
+        }
+        call_pace(c, 1 + 2 * batch.count);
+        cursor = batch.overflowed ? cursor : next;
+    } while (cursor != 0 || batch.overflowed);
+}
+
+/* A node outside a cluster obeys it too, from a cluster node that it replicates or from an AOF. */
+void cmd_cluster_flushslot(struct call *c)
+{
+    uint16_t hash_slot;
+    bool lazy = c->argc == 4 && slice_equal_word(c->argv[3], "async");
+    if ((!call_is_applied(c) && !cluster_is_enabled(c)) || !cluster_arguments_fit(c))
+        return;
+    if (!hash_slot_parse(c->argv[2], &hash_slot)) {
+        reply_error(c->reply, "ERR Invalid or out of range slot");
+        return;
+    }
+    if (c->argc == 4 && !lazy && !slice_equal_word(c->argv[3], "sync")) {
+        reply_error(c->reply, REPLY_SYNTAX);
+        return;
+    }
+    if (!writers_end(c))
+        return;
+    for (unsigned database = 0; database < ks_databases(c->ks->shared); database++)
+        hash_slot_flush(c, c->ks->databases[database], hash_slot, lazy);
+    reply_ok(c->reply);
+}
+
+static bool flushslot_note(struct call *c, struct claim *claim)
+{
+    uint16_t hash_slot;
+    bool noted = true;
+    if (!hash_slot_parse(c->argv[2], &hash_slot))
+        return true;
+    for (unsigned database = 0; database < ks_databases(c->ks->shared) && noted; database++)
+        noted = claim_note_slot(claim, slot_in(c->ks->databases[database], hash_slot));
+    return noted;
+}
+
+const struct command_claims flushslot_claims = {flushdb_claim, flushslot_note};
 
 /* ---- SWAPDB ---- */
 

@@ -1,4 +1,5 @@
 /* Databases, as clients see them. Replies are those of redis-server 7.0.15. */
+#include "cluster_view.h"
 #include "one_client.h"
 #include "test_log.h"
 
@@ -237,6 +238,78 @@ static void info_and_events_name_them(void **state)
     assert_non_null(strstr(test_replies(client, NULL), " db=12 "));
 }
 
+/* ---- CLUSTER FLUSHSLOT: replies are those of Valkey 9.1. {a} is slot 15495 ---- */
+
+static struct cluster_shared cluster;
+static struct cluster_view *view;
+
+static int setup_cluster(void **state)
+{
+    char *text;
+    setup(state);
+    view = cluster_view_alloc(3, 0, 0, &text);
+    view->ok = view->primary = true;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        view->slots[slot] = CLUSTER_VIEW_SELF;
+    atomic_store(&cluster.view, view);
+    atomic_store(&cluster.lease_until_us, UINT64_MAX);
+    test_node_shared(node)->cluster = &cluster;
+    return 0;
+}
+
+static int teardown_cluster(void **state)
+{
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+    return teardown(state);
+}
+
+static void flushslot_checks_its_arguments(void **state)
+{
+    SAYS("cluster flushslot 16384", "-ERR Invalid or out of range slot\r\n");
+    SAYS("cluster flushslot x foo", "-ERR Invalid or out of range slot\r\n");
+    SAYS("cluster flushslot 1 foo", "-ERR syntax error\r\n");
+    SAYS("cluster flushslot 1 sync x", "-ERR unknown subcommand or wrong number of arguments for "
+                                       "'flushslot'. Try CLUSTER HELP.\r\n");
+    test_node_shared(node)->cluster = NULL;
+    SAYS("cluster flushslot 1", "-ERR This instance has cluster support disabled\r\n");
+}
+
+static void flushslot_is_propagated_as_deletions(void **state)
+{
+    SAYS("mset a 1 {a}2 2", OK);
+    SAYS("set b 1", OK);
+    SAYS("del {a}2", ":1\r\n");
+    struct test_log *log = test_log_new(node);
+    SAYS("cluster flushslot 15495", OK);
+    SAYS("cluster flushslot 15495", OK);
+    assert_string_equal(test_log_take(log), "SELECT 0\nDEL a\n");
+    TEST_SAYS(client, "MULTI\r\nSET a 1\r\nCLUSTER FLUSHSLOT 15495 ASYNC\r\nGET a\r\nEXEC\r\n",
+              OK "+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n" OK OK NIL);
+    assert_string_equal(test_log_take(log), "MULTI\nSET a 1\nUNLINK a\nEXEC\n");
+    SAYS("eval \"for i=1,3000 do redis.call('set','{a}'..i,i) end\" 1 a", NIL);
+    SAYS("eval \"return redis.call('cluster','flushslot',15495)\" 0", OK);
+    SAYS("keys *", "*1\r\n" ONE("b"));
+    test_log_free(log);
+}
+
+static void flushslot_notifies_clients(void **state)
+{
+    struct test_client *other = test_connect(node, 0);
+    test_node_config(node, "notify-keyspace-events", "Eg");
+    test_node_advance(node, 1000);
+    test_node_run(node);
+    SAYS("set a 1", OK);
+    TEST_SEND(other, "HELLO 3\r\nCLIENT TRACKING ON\r\nGET a\r\nWATCH a\r\nPSUBSCRIBE *\r\n");
+    (void)test_replies(other, NULL);
+    SAYS("cluster flushslot 15495", OK);
+    TEST_SEND(other, "MULTI\r\nEXEC\r\n");
+    const char *got = test_replies(other, NULL);
+    assert_non_null(strstr(got, "invalidate\r\n*1\r\n" ONE("a")));
+    assert_non_null(strstr(got, "__keyevent@0__:del\r\n" ONE("a")));
+    assert_non_null(strstr(got, OK "_\r\n"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -251,6 +324,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_waits_hears_of_its_own, setup, teardown),
         cmocka_unit_test_setup_teardown(replicas_hear_which, setup, teardown),
         cmocka_unit_test_setup_teardown(info_and_events_name_them, setup, teardown),
+        cmocka_unit_test_setup_teardown(flushslot_checks_its_arguments, setup_cluster,
+                                        teardown_cluster),
+        cmocka_unit_test_setup_teardown(flushslot_is_propagated_as_deletions, setup_cluster,
+                                        teardown_cluster),
+        cmocka_unit_test_setup_teardown(flushslot_notifies_clients, setup_cluster,
+                                        teardown_cluster),
     };
     return cmocka_run_group_tests_name("databases", tests, NULL, NULL);
 }
