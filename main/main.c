@@ -186,6 +186,11 @@ static enum control_end_file on_file(void *arg)
     return fails ? CONTROL_FILE_FAILED : CONTROL_FILE_GROWS;
 }
 
+static void on_stays(void *arg)
+{
+    ((struct run *)arg)->saves_last = false;
+}
+
 static enum admin_outcome on_load_file(void *arg, struct admin_request *request)
 {
     struct run *run = arg;
@@ -230,6 +235,8 @@ static void on_tick(void *arg, uint64_t now_us)
     crash_report_configuration(config_get());
     if (!run->serves || run->saves_last)
         supervisor_busy(now_us, run->serves ? "Saving the data" : "Loading the data");
+    else
+        supervisor_serving();
 }
 
 static void leave(void)
@@ -390,7 +397,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
     struct control_options options = {.config_path = config_path,
                                       .unix_lcore_run = unix_stream_mail,
                                       .link_lcore_run = link_stream_mail,
-                                      .end = {on_save, on_script, on_hold, on_file},
+                                      .end = {on_save, on_script, on_hold, on_file, on_stays},
                                       .load_file = on_load_file,
                                       .configured = on_configured,
                                       .settled = on_settled,

@@ -10,6 +10,7 @@
 #include "log.h"
 
 #define BUSY_LASTS_US (6 * SUPERVISOR_BUSY_US)
+#define SERVING "STATUS=Ready to accept connections"
 
 static struct {
     struct sockaddr_un address;
@@ -67,7 +68,15 @@ bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE])
 
 void supervisor_ready(void)
 {
-    tell("READY=1\nSTATUS=Ready to accept connections");
+    supervisor.told_us = 0;
+    tell("READY=1\n" SERVING);
+}
+
+void supervisor_serving(void)
+{
+    if (supervisor.told_us != 0)
+        tell(SERVING);
+    supervisor.told_us = 0;
 }
 
 void supervisor_busy(unsigned long now_us, const char *status)

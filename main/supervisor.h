@@ -12,4 +12,6 @@ void supervisor_ready(void);
  * often as the loop comes by; told every SUPERVISOR_BUSY_US. */
 #define SUPERVISOR_BUSY_US 5000000
 void supervisor_busy(unsigned long now_us, const char *status);
+/* Restores the normal status if supervisor_busy() has replaced it. */
+void supervisor_serving(void);
 void supervisor_stopping(void);

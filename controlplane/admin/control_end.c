@@ -51,6 +51,8 @@ static void stay(struct control_server *server, const char *error)
         repl_shell_last_over(server->replication);
     end->stage = CONTROL_END_NONE;
     end->signal = NULL;
+    if (end->host.stays != NULL)
+        end->host.stays(end->arg);
     askers_refuse(end, error);
 }
 

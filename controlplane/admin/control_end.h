@@ -40,6 +40,8 @@ struct control_end_host {
     void (*writes_hold)(void *arg, bool hold);
     /* The append-only file; NULL: there is none. */
     enum control_end_file (*file)(void *arg);
+    /* The shutdown has failed or was aborted, and the node keeps running. May be NULL. */
+    void (*stays)(void *arg);
 };
 
 enum control_end_stage {

@@ -353,7 +353,7 @@ static void test_a_script_is_in_the_way(void **state)
     assert_true(config_set(config, slice_str("save"), &points, 1, true, err));
     config_publish(config);
     atomic_store(&bench.script, "");
-    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, NULL, NULL});
+    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, .file = NULL});
     signal_and_wait(1);
     ask(ADMIN_SHUTDOWN, "save", "force");
     ask_and_wait(ADMIN_MEMORY_PURGE, NULL, NULL);
@@ -416,7 +416,7 @@ static void test_force_does_not_wait_for_the_file(void **state)
 static void test_an_append_only_file_that_cannot_be_opened(void **state)
 {
     atomic_store(&bench.file, CONTROL_FILE_CLOSED);
-    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, NULL, on_file});
+    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, .file = on_file});
     ask_and_wait(ADMIN_SHUTDOWN, NULL, NULL);
     assert_string_equal(bench.error, "ERR Errors trying to SHUTDOWN. Check logs.");
     assert_int_equal(atomic_load(&bench.orders), 0);
@@ -435,7 +435,7 @@ static void end_by_sigterm(const char *save, const char *words)
     assert_true(config_set(config, slice_str("save"), &points, 1, true, err));
     assert_true(config_set(config, slice_str("shutdown-on-sigterm"), &how, 1, true, err));
     config_publish(config);
-    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, NULL, NULL});
+    bench_start_with(NULL, (struct control_end_host){on_save_order, on_script, .file = NULL});
     assert_int_equal(kill(getpid(), SIGTERM), 0);
 }
 
