@@ -11,9 +11,14 @@
 #include "rdb_save.h"
 #include "repl_log.h"
 
-/* The log's lines are those that Redis writes. */
+/* For dbfilename the log's lines are those that Redis writes. */
 static void tell_loaded(const struct boot_load *b, const struct rdb_load_info *info)
 {
+    if (b->base_fd >= 0) {
+        log_notice("Loaded %s, the base of the append-only file: %llu keys", b->base_name,
+                   (unsigned long long)info->keys);
+        return;
+    }
     if (info->writer[0] != '\0')
         log_notice("Loading RDB produced by version %s", LOG_BYTES(slice_str(info->writer)));
     if (info->written_s > 0)
@@ -80,18 +85,22 @@ static void tell_failed(const struct boot_load *b, const char *why)
                 b->base_fd >= 0 ? b->base_name : config_get()->db_filename, why);
 }
 
-/* NULL: nothing is. Before 7.0 the append-only file of Redis began as an RDB, too: under the name
- * of a saved file all that was written since would be lost. */
-static const char *what_is_wrong(const struct boot_load *b, const struct load_result *result)
+/* Before 7.0 the append-only file of Redis began as an RDB, too: under the name of a saved file all
+ * that was written since would be lost. */
+const char *boot_load_fault(int fd, const struct load_result *result)
 {
     char behind = '\0';
     if (!result->good)
         return result->error;
-    if (b->base_fd < 0 && pread(b->fd, &behind, 1, (off_t)result->end) == 1 &&
-        (behind == '*' || behind == '#'))
+    if (pread(fd, &behind, 1, (off_t)result->end) == 1 && (behind == '*' || behind == '#'))
         return "commands follow the data: it is an append-only file, which is read by the name "
                "appendfilename with appendonly yes";
     return NULL;
+}
+
+static const char *what_is_wrong(const struct boot_load *b, const struct load_result *result)
+{
+    return b->base_fd >= 0 && result->good ? NULL : boot_load_fault(b->fd, result);
 }
 
 static void on_ended(void *arg, struct load *load)

@@ -32,5 +32,7 @@ enum boot_load_begun {
 };
 /* Before the lcores run; the fields above are set, to live on. */
 enum boot_load_begun boot_load_begin(struct boot_load *b);
+/* Returns why the file that gave this result cannot serve as dbfilename, or NULL if it can. */
+const char *boot_load_fault(int fd, const struct load_result *result);
 /* The node ends while it loads: its threads and memory go with the process. */
 bool boot_load_goes_on(const struct boot_load *b);

@@ -9,6 +9,7 @@
 #include "barrier_hold.h"
 #include "boot_aof.h"
 #include "boot_load.h"
+#include "boot_restore.h"
 #include "clock.h"
 #include "cluster_host.h"
 #include "config.h"
@@ -323,6 +324,8 @@ static enum boot_load_begun data_load(struct run *run)
                                    .failed = on_not_loaded,
                                    .arg = run,
                                    .base_fd = -1};
+    if (!boot_restore(config_get()))
+        return BOOT_LOAD_FAILED;
     aof_tell_unread(config_get());
     if (!config_get()->appendonly)
         return boot_load_begin(&run->boot);

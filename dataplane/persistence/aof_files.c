@@ -271,6 +271,7 @@ static bool base_from(struct aof *a, const char *source)
              source == a->name ? "aof" : "rdb");
     if (!base_copy(a, source, base.name))
         return errno == ENOENT; /* there is no data yet */
+    log_notice("There is no append-only file yet: %s is copied to become its base", source);
     return aof_manifest_add(&a->manifest, &base);
 }
 
@@ -351,6 +352,72 @@ static bool folder_is_ours(struct aof *a)
             return false;
     }
     return true;
+}
+
+/* ---- making way for a backup ---- */
+
+struct aside {
+    const struct aof *a;
+    const char *label;
+    unsigned moved;
+    int error; /* errno of the first failure */
+};
+
+static void aside_move(struct aside *s, const char *name)
+{
+    char to[2 * AOF_NAME_SIZE];
+    int folder = s->a->folder_fd;
+    if (s->error != 0 || faccessat(folder, name, F_OK, 0) != 0)
+        return;
+    snprintf(to, sizeof(to), "%s/%s", s->label, name);
+    if ((mkdirat(folder, s->label, 0755) != 0 && errno != EEXIST) ||
+        renameat(folder, name, folder, to) != 0)
+        s->error = errno;
+    else
+        s->moved++;
+}
+
+static void aside_move_ours(void *arg, const char *name)
+{
+    struct aside *s = arg;
+    struct aof_file file;
+    if (name_parse(s->a, name, &file))
+        aside_move(s, name);
+}
+
+/* Files are chosen by name, so a damaged manifest is no obstacle. The manifest goes last: a node
+ * that finds it without its files refuses to start, and does not start empty. */
+static bool files_set_aside(const struct aof *a, const char *label, char error[AOF_ERROR_SIZE])
+{
+    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
+    struct aside aside = {.a = a, .label = label};
+    manifest_names(a, manifest, temporary);
+    each_name(a, aside_move_ours, &aside);
+    aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
+    aside_move(&aside, manifest);
+    if (aside.error == 0 && !aof_folder_sync(a))
+        aside.error = errno;
+    if (aside.error != 0)
+        snprintf(error, AOF_ERROR_SIZE, "the files in %.128s cannot be moved to %.64s: %s",
+                 a->folder, label, strerror(aside.error));
+    else if (aside.moved > 0)
+        log_notice("The previous append-only file is kept in %s/%s", a->folder, label);
+    return aside.error == 0;
+}
+
+bool aof_set_aside(const struct config *config, const char *label, char error[AOF_ERROR_SIZE])
+{
+    struct aof a = {.fd = -1, .lock_fd = -1};
+    snprintf(a.name, sizeof(a.name), "%s", config->appendfilename);
+    snprintf(a.folder, sizeof(a.folder), "%s", config->appenddirname);
+    a.folder_fd = open(a.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (a.folder_fd < 0 && errno == ENOENT)
+        return true;
+    snprintf(error, AOF_ERROR_SIZE, "%.128s cannot be opened, or is in use by another node",
+             a.folder);
+    bool done = a.folder_fd >= 0 && folder_is_ours(&a) && files_set_aside(&a, label, error);
+    aof_files_close(&a);
+    return done;
 }
 
 /* ---- what may not be on the disk ---- */

@@ -1,6 +1,8 @@
 /* Whoever brings a data set should hear why it is not there. */
 #include <dirent.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "aof.h"
 #include "config.h"
@@ -44,4 +46,29 @@ void aof_tell_unread(const struct config *config)
     }
     if (folder)
         closedir(folder);
+}
+
+/* Compares ctime, not mtime: mv, cp -p and rsync keep a backup's old mtime. */
+static bool is_older(const struct aof *a, const char *name, const struct stat *rdb)
+{
+    struct stat file;
+    if (fstatat(a->folder_fd, name, &file, 0) != 0)
+        return true;
+    return file.st_ctim.tv_sec != rdb->st_ctim.tv_sec ? file.st_ctim.tv_sec < rdb->st_ctim.tv_sec
+                                                      : file.st_ctim.tv_nsec < rdb->st_ctim.tv_nsec;
+}
+
+/* The node touches the manifest after each of its own saves (rdb_file_writer.c). */
+void aof_tell_newer_rdb(const struct aof *a)
+{
+    char manifest[AOF_NAME_SIZE + 16];
+    struct stat rdb;
+    snprintf(manifest, sizeof(manifest), "%s.manifest", a->name);
+    bool newer = stat(a->saved, &rdb) == 0 && is_older(a, manifest, &rdb);
+    for (size_t i = 0; newer && i < a->manifest.count; i++)
+        newer = is_older(a, a->manifest.files[i].name, &rdb);
+    if (newer)
+        log_warning("%s is newer than the append-only file but is NOT loaded, because appendonly "
+                    "is yes. To restore it as a backup, rename it to %s.restore and restart",
+                    a->saved, a->saved);
 }

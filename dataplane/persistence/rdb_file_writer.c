@@ -4,10 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 #include "beside.h"
 #include "check.h"
+#include "config.h"
 #include "folder_sync.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
@@ -32,6 +34,7 @@ struct rdb_writer_thread {
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
     char name[256], temporary[64];
+    char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
     char error[ERROR_SIZE];
 };
 
@@ -91,6 +94,9 @@ static void file_finish(struct rdb_writer_thread *t)
         fail(t, "the temporary file can't be renamed");
     if (!t->error[0] && !folder_sync(t->folder_fd))
         fail(t, "the folder can't be synced");
+    /* So the next start does not take this file for a backup: aof_tell_newer_rdb(). */
+    if (!t->error[0] && t->manifest[0])
+        (void)utimensat(t->folder_fd, t->manifest, NULL, 0);
     if (t->fd >= 0)
         close(t->fd);
     if (t->error[0] && t->folder_fd >= 0)
@@ -180,6 +186,9 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     t->place_fd = place->folder_fd;
     snprintf(t->name, sizeof(t->name), "%s", place->name);
     snprintf(t->temporary, sizeof(t->temporary), "temp-%d.rdb", (int)getpid());
+    if (place->folder_fd == AT_FDCWD && w->config->appendonly)
+        snprintf(t->manifest, sizeof(t->manifest), "%s/%s.manifest", w->config->appenddirname,
+                 w->config->appendfilename);
     if (!thread_start(t)) {
         free(t);
         return NULL;
