@@ -188,6 +188,7 @@ static void on_released(struct mail *mail, void *control)
         fail(b, file->name, b->link.why);
     } else if (b->from + b->link.applied == b->size || cut_off(b, file)) {
         b->from = 0;
+        b->applied += b->link.applied;
         file_next(b);
     }
 }
@@ -246,6 +247,9 @@ static void file_next(struct boot_aof *b)
 static void on_base(void *arg, const struct rdb_load_info *info)
 {
     struct boot_aof *b = arg;
+    b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
+    b->only_seed =
+        file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
     if (b->base.size > b->base.end)
         b->from = b->base.end; /* Redis before 7.0 went on in the same file */
     else
@@ -332,6 +336,14 @@ void boot_aof_again(struct boot_aof *b)
         fail(b, config_get()->appendfilename, error);
     else if (!files_begin(b) && !b->ended)
         on_no_base(b);
+}
+
+/* Half of the commands' bytes count: the files also have commands that the primary did not send,
+ * such as the SELECT at the start of each. */
+uint64_t boot_aof_offset_least(const struct boot_aof *b)
+{
+    uint64_t offset = b->base_offset + b->applied / 2;
+    return offset > 0 ? offset : 1;
 }
 
 bool boot_aof_goes_on(const struct boot_aof *b)

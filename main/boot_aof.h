@@ -34,6 +34,8 @@ struct boot_aof {
     size_t next;   /* of the manifest's files */
     uint64_t from; /* where its commands begin: behind an RDB */
     uint64_t start_us;
+    uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
+    bool only_seed; /* the files are the first base, a copy of dbfilename, and no command */
     bool begun, ended, ok;
     bool stopping; /* the node ends: what is under way no longer matters */
 };
@@ -45,3 +47,6 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b);
  * failed() come, and then it leads again. */
 void boot_aof_again(struct boot_aof *b);
 bool boot_aof_goes_on(const struct boot_aof *b);
+/* After loaded(), on a replica: a lower bound, at least 1, for the offset that its primary had
+ * reached when the files were written. */
+uint64_t boot_aof_offset_least(const struct boot_aof *b);

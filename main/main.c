@@ -266,7 +266,12 @@ static void ready(struct run *run)
 static void on_loaded(void *arg, const struct rdb_load_info *info)
 {
     struct run *run = arg;
-    control_loaded(run->control, info->repl_id, info->repl_offset);
+    const struct control_data data = {
+        .replid = info->repl_id,
+        .offset = info->repl_offset,
+        .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
+        .is_snapshot = !run->aof.begun || run->aof.only_seed};
+    control_loaded(run->control, &data);
     ready(run);
 }
 
@@ -276,7 +281,7 @@ static void on_reload(void *arg, bool over)
     struct run *run = arg;
     run->serves = over;
     if (over)
-        control_loaded(run->control, "", -1);
+        control_loaded(run->control, &(struct control_data){.replid = "", .offset = -1});
     else
         control_loads_anew(run->control);
 }

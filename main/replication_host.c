@@ -71,6 +71,11 @@ static uint64_t saves(void *arg)
     return atomic_load_explicit(&saves->count, memory_order_relaxed);
 }
 
+static bool is_loading(void *arg)
+{
+    return load_state_get(&((struct machine *)arg)->node.load) == LOAD_ALL;
+}
+
 static void refuse(void *arg, bool refuses)
 {
     load_state_set(&((struct machine *)arg)->node.load, refuses ? LOAD_LOST : LOAD_NONE);
@@ -90,6 +95,7 @@ struct repl_host replication_host_make(struct machine *machine)
                               .hold_writes = hold_writes,
                               .key_count = key_count,
                               .saves = saves,
+                              .is_loading = is_loading,
                               .refuse = refuse,
                               .take = follower_take};
 }

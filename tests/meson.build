@@ -24,6 +24,7 @@ lab_tests = {
   'cluster_publish': [files('lab/cluster_publish.sh')],
   'dead_process': [files('lab/dead_process.sh')],
   'empty_primary': [files('lab/empty_primary.sh')],
+  'last_copy': [files('lab/last_copy.sh')],
   'ends': [files('lab/ends.sh')],
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],

@@ -27,6 +27,7 @@ struct primary_link {
     struct mailbox *control, *lcore;
     bool cautious; /* nobody has asked for it: a payload that is nearly empty beside ours is refused
                     */
+    uint64_t restored_offset; /* with cautious: a lower bound for our data's offset */
     bool full;     /* a payload comes first */
     bool file;     /* the stream is an append-only file of this node */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */

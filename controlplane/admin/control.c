@@ -229,12 +229,21 @@ void control_no_file(struct control *c)
         repl_shell_no_file(c->server.replication);
 }
 
-void control_loaded(struct control *c, const char *replid, int64_t offset)
+void control_loaded(struct control *c, const struct control_data *data)
 {
-    if (c->server.replication != NULL && !c->server.ending)
-        repl_shell_loaded(c->server.replication, replid, offset);
-    if (c->server.cluster != NULL && !c->server.ending)
-        cluster_shell_loaded(c->server.cluster, offset);
+    struct repl_shell *replication = c->server.replication;
+    if (c->server.ending)
+        return;
+    if (replication != NULL) {
+        repl_shell_restored_at(replication, data->offset_least);
+        repl_shell_loaded(replication, data->replid, data->offset);
+    }
+    if (replication != NULL && data->is_snapshot)
+        repl_shell_snapshot_loaded(replication);
+    if (c->server.cluster != NULL) {
+        int64_t offset = data->offset > 0 ? data->offset : 0;
+        cluster_shell_loaded(c->server.cluster, data->is_snapshot ? offset : -1);
+    }
 }
 
 void control_free(struct control *c)

@@ -86,9 +86,15 @@ void control_loading(struct control *c);
 void control_no_file(struct control *c);
 /* The same while the node runs, as a primary: the log begins anew, and so does its history. */
 void control_loads_anew(struct control *c);
-/* On the control thread: the node has it; of which replication history, and at which offset (-1:
- * unknown). */
-void control_loaded(struct control *c, const char *replid, int64_t offset);
+/* What the loaded files say about the data. */
+struct control_data {
+    const char *replid;    /* its replication history; "": unknown */
+    int64_t offset;        /* in that history; -1: unknown */
+    uint64_t offset_least; /* a lower bound for the offset, also where that is unknown */
+    bool is_snapshot;      /* it comes from an RDB file alone, so later writes may be missing */
+};
+/* On the control thread: loading has finished. */
+void control_loaded(struct control *c, const struct control_data *data);
 /* Any thread; why lives as long as the process. */
 void control_stop(struct control *c, const char *why);
 /* For struct node: a client's PUBLISH for the other nodes (common/mail/cluster_mail.h). control:

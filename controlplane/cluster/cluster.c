@@ -82,7 +82,7 @@ static void replication_take(struct cluster *c, const struct cluster_replication
      * another history says nothing. */
     const struct cluster_node *primary = c->self->primary;
     if (!node_is_primary(c->self) && (!primary || strcmp(primary->id, c->following_id) != 0))
-        c->replication.synced = false;
+        c->replication.synced = c->replication.restored = false;
     if (!c->replication.synced && !node_is_primary(c->self))
         c->replication.offset = 0;
     c->self->offset = c->replication.offset;

@@ -139,7 +139,8 @@ struct cluster_replication {
     uint64_t offset; /* of this node: end of its log, or what it has applied as a replica */
     bool link_up;    /* a replica: online with its primary */
     bool synced;     /* holds data of a completed synchronisation; else its offset counts as 0 */
-    bool loading; /* a replica: gets its primary's data anew; others hear of offset 0 meanwhile */
+    bool restored;   /* a replica: not synced, but it has loaded keys from its own files */
+    bool loading; /* a replica: has dropped its data for a full resync; it announces offset 0 */
     bool stuck;   /* a replica: asks for no data any more until it is told anew whom to follow */
     uint64_t contact_us; /* a replica: last byte from its primary, or when the link went down */
 };

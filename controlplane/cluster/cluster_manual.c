@@ -65,7 +65,8 @@ static const char *failover_obstacle(const struct cluster *c, enum failover mode
     if (mode == FAILOVER_USUAL &&
         (node_has(primary, BUS_NODE_FAIL) || !primary->link || !primary->link->up))
         return "Master is down or failed, please use CLUSTER FAILOVER FORCE";
-    if (mode != FAILOVER_TAKEOVER && !c->replication.synced)
+    bool has_data = c->replication.synced || (mode == FAILOVER_FORCE && c->replication.restored);
+    if (mode != FAILOVER_TAKEOVER && !has_data)
         return "This replica has no data of its master yet, please use CLUSTER FAILOVER TAKEOVER";
     return NULL;
 }

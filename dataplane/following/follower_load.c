@@ -64,8 +64,9 @@ static bool is_suspicious(const struct follower *f, const struct load_result *re
 {
     const struct worker *w = f->worker;
     uint64_t keys = ks_count(w->ks->shared);
-    return f->link->cautious && f->link->offset < repl_log_end(w->node->repl_log) &&
-           result->info.keys * 10 < keys;
+    bool behind = f->link->offset < repl_log_end(w->node->repl_log) ||
+                  f->link->offset < f->link->restored_offset;
+    return f->link->cautious && behind && result->info.keys * 10 < keys;
 }
 
 /* In a write barrier. */

@@ -88,7 +88,8 @@ static uint64_t bus_offset(void *ctx)
     struct node *node = ((struct lcore *)ctx)->worker.node;
     const struct repl_view *view = repl_view_get(&node->repl);
     if (view != NULL && view->role == REPL_ROLE_REPLICA &&
-        (!view->copied || view->link == REPL_LINK_SYNC))
+        (!view->copied ||
+         (view->link == REPL_LINK_SYNC && load_state_get(&node->load) == LOAD_ALL)))
         return 0;
     return repl_log_end(node->repl_log);
 }

@@ -6,10 +6,10 @@
 #include "bus_port.h"
 #include "check.h"
 #include "clock.h"
+#include "cluster_handover.h"
 #include "cluster_messages.h"
 #include "cluster_seen.h"
 #include "cluster_settings.h"
-#include "cluster_yield.h"
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
@@ -56,8 +56,8 @@ struct cluster_shell {
     struct cluster_replication standing; /* as the state knows it */
     uint64_t standing_due_us;
     uint64_t catches_up_until_us;
-    struct cluster_yield yield;
-    struct cluster_pong *held_pong; /* while it is on: not published; NULL: none */
+    struct cluster_handover handover;
+    struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
     cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
     size_t owed_count, owed_size;
     bool loading;  /* since before the start */
@@ -91,7 +91,7 @@ static void publish_view(struct cluster_shell *s, struct cluster_action *a)
 
 static void publish_pong(struct cluster_shell *s, struct cluster_action *a)
 {
-    if (s->yield.on) {
+    if (s->handover.yield.on) {
         free(s->held_pong);
         s->held_pong = a->pong;
         a->pong = NULL;
@@ -113,8 +113,12 @@ static bool serves_empty(void)
 
 static void yield_begin(struct cluster_shell *s, uint64_t offset)
 {
+    const struct config *config = config_get();
+    const struct cluster_yield_start start = {.node_timeout_ms = s->settings.node_timeout_ms,
+                                              .offset = offset,
+                                              .persists = config->appendonly || config->save[0]};
     if (serves_empty() || cluster_shell_is_replica(s) || s->host.key_count(s->host.arg) > 0 ||
-        !cluster_yield_begin(&s->yield, clock_now_us(), s->settings.node_timeout_ms, offset))
+        !cluster_yield_begin(&s->handover.yield, clock_now_us(), &start))
         return;
     log_warning("This primary has no data, and its replicas may have it: it is silent until one of "
                 "them has taken its place");
@@ -126,7 +130,7 @@ static void yield_begin(struct cluster_shell *s, uint64_t offset)
 
 static void yield_end(struct cluster_shell *s)
 {
-    s->yield.on = false;
+    cluster_handover_end(&s->handover);
     s->host.refuse(s->host.arg, false);
     if (s->held_pong != NULL)
         (void)cluster_pong_publish(s->host.shared, s->held_pong);
@@ -135,26 +139,21 @@ static void yield_end(struct cluster_shell *s)
 
 static void yield_tick(struct cluster_shell *s, uint64_t now_us)
 {
-    bool alarm;
-    enum cluster_yield_end end = cluster_yield_tick(&s->yield, now_us, &alarm);
-    if (alarm) {
-        metric_inc(cluster_alarms);
-        log_warning("No replica has taken the place of this primary, which has no data. CLUSTER "
-                    "FAILOVER TAKEOVER on one of them does so");
+    if (serves_empty()) {
+        log_warning("This primary serves without data: empty-primary-restart is serve");
+        yield_end(s);
+    } else if (cluster_yield_nothing_lost(&s->handover.yield)) {
+        log_notice("No replica has data either: this primary serves");
+        yield_end(s);
+    } else {
+        cluster_handover_tick(&s->handover, s->cluster, repl_shell_links(s->replication), now_us);
     }
-    if (end == CLUSTER_YIELD_ON && !serves_empty())
-        return;
-    log_notice(end == CLUSTER_YIELD_ON ? "This primary serves, without data, as it is told"
-               : end == CLUSTER_YIELD_ALONE
-                   ? "No replica is heard: this primary serves, without data"
-                   : "No replica has data either: this primary serves");
-    yield_end(s);
 }
 
 /* Nothing that looks like life. */
 static bool is_held_back(const struct cluster_shell *s, const struct cluster_frame *frame)
 {
-    return s->yield.on && bus_type_is_ping(bus_load16(frame->bytes + BUS_AT_TYPE));
+    return s->handover.yield.on && bus_type_is_ping(bus_load16(frame->bytes + BUS_AT_TYPE));
 }
 
 static size_t owed_place(const struct cluster_shell *s, cluster_link_id id)
@@ -208,7 +207,7 @@ static void follow(struct cluster_shell *s, const struct cluster_action *a)
 {
     bool same = strcmp(s->following_id, a->replicate.id) == 0 && !a->replicate.by_command;
     memcpy(s->following_id, a->replicate.id, sizeof(s->following_id));
-    if (s->yield.on)
+    if (s->handover.yield.on)
         yield_end(s);
     repl_shell_follow(s->replication, a->replicate.ip, a->replicate.port, same);
 }
@@ -336,7 +335,8 @@ static void standing_tell(struct cluster_shell *s, uint64_t now_us)
     const struct cluster_replication old = s->standing;
     s->standing = repl_shell_standing(s->replication);
     if (s->standing.link_up == old.link_up && s->standing.synced == old.synced &&
-        s->standing.loading == old.loading && now_us < s->standing_due_us)
+        s->standing.loading == old.loading && s->standing.restored == old.restored &&
+        now_us < s->standing_due_us)
         return;
     s->standing_due_us = now_us + (now_us < s->catches_up_until_us ? CATCH_UP_US : REPLICATION_US);
     struct cluster_event event = {.kind = CLUSTER_EVENT_REPLICATION, .replication = s->standing};
@@ -382,7 +382,7 @@ static void catch_up(struct cluster_shell *s, const struct bus_header *h, uint64
 static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)
 {
     struct cluster_shell *s = arg;
-    cluster_yield_heard(&s->yield, &frame->message.header);
+    cluster_yield_heard(&s->handover.yield, &frame->message.header, frame->arrived_us);
     struct cluster_event event = {
         .kind = CLUSTER_EVENT_FRAME,
         .now_us = frame->arrived_us,
@@ -520,7 +520,7 @@ void cluster_shell_configure(struct cluster_shell *s)
  * us for failed until the first is answered: what was held back is asked anew, on new links. */
 static void owed_settle(struct cluster_shell *s)
 {
-    while (!s->yield.on && s->owed_count > 0) {
+    while (!s->handover.yield.on && s->owed_count > 0) {
         cluster_link_id id = s->owed[s->owed_count - 1];
         bus_port_close(s->port, id);
         on_down(s, id, false);
@@ -542,7 +542,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     if (now_us < s->tick_due_us)
         return;
     cluster_shell_configure(s);
-    if (s->yield.on)
+    if (s->handover.yield.on)
         yield_tick(s, now_us);
     struct cluster_event event = {.kind = CLUSTER_EVENT_TICK};
     step(s, &event);
@@ -617,8 +617,11 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
                                     .links_overrun = env_overrun};
     random_secret(&seed, sizeof(seed));
     s->cluster = cluster_new(&s->settings, &env, saved, seed);
-    if (saved != NULL && s->cluster != NULL)
-        cluster_yield_init(&s->yield, saved);
+    if (saved != NULL && s->cluster != NULL) {
+        cluster_yield_init(&s->handover.yield, saved);
+        /* The data in a replica's files is this primary's. */
+        memcpy(s->following_id, saved->nodes[saved->myself].primary, BUS_NAME_SIZE);
+    }
     if (saved != NULL)
         nodes_conf_free(saved);
     if (s->cluster == NULL)
@@ -720,6 +723,7 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
 void cluster_shell_stop(struct cluster_shell *s)
 {
     bus_port_stop(s->port);
+    replica_query_cancel(&s->handover.query);
     cluster_messages_drop(&s->messages);
     cluster_seen_stop(s->seen);
     if (s->writer != NULL)

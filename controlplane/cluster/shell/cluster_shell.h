@@ -58,7 +58,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us);
 /* Before the start: keys are being loaded, until cluster_shell_loaded(). */
 void cluster_shell_loading(struct cluster_shell *s);
 /* Keys were loaded: those of slots that others serve are looked at. offset: our log's end when the
- * file was written; -1: unknown, or an append-only file, and then it has all that there was. */
+ * file was written, 0 if unknown; -1: an append-only file, which has all that there was. */
 void cluster_shell_loaded(struct cluster_shell *s, int64_t offset);
 /* When the next round is wanted. */
 uint64_t cluster_shell_next_us(struct cluster_shell *s);

@@ -18,7 +18,7 @@
 
 static struct cluster_yield yield;
 
-static bool begin_at(const char *text, uint64_t offset)
+static bool begin_with(const char *text, uint64_t offset, bool persists)
 {
     char err[NODES_CONF_ERROR_SIZE];
     struct nodes_conf *conf = nodes_conf_parse(slice_str(text), err);
@@ -26,34 +26,53 @@ static bool begin_at(const char *text, uint64_t offset)
         fail_msg("%s", err);
     cluster_yield_init(&yield, conf);
     nodes_conf_free(conf);
-    return cluster_yield_begin(&yield, 0, 1000, offset);
+    const struct cluster_yield_start start = {1000, offset, persists};
+    return cluster_yield_begin(&yield, 0, &start);
 }
 
 static bool begin(const char *text)
 {
-    return begin_at(text, 0);
+    return begin_with(text, 0, true);
 }
 
-static void heard(const char *id, uint64_t offset)
+static void heard_as(const char *id, uint64_t offset, uint64_t now_us, const char *primary,
+                     uint16_t flags)
 {
-    const struct bus_header h = {.sender = (const uint8_t *)id, .offset = offset};
-    cluster_yield_heard(&yield, &h);
+    const struct bus_header h = {.sender = (const uint8_t *)id,
+                                 .replica_of = (const uint8_t *)primary,
+                                 .flags = flags,
+                                 .offset = offset};
+    cluster_yield_heard(&yield, &h, now_us);
 }
 
-static enum cluster_yield_end tick(uint64_t now_us, bool alarms)
+static void heard(const char *id, uint64_t offset, uint64_t now_us)
 {
-    bool alarm;
-    enum cluster_yield_end end = cluster_yield_tick(&yield, now_us, &alarm);
-    assert_int_equal(alarm, alarms);
-    return end;
+    heard_as(id, offset, now_us, SELF, 0);
+}
+
+/* The replica that is queried next is this one, and answers so. */
+static void answers(const char *id, enum cluster_yield_answer answer, uint64_t now_us)
+{
+    struct cluster_yield_replica *r = cluster_yield_to_query(&yield, now_us);
+    assert_non_null(r);
+    assert_string_equal(r->id, id);
+    cluster_yield_answered(&yield, r, answer, now_us);
+}
+
+static const char *promoted(uint64_t now_us)
+{
+    const struct cluster_yield_replica *r = cluster_yield_to_promote(&yield, now_us);
+    return r != NULL ? r->id : "";
 }
 
 #define OWNER SELF " 10.0.0.1:1@10001 myself,master - 0 0 1 connected 0-99\n" OTHER_LINE
 
+#define ONE OWNER REPLICA(FIRST, "slave", SELF) VARS
+#define TWO OWNER REPLICA(FIRST, "slave", SELF) REPLICA(SECOND, "slave", SELF) VARS
+
 static void test_nobody_to_wait_for(void **state)
 {
     assert_false(begin(OWNER REPLICA(FIRST, "slave", OTHER) VARS));
-    assert_false(begin(OWNER REPLICA(FIRST, "slave,fail", SELF) VARS));
     assert_false(
         begin(SELF " 10.0.0.1:1@10001 myself,master - 0 0 1 connected\n" OTHER_LINE REPLICA(
             FIRST, "slave", SELF) VARS));
@@ -61,42 +80,101 @@ static void test_nobody_to_wait_for(void **state)
 
 static void test_data_elsewhere(void **state)
 {
-    assert_true(begin(OWNER REPLICA(FIRST, "slave", SELF) REPLICA(SECOND, "slave", SELF) VARS));
-    heard(FIRST, 0);
-    heard(OTHER, 7);
-    assert_int_equal(tick(1 * US, false), CLUSTER_YIELD_ON);
-    heard(SECOND, 7);
-    assert_int_equal(tick(2 * US, false), CLUSTER_YIELD_ON);
-    assert_int_equal(tick(31 * US, true), CLUSTER_YIELD_ON);
-    assert_int_equal(tick(32 * US, false), CLUSTER_YIELD_ON);
-    assert_true(yield.on);
+    assert_true(begin(TWO));
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_NO_KEYS, 0);
+    heard_as(OTHER, 7, 0, NULL, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    heard(SECOND, 7, 1 * US);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    assert_null(cluster_yield_to_query(&yield, 2 * US));
+    /* The ordinary election comes first. */
+    assert_string_equal(promoted(1 * US), "");
+    heard(SECOND, 7, 4 * US);
+    assert_string_equal(promoted(4 * US), SECOND);
 }
 
-static void test_nothing_lost(void **state)
+static void test_failed_replica_is_waited_for(void **state)
 {
-    assert_true(begin(OWNER REPLICA(FIRST, "slave", SELF) VARS));
-    assert_int_equal(tick(1 * US, false), CLUSTER_YIELD_ON);
-    heard(FIRST, 0);
-    assert_int_equal(tick(2 * US, false), CLUSTER_YIELD_NOTHING_LOST);
-    assert_false(yield.on);
+    assert_true(begin(OWNER REPLICA(FIRST, "slave,fail", SELF) VARS));
+    assert_false(cluster_yield_alarm(&yield, 29 * US));
+    assert_true(cluster_yield_alarm(&yield, 30 * US));
+    assert_false(cluster_yield_alarm(&yield, 31 * US));
+    assert_false(cluster_yield_nothing_lost(&yield));
+}
+
+static void test_offset_0_is_verified(void **state)
+{
+    assert_true(begin(ONE));
+    assert_null(cluster_yield_to_query(&yield, 0));
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_LOADING, 0);
+    assert_null(cluster_yield_to_query(&yield, US - 1));
+    answers(FIRST, YIELD_QUERY_FAILED, 1 * US);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    answers(FIRST, YIELD_HAS_KEYS, 2 * US);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    answers(FIRST, YIELD_NO_KEYS, 3 * US);
+    assert_true(cluster_yield_nothing_lost(&yield));
+}
+
+/* A cache whose replication user may not run INFO still starts. */
+static void test_without_files_offset_0_is_believed(void **state)
+{
+    assert_true(begin_with(ONE, 0, false));
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_LOADING, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    answers(FIRST, YIELD_QUERY_FAILED, 1 * US);
+    assert_true(cluster_yield_nothing_lost(&yield));
 }
 
 /* A file without keys was saved at 100: that was all then. */
 static void test_empty_file(void **state)
 {
-    assert_true(begin_at(OWNER REPLICA(FIRST, "slave", SELF) VARS, 100));
-    heard(FIRST, 100);
-    assert_int_equal(tick(1 * US, false), CLUSTER_YIELD_NOTHING_LOST);
-    assert_true(begin_at(OWNER REPLICA(FIRST, "slave", SELF) VARS, 100));
-    heard(FIRST, 101);
-    assert_int_equal(tick(1 * US, false), CLUSTER_YIELD_ON);
+    assert_true(begin_with(ONE, 100, true));
+    heard(FIRST, 100, 0);
+    assert_true(cluster_yield_nothing_lost(&yield));
+    assert_true(begin_with(ONE, 100, true));
+    heard(FIRST, 101, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    /* Keys of unknown age are kept, but not made the shard's data. */
+    assert_true(begin_with(ONE, 100, true));
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_HAS_KEYS, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    assert_string_equal(promoted(0), "");
 }
 
-static void test_alone(void **state)
+static void test_only_copy_is_promoted(void **state)
 {
-    assert_true(begin(OWNER REPLICA(FIRST, "slave", SELF) VARS));
-    assert_int_equal(tick(29 * US, false), CLUSTER_YIELD_ON);
-    assert_int_equal(tick(30 * US, false), CLUSTER_YIELD_ALONE);
+    assert_true(begin(TWO));
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_HAS_KEYS, 0);
+    assert_string_equal(promoted(0), ""); /* the other one may have more */
+    heard(SECOND, 0, 0);
+    answers(SECOND, YIELD_HAS_KEYS, 0);
+    assert_string_equal(promoted(0), "");
+    answers(FIRST, YIELD_NO_KEYS, 2 * US);
+    assert_string_equal(promoted(2 * US), ""); /* its header is too old */
+    heard_as(SECOND, 0, 2 * US, OTHER, 0);
+    assert_string_equal(promoted(2 * US), "");
+    heard_as(SECOND, 0, 2 * US, SELF, BUS_NODE_NOFAILOVER);
+    assert_string_equal(promoted(2 * US), "");
+    heard(SECOND, 0, 2 * US);
+    assert_string_equal(promoted(2 * US), SECOND);
+    assert_string_equal(promoted(2 * US), "");
+    heard(SECOND, 0, 8 * US);
+    assert_string_equal(promoted(8 * US), SECOND);
+}
+
+static void test_replica_missing_from_nodes_conf(void **state)
+{
+    assert_true(begin(ONE));
+    heard(SECOND, 7, 0);
+    heard(FIRST, 0, 0);
+    answers(FIRST, YIELD_NO_KEYS, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
 }
 
 int main(void)
@@ -104,9 +182,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nobody_to_wait_for),
         cmocka_unit_test(test_data_elsewhere),
-        cmocka_unit_test(test_nothing_lost),
+        cmocka_unit_test(test_failed_replica_is_waited_for),
+        cmocka_unit_test(test_offset_0_is_verified),
+        cmocka_unit_test(test_without_files_offset_0_is_believed),
         cmocka_unit_test(test_empty_file),
-        cmocka_unit_test(test_alone),
+        cmocka_unit_test(test_only_copy_is_promoted),
+        cmocka_unit_test(test_replica_missing_from_nodes_conf),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,8 +31,8 @@ static struct bench {
     unsigned seat_answers, emptied;
     bool was_cut;       /* before the last barrier was ordered */
     bool follows, logs; /* as ordered last */
-    bool log_on;
-    uint64_t log_end;
+    bool log_on, loading;
+    uint64_t log_end, keys;
     char error[ADMIN_ERROR_SIZE];
     char sent[1024]; /* to the primary, last */
 } b;
@@ -55,6 +55,16 @@ static inline void host_follow(void *arg, bool follows, bool logs)
 static inline uint64_t host_none(void *arg)
 {
     return 0;
+}
+
+static inline uint64_t host_keys(void *arg)
+{
+    return b.keys;
+}
+
+static inline bool host_is_loading(void *arg)
+{
+    return b.loading;
 }
 
 static inline void host_take(void *link, void *worker, struct stream *stream, struct slice unused)
@@ -113,7 +123,8 @@ static inline void bench_begin(void)
     const struct repl_host host = {.shared = b.shared,
                                    .log = host_log,
                                    .follow = host_follow,
-                                   .key_count = host_none,
+                                   .key_count = host_keys,
+                                   .is_loading = host_is_loading,
                                    .saves = host_none,
                                    .take = host_take};
     b.shell = repl_shell_new(&host);

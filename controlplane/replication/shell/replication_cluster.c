@@ -9,10 +9,11 @@
 void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool same)
 {
     struct repl_following *f = &s->following;
-    bool copied = same && f->copied;
+    bool copied = same && f->copied, restored = same && f->restored;
     log_notice("Following the primary %s:%u", ip, port);
     repl_replica_want(s, ip, port);
     f->copied = copied;
+    f->restored = restored;
 }
 
 void repl_shell_lead(struct repl_shell *s)
@@ -30,7 +31,12 @@ void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg)
 
 void repl_shell_begin_as_replica(struct repl_shell *s)
 {
-    s->following.follows = true;
+    s->following.follows = s->following.restored = true;
+}
+
+struct links *repl_shell_links(const struct repl_shell *s)
+{
+    return s->following.links;
 }
 
 struct cluster_replication repl_shell_standing(const struct repl_shell *s)
@@ -41,7 +47,9 @@ struct cluster_replication repl_shell_standing(const struct repl_shell *s)
         return r;
     r.synced = s->following.copied;
     r.link_up = view->link == REPL_LINK_CONNECTED;
-    r.loading = view->link == REPL_LINK_SYNC;
+    r.restored = !r.synced && s->following.restored && !s->following.loading &&
+                 s->host.key_count(s->host.arg) > 0;
+    r.loading = view->link == REPL_LINK_SYNC && s->host.is_loading(s->host.arg);
     r.stuck = replica_is_stuck(s->following.step);
     r.contact_us =
         r.link_up ? atomic_load_explicit(&s->host.shared->incoming.heard_us, memory_order_relaxed)

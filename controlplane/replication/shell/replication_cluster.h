@@ -14,6 +14,8 @@ void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg)
 /* Before the lcores run: nodes.conf says that we are a replica. The order to follow comes later. */
 void repl_shell_begin_as_replica(struct repl_shell *s);
 struct cluster_replication repl_shell_standing(const struct repl_shell *s);
+/* The control thread's TCP connections; borrowed. */
+struct links *repl_shell_links(const struct repl_shell *s);
 
 /* The primary that we follow has said where its log ends; at_us: when that came. */
 void repl_shell_primary_at(struct repl_shell *s, uint64_t offset, uint64_t at_us);

@@ -94,7 +94,7 @@ static void on_released(struct mail *mail, void *control)
     struct repl_shell *s = shell_of(link);
     s->following.link = NULL;
     if (link->emptied)
-        s->following.known = s->following.copied = false;
+        s->following.known = s->following.copied = s->following.restored = false;
     free(link);
     if (s->stopped)
         return;
@@ -270,7 +270,8 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->control = f->control;
     link->lcore = links_lcore(f->links, link_lcore(f));
     link->control_state = s;
-    link->cautious = f->copied;
+    link->cautious = f->copied || f->restored;
+    link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));

@@ -222,6 +222,11 @@ void repl_primary_ask(struct repl_shell *s, struct replica_seat *seat)
         refuse(s, seat, "NOMASTERLINK Can't SYNC while not connected with my master");
         return;
     }
+    /* An lcore may have admitted PSYNC just before this primary found that it has lost its data. */
+    if (s->yield.on || s->following.loading || s->host.is_loading(s->host.arg)) {
+        refuse(s, seat, "LOADING Redis is loading the dataset in memory");
+        return;
+    }
     seat->place = primary_place_find(&s->primary);
     if (seat->place == REPL_PLACE_NONE) {
         refuse(s, seat, "ERR too many replicas");

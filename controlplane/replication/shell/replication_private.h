@@ -25,6 +25,8 @@ struct repl_following {
     bool changes;             /* a barrier is under way */
     bool settled;             /* what is wanted has begun */
     bool copied;              /* the data was this primary's already, since REPLICAOF */
+    bool restored;            /* started as this primary's replica: its files hold a copy */
+    uint64_t restored_offset; /* the primary had reached at least this offset by then */
     bool loading;             /* from a file, at start */
     bool known;               /* our data is a state of the history ids.replid */
     void (*empty)(void *arg); /* once the link is released; NULL: the data stays */
@@ -38,8 +40,9 @@ struct repl_yield {
     bool on; /* this primary has lost its data */
     struct replicas_marker marker;
     uint64_t config_version; /* that the marker's path is from; 0: none yet */
-    bool has_file;           /* the data set was loaded from dbfilename */
-    uint64_t saves_before;   /* those are in another file */
+    bool has_file;           /* dbfilename has keys */
+    bool had_keys;           /* the node had keys in the previous round */
+    uint64_t saves_seen;     /* has_file accounts for this many saves */
     bool copied;             /* replicas have what no file here has */
     uint64_t unwanted_us;    /* the marker is since then; 0: it is wanted */
 };

@@ -50,7 +50,7 @@ void repl_replica_empty(struct repl_shell *s)
         return;
     f->empty(f->empty_arg);
     f->empty = NULL;
-    f->known = f->copied = false;
+    f->known = f->copied = f->restored = false;
 }
 
 /* One step towards what is wanted; called again when that is done. */
@@ -126,7 +126,11 @@ void repl_shell_anew(struct repl_shell *s)
 void repl_shell_loading(struct repl_shell *s)
 {
     s->following.loading = true;
-    s->yield.has_file = true;
+}
+
+void repl_shell_restored_at(struct repl_shell *s, uint64_t offset)
+{
+    s->following.restored_offset = offset;
 }
 
 /* Replicas of the node that wrote the file, and other replicas of its primary, may go on from here.
@@ -135,6 +139,7 @@ void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset)
 {
     struct repl_following *f = &s->following;
     f->loading = false;
+    s->yield.has_file = s->host.key_count(s->host.arg) > 0;
     if (repl_id_valid(replid) && offset >= 0) {
         repl_ids_adopt(&s->ids, replid);
         f->known = true;
@@ -176,7 +181,7 @@ void repl_replica_want(struct repl_shell *s, const char *host, uint16_t port)
     struct replica_event event = {.kind = REPLICA_EVENT_STOP};
     f->opens = false;
     f->settled = false;
-    f->copied = false;
+    f->copied = f->restored = false;
     snprintf(f->host, sizeof(f->host), "%s", host);
     f->port = port;
     f->way = 0;
@@ -294,7 +299,7 @@ void repl_shell_connect(struct repl_shell *s, struct links *links, struct mailbo
         return;
     memcpy(f->host, host.data, host.len);
     /* Nothing may be written before the first barrier either: the host has seen to it. */
-    f->follows = true;
+    f->follows = f->restored = true;
     f->settled = false;
     role_show(s);
 }

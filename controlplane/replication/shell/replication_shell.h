@@ -43,6 +43,8 @@ struct repl_host {
     /* Keys that there are; successful saves to dbfilename since the start. */
     uint64_t (*key_count)(void *arg);
     uint64_t (*saves)(void *arg);
+    /* Returns true while clients get -LOADING. */
+    bool (*is_loading)(void *arg);
     /* This primary has lost its data: clients and replicas are refused (load_progress.h). */
     void (*refuse)(void *arg, bool refuses);
     /* following/follower.h: struct link's take. */
@@ -97,5 +99,10 @@ void repl_shell_anew(struct repl_shell *s);
 void repl_shell_loading(struct repl_shell *s);
 /* Instead of that, before the lcores run: there is no file. replication_yield.c */
 void repl_shell_no_file(struct repl_shell *s);
+/* After repl_shell_loaded(): the data is that of an RDB file. If it has no keys, it counts as no
+ * file. */
+void repl_shell_snapshot_loaded(struct repl_shell *s);
+/* A lower bound for the primary's offset, from an AOF, which does not record the offset itself. */
+void repl_shell_restored_at(struct repl_shell *s, uint64_t offset);
 /* The data, and the log, are a state of this history; "" or offset -1: of none that is known. */
 void repl_shell_loaded(struct repl_shell *s, const char *replid, int64_t offset);

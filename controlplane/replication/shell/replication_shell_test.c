@@ -70,6 +70,11 @@ static uint64_t host_saves(void *arg)
     return saves;
 }
 
+static bool host_is_loading(void *arg)
+{
+    return refusals > serves;
+}
+
 static void host_refuse(void *arg, bool refuses)
 {
     refusals += refuses;
@@ -107,6 +112,7 @@ static void shell_begin(void)
                                    .hold_writes = host_hold,
                                    .key_count = host_keys,
                                    .saves = host_saves,
+                                   .is_loading = host_is_loading,
                                    .refuse = host_refuse};
     shell = repl_shell_new(&host);
 }
@@ -464,6 +470,14 @@ static void test_restart_without_data(void **state)
     assert_false(marker_is_there());
 }
 
+static void test_psync_admitted_before_the_refusal(void **state)
+{
+    host_refuse(NULL, true);
+    tell(0, &seats[0]->ask);
+    assert_int_equal(seats[0]->place, REPL_PLACE_NONE);
+    tell(0, &seats[0]->gone);
+}
+
 static void test_marker_that_cannot_be_written(void **state)
 {
     uint64_t now_us = clock_now_us() + 1000000;
@@ -568,6 +582,7 @@ int main(void)
                                        TEST(test_marker),
                                        TEST(test_restart_without_data),
                                        TEST(test_restart_with_a_file),
+                                       TEST(test_psync_admitted_before_the_refusal),
                                        TEST(test_restart_without_the_append_only_file),
                                        TEST(test_marker_that_cannot_be_written),
                                        TEST(test_marker_follows_each_configuration)};

@@ -5,6 +5,7 @@
  * somebody, or is told to serve. */
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "config.h"
 #include "log.h"
@@ -34,7 +35,7 @@ static void place_follow(struct repl_shell *s)
         /* What was loaded or saved before is elsewhere. */
         y->has_file &= first;
         y->copied = y->marker.there;
-        y->saves_before = first ? 0 : s->host.saves(s->host.arg);
+        y->saves_seen = first ? 0 : s->host.saves(s->host.arg);
     }
     y->config_version = config->version;
 }
@@ -43,9 +44,20 @@ static void place_follow(struct repl_shell *s)
  * lost it asks for the marker. */
 static bool is_in_file(struct repl_shell *s)
 {
-    const struct repl_yield *y = &s->yield;
-    return !config_get()->appendonly &&
-           (y->has_file || s->host.saves(s->host.arg) != y->saves_before);
+    return !config_get()->appendonly && s->yield.has_file;
+}
+
+/* Updates has_file. Returns true if an RDB file that may be empty has just been saved. */
+static bool saves_follow(struct repl_shell *s)
+{
+    struct repl_yield *y = &s->yield;
+    uint64_t saves = s->host.saves(s->host.arg);
+    bool saved = saves != y->saves_seen, has_keys = s->host.key_count(s->host.arg) > 0;
+    if (saved)
+        y->has_file = has_keys && y->had_keys;
+    y->saves_seen = saves;
+    y->had_keys = has_keys;
+    return saved && !y->has_file;
 }
 
 /* Replicas have what a restart of this node would not. */
@@ -78,6 +90,25 @@ void repl_shell_no_file(struct repl_shell *s)
         "to be saved, CONFIG SET empty-primary-restart serve");
 }
 
+static bool is_newer(const char *path, const char *other)
+{
+    struct stat a, b;
+    if (stat(path, &a) != 0 || stat(other, &b) != 0)
+        return false;
+    return a.st_mtim.tv_sec != b.st_mtim.tv_sec ? a.st_mtim.tv_sec > b.st_mtim.tv_sec
+                                                : a.st_mtim.tv_nsec > b.st_mtim.tv_nsec;
+}
+
+/* A marker that is older than the empty file is about keys that have been deleted since. */
+void repl_shell_snapshot_loaded(struct repl_shell *s)
+{
+    if (config_get()->cluster_enabled || s->yield.has_file)
+        return;
+    place_follow(s);
+    if (config_get()->appendonly || is_newer(s->yield.marker.path, config_get()->db_filename))
+        repl_shell_no_file(s);
+}
+
 void repl_yield_end(struct repl_shell *s)
 {
     if (!s->yield.on)
@@ -99,6 +130,12 @@ void repl_yield_round(struct repl_shell *s, uint64_t now_us)
     if (y->on || s->following.loading)
         return;
     place_follow(s);
+    if (saves_follow(s) && !config_get()->appendonly) {
+        /* If it is still wanted it is written again, and is then newer than the file. */
+        y->unwanted_us = 1;
+        replicas_marker_want(&y->marker, false, now_us);
+        return;
+    }
     bool wanted = is_wanted(s);
     if (wanted)
         y->unwanted_us = 0;

@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# A primary restarts without its data while a replica holds the last copy. Arguments: stories of last_copy.py.
+set -euo pipefail
+[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
+here=$(cd "$(dirname "$0")" && pwd)
+export SLOTWIRE_EXTRA="cluster-node-timeout 1000;repl-diskless-sync-delay 0"
+EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 standalone python3 "$here/last_copy.py" "$@"
