@@ -21,6 +21,7 @@
 #include "metrics.h"
 #include "qsbr.h"
 #include "replication_shell.h"
+#include "reserve.h"
 
 #define MAIL_BURST 256
 #define EVENT_BURST 64
@@ -116,9 +117,8 @@ static bool control_open_cluster(struct control *c, char err[CONTROL_ERROR_SIZE]
 
 struct control *control_new(const struct control_options *options, char err[CONTROL_ERROR_SIZE])
 {
-    struct control *c =
-        aligned_alloc(CACHE_LINE, (sizeof(*c) + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE);
-    CHECK(c);
+    struct control *c;
+    MUST(c = aligned_alloc(CACHE_LINE, (sizeof(*c) + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE));
     memset(c, 0, sizeof(*c));
     c->options = *options;
     c->mail_source.ready = mail_ready;

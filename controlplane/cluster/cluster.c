@@ -2,12 +2,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_state.h"
+#include "reserve.h"
 
 struct cluster *cluster_new(const struct cluster_config *config, const struct cluster_env *env,
                             const struct nodes_conf *saved, uint64_t seed)
 {
-    struct cluster *c = calloc(1, sizeof(*c));
-    CHECK(c);
+    struct cluster *c = must_calloc(1, sizeof(*c));
     c->config = *config;
     c->env = *env;
     rng_seed(&c->rng, seed);
@@ -67,12 +67,13 @@ static void publish_out(struct cluster *c, const struct cluster_publish *publish
         bool hears = !publish->sharded || n == primary || n->primary == primary;
         if (!hears || n == c->self || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
-        if (n->link && n->link->up)
+        if (frame && n->link && n->link->up)
             cluster_send(c, n->link->id, frame);
         else if (!node_has(n, BUS_NODE_FAIL | BUS_NODE_NOADDR))
             c->counts.messages_unsent++;
     }
-    cluster_frame_put(frame);
+    if (frame)
+        cluster_frame_put(frame);
 }
 
 static void replication_take(struct cluster *c, const struct cluster_replication *replication)

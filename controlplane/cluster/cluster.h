@@ -303,7 +303,7 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
 struct cluster_counts {
     uint64_t sent[BUS_TYPE_COUNT], received[BUS_TYPE_COUNT];
     uint64_t bytes_sent, bytes_received;
-    uint64_t messages_unsent; /* of clients, to working nodes that have no link */
+    uint64_t messages_unsent; /* of clients, to working nodes: no link, or no memory */
     uint64_t frames_from_strangers, frames_refused, headers_late, gossip_refused, address_alarms;
     uint64_t elections_started, elections_won, votes_given;
 };

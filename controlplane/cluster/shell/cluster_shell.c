@@ -17,6 +17,7 @@
 #include "nodes_writer.h"
 #include "qsbr.h"
 #include "replication_cluster.h"
+#include "reserve.h"
 #include "rng.h"
 
 #define REPLICATION_US 100000  /* how far it is, if nothing changes */
@@ -73,8 +74,7 @@ struct cluster_shell {
 
 static void retire(struct cluster_shell *s, struct cluster_view *view, struct cluster_pong *pong)
 {
-    struct retired *r = calloc(1, sizeof(*r));
-    CHECK(r);
+    struct retired *r = must_calloc(1, sizeof(*r));
     *r = (struct retired){.grace = qsbr_grace_begin(), .view = view, .pong = pong};
     *s->retired_end = r;
     s->retired_end = &r->next;
@@ -170,8 +170,7 @@ static void owed_note(struct cluster_shell *s, cluster_link_id id)
         return;
     if (s->owed_count == s->owed_size) {
         s->owed_size = s->owed_size ? 2 * s->owed_size : 64;
-        s->owed = realloc(s->owed, s->owed_size * sizeof(*s->owed));
-        CHECK(s->owed);
+        s->owed = must_realloc(s->owed, s->owed_size * sizeof(*s->owed));
     }
     s->owed[s->owed_count++] = id;
 }
@@ -672,8 +671,7 @@ static bool shell_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
 struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct mailbox *control,
                                         char err[CLUSTER_SHELL_ERROR_SIZE])
 {
-    struct cluster_shell *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    struct cluster_shell *s = must_calloc(1, sizeof(*s));
     s->host = *host;
     s->control = control;
     s->retired_end = &s->retired;

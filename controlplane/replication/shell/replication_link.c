@@ -11,6 +11,7 @@
 #include "metrics.h"
 #include "name_lookup.h"
 #include "replication_private.h"
+#include "reserve.h"
 
 #define LOOKUPS_MAX 32 /* more than MIGRATE may have */
 
@@ -194,6 +195,12 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
     repl_host_note(s->host.shared, text); /* it may become a replica of ours */
     f->way++;
     f->stream = link_open(f->links, &to, &stream_user_ops, s);
+    if (f->stream != NULL)
+        return;
+    /* Without this event the next attempt would wait for repl-timeout. */
+    struct replica_event event = {.kind = REPLICA_EVENT_DOWN,
+                                  .why = "out of memory, or too many links"};
+    repl_replica_step(s, &event);
 }
 
 static void lookup_failed(struct repl_shell *s, const char *reason)
@@ -262,8 +269,8 @@ static void name_follow(struct repl_shell *s, const struct replica_actions *a)
 static void hand_over(struct repl_shell *s, const struct replica_actions *a)
 {
     struct repl_following *f = &s->following;
-    struct primary_link *link = calloc(1, sizeof(*link));
-    CHECK(link && f->link == NULL);
+    struct primary_link *link = must_calloc(1, sizeof(*link));
+    CHECK(f->link == NULL);
     link->synced.run = on_synced;
     link->gone.run = on_gone;
     link->released.run = on_released;

@@ -15,6 +15,7 @@
 #include "name_lookup.h"
 #include "numbers.h"
 #include "replication_private.h"
+#include "reserve.h"
 
 #define LOOKUP_POLL_US 5000
 
@@ -234,8 +235,7 @@ static bool is_no_one(const struct slice *words)
 
 static void answer_already(struct admin_request *request)
 {
-    request->text = strdup("+OK Already connected to specified master\r\n");
-    CHECK(request->text);
+    request->text = must_strdup("+OK Already connected to specified master\r\n");
     request->text_len = strlen(request->text);
 }
 
