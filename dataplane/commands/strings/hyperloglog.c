@@ -1,5 +1,6 @@
 /* HyperLogLogs: strings whose bytes are those of Redis (hll.h). */
 #include <stdio.h>
+#include "admit.h"
 #include "families.h"
 #include "hll.h"
 #include "notify.h"
@@ -182,6 +183,10 @@ static struct entry *pfcount_build(struct call *c, const struct entry *old, void
     if (v.too_long || !hll_count(v.bytes, count)) {
         string_make_raw(c, &c->keys[0], old);
         reply_error(c->reply, corrupt);
+        return NULL;
+    }
+    if (admit_only_reads(c)) { /* a replica's bytes must stay equal to its primary's */
+        reply_i64(c->reply, (int64_t)*count);
         return NULL;
     }
     hll_cache_bytes(cached, *count);

@@ -121,10 +121,24 @@ static void test_many(void **state)
     SAYS("EXEC", "*2\r\n:4985\r\n+OK\r\n");
 }
 
+/* A count that a replica's client cached would make the replica differ from its primary. */
+static void test_replica_keeps_no_count(void **state)
+{
+    SAYS("PFADD k a b c", ":1\r\n");
+    atomic_store(&test_node_shared(node)->follows, true);
+    SAYS("PFCOUNT k", ":3\r\n");
+    SAYS("EVAL \"return redis.call('pfcount', KEYS[1])\" 1 k", ":3\r\n");
+    SAYS("BITFIELD_RO k GET u8 #8", "*1\r\n:0\r\n");
+    atomic_store(&test_node_shared(node)->follows, false);
+    SAYS("PFCOUNT k", ":3\r\n");
+    SAYS("BITFIELD_RO k GET u8 #8", "*1\r\n:3\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_add_and_count, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_replica_keeps_no_count, setup, teardown),
         cmocka_unit_test_setup_teardown(test_merge, setup, teardown),
         cmocka_unit_test_setup_teardown(test_becomes_dense, setup, teardown),
         cmocka_unit_test_setup_teardown(test_refused, setup, teardown),
