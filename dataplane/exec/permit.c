@@ -147,7 +147,8 @@ static enum permit look_in_pieces(struct call *c, const struct rules *rules, uin
 
 static enum permit look(struct call *c, const struct rules *rules, uint32_t *at)
 {
-    if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0))
+    if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0 ||
+                    c->command->flags & CMD_ONE_KEY))
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     if (c->paced)
         return look_in_pieces(c, rules, at);

@@ -120,6 +120,13 @@ static void test_many_keys(void **state)
         const char *reply = test_replies(ann, NULL);
         assert_int_equal(strncmp(reply, bad < 0 ? "*1\r\n:0" : "*1\r\n-NOPERM", 6), 0);
     }
+    /* A single key is checked when the command is queued, however many arguments follow it. */
+    SAYS("ACL SETUSER ann +rpush", OK);
+    TEST_SAYS(ann, "MULTI\r\n", OK);
+    TEST_SEND(ann, "RPUSH b:0");
+    test_send(ann, text + strlen("DEL"), strlen(text) - strlen("DEL"));
+    assert_string_equal(test_replies(ann, NULL), KEYS_DENIED);
+    TEST_SAYS(ann, "EXEC\r\n", "-EXECABORT Transaction discarded because of previous errors.\r\n");
     SAYS("ACL SETUSER ann -del", OK);
     test_send(ann, text, strlen(text));
     assert_string_equal(test_replies(ann, NULL), DENIED("del"));
