@@ -106,6 +106,7 @@ void *reserve_realloc(void *memory, size_t size)
 void *must_malloc(size_t size)
 {
     void *memory;
+    // cppcheck-suppress memleak ; MUST() repeats the call only after NULL
     MUST(memory = malloc(size));
     return memory;
 }
@@ -113,6 +114,7 @@ void *must_malloc(size_t size)
 void *must_calloc(size_t count, size_t size)
 {
     void *memory;
+    // cppcheck-suppress memleak ; as above
     MUST(memory = calloc(count, size));
     return memory;
 }

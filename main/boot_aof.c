@@ -14,6 +14,7 @@
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
+#include "reserve.h"
 
 #define PIECE_BYTES ((size_t)64 << 10)
 
@@ -208,8 +209,7 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     b->fd = openat(aof_of(b)->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
     if (b->fd < 0)
         return false;
-    b->piece = malloc(PIECE_BYTES);
-    CHECK(b->piece);
+    b->piece = must_malloc(PIECE_BYTES);
     b->piece_used = b->piece_len = 0;
     bool good = fstat(b->fd, &stat) == 0 && lseek(b->fd, (off_t)b->from, SEEK_SET) >= 0;
     b->error = good ? 0 : errno;

@@ -5,6 +5,7 @@
 #include "machine.h"
 #include "log.h"
 #include "machine_info.h"
+#include "reserve.h"
 #include "tcp_report.h"
 
 #define PORT_EVERY_US 1000000
@@ -102,23 +103,31 @@ static void info_tcp_stats(FILE *out, const struct machine *m)
 #undef X
 }
 
-void machine_info_network(struct node *node, char **text, size_t *len)
+/* Returns NULL if there is no memory. */
+static char *network_lines(const struct machine *m, size_t *len)
 {
-    const struct machine *m = container_from(node, struct machine, node);
     char *lines = NULL;
-    size_t lines_len = 0;
-    FILE *out = open_memstream(&lines, &lines_len);
+    FILE *out = open_memstream(&lines, len);
     if (out == NULL)
-        return;
+        return NULL;
     info_port(out, m);
     info_net_stats(out, m);
     info_tcp_stats(out, m);
-    fclose(out);
-    char *all = realloc(*text, *len + lines_len + 1);
-    if (all != NULL) {
-        memcpy(all + *len, lines, lines_len + 1);
-        *text = all;
-        *len += lines_len;
-    }
+    bool whole = !ferror(out);
+    if (fclose(out) == 0 && whole)
+        return lines;
+    free(lines);
+    return NULL;
+}
+
+void machine_info_network(struct node *node, char **text, size_t *len)
+{
+    const struct machine *m = container_from(node, struct machine, node);
+    char *lines;
+    size_t lines_len = 0;
+    MUST(lines = network_lines(m, &lines_len));
+    *text = must_realloc(*text, *len + lines_len + 1);
+    memcpy(*text + *len, lines, lines_len + 1);
+    *len += lines_len;
     free(lines);
 }

@@ -88,6 +88,21 @@ foreach mix : ['planned', 'durable', 'wipe', 'all']
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
+# Failed allocations: under a real data limit, and one at a time.
+foreach name, stories : {'alone': ['writes', 'large', 'saves'], 'copies': ['primary', 'replica']}
+  test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
+    timeout: 600, depends: slotwire)
+endforeach
+allocation_sweeps = {
+  'types': ['standalone', 'strings', 'hashes', 'lists', 'sets', 'zsets', 'streams', 'keys'],
+  'node': ['standalone', 'scripts', 'admin', 'saving', 'sync', 'aof'],
+  'sessions': ['lcores', 'sessions'],
+  'replica': ['standalone', 'replica'],
+}
+foreach name, parts : allocation_sweeps
+  test('lab/allocation_sweep_' + name, files('lab/allocation_sweep.sh'), args: [failing_allocator] + parts, suite: 'lab',
+    env: tests_env, timeout: 600, depends: slotwire)
+endforeach
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
 
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,

@@ -65,7 +65,7 @@ static struct block_wait *wait_new(struct call *c, const struct block_on *on)
         free(wait);
         return NULL;
     }
-    outbuf_init(&wait->out);
+    outbuf_init_for(&wait->out, c->reply->out);
     wait->session = c->session;
     wait->call = (struct call){
         .worker = c->worker,

@@ -6,6 +6,7 @@
 #include "command.h"
 #include "exec_worker.h"
 #include "latency_events.h"
+#include "reserve.h"
 #include "spin.h"
 #include "watching.h"
 
@@ -192,8 +193,9 @@ bool latency_summarise(struct latency *l, const struct command *cmd, struct late
         if (seen[i])
             summary_widen(out, seen[i]);
     }
-    if (out->size == 0 || !(out->bucket = calloc(out->size - out->first, sizeof(uint64_t))))
+    if (out->size == 0)
         return false;
+    out->bucket = must_calloc(out->size - out->first, sizeof(uint64_t));
     for (unsigned i = 0; i < l->lcore_count; i++) {
         if (seen[i])
             summary_add(out, seen[i]);

@@ -30,7 +30,7 @@ struct latency_summary {
     uint32_t size;    /* … from this one on are empty */
     uint64_t *bucket; /* from first on; allocated: latency_summary_free() */
 };
-/* False: no sample, or out of memory. */
+/* False: no sample. */
 bool latency_summarise(struct latency *l, const struct command *cmd, struct latency_summary *out);
 void latency_summary_free(struct latency_summary *s);
 uint32_t latency_bucket_of_ns(uint64_t ns);

@@ -64,9 +64,8 @@ void call_handle_logged(struct call *c)
     c->command->handler(c);
     if (likely_false(c->verdict == CALL_GOES_ON))
         return; /* work_take_over() */
-    /* It ran out of memory half-way and has not said how far it came: a replica would do more. */
-    if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed &&
-        !w->repl->unit.told)
+    /* It ran out of memory half-way, and a replica or the AOF would do all of it. */
+    if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed)
         w->repl->unit.lost = true;
     repl_ran(w, c->argv, c->argc);
     if (outer)

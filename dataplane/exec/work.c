@@ -399,7 +399,6 @@ static void work_begin_anew(struct work *w)
     struct call *c = &w->call;
     c->verdict = CALL_DONE;
     outbuf_clear(&w->out);
-    outbuf_init(&w->out);
     blocking_claim_release(c->worker, w->claim);
     claim_free(w->claim);
     keys_forget(w); /* SWAPDB may come before the new claim */
@@ -554,7 +553,7 @@ static void work_cancel(struct session *s)
 /* With c's arguments, without its keys. */
 static void work_init(struct work *w, const struct call *c)
 {
-    outbuf_init(&w->out);
+    outbuf_init_for(&w->out, c->reply->out);
     w->call = *c;
     w->call.keys = NULL;
     w->call.first_key = NULL; /* the burst's */

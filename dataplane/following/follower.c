@@ -188,8 +188,8 @@ void follower_take(void *arg, void *worker, struct stream *stream, struct slice 
 {
     struct primary_link *link = arg;
     struct worker *w = worker;
-    struct follower *f = calloc(1, sizeof(*f));
-    CHECK(f && !w->follower);
+    struct follower *f = must_calloc(1, sizeof(*f));
+    CHECK(!w->follower);
     *f = (struct follower){.worker = w, .link = link, .tcp = stream};
     f->heard_us = f->told_us = w->now_us;
     link->end.run = mail_end;

@@ -153,7 +153,7 @@ static bool has_memory_for(struct follower *f, const struct command *command)
     if (likely_true(!(f->worker->write_limits & WRITES_NO_MEMORY)) || !command ||
         !(command->flags & CMD_DENYOOM))
         return true;
-    follower_fail(f, FOLLOWER_STUCK, "no memory for the primary's command '%s'",
+    follower_fail(f, FOLLOWER_GOES_ON, "no memory for the primary's command '%s'",
                   command->full_name);
     return false;
 }
@@ -185,6 +185,10 @@ static bool execute(struct follower *f, const struct follower_command *item)
     f->worker->ks->applying = false;
     if (s->flags & SESSION_PAUSED)
         return false;
+    if (likely_false(s->flags & SESSION_CLOSING && s->flags & SESSION_MULTI)) {
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory for the primary's transaction");
+        return false;
+    }
     foreign_count(f, &item->hint);
     if (s->flags & SESSION_PARKED) {
         f->running_end = item->end;

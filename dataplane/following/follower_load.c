@@ -16,6 +16,7 @@
 #include "log.h"
 #include "payload.h"
 #include "payload_store.h"
+#include "reserve.h"
 
 #define PIPE_BYTES (1 << 20)
 #define ROUND_BYTES (256 * 1024)
@@ -44,8 +45,7 @@ struct follower_load {
 void follower_load_begin(struct follower *f)
 {
     f->phase = FOLLOWER_LOADS;
-    f->load = calloc(1, sizeof(*f->load));
-    CHECK(f->load);
+    f->load = must_calloc(1, sizeof(*f->load));
     f->load->from = f->load->to = f->load->file = -1;
     atomic_store_explicit(&f->worker->node->repl.incoming.bytes, 0, memory_order_relaxed);
 }

@@ -120,10 +120,11 @@ char *aof_manifest_print(const struct aof_manifest *m, size_t *len)
     FILE *out = open_memstream(&text, len);
     if (!out)
         return NULL;
+    bool whole = true;
     for (size_t i = 0; i < m->count; i++)
-        fprintf(out, "file %s seq %llu type %c\n", m->files[i].name,
-                (unsigned long long)m->files[i].seq, (char)m->files[i].type);
-    if (fclose(out) == 0)
+        whole &= fprintf(out, "file %s seq %llu type %c\n", m->files[i].name,
+                         (unsigned long long)m->files[i].seq, (char)m->files[i].type) > 0;
+    if (fclose(out) == 0 && whole)
         return text;
     free(text);
     return NULL;

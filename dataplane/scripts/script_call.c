@@ -34,6 +34,12 @@
 static bool push_reply(struct script_run *run, lua_State *L)
 {
     lua_settop(L, 0);
+    if (likely_false(run->out.failed)) {
+        outbuf_clear(&run->out);
+        outbuf_init(&run->out); /* so that the error itself cannot fail */
+        reply_error(&run->reply, "OOM no memory for the reply of a command that was executed");
+        run->out.may_fail = true;
+    }
     bool failed = lua_push_reply(L, &run->out);
     if (failed) {
         lua_pushboolean(L, true);

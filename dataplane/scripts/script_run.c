@@ -237,6 +237,8 @@ void script_run_show(struct script_run *run, const struct call *called)
 static void replies_begin(struct script_run *run)
 {
     run->out = run->state->out;
+    run->out.may_fail = true; /* script_call.c */
+    run->out.failed = false;
     outbuf_init(&run->state->out);
     run->reply =
         (struct reply){.out = &run->out, .protocol = 2, .errors = run->call->reply->errors};

@@ -7,6 +7,7 @@
 #include "log.h"
 #include "monitor.h"
 #include "pause.h"
+#include "reserve.h"
 #include "session_private.h"
 #include "subscribe.h"
 #include "tracking.h"
@@ -22,10 +23,8 @@ void (*session_replica_ended)(struct session *s);
 
 struct session_list *session_list_new(void)
 {
-    struct session_list *l = calloc(1, sizeof(*l));
-    CHECK(l);
-    l->memory = client_memory_new();
-    CHECK(l->memory);
+    struct session_list *l = must_calloc(1, sizeof(*l));
+    MUST(l->memory = client_memory_new());
     l->input.shared = true;
     resp_parser_init(&l->input.parser);
     return l;
@@ -40,7 +39,7 @@ static void list_add(struct session_list *l, struct session *s)
     else
         l->first = s;
     l->last = s;
-    CHECK(chain_table_add(&l->by_id, &s->by_id));
+    MUST(chain_table_add(&l->by_id, &s->by_id));
 }
 
 static void list_remove(struct session_list *l, struct session *s)
@@ -139,8 +138,7 @@ static void client_refuse(struct worker *w, struct stream *stream)
 
 static struct session *session_make(struct worker *w, struct stream *stream)
 {
-    struct session *s = calloc(1, sizeof(*s));
-    CHECK(s);
+    struct session *s = must_calloc(1, sizeof(*s));
     metric_inc(connections_received);
     s->stream = stream;
     s->worker = w;
@@ -161,8 +159,10 @@ static struct session *session_make(struct worker *w, struct stream *stream)
 
 struct session *session_new(struct worker *w, struct stream *stream)
 {
-    if (client_admit(w))
+    if (client_admit(w)) {
+        stream->out.may_fail = true; /* session_flush() closes the client then */
         return session_make(w, stream);
+    }
     client_refuse(w, stream);
     return NULL;
 }
@@ -470,7 +470,11 @@ bool session_cron(struct worker *w, uint32_t budget)
 
 void session_flush(struct session *s)
 {
-    if (!s->stream || s->stream->out.len == 0)
+    if (!s->stream)
+        return;
+    if (likely_false(s->stream->out.failed))
+        session_check_output(s);
+    if (s->stream->out.len == 0)
         return;
     s->stream->ops->kick(s->stream);
     if (likely_false(s->stream->out.mem_bytes > OUTPUT_UNCOUNTED_BYTES || s->output_watch))

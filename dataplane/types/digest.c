@@ -1,12 +1,13 @@
 #include "digest.h"
 #include <arpa/inet.h>
-#include <openssl/evp.h>
+/* The EVP functions allocate for each hash, so that they can fail; these do not. */
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
 #include <stdlib.h>
 #include "bigstr.h"
 #include "check.h"
 #include "hash.h"
 #include "list.h"
-#include "reserve.h"
 #include "set.h"
 #include "xstream.h"
 #include "zset.h"
@@ -18,53 +19,39 @@
 #define SHA1_PIECE_BYTES 16384
 
 struct digester {
-    EVP_MD *sha1;
-    EVP_MD_CTX *context;
+    SHA_CTX context;
     const struct pace *pace; /* of the value at hand */
 };
 
 struct digester *digester_new(void)
 {
-    struct digester *dg = calloc(1, sizeof(*dg));
-    if (!dg)
-        return NULL;
-    dg->sha1 = EVP_MD_fetch(NULL, "SHA1", NULL);
-    dg->context = EVP_MD_CTX_new();
-    if (!dg->sha1 || !dg->context) {
-        digester_free(dg);
-        return NULL;
-    }
-    return dg;
+    return calloc(1, sizeof(struct digester));
 }
 
 void digester_free(struct digester *dg)
 {
-    if (!dg)
-        return;
-    EVP_MD_CTX_free(dg->context);
-    EVP_MD_free(dg->sha1);
     free(dg);
 }
 
 static void sha1_begin(struct digester *dg)
 {
-    MUST(EVP_DigestInit_ex2(dg->context, dg->sha1, NULL) == 1);
+    SHA1_Init(&dg->context);
 }
 
 static void sha1_add(struct digester *dg, struct slice bytes)
 {
     while (bytes.len >= SHA1_PIECE_BYTES) {
-        CHECK(EVP_DigestUpdate(dg->context, bytes.data, SHA1_PIECE_BYTES) == 1);
+        SHA1_Update(&dg->context, bytes.data, SHA1_PIECE_BYTES);
         bytes = slice_from(bytes.data + SHA1_PIECE_BYTES, bytes.len - SHA1_PIECE_BYTES);
         pace_step(dg->pace, SHA1_PIECE_BYTES / SHA1_BYTES_PER_ELEMENT);
     }
-    CHECK(EVP_DigestUpdate(dg->context, bytes.data, bytes.len) == 1);
+    SHA1_Update(&dg->context, bytes.data, bytes.len);
 }
 
 static struct digest sha1_end(struct digester *dg)
 {
     struct digest d;
-    CHECK(EVP_DigestFinal_ex(dg->context, d.bytes, NULL) == 1);
+    SHA1_Final(d.bytes, &dg->context);
     return d;
 }
 

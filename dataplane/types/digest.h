@@ -17,7 +17,7 @@ struct digest {
     uint8_t bytes[DIGEST_BYTES];
 };
 
-/* The hash function's state. NULL: no memory, or libcrypto has no SHA-1. */
+/* The hash function's state. NULL: no memory. */
 struct digester;
 struct digester *digester_new(void);
 void digester_free(struct digester *dg);

@@ -148,8 +148,22 @@ static void encode_begin(struct migrate *m)
     m->encoding = true;
 }
 
+/* The key stays here, and the client gets an error. */
+static void skip_for_memory(struct migrate *m)
+{
+    if (m->error[0] == '\0')
+        snprintf(m->error, sizeof(m->error), "OOM no memory to serialize the key");
+    dump_payload_fini(&m->payload);
+    m->encoding = false;
+    m->keys[m->next++].state = MIGRATE_KEY_ABSENT;
+}
+
 static void send_restore(struct migrate *m)
 {
+    if (m->payload.out.failed) {
+        skip_for_memory(m);
+        return;
+    }
     struct migrate_key *k = &m->keys[m->next];
     struct outbuf *out = &m->link->stream->out;
     int64_t ttl_ms = 0;

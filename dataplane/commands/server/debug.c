@@ -262,7 +262,7 @@ static void debug_digest(struct call *c)
         return;
     struct digest_scan d = {.call = c, .digester = digester_new()};
     if (!d.digester) {
-        reply_error(c->reply, "ERR there is no SHA-1 on this machine");
+        reply_error(c->reply, REPLY_OOM);
         return;
     }
     char text[DIGEST_TEXT_SIZE];
@@ -281,7 +281,7 @@ static void debug_digest_value(struct call *c)
     struct pace pace = call_pacer(c);
     struct digester *digester = digester_new();
     if (!digester) {
-        reply_error(c->reply, "ERR there is no SHA-1 on this machine");
+        reply_error(c->reply, REPLY_OOM);
         return;
     }
     reply_array(c->reply, c->argc - 2);

@@ -4,6 +4,7 @@
 #include "exec_worker.h"
 #include "info.h"
 #include "latency.h"
+#include "reserve.h"
 #include "stats.h"
 
 /* A piece: so many lines, or so many commands without one. */
@@ -56,9 +57,7 @@ bool info_commandstats(const struct worker *w, struct text *t, struct info_place
 bool info_errorstats(const struct worker *w, struct text *t, struct info_place *at)
 {
     if (!at->errors)
-        at->errors = calloc(1, sizeof(*at->errors));
-    if (!at->errors)
-        return true;
+        at->errors = must_calloc(1, sizeof(*at->errors));
     const struct error_totals *totals = at->errors;
     if (at->lcore < w->node->lcore_count) {
         error_totals_add(w->node, at->lcore++, at->errors);

@@ -3,6 +3,7 @@
 #include "blocking.h"
 #include "families.h"
 #include "propagate.h"
+#include "reserve.h"
 #include "stream_reclaim.h"
 
 /* ---- arguments ---- */
@@ -223,7 +224,9 @@ static uint64_t reply_new(struct call *c, const struct read_args *r, const struc
     xstream_iter_init(&it, s, range.start, range.end, false);
     it.pace = &pace;
     while ((range.count == 0 || count < range.count) && xstream_iter_next(&it, &e)) {
-        if (!r->no_ack && !pend(c, s, g, e.id, consumer))
+        if (!r->no_ack && count == 0) /* a reply without entries would say that there are none */
+            MUST(pend(c, s, g, e.id, consumer));
+        else if (!r->no_ack && !pend(c, s, g, e.id, consumer))
             break;
         xstream_group_advance(s, g, e.id);
         if (!r->no_ack && repl_is_on(c->worker))

@@ -72,17 +72,15 @@ static void results_free(struct results *results)
     free(results->sorted);
 }
 
-/* False: no memory. */
+/* False: no memory. The caller frees results in any case. */
 static bool results_find(struct call *c, const struct geo_search *s, const struct zset *z,
                          const struct reach *reach, struct results *results)
 {
     uint64_t room = 1 + (s->any && s->limit < reach->members ? s->limit : reach->members);
     *results = (struct results){malloc(room * sizeof(*results->found)),
                                 malloc(room * sizeof(*results->sorted)), 0};
-    if (!results->found || !results->sorted) {
-        results_free(results);
+    if (!results->found || !results->sorted)
         return false;
-    }
     for (unsigned i = 0; i < reach->count; i++)
         span_search(c, s, z, reach->spans[i], results);
     return true;
