@@ -336,11 +336,14 @@ static void keys_find(struct script_run *run, lua_State *L, struct call *call,
     }
     if (call->command->keys[0].begin == 0)
         return;
+    /* Lua owns the block for many keys, so that an error cannot leak it. Allocating it may raise
+     * one. */
+    int count = command_keys(call->command, call->argv, call->argc, NULL, 0);
+    struct key *kept =
+        count > COMMAND_KEYS_INLINE ? lua_newuserdata(L, (size_t)count * sizeof(*kept)) : NULL;
     command_keys_find(call, room, &allocated);
-    if (!allocated)
+    if (!kept)
         return;
-    /* An error would lose them. */
-    struct key *kept = lua_newuserdata(L, call->key_count * sizeof(*kept));
     memcpy(kept, allocated, call->key_count * sizeof(*kept));
     free(allocated);
     call->keys = kept;

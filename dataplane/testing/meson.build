@@ -28,7 +28,7 @@ test_node_hasty_dep = declare_dependency(
   dependencies: [replicas_dep, sandbox_dep])
 
 node_test_options = {
-  'scripts/script_memory': ['-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
+  'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'exec/propagate': ['-Wl,--wrap=malloc'],
   'sessions/client_words': ['-Wl,--wrap=malloc'],

@@ -1,6 +1,7 @@
 /* Lua's allocations fail from the n-th on, for each n: the client gets an error, and the same
  * command succeeds once there is memory again. */
 #include "functions.h"
+#include "keyspace.h"
 #include "one_client.h"
 #include "script_state.h"
 
@@ -8,6 +9,12 @@ static lua_Alloc real_allocate;
 static int64_t allowed = -1; /* allocations that still succeed; negative: all */
 static bool failing, has_failed;
 
+enum { MANY_KEYS = 101 };
+static void *keys_block; /* the last block for so many keys, until it is freed */
+static unsigned keys_blocks;
+
+void __real_free(void *memory);
+void __wrap_free(void *memory);
 void *__real_malloc(size_t bytes);
 void *__real_realloc(void *old, size_t bytes);
 void *__wrap_malloc(size_t bytes);
@@ -15,7 +22,20 @@ void *__wrap_realloc(void *old, size_t bytes);
 
 __attribute__((used)) void *__wrap_malloc(size_t bytes)
 {
-    return failing ? NULL : __real_malloc(bytes);
+    void *memory = failing ? NULL : __real_malloc(bytes);
+    if (memory && bytes == MANY_KEYS * sizeof(struct key)) {
+        assert_null(keys_block);
+        keys_block = memory;
+        keys_blocks++;
+    }
+    return memory;
+}
+
+__attribute__((used)) void __wrap_free(void *memory)
+{
+    if (memory == keys_block)
+        keys_block = NULL;
+    __real_free(memory);
 }
 
 __attribute__((used)) void *__wrap_realloc(void *old, size_t bytes)
@@ -86,6 +106,16 @@ static void test_eval(void **state)
           "*2\r\n:40\r\n" ONE("a"));
 }
 
+static void test_the_keys_of_a_call_do_not_leak(void **state)
+{
+    sweep(nothing,
+          "EVAL \"local t = {} for i = 1, 101 do t[i] = 'k' end "
+          "return redis.call('EXISTS', unpack(t))\" 0",
+          ":0\r\n");
+    assert_true(keys_blocks > 0);
+    assert_null(keys_block);
+}
+
 /* Lua grows the stack of a suspended coroutine for its arguments. */
 static void test_coroutines(void **state)
 {
@@ -131,11 +161,9 @@ static void test_first_function_call(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_eval),
-        TEST(test_coroutines),
-        TEST(test_a_coroutine_that_resumes_an_active_one),
-        TEST(test_function_load),
-        TEST(test_first_function_call),
+        TEST(test_eval),          TEST(test_the_keys_of_a_call_do_not_leak),
+        TEST(test_coroutines),    TEST(test_a_coroutine_that_resumes_an_active_one),
+        TEST(test_function_load), TEST(test_first_function_call),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
