@@ -22,6 +22,9 @@ static const struct bad_link bad_links[] = {
     {"sea", {.delay_us = 50000, .rate_bps = 200000000, .queue_max = 2000}},
     {"tail-loss", {HALF_RTT, .tail_loss = 0.1}},
     {"queue", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67}},
+    /* For flows that compete. A fraction of a millisecond in round-trip time decides whose packets
+     * a full queue drops. Jitter of one packet time weakens that effect and reorders no data. */
+    {"queue-jitter", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67, .jitter_us = 600}},
     {"queue-marks", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67, .mark_min = 40}},
     {"policer", {HALF_RTT, .police_bps = 20000000, .police_bytes = 100000}},
     {"few-acks", {HALF_RTT, .ack_hold_us = 10000}},

@@ -2,7 +2,7 @@
 # The node's share of a link that it shares with a connection of this machine's kernel, and Linux against Linux as the control
 # Both senders use the same congestion control, behind bench/link_relay.c. The result depends on the kernel's version and on
 # timing. Use an even number of rounds: the flow that starts first has an advantage. NODE is another binary to measure.
-link=${LINK:-queue}
+link=${LINK:-queue-jitter}
 controls=${CONTROLS:-cubic bbr}
 servers=${SERVERS:-node linux}
 rounds=${ROUNDS:-12}
