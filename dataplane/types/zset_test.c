@@ -5,7 +5,6 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include "check.h"
 #include "keyhash.h"
 #include "listpack.h"
@@ -411,44 +410,21 @@ static void a_large_set_knows_its_ranks(void **state)
     zset_free(z);
 }
 
-static uint64_t thread_ns(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
-}
-
-/* The least that a rank took, of some hundred in a row. */
-static uint64_t rank_ns(const struct zset *z, unsigned count)
-{
-    uint64_t least = UINT64_MAX, rank;
-    char text[24];
-    for (unsigned round = 0; round < 20; round++) {
-        uint64_t begin = thread_ns();
-        for (unsigned i = 0; i < 200; i++) {
-            snprintf(text, sizeof(text), "member %u", (round * 200 + i) * 7919 % count);
-            assert_true(zset_rank(z, slice_str(text), &rank));
-        }
-        uint64_t took = (thread_ns() - begin) / 200;
-        least = took < least ? took : least;
-    }
-    return least;
-}
-
-/* A thousand times as many members: were all of them looked at, it would take a thousand times as
- * long. Memory is slower than a cache. */
+/* If a rank were found by walking the members, this would take 10^11 steps and meet the timeout. */
 static void ranks_of_a_million_are_quick(void **state)
 {
     struct zset *z = zset_new();
     char text[24];
-    uint64_t few = 0;
     for (unsigned i = 0; i < 1000000; i++) {
         snprintf(text, sizeof(text), "member %u", i);
         assert_int_equal(add(z, text, 0, i), ZSET_ADDED);
-        if (i == 1000)
-            few = rank_ns(z, i);
     }
-    assert_true(rank_ns(z, 1000000) < 100 * few);
+    for (unsigned i = 0; i < 1000000; i += 5) {
+        uint64_t rank;
+        snprintf(text, sizeof(text), "member %u", i);
+        assert_true(zset_rank(z, slice_str(text), &rank));
+        assert_int_equal(rank, i);
+    }
     zset_free(z);
 }
 

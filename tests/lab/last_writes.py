@@ -35,15 +35,16 @@ def node_begins(*settings):
 
 
 def ends(order, replica, stands_s):
-    """Seconds until the node has gone, after writes that the replica, which stands still, has not read yet."""
+    """Seconds until the node has gone, after writes that the replica, which stands still, has not read yet. The replica
+    resumes after stands_s; with None, only when the node has gone."""
     wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
     node = Client(NODE, timeout=30)
     replica.process.send_signal(signal.SIGSTOP)
     for reply in node.pipeline([("SET", "%s %d" % (order, i), "v" * 10000) for i in range(KEYS)]):
         expect("SET", reply, b"OK")
-    again = threading.Timer(stands_s, replica.process.send_signal, (signal.SIGCONT,))
-    again.start()
     begun = time.monotonic()
+    if stands_s is not None:
+        threading.Timer(stands_s, replica.process.send_signal, (signal.SIGCONT,)).start()
     if order == "SIGTERM":
         os.kill(int(lab("node", "1", "pid")), signal.SIGTERM)
     else:
@@ -52,9 +53,11 @@ def ends(order, replica, stands_s):
             node.read()
         except (Closed, OSError):
             pass
-    wait_for("the node's end", lambda: not lab("node", "1", "pid"))
+    try:
+        wait_for("the node's end", lambda: not lab("node", "1", "pid"))
+    finally:
+        replica.process.send_signal(signal.SIGCONT)
     took = time.monotonic() - begun
-    again.join()
     wait_for("the end of the stream", lambda: info(replica.client)["master_link_status"] == "down")
     return took
 
@@ -73,15 +76,14 @@ def main():
         node_begins(("save", "3600 1"))
         ends("SIGTERM", replica, STANDS_S)
         expect("nor by a signal", has_all(replica, "SIGTERM"), True)
-        node = node_begins(("save", ""))
+        node = node_begins(("save", ""), ("shutdown-timeout", "600"))
         wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
         expect("the file has what replicas have", info(node, "stats")["sync_full"], "0")
 
-        took = ends("SHUTDOWN NOW NOSAVE", replica, 3 * STANDS_S)
-        expect("NOW does not wait", took < 2 * STANDS_S, True)
+        ends("SHUTDOWN NOW NOSAVE", replica, None)  # times out if the node waits for the replica
         node_begins(("save", ""), ("shutdown-timeout", "1"))
-        took = ends("SHUTDOWN NOSAVE", replica, 4 * STANDS_S)
-        expect("nor does it for ever", 1 <= took < 3 * STANDS_S, True)
+        took = ends("SHUTDOWN NOSAVE", replica, None)
+        expect("it waits for shutdown-timeout, not for the default of 10 s", 1 <= took < 10, True)
     node_begins()
     print("nothing that was acknowledged is lost")
 

@@ -278,15 +278,20 @@ def pressed(node, args):
     try:
         for mode in ("yes", "no"):
             node.call("CONFIG", "SET", "repl-diskless-sync", mode)
-            before = int(info(node)["master_repl_offset"])
-            with replica(7524) as r:
-                synced(r)
-                written = int(info(node)["master_repl_offset"]) - before
-                expect("pressed: written meanwhile: %d" % written, written > 4 << 20, True)
+            # How much the writers manage during one synchronisation depends on the machine: repeat until it is enough.
+            for _ in range(10):
+                before = int(info(node)["master_repl_offset"])
+                full += 1
+                with replica(7524) as r:
+                    synced(r)
+                    written = int(info(node)["master_repl_offset"]) - before
+                if written > 4 << 20:
+                    break
+            expect("pressed: written meanwhile: %d" % written, written > 4 << 20, True)
     finally:
         writers.kill()
         writers.wait()
-    expect("pressed: full synchronisations", counters(node)[0], full + 2)
+    expect("pressed: full synchronisations", counters(node)[0], full)
     node.call("CONFIG", "SET", "client-output-buffer-limit", "replica 256mb 64mb 60", "repl-diskless-sync", "yes")
     node.call("FLUSHALL")
     print("pressed: synchronised at once, though writers were fast", flush=True)
