@@ -2,7 +2,7 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from faults import FAULTS
+from faults import FAULTS, Wipe
 from reshard import end_imports
 from shards import eventually
 
@@ -21,7 +21,6 @@ class Episode:
         """roles: the nodes of each shard, the primary first. slots: those that may move."""
         self.rng, self.shards, self.roles = rng, shards, roles
         self.free_nodes, self.free_slots = self.nodes(), list(slots)
-        self.wiped = []  # the shard of each wiped node
         self.faults, self.delays = [], []
 
     def nodes(self):
@@ -39,11 +38,11 @@ class Episode:
     def has_one_fault(self):
         return len(self.faults) == 1
 
-    def take_node(self, shard_is_eligible):
+    def take_node(self):
         """Draws a node whose process no other fault controls. Primaries are more likely, and so are shards that another
-        fault has struck."""
-        struck = {self.shard_of(node) for node in self.nodes() if node not in self.free_nodes}
-        eligible = [node for node in self.free_nodes if shard_is_eligible(self.shard_of(node))]
+        fault has struck, but only once: a wiped primary with two restarted replicas waits for an operator."""
+        struck = [self.shard_of(node) for node in self.nodes() if node not in self.free_nodes]
+        eligible = [node for node in self.free_nodes if struck.count(self.shard_of(node)) < 2]
         weights = [(3 if self.is_primary(n) else 1) * (4 if self.shard_of(n) in struck else 1) for n in eligible]
         node = self.rng.choices(eligible, weights)[0]
         self.free_nodes.remove(node)
@@ -53,6 +52,9 @@ class Episode:
         return [self.free_slots.pop(self.rng.randrange(len(self.free_slots))) for _ in range(count)]
 
     def add(self, name):
+        # A second wipe could delete a shard's last copy, or silence the majority that has to elect the replicas.
+        if name == "wipe" and any(isinstance(fault, Wipe) for fault in self.faults):
+            name = "kill"
         self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
         self.faults.append(FAULTS[name](self))
 

@@ -30,10 +30,7 @@ class Fault:
 class ProcessFault(Fault):
     def __init__(self, episode):
         super().__init__(episode)
-        self.node = episode.take_node(self.may_strike)
-
-    def may_strike(self, _shard):
-        return True
+        self.node = episode.take_node()
 
     def __str__(self):
         return "%s %s for %.1f s" % (type(self).__name__.lower(), self.episode.name(self.node), self.seconds)
@@ -59,14 +56,7 @@ class Kill(ProcessFault):
 
 
 class Wipe(Kill):
-    """Kills a node and deletes its data files. Each shard keeps at least one copy."""
-
-    def __init__(self, episode):
-        super().__init__(episode)
-        episode.wiped.append(episode.shard_of(self.node))
-
-    def may_strike(self, shard):
-        return self.episode.wiped.count(shard) < self.shards.replicas
+    """Kills a node and deletes its data files."""
 
     def while_down(self):
         for entry in os.scandir(directory(self.node)):
