@@ -32,6 +32,13 @@ static struct cluster_yield_replica *replica_find(struct cluster_yield *y, const
     return NULL;
 }
 
+/* A primary that this node has replaced keeps its copy, and becomes a replica when it returns. */
+static bool is_replaced_primary(const struct nodes_conf_node *n, const struct nodes_conf_node *self)
+{
+    return (n->flags & BUS_NODE_MASTER) && n->slots == NULL && n->shard_id[0] != '\0' &&
+           memcmp(n->shard_id, self->shard_id, BUS_NAME_SIZE) == 0;
+}
+
 void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved)
 {
     const struct nodes_conf_node *self = &saved->nodes[saved->myself];
@@ -40,8 +47,9 @@ void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved)
     if (!(self->flags & BUS_NODE_MASTER) || self->slots == NULL)
         return;
     for (uint32_t i = 0; i < saved->node_count; i++) {
-        if (memcmp(saved->nodes[i].primary, self->id, BUS_NAME_SIZE) == 0)
-            (void)replica_add(y, saved->nodes[i].id);
+        const struct nodes_conf_node *n = &saved->nodes[i];
+        if (memcmp(n->primary, self->id, BUS_NAME_SIZE) == 0 || is_replaced_primary(n, self))
+            (void)replica_add(y, n->id);
     }
 }
 

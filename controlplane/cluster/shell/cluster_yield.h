@@ -50,7 +50,8 @@ struct cluster_yield {
     uint64_t alarm_due_us, promote_due_us;
 };
 
-/* Takes the replicas from nodes.conf of the last run; there are none unless this node had slots. */
+/* Takes the replicas from nodes.conf of the last run, and any primary that this node has replaced;
+ * there are none unless this node had slots. */
 void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved);
 /* Starts the wait. Returns false if there is no replica to wait for. */
 bool cluster_yield_begin(struct cluster_yield *y, uint64_t now_us,

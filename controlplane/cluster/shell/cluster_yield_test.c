@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <cmocka.h>
-#include "nodes_conf.h"
+#include "nodes_conf_words.h"
 
 #define US 1000000u
 #define SELF "a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1"
@@ -177,6 +177,23 @@ static void test_replica_missing_from_nodes_conf(void **state)
     assert_false(cluster_yield_nothing_lost(&yield));
 }
 
+#define SHARD(id, shard) "vars " NODES_CONF_SHARD_VAR id " " shard "\n"
+#define REPLACED OWNER FIRST " 10.0.0.3:1@10001 master,fail - 0 0 0 connected\n" SHARD(SELF, SELF)
+
+/* This node was elected, and lost its files before the old primary came back as its replica. */
+static void test_replaced_primary_is_waited_for(void **state)
+{
+    assert_false(begin(REPLACED VARS));
+    assert_false(begin(REPLACED SHARD(FIRST, OTHER) VARS));
+    assert_true(begin(REPLACED SHARD(FIRST, SELF) VARS));
+    assert_false(cluster_yield_nothing_lost(&yield));
+    heard_as(FIRST, 0, US, NULL, 0);
+    answers(FIRST, YIELD_HAS_KEYS, US);
+    assert_string_equal(promoted(US), "");
+    heard(FIRST, 0, 2 * US);
+    assert_string_equal(promoted(2 * US), FIRST);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -188,6 +205,7 @@ int main(void)
         cmocka_unit_test(test_empty_file),
         cmocka_unit_test(test_only_copy_is_promoted),
         cmocka_unit_test(test_replica_missing_from_nodes_conf),
+        cmocka_unit_test(test_replaced_primary_is_waited_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
