@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 
 from cluster import Failed, Ours
@@ -14,6 +15,7 @@ from shards import SHARDS, UNAVAILABLE, Refused, address, call, directory, event
 # Both shorter and longer than the node timeout of one second.
 DURATIONS = (0.2, 0.8, 1.5, 2.0, 2.5)
 FAILOVER_SECONDS = 6  # by then a replica has given up on CLUSTER FAILOVER
+OPERATOR_SECONDS = 15  # until an operator steps in
 # What a wiped node keeps: its identity, its configuration and the lab's files.
 KEPT_FILES = re.compile(r"nodes\.conf|slotwire\.(conf|log|pid)|start\.log")
 
@@ -57,6 +59,25 @@ class Kill(ProcessFault):
 
 class Wipe(Kill):
     """Kills a node and deletes its data files."""
+
+    def inject(self):
+        """The restart ends when the node has stopped answering -LOADING."""
+        with ThreadPoolExecutor(1) as pool:
+            restart = pool.submit(super().inject)
+            while not wait([restart], OPERATOR_SECONDS).done:
+                if not self.episode.has_one_fault():
+                    with suppress(*UNAVAILABLE):
+                        self.take_over()
+            restart.result()
+
+    def take_over(self):
+        """The documented remedy if no replica can be elected, as when the only copy is on a primary that the wiped
+        node had just replaced."""
+        peers = [node for node in self.episode.roles[self.episode.shard_of(self.node)] if node != self.node]
+        keys, holder = max((call(node, "DBSIZE"), node) for node in peers)
+        if keys > 0 and view(holder)[self.node].slots:
+            call(holder, "CLUSTER", "FAILOVER", "TAKEOVER")
+            print("  node %d took over by command" % holder, flush=True)
 
     def while_down(self):
         for entry in os.scandir(directory(self.node)):
