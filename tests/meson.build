@@ -83,6 +83,9 @@ foreach name, stories : lab_aof
     timeout: 600, depends: slotwire, priority: 5)
 endforeach
 
+test('lab/cluster_no_memory', files('lab/cluster_no_memory.sh'), args: failing_allocator, suite: 'lab',
+  env: tests_env, timeout: 300, depends: slotwire)
+
 # Real processes under seeded faults; the mixes are in lab/nemesis/mixes.py.
 foreach mix : ['planned', 'durable', 'wipe', 'all']
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
