@@ -144,10 +144,11 @@ def stock_node(port, folder, *options):
 # ---- stories in a cluster ----
 
 def from_aof(nodes, folder):
-    """The replica starts first, from its AOF; the primary has an empty RDB file left."""
+    """The replica starts first, from its AOF; the primary has an empty RDB file left. Both use a restricted user."""
     primary, replica, _ = nodes
-    primary.fresh(CLUSTER, *AOF)
-    replica.fresh(CLUSTER, *AOF)
+    user = ("user copy on >secret +psync +replconf +ping +info +cluster|failover", "masteruser copy", "masterauth secret")
+    primary.fresh(CLUSTER, *AOF, *user)
+    replica.fresh(CLUSTER, *AOF, *user)
     expect("SAVE", primary.call("SAVE"), b"OK")
     shard(primary, [replica])
     both_restart(primary, replica, replica_first=True)
