@@ -84,14 +84,14 @@ static void *last_headroom_realloc(void *memory, size_t size)
 void *reserve_malloc(size_t size)
 {
     void *memory = malloc(size);
-    return likely_true(memory) ? memory : last_headroom_realloc(NULL, size);
+    return memory ? memory : last_headroom_realloc(NULL, size);
 }
 
 void *reserve_calloc(size_t count, size_t size)
 {
     size_t bytes;
     void *memory = calloc(count, size);
-    if (likely_true(memory) || __builtin_mul_overflow(count, size, &bytes))
+    if (memory || __builtin_mul_overflow(count, size, &bytes))
         return memory;
     memory = last_headroom_realloc(NULL, bytes);
     return memory ? memset(memory, 0, bytes) : NULL;
@@ -100,13 +100,12 @@ void *reserve_calloc(size_t count, size_t size)
 void *reserve_realloc(void *memory, size_t size)
 {
     void *moved = try_realloc(memory, size);
-    return likely_true(moved) ? moved : last_headroom_realloc(memory, size);
+    return moved ? moved : last_headroom_realloc(memory, size);
 }
 
 void *must_malloc(size_t size)
 {
     void *memory;
-    // cppcheck-suppress memleak ; MUST() repeats the call only after NULL
     MUST(memory = malloc(size));
     return memory;
 }
@@ -114,7 +113,6 @@ void *must_malloc(size_t size)
 void *must_calloc(size_t count, size_t size)
 {
     void *memory;
-    // cppcheck-suppress memleak ; as above
     MUST(memory = calloc(count, size));
     return memory;
 }
