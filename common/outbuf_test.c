@@ -426,6 +426,41 @@ static void test_only_a_small_block_stays_for_the_next_reply(void **state)
     }
 }
 
+static void test_a_failed_queue_keeps_a_prefix(void **state)
+{
+    struct outbuf out = {.may_fail = true};
+    int one = 1;
+    size_t got;
+    released = 0;
+    outbuf_append(&out, "abcd", 4);
+    outbuf_fail(&out);
+    outbuf_append(&out, "e", 1);
+    outbuf_append_ref(&out, (const uint8_t *)"f", 1, count_release, &one);
+    assert_int_equal(released, 1);
+    assert_null(outbuf_reserve_exact(&out, 1));
+    assert_null(outbuf_reserve(&out, 1, &got));
+    outbuf_truncate(&out, 1);
+    outbuf_append(&out, "g", 1);
+    expect_bytes(&out, "abc");
+    outbuf_clear(&out);
+    assert_true(out.failed);
+    assert_int_equal(out.mem_bytes, 0);
+}
+
+static void test_splice_passes_a_failure_on(void **state)
+{
+    struct outbuf out = {.may_fail = true}, aside;
+    outbuf_init_for(&aside, &out);
+    outbuf_append(&out, "ab", 2);
+    outbuf_append(&aside, "cd", 2);
+    outbuf_fail(&aside);
+    outbuf_splice(&out, &aside);
+    assert_true(out.failed);
+    assert_null(aside.head);
+    expect_bytes(&out, "ab");
+    outbuf_clear(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -437,6 +472,8 @@ int main(void)
         cmocka_unit_test(test_cursor_at_the_front_stays_valid),
         cmocka_unit_test(test_splice_moves_bytes_in_place),
         cmocka_unit_test(test_take_moves_bytes_out),
+        cmocka_unit_test(test_a_failed_queue_keeps_a_prefix),
+        cmocka_unit_test(test_splice_passes_a_failure_on),
         cmocka_unit_test(test_only_a_small_block_stays_for_the_next_reply),
         cmocka_unit_test(test_what_took_two_blocks_fits_into_the_one_that_stays),
         cmocka_unit_test(test_random_operations_equal_the_model),

@@ -84,7 +84,9 @@ static void *last_headroom_realloc(void *memory, size_t size)
 void *reserve_malloc(size_t size)
 {
     void *memory = malloc(size);
-    return memory ? memory : last_headroom_realloc(NULL, size);
+    if (memory)
+        return memory;
+    return last_headroom_realloc(NULL, size);
 }
 
 void *reserve_calloc(size_t count, size_t size)

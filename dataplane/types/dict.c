@@ -105,8 +105,8 @@ static size_t element_mem(const struct dict *d, const struct element *e)
 
 static struct element *element_new(const struct dict *d, struct slice key, struct slice value)
 {
-    CHECK(key.len <= DICT_SLICE_MAX);
-    CHECK(value.len <= DICT_SLICE_MAX);
+    if (key.len > DICT_SLICE_MAX || value.len > DICT_SLICE_MAX)
+        return NULL; /* proto-max-bulk-len may be larger */
     struct element *e = malloc(element_size(d->with_values, key.len, value.len));
     if (!e)
         return NULL;

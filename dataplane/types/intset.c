@@ -118,7 +118,8 @@ enum intset_result intset_add(uint8_t **set, int64_t value)
     if (found)
         return INTSET_UNCHANGED;
     uint32_t count = intset_count(*set), width = load32(*set);
-    CHECK(count < COUNT_MAX);
+    if (count >= COUNT_MAX)
+        return INTSET_NO_MEMORY;
     uint32_t wanted = width_of(value) > width ? width_of(value) : width;
     uint8_t *is = realloc(*set, INTSET_HEADER_BYTES + (size_t)(count + 1) * wanted);
     if (!is)
