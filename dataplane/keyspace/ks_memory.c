@@ -319,21 +319,23 @@ static bool arena_has_room(unsigned arena, size_t bytes)
     return found >= bytes;
 }
 
-static void arena_purge(unsigned arena)
+/* jemalloc merges the free pages of small objects only when it purges them, and an arena that
+ * cannot grow has no other source of large blocks. So it purges at each free from now on. */
+static void arena_pages_keep_none(unsigned arena)
 {
     char name[64];
-    snprintf(name, sizeof(name), "arena.%u.purge", arena);
-    (void)mallctl(name, NULL, NULL, NULL, 0);
+    ssize_t decay_ms = 0;
+    snprintf(name, sizeof(name), "arena.%u.dirty_decay_ms", arena);
+    (void)mallctl(name, NULL, NULL, &decay_ms, sizeof(decay_ms));
 }
 
 bool ks_mem_has_room(unsigned index, size_t bytes)
 {
     if (arena_has_room(arenas.made[index], bytes))
         return true;
-    /* jemalloc merges the free pages of small objects only when it purges them. */
     (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0);
-    arena_purge(arenas.made[index]);
-    arena_purge(arenas.reserve);
+    arena_pages_keep_none(arenas.made[index]);
+    arena_pages_keep_none(arenas.reserve);
     return arena_has_room(arenas.made[index], bytes);
 }
 

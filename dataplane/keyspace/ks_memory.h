@@ -28,8 +28,8 @@ static inline uint32_t ks_mem_refusals(void)
 {
     return atomic_load_explicit(&ks_mem_refused, memory_order_relaxed);
 }
-/* Returns true if lcore index's arena has this many bytes free, or can get them. It gives the
- * arena's unused pages back before it says no, which may take milliseconds. */
+/* Returns true if lcore index's arena has this many bytes free, or can get them. Before it says
+ * no, the arena stops keeping unused pages, for good; that may take milliseconds. */
 bool ks_mem_has_room(unsigned index, size_t bytes);
 /* The calling thread allocates from the reserve arena, until its next ks_mem_attach(). */
 void ks_mem_attach_reserve(void);
