@@ -11,8 +11,8 @@
 
 #define ROOM 8
 
-static const struct resp_limits open_limits = {536870912, RESP_INLINE_MAX, true};
-static const struct resp_limits closed_limits = {536870912, RESP_INLINE_MAX, false};
+static const struct resp_limits open_limits = {536870912, RESP_INLINE_MAX, true, false};
+static const struct resp_limits closed_limits = {536870912, RESP_INLINE_MAX, false, false};
 
 /* What came out of a byte stream: commands as "[3]len:bytes;…", then "!error" or "?" when
  * unfinished. */

@@ -7,7 +7,7 @@ from requests_mixed import Commands, Scripts
 
 def run(shard, mix, batches):
     rng = mix.fork_rng()
-    commands, script_requests = Commands(rng, mix), Scripts(rng, mix)
+    commands, script_requests = Commands(rng, mix, shard.oracle.client), Scripts(rng, mix, shard.oracle.client)
     connect = lambda: (mix.connect(shard.primary.host), mix.connect(shard.oracle.host, shard.oracle.port))
     script_pair = scripts.Pair(*connect(), mix.protocol)
     command_pair = differential.Pair(*connect(), mix.protocol)

@@ -5,6 +5,7 @@ from generate_scripts import Request
 
 READS = (["GET"], ["HGETALL"], ["SMEMBERS"], ["LRANGE", "0", "-1"], ["ZRANGE", "0", "-1"], ["XRANGE", "-", "+"], ["PFCOUNT"],
          ["STRLEN"], ["TYPE"], ["BITCOUNT"])
+NO_KEYS_FOUND = b"ERR Invalid arguments specified for command"
 ALL_KEYS = list(generate.KEYS)
 
 
@@ -21,13 +22,18 @@ def has_unbalanced_streams(command):
 class Commands(generate.Generator):
     """Leaves out the documented differences that show where a cluster or an ACL user checks a command's keys."""
 
-    def __init__(self, rng, mix, only=None):
+    def __init__(self, rng, mix, oracle, only=None):
         super().__init__(rng, only)
-        self.checks_keys = mix.cluster or mix.acl
+        self.oracle = oracle
+        self.checks_keys = bool(oracle) and (mix.cluster or mix.acl)
+
+    def hides_keys(self, command):
+        """Redis 7.0 checks none of a command's keys if it fails to find all of them; the node checks those that it finds."""
+        return has_unbalanced_streams(command) or self.oracle.call("COMMAND", "GETKEYS", *command) == NO_KEYS_FOUND
 
     def command(self):
         command = super().command()
-        while self.checks_keys and has_unbalanced_streams(command):
+        while self.checks_keys and self.hides_keys(command):
             command = super().command()
         if self.checks_keys and command[0].upper().startswith(b"SORT"):
             return [b"k*" if word == b"#" and before.upper() == b"GET" else word for before, word in zip([b""] + command, command)]
@@ -35,9 +41,9 @@ class Commands(generate.Generator):
 
 
 class Scripts(generate_scripts.Generator):
-    def __init__(self, rng, mix):
+    def __init__(self, rng, mix, oracle=None):
         super().__init__(rng)
-        self.commands = Commands(rng, mix, generate_scripts.FAMILIES)
+        self.commands = Commands(rng, mix, oracle, generate_scripts.FAMILIES)
         self.read_only = mix.read_only
 
     def odd(self):
