@@ -22,7 +22,7 @@ void withheld_add(struct withheld *h, const struct publication *pub, bool own)
 {
     struct withheld_message *m = malloc(sizeof(*m) + pub->channel.len + pub->message.len);
     bool lost = !m;
-    if (lost)
+    if (!m)
         m = must_malloc(sizeof(*m) + pub->channel.len);
     *m = (struct withheld_message){
         .own = own || lost, .pub.sharded = pub->sharded, .pub.lost = lost};

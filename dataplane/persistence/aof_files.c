@@ -410,9 +410,10 @@ bool aof_set_aside(const struct config *config, const char *label, char error[AO
     struct aof a = {.fd = -1, .lock_fd = -1};
     snprintf(a.name, sizeof(a.name), "%s", config->appendfilename);
     snprintf(a.folder, sizeof(a.folder), "%s", config->appenddirname);
-    a.folder_fd = open(a.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (a.folder_fd < 0 && errno == ENOENT)
+    int fd = open(a.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
         return true;
+    a.folder_fd = fd;
     snprintf(error, AOF_ERROR_SIZE, "%.128s cannot be opened, or is in use by another node",
              a.folder);
     bool done = a.folder_fd >= 0 && folder_is_ours(&a) && files_set_aside(&a, label, error);

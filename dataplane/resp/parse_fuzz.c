@@ -6,7 +6,7 @@
 
 #define ROOM 4
 
-static const struct resp_limits limits = {1 << 20, 256, true};
+static const struct resp_limits limits = {1 << 20, 256, true, false};
 
 static void hash_bytes(uint64_t *hash, const void *data, size_t len)
 {

@@ -44,9 +44,9 @@ struct script_run {
     struct script_running running;
     bool muted; /* redis.set_repl(): what it changes is not propagated */
     bool read_only, reached /* an undeclared key */;
-    bool waits; /* begins anew with a claim of its keys; else with one of the whole keyspace */
-    uint8_t end;        /* enum script_end */
-    uint32_t steps;     /* that nobody was told of yet; under locks: all */
+    bool waits;     /* begins anew with a claim of its keys; else with one of the whole keyspace */
+    uint8_t end;    /* enum script_end */
+    uint32_t steps; /* that nobody was told of yet; under locks: all */
     struct reply reply; /* of the command that it calls */
     struct outbuf out;
     struct lua_result result;

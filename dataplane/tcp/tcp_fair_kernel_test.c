@@ -1,6 +1,6 @@
 /* A connection shares a bottleneck with one whose window grows as that of Linux does: neither gets
- * more than 60 % of it. The whole comparison with a real kernel is bench/tcp-kernel-share.sh; this is
- * its growth of windows alone, in virtual time.
+ * more than 60 % of it. The whole comparison with a real kernel is bench/tcp-kernel-share.sh; this
+ * is its growth of windows alone, in virtual time.
  *
  * The model takes the place of NewReno: it has that name, so the linker leaves the library's out.
  */
