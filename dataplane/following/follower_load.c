@@ -59,14 +59,43 @@ static void pipe_close(struct follower_load *l)
 
 /* ---- the end of loading ---- */
 
+#define LIVE_SAMPLE_KEYS 2000
+#define LIVE_SAMPLE_BUCKETS 64 /* of each slot */
+
+struct live_sample {
+    int64_t now_ms;
+    uint64_t seen, live;
+};
+
+static void live_sample_add(void *arg, const struct entry *e)
+{
+    struct live_sample *sample = arg;
+    int64_t expiry_ms = entry_expiry_ms(e);
+    sample->seen++;
+    sample->live += expiry_ms == EXPIRY_NONE || expiry_ms >= sample->now_ms;
+}
+
+/* Estimates how many keys have not expired. A replica never deletes expired keys by itself, so
+ * after a long outage most of its keys may be gone on the primary for a good reason. */
+static uint64_t live_keys(struct ks *ks)
+{
+    struct live_sample sample = {.now_ms = ks->now_ms};
+    uint64_t keys = ks_count(ks->shared), lasting = keys - ks_expiring_count(ks->shared);
+    ks->applying = true; /* the scan includes expired keys */
+    for (uint32_t slot = 0; slot < ks_slots(ks->shared) && sample.seen < LIVE_SAMPLE_KEYS; slot++)
+        ks_scan_slot(ks, (uint16_t)slot, 0, LIVE_SAMPLE_BUCKETS, live_sample_add, &sample);
+    ks->applying = false;
+    uint64_t estimate = sample.seen > 0 ? keys * sample.live / sample.seen : 0;
+    return estimate > lasting ? estimate : lasting;
+}
+
 /* A primary that came back without its data must not take ours along: docs/cluster-rules.md, 22. */
 static bool is_suspicious(const struct follower *f, const struct load_result *result)
 {
     const struct worker *w = f->worker;
-    uint64_t keys = ks_count(w->ks->shared);
     bool behind = f->link->offset < repl_log_end(w->node->repl_log) ||
                   f->link->offset < f->link->restored_offset;
-    return f->link->cautious && behind && result->info.keys * 10 < keys;
+    return f->link->cautious && behind && result->info.keys * 10 < live_keys(w->ks);
 }
 
 /* In a write barrier. */

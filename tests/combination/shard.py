@@ -12,6 +12,7 @@ from stock import Stock, info
 LAB_DIR = os.environ["LAB_DIR"]
 BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 CRASH = re.compile(r"check failed|Sanitizer|runtime error|crashed by signal", re.I)
+STOPPED_FOR_MEMORY = re.compile(r"Replication has stopped: .*(?:out of|no) memory")
 PATIENCE = 60
 
 
@@ -93,9 +94,10 @@ class Shard:
         self.primary, self.replica = Server(1, allocator_module), Server(2, allocator_module)
         self.mix = self.oracle = None
         self.servers = []
+        self.resumed = 0
 
     def begin(self, mix):
-        self.mix = mix
+        self.mix, self.resumed = mix, 0
         self.servers = [self.primary, self.replica] if mix.replica else [self.primary]
         self.replica.kill()
         options = [word for name, *values in mix.shared_directives() for word in ("--" + name, *values)]
@@ -129,11 +131,21 @@ class Shard:
         offset, replica = info(self.primary).get("master_repl_offset"), info(self.replica)
         return replica.get("master_link_status") == "up" and replica["master_repl_offset"] == offset
 
+    def resume_replication(self):
+        """A replica stops, as documented, when two full resyncs in a row fail. Does what the operator would if injected
+        allocation failures were the cause."""
+        with open(os.path.join(self.replica.directory, "slotwire.log"), errors="replace") as f:
+            stops = STOPPED_FOR_MEMORY.findall(f.read())
+        if self.mix.allocator and len(stops) > self.resumed:
+            self.resumed = len(stops)
+            order = ("CLUSTER", "REPLICATE", self.primary.id()) if self.mix.cluster else ("REPLICAOF", self.primary.host, 6379)
+            self.replica.call(*order)
+
     def check_replica(self):
         """Keys may still expire, so the two are compared until they agree."""
         if not self.mix.replica:
             return
-        eventually("the replica catches up", self.replica_is_current)
+        eventually("the replica catches up", lambda: self.replica_is_current() or self.resume_replication())
         try:
             within(10, "equal digests", lambda: self.primary.contents() == self.replica.contents())
         except Failed:

@@ -291,6 +291,26 @@ def restarted_replica(nodes, folder):
         end_stock([primary])
 
 
+def expired_copy(nodes, folder):
+    """Keys that expired while both nodes were down are no reason to refuse the primary."""
+    replica = nodes[1]
+    primary = Stock(7006, folder, "--repl-diskless-sync-delay", "0")
+    try:
+        replica.fresh("replicaof %s 7006" % STOCK_IP, *AOF)
+        fill(primary, [replica])
+        expect("DEBUG", primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0), b"OK")
+        primary.pipeline([("PEXPIRE", "{b}%d" % i, 100) for i in range(KEYS)])
+        within(20, "the keys have expired", lambda: call(replica, "GET", "{b}%d" % (KEYS - 1)) is None)
+        replica.kill()
+        primary.kill()
+        primary.start()
+        replica.start()
+        within(20, "the replica follows", lambda: field(replica, "replication", "master_link_status") == "up")
+        expect("alarms", field(replica, "slotwire", "replication_alarms"), "0")
+    finally:
+        end_stock([primary])
+
+
 def empty_file(nodes, folder):
     """An RDB file without keys counts as no file if the replicas got keys after it was saved."""
     primary = nodes[0]
@@ -313,7 +333,8 @@ def empty_file(nodes, folder):
         end_stock([replica])
 
 
-STORIES = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, hidden, restarted_replica, empty_file)
+STORIES = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, hidden, restarted_replica, expired_copy,
+           empty_file)
 
 
 def main():
