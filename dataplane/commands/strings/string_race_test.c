@@ -24,6 +24,7 @@
 #define BITS_FIRST 200000
 
 static struct keyspace *keyspace;
+static struct node node; /* a primary */
 
 struct lcore {
     unsigned id;
@@ -58,7 +59,7 @@ static void lcore_begin(struct lcore *l)
     l->ks = ks_new(keyspace, l->id, l->id + 1);
     l->ks->master = true;
     l->ks->now_ms = 1700000000000;
-    l->worker = (struct worker){.id = l->id, .ks = l->ks, .config = config_get()};
+    l->worker = (struct worker){.id = l->id, .node = &node, .ks = l->ks, .config = config_get()};
     outbuf_init(&l->out);
     l->reply = (struct reply){.out = &l->out, .protocol = 2};
 }
