@@ -92,7 +92,7 @@ foreach mix : ['planned', 'durable', 'wipe', 'all']
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
 # Failed allocations: under a real data limit, and one at a time.
-foreach name, stories : {'alone': ['writes', 'large', 'saves'], 'copies': ['primary', 'replica']}
+foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copies': ['primary', 'replica']}
   test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach

@@ -48,6 +48,7 @@ static enum admit_result refuse(struct call *c, const char *text)
         stat_add(&c->worker->exec->command_stats[c->command->id].rejected, 1);
     if (c->command && c->command->flags & CMD_EXEC) {
         transaction_discard(s);
+        reply_oom_count += text == REPLY_OOM; /* a replica must not skip the transaction */
         reply_errorf(c->reply, "EXECABORT Transaction discarded because of: %s",
                      strncmp(text, "ERR ", 4) == 0 ? text + 4 : text);
     } else {
@@ -328,15 +329,16 @@ static enum admit_result check_memory(struct call *c)
     }
 }
 
-/* Tables of a command's keys, and copies of names that it subscribes to or waits for, come from the
- * reserve if they must (reserve.h). A request whose share could exhaust that is refused before. */
+/* Tables of a command's keys, and copies of names that it subscribes to, tracks or waits for, come
+ * from the reserve if they must (reserve.h). A request that could exhaust it is refused before. */
 static enum admit_result check_working_memory(struct call *c)
 {
     enum { BYTES_PER_ARGUMENT = 64, NAME_COPIES = 3, UNCHECKED_BYTES = 1 << 20 };
     const struct session *s = c->session;
     bool exec = c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI;
     size_t bytes = BYTES_PER_ARGUMENT * (size_t)(exec ? s->transaction->arg_count : c->argc);
-    if (c->command->acl & (ACL_PUBSUB | ACL_BLOCKING))
+    bool tracked = s->flags & SESSION_TRACKS && effective_flags(c) & CMD_READONLY;
+    if (c->command->acl & (ACL_PUBSUB | ACL_BLOCKING) || tracked)
         bytes += NAME_COPIES * request_bytes(c);
     return bytes <= UNCHECKED_BYTES || reserve_can_allocate(bytes) ? ADMIT_RUN
                                                                    : refuse(c, REPLY_OOM);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "monitor.h"
 #include "redact.h"
+#include "reserve.h"
 #include "session.h"
 #include "text.h"
 
@@ -36,7 +37,13 @@ static void line_write(struct text *t, const struct call *c, const char *from)
     uint32_t argc = argv == room && c->argc > REDACT_ARGS_MAX ? REDACT_ARGS_MAX : c->argc;
     text_printf(t, "+%lld.%06lld [%u %s]", (long long)(w->now_ms / 1000),
                 (long long)(w->now_ms % 1000 * 1000), c->database, from);
+    size_t probed = 1 << 20; /* a text cannot fail to grow, so a long one is probed for */
     for (uint32_t i = 0; i < argc; i++) {
+        if (t->len > probed && !reserve_can_allocate(4 * t->len)) {
+            text_printf(t, " \"... (%u more arguments)\"", argc - i);
+            break;
+        }
+        probed = t->len > probed ? t->len + t->len / 2 : probed;
         text_append(t, " ", 1);
         text_quoted(t, argv[i]);
     }

@@ -185,7 +185,8 @@ static bool execute(struct follower *f, const struct follower_command *item)
     f->worker->ks->applying = false;
     if (s->flags & SESSION_PAUSED)
         return false;
-    if (likely_false(s->flags & SESSION_CLOSING && s->flags & SESSION_MULTI)) {
+    bool no_memory = s->flags & SESSION_CLOSING || reply_oom_count != f->oom_count;
+    if (likely_false(no_memory && s->flags & SESSION_MULTI)) {
         follower_fail(f, FOLLOWER_GOES_ON, "no memory for the primary's transaction");
         return false;
     }

@@ -93,13 +93,31 @@ static bool leaves_steps(const struct call *c)
     return c->argc == 2 || !is_named(c, pop); /* SPOP with a count may exchange the whole set */
 }
 
+/* The log copies what a command removes, and cannot fail in the middle of it. Returns false if the
+ * process may not have the memory for a command that removes every element. A probe costs two
+ * system calls, so its result is kept for a while. */
+static bool log_fits(const struct call *c, const struct entry *e)
+{
+    enum { STEP_BYTES_PER_BYTE = 32, UNCHECKED_BYTES = 4 << 20, PROBE_LASTS_US = 10000 };
+    static _Thread_local size_t probed_bytes;
+    static _Thread_local uint64_t probed_until_us;
+    size_t bytes = STEP_BYTES_PER_BYTE * object_mem_bytes(entry_type(e), entry_object(e));
+    if (bytes <= UNCHECKED_BYTES || (bytes <= probed_bytes && c->worker->now_us < probed_until_us))
+        return true;
+    if (!reserve_can_map(2 * bytes))
+        return false;
+    probed_bytes = 2 * bytes;
+    probed_until_us = c->worker->now_us + PROBE_LASTS_US;
+    return true;
+}
+
 static enum script_kept watch(struct script_undo *u, const struct call *c, struct entry *e)
 {
     undo_log_leave(&u->log);
     u->gone |= !e;
     if (u->gone)
         return SCRIPT_KEPT;
-    if (!leaves_steps(c) || u->log.bytes > LOG_BYTES_MAX)
+    if (!leaves_steps(c) || u->log.bytes > LOG_BYTES_MAX || !log_fits(c, e))
         return SCRIPT_KEPT_NOT;
     undo_log_watch(&u->log, entry_object(e));
     return SCRIPT_KEPT;
@@ -108,7 +126,7 @@ static enum script_kept watch(struct script_undo *u, const struct call *c, struc
 static bool can_log(const struct entry *e, const struct call *c)
 {
     bool has_times = entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
-    return !has_times && leaves_steps(c);
+    return !has_times && leaves_steps(c) && log_fits(c, e);
 }
 
 void script_undo_called(struct script_run *run)

@@ -99,7 +99,13 @@ char *session_describe(const struct session *s)
     const struct tracking_state *tracking = tracking_of(s);
     struct slice user = session_user_name(s);
     size_t room = DESCRIBE_ROOM + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
-    char *text = must_malloc(room);
+    char *text = malloc(room);
+    if (!text) { /* the names are as long as the client wishes */
+        name = lib = lib_version = "?";
+        user.len = user.len < DESCRIBE_ROOM ? user.len : DESCRIBE_ROOM;
+        room = DESCRIBE_ROOM + user.len;
+        text = must_malloc(room);
+    }
     uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
     snprintf(
         text, room,

@@ -221,7 +221,11 @@ void subscriptions_remove_all(struct session *s, enum channel_kind kind,
     while (s->subscriptions && s->subscriptions->first[kind]) {
         struct subscription *sub = s->subscriptions->first[kind];
         size_t len = sub->topic->name.len;
-        uint8_t *name = must_malloc(len + 1);
+        uint8_t *name = reserve_malloc(len + 1);
+        if (!name) {
+            session_out_of_memory(s, "the name of a subscription");
+            return;
+        }
         memcpy(name, sub->topic->name.data, len);
         subscription_remove(sub, kind);
         told(arg, slice_from(name, len));
@@ -255,14 +259,18 @@ void subscriptions_drop_topics(struct worker *w, bool (*lost)(void *arg, struct 
         next = t->next;
         if (!lost(arg, t->name))
             continue;
-        struct slice name = slice_from(must_malloc(t->name.len + 1), t->name.len);
-        memcpy((uint8_t *)(uintptr_t)name.data, t->name.data, name.len);
+        struct slice name = slice_from(reserve_malloc(t->name.len + 1), t->name.len);
+        if (name.data)
+            memcpy((uint8_t *)(uintptr_t)name.data, t->name.data, name.len);
         struct subscription *after;
         for (struct subscription *sub = t->first; sub; sub = after) {
             struct session *s = sub->session;
             after = sub->topic_next;
             subscription_remove(sub, CHANNEL_SHARD); /* the last one takes the topic along */
-            told(s, name);
+            if (name.data)
+                told(s, name);
+            else
+                session_out_of_memory(s, "the name of a subscription");
         }
         free((void *)(uintptr_t)name.data);
     }

@@ -132,6 +132,27 @@ def large():
     flush_helps()
 
 
+def copies():
+    """What is stored already, and is copied by an undo log, CLIENT LIST, UNSUBSCRIBE or MONITOR, does not fit twice."""
+    huge, trim = b"h" * 40 * MB, ("EVAL", "return redis.call('ltrim',KEYS[1],1,-1)", 1, "list")
+    named, subscriber, monitor, client = (connect(1) for _ in range(4))
+    client.pipeline([("CONFIG", "SET", "client-output-buffer-limit", "pubsub 0 0 0"), trim, ("RPUSH", "list", huge, "last")])
+    expect("CLIENT SETNAME", named.call("CLIENT", "SETNAME", huge), b"OK")
+    expect("SUBSCRIBE", subscriber.call("SUBSCRIBE", huge)[-1], 1)
+    limit(1)
+    fill(lambda i: ("SET", i, VALUE * 30))
+    operator_works()
+    monitor.call("MONITOR")
+    whole_or_refused("EXISTS", [("EXISTS", *[bytes(60000)] * 150)], lambda r: r == 0)
+    monitor.close()
+    subscriber.send("UNSUBSCRIBE")
+    expect("LTRIM in a script", client.call(*trim), b"OK")
+    expect("the list", client.call("LRANGE", "list", 0, -1), [b"last"])
+    named.close()
+    subscriber.close()
+    flush_helps()
+
+
 def saves():
     """SAVE answers and logs; a failed one does not keep the operator from deleting; SHUTDOWN works."""
     client = connect(1)

@@ -284,7 +284,7 @@ static bool keys_step(struct job *j)
     struct keys_job *k = container_from(j, struct keys_job, job);
     struct reply elements = {.out = &k->text, .protocol = j->reply->protocol};
     keys_some(k, &elements);
-    bool ends = k->found.failed || (k->cursor == 0 && !k->found.slow);
+    bool ends = k->found.failed || k->text.failed || (k->cursor == 0 && !k->found.slow);
     if (j->session)
         client_memory_set_pending(j->session, ends ? 0 : k->text.mem_bytes);
     if (k->found.failed || k->text.failed) {
