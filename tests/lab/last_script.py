@@ -165,7 +165,7 @@ def begins_anew():
     begins(("EVAL", script, "1", "n", "15e8"), busy=False)
     terminate()
     Log.wait("Waiting for a script")
-    wait_for("the node's end", lambda: not lab("node", "1", "pid"))
+    wait_for("the node's end", lambda: not lab("node", "1", "pid"), 300)  # the loop takes 5 s of CPU time
     expect("it ends in order", "bye bye" in Log.text(), True)
     node = node_begins(save="")
     expect("MGET", node.call("MGET", "n", "other"), [b"1", None])
