@@ -102,6 +102,13 @@ class Client:
             self._fill()
 
     def _exactly(self, n):
+        if n > 1 << 20 and len(self.buffer) - self.at < n:  # _fill() would copy the buffer for each piece
+            data = bytearray()
+            while len(data) + len(self.buffer) - self.at < n:
+                data += self.buffer[self.at:]
+                self.buffer, self.at = b"", 0
+                self._fill()
+            self.buffer, self.at = bytes(data) + self.buffer[self.at:], 0
         while len(self.buffer) - self.at < n:
             self._fill()
         data = self.buffer[self.at:self.at + n]
