@@ -45,6 +45,13 @@ class Scripts(generate_scripts.Generator):
         super().__init__(rng)
         self.commands = Commands(rng, mix, oracle, generate_scripts.FAMILIES)
         self.read_only = mix.read_only
+        self.compared_in_cluster = bool(oracle) and mix.cluster
+
+    def in_transaction(self, script):
+        """Redis confines a script with a header to the slot of the whole transaction, the node to that of its own keys."""
+        if self.compared_in_cluster and script.body.startswith("#!"):
+            return self.by_text(script)
+        return super().in_transaction(script)
 
     def odd(self):
         requests = super().odd()

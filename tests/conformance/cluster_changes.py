@@ -182,7 +182,7 @@ def syntax(node):
 
 def alone(nodes):
     ours, stock = nodes
-    later = (b"MYSHARDID", b"SLOT-STATS ")  # than Redis 7.0
+    later = (b"FLUSHSLOT ", b"MYSHARDID", b"SLOT-STATS ")  # than Redis 7.0
     compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], syntax(stock))
     # Else it would not know its address before another node tells it.
     expect("CONFIG SET", stock.call("CONFIG", "SET", "cluster-announce-ip", stock.host), b"OK")
