@@ -36,7 +36,7 @@ void admin_forget(struct cluster *c, const struct cluster_admin *admin)
     struct slice id = admin->argv[1];
     if (id.len == BUS_NAME_SIZE && !cluster_node_find(c, id.data) &&
         cluster_forgotten_has(c, id.data)) {
-        cluster_admin_ok(c, admin); /* another node was told first, and has told us */
+        cluster_admin_ok_settled(c, admin); /* another node has passed it on already */
         return;
     }
     struct cluster_node *n = admin_node(c, admin, 1);

@@ -62,8 +62,10 @@ void cluster_forgotten_hear(struct cluster *c, const struct cluster_node *sender
     cluster_forgotten_add(c, id, ttl_s);
     /* One that we know although we had forgotten it has come back by a MEET. It stays, and so we
      * remember for as long as anybody names it. */
-    if (!forgotten)
-        cluster_node_remove(c, n);
+    if (forgotten)
+        return;
+    cluster_node_remove(c, n);
+    cluster_persist_soon(c);
 }
 
 void cluster_forgotten_expire(struct cluster *c)

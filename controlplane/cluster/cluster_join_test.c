@@ -131,11 +131,20 @@ static void forgotten_node_stays_away_for_a_minute(void **state)
 static void forgotten_node_is_forgotten_by_all(void **state)
 {
     struct test_net *net = test_net_new(5, 6);
+    const char *id = cluster_self_id(test_net_node(net, 4));
     test_net_join(net);
-    test_net_command(net, 0, "forget %s", cluster_self_id(test_net_node(net, 4)));
+    test_net_run(net, 10000); /* nothing else is left to save */
+    test_net_command(net, 0, "forget %s", id);
     test_net_run(net, 100);
     for (unsigned i = 0; i < 4; i++)
         assert_int_equal(test_net_flags(net, i, 4), 0);
+    /* Node 1 has it on disk when it answers, and the others soon without being asked. */
+    assert_string_equal(test_net_command(net, 1, "forget %s", id), "+OK\r\n");
+    for (unsigned i = 1; i < 4; i++) {
+        struct slice saved = test_net_disk_text(net, i);
+        assert_null(memmem(saved.data, saved.len, id, BUS_NAME_SIZE));
+        test_net_run(net, 2000);
+    }
     test_net_run(net, 70000);
     for (unsigned i = 0; i < 4; i++)
         assert_int_equal(test_net_flags(net, i, 4), 0);
