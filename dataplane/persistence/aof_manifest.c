@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "numbers.h"
+#include "reserve.h"
 
 #define LINE_SIZE 1024
 
@@ -26,9 +27,8 @@ bool aof_manifest_add(struct aof_manifest *m, const struct aof_file *file)
 {
     if (m->count == AOF_FILES_MAX)
         return false;
-    struct aof_file *files = realloc(m->files, (m->count + 1) * sizeof(*files));
-    if (!files)
-        return false;
+    /* With appendfsync always, a failure here would end the node like a failing disk. */
+    struct aof_file *files = must_realloc(m->files, (m->count + 1) * sizeof(*files));
     m->files = files;
     size_t at = file->type == AOF_BASE ? 0 : m->count;
     memmove(&files[at + 1], &files[at], (m->count - at) * sizeof(*files));

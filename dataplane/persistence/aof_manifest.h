@@ -37,7 +37,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
                         char error[AOF_ERROR_SIZE]);
 /* Its text, to be freed; NULL: out of memory. */
 char *aof_manifest_print(const struct aof_manifest *m, size_t *len);
-/* The base comes first, an increment last. False: there are AOF_FILES_MAX, or no memory. */
+/* The base comes first, an increment last. Returns false if there are AOF_FILES_MAX. */
 bool aof_manifest_add(struct aof_manifest *m, const struct aof_file *file);
 /* The highest of that type; 0: there is none. */
 uint64_t aof_manifest_seq(const struct aof_manifest *m, enum aof_type type);
