@@ -5,7 +5,8 @@ tests_env.set('SLOTWIRE_BUILD', meson.project_build_root())
 
 # Preloaded into a node, this makes chosen allocations fail: lib/failing_allocator.py.
 failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c', name_prefix: '',
-  c_args: '-fno-builtin', dependencies: threads, override_options: 'b_sanitize=none')
+  c_args: ['-fno-builtin', '-O2'], # tail calls: a leak checker must see the dynamic linker as its own allocations' caller
+  dependencies: threads, override_options: 'b_sanitize=none')
 
 subdir('node')
 subdir('sim')

@@ -47,9 +47,11 @@ __attribute__((constructor)) static void control_map(void)
     control = page;
 }
 
+static _Thread_local __attribute__((tls_model("initial-exec"))) volatile bool spared;
+
 static bool call_fails(void *caller)
 {
-    if (!control)
+    if (!control || spared)
         return false;
     uint64_t number = ++control->calls, first = control->first, period = control->period;
     if (first == 0 || number < first)
@@ -78,6 +80,17 @@ static void *next_function(_Atomic(void *) *known, const char *name)
     static _Atomic(void *) known;                          \
     __typeof__(name) *next = next_function(&known, #name); \
     return !next || call_fails(__builtin_return_address(0)) ? (failed) : next(__VA_ARGS__)
+
+/* AddressSanitizer calls this for each new thread, and aborts if its allocation fails. */
+int pthread_getattr_np(pthread_t thread, pthread_attr_t *attributes)
+{
+    static _Atomic(void *) known;
+    __typeof__(pthread_getattr_np) *next = next_function(&known, "pthread_getattr_np");
+    spared = true;
+    int result = next ? next(thread, attributes) : ENOMEM;
+    spared = false;
+    return result;
+}
 
 void *malloc(size_t size)
 {
