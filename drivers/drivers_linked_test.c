@@ -1,4 +1,4 @@
-/* The drivers that every executable must carry (docs/dataplane-rules.md, 8). Each driver's archive
+/* The drivers that every executable must carry (docs/internals/dataplane-rules.md, 8). Each driver's archive
  * brings a line "PMD_INFO_STRING= {"name": "net_tap", ...": what dpdk-pmdinfo.py lists too. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -210,7 +210,7 @@ static void test_a_pool_that_another_lcore_frees(void **state)
     rte_pktmbuf_free_bulk(all, got);
 }
 
-/* docs/dataplane-rules.md, 6, before any TAP port: no real-time signal is left for its driver. */
+/* docs/internals/dataplane-rules.md, 6, before any TAP port: no real-time signal is left for its driver. */
 static void test_signals(void **state)
 {
     struct sigaction now;

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the sources to docs/ARCHITECTURE.md.
+"""Holds the sources to docs/internals/architecture.md.
 
 The drawing of the folders there says who may include whom: a room includes only what stands below it, so neither a room
 above nor one beside it. Every folder with sources is in the drawing, and every source file that the page names exists.
@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePath
 from typing import NamedTuple
 
-PAGE = "docs/ARCHITECTURE.md"
+PAGE = "docs/internals/architecture.md"
 NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|/test_[^/]*$|_(test|fuzz|bench)\.[ch]$")
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")

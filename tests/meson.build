@@ -243,7 +243,7 @@ if cmocka.found()
   subdir('race')
 endif
 
-# Who includes whom, as docs/ARCHITECTURE.md draws it: needs nothing but the sources.
+# Who includes whom, as docs/internals/architecture.md draws it: needs nothing but the sources.
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')

@@ -1,6 +1,6 @@
 /* Commands of a burst are looked up, and their keys, before the first one of them runs: so they
- * wait for memory together. What is found are hints only (docs/dataplane-rules.md, 11), but for
- * GETs (burst.h).
+ * wait for memory together. What is found are hints only (docs/internals/dataplane-rules.md, 11),
+ * but for GETs (burst.h).
  *
  * Owner: the lcore. */
 #pragma once

@@ -1,4 +1,4 @@
-/* A stack of its own for work that stops in the middle and goes on later (docs/adr/0004), so that
+/* A stack of its own for work that stops in the middle and goes on later (docs/internals/adr/0004), so that
  * one handler serves short and long commands alike.
  *
  * Owner: one thread, which is the only one to resume it. A fiber runs between fiber_resume() and

@@ -1,4 +1,5 @@
-/* What a command's handler may say to those who run it. docs/adding-a-command.md has an example.
+/* What a command's handler may say to those who run it. docs/internals/adding-a-command.md has an
+ * example.
  *
  * One body serves every caller: a client, EXEC, the primary's stream, a file. Somebody may hold the
  * keys already, and the command may run in one go or in pieces; a handler does not ask which, it

@@ -89,7 +89,7 @@ static uint64_t live_keys(struct ks *ks)
     return estimate > lasting ? estimate : lasting;
 }
 
-/* A primary that came back without its data must not take ours along: docs/cluster-rules.md, 22. */
+/* A primary that came back without its data must not take ours along: docs/internals/cluster-rules.md, 22. */
 static bool is_suspicious(const struct follower *f, const struct load_result *result)
 {
     const struct worker *w = f->worker;

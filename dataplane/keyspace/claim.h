@@ -1,5 +1,5 @@
 /* Claims: how long work keeps others off its keys without holding a lock
- * (docs/dataplane-rules.md, 13). A claim names keys, slots or the whole keyspace, each shared or
+ * (docs/internals/dataplane-rules.md, 13). A claim names keys, slots or the whole keyspace, each shared or
  * exclusive; it is granted as a whole, in the order of requests (one that waits holds back later
  * ones that conflict with it, so none starves). Its owner then proceeds in pieces, locking a slot
  * for each operation on the index only; everybody else's short commands look at the slot's count of

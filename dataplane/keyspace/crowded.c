@@ -1,4 +1,4 @@
-/* How much memory may wait for readers (docs/dataplane-rules.md, 15), and who waits when it is too
+/* How much memory may wait for readers (docs/internals/dataplane-rules.md, 15), and who waits when it is too
  * much. */
 #include "config.h"
 #include "ks_internal.h"

@@ -1,5 +1,5 @@
 /* A cut through the keyspace: all entries as they were at one instant, while it lives on
- * (docs/cluster-rules.md, 14 and 15). Slots are walked in the order of the keys' hashes, so whether
+ * (docs/internals/cluster-rules.md, 14 and 15). Slots are walked in the order of the keys' hashes, so whether
  * a key was passed is one comparison. Who is about to change a key that was not passed has its old
  * entries kept first, and the key noted, so that each entry of the cut is seen exactly once.
  *

@@ -1,5 +1,5 @@
 /* The keyspace: slots shared by all lcores; readers take no lock, writers take the slot's spinlock
- * (docs/dataplane-rules.md, 9 to 19). The first 16,384 are the cluster's, and database 0; each
+ * (docs/internals/dataplane-rules.md, 9 to 19). The first 16,384 are the cluster's, and database 0; each
  * other database has a range of its own behind them. So whatever works on slots (locks, claims,
  * watching, expiry, eviction, snapshots) need not know of databases.
  *

@@ -1,7 +1,7 @@
 /* Many keys looked up in one go: waiting for memory is done for all of them together.
  *
  * In three rounds, each behind the other's prefetches: the slots, the buckets, the entries. Results
- * are hints only (docs/dataplane-rules.md, 11), but for ks_value_seen(). */
+ * are hints only (docs/internals/dataplane-rules.md, 11), but for ks_value_seen(). */
 #pragma once
 #include "keyspace.h"
 

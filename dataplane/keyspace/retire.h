@@ -1,4 +1,4 @@
-/* Memory on its way out (docs/dataplane-rules.md, 15): unlinked, waiting until no reader can look
+/* Memory on its way out (docs/internals/dataplane-rules.md, 15): unlinked, waiting until no reader can look
  * at it, then freed in pieces by the lcore that unlinked it. Inside keyspace/ only.
  *
  * Items collect in a batch. A full batch, or on idle a partial one, gets a grace period of its own

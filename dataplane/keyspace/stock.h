@@ -1,5 +1,5 @@
 /* Index memory that an lcore keeps ready, so that nothing is allocated under a slot's lock
- * (docs/dataplane-rules.md, 12) and storing an entry cannot fail: every entry made but not yet
+ * (docs/internals/dataplane-rules.md, 12) and storing an entry cannot fail: every entry made but not yet
  * stored has a bucket set aside for it.
  *
  * Owned by one lcore. All memory handed out is zeroed. */

@@ -1,4 +1,4 @@
-/* The idle ladder: poll, pause, sleep (docs/dataplane-rules.md, 5).
+/* The idle ladder: poll, pause, sleep (docs/internals/dataplane-rules.md, 5).
  *
  * An lcore that found nothing to do polls on for a while, then polls with pauses, then sleeps until
  * its port's wake-up, mail, a steered frame or the next timer. Asleep it is RCU-offline. With `idle

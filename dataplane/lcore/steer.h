@@ -1,4 +1,4 @@
-/* Hands frames to the lcore that owns their flow (docs/dataplane-rules.md, 1), and takes what
+/* Hands frames to the lcore that owns their flow (docs/internals/dataplane-rules.md, 1), and takes what
  * others hand over. */
 #pragma once
 #include <stdint.h>

@@ -106,7 +106,7 @@ struct netif *netif_new(struct port_queue *q, const struct netif_config *c, cons
 /* Returns every mbuf that it holds. */
 void netif_free(struct netif *n);
 
-/* Frames of one receive burst, as the port gave them (docs/dataplane-rules.md, 1): those of other
+/* Frames of one receive burst, as the port gave them (docs/internals/dataplane-rules.md, 1): those of other
  * lcores go to foreign(). Takes ownership. */
 void netif_receive(struct netif *n, struct rte_mbuf **pkts, uint16_t count);
 /* The same for frames that this lcore owns: they have been through flow_owner_of_frame(), so that a

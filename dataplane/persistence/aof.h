@@ -11,7 +11,7 @@
  * What cannot be written is tried again, and writes are refused meanwhile; so they are while more
  * than AOF_BEHIND_BYTES wait for the disk, but these come again by themselves. When a sync fails
  * nobody knows any more what the disk has: the process ends, and with appendfsync always also when
- * a write fails (docs/cluster-rules.md, 21). Only a full disk, with everysec, is waited for: what
+ * a write fails (docs/internals/cluster-rules.md, 21). Only a full disk, with everysec, is waited for: what
  * it may have lost is written again. */
 #pragma once
 #include <pthread.h>

@@ -1,5 +1,5 @@
 /* A snapshot: the whole keyspace as it was at one instant, as a complete RDB file in a byte_chain,
- * without a fork (docs/cluster-rules.md, 14 to 18). BGSAVE and full synchronisations read the same.
+ * without a fork (docs/internals/cluster-rules.md, 14 to 18). BGSAVE and full synchronisations read the same.
  *
  * After the cut, made in a write barrier, every lcore walks slots (keyspace/cut.h) in short pieces,
  * one per round of its loop, and encodes what it meets; writers that come first keep what was

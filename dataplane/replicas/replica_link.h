@@ -2,7 +2,7 @@
  * the payload of a full synchronisation, then the stream, sent from the log by reference.
  *
  * The connection is a client's session. Once it has said PSYNC or SYNC, replies to it are swallowed
- * (SESSION_REPLICA): a byte that is not in the log would shift its offsets (docs/cluster-rules.md,
+ * (SESSION_REPLICA): a byte that is not in the log would shift its offsets (docs/internals/cluster-rules.md,
  * 19). The control thread decides what it gets (common/mail/replica_mail.h); from then on it is
  * served here alone.
  *

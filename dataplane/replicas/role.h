@@ -1,6 +1,6 @@
 /* The node's role as its lcores have it: a primary, whose clients write, or a replica, whose data
  * is changed by its primary alone. It changes in a write barrier, so that the log's end at that
- * moment belongs to both histories (docs/cluster-rules.md, 1). */
+ * moment belongs to both histories (docs/internals/cluster-rules.md, 1). */
 #pragma once
 #include "primary_link.h"
 #include "worker.h"

@@ -1,4 +1,4 @@
-/* The write barrier (docs/cluster-rules.md, 1): a moment, or a while, in which nothing in the
+/* The write barrier (docs/internals/cluster-rules.md, 1): a moment, or a while, in which nothing in the
  * keyspace changes: no command, expiry or eviction is under way on any lcore, and all that was
  * changed before stands in the replication log. For the snapshot's cut, promotion and demotion,
  * switching the log, and the pause of a manual failover.

@@ -3,7 +3,7 @@
  *
  * Order. A command takes a ticket under its locks, at its first change, and hands its record in
  * under that ticket when it has ended, since only then the length of its effects is known
- * (docs/adr/0007). Records enter the stream in the order of tickets. So two commands
+ * (docs/internals/adr/0007). Records enter the stream in the order of tickets. So two commands
  * that have a key in common stand in the order in which they changed it, and what a client has seen
  * stands before what it did next.
  *

@@ -1,5 +1,5 @@
 /* Active opens: RFC 9293, 3.10.1 and 3.10.7.3; the port makes the flow ours
- * (docs/dataplane-rules.md, 1). */
+ * (docs/internals/dataplane-rules.md, 1). */
 #include <string.h>
 #include "tcp_engine.h"
 

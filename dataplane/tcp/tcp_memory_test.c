@@ -1,4 +1,4 @@
-/* 100,000 idle connections: what they cost (docs/dataplane-rules.md, 24: a difference of resident
+/* 100,000 idle connections: what they cost (docs/internals/dataplane-rules.md, 24: a difference of resident
  * size), and that all of it comes back; a request from each of them while nobody reads. Also row 52
  * from the far end: sequence numbers that wrap while sending. */
 #include "tcp_test.h"

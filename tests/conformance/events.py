@@ -16,7 +16,7 @@ from normalise import equal  # noqa: E402
 BATCH = 20
 # What is new is said, too, which A does not contain. Misses (m) are told of where commands read: see notify_test.c.
 CLASSES = ("KEA", "KEAn")
-# Their order within a command, or their number, is this node's own: see docs/compatibility.md.
+# Their order within a command, or their number, is this node's own: see docs/reference/compatibility.md.
 OWN_ORDER = (b"SMOVE",)
 # They choose at random what goes.
 AT_RANDOM = (b"SPOP", b"RANDOMKEY")

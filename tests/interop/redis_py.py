@@ -132,7 +132,7 @@ def check_cache():
     except redis.ConnectionError as error:
         assert "supported by Redis 7.4 or later" in str(error), error
         return
-    sys.exit("redis-py keeps a cache now: docs/client-caching.md says that it refuses")
+    sys.exit("redis-py keeps a cache now: docs/guide/client-caching.md says that it refuses")
 
 
 with redis.Redis(HOST, PORT, **tls.redis_py()) as admin:

@@ -12,7 +12,7 @@ from bus_member import AUTH_ACK, FAIL, FAILED, PING, PONG, PRIMARY, REPLICA, Mem
 from cluster import STOCK_IP, Ours, expect, within  # noqa: E402
 
 NOBODY = b"f" * 40
-NODES_MAX = 4096  # docs/limits.md
+NODES_MAX = 4096  # docs/reference/limits.md
 CROWD, AT_ONCE = 10000, 1000
 
 

@@ -246,7 +246,7 @@ static void run_alone(struct sim *sim)
     all_well(sim);
 }
 
-/* The target for a cluster of our own, from kill to first write: docs/cluster-rules.md, 9. */
+/* The target for a cluster of our own, from kill to first write: docs/internals/cluster-rules.md, 9. */
 static void run_target(struct sim *sim)
 {
     sim_run(sim, sim_random(sim, 0, SECOND));

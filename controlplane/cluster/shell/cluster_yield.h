@@ -1,8 +1,8 @@
-/* A primary that has lost its data must not erase its replicas' copies (docs/cluster-rules.md, 22).
- * A node that starts without keys, although nodes.conf gives it slots and replicas, is silent on
- * the bus and serves no client until a replica has replaced it. It serves only when every replica
- * is known to have no newer data. No timeout ends the wait: a replica that is down or flagged FAIL
- * may hold the last copy.
+/* A primary that has lost its data must not erase its replicas' copies
+ * (docs/internals/cluster-rules.md, 22). A node that starts without keys, although nodes.conf gives
+ * it slots and replicas, is silent on the bus and serves no client until a replica has replaced it.
+ * It serves only when every replica is known to have no newer data. No timeout ends the wait: a
+ * replica that is down or flagged FAIL may hold the last copy.
  *
  * Offset 0 on the bus does not prove that a replica is empty: a replica that is loading, or has
  * restarted from its files, announces 0 too. Such a replica is queried for its keys. It also never

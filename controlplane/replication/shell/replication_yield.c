@@ -1,4 +1,4 @@
-/* A primary that has lost its data must not take its replicas' copies along (docs/cluster-rules.md,
+/* A primary that has lost its data must not take its replicas' copies along (docs/internals/cluster-rules.md,
  * 22; a node of a cluster: cluster_yield.h). While replicas have data that is in no RDB file here,
  * a marker says so on the disk. A primary that starts without a file and finds it serves nobody,
  * and answers PING with an error, so that Sentinel puts a replica in its place; until it follows

@@ -1,5 +1,5 @@
 /* MIGRATE under way: keys go to another node as RESTOREs, and are deleted here once that has taken
- * them (docs/cluster-rules.md, 12).
+ * them (docs/internals/cluster-rules.md, 12).
  *
  * The keys are held by an exclusive claim that lets others read: so nothing is written between the
  * value that was sent and its deletion; who wants to write waits, and is asked again where the slot
