@@ -1,0 +1,21 @@
+# The manual: its links, and the examples of each page.
+example_pages = ['README.md']
+foreach name : ['acl', 'client-caching', 'cluster', 'configuration', 'floating-ips', 'install', 'migrating-from-redis',
+  'nic-setup', 'persistence', 'replication', 'tls']
+  example_pages += 'docs/guide/' + name + '.md'
+endforeach
+foreach name : ['adding-a-shard', 'backup-and-restore', 'monitoring', 'packet-capture', 'replacing-a-machine',
+  'sizing-and-tuning', 'troubleshooting', 'upgrading']
+  example_pages += 'docs/operations/' + name + '.md'
+endforeach
+
+# The sanitizer run does not repeat them: other lab tests cover the same code.
+if get_option('b_sanitize') == 'none'
+  test('docs/links', files('links.py'), suite: 'unit')
+  test('docs/registered', files('examples.py'), args: ['--registered'] + example_pages, suite: 'unit')
+  test('docs/self_test', files('examples.py'), args: '--self-test', suite: 'unit', env: tests_env, depends: slotwire)
+  foreach page : example_pages
+    test('docs/' + page.split('/')[-1].split('.')[0], files('examples.py'), args: page, suite: 'lab', env: tests_env,
+      timeout: 300, depends: slotwire)
+  endforeach
+endif
