@@ -1,9 +1,12 @@
-"""Three small plots over the number of nodes, as SVG: time to agree, bytes, CPU of one node."""
+"""Plots convergence time, bus traffic and CPU use per node against cluster size.
+
+usage: cluster-sim-plot.py PLOT.svg < output of cluster-sim-bench"""
 import math
 import sys
 
-PANELS = [('all know after (ms)', 3), ('bytes per node and second', 4), ('% of a core per node', 8)]
+PANELS = [('Convergence time (ms)', 3), ('Bus traffic per node (bytes/s)', 4), ('CPU use per node (% of a core)', 8)]
 COLOURS = {'rumour': '#c0392b', 'ring': '#2471a3', 'both': '#1e8449'}
+LEGEND = {'rumour': 'broadcast', 'ring': 'anti-entropy', 'both': 'both'}
 WIDTH, HEIGHT, MARGIN = 300, 240, 46
 
 
@@ -38,12 +41,13 @@ def panel(rows, title, column, left):
     for nodes in sorted({p[0] for p in points}):
         x, y = place(nodes, 10 ** ys[0])
         out.append(f'<text x="{x:.0f}" y="{y + 16:.0f}" text-anchor="middle">{short(nodes)}</text>')
+    out.append(f'<text x="{left + WIDTH - MARGIN + 10}" y="{HEIGHT - MARGIN + 16}">nodes</text>')
     for i, (mode, colour) in enumerate(COLOURS.items()):
         line = [place(x, y) for x, y, of in points if of == mode]
         if line:
             path = ' '.join(f'{x:.1f},{y:.1f}' for x, y in line)
             out.append(f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="2"/>')
-        out.append(f'<text x="{left + MARGIN + 60 * i}" y="{HEIGHT - 6}" fill="{colour}">{mode}</text>')
+        out.append(f'<text x="{left + MARGIN + 84 * i}" y="{HEIGHT - 6}" fill="{colour}">{LEGEND[mode]}</text>')
     return out
 
 

@@ -1,6 +1,10 @@
 #!/usr/bin/env python3
-"""Latency over load: latency.py MOST PLOT < lines of slotwire-quickload. MOST: requests per second that the node can answer.
-Prints a table of medians of the rounds and a line for each figure; draws PLOT, an SVG."""
+"""Summarises and plots latency against offered load.
+
+usage: latency.py MAX_RATE PLOT < output of slotwire-quickload
+
+MAX_RATE is the node's maximum GET throughput in requests per second. Prints the median of each percentile over the
+rounds, as a table and as one line per figure, and writes an SVG plot to the file PLOT."""
 from __future__ import annotations
 
 import math
@@ -14,28 +18,28 @@ DASHES = {"p50": "", "p99": "6 3", "p99.9": "2 3"}
 WIDTH, HEIGHT, LEFT, BOTTOM, TOP, RIGHT = 640, 380, 60, 46, 20, 130
 
 
-class Piece(NamedTuple):
+class Sample(NamedTuple):
     rate: float
     answered: float
-    us: tuple[float, ...]  # by PERCENTILES
-    out: int
+    us: tuple[float, ...]  # latencies, in the order of PERCENTILES
+    stalled: int  # clients that stopped because packets were lost
 
 
-def read() -> dict[str, dict[float, list[Piece]]]:
-    """By mix and rate, in the order of the rounds."""
-    found: dict[str, dict[float, list[Piece]]] = {}
+def read() -> dict[str, dict[float, list[Sample]]]:
+    """Returns the samples on standard input, grouped by mix and offered rate, in round order."""
+    found: dict[str, dict[float, list[Sample]]] = {}
     for line in sys.stdin:
         words = line.split()
         if not words or words[0] != "quickload":
             continue
         values = [float(word) for word in words[3:]]
-        piece = Piece(values[0], values[1], tuple(values[2:5]), int(values[8]))
-        found.setdefault(words[1], {}).setdefault(piece.rate, []).append(piece)
+        sample = Sample(values[0], values[1], tuple(values[2:5]), int(values[8]))
+        found.setdefault(words[1], {}).setdefault(sample.rate, []).append(sample)
     return found
 
 
-def medians(pieces: list[Piece]) -> list[float]:
-    return [statistics.median(piece.us[i] for piece in pieces) for i in range(len(PERCENTILES))]
+def medians(samples: list[Sample]) -> list[float]:
+    return [statistics.median(sample.us[i] for sample in samples) for i in range(len(PERCENTILES))]
 
 
 def place(load: float, us: float, low: int, high: int) -> str:
@@ -61,7 +65,8 @@ def draw(path: str, curves: dict[tuple[str, str], list[tuple[float, float]]]) ->
         x, y = place(tenth / 10, 10.0 ** low, low, high).split(",")
         out.append(f'<text x="{x}" y="{float(y) + 16}" text-anchor="middle">{tenth * 10} %</text>')
     out.append(f'<text x="{(LEFT + WIDTH - RIGHT) / 2}" y="{HEIGHT - 8}" text-anchor="middle">'
-               'requests per second, of the most GETs that the node answers</text>')
+               'Offered load (% of maximum GET throughput)</text>')
+    out.append(f'<text x="{LEFT}" y="{TOP - 8}">Latency</text>')
     for i, ((mix, percentile), points) in enumerate(curves.items()):
         style = f'stroke="{COLOURS.get(mix, "black")}" stroke-dasharray="{DASHES[percentile]}" stroke-width="1.5"'
         line = " ".join(place(load, us, low, high) for load, us in points)
@@ -74,27 +79,27 @@ def draw(path: str, curves: dict[tuple[str, str], list[tuple[float, float]]]) ->
 
 
 def main() -> None:
-    most, plot, found = float(sys.argv[1]), sys.argv[2], read()
+    max_rate, plot, found = float(sys.argv[1]), sys.argv[2], read()
     curves: dict[tuple[str, str], list[tuple[float, float]]] = {}
     lines = []
-    print(f"\n{'µs, medians of rounds':<24}{'load':>6}{'M/s':>8}" + "".join(f"{p:>9}" for p in PERCENTILES))
+    print(f"\n{'median latency, µs':<24}{'load':>6}{'M/s':>8}" + "".join(f"{p:>9}" for p in PERCENTILES))
     for mix, rates in found.items():
-        for rate, pieces in rates.items():
+        for rate, samples in rates.items():
             if rate == 0:
                 continue
-            load, us = rate / most, medians(pieces)
-            answered = statistics.median(piece.answered for piece in pieces)
-            behind = "  does not keep up" if answered < 0.98 * rate else ""
-            lost = sum(piece.out for piece in pieces)
-            print(f"{mix:<24}{load * 100:>4.0f} %{rate / 1e6:>8.2f}" + "".join(f"{value:>9.1f}" for value in us) + behind
-                  + (f"  {lost} clients lost frames" if lost else ""))
+            load, us = rate / max_rate, medians(samples)
+            answered = statistics.median(sample.answered for sample in samples)
+            overload = "  overloaded" if answered < 0.98 * rate else ""
+            lost = sum(sample.stalled for sample in samples)
+            print(f"{mix:<24}{load * 100:>4.0f} %{rate / 1e6:>8.2f}" + "".join(f"{value:>9.1f}" for value in us) + overload
+                  + (f"  {lost} clients stalled by packet loss" if lost else ""))
             for percentile, value in zip(PERCENTILES, us):
                 curves.setdefault((mix, percentile), []).append((load, max(value, 0.01)))
                 lines.append(f"latency {mix}_{load * 100:.0f}_{percentile} {value:.1f} us")
     if "get" in found and "ping" in found:
-        half = min(found["get"], key=lambda rate: abs(rate / most - 0.5))
+        half = min(found["get"], key=lambda rate: abs(rate / max_rate - 0.5))
         ratios = [get.us[2] / ping.us[2] for get, ping in zip(found["get"][half], found["ping"][half]) if ping.us[2]]
-        lines.append(f"latency ratio_p99.9_get_ping_{half / most * 100:.0f} {statistics.median(ratios):.2f} x")
+        lines.append(f"latency ratio_p99.9_get_ping_{half / max_rate * 100:.0f} {statistics.median(ratios):.2f} x")
     print("", *lines, sep="\n")
     draw(plot, curves)
 
