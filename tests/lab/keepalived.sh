@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # keepalived.sh [replica]: the real keepalived moves addresses of both families between two nodes with a password, set up
-# word for word as docs/guide/configuration.md says it; replica: who lacks them is the other's replica. Each keepalived has a
+# word for word as docs/guide/floating-ips.md says it; replica: who lacks them is the other's replica. Each keepalived has a
 # network namespace with a leg in the lab's bridge, and sees its node's files and its own configuration at the places that
 # the recipe names.
 set -euo pipefail
@@ -33,7 +33,7 @@ beside() {
 }
 # recipe FIRST_LINE [N]: the block of the page that begins so, or the Nth of them; with this lab's addresses.
 recipe() {
-  awk -v n="${2:-1}" "/$1/ {on = ++seen == n} /^\`\`\`/ {on = 0} on" "$here/../../docs/guide/configuration.md" |
+  awk -v n="${2:-1}" "/$1/ {on = ++seen == n} /^\`\`\`/ {on = 0} on" "$here/../../docs/guide/floating-ips.md" |
     sed 's/\([+-]\)10\.1\.0\.100/\110.77.0.100 \1fd77::100/; s/10\.1\.0\.100/10.77.0.100/'
 }
 [ "$1" != beside ] || beside "$2"
