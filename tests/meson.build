@@ -8,6 +8,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
   c_args: ['-fno-builtin', '-O2'], # tail calls: a leak checker must see the dynamic linker as its own allocations' caller
   dependencies: threads, override_options: 'b_sanitize=none')
 
+subdir('docs')
 subdir('node')
 subdir('sim')
 

@@ -11,11 +11,11 @@ endforeach
 
 # The sanitizer run does not repeat them: other lab tests cover the same code.
 if get_option('b_sanitize') == 'none'
-  test('docs/links', files('links.py'), suite: 'unit')
-  test('docs/registered', files('examples.py'), args: ['--registered'] + example_pages, suite: 'unit')
-  test('docs/self_test', files('examples.py'), args: '--self-test', suite: 'unit', env: tests_env, depends: slotwire)
+  test('manual/links', files('links.py'), suite: 'unit')
+  test('manual/registered', files('examples.py'), args: ['--registered'] + example_pages, suite: 'unit')
+  test('manual/self_test', files('examples.py'), args: '--self-test', suite: 'unit', env: tests_env, depends: slotwire)
   foreach page : example_pages
-    test('docs/' + page.split('/')[-1].split('.')[0], files('examples.py'), args: page, suite: 'lab', env: tests_env,
+    test('manual/' + page.split('/')[-1].split('.')[0], files('examples.py'), args: page, suite: 'lab', env: tests_env,
       timeout: 300, depends: slotwire)
   endforeach
 endif
