@@ -23,5 +23,5 @@ if cmocka.found()
   executable('tcp-links-bench', 'tcp_links_bench.c', dependencies: tcp_test_dep)
   executable('tcp-shared-bench', 'tcp_shared_bench.c', dependencies: tcp_test_dep)
 endif
-link_relay = executable('link-relay', 'link_relay.c', '../dataplane/tcp/link_model.c',
-  include_directories: inc_tcp, dependencies: common_dep)
+link_relay = executable('link-relay', 'link_relay.c', '../dataplane/tcp/testing/link_model.c',
+  dependencies: [common_dep, test_helpers])

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # How long values take over bad links of 40 ms, by CUBIC and by BBR: this node, its TCP in its simulator, redis-server by Linux's
-# All meet the same model of the link (dataplane/tcp/link_model.h): the simulator (this_…) in virtual time, the node on an
+# All meet the same model of the link (dataplane/tcp/testing/link_model.h): the simulator (this_…) in virtual time, the node on an
 # AF_PACKET port (node_…) and the kernel (linux_…) in real time, by bench/link_relay.c. SERVERS leaves some of them out.
 # A figure is the median of ten answers of each of at least 10 connections: fewer mislead, and are refused. Where SECONDS_EACH
 # end before CONNECTIONS were there, or answers differ much, the median may still be off: +- says by how many ms (in 19 of 20

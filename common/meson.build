@@ -1,7 +1,7 @@
 inc_common = include_directories('.', 'bus', 'config', 'doctor', 'mail', 'rdb', 'tls', 'users')
 # main() of a test that runs a fuzz target: on its seeds, on random input
-fuzz_replay = files('fuzz_replay.c')
-fuzz_random = files('fuzz_random.c')
+fuzz_replay = files('testing/fuzz_replay.c')
+fuzz_random = files('testing/fuzz_random.c')
 
 # The RDB format: compression and checksum.
 lzf = dependency('liblzf')
@@ -34,23 +34,23 @@ common_dep = declare_dependency(
   dependencies: common_needs)
 
 # For tests of the cluster bus, here and elsewhere.
-common_test_lib = static_library('common_test', 'bus/test_bus.c',
+common_test_lib = static_library('common_test', 'bus/testing/test_bus.c',
   include_directories: inc_common,
   build_by_default: false)
 
 # A stream in memory, for tests here and elsewhere.
-test_stream_lib = static_library('test_stream', 'test_stream.c',
+test_stream_lib = static_library('test_stream', 'testing/test_stream.c',
   include_directories: inc_common,
   build_by_default: false)
 
 # Certificates, and a peer that speaks TLS.
-test_tls_lib = static_library('test_tls', 'tls/test_certificate.c', 'tls/test_tls.c',
+test_tls_lib = static_library('test_tls', 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c',
   include_directories: inc_common,
-  dependencies: common_needs,
+  dependencies: [common_needs, test_helpers],
   build_by_default: false)
 
 # Folders of their own for tests of files.
-test_folder_lib = static_library('test_folder', 'test_folder.c',
+test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   include_directories: inc_common,
   build_by_default: false)
 
@@ -82,14 +82,14 @@ if cmocka.found()
       link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup', dependencies: [common_dep, cmocka]),
     suite: 'unit', timeout: 120)
   test('common/tls_sealed',
-    executable('tls_sealed_test', 'tls/tls_sealed_test.c', 'tls/test_seal.c', link_with: [test_tls_lib, test_stream_lib],
+    executable('tls_sealed_test', 'tls/tls_sealed_test.c', 'tls/testing/test_seal.c', link_with: [test_tls_lib, test_stream_lib],
       dependencies: [common_dep, cmocka]),
     suite: ['unit', 'race-tsan'], timeout: 120)
 endif
 
-tls_fuzz_sources = files('tls/test_seal.c', 'tls/tls_fuzz.c')
+tls_fuzz_sources = files('tls/testing/test_seal.c', 'tls/testing/tls_fuzz.c')
 test('common/tls_fuzz',
-  executable('tls_fuzz_test', fuzz_random, tls_fuzz_sources, link_with: [test_tls_lib, test_stream_lib], dependencies: common_dep),
+  executable('tls_fuzz_test', fuzz_random, tls_fuzz_sources, link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
   args: '300', suite: 'unit', timeout: 120)
 
 users_seeds = {
@@ -98,15 +98,15 @@ users_seeds = {
 }
 foreach name, seeds : users_seeds
   test('common/' + name + '_seeds',
-    executable(name + '_replay', fuzz_replay, 'users' / name + '_fuzz.c', dependencies: common_dep),
-    args: [files('users' / name + '_fuzz_seeds' / seeds[0], 'users' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
+    executable(name + '_replay', fuzz_replay, 'users/testing' / name + '_fuzz.c', dependencies: [common_dep, test_helpers]),
+    args: [files('users/testing' / name + '_fuzz_seeds' / seeds[0], 'users/testing' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
 endforeach
 
 # The sources are compiled into each fuzzer, so that their branches guide it.
 if get_option('fuzz')
   fuzz_flags = '-fsanitize=fuzzer,address,undefined'
   fuzz_sources = {
-    'bus/bus': ['bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/test_bus.c'],
+    'bus/bus': ['bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/testing/test_bus.c'],
     'numbers': ['numbers_parse.c', 'numbers_format.c'],
     'glob': ['glob.c'],
     'config/config': ['config/config.c', 'config/config_floating.c', 'config/notify_class.c', 'config/config_parse.c', 'config/config_print.c',
@@ -119,11 +119,11 @@ if get_option('fuzz')
                          'users/users_file.c', 'glob.c', 'qsbr.c', 'retired.c', 'text.c', 'words.c'],
   }
   foreach name, sources : fuzz_sources
-    executable(fs.name(name) + '_fuzz', name + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
+    executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
       c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common,
-      dependencies: [urcu, threads, crypto, jemalloc])
+      dependencies: [urcu, threads, crypto, jemalloc, test_helpers])
   endforeach
-  executable('tls_fuzz', tls_fuzz_sources, 'tls/test_certificate.c', 'tls/test_tls.c', 'test_stream.c', 'tls/tls_bio.c',
+  executable('tls_fuzz', tls_fuzz_sources, 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c', 'testing/test_stream.c', 'tls/tls_bio.c',
     'tls/tls_handshake.c', 'tls/tls_records.c', 'tls/tls_seal.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, dependencies: common_dep)
+    c_args: fuzz_flags, link_args: fuzz_flags, dependencies: [common_dep, test_helpers])
 endif

@@ -67,7 +67,7 @@ drivers_dep = declare_dependency(
 if cmocka.found()
   # EAL keeps much of its memory until the process ends.
   drivers_test_env = environment({'LSAN_OPTIONS': 'detect_leaks=0'})
-  drivers_test_lib = static_library('drivers_test', 'test_card.c', 'test_eal.c', 'test_netns.c', 'test_pcapng.c',
+  drivers_test_lib = static_library('drivers_test', 'testing/test_card.c', 'testing/test_eal.c', 'testing/test_netns.c', 'testing/test_pcapng.c',
     c_args: '-DALLOW_EXPERIMENTAL_API', # rte_ipv4_udptcp_cksum_verify
     dependencies: [drivers_dep, dpdk_headers])
   # What test_card.c stands in front of.
@@ -98,7 +98,7 @@ endif
 
 if get_option('fuzz')
   drivers_fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('spec_fuzz', 'spec_fuzz.c', 'fault_spec.c', 'port_spec.c',
+  executable('spec_fuzz', 'testing/spec_fuzz.c', 'fault_spec.c', 'port_spec.c',
     files('../common/check.c', '../common/doctor/doctor_arguments.c', '../common/doctor/doctor_drivers.c', '../common/slice.c'),
     c_args: drivers_fuzz_args, link_args: drivers_fuzz_args,
     include_directories: [inc_drivers, inc_common])

@@ -323,18 +323,18 @@ static void machine_name_files(struct machine *m, const char *config_path)
 
 static enum boot_load_begun data_load(struct run *run)
 {
-    run->boot = (struct boot_load){.machine = run->machine,
+    run->boot = (struct boot_load){.node = &run->machine->node,
                                    .control = control_mailbox(run->control),
                                    .loaded = on_loaded,
                                    .failed = on_not_loaded,
                                    .arg = run,
                                    .base_fd = -1};
-    if (!boot_restore(config_get()))
+    if (!boot_restore(config_get(), supervisor_busy))
         return BOOT_LOAD_FAILED;
     aof_tell_unread(config_get());
     if (!config_get()->appendonly)
         return boot_load_begin(&run->boot);
-    run->aof = (struct boot_aof){.machine = run->machine,
+    run->aof = (struct boot_aof){.node = &run->machine->node,
                                  .control = run->boot.control,
                                  .loaded = on_loaded,
                                  .failed = on_not_loaded,
@@ -349,7 +349,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
         run->lcore_mail[i] = &m->lcores[i]->worker.mailbox;
     control_lcores_set(control, run->lcore_mail, m->lcore_count);
     run->control = control;
-    run->reload = (struct reload_aof){.machine = m,
+    run->reload = (struct reload_aof){.node = &m->node,
                                       .control = control_mailbox(control),
                                       .files = &run->aof,
                                       .told = on_reload,

@@ -1,7 +1,7 @@
-slotwire = executable('slotwire', 'main.c', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'left_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'reload_aof.c', 'replication_host.c',
+slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'left_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
   'reset_guard.c', 'stack_names.c', 'start_guard.c', 'supervisor.c',
   dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
-                 commands_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
+                 commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
   link_args: lto_link_args, install: true)
 
 if cmocka.found()
@@ -24,7 +24,8 @@ if cmocka.found()
     suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
   test('main/restore', find_program('restore_test.py'), args: slotwire, suite: 'unit', timeout: 300)
-  doctor_at = executable('doctor_at', 'doctor_at.c', 'doctor.c', dependencies: [drivers_dep, admin_dep, test_program])
+  doctor_at = executable('doctor_at', 'testing/doctor_at.c', 'doctor.c',
+    dependencies: [drivers_dep, admin_dep, test_program])
   test('main/doctor', find_program('doctor_test.py'), args: doctor_at, suite: 'unit')
   test('main/doctor_vm', find_program('doctor_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/refusals', find_program('refusals_test.sh'), args: slotwire, suite: 'unit')

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Iterator
 
 DIRECTORIES = ("common", "controlplane", "dataplane", "drivers", "main")
-NOT_THE_NODE = re.compile(r"test|fuzz|bench|_sim|_model|bus_peers|port_memory")
+NOT_THE_NODE = re.compile(r"/testing/|_test\.c$|port_memory")
 ALLOCATION = r"(?:malloc|calloc|realloc|aligned_alloc|strn?dup|v?asprintf|open_memstream|\w+_new|chain_table_add)\("
 ASSIGNED = re.compile(r"([\w.>\-\[\]]+) =\s+" + ALLOCATION)
 WRAPPED = re.compile(r"\bCHECK\([^;]*\b" + ALLOCATION)

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Holds the sources to docs/internals/architecture.md.
 
-The drawing of the folders there says who may include whom: a room includes only what stands below it, so neither a room
-above nor one beside it. Every folder with sources is in the drawing, and every source file that the page names exists.
-Tests, fuzzers and benchmarks include what they like.
+A directory may include headers only from directories below it in that page's drawing, not from those above it or on the
+same row. "name/*" is one layer: the directory and its direct subdirectories may include each other. Every directory
+with sources is in the drawing and has a row in the table, and every source file that the page names exists.
+Tests, benchmarks and testing/ directories may include anything, and the node includes nothing from them.
 
-A command's handler does not look at how it is run: that is the business of dataplane/exec, which has functions for it.
+A command handler must not inspect how it is run: dataplane/exec has functions for that.
 """
 import re
 import sys
@@ -14,7 +15,7 @@ from pathlib import Path, PurePath
 from typing import NamedTuple
 
 PAGE = "docs/internals/architecture.md"
-NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|/test_[^/]*$|_(test|fuzz|bench)\.[ch]$")
+NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|_test\.c$")
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"')
@@ -52,21 +53,37 @@ def includes(text: str) -> Iterator[tuple[int, str]]:
             yield number, PurePath(found[1]).name
 
 
+def layer_of(rooms: Mapping[str, Place], directory: str) -> str:
+    """Returns the name under which the drawing has a directory, or the directory itself if it is not drawn."""
+    names = [directory, f"{directory}/*"]
+    if not NOT_PRODUCT.search(f"{directory}/"):
+        names.append(f"{PurePath(directory).parent}/*")
+    return next((name for name in names if name in rooms), directory)
+
+
 def check_rooms(rooms: Mapping[str, Place], sources: Mapping[str, str]) -> Iterator[str]:
     """What sources, texts by path, do that the drawing does not allow."""
-    homes = {PurePath(path).name: str(PurePath(path).parent) for path in sources if not path.endswith(".c")}
+    layers = {path: layer_of(rooms, str(PurePath(path).parent)) for path in sources}
+    homes = {PurePath(path).name: layers[path] for path in sources if not path.endswith(".c")}
     product = {path: text for path, text in sources.items() if not NOT_PRODUCT.search(path)}
-    folders = {str(PurePath(path).parent) for path in product}
+    folders = {layers[path] for path in product}
     yield from (f"{PAGE}: {folder} has sources and is not in the drawing" for folder in sorted(folders - set(rooms)))
     yield from (f"{PAGE}: {room} is in the drawing and has no sources" for room in sorted(set(rooms) - folders))
     for path, text in product.items():
-        room = str(PurePath(path).parent)
+        room = layers[path]
         for line, name in includes(text):
             home = homes.get(name, room)  # what the build writes has no folder
             if home == room or room not in rooms:
                 continue
             if home not in rooms or not rooms[room].stands_on(rooms[home]):
                 yield f"{path}:{line}: {room} includes {name} of {home}, which does not stand below it"
+
+
+def check_table(page: str, paths: set[str]) -> Iterator[str]:
+    directories = {str(PurePath(path).parent) for path in paths if not NOT_PRODUCT.search(path)}
+    for directory in sorted(directories):
+        if not re.search(rf"^\| `{directory}/?` +\|", page, re.MULTILINE):
+            yield f"{PAGE}: {directory} has sources and no row in the table"
 
 
 def check_handlers(sources: Mapping[str, str]) -> Iterator[str]:
@@ -92,7 +109,7 @@ def check_itself() -> None:
         │ main          │
         ├─────────┬─────┤
         │ data/   │ ctl │
-        │  top    │     │
+        │  top/*  │     │
         │  a  b   │     │
         ├─────────┴─────┤
         │ common        │
@@ -100,6 +117,9 @@ def check_itself() -> None:
     good = {
         "main/m.c": '#include "top.h"\n#include "c.h"\n#include "x.h"\n',
         "data/top/top.h": '#include <a.h>\n#include "a.h"\n#include "written_by_the_build.h"\n',
+        "data/top/one/one.h": '#include "top.h"\n#include "two.h"\n',
+        "data/top/two/two.h": '#include "one.h"\n#include "b.h"\n',
+        "data/top/testing/fake.h": '#include "c.h"\n',
         "data/a/a.h": '#include "x.h"\n',
         "data/a/a_test.c": '#include "top.h"\n',
         "data/b/b.h": "",
@@ -112,6 +132,11 @@ def check_itself() -> None:
         "ctl/plane.c": '#  include "../data/b/b.h"\n',
         "common/low.h": '#include "a.h"\n',
         "data/new/n.c": "",
+        "data/a/sub/not_drawn.c": "",
+        "data/top/one/deep/not_drawn.c": "",
+        "data/a/up_into_part.c": '#include "one.h"\n',
+        "data/top/one/plane.c": '#include "c.h"\n',
+        "data/top/helper.c": '#include "fake.h"\n',
     }
     assert list(check_rooms(rooms, good)) == []
     assert len(list(check_rooms(rooms, good | bad))) == len(bad)
@@ -121,6 +146,7 @@ def check_itself() -> None:
                                 "dataplane/commands/x.c": "c->keys, c->worker->exec"})) == []
     assert len(list(check_handlers({"dataplane/commands/keys/x.c": "if (c->held)\nif (w->call->work)\nc->workers"}))) == 2
     assert len(list(check_names("`a/a.h` `a.h`\n`b/a.h`", set(good)))) == 1
+    assert len(list(check_table("| `a` | x |\n`a/b`", {"a/a.c", "a/b/b.c", "a/testing/t.c"}))) == 1
 
 
 def main() -> int:
@@ -136,7 +162,8 @@ def main() -> int:
     sources = {str(path.relative_to(root)): path.read_text(encoding="utf-8")
                for folder in built
                for path in (root / folder).rglob("*.*") if path.suffix in (".c", ".h", ".def")}
-    findings = [*check_rooms(read_drawing(drawing[1]), sources), *check_names(page, set(sources)), *check_handlers(sources)]
+    findings = [*check_rooms(read_drawing(drawing[1]), sources), *check_table(page, set(sources)),
+                *check_names(page, set(sources)), *check_handlers(sources)]
     print("\n".join(findings) or f"{len(sources)} files keep to the drawing")
     return 1 if findings else 0
 

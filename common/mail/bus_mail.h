@@ -1,4 +1,4 @@
-/* One TCP link of the cluster bus, between the lcore that terminates it (dataplane/session/
+/* One TCP link of the cluster bus, between the lcore that terminates it (dataplane/bus/
  * bus_link.h) and the control thread, which runs the cluster's step function. Bytes are framed and
  * validated on the lcore: what arrives here are whole, valid messages with the time of their
  * arrival, what leaves are whole frames. Everything goes by mail, first-in first-out per sender, so

@@ -2,7 +2,7 @@
  * thread, which sends it on and frees it.
  *
  * Bound: what is under way is counted, also while it waits for room on the links; publishers are
- * held back beyond it (session/subscribe.h).
+ * held back beyond it (session/pubsub/subscribe.h).
  * Memory ordering: mail_post() and its receiver's acquire; the count is relaxed. */
 #pragma once
 #include <stdbool.h>

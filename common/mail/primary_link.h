@@ -1,6 +1,6 @@
 /* The link to our primary once it has answered PSYNC: what the control thread, which opened it, and
  * the lcore that has the connection from then on tell each other. The lcore loads what comes, or
- * goes on from what we have, and applies the stream (following/follower.h).
+ * goes on from what we have, and applies the stream (replication/replica/follower.h).
  *
  * The control thread makes one for each connection and frees it. It hands the connection over
  * (struct link's take) and posts end once, behind that; released is the lcore's last mail. Before

@@ -47,7 +47,7 @@ struct unix_link {
     struct unix_mail released;    /* lcore -> control, once: it does not know the link any more */
     bool lcore_aborted;           /* with end_lcore: drop what was not written yet */
     struct mailbox *control, *lcore;
-    /* What mails to the lcore run there: unix_stream_mail() of dataplane/session/unix_stream.h. */
+    /* What mails to the lcore run there: unix_stream_mail() of dataplane/session/clients/unix_stream.h. */
     void (*lcore_run)(struct unix_link *link, struct unix_mail *mail, void *worker);
     /* What mails to control run there. */
     void (*control_run)(struct unix_link *link, struct unix_mail *mail, void *control);

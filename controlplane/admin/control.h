@@ -27,7 +27,7 @@ struct seat_mail;
 struct control_options {
     const char *config_path; /* of the file that was loaded, absolute; NULL or "": none */
     /* Runs on an lcore for each mail of the unix pump: unix_stream_mail() of
-     * dataplane/session/unix_stream.h. */
+     * dataplane/session/clients/unix_stream.h. */
     void (*unix_lcore_run)(struct unix_link *link, struct unix_mail *mail, void *worker);
     /* Runs on an lcore for each mail of a link: link_stream_mail() of
      * dataplane/lcore/link_stream.h. */

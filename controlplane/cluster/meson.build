@@ -27,8 +27,8 @@ if cmocka.found()
 endif
 
 # States in a network in virtual time, for tests here and elsewhere.
-cluster_test_lib = static_library('cluster_test', 'cluster_test_net.c', 'cluster_test_story.c',
-  'cluster_test_trace.c', 'cluster_test_wire.c',
+cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 'testing/cluster_test_story.c',
+  'testing/cluster_test_trace.c', 'testing/cluster_test_wire.c',
   include_directories: inc_cluster, dependencies: common_dep, build_by_default: false)
 
 if cmocka.found()
@@ -49,10 +49,10 @@ endif
 # The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
   fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  executable('nodes_conf_fuzz', 'nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
+  executable('nodes_conf_fuzz', 'testing/nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
     c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
     dependencies: common_dep)
-  executable('cluster_fuzz', 'cluster_fuzz.c', cluster_sources,
+  executable('cluster_fuzz', 'testing/cluster_fuzz.c', cluster_sources,
     c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
     dependencies: common_dep)
 endif

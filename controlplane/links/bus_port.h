@@ -3,7 +3,7 @@
  * turn.
  *
  * Owner: the control thread. Nothing is told from inside the calls below. Bounds: what lcores
- * accept (session/bus_link.h), links that the state asks for, and frames that a peer has not taken:
+ * accept (bus/bus_link.h), links that the state asks for, and frames that a peer has not taken:
  * cluster-link-sendbuf-limit bytes, BUS_PORT_QUEUE_MAX without one. Who has messages of clients to
  * send waits while a link is half full (bus_port_is_behind()), so that one that moves is never cut
  * for them. Past the limit one that takes nothing is. Messages that are lost with a link are

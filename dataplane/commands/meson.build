@@ -46,16 +46,16 @@ foreach room, sources : command_rooms
   inc_commands += include_directories(room)
   commands_sources += sources
   command_libs += static_library('commands_' + room, sources, families_h,
-    include_directories: inc_commands, dependencies: [following_dep, scripts_dep])
+    include_directories: inc_commands, dependencies: [repl_replica_dep, scripts_dep])
 endforeach
 commands_lib = static_library('commands', 'table.c', 'worker_tables.c', families_h,
-  include_directories: inc_commands, dependencies: [following_dep, scripts_dep])
+  include_directories: inc_commands, dependencies: [repl_replica_dep, scripts_dep])
 
 commands_dep = declare_dependency(
   include_directories: inc_commands,
   sources: families_h,
   link_with: [commands_lib, command_libs],
-  dependencies: [following_dep, scripts_dep])
+  dependencies: [repl_replica_dep, scripts_dep])
 
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_if'],

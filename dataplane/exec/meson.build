@@ -1,24 +1,35 @@
-inc_exec = include_directories('.')
+# The subdirectories depend on each other: they are one library and one layer.
+inc_exec = include_directories('.', 'blocking', 'dispatch', 'effects', 'jobs', 'statistics')
 
 exec_sources = files(
-  'acl_log.c', 'admin_ask.c', 'admit.c', 'ahead.c', 'aggregate.c', 'aggregate_event.c', 'block_any.c', 'blocking.c', 'blocking_deadline.c',
-  'blocking_ready.c', 'blocking_serve.c', 'burst.c', 'call_gather.c', 'dispatch.c', 'each_lcore.c', 'entry_copy.c',
-  'exec_worker.c', 'fiber.c', 'field_expiry.c', 'follow_users.c', 'handler.c', 'job.c', 'keep.c', 'keys.c', 'latency.c',
-  'latency_events.c', 'lookup.c', 'monitor_line.c', 'notify.c', 'permit.c', 'propagate.c', 'redact.c', 'redirect.c',
-  'slot_drop.c', 'slot_stats.c', 'slowlog.c', 'stats.c', 'text_reply.c', 'tracked.c', 'transaction_run.c', 'withhold.c', 'work.c')
+  'aggregate.c', 'aggregate_event.c', 'entry_copy.c', 'exec_worker.c', 'field_expiry.c', 'handler.c', 'text_reply.c',
+  'blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
+  'blocking/blocking_serve.c',
+  'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/ahead.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
+  'dispatch/follow_users.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
+  'dispatch/transaction_run.c',
+  'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/tracked.c', 'effects/withhold.c',
+  'jobs/admin_ask.c', 'jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/fiber.c', 'jobs/job.c', 'jobs/slot_drop.c',
+  'jobs/work.c',
+  'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
+  'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c')
 exec_lib = static_library('exec', exec_sources,
   include_directories: inc_exec,
-  dependencies: replicas_dep)
+  dependencies: repl_primary_dep)
 
 exec_dep = declare_dependency(
   include_directories: inc_exec,
   link_with: exec_lib,
-  dependencies: replicas_dep)
+  dependencies: repl_primary_dep)
 
-foreach name : ['aggregate', 'blocking', 'burst', 'burst_random', 'disconnect', 'dispatch', 'failed_allocation', 'job', 'large', 'maxmemory',
-                'monitor', 'notify', 'propagate', 'redirect', 'stats', 'work']
+foreach name : ['aggregate', 'failed_allocation']
   node_tests += {'exec/' + name: files(name + '_test.c')}
 endforeach
-foreach name : ['blocking_race', 'latency', 'slowlog', 'work_race']
-  node_race_tests += {'exec/' + name: files(name + '_test.c')}
+foreach name : ['blocking/blocking', 'dispatch/burst', 'dispatch/burst_random', 'dispatch/dispatch', 'dispatch/maxmemory',
+                'dispatch/redirect', 'effects/notify', 'effects/propagate', 'jobs/disconnect', 'jobs/job', 'jobs/large',
+                'jobs/work', 'statistics/monitor', 'statistics/stats']
+  node_tests += {name: files(name + '_test.c')}
+endforeach
+foreach name : ['blocking/blocking_race', 'jobs/work_race', 'statistics/latency', 'statistics/slowlog']
+  node_race_tests += {name: files(name + '_test.c')}
 endforeach

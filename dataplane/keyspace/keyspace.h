@@ -127,7 +127,7 @@ enum ks_delete_why { KS_DELETE_EXPIRED, KS_DELETE_EVICTED };
 /* Whether the handles call on_change. While nobody changes anything. */
 void ks_tell_changes(struct keyspace *k, bool tell);
 /* One more, or one less, wants on_tracked of all keys. What began to change before may go unheard:
- * whoever needs to know visits all lcores afterwards (session/gather.h). */
+ * whoever needs to know visits all lcores afterwards (session/clients/gather.h). */
 void ks_tell_keys(struct keyspace *k, bool more);
 /* Within on_delete: nobody else can have changed the key since the handle's owner began to change
  * it: it has locked or claimed the key itself, and not only to delete it. */

@@ -14,7 +14,7 @@ keyspace_dep = declare_dependency(
   dependencies: common_dep)
 
 if cmocka.found()
-  ks_test_lib = static_library('ks_test', 'ks_test.c', dependencies: [keyspace_dep, cmocka])
+  ks_test_lib = static_library('ks_test', 'testing/ks_test.c', dependencies: [keyspace_dep, cmocka])
   foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'glance', 'look', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'retire', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
     test('keyspace/' + name,
       executable(name + '_test', name + '_test.c', link_with: ks_test_lib,

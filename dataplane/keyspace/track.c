@@ -3,7 +3,7 @@
 #include "reserve.h"
 
 /* Which lcores have clients that keep the key in caches of their own. Who they are stands in tables
- * of those lcores (session/tracking.h). */
+ * of those lcores (session/tracking/tracking.h). */
 struct tracked {
     struct chain_node node; /* in the slot's table, by the key's hash */
     uint64_t lcores;

@@ -55,7 +55,7 @@ struct lcore {
     struct session_queue ready;       /* sessions with bytes to parse */
     uint64_t turn_us;                 /* when the round began that batch_run() is at */
     struct link_stream *link_streams; /* link_stream.h: all of this lcore */
-    struct bus_links *bus;            /* session/bus_link.h; NULL: no cluster */
+    struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
     struct low_memory low_memory;

@@ -1,5 +1,5 @@
 inc_lcore = include_directories('.')
-lcore_deps = [common_dep, net_dep, tcp_dep, resp_dep, keyspace_dep, types_dep, session_dep,
+lcore_deps = [common_dep, net_dep, tcp_dep, resp_dep, keyspace_dep, types_dep, session_dep, bus_dep,
               commands_dep, dpdk_headers]
 lcore_lib = static_library('lcore', 'addresses.c', 'lcore.c', 'listeners.c', 'loop.c', 'low_memory.c', 'batch.c', 'batch_cut.c', 'link_stream.c', 'node_stream.c', 'steer.c', 'stranger.c',
   'idle.c',

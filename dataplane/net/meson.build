@@ -16,7 +16,7 @@ net_dep = declare_dependency(
 if cmocka.found()
   # Tests run EAL in the process, linked with the shared libraries of DPDK.
   dpdk_test_dep = dependency('libdpdk')
-  net_test_lib = static_library('net_test', 'test_frame.c', 'test_port.c',
+  net_test_lib = static_library('net_test', 'testing/test_frame.c', 'testing/test_port.c',
     dependencies: [net_dep, dpdk_test_dep])
   net_test_dep = declare_dependency(
     link_with: net_test_lib,
@@ -29,11 +29,11 @@ if cmocka.found()
       suite: 'unit')
   endforeach
   test('net/fuzz_seeds',
-    executable('net_fuzz_replay', fuzz_replay, 'net_fuzz.c', dependencies: net_test_dep),
+    executable('net_fuzz_replay', fuzz_replay, 'testing/net_fuzz.c', dependencies: net_test_dep),
     args: files(
-      'net_fuzz_seeds/arp', 'net_fuzz_seeds/extensions6', 'net_fuzz_seeds/fragments4',
-      'net_fuzz_seeds/fragments6', 'net_fuzz_seeds/icmp4', 'net_fuzz_seeds/icmp6',
-      'net_fuzz_seeds/link', 'net_fuzz_seeds/ndp', 'net_fuzz_seeds/tcp4', 'net_fuzz_seeds/tcp6'),
+      'testing/net_fuzz_seeds/arp', 'testing/net_fuzz_seeds/extensions6', 'testing/net_fuzz_seeds/fragments4',
+      'testing/net_fuzz_seeds/fragments6', 'testing/net_fuzz_seeds/icmp4', 'testing/net_fuzz_seeds/icmp6',
+      'testing/net_fuzz_seeds/link', 'testing/net_fuzz_seeds/ndp', 'testing/net_fuzz_seeds/tcp4', 'testing/net_fuzz_seeds/tcp6'),
     suite: 'unit')
   executable('net-bench', files('../../bench/net_bench.c'), dependencies: net_test_dep)
 endif
@@ -41,7 +41,7 @@ endif
 if get_option('fuzz')
   # The code under test is compiled once more, with coverage feedback.
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('net_fuzz', 'net_fuzz.c', 'test_frame.c', 'test_port.c', net_sources,
+  executable('net_fuzz', 'testing/net_fuzz.c', 'testing/test_frame.c', 'testing/test_port.c', net_sources,
     c_args: fuzz_args, link_args: fuzz_args,
     include_directories: inc_net,
     dependencies: [common_dep, dpdk_headers, dependency('libdpdk')])

@@ -1,7 +1,7 @@
 /* The append-only file: the replication log's bytes (repl_log.h) on disk, behind a base that a
  * snapshot wrote. Its files are those of Redis 7.0 (aof_manifest.h), in appenddirname.
  *
- * Threads. At the start the control thread opens it and loads what it has (main/boot_aof.h); then a
+ * Threads. At the start the control thread opens it and loads what it has (dataplane/loading/boot_aof.h); then a
  * thread of its own writes, syncs, and keeps the manifest. When CONFIG SET turns it on, that thread
  * opens it, too. Lcores send it orders as mail: where the log is cut for a new base, and that the
  * base is complete. Memory ordering: mail for those; synced is stored with release after

@@ -7,12 +7,12 @@ persistence_lib = static_library('persistence',
   'load_thread.c', 'persistence_worker.c', 'rdb_file.c', 'rdb_file_writer.c', 'rdb_load.c', 'rdb_save.c', 'snapshot.c', 'snapshot_value.c',
   'snapshot_walk.c', 'snapshot_write.c',
   include_directories: inc_persistence,
-  dependencies: replication_dep)
+  dependencies: repl_log_dep)
 
 persistence_dep = declare_dependency(
   include_directories: inc_persistence,
   link_with: persistence_lib,
-  dependencies: replication_dep)
+  dependencies: repl_log_dep)
 
 if cmocka.found()
   foreach name : ['aof_manifest', 'aof_switch', 'function_header', 'functions']
@@ -21,13 +21,13 @@ if cmocka.found()
       suite: 'unit', timeout: 120)
   endforeach
   # As redis-server 7.0.15 wrote them, with and without compression.
-  rdb_folder = meson.current_source_dir() / 'rdb_file_fuzz_seeds'
+  rdb_folder = meson.current_source_dir() / 'testing/rdb_file_fuzz_seeds'
   rdb_files = [rdb_folder / 'all', rdb_folder / 'plain']
   test('persistence/rdb_load',
     executable('persistence_rdb_load_test', 'rdb_load_test.c', dependencies: [persistence_dep, cmocka]),
     args: rdb_files + rdb_seeds, suite: 'unit', timeout: 120)
   test('persistence/rdb_file_seeds',
-    executable('persistence_rdb_file_replay', fuzz_replay, 'rdb_file_fuzz.c', dependencies: persistence_dep),
+    executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', dependencies: persistence_dep),
     args: rdb_files, suite: 'unit')
 endif
 foreach name : ['aof', 'save', 'snapshot_race']
@@ -36,7 +36,7 @@ endforeach
 node_tests += {'persistence/load': files('load_test.c')}
 
 if get_option('fuzz')
-  executable('persistence_rdb_file_fuzz', 'rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
-    include_directories: inc_persistence, dependencies: replication_dep,
+  executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
+    include_directories: inc_persistence, dependencies: repl_log_dep,
     c_args: fuzz_args, link_args: fuzz_args)
 endif

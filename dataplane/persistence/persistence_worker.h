@@ -24,7 +24,8 @@ struct persistence_node {
     struct aof *aof;                     /* aof.h */
     _Atomic(struct snapshot *) snapshot; /* snapshot.h; NULL: none is under way */
     /* Libraries of functions (functions.h); exchanged inside a write barrier
-     * (replication/barrier.h, rdb_load.h) and with the lock. Who has one of the two may look. */
+     * (replication/log/barrier.h, rdb_load.h) and with the lock. Who has one of the two may look.
+     */
     struct function_library *functions;
     pthread_mutex_t functions_lock;
     _Atomic(uint64_t) functions_generation; /* goes up with each exchange */

@@ -1,6 +1,6 @@
 /* Files as Redis wrote them, files of all encodings there ever were, and damaged ones. Arguments:
  * two files that redis-server 7.0.15 made of the same data set, with and without compression, then
- * the seeds of the fuzzer of values (types/rdb_value_fuzz.c). */
+ * the seeds of the fuzzer of values (types/testing/rdb_value_fuzz.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

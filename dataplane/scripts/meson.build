@@ -1,13 +1,13 @@
-inc_scripts = include_directories('.')
+inc_scripts = include_directories('.', 'lib')
 # Linked statically, so that string_table.c can take the place of one of its internal functions.
 lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
 lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
   link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
 # Lua as scripts see it, which needs nothing of the node but script_pace() and protected_calls_open().
 sandbox_lib = static_library('sandbox',
-  'collector.c', 'json_decode.c', 'json_encode.c', 'lib_base.c', 'lib_bit.c', 'lib_cjson.c', 'lib_cmsgpack.c',
-  'lib_math.c', 'lib_string.c', 'lib_struct.c', 'lib_table.c', 'pattern.c', 'sandbox.c', 'script_buffer.c',
-  'string_format.c', 'string_table.c',
+  'collector.c', 'lib/json_decode.c', 'lib/json_encode.c', 'lib/lib_base.c', 'lib/lib_bit.c', 'lib/lib_cjson.c', 'lib/lib_cmsgpack.c',
+  'lib/lib_math.c', 'lib/lib_string.c', 'lib/lib_struct.c', 'lib/lib_table.c', 'lib/pattern.c', 'sandbox.c', 'lib/script_buffer.c',
+  'lib/string_format.c', 'string_table.c',
   include_directories: inc_scripts,
   dependencies: [lua, xxhash])
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
@@ -23,7 +23,7 @@ scripts_dep = declare_dependency(include_directories: inc_scripts, link_with: [s
 
 if cmocka.found()
   test('scripts/libraries',
-    executable('scripts_libraries_test', 'libraries_test.c', dependencies: [common_dep, sandbox_dep, cmocka]),
+    executable('scripts_libraries_test', 'lib/libraries_test.c', dependencies: [common_dep, sandbox_dep, cmocka]),
     suite: 'unit', timeout: 120)
   test('scripts/string_table',
     executable('scripts_string_table_test', 'string_table_test.c', link_args: '-Wl,--wrap=memcmp',

@@ -1,11 +1,11 @@
 /* One run of a script: from the client's EVAL to its reply.
  *
- * The first time it runs in pieces under a claim of the whole keyspace (exec/work.h). One that has
- * touched only what it had declared runs at once from then on, under the locks of its keys, on a
- * stack of its own; when that takes long, the locks become a claim, and it goes on in pieces. What
- * others see of it is all or nothing. A script that touches an undeclared key after all is undone,
- * and begins anew with the whole keyspace (script_undo.h): so nobody ever waits for one claim while
- * he holds another.
+ * The first time it runs in pieces under a claim of the whole keyspace (exec/jobs/work.h). One that
+ * has touched only what it had declared runs at once from then on, under the locks of its keys, on
+ * a stack of its own; when that takes long, the locks become a claim, and it goes on in pieces.
+ * What others see of it is all or nothing. A script that touches an undeclared key after all is
+ * undone, and begins anew with the whole keyspace (script_undo.h): so nobody ever waits for one
+ * claim while he holds another.
  *
  * Owner: the lcore of the client. */
 #pragma once

@@ -1,5 +1,6 @@
 /* How a script that takes long lets others have their turn: it began under locks, and goes on in
- * pieces under a claim (exec/work.h). Lua's count hook and script_pace() are where a piece ends.
+ * pieces under a claim (exec/jobs/work.h). Lua's count hook and script_pace() are where a piece
+ * ends.
  *
  * Owner: the lcore of the run. */
 #pragma once

@@ -1,7 +1,7 @@
 /* Taking back what a script has written so far (docs/internals/adr/0012). The first time that it is
  * about to change a key, its old value is kept: the entry of a string, a copy of a small aggregate,
  * of a large one a log of the elements that change (types/undo_log.h). What it says to others waits
- * for its end (exec/withhold.h).
+ * for its end (exec/effects/withhold.h).
  *
  * Owner: the lcore of the run, under its locks or its claim. */
 #pragma once

@@ -1,11 +1,14 @@
-inc_session = include_directories('.')
+# The subdirectories depend on each other: they are one library and one layer.
+inc_session = include_directories('.', 'clients', 'pubsub', 'tracking')
 
 session_needs = [common_dep, resp_dep, keyspace_dep]
 session_sources = files(
-  'bus_link.c', 'bus_read.c', 'bus_write.c',
-  'channels.c', 'client_memory.c', 'client_names.c', 'delivery.c', 'describe.c', 'gather.c', 'invalidate.c', 'lag.c', 'monitor.c', 'publish.c', 'session.c',
-  'session_input.c', 'session_limits.c', 'session_user.c', 'subscribe.c', 'tracked_keys.c', 'tracked_prefixes.c', 'tracking.c', 'transaction.c', 'unix_stream.c',
-  'validate.c', 'visit.c', 'worker.c')
+  'visit.c', 'worker.c',
+  'clients/client_memory.c', 'clients/client_names.c', 'clients/describe.c', 'clients/gather.c', 'clients/monitor.c',
+  'clients/session.c', 'clients/session_input.c', 'clients/session_limits.c', 'clients/session_user.c',
+  'clients/transaction.c', 'clients/unix_stream.c', 'clients/validate.c',
+  'pubsub/channels.c', 'pubsub/delivery.c', 'pubsub/lag.c', 'pubsub/publish.c', 'pubsub/subscribe.c',
+  'tracking/invalidate.c', 'tracking/tracked_keys.c', 'tracking/tracked_prefixes.c', 'tracking/tracking.c')
 session_lib = static_library('session', session_sources,
   include_directories: inc_session,
   dependencies: session_needs)
@@ -15,41 +18,11 @@ session_dep = declare_dependency(
   link_with: session_lib,
   dependencies: session_needs)
 
-# For tests here and in commands/.
-session_test_lib = test_stream_lib
-
-# For race tests here and in tests/race/.
-bus_peers_lib = static_library('bus_peers', 'bus_peers.c',
-  dependencies: session_dep,
-  build_by_default: false)
-bus_peers_dep = declare_dependency(link_with: [bus_peers_lib, session_test_lib],
-  dependencies: session_dep)
-
 if cmocka.found()
-  foreach name : ['lag', 'unix_stream']
-    test('session/' + name,
-      executable(name + '_test', name + '_test.c', dependencies: [session_dep, cmocka]),
-      suite: 'unit')
-  endforeach
-endif
-
-if cmocka.found()
-  foreach name : ['bus_life', 'bus_link']
-    test('session/' + name,
-      executable('session_' + name + '_test', name + '_test.c', 'bus_bench.c',
-                 link_with: session_test_lib,
+  foreach name : ['clients/session', 'clients/unix_stream', 'pubsub/channels_race', 'pubsub/lag']
+    test(name,
+      executable(name.underscorify() + '_test', name + '_test.c', link_with: test_stream_lib,
                  dependencies: [session_dep, cmocka]),
-      suite: 'unit')
-  endforeach
-  test('session/bus_race',
-    executable('session_bus_race_test', 'bus_race_test.c',
-               dependencies: [bus_peers_dep, cmocka]),
-    suite: ['unit', 'race-tsan'])
-  foreach name : ['channels_race', 'session']
-    test('session/' + name,
-      executable('session_' + name + '_test', name + '_test.c',
-                 link_with: session_test_lib,
-                 dependencies: [session_dep, cmocka]),
-      suite: name == 'channels_race' ? ['unit', 'race-tsan'] : 'unit')
+      suite: name == 'pubsub/channels_race' ? ['unit', 'race-tsan'] : 'unit')
   endforeach
 endif

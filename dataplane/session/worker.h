@@ -57,14 +57,14 @@ struct node {
     _Atomic(bool) cron_paused;        /* DEBUG PAUSE-CRON 1: and what it does for sessions */
     _Atomic(bool) follows;            /* the data is a primary's; w: in a write barrier: role.h */
     _Atomic(uint64_t) monitor_lcores; /* a bit per lcore with clients that said MONITOR */
-    _Atomic(uint64_t) prefix_lengths; /* a bit per length: session/tracked_prefixes.c */
+    _Atomic(uint64_t) prefix_lengths; /* a bit per length: session/tracking/tracked_prefixes.c */
     int64_t start_ms;                 /* wall clock at start */
     uint64_t start_us;                /* the same by the monotonic clock */
     char run_id[41];
     char executable[512], config_file[512];
     /* Tables of all lcores, made by the first worker_tables_new(), freed by the last _free(). */
     unsigned tables_users;
-    struct channels *channels; /* who listens where: session/channels.h */
+    struct channels *channels; /* who listens where: session/pubsub/channels.h */
     struct load_progress load;
     /* A client's PUBLISH for the other nodes; runs on the control thread; set with cluster. */
     void (*cluster_publish)(struct mail *mail, void *control);
@@ -76,16 +76,16 @@ struct node {
     void (*replica_seat_run)(struct replica_seat *seat, struct seat_mail *mail, void *control);
     /* Rendered by main: what INFO says of ports, EAL and the network stack; appends to out. */
     void (*info_network)(struct node *node, char **text, size_t *len);
-    struct repl_log *repl_log;            /* replication/repl_log.h */
+    struct repl_log *repl_log;            /* replication/log/repl_log.h */
     struct persistence_node *persistence; /* persistence/persistence_worker.h */
-    struct replicas_node *replicas;       /* replicas/replicas_worker.h */
+    struct replicas_node *replicas;       /* replication/primary/replicas_worker.h */
     struct exec_node *exec;               /* exec/exec_worker.h */
     struct script_store *scripts;         /* scripts/script_store.h */
 };
 
 enum node_holds {
-    HOLD_WRITES = 1, /* for FAILOVER: replication/barrier_hold.h */
-    HOLD_ALL = 2,    /* for a moment: exec/each_lcore.h */
+    HOLD_WRITES = 1, /* for FAILOVER: replication/log/barrier_hold.h */
+    HOLD_ALL = 2,    /* for a moment: exec/jobs/each_lcore.h */
     HOLD_RELOAD = 4, /* writes, for DEBUG RELOAD: commands/server/reload.c */
 };
 
@@ -112,10 +112,10 @@ struct worker {
     uint8_t write_limits;  /* enum write_limits: commands that write must ask */
     struct session_list *sessions;
     struct pubsub *pubsub;
-    struct tracking *tracking;        /* session/tracking.h */
+    struct tracking *tracking;        /* session/tracking/tracking.h */
     uint64_t changes_spare;           /* tracking_spare(): its client; 0: none */
-    struct monitors *monitors;        /* session/monitor.h */
-    struct unix_stream *unix_streams; /* session/unix_stream.h: all of this lcore */
+    struct monitors *monitors;        /* session/clients/monitor.h */
+    struct unix_stream *unix_streams; /* session/clients/unix_stream.h: all of this lcore */
     struct tls *tls;                  /* common/tls/tls_stream.h; set by lcore/ */
     struct error_counts *errors;      /* resp/error_counts.h; w: the lcore, r: any */
     /* In a write barrier, before the log's end is read: what has been done here is logged, too. May
@@ -128,19 +128,19 @@ struct worker {
         };
         uint16_t sends_first; /* one of them, before TCP has its turn */
     };
-    bool writes_stand; /* replication/barrier_hold.h keeps them so */
+    bool writes_stand; /* replication/log/barrier_hold.h keeps them so */
     /* Opens a connection that lives on this lcore, as tcp_connect(); set by lcore/. IPv4 as
      * ::ffff:a.b.c.d. */
     struct stream *(*connect)(struct worker *w, const uint8_t address[16], uint16_t port,
                               const struct stream_user_ops *user_ops, void *user);
-    struct repl_feed *repl;                 /* replication/repl_feed.h */
+    struct repl_feed *repl;                 /* replication/log/repl_feed.h */
     struct persistence_worker *persistence; /* persistence/persistence_worker.h */
-    struct replicas_worker *replicas;       /* replicas/replicas_worker.h */
+    struct replicas_worker *replicas;       /* replication/primary/replicas_worker.h */
     struct exec_worker *exec;               /* exec/exec_worker.h */
     struct keys_worker *keys;               /* commands/keys/keys_worker.h */
     struct server_worker *server;           /* commands/server/server_worker.h */
     struct script_state *scripts;           /* scripts/script_state.h; NULL: none has run */
-    struct follower *follower;              /* following/follower.h; NULL: no link to a primary */
+    struct follower *follower;              /* replication/replica/follower.h; NULL: no link to a primary */
     /* On each lcore, when databases have come to lie elsewhere, before its clients go on: those who
      * watch keys, or wait for some, go by the database's number. Set by exec/. */
     void (*databases_moved)(struct worker *w);

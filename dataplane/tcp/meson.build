@@ -18,8 +18,8 @@ tcp_dep = declare_dependency(
   dependencies: [net_dep, common_dep, cc.find_library('m')])
 
 if cmocka.found()
-  link_model = files('link_model.c')
-  tcp_test_lib = static_library('tcp_test', 'tcp_test.c', 'tcp_sim.c', 'tcp_sim_log.c', 'tcp_sim_shared.c', link_model, dependencies: [tcp_dep, net_test_dep])
+  link_model = files('testing/link_model.c')
+  tcp_test_lib = static_library('tcp_test', 'testing/tcp_test.c', 'testing/tcp_sim.c', 'testing/tcp_sim_log.c', 'testing/tcp_sim_shared.c', link_model, dependencies: [tcp_dep, net_test_dep])
   tcp_test_dep = declare_dependency(link_with: tcp_test_lib, dependencies: [tcp_dep, net_test_dep])
 
   foreach name : ['tcp_address', 'tcp_again', 'tcp_attack', 'tcp_bbr', 'tcp_board', 'tcp_cc', 'tcp_close', 'tcp_ecn', 'tcp_fair', 'tcp_fair_kernel', 'tcp_handshake', 'tcp_isn', 'tcp_loss', 'tcp_memory',
@@ -38,20 +38,20 @@ if cmocka.found()
 
   test('tcp/tcp_goodput',
     executable('tcp_goodput_test', 'tcp_goodput_test.c', dependencies: tcp_test_dep),
-    args: files('tcp_goodput.txt'),
+    args: files('testing/tcp_goodput.txt'),
     suite: 'unit', timeout: 120)
 
   # Segments in, segments out, as RFCs have them.
-  tcp_trace_test = executable('tcp_trace_test', 'tcp_trace_test.c', 'tcp_trace.c', 'tcp_trace_ask.c', 'tcp_trace_peer.c',
+  tcp_trace_test = executable('tcp_trace_test', 'tcp_trace_test.c', 'testing/tcp_trace.c', 'testing/tcp_trace_ask.c', 'testing/tcp_trace_peer.c',
                               dependencies: tcp_test_dep)
-  traces = files('traces/attack.txt', 'traces/bbr.txt', 'traces/causes.txt', 'traces/cubic.txt', 'traces/ecn.txt',
-                 'traces/hystart.txt', 'traces/open_close.txt', 'traces/pace.txt', 'traces/prr.txt', 'traces/rack.txt', 'traces/reno.txt', 'traces/sack.txt', 'traces/timeout.txt', 'traces/timestamps.txt', 'traces/window.txt')
+  traces = files('testing/traces/attack.txt', 'testing/traces/bbr.txt', 'testing/traces/causes.txt', 'testing/traces/cubic.txt', 'testing/traces/ecn.txt',
+                 'testing/traces/hystart.txt', 'testing/traces/open_close.txt', 'testing/traces/pace.txt', 'testing/traces/prr.txt', 'testing/traces/rack.txt', 'testing/traces/reno.txt', 'testing/traces/sack.txt', 'testing/traces/timeout.txt', 'testing/traces/timestamps.txt', 'testing/traces/window.txt')
   test('tcp/tcp_trace', tcp_trace_test, args: traces, suite: 'unit', timeout: 120)
   test('tcp/tcp_trace_usual', tcp_trace_test, args: traces, env: ['SLOTWIRE_TEST_PORT_SUMS=1'], suite: 'unit', timeout: 120)
   test('tcp/tcp_trace_general', tcp_trace_test, args: traces, env: ['SLOTWIRE_TEST_NO_FAST_PATHS=1'], suite: 'unit', timeout: 120)
 
   # The fuzzer's target on random input.
-  tcp_fuzz_test = executable('tcp_fuzz_test', 'tcp_fuzz_test.c', 'tcp_fuzz.c', 'tcp_fuzz_peer.c', 'tcp_fuzz_user.c', dependencies: tcp_test_dep)
+  tcp_fuzz_test = executable('tcp_fuzz_test', 'tcp_fuzz_test.c', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c', dependencies: tcp_test_dep)
   test('tcp/tcp_fuzz', tcp_fuzz_test, suite: 'unit', timeout: 600)
   test('tcp/tcp_fuzz_usual', tcp_fuzz_test, env: ['SLOTWIRE_TEST_PORT_SUMS=1'], suite: 'unit', timeout: 600)
 endif
@@ -59,7 +59,7 @@ endif
 if get_option('fuzz')
   # The engine is compiled once more, with coverage feedback.
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('tcp_fuzz', 'tcp_fuzz.c', 'tcp_fuzz_peer.c', 'tcp_fuzz_user.c', tcp_sources,
+  executable('tcp_fuzz', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c', tcp_sources,
     c_args: fuzz_args, link_args: fuzz_args,
     include_directories: inc_tcp,
     dependencies: [net_test_dep, common_dep, dpdk_headers, cc.find_library('m')])

@@ -371,8 +371,9 @@ static void test_trace(void **state)
 
 static const char usage[] =
     "Usage: tcp_trace_test FILE...\n"
-    "Runs the golden traces in these files, dataplane/tcp/traces/rack.txt for example,\n"
-    "against the TCP engine in virtual time. dataplane/tcp/traces/README.md has their language.\n";
+    "Runs the golden traces in these files, dataplane/tcp/testing/traces/rack.txt for example,\n"
+    "against the TCP engine in virtual time. dataplane/tcp/testing/traces/README.md has their "
+    "language.\n";
 
 /* False: told already. */
 static bool file_read(const char *path, struct trace *traces, size_t *count)

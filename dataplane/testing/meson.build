@@ -1,36 +1,36 @@
-# A whole node without network, and the tests of all rooms that need one.
+# A whole node without network, and the tests of all modules that need one.
 inc_testing = include_directories('.')
 test_node_lib = static_library('test_node', 'test_log.c', 'test_node.c', 'test_race.c',
   include_directories: inc_testing,
-  dependencies: commands_dep,
+  dependencies: [commands_dep, test_helpers],
   build_by_default: false)
 test_node_dep = declare_dependency(
   include_directories: inc_testing,
-  link_with: [test_node_lib, session_test_lib],
-  dependencies: commands_dep)
+  link_with: [test_node_lib, test_stream_lib],
+  dependencies: [commands_dep, test_helpers])
 
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
 # The same where nearly every command takes a claim and proceeds element by element: for tests/race.
-hasty_lib = static_library('hasty', exec_sources, scripts_sources, following_sources, commands_sources, families_h,
+hasty_lib = static_library('hasty', exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h,
   c_args: ['-DWORK_ELEMENTS_MAX=2', '-DWORK_ARGS_MAX=2', '-DWORK_CHANGES_MAX=2', '-DWORK_WHOLE_ARGS=4', '-DWORK_PIECE=1'],
-  include_directories: [inc_exec, inc_scripts, inc_following, inc_commands],
-  dependencies: [replicas_dep, sandbox_dep],
+  include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands],
+  dependencies: [repl_primary_dep, sandbox_dep],
   build_by_default: false)
 test_node_hasty_lib = static_library('test_node_hasty', 'test_log.c', 'test_node.c', families_h,
-  include_directories: [inc_exec, inc_scripts, inc_following, inc_commands, inc_testing],
-  dependencies: [replicas_dep, sandbox_dep],
+  include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands, inc_testing],
+  dependencies: [repl_primary_dep, sandbox_dep, test_helpers],
   build_by_default: false)
 test_node_hasty_dep = declare_dependency(
-  include_directories: [inc_exec, inc_following, inc_commands, inc_testing],
+  include_directories: [inc_exec, inc_repl_replica, inc_commands, inc_testing],
   sources: families_h,
-  link_with: [test_node_hasty_lib, session_test_lib, hasty_lib],
-  dependencies: [replicas_dep, sandbox_dep])
+  link_with: [test_node_hasty_lib, test_stream_lib, hasty_lib],
+  dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
 
 node_test_options = {
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
-  'exec/propagate': ['-Wl,--wrap=malloc'],
+  'effects/propagate': ['-Wl,--wrap=malloc'],
   'sessions/client_words': ['-Wl,--wrap=malloc'],
 }
 if cmocka.found()
@@ -49,12 +49,12 @@ endif
 # What the fuzzer acts on is compiled into it, so that its branches guide it.
 if get_option('fuzz')
   session_fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/test_stream.c'),
-    exec_sources, scripts_sources, following_sources, commands_sources, families_h, session_sources,
+  executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/testing/test_stream.c'),
+    exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h, session_sources,
     c_args: session_fuzz_flags, link_args: session_fuzz_flags,
-    include_directories: [inc_exec, inc_scripts, inc_following, inc_commands, inc_session],
-    dependencies: [replicas_dep, sandbox_dep])
-  executable('follower_fuzz', files('../following/follower_fuzz.c', '../following/follower.c', '../following/follower_apply.c'),
+    include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands, inc_session],
+    dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
+  executable('follower_fuzz', files('../replication/replica/testing/follower_fuzz.c', '../replication/replica/follower.c', '../replication/replica/follower_apply.c'),
     c_args: session_fuzz_flags, link_args: session_fuzz_flags,
     dependencies: test_node_dep)
 endif

@@ -27,25 +27,25 @@ if cmocka.found()
     'intset_large', 'list', 'list_ziplist', 'lzf', 'plain_node', 'quicklist', 'quicklist2',
     'quicklist2_nodes', 'set', 'set_listpack', 'stream', 'stream_5', 'stream_7_2', 'stream_empty', 'string',
     'zipmap', 'zset', 'zset_listpack', 'zset_text', 'zset_ziplist']
-    rdb_seeds += meson.current_source_dir() / 'rdb_value_fuzz_seeds' / name
+    rdb_seeds += meson.current_source_dir() / 'testing/rdb_value_fuzz_seeds' / name
   endforeach
   # Its type byte means that in files of Valkey only, so it is none of those that make a file of Redis.
-  valkey_seed = [meson.current_source_dir() / 'rdb_value_fuzz_seeds' / 'hash_ttl_valkey']
+  valkey_seed = [meson.current_source_dir() / 'testing/rdb_value_fuzz_seeds' / 'hash_ttl_valkey']
   test('types/rdb_value_seeds',
-    executable('types_rdb_value_replay', fuzz_replay, 'rdb_value_fuzz.c',
+    executable('types_rdb_value_replay', fuzz_replay, 'testing/rdb_value_fuzz.c',
                dependencies: types_dep),
     args: rdb_seeds + valkey_seed, suite: 'unit')
   object_seeds = []
   foreach name : ['hash', 'list', 'set', 'zset']
-    object_seeds += meson.current_source_dir() / 'objects_fuzz_seeds' / name
+    object_seeds += meson.current_source_dir() / 'testing/objects_fuzz_seeds' / name
   endforeach
   test('types/objects_seeds',
-    executable('types_objects_replay', fuzz_replay, 'objects_fuzz.c', dependencies: types_dep),
+    executable('types_objects_replay', fuzz_replay, 'testing/objects_fuzz.c', dependencies: types_dep),
     args: object_seeds, suite: 'unit')
   test('types/xstream_seeds',
-    executable('types_xstream_replay', fuzz_replay, 'xstream_fuzz.c', dependencies: types_dep),
-    args: [meson.current_source_dir() / 'xstream_fuzz_seeds' / 'appends',
-           meson.current_source_dir() / 'xstream_fuzz_seeds' / 'groups'], suite: 'unit')
+    executable('types_xstream_replay', fuzz_replay, 'testing/xstream_fuzz.c', dependencies: types_dep),
+    args: [meson.current_source_dir() / 'testing/xstream_fuzz_seeds' / 'appends',
+           meson.current_source_dir() / 'testing/xstream_fuzz_seeds' / 'groups'], suite: 'unit')
   if not sanitize
     test('types/xstream_alloc',
       executable('types_xstream_alloc_test', 'xstream_alloc_test.c',
@@ -56,29 +56,29 @@ if cmocka.found()
                  dependencies: [types_dep, cmocka]),
       suite: 'unit')
     test('types/rdb_alloc',
-      executable('types_rdb_alloc_test', 'rdb_alloc_test.c', dependencies: types_dep),
+      executable('types_rdb_alloc_test', 'rdb_alloc_test.c', dependencies: [types_dep, test_helpers]),
       args: rdb_seeds, suite: 'unit')
   endif
 endif
 
 if get_option('fuzz')
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('types_listpack_fuzz', 'listpack_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'listpack.c',
+  executable('types_listpack_fuzz', 'testing/listpack_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'listpack.c',
     'listpack_pairs.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
-  executable('types_hll_fuzz', 'hll_fuzz.c', 'hll.c',
+  executable('types_hll_fuzz', 'testing/hll_fuzz.c', 'hll.c',
     include_directories: inc_types, dependencies: [common_dep, cc.find_library('m')],
     c_args: fuzz_args, link_args: fuzz_args)
-  executable('types_objects_fuzz', 'objects_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'list.c', 'listpack.c',
+  executable('types_objects_fuzz', 'testing/objects_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'list.c', 'listpack.c',
     'listpack_pairs.c', 'quicklist.c', 'set.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
-  executable('types_xstream_fuzz', 'xstream_fuzz.c', 'listpack.c', 'ordered_map.c', 'undo_log.c', 'xstream.c', 'xstream_group.c',
+  executable('types_xstream_fuzz', 'testing/xstream_fuzz.c', 'listpack.c', 'ordered_map.c', 'undo_log.c', 'xstream.c', 'xstream_group.c',
     'xstream_node.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
-  executable('types_rdb_value_fuzz', 'rdb_value_fuzz.c', 'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'dict.c',
+  executable('types_rdb_value_fuzz', 'testing/rdb_value_fuzz.c', 'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'dict.c',
     'hash.c', 'hash_times.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c', 'set.c',
     'rdb_zset.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_node.c',

@@ -72,7 +72,7 @@ echo "in a cluster: slots that nobody has are taken over with their keys"
 lab down
 lab up 1 cluster > /dev/null
 lab node 1 stop
-cp "$root/dataplane/persistence/rdb_file_fuzz_seeds/all" "$dir/dump.rdb"
+cp "$root/dataplane/persistence/testing/rdb_file_fuzz_seeds/all" "$dir/dump.rdb"
 lab node 1 start
 slot=$(ours cluster keyslot s:int)
 ours cluster nodes | grep -qE "connected( [0-9-]+)* $slot( |$)" || fail "slot $slot is not its own: $(ours cluster nodes)"

@@ -1,5 +1,5 @@
-/* Whole lcores behind network cards of every kind, made up (drivers/test_card.h): every lcore gets
- * the frames of its flows, also those that answer what it opened itself. */
+/* Whole lcores behind network cards of every kind, made up (drivers/testing/test_card.h): every
+ * lcore gets the frames of its flows, also those that answer what it opened itself. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -47,7 +47,7 @@ struct repl_host {
     bool (*is_loading)(void *arg);
     /* This primary has lost its data: clients and replicas are refused (load_progress.h). */
     void (*refuse)(void *arg, bool refuses);
-    /* following/follower.h: struct link's take. */
+    /* replication/replica/follower.h: struct link's take. */
     void (*take)(void *link, void *worker, struct stream *stream, struct slice unused);
 };
 

@@ -1,4 +1,4 @@
-/* CLIENT TRACKING and what belongs to it: session/tracking.h does the work. */
+/* CLIENT TRACKING and what belongs to it: session/tracking/tracking.h does the work. */
 #include "tracking.h"
 #include <stdlib.h>
 #include "call_gather.h"

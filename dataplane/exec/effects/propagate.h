@@ -1,0 +1,71 @@
+/* Running a handler so that what it changes goes to the replication log (replication/log/repl_feed.h).
+ * Owner: the lcore of the call. */
+#pragma once
+#include "command.h"
+#include "numbers.h"
+#include "keep.h"
+#include "repl_feed.h"
+
+/* The slow half. */
+void call_handle_logged(struct call *c);
+
+/* Runs the call's handler, unless something is in the way (keep.h): then the verdict says so. */
+static inline void call_handle(struct call *c)
+{
+    if (!call_keep(c))
+        return;
+    if (likely_true(!repl_is_on(c->worker)))
+        c->command->handler(c);
+    else
+        call_handle_logged(c);
+}
+
+/* For handlers whose command is not what replicas are to do: it was random, depends on the time, or
+ * has waited. After or right before the change.
+ *
+ * In a command that runs in pieces a long argument is copied in parts. Others run in between, as in
+ * call_pace() (handler.h): an entry that the command has replaced or deleted is no good afterwards,
+ * nor as an argument. */
+static inline struct slice call_number(char text[NUMBER_TEXT_SIZE], int64_t value)
+{
+    return slice_from(text, format_i64(text, value));
+}
+#define SAY_I64(value) call_number((char[NUMBER_TEXT_SIZE]){0}, value)
+#define SAY(word) slice_from(word, sizeof(word) - 1)
+/* The arguments, slices, are looked at only when the log is on. */
+#define call_says(c, ...)                                      \
+    do {                                                       \
+        if (repl_is_on((c)->worker)) {                         \
+            const struct slice says_[] = {__VA_ARGS__};        \
+            repl_command((c)->worker, says_, count_of(says_)); \
+        }                                                      \
+    } while (0)
+/* DEL or UNLINK, as the option (lazyfree-lazy-…) says. */
+#define SAY_DEL(lazy) ((lazy) ? SAY("UNLINK") : SAY("DEL"))
+/* The command as it came, but for some of its arguments. */
+struct say_word {
+    uint32_t at;
+    struct slice word;
+};
+void call_says_with(struct call *c, const struct say_word *words, uint32_t count);
+/* Nothing, although something was changed. */
+static inline void call_says_nothing(struct call *c)
+{
+    if (repl_is_on(c->worker))
+        repl_nothing(c->worker);
+}
+/* The log is on, and the handler has changed something so far. */
+static inline bool call_has_changed(const struct call *c)
+{
+    return repl_is_on(c->worker) && repl_has_changed(c->worker);
+}
+/* The command although it has changed nothing. */
+static inline void call_says_always(struct call *c)
+{
+    if (repl_is_on(c->worker))
+        repl_always(c->worker);
+}
+
+/* All that the call has changed is known: before others are served from it, under the same locks.
+ */
+void call_log_end(struct call *c);

@@ -1,0 +1,352 @@
+#include "boot_aof.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include "barrier.h"
+#include "check.h"
+#include "clock.h"
+#include "config.h"
+#include "follower.h"
+#include "log.h"
+#include "persistence_worker.h"
+#include "rdb_save.h"
+#include "repl_log.h"
+#include "reserve.h"
+
+#define PIECE_BYTES ((size_t)64 << 10)
+
+static struct aof *aof_of(const struct boot_aof *b)
+{
+    return b->node->persistence->aof;
+}
+
+static struct mailbox *lcore_mail(const struct boot_aof *b)
+{
+    return &b->node->workers[0]->mailbox;
+}
+
+static const struct aof_file *file_at(const struct boot_aof *b, size_t at)
+{
+    return &aof_of(b)->manifest.files[at];
+}
+
+static void fail(struct boot_aof *b, const char *name, const char *why)
+{
+    log_warning("Fatal error loading the append-only file: %s: %s. The files are left as they are. "
+                "Exiting.",
+                name, why);
+    b->ended = true;
+    if (b->begun)
+        b->failed(b->arg);
+}
+
+/* ---- a file as a stream ---- */
+
+static struct boot_aof *boot_of(const struct stream *s)
+{
+    return container_from(s, struct boot_aof, stream);
+}
+
+static void file_kick(struct stream *s)
+{
+    outbuf_clear(&s->out); /* acknowledgements for nobody */
+}
+
+/* Read and not mapped: a bad sector is an error, and no signal. */
+static struct slice file_peek(struct stream *s)
+{
+    struct boot_aof *b = boot_of(s);
+    if (b->piece_used == b->piece_len && b->error == 0) {
+        ssize_t len;
+        do {
+            len = read(b->fd, b->piece, PIECE_BYTES);
+        } while (len < 0 && errno == EINTR);
+        b->error = len < 0 ? errno : 0;
+        b->piece_used = 0;
+        b->piece_len = len < 0 ? 0 : (size_t)len;
+    }
+    return slice_from(b->piece + b->piece_used, b->piece_len - b->piece_used);
+}
+
+static void file_consume(struct stream *s, size_t len)
+{
+    boot_of(s)->piece_used += len;
+}
+
+static void file_end(struct stream *s)
+{
+    outbuf_clear(&s->out);
+}
+
+static void file_name(const struct stream *s, char *buf)
+{
+    strcpy(buf, "?:0");
+}
+
+static const struct stream_ops file_ops = {
+    .kick = file_kick,
+    .peek = file_peek,
+    .consume = file_consume,
+    .close = file_end,
+    .abort = file_end,
+    .name_peer = file_name,
+    .name_local = file_name,
+};
+
+/* ---- the end ---- */
+
+static void on_started(struct mail *mail, void *control)
+{
+    struct boot_aof *b = container_from(mail, struct boot_aof, mail);
+    const struct rdb_load_info info = {.repl_offset = -1, .repl_database = -1};
+    if (!b->ok) {
+        fail(b, aof_of(b)->name, "it cannot be continued");
+        return;
+    }
+    log_notice("DB loaded from append only file: %.3f seconds",
+               (double)(clock_now_us() - b->start_us) / 1e6);
+    b->ended = true;
+    b->loaded(b->arg, &info);
+}
+
+/* Nothing changes meanwhile. The file may be behind what a replica has seen, so offsets begin anew.
+ */
+static bool go_on(struct boot_aof *b)
+{
+    struct node *node = b->node;
+    if (b->again)
+        atomic_store_explicit(&node->follows, false, memory_order_relaxed);
+    bool follows = atomic_load_explicit(&node->follows, memory_order_relaxed);
+    ks_follow(b->node->workers[0]->ks->shared, follows);
+    repl_log_restart(node->repl_log, 0, 0);
+    repl_log_switch(node->repl_log, !follows);
+    return aof_start(node->persistence->aof, node);
+}
+
+/* On the lcore. */
+static void start(void *arg, uint64_t log_end)
+{
+    struct boot_aof *b = arg;
+    struct node *node = b->node;
+    b->ok = go_on(b);
+    if (b->ok)
+        load_state_set(&node->load, LOAD_NONE);
+    rdb_saves_loaded(b->node->workers[0]);
+    b->mail.run = on_started;
+    mail_post(b->control, &b->mail);
+}
+
+static void start_run(struct mail *mail, void *worker)
+{
+    write_barrier(worker, start, container_from(mail, struct boot_aof, mail));
+}
+
+/* ---- increments ---- */
+
+static void file_next(struct boot_aof *b);
+
+static void on_gone(struct mail *mail, void *control)
+{
+    struct boot_aof *b = container_from(mail, struct boot_aof, link.gone);
+    mail_post(b->link.lcore, &b->link.end);
+}
+
+/* False: told already. */
+static bool cut_off(struct boot_aof *b, const struct aof_file *file)
+{
+    const char *why = NULL;
+    uint64_t end = b->from + b->link.applied;
+    if (!aof_is_empty(aof_of(b), b->next))
+        why = "it ends in the middle of a command, and is not the last one";
+    else if (!config_get()->aof_load_truncated)
+        why = "it ends in the middle of a command, and aof-load-truncated is no";
+    else if (!aof_truncate(aof_of(b), file->name, end))
+        why = "it ends in the middle of a command, which cannot be cut off";
+    if (why) {
+        fail(b, file->name, why);
+        return false;
+    }
+    log_warning("!!! Warning: short read while loading the AOF file %s !!! AOF loaded anyway "
+                "because aof-load-truncated is enabled: %llu bytes were cut off",
+                file->name, (unsigned long long)(b->size - end));
+    return true;
+}
+
+static void on_released(struct mail *mail, void *control)
+{
+    struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
+    const struct aof_file *file = file_at(b, b->next++);
+    close(b->fd);
+    free(b->piece);
+    if (b->stopping)
+        return;
+    if (b->error != 0) {
+        fail(b, file->name, strerror(b->error));
+    } else if (!b->link.finished) {
+        fail(b, file->name, b->link.why);
+    } else if (b->from + b->link.applied == b->size || cut_off(b, file)) {
+        b->from = 0;
+        b->applied += b->link.applied;
+        file_next(b);
+    }
+}
+
+/* On the lcore. */
+static void take_run(struct mail *mail, void *worker)
+{
+    struct boot_aof *b = container_from(mail, struct boot_aof, mail);
+    repl_log_restart(b->node->repl_log, 0, 0); /* each file begins in database 0 */
+    follower_take(&b->link, worker, &b->stream, slice_from(NULL, 0));
+    b->stream.user_ops->eof(&b->stream); /* nothing will be added */
+}
+
+static bool file_open(struct boot_aof *b, const struct aof_file *file)
+{
+    struct stat stat;
+    b->fd = openat(aof_of(b)->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
+    if (b->fd < 0)
+        return false;
+    b->piece = must_malloc(PIECE_BYTES);
+    b->piece_used = b->piece_len = 0;
+    bool good = fstat(b->fd, &stat) == 0 && lseek(b->fd, (off_t)b->from, SEEK_SET) >= 0;
+    b->error = good ? 0 : errno;
+    b->size = good ? (size_t)stat.st_size : 0;
+    (void)posix_fadvise(b->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
+    return true;
+}
+
+/* Applies the next file, or goes on with the last one. */
+static void file_next(struct boot_aof *b)
+{
+    if (b->next == aof_of(b)->manifest.count) {
+        b->mail.run = start_run;
+        mail_post(lcore_mail(b), &b->mail);
+        return;
+    }
+    const struct aof_file *file = file_at(b, b->next);
+    if (!file_open(b, file)) {
+        fail(b, file->name, strerror(errno));
+        return;
+    }
+    b->link = (struct primary_link){.file = true,
+                                    .gone.run = on_gone,
+                                    .released.run = on_released,
+                                    .control = b->control,
+                                    .lcore = lcore_mail(b)};
+    b->stream = (struct stream){.ops = &file_ops, .kind = STREAM_MEMORY};
+    outbuf_init(&b->stream.out);
+    b->mail.run = take_run;
+    mail_post(lcore_mail(b), &b->mail);
+}
+
+/* ---- the base ---- */
+
+static void on_base(void *arg, const struct rdb_load_info *info)
+{
+    struct boot_aof *b = arg;
+    b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
+    b->only_seed =
+        file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
+    if (b->base.size > b->base.end)
+        b->from = b->base.end; /* Redis before 7.0 went on in the same file */
+    else
+        b->next = 1;
+    file_next(b);
+}
+
+static void on_no_base(void *arg)
+{
+    struct boot_aof *b = arg;
+    b->ended = true;
+    b->failed(b->arg);
+}
+
+/* It begins with an RDB, and not with commands, as with aof-use-rdb-preamble no. */
+static bool is_rdb(int fd)
+{
+    char magic[6] = "";
+    (void)!pread(fd, magic, sizeof(magic), 0);
+    return memcmp(magic, "REDIS", 5) == 0 || memcmp(magic, "VALKEY", 6) == 0;
+}
+
+static bool base_begin(struct boot_aof *b, const struct aof_file *file)
+{
+    int fd = openat(aof_of(b)->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        fail(b, file->name, strerror(errno));
+        return false;
+    }
+    if (!is_rdb(fd)) {
+        close(fd);
+        file_next(b);
+        return !b->ended;
+    }
+    b->base = (struct boot_load){.node = b->node,
+                                 .control = b->control,
+                                 .loaded = on_base,
+                                 .failed = on_no_base,
+                                 .arg = b,
+                                 .base_fd = fd,
+                                 .base_name = file->name};
+    return boot_load_begin(&b->base) == BOOT_LOAD_BEGUN;
+}
+
+static bool files_begin(struct boot_aof *b)
+{
+    if (file_at(b, 0)->type == AOF_BASE)
+        return base_begin(b, file_at(b, 0));
+    file_next(b);
+    return !b->ended;
+}
+
+enum boot_load_begun boot_aof_begin(struct boot_aof *b)
+{
+    char error[AOF_ERROR_SIZE] = "out of memory";
+    struct node *node = b->node;
+    b->start_us = clock_now_us();
+    if (!aof_open(node->persistence->aof, config_get(), error)) {
+        fail(b, config_get()->appendfilename, error);
+        return BOOT_LOAD_FAILED;
+    }
+    aof_tell_newer_rdb(node->persistence->aof);
+    for (unsigned i = 0; i < b->node->lcore_count; i++)
+        b->node->workers[i]->unix_held = config_get()->appendfsync == AOF_SYNC_ALWAYS;
+    if (aof_is_empty(node->persistence->aof, 0)) {
+        b->ended = true;
+        if (go_on(b))
+            return BOOT_LOAD_NONE;
+        fail(b, node->persistence->aof->name, "it cannot be continued");
+        return BOOT_LOAD_FAILED;
+    }
+    load_state_set(&node->load, LOAD_ALL);
+    ks_follow(b->node->workers[0]->ks->shared, true); /* keys expire when their last command has been seen */
+    b->begun = files_begin(b);
+    return b->begun ? BOOT_LOAD_BEGUN : BOOT_LOAD_FAILED;
+}
+
+void boot_aof_again(struct boot_aof *b)
+{
+    char error[AOF_ERROR_SIZE] = "out of memory";
+    b->again = b->begun = true;
+    b->start_us = clock_now_us();
+    if (!aof_open(aof_of(b), config_get(), error))
+        fail(b, config_get()->appendfilename, error);
+    else if (!files_begin(b) && !b->ended)
+        on_no_base(b);
+}
+
+/* Half of the commands' bytes count: the files also have commands that the primary did not send,
+ * such as the SELECT at the start of each. */
+uint64_t boot_aof_offset_least(const struct boot_aof *b)
+{
+    uint64_t offset = b->base_offset + b->applied / 2;
+    return offset > 0 ? offset : 1;
+}
+
+bool boot_aof_goes_on(const struct boot_aof *b)
+{
+    return b->begun && !b->ended;
+}

@@ -1,0 +1,17 @@
+/* Restores a backup at startup: an RDB file in dir that is named dbfilename plus ".restore"
+ * replaces the node's data, with or without appendonly.
+ *
+ * The backup is validated first. Then the current RDB file and AOF are moved aside, not deleted,
+ * and the backup is renamed to dbfilename, from where the normal startup loads it. The rename comes
+ * last, so a restore that a crash has interrupted is completed by the next start, and a completed
+ * one is never repeated. Control thread, before the lcores run. */
+#pragma once
+#include <stdbool.h>
+
+struct config;
+
+/* Called repeatedly during the validation, so that the caller can extend its start timeout. */
+typedef void (*boot_busy_fn)(unsigned long now_us, const char *status);
+
+/* Returns true if there is no backup to restore or it is in place; otherwise logs the reason. */
+bool boot_restore(const struct config *config, boot_busy_fn busy);

@@ -1,0 +1,10 @@
+inc_loading = include_directories('.')
+
+loading_lib = static_library('loading', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'reload_aof.c',
+  include_directories: inc_loading,
+  dependencies: repl_replica_dep)
+
+loading_dep = declare_dependency(
+  include_directories: inc_loading,
+  link_with: loading_lib,
+  dependencies: repl_replica_dep)

@@ -1,0 +1,164 @@
+#include "reload_aof.h"
+#include <stdio.h>
+#include <time.h>
+#include "aof_rewrite.h"
+#include "barrier.h"
+#include "clock.h"
+#include "config.h"
+#include "load_place.h"
+#include "log.h"
+#include "persistence_worker.h"
+#include "repl_log.h"
+
+#define PATIENCE_US 10000000
+#define LOOK_NS 50000
+#define LOOKS 1000 /* 50 ms: the file is some 2 ms behind */
+
+static struct aof *aof_of(const struct reload_aof *r)
+{
+    return r->node->persistence->aof;
+}
+
+static void post_control(struct reload_aof *r, void (*run)(struct mail *mail, void *control))
+{
+    r->mail.run = run;
+    mail_post(r->control, &r->mail);
+}
+
+static void answer(struct reload_aof *r, const char *error)
+{
+    struct admin_request *request = r->request;
+    r->stage = RELOAD_AOF_NONE;
+    r->request = NULL;
+    snprintf(request->error, sizeof(request->error), "%s", error);
+    admin_request_answer(request);
+}
+
+/* ---- on the first lcore, whose matter the file's switch is ---- */
+
+static void on_dropped(struct mail *mail, void *control)
+{
+    struct reload_aof *r = container_from(mail, struct reload_aof, mail);
+    r->stage = RELOAD_AOF_CLOSES;
+    r->told(r->arg, false);
+}
+
+static void dropped(void *arg, uint64_t log_end)
+{
+    post_control(arg, on_dropped);
+}
+
+static void on_refused(struct mail *mail, void *control)
+{
+    container_from(mail, struct reload_aof, mail)->stage = RELOAD_AOF_RETRY;
+}
+
+/* Everything that the log has is in the file. */
+static bool is_complete(const struct reload_aof *r, uint64_t log_end)
+{
+    const struct node *node = r->node;
+    const struct aof *a = aof_of(r);
+    if (!aof_is_on(a) || !aof_is_whole(node) || aof_fails(node) ||
+        atomic_load_explicit(&node->follows, memory_order_relaxed) ||
+        atomic_load_explicit(&a->rewriting, memory_order_acquire))
+        return false;
+    for (unsigned i = 0; i < LOOKS; i++) {
+        if (atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end)
+            return true;
+        nanosleep(&(struct timespec){.tv_nsec = LOOK_NS}, NULL);
+    }
+    return false;
+}
+
+/* Nothing changes, and from here on nothing but the file does (admit_reloads()). */
+static void still(void *arg, uint64_t log_end)
+{
+    struct reload_aof *r = arg;
+    struct node *node = r->node;
+    if (!is_complete(r, log_end)) {
+        post_control(r, on_refused);
+        return;
+    }
+    load_state_set(&node->load, LOAD_ALL);
+    atomic_store_explicit(&node->follows, true, memory_order_relaxed);
+    ks_follow(r->node->workers[0]->ks->shared, true);
+    aof_end(aof_of(r), node->repl_log, log_end);
+    load_drop_old(r->node->workers[0], dropped, r);
+}
+
+static void stop_run(struct mail *mail, void *worker)
+{
+    write_barrier(worker, still, container_from(mail, struct reload_aof, mail));
+}
+
+static void stop_order(struct reload_aof *r)
+{
+    r->stage = RELOAD_AOF_STOPS;
+    r->mail.run = stop_run;
+    mail_post(&r->node->workers[0]->mailbox, &r->mail);
+}
+
+/* ---- control thread ---- */
+
+static void on_loaded(void *arg, const struct rdb_load_info *info)
+{
+    struct reload_aof *r = arg;
+    log_warning("Append Only File loaded by DEBUG LOADAOF");
+    r->told(r->arg, true);
+    answer(r, "");
+}
+
+static void on_failed(void *arg)
+{
+    struct reload_aof *r = arg;
+    reload_aof_drop(r);
+    r->failed(r->arg);
+}
+
+static void load(struct reload_aof *r)
+{
+    r->stage = RELOAD_AOF_LOADS;
+    *r->files = (struct boot_aof){
+        .node = r->node, .control = r->control, .loaded = on_loaded, .failed = on_failed, .arg = r};
+    boot_aof_again(r->files);
+}
+
+void reload_aof_tick(struct reload_aof *r, uint64_t now_us)
+{
+    if (r->stage == RELOAD_AOF_RETRY && now_us >= r->until_us)
+        answer(r, "ERR The append-only file does not have the whole data set");
+    else if (r->stage == RELOAD_AOF_RETRY)
+        stop_order(r);
+    else if (r->stage == RELOAD_AOF_CLOSES && !aof_runs(aof_of(r)))
+        load(r);
+}
+
+static const char *why_not(const struct reload_aof *r)
+{
+    if (!config_get()->appendonly)
+        return "ERR DEBUG LOADAOF needs appendonly yes";
+    if (atomic_load_explicit(&r->node->follows, memory_order_relaxed))
+        return "ERR DEBUG LOADAOF is not possible on a replica";
+    return r->stage != RELOAD_AOF_NONE ? "ERR The append-only file is being loaded" : NULL;
+}
+
+enum admin_outcome reload_aof_ask(struct reload_aof *r, struct admin_request *request)
+{
+    const char *error = why_not(r);
+    if (error) {
+        snprintf(request->error, sizeof(request->error), "%s", error);
+        return ADMIN_DONE;
+    }
+    r->request = request;
+    r->until_us = clock_now_us() + PATIENCE_US;
+    stop_order(r);
+    return ADMIN_LATER;
+}
+
+void reload_aof_drop(struct reload_aof *r)
+{
+    if (r->request)
+        admin_request_free(r->request);
+    r->request = NULL;
+    r->stage = RELOAD_AOF_NONE;
+}

@@ -1,0 +1,126 @@
+#include "session.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include "check.h"
+#include "client_names.h"
+#include "reserve.h"
+#include "session_private.h"
+#include "rules.h"
+#include "subscribe.h"
+#include "tracking.h"
+#include "transaction.h"
+
+size_t session_mem_bytes(const struct session *s)
+{
+    size_t bytes = sizeof(*s) + session_query_mem_bytes(s) +
+                   resp_parser_mem_bytes(&s->input->parser) + transaction_mem_bytes(s) +
+                   subscriptions_mem_bytes(s);
+    if (s->stream)
+        bytes += s->stream->out.mem_bytes;
+    if (s->stream && s->stream->ops->held_bytes)
+        bytes += s->stream->ops->held_bytes(s->stream);
+    return bytes + client_words_mem_bytes(s);
+}
+
+/* One letter each, as Redis; "N" when there is none. */
+void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE])
+{
+    char *at = to;
+    if (s->flags & SESSION_REPLICA)
+        *at++ = 'S';
+    bool dirty =
+        s->transaction && atomic_load_explicit(&s->transaction->dirty, memory_order_relaxed);
+    if (s->flags & SESSION_MONITOR)
+        *at++ = 'O';
+    if (s->flags & SESSION_PRIMARY)
+        *at++ = 'M';
+    if (s->flags & SESSION_PUBSUB)
+        *at++ = 'P';
+    if (s->flags & SESSION_MULTI)
+        *at++ = 'x';
+    if (s->flags & (SESSION_PAUSED | SESSION_BLOCKED))
+        *at++ = 'b'; /* parked ones have their answer on its way: nobody would call that blocked */
+    const struct tracking_state *tracking = tracking_of(s);
+    if (tracking)
+        *at++ = 't';
+    if (tracking && tracking->mode & TRACKING_BROKEN)
+        *at++ = 'R';
+    if (tracking && tracking->mode & TRACKING_BCAST)
+        *at++ = 'B';
+    if (dirty)
+        *at++ = 'd';
+    if (s->flags & SESSION_CLOSE_AFTER_REPLY)
+        *at++ = 'c';
+    if (s->flags & SESSION_UNIX)
+        *at++ = 'U';
+    if (s->flags & SESSION_NO_EVICT)
+        *at++ = 'e';
+    if (s->flags & SESSION_NO_TOUCH)
+        *at++ = 'T';
+    if (at == to)
+        *at++ = 'N';
+    *at = '\0';
+}
+
+struct describe_sizes {
+    size_t query, query_free, arguments, transaction;
+    size_t out, out_mem, blocks, total;
+};
+
+static struct describe_sizes describe_sizes_of(const struct session *s)
+{
+    const struct outbuf *out = s->stream ? &s->stream->out : NULL;
+    return (struct describe_sizes){
+        .query = s->input->query_len - s->input->query_pos,
+        .query_free = session_query_mem_bytes(s) - s->input->query_len,
+        .arguments = resp_parser_mem_bytes(&s->input->parser),
+        .transaction = transaction_mem_bytes(s),
+        .out = out ? out->len : 0,
+        .out_mem = out ? out->mem_bytes : 0,
+        .blocks = out ? out->block_count : 0,
+        .total = session_mem_bytes(s),
+    };
+}
+
+#define DESCRIBE_ROOM 1024
+
+char *session_describe(const struct session *s)
+{
+    char peer[STREAM_NAME_SIZE] = "?:0", local[STREAM_NAME_SIZE] = "?:0";
+    char flags[SESSION_FLAGS_TEXT_SIZE];
+    if (s->stream) {
+        s->stream->ops->name_peer(s->stream, peer);
+        s->stream->ops->name_local(s->stream, local);
+    }
+    session_flags_text(s, flags);
+    struct describe_sizes n = describe_sizes_of(s);
+    const char *name = client_word(s, CLIENT_NAME), *lib = client_word(s, CLIENT_LIB_NAME);
+    const char *lib_version = client_word(s, CLIENT_LIB_VERSION);
+    const struct tracking_state *tracking = tracking_of(s);
+    struct slice user = session_user_name(s);
+    size_t room = DESCRIBE_ROOM + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
+    char *text = malloc(room);
+    if (!text) { /* the names are as long as the client wishes */
+        name = lib = lib_version = "?";
+        user.len = user.len < DESCRIBE_ROOM ? user.len : DESCRIBE_ROOM;
+        room = DESCRIBE_ROOM + user.len;
+        text = must_malloc(room);
+    }
+    uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
+    snprintf(
+        text, room,
+        "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
+        "ssub=%u multi=%d qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
+        "oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%.*s redir=%lld resp=%u "
+        "lib-name=%s lib-ver=%s",
+        (unsigned long long)s->id, peer, local, name, age_s,
+        (unsigned long long)((s->worker->now_us - session_active_us(s)) / 1000000), flags,
+        (unsigned)s->database, subscriptions_count(s, CHANNEL_NAME),
+        subscriptions_count(s, CHANNEL_PATTERN), subscriptions_count(s, CHANNEL_SHARD),
+        s->flags & SESSION_MULTI ? (int)s->transaction->count : -1, n.query, n.query_free,
+        n.arguments, n.transaction, n.out, n.blocks, n.out_mem, n.total, n.out > 0 ? "rw" : "r",
+        s->last_command == SESSION_NO_COMMAND ? "NULL" : rules_command_name(s->last_command),
+        (int)user.len, (const char *)user.data, tracking ? (long long)tracking->redirect : -1LL,
+        s->reply.protocol, lib, lib_version);
+    return text;
+}
