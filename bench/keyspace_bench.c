@@ -28,7 +28,7 @@
 #include "config.h"
 #include "keyspace.h"
 #include "ks_memory.h"
-#include "look.h"
+#include "prefetch.h"
 #include "metrics.h"
 #include "qsbr.h"
 #include "replace.h"
@@ -195,21 +195,21 @@ static uint64_t run(struct bench *b, const struct kind *kind, bench_op *op)
  * as an lcore does it, and values of at most 64 bytes copied. */
 enum least { LEAST_NAMES, LEAST_GET, LEAST_SET, LEAST_COUNT };
 
-static void looks_get(struct bench *b, const struct ks_look *looks)
+static void looks_get(struct bench *b, const struct ks_lookup *looks)
 {
     static uint8_t copies[LOOK_BURST][64];
     uint32_t clock = ks_clock_now(b->ks);
     for (unsigned i = 0; i < LOOK_BURST; i++) {
         struct slice value = {0};
         if (looks[i].seen)
-            value = ks_value_seen(b->ks, &looks[i], clock);
+            value = ks_prefetched_value(b->ks, &looks[i], clock);
         if (value.len <= sizeof(copies[i]))
             bytes_copy(copies[i], value.data, value.len);
     }
     __asm__ volatile("" : : "r"(copies) : "memory"); /* else it is left out */
 }
 
-static void looks_set(struct bench *b, const struct ks_look *looks)
+static void looks_set(struct bench *b, const struct ks_lookup *looks)
 {
     struct slice value = slice_from(b->value, b->value_bytes);
     struct ks_replaces replaces;
@@ -224,17 +224,17 @@ static void looks_set(struct bench *b, const struct ks_look *looks)
 static uint64_t burst_run_least(struct bench *b, enum least what)
 {
     static char names[LOOK_BURST][KEY_BYTES];
-    struct ks_look looks[LOOK_BURST];
+    struct ks_lookup looks[LOOK_BURST];
     uint64_t begin = thread_ns();
     for (unsigned r = 0; r < OPS / LOOK_BURST; r++) {
         for (unsigned i = 0; i < LOOK_BURST; i++) {
             key_text(names[i], 'k', rng_below(&b->rng, b->keys));
             looks[i].key.name = slice_from(names[i], KEY_BYTES);
             looks[i].in = KS_DATABASE_0;
-            looks[i].use = what == LEAST_SET ? LOOK_CHANGE : LOOK_READ;
+            looks[i].use = what == LEAST_SET ? LOOKUP_WRITE : LOOKUP_READ;
         }
         if (what != LEAST_NAMES)
-            ks_look_ahead(b->ks, looks, LOOK_BURST, sizeof(looks[0]));
+            ks_prefetch(b->ks, looks, LOOK_BURST, sizeof(looks[0]));
         if (what == LEAST_GET)
             looks_get(b, looks);
         else if (what == LEAST_SET)

@@ -30,7 +30,7 @@ struct frame {
 
 static struct frame frames[FRAMES_MAX];
 static uint32_t heap[FRAMES_MAX], heap_count, unused[FRAMES_MAX], unused_count;
-static struct link_way ways[2];
+static struct link_direction ways[2];
 static int devices[2];
 
 static uint64_t now_us(void)

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "clock.h"
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "command.h"
 #include "qsbr.h"
 #include "rng.h"
@@ -44,7 +44,7 @@ static uint64_t burst(struct session *s, struct request *r, uint32_t argc)
     uint64_t start = clock_tsc();
     for (unsigned i = 0; i < BURST; i++)
         r[i].hint = (struct command_hint){.session = s, .argv = r[i].argv, .argc = argc};
-    command_look_ahead(&r[0].hint, BURST, sizeof(r[0]));
+    command_prefetch(&r[0].hint, BURST, sizeof(r[0]));
     for (unsigned i = 0; i < BURST; i++)
         command_execute(s, r[i].argv, argc, &r[i].hint);
     repl_feed_run(w);

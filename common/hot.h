@@ -2,6 +2,6 @@
 #pragma once
 
 /* What it calls becomes a part of it, and what that calls, but for functions that are apart. */
-#define hot_whole __attribute__((flatten))
+#define hot_flatten __attribute__((flatten))
 /* What is rare, beside it: so that it needs no registers of the usual case. */
-#define hot_apart __attribute__((noinline))
+#define hot_noinline __attribute__((noinline))

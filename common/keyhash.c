@@ -252,7 +252,7 @@ uint64_t key_hash(struct slice key)
     return XXH3_64bits_withSeed(key.data, key.len, hash_seed);
 }
 
-hot_whole struct key_place key_place(struct slice key)
+hot_flatten struct key_place key_place(struct slice key)
 {
     return (struct key_place){XXH3_64bits_withSeed(key.data, key.len, hash_seed), slot_of(key)};
 }

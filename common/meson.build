@@ -9,15 +9,15 @@ isal = dependency('libisal')
 
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl]
 common_lib = static_library('common',
-  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'folder_sync.c', 'glob.c', 'keyhash.c',
-  'log.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'patience.c', 'qsbr.c',
+  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'glob.c', 'keyhash.c',
+  'log.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
   'config/notify_class.c',
   'doctor/doctor_arguments.c', 'doctor/doctor_cpus.c', 'doctor/doctor_device.c', 'doctor/doctor_drivers.c', 'doctor/doctor_ethtool.c', 'doctor/doctor_files.c',
-  'doctor/doctor_judge.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/judge_device.c', 'doctor/judge_machine.c',
-  'doctor/judge_speed.c',
+  'doctor/doctor_check.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/check_device.c', 'doctor/check_machine.c',
+  'doctor/check_speed.c',
   'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/link_mail.c', 'mail/mailbox.c', 'mail/replica_mail.c',
   'mail/unix_mail.c',
   'rdb/rdb_crc.c', 'rdb/rdb_lzf.c', 'rdb/rdb_read.c', 'rdb/rdb_write.c',
@@ -55,7 +55,7 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'folder_sync', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
+  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
            'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'mail/unix_mail', 'tls/tls_context',

@@ -26,13 +26,13 @@ static void block_add(struct scratch *s, size_t size)
     begin(s);
 }
 
-void *scratch_take_more(struct scratch *s, size_t size)
+void *scratch_alloc_slow(struct scratch *s, size_t size)
 {
     if (!s->last)
         block_add(s, BLOCK_BYTES); /* the one that stays is never a large one */
     else
         block_add(s, size > BLOCK_BYTES_MAX ? size : BLOCK_BYTES_MAX);
-    return scratch_take(s, size);
+    return scratch_alloc(s, size);
 }
 
 bool scratch_reuse(struct scratch *s)

@@ -16,14 +16,14 @@ struct scratch {
     struct scratch_block *last;
 };
 
-void *scratch_take_more(struct scratch *s, size_t size);
+void *scratch_alloc_slow(struct scratch *s, size_t size);
 
 /* More than 0 bytes; 8-byte aligned, not zeroed. Never NULL (reserve.h). */
-static inline void *scratch_take(struct scratch *s, size_t size)
+static inline void *scratch_alloc(struct scratch *s, size_t size)
 {
     size = (size + 7) & ~(size_t)7;
     if (likely_false((size_t)(s->end - s->at) < size))
-        return scratch_take_more(s, size);
+        return scratch_alloc_slow(s, size);
     void *taken = s->at;
     s->at += size;
     return taken;

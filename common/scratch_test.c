@@ -20,7 +20,7 @@ static void test_all_that_was_taken_stands(void **state)
     uint8_t *taken[COUNT];
     for (int round = 0; round < 3; round++) {
         for (unsigned i = 0; i < COUNT; i++) {
-            taken[i] = scratch_take(&s, size_of(i));
+            taken[i] = scratch_alloc(&s, size_of(i));
             assert_int_equal((uintptr_t)taken[i] % 8, 0);
             memset(taken[i], (int)(i % 251), size_of(i));
         }
@@ -38,12 +38,12 @@ static void test_the_first_block_is_used_again(void **state)
 {
     struct scratch s = {0};
     assert_false(scratch_reuse(&s));
-    void *first = scratch_take(&s, 10);
+    void *first = scratch_alloc(&s, 10);
     assert_false(scratch_reuse(&s));
-    assert_ptr_equal(scratch_take(&s, 10), first);
-    scratch_take(&s, 1000000);
+    assert_ptr_equal(scratch_alloc(&s, 10), first);
+    scratch_alloc(&s, 1000000);
     assert_false(scratch_reuse(&s));
-    assert_ptr_equal(scratch_take(&s, 10), first);
+    assert_ptr_equal(scratch_alloc(&s, 10), first);
     scratch_free(&s);
 }
 
@@ -51,7 +51,7 @@ static void test_the_first_block_is_used_again(void **state)
 static void test_a_large_one_does_not_stay(void **state)
 {
     struct scratch s = {0};
-    scratch_take(&s, 1000000);
+    scratch_alloc(&s, 1000000);
     while (scratch_reuse(&s)) {
     }
     assert_in_range(s.end - s.at, 1, 4096);

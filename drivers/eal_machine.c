@@ -52,7 +52,7 @@ void eal_machine_look(struct eal_machine *machine, const char *nic)
     machine_cpus(machine);
     machine->hugetlbfs_mounted = eal_hugetlbfs_each(NULL, NULL);
     machine->pid = getpid();
-    doctor_nodes_look(&files, &has);
+    doctor_nodes_probe(&files, &has);
     bool port = port_spec_parse(nic, &spec, ignored);
     eal_nodes_set(machine, &has, port ? port_device_node(&spec) : -1,
                   port && port_kind_get(spec.kind)->vdev == NULL);

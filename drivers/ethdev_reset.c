@@ -8,7 +8,7 @@
 #include "log.h"
 #include "qsbr.h"
 
-void ethdev_reset_ask(struct ethdev_port *port)
+void ethdev_reset_request(struct ethdev_port *port)
 {
     __atomic_store_n(&port->reset_asked, true, __ATOMIC_RELEASE);
 }
@@ -40,7 +40,7 @@ void ethdev_reset_run(struct ethdev_port *port)
         ethdev_queue_rest(&port->queue[i]);
     qsbr_synchronize(); /* no lcore is in the driver any more */
     if (!set_up(port)) {
-        ethdev_reset_ask(port);
+        ethdev_reset_request(port);
         return;
     }
     for (int i = 0; i < port->queue_count; i++) {

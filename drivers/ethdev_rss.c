@@ -8,8 +8,8 @@
 #define RETA_MAX 2048
 #define FRAMES_PROVE 64 /* that a queue's hashes are ours, or that it has none */
 
-bool ethdev_rss_want(struct ethdev_port *port, const struct rte_eth_dev_info *dev,
-                     struct rte_eth_conf *conf)
+bool ethdev_rss_configure(struct ethdev_port *port, const struct rte_eth_dev_info *dev,
+                          struct rte_eth_conf *conf)
 {
     /* Drivers take the length that they name and no other; what is behind our 40 bytes plays no
      * part in a hash of 36. One that names none (vmxnet3) reads 40. */
@@ -25,7 +25,7 @@ bool ethdev_rss_want(struct ethdev_port *port, const struct rte_eth_dev_info *de
 
 /* Entry i serves the hashes that end in i. A table longer than the stack's repeats the stack's, and
  * the stack repeats one that is shorter. */
-bool ethdev_rss_spread(struct ethdev_port *port)
+bool ethdev_rss_set_reta(struct ethdev_port *port)
 {
     struct rte_eth_rss_reta_entry64 reta[RETA_MAX / RTE_ETH_RETA_GROUP_SIZE];
     struct rte_eth_dev_info dev; /* vmxnet3 knows the size of its table only now */
@@ -77,7 +77,7 @@ static void hash_check(struct ethdev_queue *q, const struct rte_mbuf *frame)
     }
 }
 
-bool ethdev_rss_watch(struct ethdev_queue *q, struct rte_mbuf **frames, uint16_t count)
+bool ethdev_rss_verify(struct ethdev_queue *q, struct rte_mbuf **frames, uint16_t count)
 {
     for (uint16_t i = 0; i < count && q->hashes == ETHDEV_HASHES_UNKNOWN; i++)
         hash_check(q, frames[i]);

@@ -86,7 +86,7 @@ static bool configure(struct ethdev_port *port, char *err)
     conf.rxmode.offloads = rx_offloads_wanted(port) & dev.rx_offload_capa;
     conf.txmode.offloads = tx_offloads_wanted(port) & dev.tx_offload_capa;
     port->rss =
-        !port->kind->software_tx && !port->rss_refused && ethdev_rss_want(port, &dev, &conf);
+        !port->kind->software_tx && !port->rss_refused && ethdev_rss_configure(port, &dev, &conf);
     if (!port->rss)
         conf.rxmode.offloads &= ~RTE_ETH_RX_OFFLOAD_RSS_HASH;
     /* Others carry what they are given; a kernel interface keeps its MTU. */
@@ -177,7 +177,7 @@ static void caps_set(struct ethdev_port *port)
     if (port->rx_offloads & RTE_ETH_RX_OFFLOAD_SCATTER || port->spec.kind == PORT_KIND_MEMIF ||
         port->spec.kind == PORT_KIND_VHOST)
         caps |= PORT_RX_SCATTER;
-    if (port->rss && ethdev_rss_spread(port))
+    if (port->rss && ethdev_rss_set_reta(port))
         caps |= PORT_RX_STEERED;
     port->info.caps = caps;
 }

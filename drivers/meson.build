@@ -5,7 +5,7 @@ drivers_lib = static_library('drivers',
   'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_af_xdp.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
-  'port_device.c', 'port_heir.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
+  'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
   'report.c', 'rss_hash.c', 'tx_stage.c',
   include_directories: inc_drivers,
   dependencies: [common_dep, dpdk_headers])
@@ -15,7 +15,7 @@ drivers_lib = static_library('drivers',
 #
 # Cards of servers and clouds: all that DPDK 22.11 has for x86-64, but for FPGAs (ark, ipn3ke) and octeon_ep, which wants
 # a kernel module that no distribution has.
-dpdk_cards = [
+dpdk_nics = [
   'e1000', 'igc', 'ixgbe', 'i40e', 'iavf', 'ice', 'idpf', 'fm10k', # Intel
   'bnxt', 'bnx2x', 'qede', 'sfc', 'cxgbe', 'enic', 'ionic', 'nfp', 'hinic', 'hns3', 'atlantic', 'axgbe', 'ngbe', 'txgbe',
   'liquidio',
@@ -31,12 +31,12 @@ dpdk_shared = ['bsd', 'xdp', 'bpf', 'elf', 'numa', 'jansson', 'pcap', 'z', 'atom
 dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait', # dpdk_intr.c
   'xsk_umem__create'] # dpdk_af_xdp.c
 if get_option('mlx5')
-  dpdk_cards += ['mlx4', 'mlx5']
+  dpdk_nics += ['mlx4', 'mlx5']
   dpdk_whole += 'common_mlx5'
   dpdk_shared += ['mlx5', 'mlx4', 'ibverbs']
   dpdk_wraps += ['ibv_fork_init', 'ibv_is_fork_initialized'] # dpdk_nvidia.c
 endif
-foreach name : dpdk_cards
+foreach name : dpdk_nics
   dpdk_whole += 'net_' + name
 endforeach
 
@@ -67,27 +67,27 @@ drivers_dep = declare_dependency(
 if cmocka.found()
   # EAL keeps much of its memory until the process ends.
   drivers_test_env = environment({'LSAN_OPTIONS': 'detect_leaks=0'})
-  drivers_test_lib = static_library('drivers_test', 'testing/test_card.c', 'testing/test_eal.c', 'testing/test_netns.c', 'testing/test_pcapng.c',
+  drivers_test_lib = static_library('drivers_test', 'testing/test_nic.c', 'testing/test_eal.c', 'testing/test_netns.c', 'testing/test_pcapng.c',
     c_args: '-DALLOW_EXPERIMENTAL_API', # rte_ipv4_udptcp_cksum_verify
     dependencies: [drivers_dep, dpdk_headers])
-  # What test_card.c stands in front of.
-  test_card_link_args = []
+  # What test_nic.c stands in front of.
+  test_nic_link_args = []
   foreach name : ['port_probe', 'rte_eth_dev_get_port_by_name', 'rte_eth_dev_info_get', 'rte_eth_dev_configure',
                   'rte_eth_dev_start', 'rte_eth_dev_rss_reta_update', 'rte_eth_rx_queue_setup',
                   'rte_eth_dev_callback_register', 'rte_eth_dev_callback_unregister', 'rte_eth_dev_reset',
                   'rte_eth_dev_vlan_filter', 'rte_eth_dev_set_mc_addr_list', 'rte_eth_allmulticast_enable']
-    test_card_link_args += '-Wl,--wrap=' + name
+    test_nic_link_args += '-Wl,--wrap=' + name
   endforeach
   drivers_tests = {
-    'unit': ['capturer', 'dpdk_intr', 'dpdk_log', 'port_spec', 'eal', 'eal_args', 'drivers_linked', 'fault_spec', 'offload', 'port_card', 'port_card_setup', 'port_fault',
+    'unit': ['capturer', 'dpdk_intr', 'dpdk_log', 'port_spec', 'eal', 'eal_args', 'drivers_linked', 'fault_spec', 'offload', 'port_nic', 'port_nic_setup', 'port_fault',
       'port_memory', 'port_vlan'],
-    'port': ['port_heir', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio'], # in network namespaces of their own: need root
+    'port': ['port_standby', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio'], # in network namespaces of their own: need root
     'vm': ['eal_together'], # changes the machine's hugepages
   }
   foreach suite, names : drivers_tests
     foreach name : names
       drivers_test = executable(name + '_test', name + '_test.c', link_with: drivers_test_lib,
-        link_args: [name.startswith('port_card') ? test_card_link_args : [], name == 'capturer' ? '-Wl,--wrap=aligned_alloc' : []],
+        link_args: [name.startswith('port_nic') ? test_nic_link_args : [], name == 'capturer' ? '-Wl,--wrap=aligned_alloc' : []],
         c_args: get_option('mlx5') ? '-DWITH_MLX5' : [],
         dependencies: [drivers_dep, dpdk_headers, dpdk_link_dep, cmocka])
       test('drivers/' + name, drivers_test, env: drivers_test_env, suite: suite == 'vm' ? suite : [suite, 'vm'],

@@ -73,7 +73,7 @@ static uint16_t ethdev_rx_watched(struct port_queue *base, struct rte_mbuf **pkt
     uint16_t count = ethdev_rx(base, pkts, n);
     uint16_t (*now)(struct port_queue *, struct rte_mbuf **, uint16_t) = ethdev_rx_watched;
     /* Unless the control thread has put something else there (ethdev_reset.h). */
-    if (!ethdev_rss_watch(queue_of(base), pkts, count))
+    if (!ethdev_rss_verify(queue_of(base), pkts, count))
         __atomic_compare_exchange_n(&base->rx, &now, ethdev_rx, false, __ATOMIC_RELAXED,
                                     __ATOMIC_RELAXED);
     return count;
@@ -105,18 +105,18 @@ static uint16_t ethdev_rx_vlan(struct port_queue *base, struct rte_mbuf **pkts, 
     const struct ethdev_port *port = q->port;
     uint16_t count = port->spec.kind == PORT_KIND_AF_PACKET ? af_packet_rx(base, pkts, n)
                                                             : ethdev_rx(base, pkts, n);
-    port_vlan_take(&port->vlan, pkts, count);
+    port_vlan_strip(&port->vlan, pkts, count);
     if (port->kind->vdev == NULL && q->hashes != ETHDEV_HASHES_KNOWN)
-        ethdev_rss_watch(q, pkts, count);
+        ethdev_rss_verify(q, pkts, count);
     return count;
 }
 
 static uint16_t ethdev_tx_vlan(struct port_queue *base, struct rte_mbuf **pkts, uint16_t n)
 {
     const struct port_vlan *vlan = &queue_of(base)->port->vlan;
-    port_vlan_put(vlan, pkts, n);
+    port_vlan_insert(vlan, pkts, n);
     uint16_t taken = ethdev_tx(base, pkts, n);
-    port_vlan_put_back(vlan, pkts + taken, (uint16_t)(n - taken));
+    port_vlan_undo_insert(vlan, pkts + taken, (uint16_t)(n - taken));
     return taken;
 }
 
@@ -249,7 +249,7 @@ static int link_event(uint16_t port_id, enum rte_eth_event_type type, void *arg,
 
 static int reset_event(uint16_t port_id, enum rte_eth_event_type type, void *arg, void *ret)
 {
-    ethdev_reset_ask(arg);
+    ethdev_reset_request(arg);
     return 0;
 }
 

@@ -20,8 +20,8 @@
 #include "check.h"
 #include "doctor_arguments.h"
 #include "doctor_report.h"
-#include "patience.h"
-#include "port_heir.h"
+#include "startup_retry.h"
+#include "port_standby.h"
 
 #define TUN_DEVICE "/dev/net/tun"
 
@@ -139,17 +139,17 @@ static bool probe_socket(const struct port_spec *spec, char *err)
     char why[PROBE_ERROR_SIZE - PORT_SPEC_TARGET_SIZE - 16];
     if (socket.path[0] == '\0')
         return true;
-    doctor_socket_look(&files, &socket);
-    if (socket.state == DOCTOR_SOCKET_FINE && socket.makes && unlink(spec->target) != 0 &&
+    doctor_socket_probe(&files, &socket);
+    if (socket.state == DOCTOR_SOCKET_OK && socket.makes && unlink(spec->target) != 0 &&
         errno != ENOENT)
         socket.state = DOCTOR_SOCKET_STUCK;
-    if (socket.state == DOCTOR_SOCKET_FINE)
+    if (socket.state == DOCTOR_SOCKET_OK)
         return true;
     struct doctor_findings *findings = calloc(1, sizeof(*findings));
     if (findings == NULL)
         return fail(err, spec, "its socket cannot be used");
-    doctor_judge_socket(&socket, findings);
-    doctor_say_stops(findings, why, sizeof(why));
+    doctor_check_socket(&socket, findings);
+    doctor_format_fatal(findings, why, sizeof(why));
     free(findings);
     return fail(err, spec, why);
 }
@@ -166,12 +166,12 @@ void port_explain(const struct port_spec *spec, size_t small_bytes, char *text, 
         return;
     memset(&findings, 0, sizeof(findings));
     doctor_program_open(&files, &program);
-    doctor_device_look(&files, &program, spec->target, &device);
-    doctor_machine_look(&files, &machine);
-    doctor_judge_device(&device, &machine, &findings);
-    doctor_judge_small_pages(&device, &machine, small_bytes, &findings);
+    doctor_device_probe(&files, &program, spec->target, &device);
+    doctor_machine_probe(&files, &machine);
+    doctor_check_device(&device, &machine, &findings);
+    doctor_check_small_pages(&device, &machine, small_bytes, &findings);
     doctor_program_close(&program);
-    doctor_say_stops(&findings, text, size);
+    doctor_format_fatal(&findings, text, size);
 }
 
 bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
@@ -183,7 +183,7 @@ bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZ
     if (spec->args[0] == '\0')
         return true;
     doctor_program_open(&files, &program);
-    doctor_device_look(&files, &program, spec->target, &device);
+    doctor_device_probe(&files, &program, spec->target, &device);
     bool known = doctor_arguments_known(&program, &device.driver, spec->args, why, sizeof(why));
     doctor_program_close(&program);
     return known || fail(err, spec, why);
@@ -230,9 +230,9 @@ static bool is_in_use(const struct port_spec *spec)
 void port_await(const struct port_spec *spec)
 {
     unsigned waited_ms = 0;
-    port_heir_dismiss(spec);
-    while (is_in_use(spec) && patience_lasts(&waited_ms))
-        port_heir_dismiss(spec);
+    port_standby_dismiss(spec);
+    while (is_in_use(spec) && startup_retry_wait(&waited_ms))
+        port_standby_dismiss(spec);
 }
 
 bool port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE])

@@ -12,12 +12,12 @@
 #include <time.h>
 #include <unistd.h>
 #include "check.h"
-#include "patience.h"
+#include "startup_retry.h"
 #include "port_probe.h"
 #include "test_netns.h"
 
 #define NOBODY 65534
-#define SOON_MS (PATIENCE_MS / 2)
+#define SOON_MS (STARTUP_RETRY_MS / 2)
 
 /* As nobody: true when the sentence contains expected; NULL: when there is none. */
 static bool nobody_is_told(const char *nic, const char *expected)

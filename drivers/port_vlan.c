@@ -35,7 +35,7 @@ static void tag_remove(struct rte_mbuf *frame)
     CHECK(rte_pktmbuf_adj(frame, TAG_BYTES) != NULL);
 }
 
-void port_vlan_put(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
+void port_vlan_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++) {
         if (vlan->inserts) {
@@ -47,7 +47,7 @@ void port_vlan_put(const struct port_vlan *vlan, struct rte_mbuf **frames, uint1
     }
 }
 
-void port_vlan_put_back(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
+void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++) {
         if (vlan->inserts) {
@@ -71,7 +71,7 @@ static bool tag_is(uint16_t id, const struct rte_mbuf *frame)
            (rte_be_to_cpu_16(tag.control) & ID_MASK) == id;
 }
 
-void port_vlan_take(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
+void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++) {
         struct rte_mbuf *frame = frames[i];

@@ -15,9 +15,9 @@ struct port_vlan {
 };
 
 /* Frames on their way out, which have room for a tag before their first byte. */
-void port_vlan_put(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
+void port_vlan_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
 /* Takes that back: the frames are the stack's again. */
-void port_vlan_put_back(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
+void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
 /* Frames that came in: those of the VLAN lose their tag, the others, also those without one, are
  * marked as another VLAN's, which the stack drops and counts. */
-void port_vlan_take(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
+void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);

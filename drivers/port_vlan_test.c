@@ -32,20 +32,20 @@ static void test_software(void **state)
     struct rte_mbuf *frame = frame_new(), *as_it_was = frame_new();
     uint32_t len = frame->pkt_len;
     uint64_t l2_len = frame->l2_len;
-    port_vlan_put(&in_software, &frame, 1);
+    port_vlan_insert(&in_software, &frame, 1);
     assert_int_equal(frame->pkt_len, len + 4);
     assert_int_equal(frame->l2_len, l2_len == 0 ? 0 : l2_len + 4);
     assert_memory_equal(bytes_of(frame), bytes_of(as_it_was), 12);
     assert_memory_equal(bytes_of(frame) + 12, "\x81\x00\x00\x64", 4);
     assert_memory_equal(bytes_of(frame) + 16, bytes_of(as_it_was) + 12, len - 12);
-    port_vlan_put_back(&in_software, &frame, 1);
+    port_vlan_undo_insert(&in_software, &frame, 1);
     assert_int_equal(frame->pkt_len, len);
     assert_int_equal(frame->l2_len, l2_len);
     assert_memory_equal(bytes_of(frame), bytes_of(as_it_was), len);
-    port_vlan_put(&in_software, &frame, 1);
+    port_vlan_insert(&in_software, &frame, 1);
     rte_pktmbuf_mtod(frame, uint8_t *)[14] |= 0xe0; /* urgent */
     frame->ol_flags |= RTE_MBUF_F_RX_VLAN;          /* told of, and left where it is */
-    port_vlan_take(&in_software, &frame, 1);
+    port_vlan_strip(&in_software, &frame, 1);
     assert_int_equal(frame->ol_flags & RX_FLAGS, 0);
     assert_int_equal(frame->pkt_len, len);
     assert_memory_equal(bytes_of(frame), bytes_of(as_it_was), len);
@@ -58,14 +58,14 @@ static void test_port(void **state)
     struct rte_mbuf *frame = frame_new();
     uint64_t flags = frame->ol_flags;
     uint32_t len = frame->pkt_len;
-    port_vlan_put(&in_port, &frame, 1);
+    port_vlan_insert(&in_port, &frame, 1);
     assert_int_equal(frame->ol_flags, flags | RTE_MBUF_F_TX_VLAN);
     assert_int_equal(frame->vlan_tci, ID);
-    port_vlan_put_back(&in_port, &frame, 1);
+    port_vlan_undo_insert(&in_port, &frame, 1);
     assert_int_equal(frame->ol_flags, flags);
     frame->ol_flags |= RX_FLAGS;
     frame->vlan_tci = 0x6000 | ID;
-    port_vlan_take(&in_port, &frame, 1);
+    port_vlan_strip(&in_port, &frame, 1);
     assert_int_equal(frame->ol_flags, flags);
     assert_int_equal(frame->pkt_len, len);
     rte_pktmbuf_free(frame);
@@ -74,7 +74,7 @@ static void test_port(void **state)
 /* Marked for the stack, which drops frames with a VLAN that is not 0. */
 static void foreign(struct rte_mbuf *frame)
 {
-    port_vlan_take(&in_software, &frame, 1);
+    port_vlan_strip(&in_software, &frame, 1);
     assert_int_equal(frame->ol_flags & RX_FLAGS, RX_FLAGS);
     assert_int_not_equal(frame->vlan_tci & 0xfff, 0);
     rte_pktmbuf_free(frame);
@@ -86,7 +86,7 @@ static void test_foreign(void **state)
     foreign(frame_new()); /* none */
     for (size_t i = 0; i < count_of(others); i++) {
         struct rte_mbuf *frame = frame_new();
-        port_vlan_put(&(struct port_vlan){.id = others[i]}, &frame, 1);
+        port_vlan_insert(&(struct port_vlan){.id = others[i]}, &frame, 1);
         foreign(frame);
         frame = frame_new();
         frame->ol_flags |= RX_FLAGS;
@@ -94,7 +94,7 @@ static void test_foreign(void **state)
         foreign(frame);
     }
     struct rte_mbuf *cut = frame_new();
-    port_vlan_put(&in_software, &cut, 1);
+    port_vlan_insert(&in_software, &cut, 1);
     cut->data_len = 17;
     cut->pkt_len = 17;
     foreign(cut);

@@ -13,7 +13,7 @@
 #include "check.h"
 #include "check_failure.h"
 #include "log.h"
-#include "stack_names.h"
+#include "stack_symbols.h"
 
 #define FRAMES_MAX 64
 #define LINE_SIZE 1024
@@ -105,7 +105,7 @@ static void on_crash(int signal, siginfo_t *info, void *context)
         pause();
     say_why(signal, info);
     say("\n------ stack trace ------\n");
-    stack_names_write(frames, backtrace(frames, FRAMES_MAX), log_raw);
+    stack_symbols_write(frames, backtrace(frames, FRAMES_MAX), log_raw);
     say("\n------ configuration, where it is not the default ------\n");
     const char *text = configurations[atomic_load(&configuration_shown)];
     log_raw(text, strlen(text));
@@ -122,7 +122,7 @@ void crash_report_begin(void)
 {
     void *frame;
     (void)backtrace(&frame, 1); /* its first call loads a library */
-    stack_names_begin();
+    stack_symbols_begin();
     struct sigaction ours = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO};
     /* Whoever crashes in the handler just dies. */
     sigemptyset(&ours.sa_mask);

@@ -81,7 +81,7 @@ static void needs_of_socket(struct visit *v, const struct doctor_files *files,
         return;
     if (socket->path[0] != '/')
         snprintf(socket->path, sizeof(socket->path), "%.300s/%s", dir, spec->target);
-    doctor_socket_look(files, socket);
+    doctor_socket_probe(files, socket);
 }
 
 static void needs_of_port(struct visit *v, const struct doctor_files *files,
@@ -90,11 +90,11 @@ static void needs_of_port(struct visit *v, const struct doctor_files *files,
     const struct port_kind_info *kind = port_kind_get(spec->kind);
     if (kind->vdev == NULL) {
         v->needs.port = DOCTOR_PORT_DEVICE;
-        doctor_device_look(files, &v->program, spec->target, &v->device);
+        doctor_device_probe(files, &v->program, spec->target, &v->device);
     } else if (kind->netdev) {
         v->needs.port = DOCTOR_PORT_INTERFACE;
         v->needs.af_xdp = spec->kind == PORT_KIND_AF_XDP;
-        doctor_interface_look(files, &v->devices, spec->target, &v->device);
+        doctor_interface_probe(files, &v->devices, spec->target, &v->device);
     } else {
         v->needs.port = DOCTOR_PORT_SOFTWARE;
     }
@@ -176,19 +176,19 @@ static enum doctor_outcome examine(struct visit *v, const struct doctor_files *f
                                    const struct config *config)
 {
     char err[EAL_ERROR_SIZE];
-    doctor_machine_look(files, &v->machine);
-    doctor_devices_look(files, &v->program, &v->devices);
+    doctor_machine_probe(files, &v->machine);
+    doctor_devices_probe(files, &v->program, &v->devices);
     if (!needs_of(v, files, config, err)) {
         fprintf(stderr, "slotwire doctor: %s\n", err);
         return DOCTOR_MISUSED;
     }
     bool named = v->needs.port == DOCTOR_PORT_DEVICE || v->needs.port == DOCTOR_PORT_INTERFACE;
     const struct doctor_device *device =
-        doctor_judge(&v->machine, &v->devices, named ? &v->device : NULL, &v->needs, &v->findings);
-    if (v->needs.port == DOCTOR_PORT_UNSAID && v->devices.count > 1)
-        doctor_report_cards(&v->devices, &v->machine, stdout);
+        doctor_check(&v->machine, &v->devices, named ? &v->device : NULL, &v->needs, &v->findings);
+    if (v->needs.port == DOCTOR_PORT_UNSPECIFIED && v->devices.count > 1)
+        doctor_report_nics(&v->devices, &v->machine, stdout);
     doctor_report(&v->findings, device, stdout);
-    return v->findings.count == 0 ? DOCTOR_FINE : DOCTOR_LACKING;
+    return v->findings.count == 0 ? DOCTOR_OK : DOCTOR_LACKING;
 }
 
 static void note_print(const char *note)

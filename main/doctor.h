@@ -6,7 +6,7 @@
 #include "config_trace.h"
 #include "doctor_files.h"
 
-enum doctor_outcome { DOCTOR_FINE = 0, DOCTOR_LACKING = 1, DOCTOR_MISUSED = 2 };
+enum doctor_outcome { DOCTOR_OK = 0, DOCTOR_LACKING = 1, DOCTOR_MISUSED = 2 };
 
 extern const char doctor_usage[];
 

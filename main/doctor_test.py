@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """slotwire doctor on made-up machines: each is complete, and then lacks one thing after the other, which is what has
-to be found, and nothing else. Argument: the program doctor_at."""
+to be found, and nothing else. Argument: the program fake_doctor."""
 import os
 import shutil
 import socket

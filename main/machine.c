@@ -9,7 +9,7 @@
 #include "command.h"
 #include "control.h"
 #include "keyspace.h"
-#include "left_file.h"
+#include "orphan_file.h"
 #include "log.h"
 #include "machine.h"
 #include "fault_spec.h"
@@ -173,10 +173,10 @@ static struct lcore_config machine_lcore_config(struct machine *m, unsigned id,
         .bus_path = m->bus_paths[id],
         .bus_port = m->bus_port,
         .bus_publish_max = BUS_PUBLISH_MAX,
-        .address_claimed = machine_address_claimed,
+        .address_claimed = machine_address_conflict,
     };
     if (id == 0) {
-        m->left = left_file_take(LEFT_FILE, l.tcp.conns_max * m->lcore_count, &l.left_count);
+        m->left = orphan_file_take(ORPHAN_FILE, l.tcp.conns_max * m->lcore_count, &l.left_count);
         l.left = m->left;
     }
     memcpy(l.net.mac, port_info_get(m->port)->mac, 6);
@@ -221,7 +221,7 @@ void machine_guard(const struct config *c)
 static void machine_arm_guard(const struct machine *m)
 {
     const struct netif *net = m->lcores[0]->net;
-    struct last_word_host host = {.address = {net->config.ip4, net->config.ip6, net->link_local}};
+    struct responder_host host = {.address = {net->config.ip4, net->config.ip6, net->link_local}};
     memcpy(host.mac, net->config.mac, sizeof(host.mac));
     reset_guard_arm(&host);
 }

@@ -29,7 +29,7 @@ struct machine {
     bool heart_stopped[LCORES_MAX]; /* told already */
     struct machine_sample sample;
     uint64_t claim_told_us; /* machine_addresses.c */
-    struct tcp_left *left; /* of the node that was here before (left_file.h) */
+    struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */
 };
 
 /* What the configuration says of port and addresses, before anything is built or opened; false: err

@@ -17,10 +17,10 @@ void machine_addresses_follow(struct machine *m)
         addresses_follow(m->lcores[i]);
 }
 
-void machine_addresses_part(struct machine *m)
+void machine_addresses_disconnect_removed(struct machine *m)
 {
     for (unsigned i = 0; i < m->lcore_count; i++)
-        addresses_part(m->lcores[i]);
+        addresses_disconnect_removed(m->lcores[i]);
 }
 
 /* False: it has gone from there already, or CONFIG SET has named it meanwhile. */
@@ -42,21 +42,21 @@ static bool configuration_drop(const char *address)
     return true;
 }
 
-void machine_address_claimed(struct mail *mail, void *control)
+void machine_address_conflict(struct mail *mail, void *control)
 {
-    struct address_claim *claim = container_from(mail, struct address_claim, mail);
+    struct address_conflict *claim = container_from(mail, struct address_conflict, mail);
     struct machine *m = container_from(claim->node, struct machine, node);
     uint64_t now_us = clock_now_us();
     char address[IP_ADDR_TEXT_SIZE], mac[18];
     ip_addr_format(&claim->addr, address);
     snprintf(mac, sizeof(mac), "%02x:%02x:%02x:%02x:%02x:%02x", claim->mac[0], claim->mac[1],
              claim->mac[2], claim->mac[3], claim->mac[4], claim->mac[5]);
-    if (claim->asked) {
+    if (claim->probing) {
         if (configuration_drop(address)) {
             log_warning("floating-ip %s is at %s now: it is left there, until CONFIG SET names it",
                         address, mac);
             machine_addresses_follow(m);
-            machine_addresses_part(m);
+            machine_addresses_disconnect_removed(m);
         }
     } else if (now_us >= m->claim_told_us + TOLD_US) {
         m->claim_told_us = now_us;

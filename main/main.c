@@ -42,7 +42,7 @@
 #include "work.h"
 #include "unix_stream.h"
 
-#define FILES_AT_START 2048 /* local_ways.c raises the limit further, for maxclients */
+#define FILES_AT_START 2048 /* local_listeners.c raises the limit further, for maxclients */
 
 static const char usage_text[] = "Usage: slotwire [FILE] [--directive value ...]\n"
                                  "       slotwire --test-config FILE [--directive value ...]\n"
@@ -195,7 +195,7 @@ static void on_stays(void *arg)
 static enum admin_outcome on_load_file(void *arg, struct admin_request *request)
 {
     struct run *run = arg;
-    return reload_aof_ask(&run->reload, request);
+    return reload_aof_request(&run->reload, request);
 }
 
 static void on_configured(void *arg)
@@ -205,7 +205,7 @@ static void on_configured(void *arg)
 
 static void on_settled(void *arg)
 {
-    machine_addresses_part(((struct run *)arg)->machine);
+    machine_addresses_disconnect_removed(((struct run *)arg)->machine);
 }
 
 static void on_stopping(void *arg, const char *why)
@@ -352,7 +352,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
     run->reload = (struct reload_aof){.node = &m->node,
                                       .control = control_mailbox(control),
                                       .files = &run->aof,
-                                      .told = on_reload,
+                                      .notify = on_reload,
                                       .failed = on_not_loaded,
                                       .arg = run};
     enum boot_load_begun begun = data_load(run);
@@ -517,12 +517,12 @@ static int config_run(int argc, char **argv, bool test_only, struct config_trace
 /* The words behind "doctor": none, or a node's configuration. */
 static int doctor(int argc, char **argv, struct config_trace *trace)
 {
-    static const struct doctor_files files = {.root = "", .ask_link = doctor_ask_link};
+    static const struct doctor_files files = {.root = "", .query_link = doctor_query_link};
     char path[PATH_MAX], place[CONFIG_PLACE_SIZE], err[CONFIG_APPLY_ERROR_SIZE];
     char refused[CONFIG_PLACE_SIZE + CONFIG_APPLY_ERROR_SIZE] = "";
     if (argc == 1 && (strcmp(argv[0], "--help") == 0 || strcmp(argv[0], "-h") == 0)) {
         fputs(doctor_usage, stdout);
-        return DOCTOR_FINE;
+        return DOCTOR_OK;
     }
     struct config *config = argc > 0 ? configuration_read(argc, argv, trace, path) : NULL;
     if (argc > 0 && config == NULL)

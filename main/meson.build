@@ -1,5 +1,5 @@
-slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'left_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
-  'reset_guard.c', 'stack_names.c', 'start_guard.c', 'supervisor.c',
+slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
+  'reset_guard.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c',
   dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
                  commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
   link_args: lto_link_args, install: true)
@@ -8,11 +8,11 @@ if cmocka.found()
   test('main/process',
     executable('process_test', 'process_test.c', 'process.c', dependencies: [common_dep, cmocka]),
     suite: 'unit')
-  test('main/left_file',
-    executable('left_file_test', 'left_file_test.c', 'left_file.c', dependencies: [tcp_dep, cmocka]),
+  test('main/orphan_file',
+    executable('orphan_file_test', 'orphan_file_test.c', 'orphan_file.c', dependencies: [tcp_dep, cmocka]),
     suite: 'unit')
   test('main/crash_report',
-    executable('crash_report_test', 'crash_report_test.c', 'crash_report.c', 'stack_names.c',
+    executable('crash_report_test', 'crash_report_test.c', 'crash_report.c', 'stack_symbols.c',
       dependencies: [common_dep, cmocka], link_with: test_folder_lib),
     suite: 'unit')
   test('main/start_guard',
@@ -24,9 +24,9 @@ if cmocka.found()
     suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
   test('main/restore', find_program('restore_test.py'), args: slotwire, suite: 'unit', timeout: 300)
-  doctor_at = executable('doctor_at', 'testing/doctor_at.c', 'doctor.c',
+  fake_doctor = executable('fake_doctor', 'testing/fake_doctor.c', 'doctor.c',
     dependencies: [drivers_dep, admin_dep, test_program])
-  test('main/doctor', find_program('doctor_test.py'), args: doctor_at, suite: 'unit')
+  test('main/doctor', find_program('doctor_test.py'), args: fake_doctor, suite: 'unit')
   test('main/doctor_vm', find_program('doctor_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/refusals', find_program('refusals_test.sh'), args: slotwire, suite: 'unit')
 endif

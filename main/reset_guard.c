@@ -14,10 +14,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include "clock.h"
-#include "left_file.h"
+#include "orphan_file.h"
 #include "log.h"
-#include "port_heir.h"
-#include "tcp_left.h"
+#include "port_standby.h"
+#include "tcp_orphan.h"
 
 #define NAME "slotwire-guard"
 #define FRAME_SIZE 65536
@@ -36,12 +36,12 @@ struct guard_memory {
     /* The node's main thread holds it. The kernel gives it away when that thread dies, and before
      * it takes the node's memory apart, which may last seconds; a pipe would tell after that. */
     pthread_mutex_t node_lives;
-    struct last_word_host host;
+    struct responder_host host;
 };
 
 static struct {
     struct reset_guard_options options;
-    char left_file[PATH_MAX];    /* in `dir`, which is the node's working folder */
+    char orphan_file[PATH_MAX];  /* in `dir`, which is the node's working folder */
     struct guard_memory *memory; /* NULL: there is no guard */
     size_t pool_bytes;
     int socket; /* the node's end, or the guard's */
@@ -128,40 +128,40 @@ struct walk {
 };
 
 /* The next connection that was open, of all engines. */
-static bool left_next(void *walk, struct tcp_left *left)
+static bool left_next(void *walk, struct tcp_orphan *left)
 {
     struct walk *w = walk;
     for (; w->engine < guard.options.engines; w->engine++, w->at = 0)
-        if (tcp_left_next(reset_guard_pool(w->engine), guard.options.conns_max, &w->at, left))
+        if (tcp_orphan_next(reset_guard_pool(w->engine), guard.options.conns_max, &w->at, left))
             return true;
     return false;
 }
 
-static void resets_send(const struct port_heir *port)
+static void resets_send(const struct port_standby *port)
 {
-    uint8_t frame[LAST_WORD_FRAME_MAX];
-    struct tcp_left left;
+    uint8_t frame[RESPONDER_FRAME_MAX];
+    struct tcp_orphan left;
     struct walk walk = {0};
     while (left_next(&walk, &left)) {
-        const struct last_word_host *host = &guard.memory->host;
+        const struct responder_host *host = &guard.memory->host;
         if (left.snd_una != left.snd_nxt)
-            port_heir_send(port, frame, last_word_reset(host, &left, left.snd_una, frame));
-        port_heir_send(port, frame, last_word_reset(host, &left, left.snd_nxt, frame));
+            port_standby_send(port, frame, responder_reset(host, &left, left.snd_una, frame));
+        port_standby_send(port, frame, responder_reset(host, &left, left.snd_nxt, frame));
     }
 }
 
 /* Answers the frames that wait; false: the address is somebody else's now. */
-static bool frames_answer(const struct port_heir *port, uint64_t dead_ms)
+static bool frames_answer(const struct port_standby *port, uint64_t dead_ms)
 {
     static uint8_t frame[FRAME_SIZE];
-    struct last_word_frame answer;
+    struct responder_frame answer;
     size_t len;
-    while ((len = port_heir_receive(port, frame, sizeof(frame))) > 0) {
-        enum last_word_heard heard = last_word_hear(&guard.memory->host, frame, len, &answer);
-        if (heard == LAST_WORD_REPLACED || (heard == LAST_WORD_ECHO && dead_ms > ECHO_MS))
+    while ((len = port_standby_receive(port, frame, sizeof(frame))) > 0) {
+        enum responder_result heard = responder_input(&guard.memory->host, frame, len, &answer);
+        if (heard == RESPONDER_REPLACED || (heard == RESPONDER_ECHO && dead_ms > ECHO_MS))
             return false;
-        if (heard == LAST_WORD_ANSWER)
-            port_heir_send(port, answer.bytes, answer.len);
+        if (heard == RESPONDER_ANSWER)
+            port_standby_send(port, answer.bytes, answer.len);
     }
     return true;
 }
@@ -178,15 +178,15 @@ static void signals_allow(void)
 
 /* What falls due at that time: the resets, or a look for others who have the address. When there is
  * more to do; 0: never, since the interface has been taken away. */
-static uint64_t speak_unasked(const struct port_heir *port, unsigned round)
+static uint64_t speak_unasked(const struct port_standby *port, unsigned round)
 {
-    uint8_t frame[LAST_WORD_FRAME_MAX];
+    uint8_t frame[RESPONDER_FRAME_MAX];
     size_t len;
     if (round >= ROUNDS) {
-        if (!port_heir_stands(port))
+        if (!port_standby_exists(port))
             return 0;
-        if ((len = last_word_probe(&guard.memory->host, frame)) > 0)
-            port_heir_send(port, frame, len);
+        if ((len = responder_probe(&guard.memory->host, frame)) > 0)
+            port_standby_send(port, frame, len);
         return (round - ROUNDS + 2) * (uint64_t)PROBE_MS;
     }
     resets_send(port);
@@ -194,21 +194,21 @@ static uint64_t speak_unasked(const struct port_heir *port, unsigned round)
     return round + 1 < ROUNDS ? rounds_ms[round + 1] : PROBE_MS;
 }
 
-static void speak(const struct port_heir *port)
+static void speak(const struct port_standby *port)
 {
     uint64_t begin_us = clock_now_us(), next_ms = 0;
     struct pollfd fds[] = {{.fd = port->fd, .events = POLLIN},
-                           {.fd = port_heir_listen(&guard.options.port), .events = POLLIN}};
+                           {.fd = port_standby_listen(&guard.options.port), .events = POLLIN}};
     for (unsigned round = 0;;) {
         uint64_t now_ms = (clock_now_us() - begin_us) / 1000;
         if (now_ms >= next_ms && (next_ms = speak_unasked(port, round++)) == 0)
             return;
-        if (now_ms >= GUARD_SPEAKS_MS || !frames_answer(port, now_ms))
+        if (now_ms >= GUARD_RESPONDS_MS || !frames_answer(port, now_ms))
             return;
         (void)poll(fds, 2, next_ms > now_ms ? (int)(next_ms - now_ms) : 0);
-        if ((fds[0].revents & POLLERR) != 0 && !port_heir_stands(port))
+        if ((fds[0].revents & POLLERR) != 0 && !port_standby_exists(port))
             return;
-        if ((fds[1].revents & POLLIN) != 0 && port_heir_asked(fds[1].fd)) {
+        if ((fds[1].revents & POLLIN) != 0 && port_standby_accept(fds[1].fd)) {
             close(port->fd); /* before the next node hears of our end */
             return;
         }
@@ -223,14 +223,14 @@ static _Noreturn void guard_run(void)
     let_go();
     name_set();
     int fds[HANDED_MAX], count = handover_await(fds);
-    struct port_heir port = {.vlan = guard.options.vlan};
+    struct port_standby port = {.vlan = guard.options.vlan};
     if (count < 0 || pthread_mutex_lock(&guard.memory->node_lives) != EOWNERDEAD)
         _exit(EXIT_SUCCESS);
-    port_heir_silence(fds + 1, count - 1);
-    if (count > 0 && port_heir_take(&port, fds[0]))
+    port_standby_silence(fds + 1, count - 1);
+    if (count > 0 && port_standby_take(&port, fds[0]))
         speak(&port);
     else
-        left_file_write(guard.left_file, left_next, &(struct walk){0});
+        orphan_file_write(guard.orphan_file, left_next, &(struct walk){0});
     _exit(EXIT_SUCCESS);
 }
 
@@ -257,8 +257,8 @@ void reset_guard_begin(const struct reset_guard_options *options)
     int ends[2] = {-1, -1};
     signal(SIGCHLD, SIG_DFL); /* a parent's habit, maybe: a guard that has gone keeps its number */
     guard.options = *options;
-    if (getcwd(guard.left_file, sizeof(guard.left_file) - sizeof("/" LEFT_FILE)) != NULL)
-        strcat(guard.left_file, "/" LEFT_FILE);
+    if (getcwd(guard.orphan_file, sizeof(guard.orphan_file) - sizeof("/" ORPHAN_FILE)) != NULL)
+        strcat(guard.orphan_file, "/" ORPHAN_FILE);
     guard.pool_bytes = pages(tcp_pool_bytes(options->conns_max));
     bool made = memory_make() && socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0;
     guard.pid = made ? fork() : -1;
@@ -273,7 +273,7 @@ void reset_guard_begin(const struct reset_guard_options *options)
     guard.socket = ends[0];
 }
 
-void reset_guard_arm(const struct last_word_host *host)
+void reset_guard_arm(const struct responder_host *host)
 {
     union handed control = {.header = {.cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
     struct iovec data = {"", 1};
@@ -282,8 +282,8 @@ void reset_guard_arm(const struct last_word_host *host)
     if (guard.pid <= 0)
         return;
     guard.memory->host = *host;
-    int queues = port_heir_rivals(&guard.options.port, fds + 1);
-    fds[0] = port_heir_open(&guard.options.port);
+    int queues = port_standby_node_queues(&guard.options.port, fds + 1);
+    fds[0] = port_standby_open(&guard.options.port);
     if (fds[0] >= 0) {
         size_t bytes = (size_t)(1 + queues) * sizeof(int);
         memcpy(CMSG_DATA(&control.header), fds, bytes);

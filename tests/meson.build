@@ -27,7 +27,7 @@ lab_tests = {
   'dead_process': [files('lab/dead_process.sh')],
   'empty_primary': [files('lab/empty_primary.sh')],
   'last_copy': [files('lab/last_copy.sh')],
-  'ends': [files('lab/ends.sh')],
+  'shutdown': [files('lab/shutdown.sh')],
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],
   'users': [files('lab/users.sh')],
@@ -43,8 +43,8 @@ lab_tests = {
   'installed': [files('lab/installed.sh')],
   'floating': [files('lab/floating.sh')],
   'keepalived': [files('lab/keepalived.sh')],
-  'last_word': [files('lab/last_word.sh')],
-  'left_connections': [files('lab/left_connections.sh')],
+  'responder': [files('lab/responder.sh')],
+  'orphan_connections': [files('lab/orphan_connections.sh')],
   'save': [files('lab/save.sh')],
   'bad_bus': [files('lab/bad_bus.sh')],
   'bad_nodes_conf': [files('lab/bad_nodes_conf.sh')],
@@ -60,12 +60,12 @@ lab_tests = {
   'path_mtu': [files('lab/path_mtu.sh')],
   'vlan': [files('lab/vlan.sh')],
   'waitaof': [files('lab/waitaof.sh')],
-  'cards': [files('lab/cards.sh')],
+  'nics': [files('lab/nics.sh')],
 }
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',
-  'dead_process', 'floating', 'follower', 'last_word', 'peers', 'save', 'sentinel', 'sync_kill']
+  'dead_process', 'floating', 'follower', 'responder', 'peers', 'save', 'sentinel', 'sync_kill']
 # What one node shows of its port: a virtual machine has one that the node can take.
-lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'cards']
+lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics']
 foreach name, command : lab_tests
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,
     timeout: 600, depends: slotwire, priority: name in lab_long ? 10 : 0)
@@ -121,7 +121,7 @@ foreach story : ['cluster', 'replication']
 endforeach
 test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
-test('lab/worst_line', files('lab/worst_line.sh'), args: link_relay, suite: 'lab', env: tests_env,
+test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
 test('lab/subscribers_cluster', files('lab/subscribers.sh'), args: 'cluster', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)

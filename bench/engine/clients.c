@@ -9,17 +9,17 @@ bool clients_plan(struct clients *c, const struct requests_plan *plan, uint64_t 
     if (!requests_plan(&c->requests, plan))
         return false;
     c->frames_per_turn = (plan->pipeline + c->requests.per_segment - 1) / c->requests.per_segment;
-    clients_go_on(c, requests);
+    clients_continue(c, requests);
     return true;
 }
 
-void clients_go_on(struct clients *c, uint64_t requests)
+void clients_continue(struct clients *c, uint64_t requests)
 {
     unsigned pipeline = c->requests.plan.pipeline;
     c->turns += (requests + pipeline - 1) / pipeline;
 }
 
-bool clients_rest(const struct clients *c)
+bool clients_are_idle(const struct clients *c)
 {
     return c->turns == 0 && c->ready_count + c->out_count == c->options.connections;
 }
@@ -61,7 +61,7 @@ void clients_stop(struct clients *c, bool drop)
         c->turns = 0;
 }
 
-void clients_count_out(struct clients *c)
+void clients_mark_stalled(struct clients *c)
 {
     for (uint32_t i = 0; timings_new(c) && i < c->numbers; i++) {
         struct clients_connection *conn = &c->connections[i];
@@ -76,12 +76,12 @@ void clients_count_out(struct clients *c)
     }
 }
 
-uint32_t clients_out(const struct clients *c)
+uint32_t clients_stalled_count(const struct clients *c)
 {
     return c->out_count;
 }
 
-void clients_leave(struct clients *c)
+void clients_disconnect(struct clients *c)
 {
     c->leaving = true;
 }

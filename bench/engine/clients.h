@@ -45,9 +45,9 @@ struct clients *clients_new(const struct clients_options *options);
  * so many requests the clients rest. False: one request is longer than a segment. */
 bool clients_plan(struct clients *c, const struct requests_plan *plan, uint64_t requests);
 /* So many more of the same. */
-void clients_go_on(struct clients *c, uint64_t requests);
+void clients_continue(struct clients *c, uint64_t requests);
 /* Nothing more is to be sent, and nothing owed. */
-bool clients_rest(const struct clients *c);
+bool clients_are_idle(const struct clients *c);
 
 /* For those who measure latency, in the unit of now, whatever that is. Each turn is timed from its
  * begin, or with arrivals from the moment at which it was due: then turns begin as they are due,
@@ -60,11 +60,11 @@ void clients_clock(struct clients *c, uint64_t now);
 void clients_stop(struct clients *c, bool drop);
 /* Called about once a second: counts out who has waited since the last call, for replies or for its
  * connection, so that it holds nobody up. It comes back if it is answered yet. */
-void clients_count_out(struct clients *c);
-uint32_t clients_out(const struct clients *c);
+void clients_mark_stalled(struct clients *c);
+uint32_t clients_stalled_count(const struct clients *c);
 
 /* All connections are reset, one by each frame; nothing comes in afterwards. */
-void clients_leave(struct clients *c);
+void clients_disconnect(struct clients *c);
 uint64_t clients_answered(const struct clients *c); /* requests so far */
 
 /* Frames that clients_write() would write now. */

@@ -132,13 +132,13 @@ static void arp_write(struct clients *c, struct rte_mbuf *m)
                              .hardware_len = 6,
                              .protocol_len = 4,
                              .op = wire16(2),
-                             .sender = c->arp_asked,
+                             .sender = c->arp_requested,
                              .target = wire32(c->options.node_ip)};
     memcpy(arp->sender_mac, c->options.mac, 6);
     memcpy(arp->target_mac, c->options.node_mac, 6);
     frame_end(m, WIRE_ETH_LEN + sizeof(struct wire_arp), 0);
     m->ol_flags = 0;
-    c->arp_asked = 0;
+    c->arp_requested = 0;
 }
 
 static inline void turn_write(struct clients *c, struct rte_mbuf *m)
@@ -165,7 +165,7 @@ static inline void turn_write(struct clients *c, struct rte_mbuf *m)
 
 uint32_t clients_ready(const struct clients *c)
 {
-    uint32_t others = (c->arp_asked != 0) + c->unopened + c->ack_count;
+    uint32_t others = (c->arp_requested != 0) + c->unopened + c->ack_count;
     if (likely_false(c->leaving))
         return others + c->ready_count;
     uint32_t waiting = c->options.connections - c->ready_count - c->out_count;
@@ -178,7 +178,7 @@ uint32_t clients_ready(const struct clients *c)
 
 void clients_write(struct clients *c, struct rte_mbuf *m)
 {
-    if (likely_false(c->arp_asked != 0))
+    if (likely_false(c->arp_requested != 0))
         arp_write(c, m);
     else if (likely_false(c->unopened > 0))
         syn_write(c, m);
@@ -240,7 +240,7 @@ static bool other_take(struct clients *c, const struct wire_eth *eth, uint32_t l
     const struct wire_arp *arp = (const struct wire_arp *)(eth + 1);
     if (len >= sizeof(*eth) + sizeof(*arp) && eth->type == wire16(WIRE_TYPE_ARP) &&
         arp->op == wire16(1) && wire32(arp->target) - c->options.ip <= c->numbers / CLIENTS_PORTS)
-        c->arp_asked = arp->target;
+        c->arp_requested = arp->target;
     return true;
 }
 
@@ -251,12 +251,13 @@ static inline bool reply_good(const struct clients *c, const struct clients_conn
                               const struct wire_tcp *tcp, uint32_t len)
 {
     const struct requests *r = &c->requests;
-    if (likely_true((conn->client.seq & REPLY_SAMPLE) != 0 || len < sizeof(r->ask.reply) ||
-                    conn->client.owed_bytes != r->plan.pipeline * r->ask.reply_bytes ||
+    if (likely_true((conn->client.seq & REPLY_SAMPLE) != 0 || len < sizeof(r->request.reply) ||
+                    conn->client.owed_bytes != r->plan.pipeline * r->request.reply_bytes ||
                     wire32(tcp->seq) != conn->client.ack))
         return true;
     const char *text = (const char *)tcp + (tcp->offset >> 4) * 4;
-    return r->plan.sets_percent > 0 || memcmp(text, r->ask.reply, sizeof(r->ask.reply)) == 0;
+    return r->plan.sets_percent > 0 ||
+           memcmp(text, r->request.reply, sizeof(r->request.reply)) == 0;
 }
 
 bool clients_take(struct clients *c, const struct rte_mbuf *m)

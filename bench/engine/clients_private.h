@@ -19,7 +19,7 @@ struct clients_connection {
 /* Of a connection, for those who measure latency. */
 struct clients_timing {
     uint64_t begun;    /* its turn */
-    uint32_t seq, ack; /* when clients_count_out() last looked */
+    uint32_t seq, ack; /* when clients_mark_stalled() last looked */
 };
 
 struct clients {
@@ -38,7 +38,7 @@ struct clients {
     struct clients_timing *timings; /* by number; NULL until somebody has */
     bool arrive;                    /* turns are due by themselves */
     struct arrivals due, begun;     /* the same moments: the next one to come, to be begun */
-    uint32_t arp_asked;             /* an address of ours, as on the wire; 0: none */
+    uint32_t arp_requested;         /* an address of ours, as on the wire; 0: none */
     bool leaving;
     /* Clients that wait for their turn: a ring of their numbers. */
     uint32_t ready_first, ready_count;

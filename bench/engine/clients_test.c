@@ -89,7 +89,7 @@ static void begin(uint32_t value_bytes)
 
 static void end(void)
 {
-    clients_leave(t.clients);
+    clients_disconnect(t.clients);
     while (clients_ready(t.clients) > 0) {
         struct rte_mbuf *m = rte_pktmbuf_alloc(t.net.port.queue.pool);
         clients_write(t.clients, m);
@@ -160,7 +160,7 @@ static void all_are_answered(void **state)
     for (unsigned i = 0; i < count_of(pipelines); i++) {
         uint64_t before = clients_answered(t.clients);
         ask(pipelines[i], 100 * pipelines[i]);
-        assert_true(clients_rest(t.clients));
+        assert_true(clients_are_idle(t.clients));
         assert_int_equal(clients_answered(t.clients) - before, 100 * pipelines[i]);
     }
     end();
@@ -171,7 +171,7 @@ static void long_replies_come_whole(void **state)
 {
     begin(1400);
     ask(64, 64 * CONNECTIONS);
-    assert_true(clients_rest(t.clients));
+    assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 64 * CONNECTIONS);
     end();
 }
@@ -182,12 +182,12 @@ static void lost_request_holds_nobody_up(void **state)
     ask(1, CONNECTIONS);
     t.lose_requests = 1;
     ask(1, 5 * CONNECTIONS);
-    assert_false(clients_rest(t.clients));
-    clients_count_out(t.clients);
-    assert_int_equal(clients_out(t.clients), 0);
-    clients_count_out(t.clients);
-    assert_int_equal(clients_out(t.clients), 1);
-    assert_true(clients_rest(t.clients));
+    assert_false(clients_are_idle(t.clients));
+    clients_mark_stalled(t.clients);
+    assert_int_equal(clients_stalled_count(t.clients), 0);
+    clients_mark_stalled(t.clients);
+    assert_int_equal(clients_stalled_count(t.clients), 1);
+    assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 6 * CONNECTIONS - 1);
     end();
 }
@@ -198,14 +198,14 @@ static void late_answer_brings_a_client_back(void **state)
     ask(1, CONNECTIONS);
     t.lose_replies = 1;
     ask(1, CONNECTIONS);
-    clients_count_out(t.clients);
-    clients_count_out(t.clients);
-    assert_int_equal(clients_out(t.clients), 1);
+    clients_mark_stalled(t.clients);
+    clients_mark_stalled(t.clients);
+    assert_int_equal(clients_stalled_count(t.clients), 1);
     t.net.nif->now_us += 5000000; /* the node sends it again */
     tcp_timers(t.tcp, 100);
     exchange();
-    assert_int_equal(clients_out(t.clients), 0);
-    assert_true(clients_rest(t.clients));
+    assert_int_equal(clients_stalled_count(t.clients), 0);
+    assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 2 * CONNECTIONS);
     end();
 }
@@ -223,7 +223,7 @@ static void repeated_reply_is_none_to_the_next_request(void **state)
         rte_pktmbuf_free(m);
     }
     assert_true(clients_take(t.clients, t.first_reply));
-    assert_false(clients_rest(t.clients));
+    assert_false(clients_are_idle(t.clients));
     end();
 }
 
@@ -251,7 +251,7 @@ static void latency_counts_from_when_it_was_due(void **state)
     assert_in_range(histogram_percentile(&latency, 50), 350, 650);
     clients_stop(t.clients, false);
     clients_clock(t.clients, 3000);
-    assert_true(clients_rest(t.clients));
+    assert_true(clients_are_idle(t.clients));
     end();
 }
 

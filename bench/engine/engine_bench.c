@@ -1,5 +1,5 @@
 /* What GET and SET cost the lcores, whatever a client does: the node's own loop over ports that are
- * their own clients (engine_port.h). This is the node around it; engine_pieces.h says what is
+ * their own clients (engine_port.h). This is the node around it; engine_samples.h says what is
  * measured and printed. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "cluster_view.h"
 #include "config.h"
 #include "eal.h"
-#include "engine_pieces.h"
+#include "engine_samples.h"
 #include "flow.h"
 #include "keyhash.h"
 #include "keyspace.h"
@@ -96,7 +96,7 @@ static bool user_limit(const char *rules)
     return taken;
 }
 
-static struct engine_port *port_new(struct engine_seat *s, const struct engine_options *o,
+static struct engine_port *port_new(struct engine_lcore *s, const struct engine_options *o,
                                     const struct flow_steering *steering, struct rte_mempool *pool)
 {
     struct engine_port_options port = {.clients = {.connections = o->connections,
@@ -114,12 +114,12 @@ static struct engine_port *port_new(struct engine_seat *s, const struct engine_o
                                        .lcores = o->lcores,
                                        .pool = pool,
                                        .tls = o->tls != NULL,
-                                       .rest = engine_seat_rest,
+                                       .on_idle = engine_lcore_idle,
                                        .arg = s};
     return engine_port_new(&port);
 }
 
-static struct lcore *node_new(const struct engine_seat *s, struct node *node,
+static struct lcore *node_new(const struct engine_lcore *s, struct node *node,
                               struct keyspace *keyspace, const struct flow_steering *steering)
 {
     struct port_queue *queue = engine_port_queue(s->port);
@@ -169,7 +169,7 @@ static void cluster_begin(struct cluster_shared *shared)
     cluster_view_publish(shared, view);
 }
 
-static int bench_run(struct engine_pieces *p, struct eal *eal)
+static int bench_run(struct engine_samples *p, struct eal *eal)
 {
     const struct engine_options *o = p->options;
     static struct flow_steering steering;
@@ -189,7 +189,7 @@ static int bench_run(struct engine_pieces *p, struct eal *eal)
         return EXIT_FAILURE;
     struct keyspace *keyspace = keyspace_new(object_ops, 1);
     for (unsigned i = 0; keyspace != NULL && i < o->lcores; i++) {
-        struct engine_seat *s = &p->seats[i];
+        struct engine_lcore *s = &p->lcores[i];
         s->port = port_new(s, o, &steering, eal->lcore[i].pool);
         lcores[i] = s->port != NULL ? node_new(s, &node, keyspace, &steering) : NULL;
         if (lcores[i] == NULL)
@@ -212,14 +212,14 @@ static int bench_run(struct engine_pieces *p, struct eal *eal)
     if (o->cluster)
         free(cluster_view_publish(&cluster, NULL));
     for (unsigned i = 0; i < o->lcores; i++)
-        engine_port_free(p->seats[i].port);
+        engine_port_free(p->lcores[i].port);
     return EXIT_SUCCESS;
 }
 
 int main(int argc, char **argv)
 {
     static struct engine_options o;
-    static struct engine_pieces pieces;
+    static struct engine_samples pieces;
     static struct eal eal;
     char err[EAL_ERROR_SIZE], lcores[16];
     if (!engine_options_parse(argc, argv, &o))
@@ -232,7 +232,7 @@ int main(int argc, char **argv)
     config_begin(&o);
     key_hash_seed_set(1);
     qsbr_register();
-    CHECK(engine_pieces_init(&pieces, &o));
+    CHECK(engine_samples_init(&pieces, &o));
     struct eal_options options = eal_options_from(config_get());
     snprintf(lcores, sizeof(lcores), "%u", o.lcores);
     options.lcores = lcores;

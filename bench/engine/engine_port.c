@@ -57,8 +57,8 @@ static void tls_tx(struct engine_port *p, struct rte_mbuf **pkts, uint16_t n)
 static uint16_t engine_port_rx(struct port_queue *q, struct rte_mbuf **pkts, uint16_t n)
 {
     struct engine_port *p = container_from(q, struct engine_port, queue);
-    if (likely_false(clients_rest(p->clients) && !p->leaving))
-        p->options.rest(p->options.arg);
+    if (likely_false(clients_are_idle(p->clients) && !p->leaving))
+        p->options.on_idle(p->options.arg);
     if (p->tls != NULL)
         return tls_rx(p, pkts, n);
     uint64_t start = clock_tsc();
@@ -96,10 +96,10 @@ static bool queue_never_wakes(struct port_queue *q)
     return false;
 }
 
-void engine_port_leave(struct engine_port *p)
+void engine_port_disconnect(struct engine_port *p)
 {
     p->leaving = true;
-    clients_leave(p->clients);
+    clients_disconnect(p->clients);
 }
 
 uint64_t engine_port_cycles(const struct engine_port *p)

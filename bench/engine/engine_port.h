@@ -16,7 +16,7 @@ struct engine_port_options {
     struct rte_mempool *pool;
     bool tls; /* the clients speak it (engine_tls.h) */
     /* The clients rest: gives them the next plan, or has them leave. */
-    void (*rest)(void *arg);
+    void (*on_idle)(void *arg);
     void *arg;
 };
 
@@ -27,7 +27,7 @@ struct engine_port *engine_port_new(const struct engine_port_options *options);
 struct port_queue *engine_port_queue(struct engine_port *p);
 struct clients *engine_port_clients(struct engine_port *p);
 /* The clients have left: nobody is told that they rest any more. */
-void engine_port_leave(struct engine_port *p);
+void engine_port_disconnect(struct engine_port *p);
 /* TSC cycles inside of the port so far, but for calls in which the thread was interrupted. */
 uint64_t engine_port_cycles(const struct engine_port *p);
 void engine_port_free(struct engine_port *p);

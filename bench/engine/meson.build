@@ -2,7 +2,7 @@
 maths = cc.find_library('m')
 clients = static_library('clients', 'arrivals.c', 'clients.c', 'clients_frames.c', 'request_kinds.c', 'requests.c',
   include_directories: '..', dependencies: [common_dep, net_dep, tcp_dep, dpdk_headers])
-engine_sources = files('engine_bench.c', 'engine_options.c', 'engine_pieces.c', 'engine_port.c',
+engine_sources = files('engine_bench.c', 'engine_options.c', 'engine_samples.c', 'engine_port.c',
   'engine_stages.c', 'engine_tls.c')
 engine_deps = [common_dep, net_dep, tcp_dep, lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, maths]
 executable('engine-bench', engine_sources, link_args: lto_link_args, link_with: [clients, histogram],

@@ -32,7 +32,7 @@ struct quickload {
     struct clients *clients;
     struct rte_mbuf *frames[QUICKLOAD_BURST]; /* that wait for the port */
     uint16_t frame_first, frame_count;
-    uint64_t look_tsc;        /* when clients were last counted out */
+    uint64_t stall_check_tsc; /* when clients were last counted out */
     uint64_t busy_tsc, polls; /* of this piece; polls that found replies */
     struct histogram latency;
     unsigned silent; /* looks at which nobody had an answer, one after the other */

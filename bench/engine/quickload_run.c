@@ -72,11 +72,11 @@ static void frames_send(struct quickload *g)
 
 static void look_after(struct quickload *g, uint64_t now)
 {
-    if (now - g->look_tsc < LOOK_S * clock_tsc_hz())
+    if (now - g->stall_check_tsc < LOOK_S * clock_tsc_hz())
         return;
-    g->look_tsc = now;
-    clients_count_out(g->clients);
-    g->silent = clients_out(g->clients) == g->options.connections ? g->silent + 1 : 0;
+    g->stall_check_tsc = now;
+    clients_mark_stalled(g->clients);
+    g->silent = clients_stalled_count(g->clients) == g->options.connections ? g->silent + 1 : 0;
     if (g->silent == GIVE_UP_LOOKS)
         g->failed = !fail("the node does not answer any more");
 }
@@ -102,7 +102,7 @@ static uint64_t tsc_in(double seconds)
 /* Until the clients rest; false: not in that time. */
 static bool rest(struct quickload *g, double seconds)
 {
-    for (uint64_t until = tsc_in(seconds); !clients_rest(g->clients) && !g->failed;) {
+    for (uint64_t until = tsc_in(seconds); !clients_are_idle(g->clients) && !g->failed;) {
         round_once(g);
         if (clock_tsc() > until)
             return false;
@@ -189,7 +189,7 @@ static void piece_print(struct quickload *g, const struct piece *piece)
     for (unsigned i = 0; i < count_of(percents); i++)
         printf(" %.2f", us * (double)histogram_percentile(&g->latency, percents[i]));
     printf(" %.2f %.1f %u\n", (double)g->busy_tsc / (double)clock_tsc_hz() / piece->seconds,
-           g->polls > 0 ? answered / (double)g->polls : 0, clients_out(g->clients));
+           g->polls > 0 ? answered / (double)g->polls : 0, clients_stalled_count(g->clients));
     fflush(stdout);
 }
 
@@ -273,7 +273,7 @@ int quickload_run(void *arg)
     }
     if (g->clients == NULL)
         return 0;
-    clients_leave(g->clients);
+    clients_disconnect(g->clients);
     for (uint64_t until = tsc_in(LEAVE_S); clock_tsc() < until;) /* the port must not go before */
         frames_send(g);
     return 0;

@@ -132,15 +132,15 @@ bool requests_init(struct requests *r, uint32_t keys, uint32_t value_bytes, uint
 
 bool requests_plan(struct requests *r, const struct requests_plan *plan)
 {
-    if (!request_make(&r->ask, plan->kind, r->value_bytes))
+    if (!request_make(&r->request, plan->kind, r->value_bytes))
         return false;
-    uint32_t longest = r->ask.len;
+    uint32_t longest = r->request.len;
     if (plan->sets_percent > 0 && r->set.len > longest)
         longest = r->set.len;
     r->plan = *plan;
     r->next_key = plan->first_key;
     r->per_segment = REQUESTS_SEGMENT_BYTES / longest;
     for (unsigned i = 0; i < r->per_segment; i++)
-        memcpy(r->segment + i * r->ask.len, r->ask.bytes, r->ask.len);
+        memcpy(r->segment + i * r->request.len, r->request.bytes, r->request.len);
     return true;
 }

@@ -56,7 +56,7 @@ struct requests {
     unsigned per_segment; /* requests at most */
     uint64_t random;
     struct zipf zipf;
-    struct request ask, set;
+    struct request request, set;
     uint8_t segment[REQUESTS_SEGMENT_BYTES]; /* per_segment of ask: what most segments begin as */
 };
 
@@ -104,11 +104,11 @@ static inline struct requests_written requests_write(struct requests *r, uint8_t
     struct requests_written w = {0};
     bool mixed = r->plan.sets_percent > 0;
     if (!mixed)
-        memcpy(to, r->segment, count * r->ask.len);
+        memcpy(to, r->segment, count * r->request.len);
     for (unsigned i = 0; i < count; i++) {
-        const struct request *q = &r->ask;
+        const struct request *q = &r->request;
         if (mixed) {
-            q = requests_random(r) * 100 >> 32 < r->plan.sets_percent ? &r->set : &r->ask;
+            q = requests_random(r) * 100 >> 32 < r->plan.sets_percent ? &r->set : &r->request;
             memcpy(to + w.bytes, q->bytes, q->len);
         }
         if (likely_true(q->letters_at > 0)) {

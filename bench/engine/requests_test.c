@@ -65,7 +65,7 @@ static void mixes_have_their_share_of_sets(void **state)
             bool set = to[at + 8] == 'S';
             ok += set;
             values += !set;
-            at += set ? r.set.len : r.ask.len;
+            at += set ? r.set.len : r.request.len;
         }
         assert_int_equal(ok + values, 10);
         assert_int_equal(w.reply_bytes, ok * 5 + values * 39);

@@ -110,8 +110,8 @@ static void look_link(const struct doctor_files *files, struct doctor_device *d)
     long carrier = doctor_read_number(files, -1, "/sys/class/net/%s/carrier", d->interface);
     long speed = doctor_read_number(files, 0, "/sys/class/net/%s/speed", d->interface);
     d->speed_mb = carrier == 0 ? -1 : speed > 0 ? (int)speed : 0;
-    if (files->ask_link != NULL)
-        files->ask_link(d->interface, &d->link);
+    if (files->query_link != NULL)
+        files->query_link(d->interface, &d->link);
 }
 
 /* "8.0 GT/s PCIe" */
@@ -125,10 +125,10 @@ static int read_speed(const struct doctor_files *files, const char *folder, cons
 static void look_pcie(const struct doctor_files *files, struct doctor_device *d)
 {
     d->pcie = (struct doctor_pcie){
-        .lanes = (int)doctor_read_number(files, 0, "%s/current_link_width", d->folder),
-        .lanes_max = (int)doctor_read_number(files, 0, "%s/max_link_width", d->folder),
-        .speed = read_speed(files, d->folder, "current_link_speed"),
-        .speed_max = read_speed(files, d->folder, "max_link_speed")};
+        .lanes = (int)doctor_read_number(files, 0, "%s/current_link_width", d->dir),
+        .lanes_max = (int)doctor_read_number(files, 0, "%s/max_link_width", d->dir),
+        .speed = read_speed(files, d->dir, "current_link_speed"),
+        .speed_max = read_speed(files, d->dir, "max_link_speed")};
 }
 
 static bool is_network(const struct doctor_files *files, const char *address)
@@ -141,12 +141,12 @@ static bool is_network(const struct doctor_files *files, const char *address)
 static void look_group(const struct doctor_files *files, struct doctor_device *d)
 {
     struct doctor_names mates;
-    char text[64], folder[sizeof(d->folder)], interface[16];
-    if (!doctor_exists(files, "%s/iommu_group", d->folder))
+    char text[64], folder[sizeof(d->dir)], interface[16];
+    if (!doctor_exists(files, "%s/iommu_group", d->dir))
         return;
-    doctor_read(files, text, sizeof(text), "%s/iommu_group/name", d->folder);
+    doctor_read(files, text, sizeof(text), "%s/iommu_group/name", d->dir);
     d->iommu_group = strncmp(text, "vfio-noiommu", 12) != 0;
-    doctor_list(files, &mates, "%s/iommu_group/devices", d->folder);
+    doctor_list(files, &mates, "%s/iommu_group/devices", d->dir);
     for (int i = 0; i < mates.count && d->group_mate[0] == '\0'; i++) {
         const char *mate = mates.name[i];
         doctor_read_link(files, text, sizeof(text), PCI "/%s/driver", mate);
@@ -165,11 +165,11 @@ static void look_group(const struct doctor_files *files, struct doctor_device *d
 static void look_pci(const struct doctor_files *files, const struct doctor_program *program,
                      struct doctor_device *d)
 {
-    d->vendor = (uint16_t)doctor_read_number(files, 0, "%s/vendor", d->folder);
-    d->model = (uint16_t)doctor_read_number(files, 0, "%s/device", d->folder);
-    d->functions_max = (int)doctor_read_number(files, 0, "%s/sriov_totalvfs", d->folder);
+    d->vendor = (uint16_t)doctor_read_number(files, 0, "%s/vendor", d->dir);
+    d->model = (uint16_t)doctor_read_number(files, 0, "%s/device", d->dir);
+    d->functions_max = (int)doctor_read_number(files, 0, "%s/sriov_totalvfs", d->dir);
     char config[65] = "";
-    d->pin = doctor_read(files, config, sizeof(config), "%s/config", d->folder) &&
+    d->pin = doctor_read(files, config, sizeof(config), "%s/config", d->dir) &&
              config[INTERRUPT_PIN] != 0;
     doctor_driver_find(program, d->vendor, d->model, &d->driver);
     look_firmware(files, d);
@@ -198,7 +198,7 @@ static void list_cards(const struct doctor_files *files, struct doctor_names *ca
 static void look_others(const struct doctor_files *files, struct doctor_device *d)
 {
     struct doctor_names cards;
-    char interface[16], folder[sizeof(d->folder)];
+    char interface[16], folder[sizeof(d->dir)];
     size_t len = 0;
     list_cards(files, &cards);
     for (int i = 0; i < cards.count; i++) {
@@ -216,42 +216,42 @@ static void look_others(const struct doctor_files *files, struct doctor_device *
     d->others[len] = '\0';
 }
 
-void doctor_device_look(const struct doctor_files *files, const struct doctor_program *program,
-                        const char *address, struct doctor_device *d)
+void doctor_device_probe(const struct doctor_files *files, const struct doctor_program *program,
+                         const char *address, struct doctor_device *d)
 {
     memset(d, 0, sizeof(*d));
     d->numa_node = -1;
     snprintf(d->address, sizeof(d->address), "%s", address);
     d->vmbus = doctor_exists(files, VMBUS "/%s", address);
-    snprintf(d->folder, sizeof(d->folder), "%s/%s", d->vmbus ? VMBUS : PCI, d->address);
-    d->present = doctor_exists(files, "%s", d->folder);
+    snprintf(d->dir, sizeof(d->dir), "%s/%s", d->vmbus ? VMBUS : PCI, d->address);
+    d->present = doctor_exists(files, "%s", d->dir);
     d->network = d->vmbus || is_network(files, d->address);
     if (!d->network)
         look_others(files, d);
     if (!d->present)
         return;
-    doctor_read_link(files, d->kernel_driver, sizeof(d->kernel_driver), "%s/driver", d->folder);
-    d->numa_node = (int)doctor_read_number(files, -1, "%s/numa_node", d->folder);
+    doctor_read_link(files, d->kernel_driver, sizeof(d->kernel_driver), "%s/driver", d->dir);
+    d->numa_node = (int)doctor_read_number(files, -1, "%s/numa_node", d->dir);
     if (d->vmbus)
         doctor_driver_named(program, "net_netvsc", &d->driver);
     else
         look_pci(files, program, d);
-    read_interface(files, d->folder, d->interface);
+    read_interface(files, d->dir, d->interface);
     look_link(files, d);
 }
 
-void doctor_devices_look(const struct doctor_files *files, const struct doctor_program *program,
-                         struct doctor_devices *devices)
+void doctor_devices_probe(const struct doctor_files *files, const struct doctor_program *program,
+                          struct doctor_devices *devices)
 {
     struct doctor_names cards;
     list_cards(files, &cards);
     devices->count = cards.count;
     for (int i = 0; i < cards.count; i++)
-        doctor_device_look(files, program, cards.name[i], &devices->device[i]);
+        doctor_device_probe(files, program, cards.name[i], &devices->device[i]);
 }
 
-void doctor_interface_look(const struct doctor_files *files, const struct doctor_devices *devices,
-                           const char *interface, struct doctor_device *d)
+void doctor_interface_probe(const struct doctor_files *files, const struct doctor_devices *devices,
+                            const char *interface, struct doctor_device *d)
 {
     for (int i = 0; i < devices->count; i++) {
         *d = devices->device[i];

@@ -20,7 +20,7 @@ struct doctor_firmware {
 
 struct doctor_device {
     char address[DOCTOR_NAME_SIZE]; /* "0000:3b:00.0"; on VMBus a UUID; "": an interface alone */
-    char folder[DOCTOR_NAME_SIZE + 32];
+    char dir[DOCTOR_NAME_SIZE + 32];
     bool present;
     bool network;     /* by its class */
     char others[160]; /* when it is not: the network cards that there are; "": none */
@@ -50,11 +50,11 @@ struct doctor_devices {
 };
 
 /* By its address on PCI or VMBus. */
-void doctor_device_look(const struct doctor_files *files, const struct doctor_program *program,
-                        const char *address, struct doctor_device *device);
+void doctor_device_probe(const struct doctor_files *files, const struct doctor_program *program,
+                         const char *address, struct doctor_device *device);
 /* All network devices; of more than there is room for, the first. */
-void doctor_devices_look(const struct doctor_files *files, const struct doctor_program *program,
-                         struct doctor_devices *devices);
+void doctor_devices_probe(const struct doctor_files *files, const struct doctor_program *program,
+                          struct doctor_devices *devices);
 /* The one that the kernel calls so, which may be an interface without a device. */
-void doctor_interface_look(const struct doctor_files *files, const struct doctor_devices *devices,
-                           const char *interface, struct doctor_device *device);
+void doctor_interface_probe(const struct doctor_files *files, const struct doctor_devices *devices,
+                            const char *interface, struct doctor_device *device);

@@ -76,7 +76,7 @@ static unsigned ask_speed_max(int fd, struct ifreq *request)
     return best;
 }
 
-void doctor_ask_link(const char *interface, struct doctor_link *out)
+void doctor_query_link(const char *interface, struct doctor_link *out)
 {
     struct ifreq request = {0};
     struct ethtool_ringparam rings = {.cmd = ETHTOOL_GRINGPARAM};

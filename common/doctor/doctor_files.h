@@ -12,8 +12,8 @@ struct doctor_link {
 };
 
 struct doctor_files {
-    const char *root;                                                 /* "": this machine */
-    void (*ask_link)(const char *interface, struct doctor_link *out); /* NULL: nobody to ask */
+    const char *root;                                                   /* "": this machine */
+    void (*query_link)(const char *interface, struct doctor_link *out); /* NULL: nobody to ask */
 };
 
 #define DOCTOR_PATH_SIZE 512
@@ -43,5 +43,5 @@ void doctor_read_link(const struct doctor_files *files, char *name, size_t size,
  * left out. */
 void doctor_list(const struct doctor_files *files, struct doctor_names *names, const char *path,
                  ...) DOCTOR_PATH(3, 4);
-/* doctor_files.ask_link for this machine. */
-void doctor_ask_link(const char *interface, struct doctor_link *out);
+/* doctor_files.query_link for this machine. */
+void doctor_query_link(const char *interface, struct doctor_link *out);

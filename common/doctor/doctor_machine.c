@@ -132,7 +132,7 @@ static size_t look_page_size(const struct doctor_files *files)
     return best_kb << 10;
 }
 
-void doctor_nodes_look(const struct doctor_files *files, struct doctor_machine *m)
+void doctor_nodes_probe(const struct doctor_files *files, struct doctor_machine *m)
 {
     char folder[96];
     memset(m, 0, sizeof(*m));
@@ -179,9 +179,9 @@ static void look_process(const struct doctor_files *files, struct doctor_machine
     m->lock_limited = limit != NULL && sscanf(limit + 17, "%zu", &m->lock_bytes) == 1;
 }
 
-void doctor_machine_look(const struct doctor_files *files, struct doctor_machine *machine)
+void doctor_machine_probe(const struct doctor_files *files, struct doctor_machine *machine)
 {
-    doctor_nodes_look(files, machine);
+    doctor_nodes_probe(files, machine);
     look_kernel(files, machine);
     look_mounts(files, machine);
     read_cpus(files, &machine->isolated, "/sys/devices/system/cpu/isolated");

@@ -40,6 +40,6 @@ struct doctor_machine {
 };
 
 /* Its NUMA nodes and hugepages alone. */
-void doctor_nodes_look(const struct doctor_files *files, struct doctor_machine *machine);
+void doctor_nodes_probe(const struct doctor_files *files, struct doctor_machine *machine);
 /* And all the rest. */
-void doctor_machine_look(const struct doctor_files *files, struct doctor_machine *machine);
+void doctor_machine_probe(const struct doctor_files *files, struct doctor_machine *machine);

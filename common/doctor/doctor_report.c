@@ -16,15 +16,15 @@ static void device_print(const struct doctor_device *d, FILE *out)
         fprintf(out, ", NUMA node %d", d->numa_node);
 }
 
-void doctor_report_cards(const struct doctor_devices *devices, const struct doctor_machine *machine,
-                         FILE *out)
+void doctor_report_nics(const struct doctor_devices *devices, const struct doctor_machine *machine,
+                        FILE *out)
 {
     char why[2048];
     for (int i = 0; i < devices->count; i++) {
         const struct doctor_device *d = &devices->device[i];
         struct doctor_findings findings = {0};
-        doctor_judge_device(d, machine, &findings);
-        doctor_say_stops(&findings, why, sizeof(why));
+        doctor_check_device(d, machine, &findings);
+        doctor_format_fatal(&findings, why, sizeof(why));
         device_print(d, out);
         fprintf(out, "\n      %s\n",
                 d->routed        ? "the machine's own: its default route leads there"
@@ -57,12 +57,12 @@ static void topics_print(const struct doctor_findings *findings, bool seen, FILE
 
 static const char *mark_of(const struct doctor_finding *f)
 {
-    return f->stops ? "STOP" : f->of_user ? "user" : "slow";
+    return f->fatal ? "STOP" : f->of_user ? "user" : "slow";
 }
 
 static const char *conclusion(const struct doctor_findings *findings)
 {
-    if (doctor_stops(findings))
+    if (doctor_has_fatal(findings))
         return "With what is marked STOP the node does not start.";
     for (int i = 0; i < findings->count; i++)
         if (findings->all[i].of_user)
@@ -92,12 +92,12 @@ void doctor_report(const struct doctor_findings *findings, const struct doctor_d
         fprintf(out, "%s\n", conclusion(findings));
 }
 
-void doctor_say_stops(const struct doctor_findings *findings, char *text, size_t size)
+void doctor_format_fatal(const struct doctor_findings *findings, char *text, size_t size)
 {
     size_t len = 0;
     for (int i = 0; i < findings->count; i++) {
         const struct doctor_finding *f = &findings->all[i];
-        if (!f->stops)
+        if (!f->fatal)
             continue;
         size_t more = (size_t)snprintf(text + len, size - len, "%s%s: %s",
                                        len == 0 ? "" : "; then ", f->what, f->remedy);

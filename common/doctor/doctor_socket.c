@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
-#include "doctor_judge.h"
+#include "doctor_check.h"
 
 /* The kernel looks whose socket it is before it finds that datagrams are not its kind. */
 static int error_of_datagram(const char *path)
@@ -50,35 +50,35 @@ static enum doctor_socket_state look_to_make(const char *path)
     struct stat folder, file;
     folder_of(path, in, sizeof(in));
     if (stat(in, &folder) != 0)
-        return errno == EACCES ? DOCTOR_SOCKET_FOLDER_CLOSED : DOCTOR_SOCKET_NO_FOLDER;
+        return errno == EACCES ? DOCTOR_SOCKET_DIR_DENIED : DOCTOR_SOCKET_NO_DIR;
     if (!S_ISDIR(folder.st_mode))
-        return DOCTOR_SOCKET_NO_FOLDER;
+        return DOCTOR_SOCKET_NO_DIR;
     if (access(in, W_OK | X_OK) != 0)
-        return DOCTOR_SOCKET_FOLDER_CLOSED;
+        return DOCTOR_SOCKET_DIR_DENIED;
     if (lstat(path, &file) != 0)
-        return DOCTOR_SOCKET_FINE;
+        return DOCTOR_SOCKET_OK;
     if (!S_ISSOCK(file.st_mode))
-        return DOCTOR_SOCKET_IS_NONE;
+        return DOCTOR_SOCKET_NOT_A_SOCKET;
     if (error_of_datagram(path) == EACCES)
         return DOCTOR_SOCKET_FOREIGN;
     if (doctor_socket_used(path))
         return DOCTOR_SOCKET_USED;
-    return can_remove(&folder, &file) ? DOCTOR_SOCKET_FINE : DOCTOR_SOCKET_STUCK;
+    return can_remove(&folder, &file) ? DOCTOR_SOCKET_OK : DOCTOR_SOCKET_STUCK;
 }
 
 static enum doctor_socket_state look_to_connect(const char *path)
 {
     struct stat file;
     if (stat(path, &file) != 0)
-        return errno == EACCES ? DOCTOR_SOCKET_CLOSED : DOCTOR_SOCKET_MISSING;
+        return errno == EACCES ? DOCTOR_SOCKET_DENIED : DOCTOR_SOCKET_MISSING;
     if (!S_ISSOCK(file.st_mode))
-        return DOCTOR_SOCKET_IS_NONE;
+        return DOCTOR_SOCKET_NOT_A_SOCKET;
     if (access(path, W_OK) != 0)
-        return DOCTOR_SOCKET_CLOSED;
-    return doctor_socket_used(path) ? DOCTOR_SOCKET_FINE : DOCTOR_SOCKET_DEAD;
+        return DOCTOR_SOCKET_DENIED;
+    return doctor_socket_used(path) ? DOCTOR_SOCKET_OK : DOCTOR_SOCKET_DEAD;
 }
 
-void doctor_socket_look(const struct doctor_files *files, struct doctor_socket *s)
+void doctor_socket_probe(const struct doctor_files *files, struct doctor_socket *s)
 {
     char path[WHOLE_PATH_SIZE];
     snprintf(path, sizeof(path), "%s%s", files->root, s->path);
@@ -91,12 +91,11 @@ static const struct {
     enum { NOTHING, FOLDER, PATH, PEER } of;
     const char *behind;
 } faults[] = {
-    [DOCTOR_SOCKET_NO_FOLDER] = {"the folder of this socket does not exist", "mkdir -p ", FOLDER,
-                                 ""},
-    [DOCTOR_SOCKET_FOLDER_CLOSED] =
+    [DOCTOR_SOCKET_NO_DIR] = {"the folder of this socket does not exist", "mkdir -p ", FOLDER, ""},
+    [DOCTOR_SOCKET_DIR_DENIED] =
         {"this user has no permission to make a socket in this folder",
          "choose a path in a folder of the node's user, or run the node as root", NOTHING, ""},
-    [DOCTOR_SOCKET_IS_NONE] = {"exists and is no socket", "choose another path", NOTHING, ""},
+    [DOCTOR_SOCKET_NOT_A_SOCKET] = {"exists and is no socket", "choose another path", NOTHING, ""},
     [DOCTOR_SOCKET_USED] = {"another process listens on this socket",
                             "choose another path, or end who has it: ss -xlp | grep ", PATH, ""},
     [DOCTOR_SOCKET_FOREIGN] = {"this socket belongs to another user",
@@ -105,27 +104,27 @@ static const struct {
                              "rm ", PATH, ""},
     [DOCTOR_SOCKET_MISSING] = {"there is no such socket", "start its ", PEER,
                                " side first, or add ,server to make it here"},
-    [DOCTOR_SOCKET_CLOSED] = {"this user has no permission to reach this socket",
+    [DOCTOR_SOCKET_DENIED] = {"this user has no permission to reach this socket",
                               "run the node as root, or as the user that has ", PATH, ""},
     [DOCTOR_SOCKET_DEAD] = {"nobody listens on this socket", "start its ", PEER, " side first"},
 };
 
 static bool is_of_user(enum doctor_socket_state state)
 {
-    return state == DOCTOR_SOCKET_FOLDER_CLOSED || state == DOCTOR_SOCKET_FOREIGN ||
-           state == DOCTOR_SOCKET_STUCK || state == DOCTOR_SOCKET_CLOSED;
+    return state == DOCTOR_SOCKET_DIR_DENIED || state == DOCTOR_SOCKET_FOREIGN ||
+           state == DOCTOR_SOCKET_STUCK || state == DOCTOR_SOCKET_DENIED;
 }
 
-void doctor_judge_socket(const struct doctor_socket *s, struct doctor_findings *findings)
+void doctor_check_socket(const struct doctor_socket *s, struct doctor_findings *findings)
 {
     char folder[DOCTOR_PATH_SIZE];
     folder_of(s->path, folder, sizeof(folder));
     const char *const words[] = {
         [NOTHING] = "", [FOLDER] = folder, [PATH] = s->path, [PEER] = s->peer};
-    doctor_saw(findings, DOCTOR_SOCKET);
-    if (s->state == DOCTOR_SOCKET_FINE)
+    doctor_mark_checked(findings, DOCTOR_SOCKET);
+    if (s->state == DOCTOR_SOCKET_OK)
         return;
-    struct doctor_finding *found = doctor_found(findings, DOCTOR_SOCKET, true);
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_SOCKET, true);
     found->of_user = is_of_user(s->state);
     snprintf(found->what, sizeof(found->what), "%s", faults[s->state].what);
     snprintf(found->remedy, sizeof(found->remedy), "%s%s%s", faults[s->state].before,

@@ -7,15 +7,15 @@
 struct doctor_findings;
 
 enum doctor_socket_state {
-    DOCTOR_SOCKET_FINE,
-    DOCTOR_SOCKET_NO_FOLDER,
-    DOCTOR_SOCKET_FOLDER_CLOSED, /* this user can make nothing in it */
-    DOCTOR_SOCKET_IS_NONE,       /* but another kind of file */
-    DOCTOR_SOCKET_USED,          /* by a process */
-    DOCTOR_SOCKET_FOREIGN,       /* another user's: whether it is used, this one cannot see */
-    DOCTOR_SOCKET_STUCK,         /* left by a dead one, and not this user's to remove */
+    DOCTOR_SOCKET_OK,
+    DOCTOR_SOCKET_NO_DIR,
+    DOCTOR_SOCKET_DIR_DENIED,   /* this user can make nothing in it */
+    DOCTOR_SOCKET_NOT_A_SOCKET, /* but another kind of file */
+    DOCTOR_SOCKET_USED,         /* by a process */
+    DOCTOR_SOCKET_FOREIGN,      /* another user's: whether it is used, this one cannot see */
+    DOCTOR_SOCKET_STUCK,        /* left by a dead one, and not this user's to remove */
     DOCTOR_SOCKET_MISSING,
-    DOCTOR_SOCKET_CLOSED, /* to this user */
+    DOCTOR_SOCKET_DENIED, /* to this user */
     DOCTOR_SOCKET_DEAD,   /* nobody listens there */
 };
 
@@ -28,8 +28,8 @@ struct doctor_socket {
 
 /* Sets its state, for the user that looks. Changes nothing, and does not connect: who listens there
  * may serve one only. */
-void doctor_socket_look(const struct doctor_files *files, struct doctor_socket *socket);
+void doctor_socket_probe(const struct doctor_files *files, struct doctor_socket *socket);
 /* Whether a process has the socket of that path. False also where this user may not ask. */
 bool doctor_socket_used(const char *path);
 /* Pure. */
-void doctor_judge_socket(const struct doctor_socket *socket, struct doctor_findings *findings);
+void doctor_check_socket(const struct doctor_socket *socket, struct doctor_findings *findings);

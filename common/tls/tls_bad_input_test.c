@@ -153,7 +153,7 @@ static void helpers_hold(void)
     atomic_store(&helpers_held, count_of(holds));
     for (size_t i = 0; i < count_of(holds); i++) {
         holds[i].run = hold_run;
-        tls_help(&holds[i]);
+        tls_helper_post(&holds[i]);
     }
 }
 
@@ -195,7 +195,7 @@ static void test_the_nodes_own_links_pass_clients(void **state)
         helpers_hold();
         test_tls_begin(&t, 1, server, server ? servers : clients, server ? clients : servers);
         if (server)
-            tls_hurry(t.stream);
+            tls_prioritize(t.stream);
         assert_true(test_tls_until(&t, &t.peer_ready));
         helpers_release();
         test_tls_end(&t);
@@ -224,7 +224,7 @@ static void test_clients_must_be_known(void **state)
     test_tls_begin(&t, 9, true, test_server_context(must, 0),
                    test_client_context(&test_certificates.client, 0));
     assert_true(test_tls_until(&t, &t.peer_ready));
-    test_tls_peer_says(&t, "PING\r\n", 6);
+    test_tls_peer_send(&t, "PING\r\n", 6);
     assert_true(test_tls_until_bytes(&t, &t.got.len, 6));
     test_tls_end(&t);
     test_certificate_free(&expired);
@@ -286,7 +286,7 @@ static void test_a_truncated_record_is_none(void **state)
         struct test_tls t;
         uint64_t before = metric_sum(METRIC_tls_records_refused);
         test_tls_begin_open(&t, 1, 0);
-        test_tls_peer_says(&t, "FLUSHALL\r\n", 10);
+        test_tls_peer_send(&t, "FLUSHALL\r\n", 10);
         assert_true(BIO_read_ex(t.peer_out, record, sizeof(record), &len) && len > 30);
         test_stream_push(t.below, record, keep);
         test_stream_eof(t.below);
@@ -303,13 +303,13 @@ static void test_key_updates_are_bounded(void **state)
     test_tls_begin_open(&t, 1, TLS1_3_VERSION);
     for (int i = 0; i < 200; i++) {
         assert_int_equal(SSL_key_update(t.peer, SSL_KEY_UPDATE_REQUESTED), 1);
-        test_tls_peer_says(&t, "PING\r\n", 6);
+        test_tls_peer_send(&t, "PING\r\n", 6);
         assert_true(test_tls_until_bytes(&t, &t.got.len, 6 * (size_t)(i + 2)));
     }
-    test_tls_say(&t, "+PONG\r\n", 7);
+    test_tls_send(&t, "+PONG\r\n", 7);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
     assert_false(t.ended);
-    for (int i = 0; i < TLS_QUIET_MAX + 1; i++) {
+    for (int i = 0; i < TLS_EMPTY_RECORDS_MAX + 1; i++) {
         assert_int_equal(SSL_key_update(t.peer, SSL_KEY_UPDATE_NOT_REQUESTED), 1);
         assert_int_equal(SSL_do_handshake(t.peer), 1);
     }
@@ -335,19 +335,20 @@ static void test_a_subscriber_may_send_only_key_updates(void **state)
         assert_int_equal(SSL_CTX_set_ciphersuites(ours, suites[suite]), 1);
         test_tls_begin(&t, 1, true, ours, test_client_context(NULL, TLS1_3_VERSION));
         t.tls->key_records = 1; /* each message asks for new keys */
-        for (size_t i = 1; i <= 3 * TLS_QUIET_MAX; i++) {
+        for (size_t i = 1; i <= 3 * TLS_EMPTY_RECORDS_MAX; i++) {
             assert_false(t.ended);
-            test_tls_say(&t, "m", 1);
+            test_tls_send(&t, "m", 1);
             assert_true(test_tls_until_bytes(&t, &t.peer_got.len, i));
             peer_updates_keys(&t);
         }
-        for (int i = 0; i < 3 * TLS_QUIET_MAX; i++) { /* an idle one that renews keys by a timer */
+        for (int i = 0; i < 3 * TLS_EMPTY_RECORDS_MAX;
+             i++) { /* an idle one that renews keys by a timer */
             t.now_us += 2000000;
             peer_updates_keys(&t);
             assert_false(t.ended);
         }
         assert_int_equal(metric_sum(METRIC_tls_records_refused), before);
-        for (int i = 0; i < TLS_QUIET_MAX; i++)
+        for (int i = 0; i < TLS_EMPTY_RECORDS_MAX; i++)
             peer_updates_keys(&t);
         expect_end(&t, METRIC_tls_records_refused, before);
     }
@@ -366,9 +367,9 @@ static void test_answers_that_are_taken_do_not_count(void **state)
     struct stream_ops ops = *t.below->stream.ops;
     ops.kick = kick_takes_all;
     t.below->stream.ops = &ops;
-    for (int i = 0; i < 2 * TLS_QUIET_MAX; i++) {
+    for (int i = 0; i < 2 * TLS_EMPTY_RECORDS_MAX; i++) {
         assert_int_equal(SSL_key_update(t.peer, SSL_KEY_UPDATE_REQUESTED), 1);
-        test_tls_peer_says(&t, "PING\r\n", 6);
+        test_tls_peer_send(&t, "PING\r\n", 6);
         assert_true(test_tls_until_bytes(&t, &t.got.len, 6 * (size_t)(i + 2)));
     }
     assert_false(t.ended);
@@ -402,7 +403,7 @@ static void test_small_records_may_be_asked_for(void **state)
             SSL_CTX_set_tlsext_max_fragment_length(peers, TLSEXT_max_fragment_length_512), 1);
         test_tls_begin(&t, 1, true, ours, peers);
         assert_true(test_tls_until(&t, &t.peer_ready));
-        test_tls_say(&t, value, sizeof(value));
+        test_tls_send(&t, value, sizeof(value));
         assert_true(test_tls_until_bytes(&t, &t.peer_got.len, sizeof(value)));
         assert_false(t.ended || t.peer_failed);
         test_tls_end(&t);
@@ -419,11 +420,11 @@ static void test_tickets_may_come_in_pieces(void **state)
         test_tls_begin(&t, seed, false,
                        test_client_context(&test_certificates.client, TLS1_3_VERSION),
                        test_server_context(SSL_VERIFY_PEER, TLS1_3_VERSION));
-        t.piece_max = 100;
+        t.chunk_max = 100;
         assert_int_equal(SSL_set_max_send_fragment(t.peer, 512), 1);
         assert_true(test_tls_until(&t, &t.connected));
         for (; said < 6 * 100 && !t.ended; said += 6) {
-            test_tls_say(&t, "PING\r\n", 6);
+            test_tls_send(&t, "PING\r\n", 6);
             test_tls_step(&t);
         }
         assert_true(test_tls_until_bytes(&t, &t.peer_got.len, said));
@@ -444,7 +445,7 @@ static void test_errors_of_others_change_nothing(void **state)
     ERR_raise(ERR_LIB_USER, ERR_R_INTERNAL_ERROR);
     test_stream_push(t.below, bytes, len);
     assert_true(test_tls_until(&t, &t.eof));
-    test_tls_say(&t, "+PONG\r\n", 7);
+    test_tls_send(&t, "+PONG\r\n", 7);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
     test_tls_end(&t);
 }
@@ -464,12 +465,12 @@ static void test_damage_never_passes(void **state)
                                     : test_client_context(NULL, version),
                        seed % 4 < 2 ? test_client_context(NULL, version)
                                     : test_server_context(SSL_VERIFY_NONE, version));
-        t.piece_max = 1 + seed * 7;
+        t.chunk_max = 1 + seed * 7;
         t.damage = seed % 3 == 0 ? 4 : 40;
         for (int i = 0; i < 200 && !t.ended; i++) {
             test_tls_step(&t);
             if (t.peer_ready && !t.peer_failed && i % 20 == 0 && t.got.len == 0)
-                test_tls_peer_says(&t, said, sizeof(said) / 20 * (size_t)(1 + i / 20));
+                test_tls_peer_send(&t, said, sizeof(said) / 20 * (size_t)(1 + i / 20));
             while (atomic_load(&t.tls->helped) > 0)
                 usleep(20);
         }

@@ -235,7 +235,7 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
         snprintf(err, CONFIG_ERROR_SIZE, "%s", lack);
         return false;
     }
-    X509_STORE *authorities = tls_authorities_load(config, err);
+    X509_STORE *authorities = tls_ca_load(config, err);
     bool done = authorities != NULL && contexts_fill(config, authorities, made, err);
     X509_STORE_free(authorities);
     if (!done)

@@ -145,7 +145,7 @@ static void expired_crls_warn(X509_STORE *store)
     }
 }
 
-X509_STORE *tls_authorities_load(const struct config *config, char err[CONFIG_ERROR_SIZE])
+X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
     const char *file = config->tls_ca_cert_file, *folder = config->tls_ca_cert_dir;
     if (file[0] && !file_is_there("tls-ca-cert-file", file, false, err))

@@ -18,5 +18,5 @@ bool tls_identity_load(SSL_CTX *ctx, const struct tls_identity *identity,
 /* In the log, when the certificate is not valid today. */
 void tls_identity_warn(const SSL_CTX *ctx, const char *directive);
 /* The caller's, for any number of contexts; NULL: err. */
-X509_STORE *tls_authorities_load(const struct config *config, char err[CONFIG_ERROR_SIZE]);
+X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE]);
 bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SIZE]);

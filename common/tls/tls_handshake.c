@@ -203,7 +203,7 @@ static void step_begin(struct tls_stream *s)
     s->mail_out = true;
     s->mail.run = step_run;
     atomic_fetch_add_explicit(&s->tls->helped, 1, memory_order_relaxed);
-    (s->hurries ? tls_help_first : tls_help)(&s->mail);
+    (s->prioritized ? tls_helper_post_priority : tls_helper_post)(&s->mail);
 }
 
 /* The oldest that its peer has not finished makes room. */
@@ -218,7 +218,7 @@ static void answered(struct tls_stream *s)
         tls_leave(oldest);
     }
     if (s->state == TLS_ANSWERED)
-        tls_handshake_go_on(s);
+        tls_handshake_continue(s);
 }
 
 static void step_back(struct mail *mail, void *receiver)
@@ -311,7 +311,7 @@ static bool records_measure(struct tls_stream *s)
     return true;
 }
 
-void tls_handshake_go_on(struct tls_stream *s)
+void tls_handshake_continue(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
     struct slice piece;

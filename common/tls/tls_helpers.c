@@ -14,7 +14,7 @@ struct helper {
     _Atomic(uint32_t) state;  /* release by who began it, acquire by who posts */
 };
 
-static struct helper helpers[TLS_HELPERS_MAX + 1]; /* the last: tls_help_first() */
+static struct helper helpers[TLS_HELPERS_MAX + 1]; /* the last: tls_helper_post_priority() */
 
 static void *helper_main(void *arg)
 {
@@ -77,7 +77,7 @@ static void helper_post(struct helper *h, struct mail *mail)
     mail_post(&h->box, mail);
 }
 
-void tls_help(struct mail *mail)
+void tls_helper_post(struct mail *mail)
 {
     struct helper *best = NULL;
     uint32_t least = UINT32_MAX;
@@ -100,11 +100,11 @@ void tls_help(struct mail *mail)
     helper_post(best, mail);
 }
 
-void tls_help_first(struct mail *mail)
+void tls_helper_post_priority(struct mail *mail)
 {
     struct helper *h = &helpers[TLS_HELPERS_MAX];
     if (atomic_load_explicit(&h->state, memory_order_acquire) == HELPER_RUNS || helper_begin(h))
         helper_post(h, mail);
     else
-        tls_help(mail);
+        tls_helper_post(mail);
 }

@@ -7,6 +7,6 @@
 
 /* Runs mail->run(mail, NULL) on the helper with the least to do; any thread. If there is no thread
  * to be had, here. */
-void tls_help(struct mail *mail);
+void tls_helper_post(struct mail *mail);
 /* The same, but not behind thousands of clients: on a thread of its own. */
-void tls_help_first(struct mail *mail);
+void tls_helper_post_priority(struct mail *mail);

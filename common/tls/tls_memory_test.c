@@ -88,18 +88,18 @@ static bool converse(struct test_tls *t, int version, bool openssl_fails)
     ops.readable = readable_in_node;
     t->below->stream.user_ops = &ops;
     t->holds = true;
-    t->piece_max = REPLY_BYTES;
+    t->chunk_max = REPLY_BYTES;
     bool done = run_until(t, NULL, 0);
     if (done) {
         openssl_too = openssl_fails;
         t->tls->key_records = 4;
         if (version == TLS1_3_VERSION)
             assert_int_equal(SSL_key_update(t->peer, SSL_KEY_UPDATE_REQUESTED), 1);
-        test_tls_peer_says(t, "PING\r\n", 6);
+        test_tls_peer_send(t, "PING\r\n", 6);
         done = run_until(t, &t->got.len, 6);
     }
     if (done) {
-        test_tls_say(t, reply, sizeof(reply));
+        test_tls_send(t, reply, sizeof(reply));
         done = run_until(t, &t->peer_got.len, sizeof(reply));
         assert_true(t->peer_got.len == 0 || memcmp(t->peer_got.data, reply, t->peer_got.len) == 0);
     }

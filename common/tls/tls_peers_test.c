@@ -47,12 +47,12 @@ static void reload(void)
 static int set_up(void **state)
 {
     test_folder_make(&folder);
-    ca = test_authority_new("ca", NULL);
+    ca = test_ca_new("ca", NULL);
     good = test_certificate_new("good", &ca, -60, DAY_S);
     bad = test_certificate_new("bad", &ca, -60, DAY_S);
-    intermediate = test_authority_new("intermediate", &ca);
+    intermediate = test_ca_new("intermediate", &ca);
     below = test_certificate_new("below", &intermediate, -60, DAY_S);
-    other_ca = test_authority_new("other ca", NULL);
+    other_ca = test_ca_new("other ca", NULL);
     other = test_certificate_new("other", &other_ca, -60, DAY_S);
     test_certificate_save(&good, folder.path, "node", NULL);
     FILE *file = fopen(path("ca.pem"), "w");
@@ -203,7 +203,7 @@ static void test_an_expired_crl_still_applies(void **state)
 static void test_a_crl_excuses_no_other_fault(void **state)
 {
     struct test_certificate expired = test_certificate_new("expired", &other_ca, -DAY_S, -60);
-    struct test_certificate impostor = test_authority_new("ca", NULL);
+    struct test_certificate impostor = test_ca_new("ca", NULL);
     test_crl_append(path("ca.pem"), &impostor, NULL, DAY_S);
     reload();
     expect(&expired, X509_V_ERR_CERT_HAS_EXPIRED);

@@ -10,7 +10,7 @@
 #define TLS_CIPHERED_MAX (TLS_PLAIN_MAX + 2048) /* RFC 5246, 6.2.3; TLS 1.3 allows less */
 #define TLS_HELLO_BYTES (2 * TLS_CIPHERED_MAX)  /* collected for a step, and one piece more */
 #define TLS_SPARE_MAX 4
-#define TLS_LINES_MAX 10 /* about peers, a second and lcore */
+#define TLS_LOG_LINES_MAX 10 /* about peers, a second and lcore */
 
 /* Also the list that a stream is in: first in, first out, since since_us. */
 enum tls_state {
@@ -66,21 +66,21 @@ struct tls_stream {
     uint8_t header[TLS_HEADER_BYTES], header_len;
     uint16_t record_left;
     bool record_over;
-    bool wrote;       /* for the peer, below has not been told */
-    bool owes_update; /* with seal: new keys of ours, before the next data */
-    uint32_t records; /* both ways, since keys were renewed for their number */
-    uint32_t quiet_s; /* when the last record without data arrived */
+    bool wrote;              /* for the peer, below has not been told */
+    bool owes_update;        /* with seal: new keys of ours, before the next data */
+    uint32_t records;        /* both ways, since keys were renewed for their number */
+    uint32_t empty_record_s; /* when the last record without data arrived */
 
-    uint8_t state;   /* enum tls_state */
-    uint8_t why;     /* with TLS_FAILED: enum stream_end */
-    uint8_t busy;    /* calls of ours that still need it */
-    uint8_t quiet;   /* records without data in a row, see TLS_QUIET_MAX */
-    uint8_t answers; /* of ours to such, since the peer has last taken something */
+    uint8_t state;         /* enum tls_state */
+    uint8_t why;           /* with TLS_FAILED: enum stream_end */
+    uint8_t busy;          /* calls of ours that still need it */
+    uint8_t empty_records; /* records without data in a row, see TLS_EMPTY_RECORDS_MAX */
+    uint8_t answers;       /* of ours to such, since the peer has last taken something */
     bool is_server, in_flush, mail_out;
-    bool hurries; /* tls_hurry() */
+    bool prioritized; /* tls_prioritize() */
     bool user_left;
     bool below_eof;
-    bool eof, eof_told;
+    bool eof, eof_notified;
     _Atomic(bool) abandoned; /* while a helper has it: both sides have left; w: owner */
 };
 
@@ -98,8 +98,8 @@ struct tls {
     struct tls_plain *spare;
     unsigned spare_count;
     uint32_t key_records; /* TLS_KEY_RECORDS; a test does not wait so long */
-    uint64_t told_us;     /* a second in which lines about peers were logged, and how many */
-    uint32_t told;
+    uint64_t logged_us;   /* a second in which lines about peers were logged, and how many */
+    uint32_t logged;
     _Atomic(uint32_t) helped; /* streams that helpers have; w: both */
     uint8_t gathered[TLS_PLAIN_MAX];
 };
@@ -124,7 +124,7 @@ void tls_fail_because(struct tls_stream *s, const char *what, const char *why);
 /* Ends an open connection because an allocation failed. Returns false. */
 bool tls_fail_for_memory(struct tls_stream *s);
 /* The peer sends no more. */
-void tls_tell_later(struct tls_stream *s);
+void tls_notify_later(struct tls_stream *s);
 /* The handshake is over. */
 void tls_opened(struct tls_stream *s);
 /* All that the user has queued is on its way. */
@@ -140,7 +140,7 @@ void tls_handshake_free(struct tls_stream *s);
 /* The same, if nothing is left that came with it. */
 void tls_handshake_trim(struct tls_stream *s);
 /* Something has come from below, or below is connected. */
-void tls_handshake_go_on(struct tls_stream *s);
+void tls_handshake_continue(struct tls_stream *s);
 
 /* ---- tls_bio.c ---- */
 /* Any thread. False: out of memory. */
@@ -159,9 +159,9 @@ static inline bool tls_record_begun(const struct tls_stream *s)
 bool tls_receive(struct tls_stream *s);
 void tls_plain_drop(struct tls_stream *s);
 struct tls_plain *tls_plain_take(struct tls *t); /* NULL: out of memory */
-void tls_plain_give_back(struct tls *t, struct tls_plain *plain);
+void tls_plain_release(struct tls *t, struct tls_plain *plain);
 /* After a record without data. False: there were too many, and it has ended. */
-bool tls_quiet_is_fine(struct tls_stream *s);
+bool tls_count_empty_record(struct tls_stream *s);
 void tls_flush_later(struct tls_stream *s);
 /* What OpenSSL says of the last error on this thread. */
 void tls_error_text(char *text, size_t size);
@@ -173,6 +173,6 @@ bool tls_sealed_receive(struct tls_stream *s);
 /* Both return false if there is no memory for the record or new keys: the connection must end. */
 bool tls_sealed_send(struct tls_stream *s, const uint8_t *data, size_t len);
 /* New keys for both ways: ours at once, the peer's when it has heard of it. */
-bool tls_sealed_renew(struct tls_stream *s);
+bool tls_sealed_key_update(struct tls_stream *s);
 /* The last record. */
-void tls_sealed_goodbye(struct tls_stream *s);
+void tls_sealed_close_notify(struct tls_stream *s);

@@ -25,7 +25,7 @@ struct tls_plain *tls_plain_take(struct tls *t)
     return malloc(sizeof(*plain));
 }
 
-void tls_plain_give_back(struct tls *t, struct tls_plain *plain)
+void tls_plain_release(struct tls *t, struct tls_plain *plain)
 {
     if (t->spare_count == TLS_SPARE_MAX) {
         free(plain);
@@ -39,19 +39,19 @@ void tls_plain_give_back(struct tls *t, struct tls_plain *plain)
 void tls_plain_drop(struct tls_stream *s)
 {
     if (s->plain)
-        tls_plain_give_back(s->tls, s->plain);
+        tls_plain_release(s->tls, s->plain);
     s->plain = NULL;
 }
 
 /* A record without data: it is small, and may cost as much as a large one. What we say may have
  * waited for it. */
-bool tls_quiet_is_fine(struct tls_stream *s)
+bool tls_count_empty_record(struct tls_stream *s)
 {
     uint32_t now_s = (uint32_t)(tls_now_us(s->tls) / 1000000);
-    if (now_s - s->quiet_s > 1)
-        s->quiet = 0;
-    s->quiet_s = now_s;
-    s->quiet++;
+    if (now_s - s->empty_record_s > 1)
+        s->empty_records = 0;
+    s->empty_record_s = now_s;
+    s->empty_records++;
     if (s->wrote) {
         s->wrote = false;
         s->below->ops->kick(s->below);
@@ -60,7 +60,7 @@ bool tls_quiet_is_fine(struct tls_stream *s)
     }
     if (s->stream.out.len > 0)
         tls_flush_later(s);
-    if (s->quiet <= TLS_QUIET_MAX && s->answers <= TLS_QUIET_MAX)
+    if (s->empty_records <= TLS_EMPTY_RECORDS_MAX && s->answers <= TLS_EMPTY_RECORDS_MAX)
         return true;
     metric_inc(tls_records_refused);
     tls_fail_because(s, "connection", "too many records without data");
@@ -75,10 +75,10 @@ static bool read_failed(struct tls_stream *s)
 {
     char why[160];
     if (SSL_want_read(s->ssl))
-        return s->record_over && tls_quiet_is_fine(s);
+        return s->record_over && tls_count_empty_record(s);
     if (SSL_get_shutdown(s->ssl) & SSL_RECEIVED_SHUTDOWN && !SSL_in_init(s->ssl)) {
         s->eof = true;
-        tls_tell_later(s);
+        tls_notify_later(s);
         return false;
     }
     tls_error_text(why, sizeof(why));
@@ -125,12 +125,12 @@ bool tls_receive(struct tls_stream *s)
             plain->at = 0;
             plain->len = (uint32_t)len;
             s->plain = plain;
-            s->quiet = 0;
+            s->empty_records = 0;
             s->records++;
             return true;
         }
     } while (read_failed(s) && tls_source(s).len > 0);
-    tls_plain_give_back(s->tls, plain);
+    tls_plain_release(s->tls, plain);
     if (s->state == TLS_OPEN)
         check_end(s);
     return false;
@@ -169,7 +169,7 @@ static bool keys_renew(struct tls_stream *s)
 {
     s->records = 0;
     if (s->seal)
-        return tls_sealed_renew(s);
+        return tls_sealed_key_update(s);
     if (SSL_key_update(s->ssl, SSL_KEY_UPDATE_REQUESTED) != 1 || SSL_do_handshake(s->ssl) != 1)
         ERR_clear_error();
     return true;
@@ -209,7 +209,7 @@ static size_t send_some(struct tls_stream *s)
     const struct outbuf *out = &s->stream.out;
     size_t sent = 0, max = s->seal ? TLS_SEALED_DATA_MAX : TLS_PLAIN_MAX;
     while (out->len > 0 && stream_unsent_bytes(s->below) < TLS_AHEAD_BYTES &&
-           s->below->out.len < TLS_UNDER_WAY_BYTES) {
+           s->below->out.len < TLS_IN_FLIGHT_BYTES) {
         size_t len = out->len < max ? out->len : max;
         if (likely_false(!record_send(s, len))) {
             if (s->seal || s->below->out.failed) {
@@ -228,7 +228,7 @@ static size_t send_some(struct tls_stream *s)
         sent += len + TLS_RECORD_COST;
     }
     if (sent > 0) {
-        s->quiet = 0; /* a subscriber may never send anything but key updates */
+        s->empty_records = 0; /* a subscriber may never send anything but key updates */
         s->wrote = false;
         s->below->ops->kick(s->below);
     }

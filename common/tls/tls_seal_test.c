@@ -14,11 +14,11 @@ static void echo(struct test_tls *t, uint8_t *value, size_t len)
     size_t before = t->got.len;
     for (size_t i = 0; i < len; i++)
         value[i] = (uint8_t)rng_next(&t->rng);
-    test_tls_peer_says(t, value, len);
+    test_tls_peer_send(t, value, len);
     assert_true(test_tls_until_bytes(t, &t->got.len, before + len));
     assert_memory_equal(t->got.data + before, value, len);
     before = t->peer_got.len;
-    test_tls_say(t, value, len);
+    test_tls_send(t, value, len);
     assert_true(test_tls_until_bytes(t, &t->peer_got.len, before + len));
     assert_memory_equal(t->peer_got.data + before, value, len);
 }
@@ -96,7 +96,7 @@ static void expect_sealed(struct test_tls *t, bool sealed)
 {
     uint8_t value[100];
     assert_true(test_tls_until(t, &t->peer_ready));
-    test_tls_peer_says(t, "x", 1);
+    test_tls_peer_send(t, "x", 1);
     assert_true(test_tls_until_bytes(t, &t->got.len, 1));
     assert_int_equal(tls_of(t->stream)->seal != NULL, sealed);
     assert_int_equal(tls_of(t->stream)->ssl == NULL, sealed);

@@ -25,7 +25,7 @@ static void alert(struct tls_stream *s, bool fatal, enum tls_alert what)
     say(s, TLS_RECORD_ALERT, message, sizeof(message));
 }
 
-void tls_sealed_goodbye(struct tls_stream *s)
+void tls_sealed_close_notify(struct tls_stream *s)
 {
     alert(s, false, TLS_ALERT_CLOSE);
 }
@@ -49,7 +49,7 @@ static bool own_update(struct tls_stream *s, bool asks)
     return tls_seal_next_own(s->seal);
 }
 
-bool tls_sealed_renew(struct tls_stream *s)
+bool tls_sealed_key_update(struct tls_stream *s)
 {
     return own_update(s, true);
 }
@@ -114,7 +114,7 @@ static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
     memcpy(s->header + s->header_len, piece, len);
     s->header_len = (uint8_t)(s->header_len + len);
     if (s->header_len < sizeof(s->header))
-        return tls_quiet_is_fine(s);
+        return tls_count_empty_record(s);
     s->header_len = 0;
     if (memcmp(s->header, begin, sizeof(begin)) != 0)
         return refuse(s, TLS_ALERT_UNEXPECTED, "a message that belongs to a handshake");
@@ -124,7 +124,7 @@ static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
     if (!tls_seal_next_peer(s->seal))
         return tls_fail_for_memory(s);
     s->owes_update |= asks;
-    return tls_quiet_is_fine(s);
+    return tls_count_empty_record(s);
 }
 
 static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
@@ -132,10 +132,10 @@ static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
     if (len != 2)
         return refuse(s, TLS_ALERT_UNEXPECTED, "an alert that is none");
     if (message[1] == ALERT_USER_CANCELED)
-        return tls_quiet_is_fine(s);
+        return tls_count_empty_record(s);
     if (message[1] == TLS_ALERT_CLOSE) {
         s->eof = true;
-        tls_tell_later(s);
+        tls_notify_later(s);
         return false;
     }
     metric_inc(tls_records_refused);
@@ -147,11 +147,11 @@ static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
 static bool other_take(struct tls_stream *s, int type, const uint8_t *message, size_t len)
 {
     if (type < 0)
-        return refuse(s, TLS_ALERT_DAMAGED, "a record is damaged");
+        return refuse(s, TLS_ALERT_BAD_RECORD_MAC, "a record is damaged");
     if (type != TLS_RECORD_HANDSHAKE && s->header_len > 0)
         return refuse(s, TLS_ALERT_UNEXPECTED, "a message is interrupted");
     if (type == TLS_RECORD_DATA)
-        return tls_quiet_is_fine(s);
+        return tls_count_empty_record(s);
     if (type == TLS_RECORD_HANDSHAKE)
         return update_take(s, message, len);
     if (type == TLS_RECORD_ALERT)
@@ -173,11 +173,11 @@ bool tls_sealed_receive(struct tls_stream *s)
             plain->at = TLS_SEAL_HEADER;
             plain->len = TLS_SEAL_HEADER + (uint32_t)len;
             s->plain = plain;
-            s->quiet = 0;
+            s->empty_records = 0;
             return true;
         }
         bool goes_on = other_take(s, type, text, len);
-        tls_plain_give_back(s->tls, plain);
+        tls_plain_release(s->tls, plain);
         if (!goes_on)
             return false;
     } while (tls_source(s).len > 0);

@@ -144,7 +144,7 @@ static void test_a_key_update_may_come_in_two_records(void **state)
             test_seal_next_keys(&seal);
             say(&t, &seal, 23, BYTES("PING\r\n"), sizeof(record));
             assert_int_equal(t.got.len, 6);
-            test_tls_say(&t, "+PONG\r\n", 7);
+            test_tls_send(&t, "+PONG\r\n", 7);
             assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
         }
         test_tls_end(&t);
@@ -166,7 +166,7 @@ static void test_key_updates_have_one_answer(void **state)
     }
     assert_int_equal(t.got.len, 1000);
     assert_int_equal(t.below->stream.out.len, before);
-    test_tls_say(&t, "+PONG\r\n", 7);
+    test_tls_send(&t, "+PONG\r\n", 7);
     tls_flush(t.tls);
     assert_int_equal(t.below->stream.out.len, before + 5 + 7 + 2 * TEST_SEAL_BYTES);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
@@ -197,9 +197,9 @@ static void test_data_comes_with_the_handshake(void **state)
     outbuf_take(&t.below->stream.out, bytes, len);
     assert_int_equal(BIO_write(t.peer_in, bytes, (int)len), len);
     assert_int_equal(SSL_do_handshake(t.peer), 1);
-    test_tls_peer_says(&t, "PING\r\n", 6);
+    test_tls_peer_send(&t, "PING\r\n", 6);
     assert_int_equal(SSL_key_update(t.peer, SSL_KEY_UPDATE_REQUESTED), 1);
-    test_tls_peer_says(&t, "PING\r\n", 6);
+    test_tls_peer_send(&t, "PING\r\n", 6);
     assert_true(BIO_read_ex(t.peer_out, bytes, sizeof(bytes), &len));
     t.holds = true;
     test_stream_push(t.below, bytes, len);
@@ -210,7 +210,7 @@ static void test_data_comes_with_the_handshake(void **state)
     t.holds = false;
     t.stream->user_ops->readable(t.stream);
     assert_int_equal(t.got.len, 12);
-    test_tls_say(&t, "+PONG\r\n", 7);
+    test_tls_send(&t, "+PONG\r\n", 7);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
     test_tls_end(&t);
 }
@@ -244,9 +244,9 @@ static void test_keys_are_renewed_in_time(void **state)
         t.tls->key_records = 100;
         for (size_t said = 1; said <= 1000; said++) {
             if (!we_talk || said % 50 == 0)
-                test_tls_peer_says(&t, "x", 1);
+                test_tls_peer_send(&t, "x", 1);
             if (we_talk || said % 50 == 0)
-                test_tls_say(&t, "y", 1);
+                test_tls_send(&t, "y", 1);
             assert_true(test_tls_until_bytes(&t, &t.got.len, we_talk ? said / 50 : said));
             assert_true(test_tls_until_bytes(&t, &t.peer_got.len, we_talk ? said : said / 50));
         }

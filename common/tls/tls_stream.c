@@ -39,7 +39,7 @@ static void parts_free(struct tls_stream *s)
 {
     tls_plain_drop(s);
     if (s->part)
-        tls_plain_give_back(s->tls, s->part);
+        tls_plain_release(s->tls, s->part);
     outbuf_clear(&s->stream.out);
     tls_seal_free(s->seal);
 }
@@ -82,7 +82,7 @@ void tls_leave(struct tls_stream *s)
     }
     atomic_fetch_add_explicit(&s->tls->helped, 1, memory_order_relaxed);
     s->mail.run = free_run;
-    tls_help(&s->mail);
+    tls_helper_post(&s->mail);
 }
 
 /* Below has ended, or does so now. in_order: what is queued there arrives. A TCP that closes over
@@ -128,15 +128,15 @@ static void tell_run(struct mail *mail, void *receiver)
             s->stream.user_ops->ended(&s->stream, s->why);
         below_end(s, true);
         gone(s);
-    } else if (s->state == TLS_OPEN && s->eof && !s->eof_told) {
-        s->eof_told = true;
+    } else if (s->state == TLS_OPEN && s->eof && !s->eof_notified) {
+        s->eof_notified = true;
         if (s->stream.user_ops->eof)
             s->stream.user_ops->eof(&s->stream);
     }
     tls_leave(s);
 }
 
-void tls_tell_later(struct tls_stream *s)
+void tls_notify_later(struct tls_stream *s)
 {
     if (s->mail_out)
         return;
@@ -149,7 +149,7 @@ void tls_fail(struct tls_stream *s, enum stream_end why)
 {
     s->why = (uint8_t)why;
     tls_state_set(s, TLS_FAILED);
-    tls_tell_later(s);
+    tls_notify_later(s);
 }
 
 void tls_fail_because(struct tls_stream *s, const char *what, const char *why)
@@ -157,11 +157,11 @@ void tls_fail_because(struct tls_stream *s, const char *what, const char *why)
     struct tls *t = s->tls;
     char peer[STREAM_NAME_SIZE];
     uint64_t now_us = tls_now_us(t);
-    if (now_us - t->told_us >= 1000000) {
-        t->told_us = now_us;
-        t->told = 0;
+    if (now_us - t->logged_us >= 1000000) {
+        t->logged_us = now_us;
+        t->logged = 0;
     }
-    if (t->told++ < TLS_LINES_MAX) {
+    if (t->logged++ < TLS_LOG_LINES_MAX) {
         s->below->ops->name_peer(s->below, peer);
         log_notice("TLS %s with %s ended: %s", what, peer, why);
     }
@@ -179,7 +179,7 @@ void tls_finish(struct tls_stream *s)
 {
     ERR_clear_error();
     if (s->seal)
-        tls_sealed_goodbye(s);
+        tls_sealed_close_notify(s);
     else if (s->ssl)
         (void)SSL_shutdown(s->ssl);
     below_end(s, true);
@@ -192,7 +192,7 @@ static void below_connected(struct stream *below)
 {
     struct tls_stream *s = below->user;
     tls_enter(s);
-    tls_handshake_go_on(s);
+    tls_handshake_continue(s);
     tls_leave(s);
 }
 
@@ -212,7 +212,7 @@ static void below_readable(struct stream *below)
         if (tls_receive(s))
             s->stream.user_ops->readable(&s->stream);
     } else if (s->state == TLS_HELLO || s->state == TLS_ANSWERED) {
-        tls_handshake_go_on(s);
+        tls_handshake_continue(s);
     } else if (s->state != TLS_HELPED) {
         below_drop(s);
     }
@@ -233,11 +233,11 @@ static void below_eof(struct stream *below)
     tls_enter(s);
     s->below_eof = true;
     if (s->state == TLS_HELLO || s->state == TLS_ANSWERED) {
-        tls_handshake_go_on(s);
+        tls_handshake_continue(s);
     } else if (s->state == TLS_OPEN) {
         (void)tls_receive(s);
-        if (s->state == TLS_OPEN && !s->eof_told) {
-            s->eof_told = true;
+        if (s->state == TLS_OPEN && !s->eof_notified) {
+            s->eof_notified = true;
             if (s->stream.user_ops->eof)
                 s->stream.user_ops->eof(&s->stream);
         }
@@ -392,7 +392,7 @@ static struct stream *stream_new(struct tls *t, struct stream *below, SSL_CTX *c
     s->tls = t;
     s->below = below;
     s->is_server = is_server;
-    s->hurries = !is_server;
+    s->prioritized = !is_server;
     s->state = is_server ? TLS_HELLO : TLS_CONNECTING;
     s->since_us = tls_now_us(t);
     list_add(&t->lists[s->state], s);
@@ -412,9 +412,9 @@ struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, co
     return stream_new(t, below, ctx, host, false);
 }
 
-void tls_hurry(struct stream *s)
+void tls_prioritize(struct stream *s)
 {
-    tls_of(s)->hurries = true;
+    tls_of(s)->prioritized = true;
 }
 
 static void turn_run(struct mail *mail, void *receiver)

@@ -8,7 +8,7 @@
  *
  * What is queued is encrypted no further ahead than below can send: TLS_AHEAD_BYTES, and in all
  * TLS_FLUSH_BYTES a round. What the peer has not acknowledged is no part of the user's queue any
- * more, nor of its limits: of that there are TLS_UNDER_WAY_BYTES at most, however large a window
+ * more, nor of its limits: of that there are TLS_IN_FLIGHT_BYTES at most, however large a window
  * the peer offers. Of what arrives one record is decrypted at a time, once the user has consumed
  * the one before it.
  *
@@ -24,7 +24,7 @@
 #include "stream.h"
 
 #define TLS_AHEAD_BYTES 65536
-#define TLS_UNDER_WAY_BYTES (16u << 20) /* fills a path of 400 Mbit/s at 300 ms */
+#define TLS_IN_FLIGHT_BYTES (16u << 20) /* fills a path of 400 Mbit/s at 300 ms */
 #define TLS_FLUSH_BYTES 131072          /* some 60 us */
 #define TLS_RECORD_COST 2048            /* what a record takes beside its data, as bytes: 1 us */
 
@@ -38,7 +38,7 @@
 /* Records without data (KeyUpdate, refused renegotiation) in a row: data in either direction, or a
  * pause of two seconds, restarts the count. Also the limit of those that we answer before the peer
  * has taken anything. */
-#define TLS_QUIET_MAX 32
+#define TLS_EMPTY_RECORDS_MAX 32
 /* With TLS 1.3, both ways get new keys after so many records of either. Those of AES-GCM are good
  * for 2^24.5 (RFC 8446, 5.5), which OpenSSL leaves to its user. */
 #define TLS_KEY_RECORDS (1U << 24)
@@ -75,7 +75,7 @@ struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, co
 
 /* At once after tls_accept(): its handshake is done before those of clients, as are those of
  * tls_connect(). When thousands of clients come back, the node's own links do not wait for them. */
-void tls_hurry(struct stream *s);
+void tls_prioritize(struct stream *s);
 
 /* Encrypts what was kicked; before below sends, each round. */
 void tls_flush(struct tls *t);

@@ -41,16 +41,16 @@ static void talk(uint64_t seed)
     begin(&t, seed, seed % 2, versions[seed % 3]);
     size_t sizes[] = {1, 100, 3000, 70000, 500000};
     size_t len = 1 + rng_below(&rng, sizes[seed % 5]), said = 0, heard = 0;
-    t.piece_max = seed % 7 == 0 ? 3 + len / 1000 : 1 + rng_below(&rng, 100000);
+    t.chunk_max = seed % 7 == 0 ? 3 + len / 1000 : 1 + rng_below(&rng, 100000);
     uint8_t *bytes = random_bytes(seed, len);
     while (said < len || heard < len) {
         size_t more = said < len ? 1 + rng_below(&rng, len - said) : 0;
         if (more)
-            test_tls_say(&t, bytes + said, more);
+            test_tls_send(&t, bytes + said, more);
         said += more;
         assert_true(heard > 0 || test_tls_until(&t, &t.peer_ready));
         more = heard < len ? 1 + rng_below(&rng, len - heard) : 0;
-        test_tls_peer_says(&t, bytes + heard, more);
+        test_tls_peer_send(&t, bytes + heard, more);
         heard += more;
         for (uint64_t i = rng_below(&rng, 10); i > 0; i--)
             test_tls_step(&t);
@@ -116,11 +116,11 @@ static void test_a_peer_that_offers_a_huge_window(void **state)
     struct stream_ops ops = *t.below->stream.ops;
     ops.unsent = sent_at_once;
     t.below->stream.ops = &ops;
-    test_tls_say(&t, bytes, len);
+    test_tls_send(&t, bytes, len);
     for (int i = 0; i < 1000; i++)
         tls_flush(t.tls);
-    assert_in_range(t.below->stream.out.len, TLS_UNDER_WAY_BYTES, TLS_UNDER_WAY_BYTES + 17000);
-    assert_true(t.stream->ops->held_bytes(t.stream) >= TLS_UNDER_WAY_BYTES);
+    assert_in_range(t.below->stream.out.len, TLS_IN_FLIGHT_BYTES, TLS_IN_FLIGHT_BYTES + 17000);
+    assert_true(t.stream->ops->held_bytes(t.stream) >= TLS_IN_FLIGHT_BYTES);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, len));
     assert_memory_equal(t.peer_got.data, bytes, len);
     free(bytes);
@@ -159,7 +159,7 @@ static void test_unread_bytes_wait_below(void **state)
     uint8_t *bytes = random_bytes(6, 200000);
     test_tls_begin_open(&t, 6, 0);
     t.holds = true;
-    test_tls_peer_says(&t, bytes, 200000);
+    test_tls_peer_send(&t, bytes, 200000);
     while (BIO_ctrl_pending(t.peer_out) > 0)
         test_tls_step(&t);
     for (int i = 0; i < 1000; i++)
@@ -189,7 +189,7 @@ static void test_close_sends_the_rest_and_says_so(void **state)
         else
             begin(&t, seed, true, 0);
         if (len)
-            test_tls_say(&t, bytes, len);
+            test_tls_send(&t, bytes, len);
         if (len || seed % 3 != 0) {
             t.stream->ops->close(t.stream);
             t.stream = NULL;
@@ -212,7 +212,7 @@ static void test_the_peer_says_that_it_ends(void **state)
     assert_true(test_tls_until(&t, &t.eof));
     assert_int_equal(t.got.len, 6);
     /* It still listens. */
-    test_tls_say(&t, "+OK\r\n", 5);
+    test_tls_send(&t, "+OK\r\n", 5);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 5));
     t.stream->ops->close(t.stream);
     t.stream = NULL;

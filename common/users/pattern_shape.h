@@ -55,8 +55,8 @@ bool pattern_shape_of(struct slice glob, struct pattern_shape *shape);
 /* The slow half. */
 bool pattern_shape_more(const struct pattern_shape *shape, struct slice text);
 /* As glob_match() says of that glob. ends: those of text. */
-static inline bool pattern_shape_fits(const struct pattern_shape *shape, struct slice text,
-                                      struct text_ends ends)
+static inline bool pattern_shape_matches(const struct pattern_shape *shape, struct slice text,
+                                         struct text_ends ends)
 {
     return (((ends.first ^ shape->ends.first) & shape->mask.first) |
             ((ends.last ^ shape->ends.last) & shape->mask.last)) == 0 &&

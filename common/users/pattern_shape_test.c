@@ -85,7 +85,7 @@ static void test_as_globs(void **state)
             size_t len = t % 4 ? text_like(&rng, glob, text) : text_make(&rng, "b*?", 3, text);
             struct slice given = slice_from(text, len);
             bool want = glob_match(glob, given, false);
-            if (pattern_shape_fits(&shape, given, text_ends_of(given)) != want)
+            if (pattern_shape_matches(&shape, given, text_ends_of(given)) != want)
                 fail_msg("%.*s %.*s", (int)glob.len, pattern, (int)len, text);
             *(want ? &fits : &misses) += 1;
         }

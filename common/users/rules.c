@@ -42,18 +42,18 @@ void *rules_grow(void *array, uint32_t count, size_t size)
     return larger;
 }
 
-void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t rights)
+void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t perms)
 {
     for (uint32_t i = 0; i < patterns->count; i++) {
         if (slice_equal(patterns->at[i].text, text)) {
-            patterns->at[i].rights |= rights;
+            patterns->at[i].perms |= perms;
             return;
         }
     }
     patterns->at = rules_grow(patterns->at, patterns->count, sizeof(*patterns->at));
     struct rules_pattern *added = &patterns->at[patterns->count++];
     added->text = slice_from(bytes_copy(text), text.len);
-    added->rights = rights;
+    added->perms = perms;
     added->has_shape = pattern_shape_of(added->text, &added->shape);
 }
 
@@ -61,7 +61,7 @@ static void patterns_copy(struct rules_patterns *to, const struct rules_patterns
 {
     *to = (struct rules_patterns){0};
     for (uint32_t i = 0; i < from->count; i++)
-        patterns_add(to, from->at[i].text, from->at[i].rights);
+        patterns_add(to, from->at[i].text, from->at[i].perms);
 }
 
 /* ---- first arguments ---- */
@@ -140,7 +140,7 @@ struct rules *rules_edit(const struct rules *from, bool open_channels)
     struct rules *rules = must_malloc(sizeof(*rules));
     *rules = from ? *from : (struct rules){0};
     rules->open_channels = open_channels;
-    rules->quick = (struct rules_quick){0};
+    rules->fast = (struct rules_fast){0};
     rules->passwords = NULL;
     rules->selectors = NULL;
     rules->text = NULL;
@@ -202,9 +202,9 @@ void rules_drop_passwords(struct rules *rules)
     rules->password_count = 0;
 }
 
-static struct rules_quick quick_of(const struct rules_selector *root)
+static struct rules_fast quick_of(const struct rules_selector *root)
 {
-    struct rules_quick quick = {.all_keys = root->all_keys, .keys = root->keys};
+    struct rules_fast quick = {.all_keys = root->all_keys, .keys = root->keys};
     memcpy(quick.commands, root->commands, sizeof(quick.commands));
     return quick;
 }
@@ -217,9 +217,9 @@ void rules_compile(struct rules *rules)
         rules->everything |=
             selector->all_keys && selector->all_channels && selector_has_all_commands(selector);
     }
-    rules->quick = (struct rules_quick){0};
+    rules->fast = (struct rules_fast){0};
     if (!rules->everything)
-        rules->quick = quick_of(&rules->selectors[0]);
+        rules->fast = quick_of(&rules->selectors[0]);
     free(rules->text);
     rules->text = rules_print(rules);
 }

@@ -30,10 +30,10 @@ const char *rules_command_name(unsigned command);
 
 /* ---- compiled rules ---- */
 
-enum rules_rights { RULES_READ = 1, RULES_WRITE = 2 };
+enum rules_access { RULES_READ = 1, RULES_WRITE = 2 };
 
 struct rules_pattern {
-    uint8_t rights; /* enum rules_rights; of keys */
+    uint8_t perms; /* enum rules_access; of keys */
     bool has_shape;
     struct pattern_shape shape;
     struct slice text; /* a glob */
@@ -61,14 +61,14 @@ struct rules_selector {
 
 /* The first selector once more, as far as a few steps decide on one key. Empty for who may do
  * everything: that is to be found out once, not decided for each command. */
-struct rules_quick {
+struct rules_fast {
     uint64_t commands[RULES_COMMANDS_MAX / 64];
     bool all_keys;
     struct rules_patterns keys; /* the selector's own */
 };
 
 struct rules {
-    struct rules_quick quick;
+    struct rules_fast fast;
     bool enabled;
     bool any_password; /* nopass */
     /* Said by sanitize-payload and skip-sanitize-payload; kept, for payloads are always checked. */
@@ -89,8 +89,8 @@ struct rules {
 struct rules *rules_edit(const struct rules *from, bool open_channels);
 void rules_free(struct rules *rules);
 
-enum rules_fault {
-    RULES_SOUND,
+enum rules_error {
+    RULES_OK,
     RULES_SYNTAX,
     RULES_UNKNOWN,   /* command or category */
     RULES_KEYS_OPEN, /* a pattern after ~* */
@@ -101,7 +101,7 @@ enum rules_fault {
     RULES_UNMATCHED,    /* "(" */
 };
 /* In Redis' words. */
-const char *rules_fault_text(enum rules_fault fault);
+const char *rules_error_text(enum rules_error fault);
 
 /* Applies words one after the other, as ACL SETUSER gets them; what is in parentheses may be spread
  * over several. With a fault, rules are half changed, to be freed, and place says which words it is
@@ -109,7 +109,7 @@ const char *rules_fault_text(enum rules_fault fault);
 struct rules_place {
     uint32_t at, count;
 };
-enum rules_fault rules_set(struct rules *rules, const struct slice *words, uint32_t count,
+enum rules_error rules_set(struct rules *rules, const struct slice *words, uint32_t count,
                            struct rules_place *place);
 /* One that holds a password, or its hash: not to be shown. */
 bool rules_word_is_secret(struct slice word);
@@ -126,15 +126,15 @@ char *rules_print_channels(const struct rules_selector *selector);
 /* ---- asking them ---- */
 
 /* False: nothing is known yet. rights as selector_allows_key(). */
-static inline bool rules_quickly_allow(const struct rules_quick *quick, unsigned command,
-                                       struct slice key, unsigned rights)
+static inline bool rules_fast_allow(const struct rules_fast *quick, unsigned command,
+                                    struct slice key, unsigned perms)
 {
     if (!(quick->commands[command / 64] >> (command % 64) & 1))
         return false;
     struct text_ends ends = text_ends_of(key);
     const struct rules_pattern *pattern = quick->keys.at, *end = pattern + quick->keys.count;
     for (; pattern != end; pattern++) {
-        if (pattern_shape_fits(&pattern->shape, key, ends) && (pattern->rights & rights) == rights)
+        if (pattern_shape_matches(&pattern->shape, key, ends) && (pattern->perms & perms) == perms)
             return true;
     }
     return quick->all_keys;
@@ -150,7 +150,7 @@ bool selector_allows_command(const struct rules_selector *selector, unsigned com
 /* How patterns are matched. The results are the same; "fast-paths no" selects the glob matcher. */
 enum rules_match { RULES_MATCH_COMPILED, RULES_MATCH_GLOB };
 /* rights: all of them are needed; 0: any pattern will do. */
-bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights,
+bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned perms,
                          enum rules_match match);
 /* is_pattern: of PSUBSCRIBE, which must be allowed by the letter. */
 bool selector_allows_channel(const struct rules_selector *selector, struct slice channel,

@@ -18,11 +18,11 @@ static bool pattern_fits(const struct rules_pattern *pattern, struct slice text,
                          struct text_ends ends, enum rules_match match)
 {
     return pattern->has_shape && match == RULES_MATCH_COMPILED
-               ? pattern_shape_fits(&pattern->shape, text, ends)
+               ? pattern_shape_matches(&pattern->shape, text, ends)
                : glob_match(pattern->text, text, false);
 }
 
-bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned rights,
+bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned perms,
                          enum rules_match match)
 {
     if (selector->all_keys)
@@ -30,7 +30,7 @@ bool selector_allows_key(const struct rules_selector *selector, struct slice key
     struct text_ends ends = text_ends_of(key);
     for (uint32_t i = 0; i < selector->keys.count; i++) {
         const struct rules_pattern *pattern = &selector->keys.at[i];
-        if ((pattern->rights & rights) == rights && pattern_fits(pattern, key, ends, match))
+        if ((pattern->perms & perms) == perms && pattern_fits(pattern, key, ends, match))
             return true;
     }
     return false;
@@ -40,7 +40,7 @@ bool selector_reads_all_keys(const struct rules_selector *selector)
 {
     for (uint32_t i = 0; i < selector->keys.count; i++) {
         const struct rules_pattern *pattern = &selector->keys.at[i];
-        if (pattern->rights & RULES_READ && slice_equal(pattern->text, slice_str("*")))
+        if (pattern->perms & RULES_READ && slice_equal(pattern->text, slice_str("*")))
             return true;
     }
     return selector->all_keys;

@@ -105,7 +105,7 @@ static bool is_container(unsigned command)
 }
 
 /* "select|0" or "config|get": bar is where the argument begins. */
-static enum rules_fault argument_allow(struct rules_selector *selector, struct slice what,
+static enum rules_error argument_allow(struct rules_selector *selector, struct slice what,
                                        size_t bar)
 {
     struct slice text = slice_from(what.data + bar + 1, what.len - bar - 1);
@@ -118,16 +118,16 @@ static enum rules_fault argument_allow(struct rules_selector *selector, struct s
         return RULES_SYNTAX;
     if (!is_container((unsigned)command)) {
         selector_add_first_arg(selector, (uint16_t)command, text);
-        return RULES_SOUND;
+        return RULES_OK;
     }
     command = command_find(what);
     if (command < 0)
         return RULES_UNKNOWN;
     command_set(selector, (unsigned)command, true);
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
-enum rules_fault selector_set_commands(struct rules_selector *selector, struct slice what,
+enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
                                        bool allowed)
 {
     if (what.len > 0 && what.data[0] == '@') {
@@ -135,7 +135,7 @@ enum rules_fault selector_set_commands(struct rules_selector *selector, struct s
         if (category == 0)
             return RULES_UNKNOWN;
         category_set(selector, (unsigned)__builtin_ctz(category), allowed);
-        return RULES_SOUND;
+        return RULES_OK;
     }
     const uint8_t *bar = allowed && what.len > 0 ? memrchr(what.data, '|', what.len) : NULL;
     if (bar)
@@ -144,7 +144,7 @@ enum rules_fault selector_set_commands(struct rules_selector *selector, struct s
     if (command < 0)
         return RULES_UNKNOWN;
     command_set(selector, (unsigned)command, allowed);
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
 /* ---- printing them ---- */

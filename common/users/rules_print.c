@@ -8,10 +8,10 @@ static void add_pattern(struct text *text, const char *sign, struct slice patter
     text_append(text, (const char *)pattern.data, pattern.len);
 }
 
-static const char *key_sign(uint8_t rights)
+static const char *key_sign(uint8_t perms)
 {
     static const char *const signs[] = {"%~", "%R~", "%W~", "~"};
-    return signs[rights & (RULES_READ | RULES_WRITE)];
+    return signs[perms & (RULES_READ | RULES_WRITE)];
 }
 
 char *rules_print_keys(const struct rules_selector *selector)
@@ -19,7 +19,7 @@ char *rules_print_keys(const struct rules_selector *selector)
     struct text text = {0};
     text_append(&text, "~*", selector->all_keys ? 2 : 0);
     for (uint32_t i = 0; i < selector->keys.count; i++)
-        add_pattern(&text, key_sign(selector->keys.at[i].rights), selector->keys.at[i].text);
+        add_pattern(&text, key_sign(selector->keys.at[i].perms), selector->keys.at[i].text);
     return text.data;
 }
 

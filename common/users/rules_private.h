@@ -6,7 +6,7 @@
 void *rules_grow(void *array, uint32_t count, size_t size);
 
 /* One that is there already gets the rights, too. */
-void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t rights);
+void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t perms);
 void selector_drop_keys(struct rules_selector *selector);
 void selector_drop_channels(struct rules_selector *selector);
 
@@ -34,5 +34,5 @@ char *rules_print(const struct rules *rules);
 void selector_set_all_commands(struct rules_selector *selector, bool allowed);
 bool selector_has_all_commands(const struct rules_selector *selector);
 /* "get", "@read", "config|get", "select|0", without the sign. */
-enum rules_fault selector_set_commands(struct rules_selector *selector, struct slice what,
+enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
                                        bool allowed);

@@ -7,10 +7,10 @@
 #include "rules_private.h"
 #include "words.h"
 
-const char *rules_fault_text(enum rules_fault fault)
+const char *rules_error_text(enum rules_error fault)
 {
     static const char *const texts[] = {
-        [RULES_SOUND] = "",
+        [RULES_OK] = "",
         [RULES_SYNTAX] = "Syntax error",
         [RULES_UNKNOWN] = "Unknown command or category name in ACL",
         [RULES_KEYS_OPEN] = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not "
@@ -45,38 +45,38 @@ static struct slice rest(struct slice word, size_t from)
 /* ---- keys and channels ---- */
 
 /* "~a*", "%R~a*"; as Redis "%R" alone is the pattern of an empty key. */
-static enum rules_fault add_keys(struct rules_selector *selector, struct slice word)
+static enum rules_error add_keys(struct rules_selector *selector, struct slice word)
 {
-    uint8_t rights = 0;
+    uint8_t perms = 0;
     size_t at = 1;
     if (selector->all_keys)
         return RULES_KEYS_OPEN;
     while (word.data[0] == '%' && at < word.len && word.data[at] != '~') {
         int letter = toupper(word.data[at++]);
         uint8_t right = letter == 'R' ? RULES_READ : letter == 'W' ? RULES_WRITE : 0;
-        if (!right || rights & right)
+        if (!right || perms & right)
             return RULES_SYNTAX;
-        rights |= right;
+        perms |= right;
     }
-    if (word.data[0] == '%' && rights == 0)
+    if (word.data[0] == '%' && perms == 0)
         return RULES_SYNTAX;
     if (word.data[0] == '%' && at < word.len)
         at++;
     if (rules_has_space(rest(word, at)))
         return RULES_SYNTAX;
     patterns_add(&selector->keys, rest(word, at),
-                 word.data[0] == '%' ? rights : RULES_READ | RULES_WRITE);
-    return RULES_SOUND;
+                 word.data[0] == '%' ? perms : RULES_READ | RULES_WRITE);
+    return RULES_OK;
 }
 
-static enum rules_fault add_channel(struct rules_selector *selector, struct slice word)
+static enum rules_error add_channel(struct rules_selector *selector, struct slice word)
 {
     if (selector->all_channels)
         return RULES_CHANNELS_OPEN;
     if (rules_has_space(rest(word, 1)))
         return RULES_SYNTAX;
     patterns_add(&selector->channels, rest(word, 1), 0);
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
 static void set_keys(struct rules_selector *selector, bool all)
@@ -93,7 +93,7 @@ static void set_channels(struct rules_selector *selector, bool all)
 
 /* ---- selectors ---- */
 
-static enum rules_fault selector_set(struct rules_selector *selector, struct slice word)
+static enum rules_error selector_set(struct rules_selector *selector, struct slice word)
 {
     if (slice_equal_word(word, "allkeys") || slice_equal_word(word, "~*"))
         set_keys(selector, true);
@@ -115,7 +115,7 @@ static enum rules_fault selector_set(struct rules_selector *selector, struct sli
         return selector_set_commands(selector, rest(word, 1), word.data[0] == '+');
     else
         return RULES_SYNTAX;
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
 /* It could not be read back from a file: neither quotes nor the end of a selector. */
@@ -126,14 +126,14 @@ static bool is_printable(struct slice word)
 }
 
 /* "(~a* +get)" */
-static enum rules_fault selector_add(struct rules *rules, struct slice word)
+static enum rules_error selector_add(struct rules *rules, struct slice word)
 {
     struct words words = {.line = slice_from(word.data + 1, word.len - 2)};
     struct slice inner;
     enum words_result result;
-    enum rules_fault fault = RULES_SOUND;
+    enum rules_error fault = RULES_OK;
     struct rules_selector *selector = rules_add_selector(rules, NULL);
-    while (fault == RULES_SOUND && (result = words_next(&words, &inner)) != WORDS_END)
+    while (fault == RULES_OK && (result = words_next(&words, &inner)) != WORDS_END)
         fault = result == WORDS_ONE && is_printable(inner) ? selector_set(selector, inner)
                                                            : RULES_SYNTAX;
     free(words.unquoted);
@@ -143,7 +143,7 @@ static enum rules_fault selector_add(struct rules *rules, struct slice word)
 /* ---- the user ---- */
 
 /* ">secret", "#hash", "<secret", "!hash" */
-static enum rules_fault password_set(struct rules *rules, struct slice word)
+static enum rules_error password_set(struct rules *rules, struct slice word)
 {
     struct password_hash hash;
     if (word.len > PASSWORD_BYTES_MAX)
@@ -153,10 +153,10 @@ static enum rules_fault password_set(struct rules *rules, struct slice word)
     else if (!password_hash_parse(rest(word, 1), &hash))
         return RULES_BAD_HASH;
     if (word.data[0] == '<' || word.data[0] == '!')
-        return rules_remove_password(rules, &hash) ? RULES_SOUND : RULES_NO_PASSWORD;
+        return rules_remove_password(rules, &hash) ? RULES_OK : RULES_NO_PASSWORD;
     rules_add_password(rules, &hash);
     rules->any_password = false;
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
 static void set_any_password(struct rules *rules, bool any)
@@ -182,10 +182,10 @@ static void reset(struct rules *rules)
     selector_set_all_commands(&rules->selectors[0], false);
 }
 
-static enum rules_fault word_set(struct rules *rules, struct slice word)
+static enum rules_error word_set(struct rules *rules, struct slice word)
 {
     if (word.len == 0)
-        return RULES_SOUND;
+        return RULES_OK;
     if (slice_equal_word(word, "on") || slice_equal_word(word, "off"))
         rules->enabled = word.len == 2;
     else if (slice_equal_word(word, "skip-sanitize-payload"))
@@ -206,7 +206,7 @@ static enum rules_fault word_set(struct rules *rules, struct slice word)
         reset(rules);
     else
         return selector_set(&rules->selectors[0], word);
-    return RULES_SOUND;
+    return RULES_OK;
 }
 
 bool rules_word_is_secret(struct slice word)
@@ -225,7 +225,7 @@ static uint32_t selector_words(const struct slice *words, uint32_t count)
 }
 
 /* With a blank between them. */
-static enum rules_fault joined_set(struct rules *rules, const struct slice *words, uint32_t count)
+static enum rules_error joined_set(struct rules *rules, const struct slice *words, uint32_t count)
 {
     size_t len = count - 1, at = 0;
     for (uint32_t i = 0; i < count; i++)
@@ -238,7 +238,7 @@ static enum rules_fault joined_set(struct rules *rules, const struct slice *word
             memcpy(joined + at, words[i].data, words[i].len);
         at += words[i].len;
     }
-    enum rules_fault fault = word_set(rules, slice_from(joined, len));
+    enum rules_error fault = word_set(rules, slice_from(joined, len));
     free(joined);
     return fault;
 }
@@ -257,10 +257,10 @@ static uint32_t unmatched_find(const struct slice *words, uint32_t count)
     return at;
 }
 
-enum rules_fault rules_set(struct rules *rules, const struct slice *words, uint32_t count,
+enum rules_error rules_set(struct rules *rules, const struct slice *words, uint32_t count,
                            struct rules_place *place)
 {
-    enum rules_fault fault = RULES_SOUND;
+    enum rules_error fault = RULES_OK;
     *place = (struct rules_place){.at = unmatched_find(words, count)};
     if (place->at < count)
         return RULES_UNMATCHED;
@@ -269,9 +269,9 @@ enum rules_fault rules_set(struct rules *rules, const struct slice *words, uint3
         bool opens = word->len > 0 && word->data[0] == '(';
         place->count = opens ? selector_words(word, count - place->at) : 1;
         fault = place->count == 1 ? word_set(rules, *word) : joined_set(rules, word, place->count);
-        if (fault != RULES_SOUND)
+        if (fault != RULES_OK)
             return fault;
     }
     rules_compile(rules);
-    return RULES_SOUND;
+    return RULES_OK;
 }

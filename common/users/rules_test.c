@@ -17,7 +17,7 @@ static int setup(void **state)
 }
 
 /* Words parted by blanks. */
-static enum rules_fault set(struct rules *rules, const char *text, struct rules_place *place)
+static enum rules_error set(struct rules *rules, const char *text, struct rules_place *place)
 {
     struct slice words[WORDS_MAX];
     uint32_t count = 0;
@@ -33,7 +33,7 @@ static struct rules *made(const char *text)
 {
     struct rules_place place;
     struct rules *rules = rules_edit(NULL, false);
-    assert_int_equal(set(rules, text, &place), RULES_SOUND);
+    assert_int_equal(set(rules, text, &place), RULES_OK);
     return rules;
 }
 
@@ -49,7 +49,7 @@ static void expect_print(const char *words, const char *want)
     expect_text(rules, want);
     struct rules_place place;
     struct rules *copy = rules_edit(rules, false);
-    assert_int_equal(rules_set(copy, NULL, 0, &place), RULES_SOUND);
+    assert_int_equal(rules_set(copy, NULL, 0, &place), RULES_OK);
     expect_text(copy, want);
     rules_free(copy);
     rules_free(rules);
@@ -83,11 +83,11 @@ static void test_open_channels(void **state)
 {
     struct rules_place place;
     struct rules *rules = rules_edit(NULL, true);
-    assert_int_equal(set(rules, "", &place), RULES_SOUND);
+    assert_int_equal(set(rules, "", &place), RULES_OK);
     expect_text(rules, "off &* -@all");
-    assert_int_equal(set(rules, "resetchannels (+get)", &place), RULES_SOUND);
+    assert_int_equal(set(rules, "resetchannels (+get)", &place), RULES_OK);
     expect_text(rules, "off resetchannels -@all (&* -@all +get)");
-    assert_int_equal(set(rules, "reset", &place), RULES_SOUND);
+    assert_int_equal(set(rules, "reset", &place), RULES_OK);
     expect_text(rules, "off sanitize-payload &* -@all");
     rules_free(rules);
 }
@@ -96,7 +96,7 @@ static void test_faults(void **state)
 {
     static const struct {
         const char *words;
-        enum rules_fault fault;
+        enum rules_error fault;
         uint32_t at;
     } rows[] = {
         {"on what", RULES_SYNTAX, 1},
@@ -136,16 +136,16 @@ static void test_faults(void **state)
         struct rules *rules = rules_edit(NULL, false);
         assert_int_equal(set(rules, rows[i].words, &place), rows[i].fault);
         assert_int_equal(place.at, rows[i].at);
-        assert_true(rules_fault_text(rows[i].fault)[0] != '\0');
+        assert_true(rules_error_text(rows[i].fault)[0] != '\0');
         rules_free(rules);
     }
 }
 
-static bool key_fits(const struct rules *rules, const char *key, unsigned rights)
+static bool key_fits(const struct rules *rules, const char *key, unsigned perms)
 {
     const struct rules_selector *first = &rules->selectors[0];
-    bool allowed = selector_allows_key(first, slice_str(key), rights, RULES_MATCH_COMPILED);
-    assert_int_equal(allowed, selector_allows_key(first, slice_str(key), rights, RULES_MATCH_GLOB));
+    bool allowed = selector_allows_key(first, slice_str(key), perms, RULES_MATCH_COMPILED);
+    assert_int_equal(allowed, selector_allows_key(first, slice_str(key), perms, RULES_MATCH_GLOB));
     return allowed;
 }
 
@@ -189,14 +189,14 @@ static void test_quick(void **state)
                 struct slice text = slice_from(key, (size_t)key_len);
                 bool slow =
                     selector_allows_key(&rules->selectors[0], text, RULES_WRITE, RULES_MATCH_GLOB);
-                bool quick = rules_quickly_allow(&rules->quick, GET, text, RULES_WRITE);
+                bool quick = rules_fast_allow(&rules->fast, GET, text, RULES_WRITE);
                 assert_int_equal(quick, slow);
-                assert_false(rules_quickly_allow(&rules->quick, SET, text, RULES_WRITE));
+                assert_false(rules_fast_allow(&rules->fast, SET, text, RULES_WRITE));
                 key[changed] ^= changed < key_len;
             }
         }
-        assert_true(rules_quickly_allow(&rules->quick, GET, slice_str("x1"), RULES_READ));
-        assert_false(rules_quickly_allow(&rules->quick, GET, slice_str("x1"), RULES_WRITE));
+        assert_true(rules_fast_allow(&rules->fast, GET, slice_str("x1"), RULES_READ));
+        assert_false(rules_fast_allow(&rules->fast, GET, slice_str("x1"), RULES_WRITE));
         rules_free(rules);
     }
 }
@@ -207,12 +207,12 @@ static void test_quick_shapes(void **state)
     struct rules *rules = made("+get ~a* ~b* ~c* ~d* ~e* ~*:x %R~user:?:* ~[f]");
     static const char *const allowed[] = {"a1", "d", "e1", "k:x", ":x"};
     for (size_t i = 0; i < count_of(allowed); i++)
-        assert_true(rules_quickly_allow(&rules->quick, GET, slice_str(allowed[i]), RULES_WRITE));
-    assert_true(rules_quickly_allow(&rules->quick, GET, slice_str("user:1:"), RULES_READ));
-    assert_false(rules_quickly_allow(&rules->quick, GET, slice_str("user:1:"), RULES_WRITE));
-    assert_false(rules_quickly_allow(&rules->quick, GET, slice_str("f"), RULES_READ));
+        assert_true(rules_fast_allow(&rules->fast, GET, slice_str(allowed[i]), RULES_WRITE));
+    assert_true(rules_fast_allow(&rules->fast, GET, slice_str("user:1:"), RULES_READ));
+    assert_false(rules_fast_allow(&rules->fast, GET, slice_str("user:1:"), RULES_WRITE));
+    assert_false(rules_fast_allow(&rules->fast, GET, slice_str("f"), RULES_READ));
     assert_true(key_fits(rules, "f", RULES_READ));
-    assert_false(rules_quickly_allow(&rules->quick, GET, slice_str("k:y"), RULES_READ));
+    assert_false(rules_fast_allow(&rules->fast, GET, slice_str("k:y"), RULES_READ));
     rules_free(rules);
 }
 
@@ -266,7 +266,7 @@ static void test_everything(void **state)
         struct rules *rules = made(rows[i].words);
         assert_int_equal(rules->everything, rows[i].everything);
         if (rules->everything) /* else nobody would look whether it is so */
-            assert_false(rules_quickly_allow(&rules->quick, GET, slice_str("k"), RULES_READ));
+            assert_false(rules_fast_allow(&rules->fast, GET, slice_str("k"), RULES_READ));
         rules_free(rules);
     }
 }

@@ -138,7 +138,7 @@ struct rules *users_default_rules(struct slice password)
     struct rules *rules = rules_edit(NULL, false);
     for (size_t i = 0; i < count_of(words); i++)
         rules_words[i] = slice_str(words[i]);
-    CHECK(rules_set(rules, rules_words, count_of(words), &place) == RULES_SOUND);
+    CHECK(rules_set(rules, rules_words, count_of(words), &place) == RULES_OK);
     password_only(rules, password);
     return rules;
 }

@@ -30,16 +30,16 @@ static void show(const struct slice *words, uint32_t count, char shown[SHOWN_BYT
     }
 }
 
-void users_say_fault(enum rules_fault fault, const struct slice *words, struct rules_place place,
-                     char err[USERS_ERROR_SIZE])
+void users_format_error(enum rules_error fault, const struct slice *words, struct rules_place place,
+                        char err[USERS_ERROR_SIZE])
 {
     char shown[SHOWN_BYTES + 1];
     show(words + place.at, place.count ? place.count : 1, shown);
     if (fault == RULES_UNMATCHED)
-        snprintf(err, USERS_ERROR_SIZE, "%s starting at '%s'.", rules_fault_text(fault), shown);
+        snprintf(err, USERS_ERROR_SIZE, "%s starting at '%s'.", rules_error_text(fault), shown);
     else
         snprintf(err, USERS_ERROR_SIZE, "Error in ACL SETUSER modifier '%s': %s", shown,
-                 rules_fault_text(fault));
+                 rules_error_text(fault));
 }
 
 bool users_change(struct slice name, const struct slice *words, uint32_t count, bool open_channels,
@@ -48,10 +48,10 @@ bool users_change(struct slice name, const struct slice *words, uint32_t count, 
     const struct users_row *row = users_find(users_get(), name);
     struct rules *rules = rules_edit(row ? row->rules : NULL, open_channels);
     struct rules_place place;
-    enum rules_fault fault = rules_set(rules, words, count, &place);
+    enum rules_error fault = rules_set(rules, words, count, &place);
     err[0] = '\0';
-    if (fault != RULES_SOUND) {
-        users_say_fault(fault, words, place, err);
+    if (fault != RULES_OK) {
+        users_format_error(fault, words, place, err);
         rules_free(rules);
         return false;
     }

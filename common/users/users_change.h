@@ -13,5 +13,5 @@ bool users_change(struct slice name, const struct slice *words, uint32_t count, 
 uint32_t users_remove(const struct slice *names, uint32_t count);
 
 /* A sentence about words that rules_set() has refused. */
-void users_say_fault(enum rules_fault fault, const struct slice *words, struct rules_place place,
-                     char err[USERS_ERROR_SIZE]);
+void users_format_error(enum rules_error fault, const struct slice *words, struct rules_place place,
+                        char err[USERS_ERROR_SIZE]);

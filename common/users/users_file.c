@@ -96,9 +96,9 @@ static void user_read(struct reading *r, struct users_file *file, const struct s
         return;
     }
     struct rules *rules = rules_edit(NULL, r->open_channels);
-    enum rules_fault fault = rules_set(rules, words + 1, count - 1, &place);
-    if (fault != RULES_SOUND) {
-        users_say_fault(fault, words + 1, place, fault_text);
+    enum rules_error fault = rules_set(rules, words + 1, count - 1, &place);
+    if (fault != RULES_OK) {
+        users_format_error(fault, words + 1, place, fault_text);
         complain(r, "%s.", fault_text);
     }
     row_add(file, words[0], rules, r->line);

@@ -9,7 +9,7 @@ static void put(struct users **draft, const char *name, const char *word)
     struct rules_place place;
     struct slice words[] = {slice_str(word), slice_str("on")};
     struct rules *rules = rules_edit(NULL, false);
-    assert_int_equal(rules_set(rules, words, 2, &place), RULES_SOUND);
+    assert_int_equal(rules_set(rules, words, 2, &place), RULES_OK);
     users_set(draft, slice_str(name), rules);
 }
 

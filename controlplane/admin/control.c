@@ -16,7 +16,7 @@
 #include "config.h"
 #include "control_serve.h"
 #include "links.h"
-#include "local_ways.h"
+#include "local_listeners.h"
 #include "log.h"
 #include "metrics.h"
 #include "qsbr.h"
@@ -34,7 +34,7 @@ struct control {
     struct mailbox mailbox;
     struct control_source mail_source, signal_source;
     int epoll_fd, signal_fd;
-    struct local_ways ways;
+    struct local_listeners ways;
     struct mailbox *const *lcores;
     unsigned lcore_count;
     _Atomic(const char *) stop_why; /* w: any thread; NULL: runs on */
@@ -101,7 +101,7 @@ static bool control_open(struct control *c, char err[CONTROL_ERROR_SIZE])
     struct unix_pump_options common = {.epoll_fd = c->epoll_fd,
                                        .control = &c->mailbox,
                                        .lcore_run = c->options.unix_lcore_run};
-    return local_ways_open(&c->ways, &common, err, CONTROL_ERROR_SIZE);
+    return local_listeners_open(&c->ways, &common, err, CONTROL_ERROR_SIZE);
 }
 
 static bool control_open_cluster(struct control *c, char err[CONTROL_ERROR_SIZE])
@@ -182,7 +182,7 @@ uint16_t control_bus_port(const struct control *c)
 
 void control_ports_follow(struct control *c)
 {
-    local_ways_follow(&c->ways);
+    local_listeners_follow(&c->ways);
 }
 
 bool control_begins_as_replica(const struct control *c)
@@ -251,7 +251,7 @@ void control_free(struct control *c)
     if (!c)
         return;
     bool has_stopped = c->server.ending; /* not if it has never run */
-    local_ways_free(&c->ways);
+    local_listeners_free(&c->ways);
     c->server.ending = true;
     if (c->server.cluster != NULL) {
         if (!has_stopped)
@@ -302,7 +302,7 @@ static void control_tick(struct control *c, uint64_t now_us)
 {
     c->tick_due_us = now_us + CONTROL_TICK_US;
     log_follow();
-    local_ways_tick(&c->ways, now_us);
+    local_listeners_tick(&c->ways, now_us);
     links_tick(c->server.links, now_us);
     if (!c->server.ending)
         capture_desk_tick(&c->server.capture);
@@ -315,7 +315,7 @@ static void control_begin_stop(struct control *c, uint64_t now_us)
     const char *why = atomic_load(&c->stop_why);
     c->stop_until_us = now_us + CONTROL_STOP_US;
     c->server.ending = true;
-    local_ways_stop(&c->ways);
+    local_listeners_stop(&c->ways);
     if (c->server.cluster != NULL)
         cluster_shell_stop(c->server.cluster);
     if (c->server.replication != NULL)
@@ -356,7 +356,7 @@ void control_read_mail(struct control *c)
 
 void control_run(struct control *c)
 {
-    local_ways_start(&c->ways, c->lcores, c->lcore_count);
+    local_listeners_start(&c->ways, c->lcores, c->lcore_count);
     links_start(c->server.links, c->lcores, c->lcore_count);
     if (c->server.cluster != NULL)
         cluster_shell_start(c->server.cluster, c->lcores, c->lcore_count, clock_now_us());
@@ -373,7 +373,7 @@ void control_run(struct control *c)
             repl_shell_round(c->server.replication, now_us);
         c->settles = !c->server.ending && control_server_round(&c->server);
         c->end_soon = !c->server.ending && control_end_round(&c->server, now_us);
-        local_ways_reap(&c->ways);
+        local_listeners_reap(&c->ways);
         log_pump();
         if (over)
             return;

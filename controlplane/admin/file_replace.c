@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "folder_sync.h"
+#include "dir_sync.h"
 
 static bool write_all(int fd, const char *data, size_t len)
 {
@@ -42,5 +42,5 @@ bool file_replace(const char *path, const char *data, size_t len)
         unlink(temporary);
     close(fd);
     errno = why;
-    return done && folder_sync_of(path);
+    return done && dir_sync_of(path);
 }

@@ -21,7 +21,7 @@
 #define STOCK 3
 #define CONNECTIONS_MAX 64
 #define TIMEOUT_MS "2000"
-#define PATIENCE_MS 30000
+#define STARTUP_RETRY_MS 30000
 
 struct connection {
     int fd;
@@ -385,7 +385,7 @@ static void run_ms(uint64_t ms)
 /* Until what all running nodes say has text count times (in lines of CLUSTER NODES or INFO). */
 static void expect(const char *words, const char *text, unsigned count, bool ours, unsigned who)
 {
-    uint64_t end_us = now_us(CLOCK_MONOTONIC) + PATIENCE_MS * 1000ull;
+    uint64_t end_us = now_us(CLOCK_MONOTONIC) + STARTUP_RETRY_MS * 1000ull;
     for (;;) {
         const char *said = ask(ours, who, words);
         unsigned found = 0;

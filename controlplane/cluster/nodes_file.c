@@ -8,9 +8,9 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include "folder_sync.h"
+#include "dir_sync.h"
 #include "nodes_conf.h"
-#include "patience.h"
+#include "startup_retry.h"
 #include "reserve.h"
 
 struct nodes_file {
@@ -63,7 +63,7 @@ static int lock_soon(int fd)
     int done;
     do
         done = flock(fd, LOCK_EX | LOCK_NB);
-    while (done != 0 && errno == EWOULDBLOCK && patience_lasts(&waited_ms));
+    while (done != 0 && errno == EWOULDBLOCK && startup_retry_wait(&waited_ms));
     return done;
 }
 
@@ -253,5 +253,5 @@ bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);
         return false;
     }
-    return folder_sync(f->folder_fd) || fail(f, err, "the folder can't be synced");
+    return dir_sync(f->folder_fd) || fail(f, err, "the folder can't be synced");
 }

@@ -19,8 +19,8 @@
 #include <unistd.h>
 #include "check.h"
 #include "nodes_file.h"
-#include "patience.h"
-#include "test_dying.h"
+#include "startup_retry.h"
+#include "test_exiting.h"
 #include "test_folder.h"
 
 #define SKIPPED 77

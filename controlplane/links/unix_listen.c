@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
-#include "patience.h"
+#include "startup_retry.h"
 #include "unix_pump.h"
 
 static int refuse(char *err, size_t err_size, const char *path, const char *why)
@@ -53,7 +53,7 @@ static const char *remove_stale(const struct sockaddr_un *address)
 {
     unsigned waited_ms = 0;
     while (is_listened_on(address))
-        if (!patience_lasts(&waited_ms))
+        if (!startup_retry_wait(&waited_ms))
             return "another process listens there";
     return unlink(address->sun_path) == 0 || errno == ENOENT ? NULL : strerror(errno);
 }

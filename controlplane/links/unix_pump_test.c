@@ -20,8 +20,8 @@
 #include "config.h"
 #include "loopback.h"
 #include "metrics.h"
-#include "patience.h"
-#include "test_dying.h"
+#include "startup_retry.h"
+#include "test_exiting.h"
 #include "test_folder.h"
 #include "unix_pump.h"
 

@@ -3,7 +3,7 @@
 command_rows = files(
   'strings/string.def', 'strings/bitmap.def', 'strings/hyperloglog.def',
   'keys/generic.def', 'keys/dump.def', 'keys/migrate.def', 'keys/sort.def',
-  'hashes/hash.def', 'hashes/field_times.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
+  'hashes/hash.def', 'hashes/field_ttl.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
   'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
   'scripts/eval.def', 'scripts/function.def', 'sessions/acl.def', 'sessions/connection.def', 'sessions/pubsub.def', 'sessions/transactions.def')
 
@@ -15,16 +15,16 @@ families_h = custom_target('families.h',
 # In this order: a room includes only those above it.
 command_rooms = {
   'strings': files('strings/bitfield.c', 'strings/bitmap.c', 'strings/bitop.c', 'strings/hyperloglog.c', 'strings/lcs.c',
-    'strings/mset.c', 'strings/pfselftest.c', 'strings/set_options.c', 'strings/string.c', 'strings/string_edit.c', 'strings/string_if.c',
+    'strings/mset.c', 'strings/pfselftest.c', 'strings/set_options.c', 'strings/string.c', 'strings/string_edit.c', 'strings/string_conditional.c',
     'strings/string_lcs.c', 'strings/string_match.c',
     'strings/string_value.c'),
   'keys': files('keys/call_sort.c', 'keys/dump.c', 'keys/dump_payload.c', 'keys/expire.c', 'keys/expire_time.c',
     'keys/generic.c', 'keys/keys_worker.c', 'keys/migrate.c', 'keys/migrate_budget.c', 'keys/migrate_link.c', 'keys/migrate_names.c',
     'keys/migrate_transfer.c', 'keys/object_cmd.c', 'keys/scan.c', 'keys/scan_elements.c', 'keys/sort.c', 'keys/sort_args.c', 'keys/sort_order.c'),
-  'hashes': files('hashes/field_args.c', 'hashes/field_times.c', 'hashes/field_values.c', 'hashes/hash.c'),
+  'hashes': files('hashes/field_args.c', 'hashes/field_ttl.c', 'hashes/field_values.c', 'hashes/hash.c'),
   'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c'),
   'sets': files('sets/set.c', 'sets/set_algebra.c', 'sets/set_random.c'),
-  'streams': files('streams/stream.c', 'streams/stream_args.c', 'streams/stream_forget.c', 'streams/stream_group.c', 'streams/stream_info.c',
+  'streams': files('streams/stream.c', 'streams/stream_args.c', 'streams/stream_delete.c', 'streams/stream_group.c', 'streams/stream_info.c',
     'streams/stream_pending.c', 'streams/stream_read.c', 'streams/stream_reclaim.c', 'streams/stream_says.c'),
   'zsets': files('zsets/geo.c', 'zsets/geo_parse.c', 'zsets/geo_search.c', 'zsets/zset.c', 'zsets/zset_algebra.c',
     'zsets/zset_args.c', 'zsets/zset_block.c', 'zsets/zset_pop.c', 'zsets/zset_range_cmd.c'),
@@ -37,7 +37,7 @@ command_rooms = {
   'scripts': files('scripts/eval.c', 'scripts/fcall.c', 'scripts/function.c', 'scripts/function_load.c', 'scripts/script_admit.c',
     'scripts/script_cache.c', 'scripts/script_header.c'),
   'sessions': files('sessions/acl.c', 'sessions/client.c', 'sessions/client_filter.c', 'sessions/client_list.c', 'sessions/client_unblock.c', 'sessions/connection.c',
-    'sessions/pubsub.c', 'sessions/successions.c', 'sessions/tracking.c', 'sessions/tracking_slots.c', 'sessions/transactions.c'),
+    'sessions/pubsub.c', 'sessions/maint_notifications.c', 'sessions/tracking.c', 'sessions/tracking_slots.c', 'sessions/transactions.c'),
 }
 inc_commands = [include_directories('.')]
 commands_sources = files('table.c', 'worker_tables.c')
@@ -58,13 +58,13 @@ commands_dep = declare_dependency(
   dependencies: [repl_replica_dep, scripts_dep])
 
 command_tests = {
-  'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_if'],
+  'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_conditional'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'sort'],
-  'hashes': ['field_times', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_forget', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
+  'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_memory',
     'script_time', 'script_undo', 'short_script'],
-  'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_words', 'pubsub', 'successions', 'tracking', 'transactions'],
+  'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_attrs', 'pubsub', 'maint_notifications', 'tracking', 'transactions'],
 }
 foreach room, names : command_tests
   foreach name : names

@@ -54,7 +54,7 @@ static struct command commands[] = {
 #include "hyperloglog.def"
 #include "sort.def"
 #include "hash.def"
-#include "field_times.def"
+#include "field_ttl.def"
 #include "list.def"
 #include "set.def"
 #include "zset.def"
@@ -69,5 +69,5 @@ static struct command commands[] = {
 void commands_init(void)
 {
     command_table_set(commands, count_of(commands));
-    functions_look = script_libraries_look;
+    functions_inspect = script_libraries_inspect;
 }

@@ -122,8 +122,8 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
 
 void call_object_free(struct call *c, enum obj_type type, void *object)
 {
-    while (!object_free_some(type, object, WORK_PIECE))
-        call_pace(c, WORK_PIECE);
+    while (!object_free_some(type, object, WORK_SLICE))
+        call_pace(c, WORK_SLICE);
 }
 
 static void pacer_step(void *arg, uint32_t cost)

@@ -35,7 +35,7 @@ enum call_verdict {
     CALL_WAITS,   /* nothing done: the client waits for keys (blocking.h) */
     CALL_JOB,     /* begun: who goes on with it accounts for it at its end (job.h) */
     CALL_FINDS,   /* nothing done: run it again, with the slots locked that it has found */
-    CALL_GOES_ON, /* begun under locks on a stack of its own, and takes long: work_take_over() */
+    CALL_CONTINUES, /* begun under locks on a stack of its own, and takes long: work_take_over() */
 };
 
 /* Slots of all keys that a command needs, some of which it has found in a value (CALL_FINDS): for
@@ -48,7 +48,7 @@ struct slots_found {
 /* One of several commands that count as one cannot wait, and its reply is a part. */
 enum call_nested { NESTED_NOT, NESTED_IN_EXEC, NESTED_IN_SCRIPT };
 
-/* Of a client with CLIENT TRACKING: tracked.h. */
+/* Of a client with CLIENT TRACKING: call_tracking.h. */
 enum call_tracks {
     CALL_REMEMBERS = 1, /* keys that it reads */
     CALL_SPARES = 2,    /* its client hears nothing of what it changes */
@@ -280,7 +280,7 @@ void command_keys_flags(const struct command *cmd, const struct slice *argv, uin
                         const uint32_t *at, uint32_t count, uint16_t *flags);
 
 /* ---- dispatch.c ---- */
-struct command_hint; /* ahead.h */
+struct command_hint; /* command_prefetch.h */
 /* Executes one parsed command of a session: arity, authentication, MULTI queue, maxmemory, pause,
  * locks, statistics, slow log; the reply goes to the session's stream. hint may be NULL. When it
  * leaves SESSION_PAUSED set, the command was not executed: its bytes stay unconsumed and come

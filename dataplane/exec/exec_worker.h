@@ -20,7 +20,7 @@ struct script_running;
 struct slots_found;
 struct slot_stats;
 struct slowlog;
-struct withheld;
+struct deferred_messages;
 struct work;
 
 /* Calls that are timed together: burst.h. */
@@ -34,8 +34,8 @@ struct burst {
     /* For GETs, burst_gets(), and SETs, burst_sets(). */
     const struct session *reader; /* its client may have GETs; NULL: who comes next is asked */
     const struct session *writer; /* the same for SETs; one of the two is NULL */
-    bool usual;          /* nothing about the node was against them since the last other command */
-    bool replaces_usual; /* nor, in particular, against SETs */
+    bool fast_path_ok; /* nothing about the node was against them since the last other command */
+    bool set_fast_path_ok;           /* nor, in particular, against SETs */
     const struct cluster_view *view; /* as it was then; NULL: the node is in no cluster */
     uint32_t clock;                  /* ks_clock_now() */
     bool fresh; /* its client has only had GETs run since the keys were looked up */
@@ -46,7 +46,7 @@ struct burst {
 struct exec_worker {
     struct blocking *blocking; /* blocking.h */
     struct jobs *jobs;         /* job.h */
-    struct call_stack *stack;  /* work.h: of the call that has said CALL_GOES_ON */
+    struct call_stack *stack;  /* work.h: of the call that has said CALL_CONTINUES */
     struct field_expiry *field_expiry;
     struct slots_found *slots_found;
     struct command_stats *command_stats; /* stats.h; by command id; w: the lcore, r: any */
@@ -54,8 +54,9 @@ struct exec_worker {
     struct latency *latency;             /* the node's */
     struct acl_log *acl_log;             /* the node's */
     struct work *waiting;                /* work.h: for a claim */
-    struct withheld *withheld;           /* withhold.h: of the script that runs; NULL: none */
-    struct slot_stats *slot_stats;       /* slot_stats.h; NULL: nothing is counted */
+    struct deferred_messages
+        *deferred;                 /* deferred_messages.h: of the script that runs; NULL: none */
+    struct slot_stats *slot_stats; /* slot_stats.h; NULL: nothing is counted */
     _Atomic(struct slot_stats *) slot_stats_kept; /* w: the lcore, r: any */
     struct burst burst;
 };

@@ -48,7 +48,7 @@ static void say_hdel(struct worker *w, const struct key *key, const struct hash 
     struct zset_iter it;
     if (!repl_is_on(w) || !ks_is_own(w->ks))
         return;
-    zset_iter_init(&it, hash_times(h), 0, false);
+    zset_iter_init(&it, hash_ttl(h), 0, false);
     for (uint32_t i = 0; i < count && zset_iter_next(&it, &items[i]); i++)
         words[2 + i] = items[i].member;
     repl_beside(w, key, words, 2 + count);

@@ -78,7 +78,7 @@ bool call_find_key(struct call *c, const struct key *key)
     return true;
 }
 
-bool call_may_look(struct call *c, const struct key *key)
+bool call_may_read_key(struct call *c, const struct key *key)
 {
     if (!c->found || (ks_holds(c->ks, key->slot) && ks_claim_allows(c->ks, key, false)))
         return true;
@@ -88,7 +88,7 @@ bool call_may_look(struct call *c, const struct key *key)
 
 bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
 {
-    found->at = found->room;
+    found->at = found->inline_storage;
     if (c->key_count > CALL_ENTRIES_INLINE &&
         !(found->at = malloc(c->key_count * sizeof(struct entry *)))) {
         reply_error(c->reply, REPLY_OOM);
@@ -114,7 +114,7 @@ static bool replies_aside(const struct call *c)
     return c->work && !c->nested;
 }
 
-struct reply *call_reply_at_once(struct call *c)
+struct reply *call_reply_immediate(struct call *c)
 {
     return replies_aside(c) ? &c->session->reply : c->reply;
 }

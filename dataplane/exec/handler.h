@@ -19,8 +19,8 @@
  *   call_may_block()            EXEC does not wait (blocking.h)
  *   call_is_applied()           our primary has done it already, and is obeyed
  *   call_is_of_script()         some are refused there
- *   call_is_part()              EXEC, or a script, has been let in as a whole
- *   call_goes_in_pieces()       others may run meanwhile, scripts among them
+ *   call_is_nested()              EXEC, or a script, has been let in as a whole
+ *   call_is_time_sliced()       others may run meanwhile, scripts among them
  *
  * Owner: the lcore of the call. */
 #pragma once
@@ -41,7 +41,7 @@
 #define WORK_WHOLE_ARGS 1024
 /* Elements per piece, after which other commands have their turn. One that is read in the cache
  * costs 30 ns, one that is put into a large sorted set 1 µs: time may end a piece earlier. */
-#define WORK_PIECE 256
+#define WORK_SLICE 256
 #endif
 /* Bytes of arguments up to which a command runs in one go. */
 #define WORK_BYTES_MAX (64 * 1024)
@@ -54,7 +54,7 @@
 
 /* One of these functions has said that the handler is to return. For what is called back, and so
  * cannot. */
-static inline bool call_is_put_off(const struct call *c)
+static inline bool call_is_deferred(const struct call *c)
 {
     return c->verdict != CALL_DONE;
 }
@@ -86,7 +86,7 @@ static inline bool call_needs_whole(struct call *c)
 
 /* Before any effect of a call that nothing goes beside: others go first after all. The handler
  * returns, and is called again behind them. */
-static inline void call_begins_anew(struct call *c)
+static inline void call_restart(struct call *c)
 {
     c->verdict = CALL_WHOLE;
 }
@@ -149,14 +149,14 @@ bool call_enter_other(struct call *c, const struct key *key);
 #define CALL_ENTRIES_INLINE 64
 struct call_entries {
     const struct entry **at; /* [key_count] */
-    const struct entry *room[CALL_ENTRIES_INLINE];
+    const struct entry *inline_storage[CALL_ENTRIES_INLINE];
 };
 
 /* As ks_get_many(). False: an error was replied, or as call_enter(); else call_entries_free(). */
 bool call_get_all(struct call *c, struct call_entries *found, unsigned flags);
 static inline void call_entries_free(struct call_entries *found)
 {
-    if (likely_false(found->at != found->room))
+    if (likely_false(found->at != found->inline_storage))
         free(found->at);
 }
 
@@ -173,7 +173,7 @@ void call_find_begin(struct call *c);
 /* One of them. False: there are too many; return: it is called again under a claim. */
 bool call_find_key(struct call *c, const struct key *key);
 /* In the second run, whether key is held: values may have changed in between. False: return. */
-bool call_may_look(struct call *c, const struct key *key);
+bool call_may_read_key(struct call *c, const struct key *key);
 
 /* ---- the rest ---- */
 
@@ -198,19 +198,19 @@ static inline bool call_is_of_script(const struct call *c)
     return c->nested == NESTED_IN_SCRIPT;
 }
 
-static inline bool call_is_part(const struct call *c)
+static inline bool call_is_nested(const struct call *c)
 {
     return c->nested != NESTED_NOT;
 }
 
-static inline bool call_goes_in_pieces(const struct call *c)
+static inline bool call_is_time_sliced(const struct call *c)
 {
     return c->paced;
 }
 
 /* Where a reply goes that its client must have ahead of what others send to it (SUBSCRIBE: messages
  * of the channel), and that is sent at once by call_reply_flush(). That of EXEC stays one. */
-struct reply *call_reply_at_once(struct call *c);
+struct reply *call_reply_immediate(struct call *c);
 void call_reply_flush(struct call *c);
 
 /* ---- its arguments ---- */

@@ -1,10 +1,10 @@
 inc_guard = include_directories('.')
-guard_lib = static_library('guard', 'last_word.c', dependencies: [common_dep, net_dep, tcp_dep])
+guard_lib = static_library('guard', 'responder.c', dependencies: [common_dep, net_dep, tcp_dep])
 guard_dep = declare_dependency(include_directories: inc_guard, link_with: guard_lib,
   dependencies: [common_dep, net_dep, tcp_dep])
 
 if cmocka.found()
-  test('guard/last_word',
-    executable('last_word_test', 'last_word_test.c', dependencies: [guard_dep, tcp_test_dep]),
+  test('guard/responder',
+    executable('responder_test', 'responder_test.c', dependencies: [guard_dep, tcp_test_dep]),
     suite: 'unit')
 endif

@@ -145,7 +145,7 @@ void ks_free(struct ks *ks);
 void ks_prefetch_slot(const struct ks *ks, const struct key *key, bool lock);
 void ks_prefetch_bucket(const struct ks *ks, const struct key *key);
 /* What may be the key's entry, or NULL: for the next two, in the same burst. It is what stood there
- * at one instant, with no part of an EXEC: also for ks_value_seen(). */
+ * at one instant, with no part of an EXEC: also for ks_prefetched_value(). */
 const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key);
 /* The object of an entry that may be an aggregate; then what its first word points to, which in all
  * types is where its elements begin. (An object that was stored once goes by the retire queue.) */

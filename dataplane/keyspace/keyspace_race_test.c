@@ -6,7 +6,7 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <unistd.h>
-#include "glance.h"
+#include "get_fast.h"
 #include "numbers.h"
 
 #define THREADS_MAX 6
@@ -199,10 +199,10 @@ static void pair_reader_many(struct racer *racer, struct ks *ks, struct rng *rng
 /* As GET reads: at a glance, where that is enough. */
 static uint64_t number_read(struct ks *ks, const struct key *key)
 {
-    struct ks_glance glance = ks_glance(ks, key);
+    struct ks_get_fast glance = ks_get_fast(ks, key);
     uint64_t value = 0;
     if (!glance.value.data)
-        return number_of(ks_look_closely(ks, key, glance));
+        return number_of(ks_get_slow(ks, key, glance));
     CHECK(parse_u64(glance.value, &value));
     CHECK(value != NEVER_SEEN);
     return value;

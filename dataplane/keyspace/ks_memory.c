@@ -356,7 +356,7 @@ static void shelf_fill(struct ks_mem_shelf *s, size_t bytes)
     s->least = 0;
 }
 
-static hot_apart void *shelf_take_last(struct ks_mem_shelf *s, size_t bytes)
+static hot_noinline void *shelf_take_last(struct ks_mem_shelf *s, size_t bytes)
 {
     shelf_fill(s, bytes);
     return s->count > 0 ? s->pieces[--s->count] : NULL;

@@ -3,7 +3,7 @@ inc_keyspace = include_directories('.')
 keyspace_lib = static_library('keyspace',
   'bigstr.c', 'bigstr_read.c', 'claim.c', 'claim_queue.c', 'crowded.c', 'cut.c', 'cut_set.c', 'directory.c', 'directory_shrink.c', 'due.c', 'entry.c', 'entry_make.c', 'evict.c',
   'expire.c', 'fill.c', 'flush.c',
-  'keyspace.c', 'ks_memory.c', 'lent.c', 'look.c', 'read.c', 'recycle.c', 'replace.c', 'retire.c', 'sample.c', 'scan.c', 'segment.c',
+  'keyspace.c', 'ks_memory.c', 'lent.c', 'prefetch.c', 'read.c', 'recycle.c', 'replace.c', 'retire.c', 'sample.c', 'scan.c', 'segment.c',
   'slot.c', 'slot_lock.c', 'stock.c', 'track.c', 'validate.c', 'waiting.c', 'watch.c', 'write.c',
   include_directories: inc_keyspace,
   dependencies: common_dep)
@@ -15,7 +15,7 @@ keyspace_dep = declare_dependency(
 
 if cmocka.found()
   ks_test_lib = static_library('ks_test', 'testing/ks_test.c', dependencies: [keyspace_dep, cmocka])
-  foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'glance', 'look', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'retire', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
+  foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'get_fast', 'prefetch', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'retire', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
     test('keyspace/' + name,
       executable(name + '_test', name + '_test.c', link_with: ks_test_lib,
         dependencies: [keyspace_dep, cmocka]),

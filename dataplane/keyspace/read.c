@@ -1,6 +1,6 @@
 #include <stdlib.h>
 #include "config.h"
-#include "glance.h"
+#include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
 
@@ -21,7 +21,7 @@ uint32_t entry_clock_new(int64_t now_ms)
     return policy_is_lfu() ? clock_lfu_new(now_ms) : clock_lru(now_ms);
 }
 
-static hot_apart uint32_t clock_after_use(struct ks *ks, uint32_t clock)
+static hot_noinline uint32_t clock_after_use(struct ks *ks, uint32_t clock)
 {
     return clock_lfu_touch(clock, ks_now(ks), rng_next(&ks->p->rng));
 }
@@ -39,13 +39,13 @@ void entry_touch(struct ks *ks, struct entry *e)
                                           memory_order_relaxed, memory_order_relaxed);
 }
 
-hot_whole struct key key_in(struct ks_database in, struct slice name)
+hot_flatten struct key key_in(struct ks_database in, struct slice name)
 {
     struct key_place place = key_place(name);
     return (struct key){name, place.hash, (uint16_t)(in.first + (place.slot & in.mask))};
 }
 
-hot_apart void changes_show_slowly(const struct ks *ks)
+hot_noinline void changes_show_slowly(const struct ks *ks)
 {
     atomic_thread_fence(memory_order_seq_cst);
     ks->p->changes_shown = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
@@ -87,13 +87,13 @@ static inline enum read_result read_try(struct keyspace *k, const struct key *ke
     return result;
 }
 
-static hot_apart struct entry *read_locked(struct ks *ks, const struct key *key)
+static hot_noinline struct entry *read_locked(struct ks *ks, const struct key *key)
 {
     struct place place;
     return index_find(section_root(ks, key->slot), key->hash, key->name, &place);
 }
 
-static hot_apart struct entry *read_again(struct ks *ks, const struct key *key)
+static hot_noinline struct entry *read_again(struct ks *ks, const struct key *key)
 {
     struct entry *e;
     metric_inc(read_retries);
@@ -119,7 +119,7 @@ static inline struct entry *read_entry(struct ks *ks, const struct key *key)
 }
 
 /* A reader that met an expired key deletes it if that needs no waiting. */
-static hot_apart void read_expire(struct ks *ks, const struct key *key)
+static hot_noinline void read_expire(struct ks *ks, const struct key *key)
 {
     if (!ks_deletes_expired(ks))
         return;
@@ -141,7 +141,7 @@ static bool none_held(const struct ks *ks)
 
 /* Whoever has the slot's lock may go by an earlier time, find the key, and change others for it. So
  * nobody says that it has expired before he is done. */
-static hot_apart struct entry *read_behind_holder(struct ks *ks, const struct key *key)
+static hot_noinline struct entry *read_behind_holder(struct ks *ks, const struct key *key)
 {
     ks_lock(ks, key->slot);
     struct entry *e = section_may_read(ks, key) ? read_locked(ks, key) : NULL;
@@ -187,7 +187,7 @@ const struct entry *ks_get(struct ks *ks, const struct key *key, unsigned flags)
     return read_alone(ks, key, read_entry(ks, key), flags);
 }
 
-const struct entry *ks_look_closely(struct ks *ks, const struct key *key, struct ks_glance glance)
+const struct entry *ks_get_slow(struct ks *ks, const struct key *key, struct ks_get_fast glance)
 {
     return read_alone(ks, key, glance.entry ? glance.entry : read_entry(ks, key), 0);
 }

@@ -24,11 +24,11 @@ bool recycle_init(struct recycle *r)
     return false;
 }
 
-bool recycle_put_slowly(struct recycle *r, void *piece, unsigned class)
+bool recycle_put_slow(struct recycle *r, void *piece, unsigned class)
 {
     if (r->open->counts[class] == RECYCLE_MAX)
         return false;
-    r->open->pieces[class][r->open->counts[class]++] = piece;
+    r->open->blocks[class][r->open->counts[class]++] = piece;
     r->used |= 1u << class;
     return true;
 }
@@ -78,7 +78,7 @@ static void wait_end(struct ks *ks, struct recycle *r)
     share_add(&ks->p->share->retired_bytes, -lists_bytes(lists, r->waiting));
     for (; r->waiting != 0; r->waiting &= r->waiting - 1) {
         unsigned class = (unsigned)__builtin_ctz(r->waiting);
-        ks_mem_free_many(lists->pieces[class], lists->counts[class], class);
+        ks_mem_free_many(lists->blocks[class], lists->counts[class], class);
         lists->counts[class] = 0;
     }
     qsbr_grace_free(r->grace);
@@ -91,7 +91,7 @@ void recycle_end(struct ks *ks, struct recycle *r)
         wait_end(ks, r);
 }
 
-bool recycle_run_slowly(struct ks *ks, struct recycle *r, bool idle)
+bool recycle_run_slow(struct ks *ks, struct recycle *r, bool idle)
 {
     recycle_end(ks, r);
     if (r->waiting == 0 && r->used != 0 && (idle || is_ready(ks, r)))

@@ -21,7 +21,7 @@ struct qsbr_grace;
 
 struct recycle_lists {
     uint32_t counts[KS_MEM_CLASSES];
-    void *pieces[KS_MEM_CLASSES][RECYCLE_MAX];
+    void *blocks[KS_MEM_CLASSES][RECYCLE_MAX];
 };
 
 struct recycle {
@@ -38,15 +38,15 @@ bool recycle_init(struct recycle *r);
 void recycle_fini(struct recycle *r);
 
 /* The first one, or one too many. */
-bool recycle_put_slowly(struct recycle *r, void *piece, unsigned class);
+bool recycle_put_slow(struct recycle *r, void *piece, unsigned class);
 /* Readers may still look at it. False: there is no room. */
 static inline bool recycle_put(struct recycle *r, void *piece, unsigned class)
 {
     struct recycle_lists *lists = r->open;
     uint32_t count = lists->counts[class];
     if (likely_false(count - 1 >= RECYCLE_MAX - 1))
-        return recycle_put_slowly(r, piece, class);
-    lists->pieces[class][count] = piece;
+        return recycle_put_slow(r, piece, class);
+    lists->blocks[class][count] = piece;
     lists->counts[class] = count + 1;
     return true;
 }
@@ -54,8 +54,8 @@ static inline bool recycle_put(struct recycle *r, void *piece, unsigned class)
 /* If the grace period that is under way has passed, its pieces are ready. */
 void recycle_end(struct ks *ks, struct recycle *r);
 /* Once per round; idle: few are enough for a grace period. True: some are left. */
-bool recycle_run_slowly(struct ks *ks, struct recycle *r, bool idle);
+bool recycle_run_slow(struct ks *ks, struct recycle *r, bool idle);
 static inline bool recycle_run(struct ks *ks, struct recycle *r, bool idle)
 {
-    return (r->used | r->waiting) != 0 && recycle_run_slowly(ks, r, idle);
+    return (r->used | r->waiting) != 0 && recycle_run_slow(ks, r, idle);
 }

@@ -12,7 +12,7 @@ bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
     if (ks->crowded || cut_lives(k) || tells >= TELL_KEYS || policy_is_lfu() || retired_full(ks) ||
         (max > 0 && ks_used_bytes(k) > max))
         return false;
-    r->tells = tells & TELL_CHANGES;
+    r->notifies = tells & TELL_CHANGES;
     r->clock = clock_lru(ks_now(ks));
     r->may_grow = max == 0;
     return retire_refill(&ks->p->retire);
@@ -36,7 +36,7 @@ struct swap {
 };
 
 /* The room that it takes is not that of what it replaces. False: nobody has let it grow. */
-static hot_apart bool size_changes(struct ks *ks, const struct ks_replaces *r, struct swap swap)
+static hot_noinline bool size_changes(struct ks *ks, const struct ks_replaces *r, struct swap swap)
 {
     int64_t more = (int64_t)ks_mem_class_bytes(swap.to) - (int64_t)ks_mem_class_bytes(swap.from);
     if (more > 0 && !r->may_grow)
@@ -52,7 +52,7 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
     struct ks_private *p = ks->p;
     if (likely_false(swap.from != swap.to) && !size_changes(ks, r, swap))
         return false;
-    if (likely_false(r->tells))
+    if (likely_false(r->notifies))
         ks->on_change(ks->hook_arg);
     /* Odd while the change is under way, as in section_change(). The bucket's own version stays:
      * nobody can miss a key for this. */
@@ -68,8 +68,8 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
 }
 
 /* It is no longer where it was seen: the same burst may have replaced it, or its bucket is full. */
-static hot_apart bool replace_sought(struct ks *ks, const struct ks_replaces *r,
-                                     const struct key *key, uint64_t root, struct swap swap)
+static hot_noinline bool replace_sought(struct ks *ks, const struct ks_replaces *r,
+                                        const struct key *key, uint64_t root, struct swap swap)
 {
     struct plain_place place;
     const struct entry *old = plain_seek(root, key, &place);
@@ -81,7 +81,7 @@ static hot_apart bool replace_sought(struct ks *ks, const struct ks_replaces *r,
 }
 
 static inline bool replace_locked(struct ks *ks, const struct ks_replaces *r,
-                                  const struct ks_look *look, struct slot_write *slot,
+                                  const struct ks_lookup *look, struct slot_write *slot,
                                   struct swap swap)
 {
     const struct keyspace *k = ks->shared;
@@ -99,8 +99,8 @@ static inline bool replace_locked(struct ks *ks, const struct ks_replaces *r,
 }
 
 /* Apart from its caller, where GETs want the registers. */
-hot_whole hot_apart bool ks_replace(struct ks *ks, const struct ks_replaces *r,
-                                    const struct ks_look *look, struct slice value)
+hot_flatten hot_noinline bool ks_replace(struct ks *ks, const struct ks_replaces *r,
+                                         const struct ks_lookup *look, struct slice value)
 {
     struct slice name = look->key.name;
     const struct entry *seen = look->seen;
@@ -108,7 +108,7 @@ hot_whole hot_apart bool ks_replace(struct ks *ks, const struct ks_replaces *r,
     if (likely_false(!seen || !entry_is_short(name, value)))
         return false;
     if (likely_false(!entry_is_short_of(seen, name)))
-        return ks_replace_until(ks, r, look, value, EXPIRY_NONE);
+        return ks_replace_with_expiry(ks, r, look, value, EXPIRY_NONE);
     size_t size = entry_short_size(name, value);
     unsigned class = ks_mem_class(size);
     struct swap swap = {ks_mem_alloc_small(size, class), (uint8_t) class, (uint8_t) class};
@@ -168,9 +168,9 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
     return true;
 }
 
-hot_whole hot_apart bool ks_replace_until(struct ks *ks, const struct ks_replaces *r,
-                                          const struct ks_look *look, struct slice value,
-                                          int64_t expiry_ms)
+hot_flatten hot_noinline bool ks_replace_with_expiry(struct ks *ks, const struct ks_replaces *r,
+                                                     const struct ks_lookup *look,
+                                                     struct slice value, int64_t expiry_ms)
 {
     const struct key *key = &look->key;
     _Atomic(uint32_t) *lock = &ks->shared->writes[key->slot].lock;

@@ -66,8 +66,8 @@ static void *writer_main(void *arg)
     struct racer *racer = arg;
     struct ks *ks = racer_begin(racer);
     char one[32], two[32], text[NUMBER_TEXT_SIZE];
-    struct ks_look looks[2] = {{.key = key_at(one, SLOT_ONE, "one", racer->index)},
-                               {.key = key_at(two, SLOT_TWO, "two", racer->index)}};
+    struct ks_lookup looks[2] = {{.key = key_at(one, SLOT_ONE, "one", racer->index)},
+                                 {.key = key_at(two, SLOT_TWO, "two", racer->index)}};
     for (uint32_t i = 1; i <= ROUNDS; i++) {
         struct slice value = slice_from(text, format_u64(text, i));
         struct ks_replaces all;
@@ -76,7 +76,7 @@ static void *writer_main(void *arg)
             looks[j].seen = ks_prefetch_entry(ks, &looks[j].key);
             int64_t expiry_ms = i % 5 ? EXPIRY_NONE : ks->now_ms + 1000;
             if (usual && (i % 5 ? ks_replace(ks, &all, &looks[j], value)
-                                : ks_replace_until(ks, &all, &looks[j], value, expiry_ms)))
+                                : ks_replace_with_expiry(ks, &all, &looks[j], value, expiry_ms)))
                 racer->in_a_row++;
             else
                 store(ks, &looks[j].key, value);
@@ -174,22 +174,22 @@ static void pair_meet(struct pair *p, uint32_t round)
 }
 
 /* As most commands do, as the next GET of a burst, and as the first one of the next burst. */
-static const struct entry *pair_read(struct ks *ks, struct ks_look *look, uint32_t round)
+static const struct entry *pair_read(struct ks *ks, struct ks_lookup *look, uint32_t round)
 {
     if (round % 3 == 0)
         return ks_get(ks, &look->key, 0);
     if (round % 3 == 1)
         return ks_prefetch_entry(ks, &look->key);
-    ks_look_ahead(ks, look, 1, sizeof(*look));
+    ks_prefetch(ks, look, 1, sizeof(*look));
     return look->seen;
 }
 
-static struct ks_look pair_key(char *buf, const struct pair *p)
+static struct ks_lookup pair_key(char *buf, const struct pair *p)
 {
     int len = snprintf(buf, 32, "pair:%u", p->racer.index);
     struct slice name = slice_from(buf, (size_t)len);
-    return (struct ks_look){
-        .key = key_in(KS_DATABASE_0, name), .in = KS_DATABASE_0, .use = LOOK_READ};
+    return (struct ks_lookup){
+        .key = key_in(KS_DATABASE_0, name), .in = KS_DATABASE_0, .use = LOOKUP_READ};
 }
 
 static void *pair_main(void *arg)
@@ -197,7 +197,7 @@ static void *pair_main(void *arg)
     struct pair *p = arg;
     struct ks *ks = racer_begin(&p->racer);
     char own[32], others[32], text[NUMBER_TEXT_SIZE];
-    struct ks_look mine = pair_key(own, p), other = pair_key(others, p->other);
+    struct ks_lookup mine = pair_key(own, p), other = pair_key(others, p->other);
     uint64_t end_us = clock_now_us() + PAIRS_US;
     store(ks, &mine.key, slice_str("0"));
     for (uint32_t i = 1; i <= atomic_load(&last_pair); i++) {

@@ -18,8 +18,8 @@ static void put(struct ks *ks, const struct key *key, size_t len)
 static bool replace(struct ks *ks, const struct key *key, size_t len)
 {
     struct ks_replaces all;
-    struct ks_look look = {.key = *key, .in = KS_DATABASE_0, .use = LOOK_CHANGE};
-    ks_look_ahead(ks, &look, 1, sizeof(look));
+    struct ks_lookup look = {.key = *key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
+    ks_prefetch(ks, &look, 1, sizeof(look));
     return ks_replaces_begin(ks, &all) && ks_replace(ks, &all, &look, slice_from(letters, len));
 }
 
@@ -129,10 +129,10 @@ static void what_was_replaced_is_memory_at_once(void **state)
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct ks_replaces all;
     for (unsigned i = 0; i < ROUND; i++) {
-        struct ks_look look = {.key = test_key("key:%u", i), .use = LOOK_CHANGE};
+        struct ks_lookup look = {.key = test_key("key:%u", i), .use = LOOKUP_WRITE};
         look.in = (struct ks_database){look.key.slot, 0};
         test_set(ks, look.key, "first", EXPIRY_NONE);
-        ks_look_ahead(ks, &look, 1, sizeof(look));
+        ks_prefetch(ks, &look, 1, sizeof(look));
         assert_true(ks_replaces_begin(ks, &all));
         assert_true(ks_replace(ks, &all, &look, slice_str("other")));
     }
@@ -160,9 +160,9 @@ static void what_was_seen_may_have_moved(void **state)
         char name[16];
         snprintf(name, sizeof(name), "key:%u", i);
         struct key key = {slice_str(name), key_hash(slice_str(name)), 5};
-        struct ks_look look = {.key = key, .in = {5, 0}, .use = LOOK_CHANGE};
+        struct ks_lookup look = {.key = key, .in = {5, 0}, .use = LOOKUP_WRITE};
         test_set(ks, key, "first", EXPIRY_NONE);
-        ks_look_ahead(ks, &look, 1, sizeof(look));
+        ks_prefetch(ks, &look, 1, sizeof(look));
         assert_non_null(look.seen);
         if (i == 50)
             slot_grow(ks, 5);
@@ -188,14 +188,14 @@ static void expiry_is_that_of_the_new_one(void **state)
     uint64_t empty = ks_used_bytes(ks->shared);
     test_set(ks, key, "first", EXPIRY_NONE);
     for (unsigned i = 0; i < 3000; i++) {
-        struct ks_look look = {.key = key, .in = KS_DATABASE_0, .use = LOOK_CHANGE};
+        struct ks_lookup look = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
         bool mortal = i % 3 > 0;
         int64_t expiry_ms = mortal ? ks->now_ms + 1000 + i : EXPIRY_NONE;
-        ks_look_ahead(ks, &look, 1, sizeof(look));
+        ks_prefetch(ks, &look, 1, sizeof(look));
         assert_true(ks_replaces_begin(ks, &all));
         struct slice value = slice_from(letters, i % 128);
         if (mortal || i % 2)
-            assert_true(ks_replace_until(ks, &all, &look, value, expiry_ms));
+            assert_true(ks_replace_with_expiry(ks, &all, &look, value, expiry_ms));
         else
             assert_true(ks_replace(ks, &all, &look, value));
         const struct entry *e = ks_get(ks, &key, 0);
@@ -219,9 +219,9 @@ static void encodings_are_those_of_set(void **state)
     } values[] = {{"12", ENC_INT}, {"x", ENC_EMBSTR}, {"-7", ENC_INT}, {"012", ENC_EMBSTR}};
     struct key key = test_key("key");
     struct ks_replaces all;
-    struct ks_look look = {.key = key, .in = KS_DATABASE_0, .use = LOOK_CHANGE};
+    struct ks_lookup look = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
     put(ks, &key, 5);
-    ks_look_ahead(ks, &look, 1, sizeof(look));
+    ks_prefetch(ks, &look, 1, sizeof(look));
     assert_true(ks_replaces_begin(ks, &all));
     for (unsigned i = 0; i < count_of(values); i++) {
         assert_true(ks_replace(ks, &all, &look, slice_str(values[i].text)));

@@ -84,7 +84,7 @@ static void watchers_tell(struct ks *ks, const struct key *key, enum watch_event
     }
 }
 
-hot_apart void watch_tell(struct ks *ks, const struct key *key, enum watch_event event)
+hot_noinline void watch_tell(struct ks *ks, const struct key *key, enum watch_event event)
 {
     uint32_t heard = ks->shared->writes[key->slot].heard;
     if (heard & HEARD_WATCHES)

@@ -172,7 +172,7 @@ static bool expires_first(struct ks *ks, const struct key *key, struct entry *ol
 
 enum put_kind { PUT_NEW, PUT_SAME_VALUE, PUT_BACK };
 
-static hot_apart void put(struct ks *ks, const struct key *key, struct entry *e, enum put_kind kind)
+static hot_noinline void put(struct ks *ks, const struct key *key, struct entry *e, enum put_kind kind)
 {
     bool same_value = kind == PUT_SAME_VALUE;
     struct ks_private *p = ks->p;
@@ -243,7 +243,7 @@ static inline bool plain_put(struct ks *ks, const struct key *key, struct entry 
     return true;
 }
 
-hot_whole void ks_put(struct ks *ks, const struct key *key, struct entry *e)
+hot_flatten void ks_put(struct ks *ks, const struct key *key, struct entry *e)
 {
     if (likely_false(!plain_put(ks, key, e)))
         put(ks, key, e, PUT_NEW);

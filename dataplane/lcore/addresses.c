@@ -25,13 +25,13 @@ static uint32_t list_read(const char *text, struct ip_addr list[FLOATING_MAX])
 static void claimed(void *arg, const struct ip_addr *a, const uint8_t mac[6])
 {
     struct lcore *l = arg;
-    struct address_claim *claim = l->config.address_claimed ? malloc(sizeof(*claim)) : NULL;
+    struct address_conflict *claim = l->config.address_claimed ? malloc(sizeof(*claim)) : NULL;
     if (claim == NULL)
         return; /* short of memory: he will say it again */
     claim->mail.run = l->config.address_claimed;
     claim->node = l->config.node;
     claim->addr = *a;
-    claim->asked = !floating_holds(l->net, a);
+    claim->probing = !floating_holds(l->net, a);
     memcpy(claim->mac, mac, sizeof(claim->mac));
     mail_post(l->config.node->control, &claim->mail);
 }
@@ -40,7 +40,7 @@ void addresses_begin(struct lcore *l)
 {
     struct ip_addr list[FLOATING_MAX];
     l->net->floating_claimed = claimed;
-    floating_ask(l->net, list, list_read(config_get()->floating_ip, list), l->config.id == 0);
+    floating_probe(l->net, list, list_read(config_get()->floating_ip, list), l->config.id == 0);
 }
 
 static void follow(struct mail *mail, void *worker)
@@ -90,7 +90,7 @@ void addresses_follow(struct lcore *l)
     post(l, follow);
 }
 
-void addresses_part(struct lcore *l)
+void addresses_disconnect_removed(struct lcore *l)
 {
     post(l, part);
 }
@@ -100,7 +100,7 @@ void addresses_cron(struct lcore *l)
     if (l->net->floating.count == 0 || !l->link_up)
         return;
     floating_tick(l->net);
-    if (!floating_asked(l->net))
+    if (!floating_probe_done(l->net))
         return;
     for (unsigned i = 0; i < l->config.node->lcore_count; i++)
         post(l->peers[i], use_all);

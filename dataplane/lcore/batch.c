@@ -55,7 +55,7 @@ static inline bool batch_lets_run(struct batch *b, struct batch_item *item)
     if (likely_false(item->input->held || flags & over))
         return false;
     if (likely_false(flags & (SESSION_PARKED | SESSION_PAUSED) || b->late)) {
-        b->puts_off |= b->late;
+        b->has_deferred |= b->late;
         batch_hold(item->input, item->start);
         return false;
     }
@@ -86,7 +86,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
     const struct session *plain = NULL; /* whose last command has changed nothing of all this */
     BATCH_STAGE(BATCH_PARSED);
     if (b->item_count > 0)
-        command_look_ahead(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
+        command_prefetch(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
     BATCH_STAGE(BATCH_FOUND);
     command_burst_begin(&l->worker);
     for (uint32_t i = 0; i < b->item_count;) {
@@ -98,7 +98,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
                 continue;
             }
             if (likely_true(s != b->other))
-                burst_turns_to_another(&l->worker); /* all that a client has here stands in a row */
+                burst_switch_client(&l->worker); /* all that a client has here stands in a row */
         }
         uint32_t served = burst_serves(&item->hint, b->item_count - i, sizeof(*item));
         plain = served > 0 ? s : NULL;
@@ -121,7 +121,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
 }
 
 /* One more command of an input; false: nothing more is to be had from it in this batch. */
-static hot_apart bool batch_parse_one(struct batch *b, struct batch_input *in, bool *table_borrowed)
+static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in, bool *table_borrowed)
 {
     struct session *s = in->session;
     struct resp_limits limits = session_parse_limits(s);
@@ -172,7 +172,7 @@ static uint32_t batch_parse_session(struct lcore *l, struct batch *b, struct bat
         uint32_t before = b->item_count;
         if (likely_true(!stranger && resp_parser_idle(&s->input->parser) &&
                         l->worker.config->fast_paths))
-            batch_cut(b, in);
+            batch_parse(b, in);
         in->starved = in->parsed == in->data.len;
         if (likely_true(in->starved && !batch_is_full(b)))
             break;
@@ -238,7 +238,7 @@ uint32_t batch_run(struct lcore *l)
     if (!b->cut)
         b->commands_left = BATCH_ROUND_COMMANDS;
     b->cut = false;
-    b->late = b->puts_off = false;
+    b->late = b->has_deferred = false;
     BATCH_STAGE(BATCH_BEGIN);
     for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
         struct session *s = session_queue_take(&l->ready);
@@ -256,7 +256,7 @@ uint32_t batch_run(struct lcore *l)
     if (b->cut)
         b->commands_left -= executed;
     else
-        atomic_store_explicit(&l->worker.lag.puts_off, waiting > 0 || b->puts_off,
+        atomic_store_explicit(&l->worker.lag.has_deferred, waiting > 0 || b->has_deferred,
                               memory_order_relaxed);
     /* Who is late is parsed again: where few have their turn, few more than those are parsed. */
     b->ahead = BATCH_COMMANDS;

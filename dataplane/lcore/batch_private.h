@@ -1,10 +1,10 @@
-/* What batch.c shares with batch_cut.c: the commands that have arrived, on their way from bytes to
- * being executed. Owner: the lcore. */
+/* What batch.c shares with batch_parse.c: the commands that have arrived, on their way from bytes
+ * to being executed. Owner: the lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "batch.h"
 #include "short_command.h"
 
@@ -36,9 +36,9 @@ struct batch {
     uint32_t commands_left;            /* the same, of this round and those that go on with it */
     bool cut;                          /* the next one does */
     const struct session *other;       /* the last one that had anything but GETs and SETs run */
-    bool late;      /* a command has ended behind until_tsc: the others wait for the next round */
-    bool puts_off;  /* there are such others */
-    uint32_t ahead; /* so many are parsed before they execute; BATCH_COMMANDS at most */
+    bool late; /* a command has ended behind until_tsc: the others wait for the next round */
+    bool has_deferred; /* there are such others */
+    uint32_t ahead;    /* so many are parsed before they execute; BATCH_COMMANDS at most */
 };
 
 /* again: as in struct command_hint. */
@@ -58,7 +58,7 @@ static inline bool batch_is_full(const struct batch *b)
     return b->item_count == b->ahead || b->slice_count > BATCH_SLICES_FULL;
 }
 
-/* ---- batch_cut.c ---- */
+/* ---- batch_parse.c ---- */
 /* Commands as nearly all are, short and whole, that the rest of an input begins with: those need no
  * parser. Only where it is between two commands. */
-void batch_cut(struct batch *b, struct batch_input *in);
+void batch_parse(struct batch *b, struct batch_input *in);

@@ -21,7 +21,7 @@ struct bus_links;
 struct bus_path;
 struct idle;
 struct link_stream;
-struct tcp_left;
+struct tcp_orphan;
 
 struct lcore_config {
     unsigned id;
@@ -35,9 +35,9 @@ struct lcore_config {
     uint16_t bus_port;
     uint32_t bus_publish_max; /* bytes of the longest PUBLISH */
     /* Connections of the node that was here before: their peers are told. Lives as long. */
-    const struct tcp_left *left;
+    const struct tcp_orphan *left;
     uint32_t left_count;
-    /* Runs on the control thread for each struct address_claim (addresses.h); NULL: nobody is told.
+    /* Runs on the control thread for each struct address_conflict (addresses.h); NULL: nobody is told.
      */
     void (*address_claimed)(struct mail *mail, void *control);
     uint64_t seed;

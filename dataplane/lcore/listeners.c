@@ -1,15 +1,15 @@
 #include "listeners.h"
 #include "log.h"
 #include "session.h"
-#include "stranger.h"
+#include "protected_mode.h"
 #include "tls_context.h"
 #include "tls_stream.h"
 
 static bool accept_plain(void *arg, struct stream *stream)
 {
     struct lcore *l = arg;
-    if (is_stranger(&l->worker, &l->config.net, stream)) {
-        stranger_refuse(stream);
+    if (protected_mode_denies(&l->worker, &l->config.net, stream)) {
+        protected_mode_refuse(stream);
         return false;
     }
     return session_new(&l->worker, stream) != NULL;

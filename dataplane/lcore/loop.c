@@ -27,7 +27,7 @@
 #include "slot_stats.h"
 #include "snapshot.h"
 #include "steer.h"
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 #include "tls_stream.h"
 #include "unix_stream.h"
 #include "work.h"
@@ -176,7 +176,7 @@ static void lcore_tell_left(struct lcore *l)
 {
     uint32_t all = l->link_up ? LEFT_TIMES * l->config.left_count : 0;
     for (unsigned i = 0; i < LEFT_BURST && l->left_told < all; i++)
-        tcp_left_reset(l->tcp, &l->config.left[l->left_told++ % l->config.left_count]);
+        tcp_orphan_reset(l->tcp, &l->config.left[l->left_told++ % l->config.left_count]);
 }
 
 /* Of the lcore's time while there is much to expire, as Redis. */
@@ -227,7 +227,7 @@ static bool lcore_cron(struct lcore *l)
     lcore_tell_left(l);
     tracking_follow_view(&l->worker);
     pubsub_follow_view(&l->worker);
-    successions_follow_view(&l->worker);
+    maint_notifications_follow_view(&l->worker);
     blocking_follow_view(&l->worker);
     work_follow_busy(&l->worker);
     slot_stats_follow(&l->worker);
@@ -376,7 +376,7 @@ static void lcore_reset_rest(struct lcore *l)
 {
     for (unsigned i = 0; i < LEFT_TIMES && tcp_stats(l->tcp)->conns_open > 0; i++) {
         uint64_t until_us = clock_now_us() + RESET_PAUSE_US;
-        tcp_left_reset_all(l->tcp);
+        tcp_orphan_reset_all(l->tcp);
         do {
             (void)lcore_round(l);
         } while (clock_now_us() < until_us && tcp_stats(l->tcp)->conns_open > 0);

@@ -36,7 +36,7 @@ bool node_stream_accept_bus(void *lcore, struct stream *s)
     SSL_CTX *ctx = tls_context_bus();
     if (ctx == NULL || (s = tls_accept(l->worker.tls, s, ctx)) == NULL)
         return false;
-    tls_hurry(s);
+    tls_prioritize(s);
     if (bus_links_accept(l->bus, s))
         return true;
     s->ops->abort(s);

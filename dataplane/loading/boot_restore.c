@@ -11,7 +11,7 @@
 #include "boot_load.h"
 #include "clock.h"
 #include "config.h"
-#include "folder_sync.h"
+#include "dir_sync.h"
 #include "log.h"
 #include "qsbr.h"
 
@@ -104,7 +104,7 @@ static bool restore(const struct config *config, const char *name, int fd, boot_
         !file_set_aside(config->appendfilename, label, error) || /* of Redis before 7.0 */
         !file_set_aside(config->db_filename, label, error))
         return false;
-    if (!folder_sync_of(name) || rename(name, config->db_filename) != 0 || !folder_sync_of(name))
+    if (!dir_sync_of(name) || rename(name, config->db_filename) != 0 || !dir_sync_of(name))
         return failed(error, "it cannot be renamed");
     return true;
 }

@@ -40,7 +40,7 @@ static void on_dropped(struct mail *mail, void *control)
 {
     struct reload_aof *r = container_from(mail, struct reload_aof, mail);
     r->stage = RELOAD_AOF_CLOSES;
-    r->told(r->arg, false);
+    r->notify(r->arg, false);
 }
 
 static void dropped(void *arg, uint64_t log_end)
@@ -104,7 +104,7 @@ static void on_loaded(void *arg, const struct rdb_load_info *info)
 {
     struct reload_aof *r = arg;
     log_warning("Append Only File loaded by DEBUG LOADAOF");
-    r->told(r->arg, true);
+    r->notify(r->arg, true);
     answer(r, "");
 }
 
@@ -142,7 +142,7 @@ static const char *why_not(const struct reload_aof *r)
     return r->stage != RELOAD_AOF_NONE ? "ERR The append-only file is being loaded" : NULL;
 }
 
-enum admin_outcome reload_aof_ask(struct reload_aof *r, struct admin_request *request)
+enum admin_outcome reload_aof_request(struct reload_aof *r, struct admin_request *request)
 {
     const char *error = why_not(r);
     if (error) {

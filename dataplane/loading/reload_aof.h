@@ -23,9 +23,9 @@ enum reload_aof_stage {
 struct reload_aof {
     struct node *node;
     struct mailbox *control;
-    struct boot_aof *files;             /* that of the start, which is over */
-    void (*told)(void *arg, bool over); /* the data has gone; and it is there again */
-    void (*failed)(void *arg);          /* logged already */
+    struct boot_aof *files;               /* that of the start, which is over */
+    void (*notify)(void *arg, bool over); /* the data has gone; and it is there again */
+    void (*failed)(void *arg);            /* logged already */
     void *arg;
     /* For reload_aof.c. */
     enum reload_aof_stage stage;
@@ -34,7 +34,7 @@ struct reload_aof {
     struct admin_request *request;
 };
 
-enum admin_outcome reload_aof_ask(struct reload_aof *r, struct admin_request *request);
+enum admin_outcome reload_aof_request(struct reload_aof *r, struct admin_request *request);
 /* Some times a second. */
 void reload_aof_tick(struct reload_aof *r, uint64_t now_us);
 /* The node ends: nobody is answered. */

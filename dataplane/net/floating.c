@@ -17,7 +17,7 @@ static const struct floating_address *find(const struct floating *f, const struc
 static bool is_used(const struct floating *f, const struct ip_addr *a)
 {
     const struct floating_address *known = find(f, a);
-    return known != NULL && !known->asks;
+    return known != NULL && !known->probing;
 }
 
 bool floating_holds(const struct netif *n, const struct ip_addr *a)
@@ -46,7 +46,7 @@ static void ask(struct netif *n, struct floating_address *f)
         arp_ask(n, f->addr.w[3], NULL);
     else
         ndp_ask(n, &f->addr, NULL);
-    f->due_us = n->now_us + FLOATING_ANSWER_US;
+    f->due_us = n->now_us + FLOATING_PROBE_WAIT_US;
 }
 
 static void announce(struct netif *n, struct floating_address *f)
@@ -55,50 +55,50 @@ static void announce(struct netif *n, struct floating_address *f)
         arp_announce(n, f->addr.w[3]);
     else
         ndp_announce(n, &f->addr);
-    if (f->said + 1 == FLOATING_ANNOUNCEMENTS)
+    if (f->sent + 1 == FLOATING_ANNOUNCEMENTS)
         ask(n, f);
-    f->due_us = n->now_us + ((uint64_t)SECOND_US << (f->said > 0 ? f->said - 1 : 0));
+    f->due_us = n->now_us + ((uint64_t)SECOND_US << (f->sent > 0 ? f->sent - 1 : 0));
 }
 
 void floating_tick(struct netif *n)
 {
     struct floating *f = &n->floating;
-    for (uint32_t i = 0; f->speaks && !f->leaving && i < f->count; i++) {
+    for (uint32_t i = 0; f->announces && !f->leaving && i < f->count; i++) {
         struct floating_address *a = &f->address[i];
-        uint8_t often = a->asks ? FLOATING_QUESTIONS : FLOATING_ANNOUNCEMENTS;
-        if (a->said >= often || n->now_us < a->due_us)
+        uint8_t often = a->probing ? FLOATING_PROBES : FLOATING_ANNOUNCEMENTS;
+        if (a->sent >= often || n->now_us < a->due_us)
             continue;
-        if (a->asks)
+        if (a->probing)
             ask(n, a);
         else
             announce(n, a);
-        a->said++;
+        a->sent++;
     }
 }
 
-bool floating_asked(const struct netif *n)
+bool floating_probe_done(const struct netif *n)
 {
     const struct floating *f = &n->floating;
     bool any = false;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct floating_address *a = &f->address[i];
-        if (a->asks && (a->said < FLOATING_QUESTIONS || n->now_us < a->due_us))
+        if (a->probing && (a->sent < FLOATING_PROBES || n->now_us < a->due_us))
             return false;
-        any |= a->asks;
+        any |= a->probing;
     }
-    return any && f->speaks;
+    return any && f->announces;
 }
 
 static void begin(struct floating_address *f, const struct ip_addr *a, bool asks)
 {
-    *f = (struct floating_address){.addr = *a, .asks = asks};
+    *f = (struct floating_address){.addr = *a, .probing = asks};
 }
 
 void floating_announce(struct netif *n)
 {
     for (uint32_t i = 0; i < n->floating.count; i++) {
         struct ip_addr a = n->floating.address[i].addr;
-        begin(&n->floating.address[i], &a, n->floating.address[i].asks);
+        begin(&n->floating.address[i], &a, n->floating.address[i].probing);
     }
     floating_tick(n);
 }
@@ -125,7 +125,7 @@ bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, b
     struct floating *f = &n->floating;
     CHECK(count <= FLOATING_MAX);
     f->count = count;
-    f->speaks = speaks;
+    f->announces = speaks;
     bool changed = count != before.count;
     for (uint32_t i = 0; i < count; i++) {
         const struct floating_address *known = find(&before, &list[i]);
@@ -148,21 +148,21 @@ bool floating_use(struct netif *n, const struct ip_addr *a)
     bool changed = false;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct floating_address *known = &before.address[i];
-        if (!known->asks || (a != NULL && !ip_addr_equal(&known->addr, a)))
+        if (!known->probing || (a != NULL && !ip_addr_equal(&known->addr, a)))
             continue;
         begin(&f->address[i], &known->addr, false);
         changed = true;
     }
-    if (changed && f->speaks)
+    if (changed && f->announces)
         tell_groups(n, &before);
     floating_tick(n);
     return changed;
 }
 
-void floating_ask(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks)
+void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks)
 {
     CHECK(count <= FLOATING_MAX);
-    n->floating = (struct floating){.count = count, .speaks = speaks};
+    n->floating = (struct floating){.count = count, .announces = speaks};
     for (uint32_t i = 0; i < count; i++)
         begin(&n->floating.address[i], &list[i], true);
 }

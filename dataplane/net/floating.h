@@ -21,20 +21,20 @@ struct netif;
 
 #define FLOATING_MAX 16          /* as floating-ip has it */
 #define FLOATING_ANNOUNCEMENTS 5 /* at once, and after 1, 2, 4 and 8 s */
-#define FLOATING_QUESTIONS 3
-#define FLOATING_ANSWER_US 300000 /* after each question */
+#define FLOATING_PROBES 3
+#define FLOATING_PROBE_WAIT_US 300000 /* after each question */
 
 struct floating_address {
     struct ip_addr addr;
-    bool asks;       /* whether others have it: not in use yet */
+    bool probing;    /* whether others have it: not in use yet */
     uint64_t due_us; /* its next announcement or question */
-    uint8_t said;    /* so far */
+    uint8_t sent;    /* so far */
 };
 
 struct floating {
     uint32_t count;
-    bool speaks;  /* this lcore talks about them */
-    bool leaving; /* the node ends: connections go on, neighbours are told nothing any more */
+    bool announces; /* this lcore talks about them */
+    bool leaving;   /* the node ends: connections go on, neighbours are told nothing any more */
     struct floating_address address[FLOATING_MAX];
 };
 
@@ -42,9 +42,9 @@ struct floating {
  * speaks: as above. True: some have come or gone; that is for tcp_addresses_changed(). */
 bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks);
 /* At the start instead: the list is not in use before floating_use(), which is due once
- * floating_asked(). */
-void floating_ask(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks);
-bool floating_asked(const struct netif *n);
+ * floating_probe_done(). */
+void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks);
+bool floating_probe_done(const struct netif *n);
 /* One of the list, or all (NULL), whoever else has it. True: it was not in use yet. */
 bool floating_use(struct netif *n, const struct ip_addr *a);
 

@@ -280,8 +280,8 @@ static void a_node_that_starts_asks_first(void **state)
     unsigned questions = 0, ms = 0;
     net.nif->floating_claimed = claim;
     claims = 0;
-    floating_ask(net.nif, list, 2, true);
-    for (; !floating_asked(net.nif) && ms < 5000; ms += 100, net.nif->now_us += 100000) {
+    floating_probe(net.nif, list, 2, true);
+    for (; !floating_probe_done(net.nif) && ms < 5000; ms += 100, net.nif->now_us += 100000) {
         floating_tick(net.nif);
         netif_flush(net.nif);
         while (take() > 0) {
@@ -310,7 +310,7 @@ static void a_node_that_starts_asks_first(void **state)
     netif_flush(net.nif);
     assert_int_equal(net.port.sent_count, 0);
     assert_false(floating_answers(net.nif, &list[1]));
-    assert_true(floating_asked(net.nif));
+    assert_true(floating_probe_done(net.nif));
     assert_true(floating_use(net.nif, NULL));
     assert_true(floating_answers(net.nif, &list[1]));
     netif_flush(net.nif);
@@ -321,7 +321,7 @@ static void a_node_that_starts_asks_first(void **state)
     }
     assert_true(joined);
     assert_true(announced);
-    assert_false(floating_asked(net.nif));
+    assert_false(floating_probe_done(net.nif));
     assert_false(floating_use(net.nif, NULL));
 }
 
@@ -330,7 +330,7 @@ static void a_node_that_starts_asks_first(void **state)
 static void one_that_is_named_does_not_wait(void **state)
 {
     struct ip_addr list[] = {test_ip(FLOATS4), test_ip(FLOATS6), test_ip("10.77.0.10")};
-    floating_ask(net.nif, list, 2, true);
+    floating_probe(net.nif, list, 2, true);
     floating_tick(net.nif);
     assert_false(floating_set(net.nif, list, 2, true));
     assert_true(floating_set(net.nif, list, 3, true));
@@ -343,11 +343,11 @@ static void one_that_is_named_does_not_wait(void **state)
     assert_false(floating_answers(net.nif, &list[1]));
     netif_announce(net.nif); /* the link comes up: all from the beginning */
     assert_false(floating_answers(net.nif, &list[1]));
-    for (unsigned i = 0; i < FLOATING_QUESTIONS; i++, net.nif->now_us += FLOATING_ANSWER_US) {
-        assert_false(floating_asked(net.nif));
+    for (unsigned i = 0; i < FLOATING_PROBES; i++, net.nif->now_us += FLOATING_PROBE_WAIT_US) {
+        assert_false(floating_probe_done(net.nif));
         floating_tick(net.nif);
     }
-    assert_true(floating_asked(net.nif));
+    assert_true(floating_probe_done(net.nif));
     netif_flush(net.nif);
     test_port_drop_sent(&net.port);
 }

@@ -40,7 +40,7 @@ struct icmp_error {
 
 struct l4_ops {
     /* Takes the first of these frames, up to one that needs the usual steps, and says how many: the
-     * segments of connections that stand (net_usual.h). May be NULL. */
+     * segments of connections that stand (net_fast_path.h). May be NULL. */
     uint16_t (*tcp_frames)(void *l4, struct rte_mbuf **frames, uint16_t count);
     /* Takes ownership of m. */
     void (*tcp_input)(void *l4, struct rte_mbuf *m, const struct l4_packet *p);

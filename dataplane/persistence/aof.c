@@ -42,7 +42,7 @@ static void rest(long us)
 
 /* ---- when the disk does not do its part ---- */
 
-void aof_leave(const struct aof *a, const char *what)
+void aof_fatal(const struct aof *a, const char *what)
 {
     log_warning("The append-only file cannot be %s: %s. Exiting...", what, strerror(errno));
     (void)aof_doubt_note(a);
@@ -64,14 +64,14 @@ static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
     return !has_to_stop(a) && !atomic_load_explicit(&a->unwanted, memory_order_relaxed);
 }
 
-bool aof_trouble(struct aof *a, const char *what)
+bool aof_error(struct aof *a, const char *what)
 {
     if (sync_of(a) == AOF_SYNC_ALWAYS)
-        aof_leave(a, what);
+        aof_fatal(a, what);
     return trouble_goes_on(a, what, strerror(errno));
 }
 
-void aof_trouble_ends(struct aof *a)
+void aof_error_clear(struct aof *a)
 {
     if (!atomic_load_explicit(&a->failed, memory_order_relaxed))
         return;
@@ -91,14 +91,14 @@ bool aof_append(struct aof *a, struct slice part)
         if (done < 0 && errno == EINTR)
             continue;
         if (done <= 0) {
-            if (aof_trouble(a, "written"))
+            if (aof_error(a, "written"))
                 continue;
             (void)!ftruncate(a->fd, (off_t)before);
             return false;
         }
         part = slice_from(part.data + done, part.len - (size_t)done);
     }
-    aof_trouble_ends(a);
+    aof_error_clear(a);
     a->fd_size += len;
     a->unsynced = true;
     atomic_fetch_add_explicit(&a->size, len, memory_order_relaxed);
@@ -156,7 +156,7 @@ static void open_now(struct aof *a)
         if (has_to_stop(a))
             return;
     }
-    aof_trouble_ends(a);
+    aof_error_clear(a);
 }
 
 static bool has_nothing_new(struct aof *a)

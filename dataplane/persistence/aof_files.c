@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "config.h"
-#include "folder_sync.h"
+#include "dir_sync.h"
 #include "log.h"
-#include "patience.h"
+#include "startup_retry.h"
 
 #define MANIFEST_MAX_BYTES ((off_t)8 << 20)
 #define COPY_BYTES ((size_t)64 << 20)
@@ -62,7 +62,7 @@ bool aof_manifest_write(const struct aof *a)
 
 bool aof_folder_sync(const struct aof *a)
 {
-    return folder_sync(a->folder_fd);
+    return dir_sync(a->folder_fd);
 }
 
 static void history_keep(void *arg, const char *name)
@@ -348,7 +348,7 @@ static bool folder_is_ours(struct aof *a)
     while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK)
             return true;
-        if (!patience_lasts(&waited_ms))
+        if (!startup_retry_wait(&waited_ms))
             return false;
     }
     return true;

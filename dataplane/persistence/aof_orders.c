@@ -31,7 +31,7 @@ static bool manifest_replace(struct aof *a)
     if (!aof_manifest_write(a))
         return false;
     if (!aof_folder_sync(a))
-        aof_leave(a, "synced");
+        aof_fatal(a, "synced");
     return true;
 }
 
@@ -63,12 +63,12 @@ static bool incr_begin_anew(struct aof *a)
     size_t useless = a->disjoint; /* the last one, of a base that has failed */
     a->manifest.count -= useless;
     while (!aof_incr_new(a)) {
-        if (!aof_trouble(a, "continued in a new file")) {
+        if (!aof_error(a, "continued in a new file")) {
             a->manifest.count += useless;
             return false;
         }
     }
-    aof_trouble_ends(a);
+    aof_error_clear(a);
     a->disjoint = true;
     return true;
 }

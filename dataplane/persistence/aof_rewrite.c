@@ -135,16 +135,16 @@ bool aof_fails(const struct node *node)
 }
 
 /* rewriting first: what a rewrite leaves is there when it has ended. */
-static struct aof_seen look(const struct worker *w, const struct aof *a)
+static struct aof_switch_input look(const struct worker *w, const struct aof *a)
 {
     bool rewriting = atomic_load_explicit(&a->rewriting, memory_order_acquire);
-    return (struct aof_seen){.now_us = w->now_us,
+    return (struct aof_switch_input){.now_us = w->now_us,
                              .wanted = w->config->appendonly,
                              .runs = aof_runs(a),
                              .opened = atomic_load_explicit(&a->opened, memory_order_acquire),
                              .rewriting = rewriting,
                              .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node),
-                             .asked = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
+                             .requested = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
                              .whole = aof_is_whole(w->node),
                              .grown = has_grown(w, a),
                              .failed = has_rewrite_failed(a)};
@@ -152,7 +152,7 @@ static struct aof_seen look(const struct worker *w, const struct aof *a)
 
 bool aof_is_rewritten(const struct worker *w, bool *waits)
 {
-    struct aof_seen seen = look(w, w->node->persistence->aof);
+    struct aof_switch_input seen = look(w, w->node->persistence->aof);
     return aof_switch_rewrites(&seen, waits);
 }
 
@@ -173,8 +173,8 @@ static void on_still(void *arg, uint64_t log_end)
 {
     const struct worker *w = arg;
     struct aof *a = w->node->persistence->aof;
-    struct aof_seen seen = look(w, a);
-    enum aof_action action = aof_switch_still(&a->turn, &seen);
+    struct aof_switch_input seen = look(w, a);
+    enum aof_action action = aof_switch_in_barrier(&a->turn, &seen);
     if (action == AOF_ACTION_BEGIN)
         turn_on(w, a);
     if (action == AOF_ACTION_END) {
@@ -185,7 +185,7 @@ static void on_still(void *arg, uint64_t log_end)
 
 static void switch_cron(struct worker *w, struct aof *a)
 {
-    struct aof_seen seen = look(w, a);
+    struct aof_switch_input seen = look(w, a);
     enum aof_action action = aof_switch_tick(&a->turn, &seen);
     atomic_store_explicit(&a->sync, w->config->appendfsync, memory_order_release);
     atomic_store_explicit(&a->unwanted, !seen.wanted, memory_order_relaxed);
@@ -193,7 +193,7 @@ static void switch_cron(struct worker *w, struct aof *a)
         write_barrier(w, on_still, w);
     if (action == AOF_ACTION_REWRITE)
         rewrite_begin(w, a);
-    if (action == AOF_ACTION_GIVE_UP && a->snapshot)
+    if (action == AOF_ACTION_ABORT && a->snapshot)
         snapshot_give_up(a->snapshot);
 }
 

@@ -1,10 +1,10 @@
 #include "aof_switch.h"
 
-static bool is_rewrite_due(const struct aof_switch *s, const struct aof_seen *seen)
+static bool is_rewrite_due(const struct aof_switch *s, const struct aof_switch_input *seen)
 {
     if (!seen->opened || seen->rewriting || seen->hindered)
         return false;
-    if (seen->asked)
+    if (seen->requested)
         return true;
     uint64_t retry_us = seen->whole ? AOF_REWRITE_RETRY_US : AOF_FIRST_RETRY_US;
     if (seen->failed && seen->now_us - s->rewrite_us < retry_us)
@@ -12,7 +12,7 @@ static bool is_rewrite_due(const struct aof_switch *s, const struct aof_seen *se
     return !seen->whole || seen->grown || seen->failed;
 }
 
-static enum aof_action tick_off(struct aof_switch *s, const struct aof_seen *seen)
+static enum aof_action tick_off(struct aof_switch *s, const struct aof_switch_input *seen)
 {
     bool failed = s->begin_us != 0 && seen->now_us - s->begin_us < AOF_BEGIN_RETRY_US;
     if (!seen->wanted || seen->runs || failed)
@@ -21,7 +21,7 @@ static enum aof_action tick_off(struct aof_switch *s, const struct aof_seen *see
     return AOF_ACTION_BARRIER;
 }
 
-static enum aof_action tick_on(struct aof_switch *s, const struct aof_seen *seen)
+static enum aof_action tick_on(struct aof_switch *s, const struct aof_switch_input *seen)
 {
     if (!seen->runs) {
         s->state = AOF_SWITCH_OFF; /* it could not begin */
@@ -29,7 +29,7 @@ static enum aof_action tick_on(struct aof_switch *s, const struct aof_seen *seen
     }
     s->begin_us = 0;
     if (!seen->wanted && seen->rewriting)
-        return AOF_ACTION_GIVE_UP; /* it uses what the thread has opened */
+        return AOF_ACTION_ABORT; /* it uses what the thread has opened */
     if (!seen->wanted) {
         s->state = AOF_SWITCH_TO_OFF;
         return AOF_ACTION_BARRIER;
@@ -40,14 +40,14 @@ static enum aof_action tick_on(struct aof_switch *s, const struct aof_seen *seen
     return AOF_ACTION_REWRITE;
 }
 
-enum aof_action aof_switch_tick(struct aof_switch *s, const struct aof_seen *seen)
+enum aof_action aof_switch_tick(struct aof_switch *s, const struct aof_switch_input *seen)
 {
     if (s->state == AOF_SWITCH_OFF)
         return tick_off(s, seen);
     return s->state == AOF_SWITCH_ON ? tick_on(s, seen) : AOF_ACTION_NONE;
 }
 
-enum aof_action aof_switch_still(struct aof_switch *s, const struct aof_seen *seen)
+enum aof_action aof_switch_in_barrier(struct aof_switch *s, const struct aof_switch_input *seen)
 {
     bool is_on = s->state == AOF_SWITCH_TO_OFF;
     s->state = seen->wanted ? AOF_SWITCH_ON : AOF_SWITCH_OFF;
@@ -57,9 +57,9 @@ enum aof_action aof_switch_still(struct aof_switch *s, const struct aof_seen *se
     return seen->wanted ? AOF_ACTION_BEGIN : AOF_ACTION_END;
 }
 
-bool aof_switch_rewrites(const struct aof_seen *seen, bool *waits)
+bool aof_switch_rewrites(const struct aof_switch_input *seen, bool *waits)
 {
-    bool due = seen->wanted && (seen->asked || (!seen->whole && !seen->failed));
+    bool due = seen->wanted && (seen->requested || (!seen->whole && !seen->failed));
     *waits = !seen->rewriting && due && seen->hindered;
     return seen->rewriting || (due && !*waits);
 }

@@ -26,14 +26,14 @@ struct aof_switch {
     uint64_t begin_us;   /* the thread was to begin then */
 };
 
-struct aof_seen {
+struct aof_switch_input {
     uint64_t now_us;
     bool wanted;    /* appendonly */
     bool runs;      /* the file's thread, also one that is about to end */
     bool opened;    /* it knows its files */
     bool rewriting; /* until the thread has taken the new base, or heard that there is none */
     bool hindered;  /* another snapshot is being taken */
-    bool asked;     /* BGREWRITEAOF, or what counts as much */
+    bool requested; /* BGREWRITEAOF, or what counts as much */
     bool whole;     /* the files are the data set, and what the log adds goes on from them */
     bool grown;     /* beyond auto-aof-rewrite-* */
     bool failed;    /* the last rewrite */
@@ -41,17 +41,17 @@ struct aof_seen {
 
 enum aof_action {
     AOF_ACTION_NONE,
-    AOF_ACTION_BARRIER, /* ask for one, and there for aof_switch_still() */
+    AOF_ACTION_BARRIER, /* ask for one, and there for aof_switch_in_barrier() */
     AOF_ACTION_BEGIN,   /* in the barrier: the thread; runs tells whether it did */
     AOF_ACTION_END,     /* in the barrier: it writes what there is until now, and ends */
     AOF_ACTION_REWRITE, /* rewriting tells whether it has begun */
-    AOF_ACTION_GIVE_UP, /* the rewrite under way, as soon as that can be */
+    AOF_ACTION_ABORT,   /* the rewrite under way, as soon as that can be */
 };
 
 /* Some times a second. */
-enum aof_action aof_switch_tick(struct aof_switch *s, const struct aof_seen *seen);
+enum aof_action aof_switch_tick(struct aof_switch *s, const struct aof_switch_input *seen);
 /* The barrier stands. */
-enum aof_action aof_switch_still(struct aof_switch *s, const struct aof_seen *seen);
+enum aof_action aof_switch_in_barrier(struct aof_switch *s, const struct aof_switch_input *seen);
 /* A new base is being written, or will be at once; waits: it will be later. Neither, and the last
  * one has not failed: a file that is wanted has everything. */
-bool aof_switch_rewrites(const struct aof_seen *seen, bool *waits);
+bool aof_switch_rewrites(const struct aof_switch_input *seen, bool *waits);

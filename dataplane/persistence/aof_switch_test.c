@@ -59,17 +59,17 @@ static void holds(bool good, const char *what)
     fail_msg("%s", what);
 }
 
-static struct aof_seen look(const struct world *w)
+static struct aof_switch_input look(const struct world *w)
 {
-    return (struct aof_seen){.now_us = w->now_us,
-                             .wanted = w->wanted,
-                             .runs = w->thread != THREAD_NONE,
-                             .opened = w->thread == THREAD_OPEN,
-                             .rewriting = w->rewrite != REWRITE_NONE,
-                             .hindered = w->other || w->rewrite != REWRITE_NONE,
-                             .asked = w->asked,
-                             .whole = w->files == w->log,
-                             .failed = w->failed};
+    return (struct aof_switch_input){.now_us = w->now_us,
+                                     .wanted = w->wanted,
+                                     .runs = w->thread != THREAD_NONE,
+                                     .opened = w->thread == THREAD_OPEN,
+                                     .rewriting = w->rewrite != REWRITE_NONE,
+                                     .hindered = w->other || w->rewrite != REWRITE_NONE,
+                                     .requested = w->asked,
+                                     .whole = w->files == w->log,
+                                     .failed = w->failed};
 }
 
 static void rewrite_begin(struct world *w)
@@ -115,7 +115,7 @@ static void carry_out(struct world *w, enum aof_action action)
     case AOF_ACTION_REWRITE:
         rewrite_begin(w);
         return;
-    case AOF_ACTION_GIVE_UP:
+    case AOF_ACTION_ABORT:
         holds(w->rewrite != REWRITE_NONE, "there is nothing to give up");
         w->given_up = true;
         return;
@@ -146,7 +146,7 @@ static bool is_possible(const struct world *w, enum event event)
 
 static void happen(struct world *w, enum event event)
 {
-    struct aof_seen seen = look(w);
+    struct aof_switch_input seen = look(w);
     switch (event) {
     case EVENT_SET:
         w->wanted = !w->wanted;
@@ -158,7 +158,7 @@ static void happen(struct world *w, enum event event)
         break;
     case EVENT_BARRIER:
         w->barrier = false;
-        carry_out(w, aof_switch_still(&w->turn, &seen));
+        carry_out(w, aof_switch_in_barrier(&w->turn, &seen));
         break;
     case EVENT_THREAD:
         w->thread = w->thread == THREAD_OPENS ? THREAD_OPEN : THREAD_NONE;
@@ -189,7 +189,7 @@ static void happen(struct world *w, enum event event)
 /* Who reads that all is well can kill the node, and finds all that was acknowledged. */
 static void info_is_true(const struct world *w)
 {
-    struct aof_seen seen = look(w);
+    struct aof_switch_input seen = look(w);
     bool waits, runs = aof_switch_rewrites(&seen, &waits);
     holds(!(runs && waits), "a rewrite runs or waits");
     holds(runs || w->rewrite == REWRITE_NONE, "INFO does not tell of a rewrite");
@@ -269,15 +269,15 @@ static void test_a_rewrite_that_fails_is_tried_later(void **state)
 {
     for (int whole = 0; whole < 2; whole++) {
         struct aof_switch turn = {.state = AOF_SWITCH_ON};
-        struct aof_seen seen = {.now_us = 5,
-                                .wanted = true,
-                                .runs = true,
-                                .opened = true,
-                                .asked = true,
-                                .whole = whole};
+        struct aof_switch_input seen = {.now_us = 5,
+                                        .wanted = true,
+                                        .runs = true,
+                                        .opened = true,
+                                        .requested = true,
+                                        .whole = whole};
         assert_int_equal(aof_switch_tick(&turn, &seen), AOF_ACTION_REWRITE);
         seen.failed = true;
-        seen.asked = false;
+        seen.requested = false;
         seen.now_us += (whole ? AOF_REWRITE_RETRY_US : AOF_FIRST_RETRY_US) - 1;
         assert_int_equal(aof_switch_tick(&turn, &seen), AOF_ACTION_NONE);
         seen.now_us++;

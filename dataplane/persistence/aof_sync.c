@@ -68,12 +68,12 @@ static bool wait_for_room(struct aof *a)
         int why = errno;
         bool whole = a->fd_size - a->synced_size == a->tail.len;
         bool full = why == ENOSPC || why == EDQUOT;
-        bool goes_on = full && whole && aof_trouble(a, "synced");
+        bool goes_on = full && whole && aof_error(a, "synced");
         if (!goes_on && full && whole && !node_ends(a))
             return false;
         errno = why;
         if (!goes_on)
-            aof_leave(a, "synced");
+            aof_fatal(a, "synced");
     } while (!write_again(a));
     return true;
 }
@@ -94,7 +94,7 @@ static bool sync_all(struct aof *a)
     }
     if (in_doubt)
         aof_doubt_end(a);
-    aof_trouble_ends(a);
+    aof_error_clear(a);
     return true;
 }
 

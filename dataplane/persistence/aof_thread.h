@@ -4,11 +4,11 @@
 
 /* ---- aof.c ---- */
 /* The process ends: nobody knows what the disk has. what: "written", …; errno says why. */
-void aof_leave(const struct aof *a, const char *what);
+void aof_fatal(const struct aof *a, const char *what);
 /* The same with appendfsync always; else writes are refused meanwhile. True: try again; false: the
  * file is to end, or will be. */
-bool aof_trouble(struct aof *a, const char *what);
-void aof_trouble_ends(struct aof *a);
+bool aof_error(struct aof *a, const char *what);
+void aof_error_clear(struct aof *a);
 /* To the last increment: all of it, or nothing when the node ends. */
 bool aof_append(struct aof *a, struct slice part);
 /* At most max bytes of the log, up to a cut; how many. */

@@ -5,7 +5,7 @@
 #include "rdb_format.h"
 #include "rdb_write.h"
 
-void (*functions_look)(struct function_library *first, bool brief);
+void (*functions_inspect)(struct function_library *first, bool brief);
 
 struct slice function_library_name(const struct function_library *library)
 {
@@ -134,8 +134,8 @@ bool functions_apply_node(struct persistence_node *p, const struct slice *argv, 
     int error = errno;
     changed(p);
     pthread_mutex_unlock(&p->functions_lock);
-    if (functions_look)
-        functions_look(p->functions, true);
+    if (functions_inspect)
+        functions_inspect(p->functions, true);
     return done || fail(error);
 }
 
@@ -190,7 +190,7 @@ static const struct function_said *functions_of(const struct function_library *l
     return atomic_load_explicit(&library->functions, memory_order_acquire);
 }
 
-void function_library_says(struct function_library *library, struct function_said *said)
+void function_library_set_info(struct function_library *library, struct function_said *said)
 {
     struct function_said *none = NULL;
     atomic_store_explicit(&library->looked, true, memory_order_relaxed);

@@ -41,9 +41,9 @@ void functions_unuse(struct functions_used *used);
 /* Runs the code of those libraries of a list that nobody has looked at, so that it is known at once
  * which functions they have. Any thread, in one go; brief: one that an lcore waits for, which
  * leaves out what takes long. Whoever can run code has left it here. NULL: nobody. */
-extern void (*functions_look)(struct function_library *first, bool brief);
+extern void (*functions_inspect)(struct function_library *first, bool brief);
 /* Takes said over, unless that of the library is known. Any thread. */
-void function_library_says(struct function_library *library, struct function_said *said);
+void function_library_set_info(struct function_library *library, struct function_said *said);
 /* enum script_flags of one of the node's functions. Any thread. False: none of that name is known.
  */
 bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags);

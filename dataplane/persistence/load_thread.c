@@ -201,8 +201,8 @@ static void *thread_main(void *arg)
         qsbr_quiescent();
     } while (load_some(l));
     load_end(l);
-    if (functions_look && l->result.good)
-        functions_look(l->result.info.functions, false);
+    if (functions_inspect && l->result.good)
+        functions_inspect(l->result.info.functions, false);
     qsbr_unregister();
     mail_post(l->options.mailbox, &l->mail);
     return NULL;

@@ -10,7 +10,7 @@
 #include "beside.h"
 #include "check.h"
 #include "config.h"
-#include "folder_sync.h"
+#include "dir_sync.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 
@@ -92,7 +92,7 @@ static void file_finish(struct rdb_writer_thread *t)
         fail(t, "the temporary file can't be synced");
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "the temporary file can't be renamed");
-    if (!t->error[0] && !folder_sync(t->folder_fd))
+    if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "the folder can't be synced");
     /* So the next start does not take this file for a backup: aof_tell_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])

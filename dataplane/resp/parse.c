@@ -362,7 +362,7 @@ static enum resp_result parse_inline(struct sink *s, const struct resp_limits *l
     return split_inline(s, slice_from(s->data.data, len));
 }
 
-static hot_apart enum resp_result parse_closer(struct sink *s, const struct resp_limits *limits)
+static hot_noinline enum resp_result parse_closer(struct sink *s, const struct resp_limits *limits)
 {
     struct resp_parser *p = s->p;
     if (s->data.len == 0)
@@ -393,7 +393,7 @@ enum resp_result resp_parse(struct resp_parser *p, struct slice data,
         uint32_t most = limits->authenticated ? room : UNAUTHENTICATED_ARGS_MAX;
         out->argv = argv_room;
         out->consumed =
-            short_command_cut(data, NULL, argv_room, most < room ? most : room, &out->argc);
+            short_command_parse(data, NULL, argv_room, most < room ? most : room, &out->argc);
         if (likely_true(out->consumed > 0))
             return RESP_COMMAND;
     }

@@ -212,7 +212,7 @@ void reply_i64(struct reply *r, int64_t value)
     outbuf_commit(r->out, len);
 }
 
-static hot_apart void bulk_any(struct reply *r, struct slice value)
+static hot_noinline void bulk_any(struct reply *r, struct slice value)
 {
     if (r->muted)
         return;

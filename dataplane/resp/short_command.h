@@ -83,8 +83,8 @@ static inline struct short_pair short_pair_of(const struct short_head *head, uin
 
 /* The arguments of the request at at, if that is like the last one but for the bytes of its key.
  * There are pair->len bytes. */
-static inline bool short_pair_cut(const struct short_head *head, const struct short_pair *pair,
-                                  const uint8_t *at, struct slice *argv)
+static inline bool short_pair_parse(const struct short_head *head, const struct short_pair *pair,
+                                    const uint8_t *at, struct slice *argv)
 {
     if (!short_head_equal(head, at, (uint32_t)pair->head_len) ||
         short_load16(at + pair->len - 2) != SHORT_CRLF)
@@ -96,11 +96,12 @@ static inline bool short_pair_cut(const struct short_head *head, const struct sh
 
 /* The same with one more argument, of any length. How many bytes the request takes; 0: it is
  * another, or not whole. */
-static inline size_t short_triple_cut(const struct short_head *head, const struct short_pair *pair,
-                                      const uint8_t *at, size_t left, struct slice *argv)
+static inline size_t short_triple_parse(const struct short_head *head,
+                                        const struct short_pair *pair, const uint8_t *at,
+                                        size_t left, struct slice *argv)
 {
     uint32_t len;
-    if (left < pair->len || !short_pair_cut(head, pair, at, argv))
+    if (left < pair->len || !short_pair_parse(head, pair, at, argv))
         return 0;
     size_t begin = pair->len + short_header(at + pair->len, left - pair->len, '$', &len);
     if (begin == pair->len || left < begin + len + 2 ||
@@ -112,8 +113,8 @@ static inline size_t short_triple_cut(const struct short_head *head, const struc
 
 /* Its first two arguments, if it begins like those before. How many bytes there are up to the
  * third, 0: it does not, or is not whole. */
-static inline size_t short_head_cut(const struct short_head *head, const uint8_t *at, size_t left,
-                                    struct slice *argv)
+static inline size_t short_head_parse(const struct short_head *head, const uint8_t *at, size_t left,
+                                      struct slice *argv)
 {
     uint32_t len = head->len, second_len = head->second_len, end = len + second_len;
     uint32_t name_at = head->name_at, name_len = head->name_len;
@@ -143,12 +144,12 @@ static inline void short_head_set(struct short_head *head, const uint8_t *at,
 /* The request at the start of data, into argv, which has room for so many arguments. How many bytes
  * it takes; 0: it is another one, or has more arguments: resp_parse() looks closer. head: of those
  * that were cut before, or NULL. */
-static inline size_t short_command_cut(struct slice data, struct short_head *head,
-                                       struct slice *argv, uint32_t room, uint32_t *argc)
+static inline size_t short_command_parse(struct slice data, struct short_head *head,
+                                         struct slice *argv, uint32_t room, uint32_t *argc)
 {
     const uint8_t *at = data.data, *end = at + data.len;
     uint32_t count = head ? head->argc : 0, len, done = 0;
-    size_t known = head && count <= room ? short_head_cut(head, at, data.len, argv) : 0;
+    size_t known = head && count <= room ? short_head_parse(head, at, data.len, argv) : 0;
     if (likely_true(known > 0)) {
         at += known;
         done = 2;

@@ -53,25 +53,25 @@ static void those_before_make_no_difference(void **state)
         memcpy(bytes, text, len);
         struct slice data = slice_from(bytes, len), mine[ROOM], others[ROOM], pairs[2];
         uint32_t room = 1 + (uint32_t)rng_below(&rng, ROOM), argc = 0, other_argc = 0;
-        known += short_head_cut(&head, data.data, len, mine) > 0;
+        known += short_head_parse(&head, data.data, len, mine) > 0;
         struct short_pair pair = short_pair_of(&head, 2), triple = short_pair_of(&head, 3);
         bool is_pair =
-            pair.len > 0 && len >= pair.len && short_pair_cut(&head, &pair, data.data, pairs);
+            pair.len > 0 && len >= pair.len && short_pair_parse(&head, &pair, data.data, pairs);
         struct slice triples[3];
         size_t triple_len =
-            triple.len > 0 ? short_triple_cut(&head, &triple, data.data, len, triples) : 0;
-        size_t used = short_command_cut(data, &head, mine, room, &argc);
-        assert_int_equal(used, short_command_cut(data, NULL, others, room, &other_argc));
+            triple.len > 0 ? short_triple_parse(&head, &triple, data.data, len, triples) : 0;
+        size_t used = short_command_parse(data, &head, mine, room, &argc);
+        assert_int_equal(used, short_command_parse(data, NULL, others, room, &other_argc));
         assert_int_equal(argc, other_argc);
         assert_true(used == 0 || slices_same(mine, others, argc));
         if (is_pair) {
             assert_int_equal(used, room > 1 ? pair.len : 0);
-            assert_int_equal(short_command_cut(data, NULL, mine, ROOM, &argc), pair.len);
+            assert_int_equal(short_command_parse(data, NULL, mine, ROOM, &argc), pair.len);
             assert_int_equal(argc, 2);
             assert_true(slices_same(pairs, mine, 2));
         }
         if (triple_len > 0) {
-            assert_int_equal(short_command_cut(data, NULL, mine, ROOM, &argc), triple_len);
+            assert_int_equal(short_command_parse(data, NULL, mine, ROOM, &argc), triple_len);
             assert_int_equal(argc, 3);
             assert_true(slices_same(triples, mine, 3));
         }

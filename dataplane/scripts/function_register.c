@@ -133,7 +133,7 @@ int function_register(lua_State *L)
     if (script_library_function(run->loading, name))
         return fail(L, "Function already exists in the library");
     lua_pushvalue(L, CALLBACK);
-    struct script_function_said said = {
+    struct script_function_spec said = {
         .name = name,
         .described = !lua_isnil(L, DESCRIPTION),
         .description = text_at(L, DESCRIPTION),

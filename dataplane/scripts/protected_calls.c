@@ -4,7 +4,7 @@
 #include "sandbox.h"
 #include "script_run.h"
 #include "script_state.h"
-#include "script_turns.h"
+#include "script_yield.h"
 
 /* In the error, which has a metatable if a script has made it so. Takes the value from the top. */
 static void set_raw(lua_State *L, const char *name)
@@ -78,7 +78,7 @@ static int base_pcall(lua_State *L)
 static int handle_error(lua_State *L)
 {
     const struct script_run *run = script_state_of(L)->running;
-    if (run && run->end != SCRIPT_GOES_ON)
+    if (run && run->end != SCRIPT_CONTINUES)
         return 1;
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);

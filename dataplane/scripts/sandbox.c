@@ -57,7 +57,7 @@ static void map_add(lua_State *L, char *map, int key, int value)
     lua_pop(L, 1);
 }
 
-void sandbox_see_through(lua_State *L, int argument)
+void sandbox_unwrap_proxy(lua_State *L, int argument)
 {
     if (lua_istable(L, argument) && push_mapped(L, &real_of, argument))
         lua_replace(L, argument);
@@ -146,7 +146,7 @@ static int search_code(lua_State *L, const void *block, size_t size, void *arg)
     return 0;
 }
 
-void sandbox_ease_globals(lua_State *L)
+void sandbox_optimize_globals(lua_State *L)
 {
     struct code_search search = {0};
     if (lua_dump(L, search_code, &search) != 0 || search.assigns)
@@ -161,7 +161,7 @@ static int sandbox_next(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TTABLE);
     lua_settop(L, 2);
-    sandbox_see_through(L, 1);
+    sandbox_unwrap_proxy(L, 1);
     return lua_next(L, 1) ? 2 : (lua_pushnil(L), 1);
 }
 
@@ -179,7 +179,7 @@ static int sandbox_rawget(lua_State *L)
     luaL_checktype(L, 1, LUA_TTABLE);
     luaL_checkany(L, 2);
     lua_settop(L, 2);
-    sandbox_see_through(L, 1);
+    sandbox_unwrap_proxy(L, 1);
     lua_rawget(L, 1);
     return 1;
 }

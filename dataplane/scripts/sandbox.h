@@ -28,11 +28,11 @@ void sandbox_set_global(lua_State *L, const char *name);
 
 /* Of a function that was just compiled, on top of the stack: one that assigns no globals finds them
  * without a proxy, which takes half the time. Looks at all of its code. */
-void sandbox_ease_globals(lua_State *L);
+void sandbox_optimize_globals(lua_State *L);
 
 /* For functions that pass by metatables. If the argument is a proxy, the table behind it takes its
  * place; the script must not get hold of that. */
-void sandbox_see_through(lua_State *L, int argument);
+void sandbox_unwrap_proxy(lua_State *L, int argument);
 /* Whether the argument is a proxy. A raw write to one would shadow the real table for all scripts.
  */
 bool sandbox_is_protected(lua_State *L, int argument);

@@ -20,7 +20,7 @@
 #include "repl_feed.h"
 #include "script_pace.h"
 #include "script_run.h"
-#include "script_turns.h"
+#include "script_yield.h"
 #include "script_undo.h"
 #include "stats.h"
 #include "undo_log.h"
@@ -126,7 +126,7 @@ static const char *refusal(const struct script_run *run, const struct command *c
     if (!(command->flags & CMD_STALE) && admit_is_stale(run->call))
         return "ERR Can not execute the command on a stale replica";
     const char *text =
-        likely_true(session_is_free(run->call->session)) || call_is_applied(run->call)
+        likely_true(session_is_unrestricted(run->call->session)) || call_is_applied(run->call)
             ? NULL
             : refusal_of_user(run, command, argv, argc);
     if (text)
@@ -177,7 +177,7 @@ static bool is_settled(const struct script_run *run, const struct call *call)
  * after that: it begins anew, and is redirected as a whole. */
 static bool is_overtaken(const struct script_run *run, const struct call *call)
 {
-    return !has_written(run) && !call_is_part(run->call) &&
+    return !has_written(run) && !call_is_nested(run->call) &&
            !redirect_owns(call, call->keys[0].slot, false);
 }
 
@@ -266,14 +266,14 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
         command_keys_written(call->command, call->argv, call->argc, written, call->key_count);
     run->reached |= any;
     if ((any || run->shown.len > SCRIPT_SHOWN_BYTES_MAX) && !whole)
-        return SCRIPT_KEPT_NOT;
+        return SCRIPT_NOT_KEPT;
     for (uint32_t i = 0; i < call->key_count; i++) {
         const struct key *key = &call->keys[i];
         bool declared = is_declared(run->call, key);
         enum script_kept kept = SCRIPT_KEPT;
         run->reached |= !declared;
         if (!whole && (!declared || !may_look(ks, key, writes)))
-            return SCRIPT_KEPT_NOT;
+            return SCRIPT_NOT_KEPT;
         if (whole) /* who had locked the slot before is done, too */
             kept = ks_claim_open_slot(ks, key->slot) ? SCRIPT_KEPT : SCRIPT_NO_MEMORY;
         else if (writes && (!some || written[i]))
@@ -288,7 +288,7 @@ static void claim_keys_or_end(struct script_run *run, lua_State *L, struct call 
 {
     enum script_kept kept = claim_keys(run, call);
     script_run_resumed(run, L);
-    if (kept == SCRIPT_KEPT_NOT)
+    if (kept == SCRIPT_NOT_KEPT)
         ask_for_whole(run, L);
     if (kept == SCRIPT_NO_MEMORY)
         luaL_error(L, "not enough memory");

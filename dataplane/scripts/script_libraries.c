@@ -81,7 +81,7 @@ const struct script_function *script_library_function(const struct script_librar
     return f;
 }
 
-bool script_library_add(struct script_library *library, const struct script_function_said *said)
+bool script_library_add(struct script_library *library, const struct script_function_spec *said)
 {
     static const char no_sha[SCRIPT_SHA_LEN + 1];
     struct script_function *f = malloc(sizeof(*f) + said->description.len);
@@ -281,7 +281,7 @@ static void tell_functions(const struct script_library *library)
         *end = said;
         end = &said->next;
     }
-    function_library_says(library->source, first);
+    function_library_set_info(library->source, first);
 }
 
 /* Takes the library over. Returns false if out of memory; the library is freed then. */
@@ -466,7 +466,7 @@ static struct function_library *next_new(struct function_library *library)
     return library;
 }
 
-void script_libraries_look(struct function_library *first, bool brief)
+void script_libraries_inspect(struct function_library *first, bool brief)
 {
     first = next_new(first);
     struct aside *aside = first ? aligned_alloc(_Alignof(struct aside), sizeof(*aside)) : NULL;

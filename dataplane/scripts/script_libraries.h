@@ -56,7 +56,7 @@ script_libraries_clash(struct call *c, const struct script_library *first, bool 
 void script_libraries_adopt(struct script_state *state, struct script_library *first, bool alone);
 
 /* ---- for redis.register_function() ---- */
-struct script_function_said {
+struct script_function_spec {
     struct slice name, description;
     bool described;
     uint32_t flags; /* enum script_flags */
@@ -66,10 +66,10 @@ struct script_function_said {
 const struct script_function *script_library_function(const struct script_library *library,
                                                       struct slice name);
 /* False: out of memory. */
-bool script_library_add(struct script_library *library, const struct script_function_said *said);
+bool script_library_add(struct script_library *library, const struct script_function_spec *said);
 
-/* functions_look of persistence/functions.h. */
-void script_libraries_look(struct function_library *first, bool brief);
+/* functions_inspect of persistence/functions.h. */
+void script_libraries_inspect(struct function_library *first, bool brief);
 
 /* For script_state.c. */
 void script_libraries_free(struct script_state *state);

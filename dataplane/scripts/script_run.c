@@ -12,7 +12,7 @@
 #include "registry.h"
 #include "sandbox.h"
 #include "script_pace.h"
-#include "script_turns.h"
+#include "script_yield.h"
 #include "script_undo.h"
 
 /* ---- one run ---- */
@@ -74,7 +74,7 @@ static int reply_failure(lua_State *L)
 #define KEYS_NAME lua_upvalueindex(1)
 #define ARGV_NAME lua_upvalueindex(2)
 #define GLOBALS lua_upvalueindex(3)
-#define RECORD lua_upvalueindex(4) /* script_turns.h */
+#define RECORD lua_upvalueindex(4) /* script_yield.h */
 
 /* Each run gets new tables: a script may store anything in them. */
 static void global_list_set(lua_State *L, int field, const struct slice *items, uint32_t count)
@@ -111,7 +111,7 @@ static int run_protected(lua_State *L)
     struct script_run *run = a->run;
     int count = push_function(L, a);
     run->may_move = true;
-    script_turns_begin(L);
+    script_yield_begin(L);
     lua_call(L, count, 1);
     lua_sethook(L, NULL, 0, 0);
     struct reply *reply = run->call->reply;
@@ -195,11 +195,11 @@ bool script_run_begin(struct script_run *run)
 
 static void tell_memory(struct script_state *state, struct script_store *store)
 {
-    int64_t more = (int64_t)(state->used_bytes - state->told_bytes);
+    int64_t more = (int64_t)(state->used_bytes - state->reported_bytes);
     if (more < TOLD_BYTES && more > -TOLD_BYTES)
         return;
     script_store_vm(store, more);
-    state->told_bytes = state->used_bytes;
+    state->reported_bytes = state->used_bytes;
 }
 
 void script_run_end(struct script_run *run)
@@ -215,21 +215,21 @@ void script_run_end(struct script_run *run)
 static void tell_shown(struct script_run *run)
 {
     if (!run->has_shown)
-        monitor_line_tell(run->call);
+        monitor_line_publish(run->call);
     run->has_shown = true;
-    monitor_lines_tell(run->call->worker, &run->shown);
+    monitor_lines_publish(run->call->worker, &run->shown);
 }
 
 void script_show_unstarted(const struct call *c)
 {
     if (monitor_is_on(c->worker) && c->verdict == CALL_DONE)
-        monitor_line_tell(c);
+        monitor_line_publish(c);
 }
 
 void script_run_show(struct script_run *run, const struct call *called)
 {
-    monitor_line_keep(called, &run->shown);
-    if (run->shown.len > SCRIPT_SHOWN_BYTES_MAX && !called->worker->exec->withheld)
+    monitor_line_defer(called, &run->shown);
+    if (run->shown.len > SCRIPT_SHOWN_BYTES_MAX && !called->worker->exec->deferred)
         tell_shown(run);
 }
 
@@ -255,7 +255,7 @@ static void note_keys(const struct script_run *run)
 {
     struct script *script = run->script;
     _Atomic(bool) *known = run->reached ? &script->reaches : &script->clean;
-    if ((run->reached || run->end == SCRIPT_GOES_ON) &&
+    if ((run->reached || run->end == SCRIPT_CONTINUES) &&
         !atomic_load_explicit(known, memory_order_relaxed)) /* others read it all the time */
         atomic_store_explicit(known, true, memory_order_relaxed);
 }
@@ -296,11 +296,11 @@ static void run_script(struct script_run *run, struct arguments *a)
         outbuf_truncate(c->reply->out, c->reply->out->len - run->result.from);
     replies_end(run);
     if (run->end == SCRIPT_NEEDS_WHOLE || run->end == SCRIPT_NODE_ENDS)
-        script_undo_all(run);
+        script_undo_rollback(run);
     if (run->end == SCRIPT_NEEDS_WHOLE) {
         c->verdict = run->waits ? CALL_LONG : CALL_WHOLE;
     } else {
-        script_undo_forget(run);
+        script_undo_commit(run);
         if (error)
             tell_failure(run);
     }
@@ -362,7 +362,7 @@ static void run_at_once(struct arguments *a)
     if (fiber_resume(a->fiber))
         job_fiber_give(c->worker, a->fiber);
     else
-        c->verdict = CALL_GOES_ON;
+        c->verdict = CALL_CONTINUES;
 }
 
 void script_run(struct call *c, struct script_state *state, struct compiled_script *script,

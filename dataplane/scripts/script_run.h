@@ -15,14 +15,14 @@
 #include "script_running.h"
 #include "script_state.h"
 #include "text.h"
-#include "withhold.h"
+#include "deferred_messages.h"
 #include "work.h"
 
 struct script_library;
 struct script_undo;
 
 enum script_end {
-    SCRIPT_GOES_ON,
+    SCRIPT_CONTINUES,
     SCRIPT_KILLED,
     SCRIPT_NODE_ENDS,   /* and it is undone */
     SCRIPT_NEEDS_WHOLE, /* the keyspace, or to wait for a claim, and begins anew */
@@ -51,8 +51,8 @@ struct script_run {
     struct outbuf out;
     struct lua_result result;
     struct script_undo *undo;
-    struct scratch undo_room; /* what that lies in */
-    struct withheld withheld;
+    struct scratch undo_scratch; /* what that lies in */
+    struct deferred_messages deferred;
     struct text shown; /* to MONITOR, at the end: it may be undone, and begin anew */
     bool has_shown;    /* its own line */
 };

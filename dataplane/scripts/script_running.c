@@ -69,7 +69,7 @@ bool script_running_show(struct node *node, void (*see)(void *arg, const struct 
 }
 
 /* Relaxed: nothing else is told by it. */
-static enum script_fate decide(struct script_running *r, enum script_fate fate)
+static enum script_kill_state decide(struct script_running *r, enum script_kill_state fate)
 {
     uint8_t was = SCRIPT_OPEN;
     if (atomic_compare_exchange_strong_explicit(&r->fate, &was, (uint8_t)fate, memory_order_relaxed,

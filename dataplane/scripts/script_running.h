@@ -9,12 +9,12 @@
 #include "worker.h"
 
 /* One that has written is not ended any more; which of both comes first decides. */
-enum script_fate { SCRIPT_OPEN, SCRIPT_HAS_WRITTEN, SCRIPT_IS_KILLED };
+enum script_kill_state { SCRIPT_OPEN, SCRIPT_HAS_WRITTEN, SCRIPT_IS_KILLED };
 
 struct script_running {
     struct script_running *next, **from; /* under the lock */
     bool listed;                         /* its lcore's */
-    _Atomic(uint8_t) fate;               /* enum script_fate; w: any */
+    _Atomic(uint8_t) fate;               /* enum script_kill_state; w: any */
     bool function, applied /* our primary's: not ours to end */, busy;
     uint64_t start_us;
     const char *name;         /* of a function; NULL: a library is being loaded */

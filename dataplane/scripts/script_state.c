@@ -10,7 +10,7 @@
 #include "registry.h"
 #include "sandbox.h"
 #include "script_libraries.h"
-#include "script_turns.h"
+#include "script_yield.h"
 
 #define LIMIT_BYTES ((size_t)256 << 20)
 
@@ -59,7 +59,7 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
 {
     struct script_state *state = arg;
     if (bytes == 0) {
-        small_blocks_give(&state->small, old, old_bytes);
+        small_blocks_free(&state->small, old, old_bytes);
         state->used_bytes -= old_bytes;
         hurry(state); /* the last thing that a cycle does is to free */
         return NULL;
@@ -69,7 +69,8 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
         state->refused = true;
         return NULL;
     }
-    void *memory = old ? realloc(old, small_room(bytes)) : small_blocks_take(&state->small, bytes);
+    void *memory =
+        old ? realloc(old, small_block_size(bytes)) : small_blocks_alloc(&state->small, bytes);
     if (likely_false(!memory) && bytes <= old_bytes)
         memory = old; /* Lua shrinks blocks where it cannot handle an error */
     if (likely_false(!memory)) {
@@ -79,7 +80,7 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
     if (memory)
         state->used_bytes += bytes - old_bytes;
     if (likely_false(bytes >= LONG_BYTES))
-        script_turns_soon(state->running);
+        script_yield_soon(state->running);
     hurry(state);
     return memory;
 }
@@ -221,10 +222,10 @@ void script_state_collect(struct script_state *state, struct call *c)
         return;
     /* They can be compiled again. */
     compiled_forget(state);
-    for (; state->forgotten.count > 0; call_pace(c, WORK_PIECE))
+    for (; state->forgotten.count > 0; call_pace(c, WORK_SLICE))
         forgotten_drop(state, FORGOTTEN_AT_ONCE);
     struct collector collector = {0};
-    for (bool done = false; !done; call_pace(c, WORK_PIECE)) {
+    for (bool done = false; !done; call_pace(c, WORK_SLICE)) {
         /* The incremental collector needs a little memory; a whole cycle does not. */
         if (!collect_some(state, &collector, &done))
             (void)collect_some(state, NULL, &done);
@@ -247,7 +248,7 @@ void script_state_free(struct script_state *state)
     }
     small_blocks_clear(&state->small);
     outbuf_clear(&state->out);
-    scratch_free(&state->undo_room);
+    scratch_free(&state->undo_scratch);
     free(state);
 }
 

@@ -22,10 +22,10 @@ struct script_run;
 
 struct script_state {
     lua_State *L;
-    lua_State *thread;          /* for the next script; NULL: it is in use */
-    struct outbuf out;          /* for what the next script calls: empty, with memory */
-    struct scratch undo_room;   /* for what the next one changes (script_undo.h): the same */
-    struct script_run *running; /* whose KEYS and ARGV the globals are; NULL: nobody's */
+    lua_State *thread;           /* for the next script; NULL: it is in use */
+    struct outbuf out;           /* for what the next script calls: empty, with memory */
+    struct scratch undo_scratch; /* for what the next one changes (script_undo.h): the same */
+    struct script_run *running;  /* whose KEYS and ARGV the globals are; NULL: nobody's */
     struct chain_table compiled;
     /* Of them; by the digest's first letter, and by the length of the text. */
     struct compiled_script *recent_sha[SCRIPTS_RECENT], *recent_text[SCRIPTS_RECENT];
@@ -39,7 +39,7 @@ struct script_state {
     size_t collect_at_bytes;
     size_t level_from, level_until; /* of used_bytes: the collector works as it does until then */
     bool refused;                   /* more memory, since garbage was collected */
-    size_t told_bytes;              /* of used_bytes, to the store */
+    size_t reported_bytes;          /* of used_bytes, to the store */
     bool unlimited;         /* the node's own bookkeeping runs: limit_bytes does not apply */
     uint32_t heap_failures; /* allocations that failed below the limit */
     int last_reference;     /* registry.h */

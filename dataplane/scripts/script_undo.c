@@ -55,8 +55,8 @@ void script_undo_begin(struct script_run *run)
     const struct call *c = run->call;
     if (c->paced && ks_claim_covers_all(c->ks))
         return;
-    run->withheld = (struct withheld){.has_changed = has_changed, .arg = run};
-    withhold(c->worker, &run->withheld);
+    run->deferred = (struct deferred_messages){.has_changed = has_changed, .arg = run};
+    defer_messages(c->worker, &run->deferred);
 }
 
 /* ---- large aggregates ---- */
@@ -113,12 +113,12 @@ static bool log_fits(const struct call *c, const struct entry *e)
 
 static enum script_kept watch(struct script_undo *u, const struct call *c, struct entry *e)
 {
-    undo_log_leave(&u->log);
+    undo_log_unwatch(&u->log);
     u->gone |= !e;
     if (u->gone)
         return SCRIPT_KEPT;
     if (!leaves_steps(c) || u->log.bytes > LOG_BYTES_MAX || !log_fits(c, e))
-        return SCRIPT_KEPT_NOT;
+        return SCRIPT_NOT_KEPT;
     undo_log_watch(&u->log, entry_object(e));
     return SCRIPT_KEPT;
 }
@@ -133,7 +133,7 @@ void script_undo_called(struct script_run *run)
 {
     for (struct script_undo *u = run->undo; u; u = u->next)
         if (u->logged)
-            undo_log_leave(&u->log);
+            undo_log_unwatch(&u->log);
 }
 
 /* ---- keeping ---- */
@@ -141,10 +141,10 @@ void script_undo_called(struct script_run *run)
 static struct script_undo *undo_new(struct script_run *run, const struct key *key)
 {
     if (!run->undo) {
-        run->undo_room = run->state->undo_room;
-        run->state->undo_room = (struct scratch){0};
+        run->undo_scratch = run->state->undo_scratch;
+        run->state->undo_scratch = (struct scratch){0};
     }
-    struct script_undo *u = scratch_take(&run->undo_room, sizeof(*u) + key->name.len);
+    struct script_undo *u = scratch_alloc(&run->undo_scratch, sizeof(*u) + key->name.len);
     u->next = run->undo;
     u->key = *key;
     u->key.name.data = u->name;
@@ -198,7 +198,7 @@ static void keep_log(struct script_run *run, const struct key *key, struct entry
     struct script_undo *u = undo_new(run, key);
     u->logged = true;
     u->gone = false;
-    u->log = (struct undo_log){.room = &run->undo_room};
+    u->log = (struct undo_log){.scratch = &run->undo_scratch};
     u->type = entry_type(e);
     u->expiry_ms = entry_expiry_ms(e);
     undo_log_watch(&u->log, entry_object(e));
@@ -222,7 +222,7 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
         keep_log(run, key, e);
         return SCRIPT_KEPT;
     }
-    return bytes > COPY_WHOLE_BYTES_MAX ? SCRIPT_KEPT_NOT : keep_copy(run, key, e);
+    return bytes > COPY_WHOLE_BYTES_MAX ? SCRIPT_NOT_KEPT : keep_copy(run, key, e);
 }
 
 /* ---- the end ---- */
@@ -232,8 +232,8 @@ static void steps_take_back(struct call *c, struct script_undo *u, void *object)
     const struct type_limits limits = call_type_limits(c);
     const struct pace pace = call_pacer(c);
     if (u->type == OBJ_HASH)
-        hash_times_forget(object);
-    undo_log_take_back(&u->log, object, &limits, &pace);
+        hash_ttl_forget(object);
+    undo_log_rollback(&u->log, object, &limits, &pace);
 }
 
 /* The script has emptied the value, which deleted the key. */
@@ -251,7 +251,7 @@ static void rebuild(struct call *c, struct script_undo *u)
 static void take_back(struct call *c, struct script_undo *u)
 {
     struct aggregate a;
-    undo_log_leave(&u->log);
+    undo_log_unwatch(&u->log);
     if (u->gone)
         ks_delete(c->ks, &u->key);
     CHECK(aggregate_find(c, &u->key, u->type, &a)); /* only its elements were changed */
@@ -278,7 +278,7 @@ static void put_back(struct call *c, struct script_undo *u)
 /* The next run gets what the notes lay in. */
 static void room_give(struct script_run *run)
 {
-    struct scratch *room = &run->undo_room, *next = &run->state->undo_room;
+    struct scratch *room = &run->undo_scratch, *next = &run->state->undo_scratch;
     while (scratch_reuse(room))
         call_pace(run->call, 1);
     if (next->last)
@@ -287,7 +287,7 @@ static void room_give(struct script_run *run)
         *next = *room;
 }
 
-void script_undo_all(struct script_run *run)
+void script_undo_rollback(struct script_run *run)
 {
     struct call *c = run->call;
     while (run->undo) {
@@ -299,23 +299,23 @@ void script_undo_all(struct script_run *run)
     room_give(run);
     if (repl_is_on(c->worker) && run->end == SCRIPT_NODE_ENDS)
         repl_abandon(c->worker);
-    else if (repl_is_on(c->worker) && c->worker->exec->withheld)
+    else if (repl_is_on(c->worker) && c->worker->exec->deferred)
         repl_forget(c->worker); /* a run with the whole keyspace has restored nothing */
-    withhold(c->worker, NULL);
-    withheld_drop(&run->withheld);
+    defer_messages(c->worker, NULL);
+    deferred_messages_drop(&run->deferred);
 }
 
 static void drop(struct call *c, struct script_undo *u)
 {
     if (u->logged)
-        undo_log_leave(&u->log);
+        undo_log_unwatch(&u->log);
     if (u->object)
         call_object_free(c, entry_type(u->old), u->object);
     if (u->old && !u->lent)
         ks_entry_discard(c->ks, u->old);
 }
 
-void script_undo_forget(struct script_run *run)
+void script_undo_commit(struct script_run *run)
 {
     if (run->undo) {
         for (; run->undo; run->undo = run->undo->next) {
@@ -324,6 +324,6 @@ void script_undo_forget(struct script_run *run)
         }
         room_give(run);
     }
-    withhold(run->call->worker, NULL);
-    withheld_tell(run->call->worker, &run->withheld);
+    defer_messages(run->call->worker, NULL);
+    deferred_messages_publish(run->call->worker, &run->deferred);
 }

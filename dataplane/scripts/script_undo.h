@@ -1,7 +1,7 @@
 /* Taking back what a script has written so far (docs/internals/adr/0012). The first time that it is
  * about to change a key, its old value is kept: the entry of a string, a copy of a small aggregate,
  * of a large one a log of the elements that change (types/undo_log.h). What it says to others waits
- * for its end (exec/effects/withhold.h).
+ * for its end (exec/effects/deferred_messages.h).
  *
  * Owner: the lcore of the run, under its locks or its claim. */
 #pragma once
@@ -14,7 +14,7 @@ void script_undo_begin(struct script_run *run);
 
 enum script_kept {
     SCRIPT_KEPT,
-    SCRIPT_KEPT_NOT, /* it would take long: the run needs the whole keyspace */
+    SCRIPT_NOT_KEPT, /* it would take long: the run needs the whole keyspace */
     SCRIPT_NO_MEMORY,
 };
 /* Before call, which the script has made, changes key. */
@@ -27,6 +27,6 @@ void script_undo_called(struct script_run *run);
 void script_undo_own(struct script_run *run);
 
 /* All keys have their old values again; nobody has seen others, and nobody hears of it. */
-void script_undo_all(struct script_run *run);
+void script_undo_rollback(struct script_run *run);
 /* The new values stay. */
-void script_undo_forget(struct script_run *run);
+void script_undo_commit(struct script_run *run);

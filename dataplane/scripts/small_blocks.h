@@ -26,15 +26,15 @@ struct small_blocks {
 
 /* Of the heap's memory that a block of so many bytes takes: one of the same size in steps may come
  * in its place. */
-static inline size_t small_room(size_t bytes)
+static inline size_t small_block_size(size_t bytes)
 {
     return (bytes + SMALL_STEP - 1) / SMALL_STEP * SMALL_STEP;
 }
 
 /* bytes > 0; NULL: out of memory. */
-static inline void *small_blocks_take(struct small_blocks *b, size_t bytes)
+static inline void *small_blocks_alloc(struct small_blocks *b, size_t bytes)
 {
-    size_t room = small_room(bytes);
+    size_t room = small_block_size(bytes);
     struct small_block *block = room <= SMALL_BYTES_MAX ? b->free[room / SMALL_STEP] : NULL;
     if (likely_false(!block))
         return malloc(room);
@@ -43,9 +43,9 @@ static inline void *small_blocks_take(struct small_blocks *b, size_t bytes)
     return block;
 }
 
-static inline void small_blocks_give(struct small_blocks *b, void *memory, size_t bytes)
+static inline void small_blocks_free(struct small_blocks *b, void *memory, size_t bytes)
 {
-    size_t room = small_room(bytes);
+    size_t room = small_block_size(bytes);
     struct small_block *block = memory;
     if (likely_false(!block || room > SMALL_BYTES_MAX || b->kept_bytes + room > SMALL_KEPT_BYTES)) {
         free(memory);

@@ -9,7 +9,7 @@
 
 static void *take(struct small_blocks *b, size_t bytes)
 {
-    void *memory = small_blocks_take(b, bytes);
+    void *memory = small_blocks_alloc(b, bytes);
     assert_non_null(memory);
     memset(memory, 0xa5, bytes);
     return memory;
@@ -20,15 +20,15 @@ static void one_that_is_free_is_next(void **state)
 {
     struct small_blocks b = {0};
     void *first = take(&b, 20);
-    small_blocks_give(&b, first, 20);
+    small_blocks_free(&b, first, 20);
     assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES ? 32 : 0);
     void *other = take(&b, 33), *next = take(&b, 32);
     assert_ptr_not_equal(other, next);
     if (SMALL_KEPT_BYTES)
         assert_ptr_equal(next, first);
     assert_int_equal(b.kept_bytes, 0);
-    small_blocks_give(&b, other, 33);
-    small_blocks_give(&b, next, 32);
+    small_blocks_free(&b, other, 33);
+    small_blocks_free(&b, next, 32);
     small_blocks_clear(&b);
 }
 
@@ -37,13 +37,13 @@ static void what_is_large_or_too_much_goes_back(void **state)
     enum { COUNT = 10000 };
     static void *blocks[COUNT];
     struct small_blocks b = {0};
-    small_blocks_give(&b, take(&b, SMALL_BYTES_MAX + 1), SMALL_BYTES_MAX + 1);
-    small_blocks_give(&b, NULL, 0);
+    small_blocks_free(&b, take(&b, SMALL_BYTES_MAX + 1), SMALL_BYTES_MAX + 1);
+    small_blocks_free(&b, NULL, 0);
     assert_int_equal(b.kept_bytes, 0);
     for (int i = 0; i < COUNT; i++)
         blocks[i] = take(&b, SMALL_BYTES_MAX);
     for (int i = 0; i < COUNT; i++)
-        small_blocks_give(&b, blocks[i], SMALL_BYTES_MAX);
+        small_blocks_free(&b, blocks[i], SMALL_BYTES_MAX);
     assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES);
     small_blocks_clear(&b);
     assert_int_equal(b.kept_bytes, 0);

@@ -113,7 +113,7 @@ struct worker {
     struct session_list *sessions;
     struct pubsub *pubsub;
     struct tracking *tracking;        /* session/tracking/tracking.h */
-    uint64_t changes_spare;           /* tracking_spare(): its client; 0: none */
+    uint64_t changes_spare;           /* tracking_set_noloop_client(): its client; 0: none */
     struct monitors *monitors;        /* session/clients/monitor.h */
     struct unix_stream *unix_streams; /* session/clients/unix_stream.h: all of this lcore */
     struct tls *tls;                  /* common/tls/tls_stream.h; set by lcore/ */

@@ -30,7 +30,7 @@ struct tcp_config {
     const struct flow_steering *steering;
     uint8_t secret[16]; /* initial sequence numbers, cookies */
     uint64_t seed;      /* jitter, client ports */
-    /* Zeroed memory for the connections, tcp_pool_bytes() (tcp_left.h) of it, which outlives this
+    /* Zeroed memory for the connections, tcp_pool_bytes() (tcp_orphan.h) of it, which outlives this
      * process and the engine; NULL: the engine's own. */
     void *pool;
 };

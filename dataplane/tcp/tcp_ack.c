@@ -1,7 +1,7 @@
 /* What the peer's acknowledgements do to the sender: RFC 9293, 3.10.7.4; RFC 5681; RFC 6582
  * (recovery without SACK); RFC 6298, 5 (the timer). What SACK tells is tcp_rack.c's. */
 #include <stdlib.h>
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
 struct tcp_cc_event tcp_ack_cc_event(const struct tcp *t, const struct tcp_conn *c)
@@ -15,7 +15,7 @@ struct tcp_cc_event tcp_ack_cc_event(const struct tcp *t, const struct tcp_conn 
 uint32_t tcp_ack_pipe(const struct tcp_conn *c)
 {
     if (c->board)
-        return tcp_board_pipe(c->board, c->snd_max);
+        return tcp_scoreboard_pipe(c->board, c->snd_max);
     /* Without SACK every duplicate ACK stands for one segment that has left the network. */
     uint32_t flight = c->snd_max - c->snd_una, left = c->dup_acks * tcp_payload_max(c);
     return left < flight ? flight - left : 0;
@@ -147,7 +147,7 @@ void tcp_ack_advance(struct tcp *t, struct tcp_conn *c, uint32_t ack, const stru
     uint32_t data = acked - fin_acked;
     rtt_measure(t, c, ack, o);
     if (c->board)
-        tcp_board_acked(&c->board, ack, (uint32_t)t->now_us, c->rtt.min_us);
+        tcp_scoreboard_acked(&c->board, ack, (uint32_t)t->now_us, c->rtt.min_us);
     if ((c->flags & (TCPF_CWND_LIMITED | TCPF_FAST_RECOVERY)) == TCPF_CWND_LIMITED)
         window_grow(t, c, acked, o);
     if (data)
@@ -235,7 +235,7 @@ static void window_changed(struct tcp *t, struct tcp_conn *c, uint32_t before)
     /* What was lost to the closed window need not wait for a timeout that has grown meanwhile. */
     if (before == 0 && c->snd_wnd && c->snd_una != c->snd_max && (c->flags & TCPF_RTO_RECOVERY)) {
         if (c->board)
-            tcp_board_lose(c->board, false);
+            tcp_scoreboard_mark_lost(c->board, false);
         c->flags |= TCPF_RETRANSMIT_NOW;
     }
     if (c->snd_wnd > before)
@@ -284,7 +284,7 @@ bool tcp_ack_go_back(struct tcp_conn *c)
     c->dup_acks = 0;
     if (!tcp_rack_board(c))
         return false;
-    tcp_board_lose(c->board, false);
+    tcp_scoreboard_mark_lost(c->board, false);
     return true;
 }
 
@@ -306,11 +306,11 @@ void tcp_ack_timeout(struct tcp *t, struct tcp_conn *c)
         /* The peer may have dropped what it SACKed (RFC 2018, 8): at the second timeout in a row it
          * is no longer believed. */
         if (c->rtt.backoff > 0)
-            tcp_board_lose(c->board, true);
+            tcp_scoreboard_mark_lost(c->board, true);
         /* Nobody can have answered what has just been sent (RFC 8985, 6.3). If it is lost, that shows
          * when the first segment has arrived. */
         if (now_ms32(t) - c->last_tx_ms < c->rtt.srtt_us / 1000)
-            tcp_board_spare(&c->board, c->snd_una + tcp_payload_max(c));
+            tcp_scoreboard_unmark_recent(&c->board, c->snd_una + tcp_payload_max(c));
         if (!again)
             tcp_rack_undo_prepare(c);
         c->board->timed_out = true;

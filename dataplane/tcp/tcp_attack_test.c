@@ -1,7 +1,7 @@
 /* Rows 13 to 17, 53, 54 and 56 of README.md: segments that try to disturb a connection. */
 #include "tcp_test.h"
 #include <string.h>
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 
 static void test_row13_syn_in_synchronized_state_draws_challenge_ack(void **state)
 {
@@ -36,9 +36,9 @@ static void test_row14_rst_of_a_dead_node_says_so(void **state)
 {
     tcp_test_start(0);
     OPEN();
-    SEND(.flags = RST, .seq = 2, .window = TCP_LEFT_WINDOW);
+    SEND(.flags = RST, .seq = 2, .window = TCP_ORPHAN_WINDOW);
     EXPECT(.seq = 1, .ack = 1);
-    SEND(.flags = RST, .seq = 1, .window = TCP_LEFT_WINDOW);
+    SEND(.flags = RST, .seq = 1, .window = TCP_ORPHAN_WINDOW);
     assert_int_equal(T.user.why, STREAM_END_DIED);
 }
 

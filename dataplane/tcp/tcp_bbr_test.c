@@ -32,8 +32,8 @@ static void begin(void)
 static void begin_crowded(void)
 {
     begin();
-    bbr.crowded = true;
-    bbr.crowded_ms = 1000;
+    bbr.congested = true;
+    bbr.congested_ms = 1000;
 }
 
 static void acked(const struct step *s)
@@ -164,15 +164,15 @@ static void test_row36_windows_leave_almost_at_once_while_no_queue_shows(void **
     const struct step late = {.ms = 1090, .kbps = 500, .rtt_ms = 46, .app_limited = true};
     for (uint32_t i = 0; i < 7; i++)
         acked(&late);
-    assert_false(bbr.crowded);
+    assert_false(bbr.congested);
     acked(&late);
-    assert_true(bbr.crowded);
+    assert_true(bbr.congested);
     assert_int_equal(bbr.rate / 1000, 1428); /* 500 KB/s by 2.89 */
     /* After ten seconds it is tried again. */
     cwnd_bytes = tcp_bbr_restart(&bbr, cwnd_bytes);
     const struct step again = {.ms = 11091, .kbps = 500, .rtt_ms = 40, .app_limited = true};
     acked(&again);
-    assert_false(bbr.crowded);
+    assert_false(bbr.congested);
     assert_true(bbr.rate / 1000 >= 8000);
 }
 
@@ -207,7 +207,7 @@ static void test_row36_a_queue_stays_when_a_recovery_is_undone(void **state)
     for (uint32_t i = 0; i < 8; i++)
         acked(&late);
     tcp_bbr_undo(&bbr, lost_bytes, 0);
-    assert_true(bbr.crowded);
+    assert_true(bbr.congested);
     assert_int_equal(bbr.rate / 1000, 714); /* 250 KB/s by 2.89 */
 }
 

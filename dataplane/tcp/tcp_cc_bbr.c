@@ -141,8 +141,8 @@ static bool crowded_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
         return false;
     b->lost_bytes = a->lost_bytes;
     b->late_acks = 0;
-    b->crowded = true;
-    b->crowded_ms = (uint32_t)(a->now_us / 1000);
+    b->congested = true;
+    b->congested_ms = (uint32_t)(a->now_us / 1000);
     if (queue)
         tcp_bbr_recover(b); /* which no needless recovery takes back */
     return true;
@@ -152,23 +152,23 @@ static bool crowded_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
  * that fit into it need no more than a round trip. */
 static bool road_is_free(struct tcp_bbr *b, uint64_t now_us)
 {
-    if ((uint32_t)(now_us / 1000) - b->crowded_ms > CROWDED_FOR_MS)
-        b->crowded = false;
-    return b->mode == TCP_BBR_STARTUP && b->min_rtt_us && !b->crowded;
+    if ((uint32_t)(now_us / 1000) - b->congested_ms > CROWDED_FOR_MS)
+        b->congested = false;
+    return b->mode == TCP_BBR_STARTUP && b->min_rtt_us && !b->congested;
 }
 
 void tcp_bbr_recover(struct tcp_bbr *b)
 {
-    b->before.crowded = b->crowded;
-    b->before.crowded_ms = b->crowded_ms;
+    b->before.congested = b->congested;
+    b->before.congested_ms = b->congested_ms;
     b->before.rate = b->rate;
 }
 
 void tcp_bbr_undo(struct tcp_bbr *b, uint32_t lost_bytes, uint32_t timed_out)
 {
-    b->crowded = b->before.crowded;
-    b->crowded_ms = b->before.crowded_ms;
-    if (!b->full && !b->crowded && b->rate < b->before.rate)
+    b->congested = b->before.congested;
+    b->congested_ms = b->before.congested_ms;
+    if (!b->full && !b->congested && b->rate < b->before.rate)
         b->rate = b->before.rate;
     b->lost_bytes = lost_bytes;
     b->round_lost = lost_bytes - timed_out;

@@ -21,7 +21,7 @@ struct tcp_bbr {
     uint32_t round_begin;  /* what had been delivered when this one began */
     uint32_t round_lost;   /* and lost, but for timeouts */
     uint32_t lost_bytes;   /* as last told */
-    uint32_t crowded_ms;   /* when the path last showed a queue, or a loss, */
+    uint32_t congested_ms; /* when the path last showed a queue, or a loss, */
     uint32_t rounds;       /* so far */
     uint32_t period_round; /* when this period of bw began */
     uint32_t min_rtt_us;   /* 0: unknown */
@@ -34,14 +34,14 @@ struct tcp_bbr {
     uint8_t phase;         /* of PROBE_BW */
     uint8_t late_acks;     /* in a row, by more than a queue of ours explains */
     uint8_t full_rounds;   /* STARTUP: that have brought nothing */
-    bool crowded;          /* if it did not long ago */
+    bool congested;        /* if it did not long ago */
     bool full;             /* the bottleneck's rate was reached once */
     bool idle;             /* nothing was in flight when the last data left */
     bool probe_timed;      /* PROBE_RTT: probe_end_ms is set */
     struct {               /* as it was before the last recovery */
         uint64_t rate;
-        uint32_t crowded_ms;
-        bool crowded;
+        uint32_t congested_ms;
+        bool congested;
     } before;
 };
 

@@ -1,5 +1,5 @@
 /* Rows 46 to 51 of README.md: endings. */
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 #include "tcp_test.h"
 
 static void user_closes(void)
@@ -450,7 +450,7 @@ static void test_the_end_is_said_until_the_peer_has_heard(void **state)
     EXPECT(.seq = 1, .ack = 1, .len = 100);
     SEND(.seq = 1, .ack = 51, .window = ZERO_WINDOW);
     for (int i = 0; i < 2; i++) {
-        tcp_left_reset_all(T.tcp);
+        tcp_orphan_reset_all(T.tcp);
         ROUND();
         EXPECT(.seq = 51, .ack = 1, .flags = RST | ACK);
         EXPECT(.seq = 101, .ack = 1, .flags = RST | ACK);
@@ -458,7 +458,7 @@ static void test_the_end_is_said_until_the_peer_has_heard(void **state)
     }
     SEND(.seq = 1, .flags = RST);
     assert_int_equal(STAT(conns_open), 0);
-    tcp_left_reset_all(T.tcp);
+    tcp_orphan_reset_all(T.tcp);
     ROUND();
     EXPECT_NONE();
 }

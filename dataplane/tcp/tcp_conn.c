@@ -3,7 +3,7 @@
 #include <string.h>
 #include "tcp_engine.h"
 #include "tcp_isn.h"
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 
 void tcp_conn_tuple(const struct tcp_conn *c, struct flow_tuple *tuple)
 {

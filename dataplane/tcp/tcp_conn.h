@@ -20,7 +20,7 @@
 
 struct tcp;
 struct tcp_ooo;
-struct tcp_board;
+struct tcp_scoreboard;
 
 enum tcp_state {
     TCP_CLOSED, /* killed: waits for its last callback and the end of tcp_flush() */
@@ -154,7 +154,7 @@ struct tcp_conn {
         uint32_t window;      /* else: of its struct tcp_window in the engine, + 1; 0: none */
     };
     struct tcp_ooo *ooo;     /* NULL: nothing out of order */
-    struct tcp_board *board; /* NULL: nothing SACKed, lost or sent again */
+    struct tcp_scoreboard *board; /* NULL: nothing SACKed, lost or sent again */
 };
 
 _Static_assert(offsetof(struct tcp_conn, stream) == 0, "container of its stream");

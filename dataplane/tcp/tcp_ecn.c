@@ -1,7 +1,7 @@
 /* Explicit congestion notification (RFC 3168): a router marks a packet that it would have dropped,
  * the receiver says so until the sender has answered with CWR, the sender slows down. Only beside
  * SACK. What is a peer's or a line's fault ends it: the data is sent as if nobody could mark it. */
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
 #define FLAGS_ASK (FLAG_ECE | FLAG_CWR)

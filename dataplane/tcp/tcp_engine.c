@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <rte_mempool.h>
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 
 /* Twice the connections: compacting frees at least half of it. */
 bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max)
@@ -16,7 +16,7 @@ bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max)
     return true;
 }
 
-void tcp_queue_make_room(struct tcp_queue *q)
+void tcp_queue_compact(struct tcp_queue *q)
 {
     uint32_t count = tcp_queue_count(q);
     memmove(q->at, q->from, count * sizeof(q->at[0]));
@@ -124,7 +124,7 @@ void tcp_cc_set(struct tcp *t, enum tcp_cc cc)
 }
 
 static const struct l4_ops l4_ops_tcp = {
-    .tcp_frames = tcp_usual_input,
+    .tcp_frames = tcp_fast_path_input,
     .tcp_input = tcp_input_segment,
     .tcp_icmp_error = tcp_icmp_input,
 };
@@ -173,7 +173,7 @@ void tcp_deliver(struct tcp *t)
         c->flags &= ~(uint32_t)TCPF_IN_DELIVER;
         deliver_one(c);
     }
-    tcp_queue_rest(&t->deliver);
+    tcp_queue_rewind(&t->deliver);
 }
 
 static inline __attribute__((always_inline)) void flush(struct tcp *t, bool fast_paths)
@@ -184,12 +184,12 @@ static inline __attribute__((always_inline)) void flush(struct tcp *t, bool fast
     for (; waiting && t->stats.bytes_out < until; waiting--) {
         struct tcp_conn *c = conn_at(t, *t->flush.from++);
         c->flags &= ~(uint32_t)TCPF_IN_FLUSH;
-        if ((fast_paths && tcp_usual_reply(t, c)) || c->state == TCP_CLOSED)
+        if ((fast_paths && tcp_fast_path_reply(t, c)) || c->state == TCP_CLOSED)
             continue;
         if (!(fast_paths ? tcp_output_conn(t, c) : tcp_output_general(t, c)))
             tcp_conn_flush_later(t, c);
     }
-    tcp_queue_rest(&t->flush);
+    tcp_queue_rewind(&t->flush);
     tcp_conn_reap(t);
     if (likely_false(t->spare_count))
         tcp_mbufs_return(t);

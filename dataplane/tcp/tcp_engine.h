@@ -285,11 +285,11 @@ void tcp_input_general(void *l4, struct rte_mbuf *m, const struct l4_packet *p);
 /* Steps that other states share with LISTEN. */
 void tcp_input_synchronized(struct tcp *t, struct tcp_conn *c, struct tcp_segment *s);
 
-/* tcp_usual.c: the short way of a request and its reply. */
+/* tcp_fast_path.c: the short way of a request and its reply. */
 /* As l4_ops.tcp_frames. */
-uint16_t tcp_usual_input(void *l4, struct rte_mbuf **frames, uint16_t count);
+uint16_t tcp_fast_path_input(void *l4, struct rte_mbuf **frames, uint16_t count);
 /* Sends stream.out as one segment. False: it is not as simple, and nothing was done. */
-bool tcp_usual_reply(struct tcp *t, struct tcp_conn *c);
+bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c);
 
 /* tcp_ack.c: what an acknowledgement does to the sender. */
 void tcp_ack_advance(struct tcp *t, struct tcp_conn *c, uint32_t ack, const struct tcp_options *o);
@@ -307,7 +307,7 @@ void tcp_ack_window(struct tcp_conn *c, uint32_t seq, uint32_t ack, uint32_t win
 
 /* tcp_rack.c: what SACK, D-SACK and timestamps tell about losses (RFC 8985). */
 /* c->board, made if there is none; NULL: no memory. */
-struct tcp_board *tcp_rack_board(struct tcp_conn *c);
+struct tcp_scoreboard *tcp_rack_board(struct tcp_conn *c);
 /* Before an ACK is taken in: its SACK blocks. The bytes that they were the first to tell of. */
 uint32_t tcp_rack_input(struct tcp *t, struct tcp_conn *c, const struct tcp_segment *s);
 /* After it, with a board: begins, paces or undoes recovery; the board goes when it is done with. */

@@ -2,7 +2,7 @@
  * checks of RFC 5961 and RFC 7323. */
 #include <string.h>
 #include "tcp_engine.h"
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 
 #define HEADER_LEN 20
 #define HEADER_WITH_TS_LEN 32
@@ -74,7 +74,7 @@ static void reset_input(struct tcp *t, struct tcp_conn *c, const struct tcp_segm
         return;
     }
     t->stats.resets_in++;
-    enum stream_end why = s->window == TCP_LEFT_WINDOW ? STREAM_END_DIED : STREAM_END_RESET;
+    enum stream_end why = s->window == TCP_ORPHAN_WINDOW ? STREAM_END_DIED : STREAM_END_RESET;
     if (c->state == TCP_SYN_RECEIVED && (c->flags & TCPF_ACTIVE))
         why = STREAM_END_REFUSED;
     tcp_conn_kill(t, c, why);

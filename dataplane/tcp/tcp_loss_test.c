@@ -1,5 +1,5 @@
 /* Rows 26 to 29 and 32 to 37 of README.md: acknowledgements that tell of loss, and what follows. */
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_test.h"
 
 #define MSS 1460u

@@ -1,7 +1,7 @@
 /* What a connection sends in one tcp_flush(): a handshake, retransmissions, new data, the FIN, a
  * probe, or a bare ACK if nothing else carried it. */
 #include "hot.h"
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
 /* The rest of this flush's fair share, and whether the pool ran dry. */
@@ -87,7 +87,7 @@ static uint32_t resend(struct tcp *t, struct tcp_conn *c, struct tcp_block old, 
     retransmission_count(t, c, why);
     sent_in_recovery(c, len);
     if (c->board)
-        tcp_board_resent(&c->board, seq, seq + len, (uint32_t)t->now_us);
+        tcp_scoreboard_resent(&c->board, seq, seq + len, (uint32_t)t->now_us);
     q->bytes -= len < q->bytes ? len : q->bytes;
     if (c->flags & TCPF_PACED)
         tcp_pace_sent(t, c, len, false);
@@ -114,7 +114,7 @@ static void resend_first(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
     struct tcp_block lost = {c->snd_una, c->snd_max};
     if (c->board)
-        tcp_board_lost(c->board, &lost);
+        tcp_scoreboard_lost(c->board, &lost);
     uint32_t len = payload_clip(c, lost.right - lost.left);
     if (len == 0 || resend(t, c, first_of(lost, len), q, resend_cause(c)))
         c->flags &= ~(uint32_t)TCPF_RETRANSMIT_NOW;
@@ -124,7 +124,7 @@ static void resend_first(struct tcp *t, struct tcp_conn *c, struct quota *q)
 static void resend_lost(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
     struct tcp_block lost;
-    while (q->bytes && !q->dry && tcp_board_lost(c->board, &lost)) {
+    while (q->bytes && !q->dry && tcp_scoreboard_lost(c->board, &lost)) {
         int32_t window = (int32_t)(c->snd_una + c->snd_wnd - lost.left);
         uint32_t len = payload_clip(c, lost.right - lost.left);
         if (window <= 0 || tcp_ack_pipe(c) + len > c->cc.cwnd_bytes)
@@ -320,7 +320,7 @@ static void output_ack(struct tcp *t, struct tcp_conn *c, struct quota *q)
  * that was not delivered once more. */
 static void output_tail_probe(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     uint32_t mss = tcp_payload_max(c), cwnd = c->cc.cwnd_bytes, max = c->snd_max;
     if (unsent(c)) {
         c->cc.cwnd_bytes = tcp_ack_pipe(c) + mss;
@@ -329,7 +329,7 @@ static void output_tail_probe(struct tcp *t, struct tcp_conn *c, struct quota *q
     }
     bool fresh = c->snd_max != max;
     struct tcp_block tail;
-    if (!fresh && tcp_board_tail(b, &tail)) {
+    if (!fresh && tcp_scoreboard_tail(b, &tail)) {
         uint32_t len = payload_clip(c, tail.right - tail.left);
         tail.left = tail.right - len;
         if (resend(t, c, tail, q, PORT_AGAIN_PROBE) == 0)
@@ -344,7 +344,7 @@ static void output_tail_probe(struct tcp *t, struct tcp_conn *c, struct quota *q
 static void output_recovery(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
     if (c->board)
-        tcp_board_begin(&c->board, c->snd_max);
+        tcp_scoreboard_begin(&c->board, c->snd_max);
     if (c->board && c->board->wait == TCP_WAIT_DSACK && unsent(c)) {
         /* What leaves now has the timer for itself. */
         c->board->wait = TCP_WAIT_ACK;
@@ -414,7 +414,7 @@ static bool output_paced(struct tcp *t, struct tcp_conn *c, const struct quota *
 }
 
 /* On its own, so that the usual case does not pay for its registers. */
-hot_apart bool tcp_output_general(struct tcp *t, struct tcp_conn *c)
+hot_noinline bool tcp_output_general(struct tcp *t, struct tcp_conn *c)
 {
     t->stats.slow_path_out++;
     if (c->state <= TCP_SYN_RECEIVED)

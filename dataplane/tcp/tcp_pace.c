@@ -1,6 +1,6 @@
 #include "tcp_pace.h"
 #include <stdlib.h>
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
 /* What a late turn may make up for: an lcore that was busy or asleep. */
@@ -16,7 +16,7 @@ static uint64_t ns_of(uint64_t bytes, uint64_t rate)
     return bytes * 1000000000 / rate;
 }
 
-uint32_t tcp_pace_room(const struct tcp_pace *p, uint64_t now_ns, uint32_t mss)
+uint32_t tcp_pace_budget(const struct tcp_pace *p, uint64_t now_ns, uint32_t mss)
 {
     uint64_t rate = p->bbr.rate, room = p->free_bytes;
     if (rate == 0)
@@ -165,7 +165,7 @@ uint32_t tcp_pace_begin(struct tcp *t, struct tcp_conn *c, uint32_t unsent)
         c->flags |= TCPF_PACED;
         paused(c);
     }
-    return tcp_pace_room(p, t->now_us * 1000, mss);
+    return tcp_pace_budget(p, t->now_us * 1000, mss);
 }
 
 void tcp_pace_sent(struct tcp *t, struct tcp_conn *c, uint32_t len, bool fresh)
@@ -199,7 +199,7 @@ void tcp_pace_after(struct tcp *t, struct tcp_conn *c, bool more)
 
 void tcp_pace_acked(struct tcp *t, struct tcp_conn *c, uint32_t una)
 {
-    const struct tcp_board *b = c->board;
+    const struct tcp_scoreboard *b = c->board;
     struct tcp_pace *p = c->cc.pace;
     uint32_t bytes = b ? b->arrival.bytes : c->snd_una - una;
     if (bytes == 0)

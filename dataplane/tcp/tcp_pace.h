@@ -35,7 +35,7 @@ struct tcp_pace {
 };
 
 /* Pure: how many bytes may leave now, whole segments; 0: none before due_ns. */
-uint32_t tcp_pace_room(const struct tcp_pace *p, uint64_t now_ns, uint32_t mss);
+uint32_t tcp_pace_budget(const struct tcp_pace *p, uint64_t now_ns, uint32_t mss);
 /* Pure: bytes have left. */
 void tcp_pace_take(struct tcp_pace *p, uint64_t now_ns, uint32_t bytes);
 

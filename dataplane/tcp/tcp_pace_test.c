@@ -9,30 +9,30 @@
 static void test_row36_a_millisecond_of_the_rate_at_a_time(void **state)
 {
     struct tcp_pace p = {.bbr.rate = 10000000};
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 10 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 10 * MSS);
     tcp_pace_take(&p, 0, 10 * MSS);
     assert_int_equal(p.due_ns, 1 * MS);
-    assert_int_equal(tcp_pace_room(&p, 1 * MS - 1, MSS), 0);
-    assert_int_equal(tcp_pace_room(&p, 1 * MS, MSS), 10 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 1 * MS - 1, MSS), 0);
+    assert_int_equal(tcp_pace_budget(&p, 1 * MS, MSS), 10 * MSS);
 }
 
 static void test_row36_never_less_than_two_segments_nor_a_part(void **state)
 {
     struct tcp_pace p = {.bbr.rate = 100000};
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 2 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 2 * MSS);
     p.bbr.rate = 3900000;
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 3 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 3 * MSS);
     p.bbr.rate = 5000000000;
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 65 * MSS); /* TCP_FLUSH_BYTES_MAX */
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 65 * MSS); /* TCP_FLUSH_BYTES_MAX */
 }
 
 static void test_row36_a_late_turn_makes_up_for_two_milliseconds_at_most(void **state)
 {
     struct tcp_pace p = {.bbr.rate = 10000000, .due_ns = 5 * MS};
-    assert_int_equal(tcp_pace_room(&p, 6 * MS, MSS), 20 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 6 * MS, MSS), 20 * MSS);
     tcp_pace_take(&p, 6 * MS, 20 * MSS);
     assert_int_equal(p.due_ns, 7 * MS);
-    assert_int_equal(tcp_pace_room(&p, 900 * MS, MSS), 30 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 900 * MS, MSS), 30 * MSS);
     tcp_pace_take(&p, 900 * MS, 30 * MSS);
     assert_int_equal(p.due_ns, 901 * MS);
 }
@@ -40,10 +40,10 @@ static void test_row36_a_late_turn_makes_up_for_two_milliseconds_at_most(void **
 static void test_row36_the_first_window_after_a_pause_is_free(void **state)
 {
     struct tcp_pace p = {.bbr.rate = 1000000, .free_bytes = 10 * MSS, .due_ns = 5 * MS};
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 10 * MSS);
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 10 * MSS);
     tcp_pace_take(&p, 0, 10 * MSS);
     assert_int_equal(p.due_ns, 5 * MS);
-    assert_int_equal(tcp_pace_room(&p, 0, MSS), 0);
+    assert_int_equal(tcp_pace_budget(&p, 0, MSS), 0);
 }
 
 /* --- the engine --- */
@@ -85,8 +85,8 @@ static void test_row36_segments_leave_in_pairs_at_the_rate(void **state)
     WRITE_PATTERN(60000);
     assert_int_equal(tcp_test_drop_sent(), 10); /* the initial window */
     struct tcp_bbr *b = &tcp_test_conn()->cc.pace->bbr;
-    b->crowded = true;
-    b->crowded_ms = (uint32_t)(T.net.nif->now_us / 1000);
+    b->congested = true;
+    b->congested_ms = (uint32_t)(T.net.nif->now_us / 1000);
     ADVANCE(40);
     SEND(.seq = 1, .ack = 14601);
     /* 14,600 bytes in 40 ms by 2.89: two segments each 2.8 ms, and a little more as the first turn

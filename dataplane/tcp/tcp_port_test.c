@@ -3,7 +3,7 @@
 #include "tcp_test.h"
 #include <rte_mempool.h>
 #include "metrics.h"
-#include "tcp_left.h"
+#include "tcp_orphan.h"
 
 #define MSS 1460u
 
@@ -33,8 +33,8 @@ static void test_ipv6_to_the_end(void **state)
     T.peer.mss = 1440;
     tcp_test_start(0);
     OPEN();
-    struct tcp_left left;
-    assert_true(tcp_left_next(T.tcp->conns, T.config.conns_max, &(uint32_t){0}, &left));
+    struct tcp_orphan left;
+    assert_true(tcp_orphan_next(T.tcp->conns, T.config.conns_max, &(uint32_t){0}, &left));
     assert_true(ip_addr_equal(&left.remote, &T.peer.addr));
     assert_true(ip_addr_equal(&left.local, &T.net.config.ip6));
     T.user.stream->ops->close(T.user.stream);

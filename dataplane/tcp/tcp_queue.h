@@ -16,7 +16,7 @@ struct tcp_queue {
 /* Returns false if there is no memory. */
 bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max);
 /* Moves the waiting connections to the front of the memory. */
-void tcp_queue_make_room(struct tcp_queue *q);
+void tcp_queue_compact(struct tcp_queue *q);
 
 static inline uint32_t tcp_queue_count(const struct tcp_queue *q)
 {
@@ -30,11 +30,11 @@ static inline __attribute__((always_inline)) void tcp_queue_put(struct tcp_queue
     *to++ = number;
     q->to = to;
     if (likely_false(to == q->end))
-        tcp_queue_make_room(q);
+        tcp_queue_compact(q);
 }
 
 /* After the last one's turn: the memory that is used again is in the cache. */
-static inline void tcp_queue_rest(struct tcp_queue *q)
+static inline void tcp_queue_rewind(struct tcp_queue *q)
 {
     if (likely_true(q->from == q->to))
         q->from = q->to = q->at;

@@ -2,18 +2,18 @@
  * shows that a loss was none: D-SACK (RFC 2883, RFC 3708), timestamps (Eifel, RFC 3522), what
  * arrives after a timeout (F-RTO, RFC 5682). */
 #include <stdlib.h>
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
 /* From here on the echo of a timestamp, in milliseconds, tells two transmissions apart. */
 #define ECHO_RTT_MIN_US 4000u
 
-struct tcp_board *tcp_rack_board(struct tcp_conn *c)
+struct tcp_scoreboard *tcp_rack_board(struct tcp_conn *c)
 {
     if (c->board)
-        tcp_board_begin(&c->board, c->snd_max);
+        tcp_scoreboard_begin(&c->board, c->snd_max);
     else
-        c->board = tcp_board_new(c->snd_una, c->snd_max);
+        c->board = tcp_scoreboard_new(c->snd_una, c->snd_max);
     return c->board;
 }
 
@@ -25,7 +25,7 @@ static void board_free(struct tcp_conn *c)
 
 void tcp_rack_undo_prepare(struct tcp_conn *c)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     b->before = c->cc;
     b->undo = true;
     b->timed_out = b->needless = b->probing = b->probe_now = false;
@@ -43,7 +43,7 @@ void tcp_rack_recovered(struct tcp_conn *c)
 
 /* A tail probe has overtaken data that left so long before it that this is not late any more (RFC
  * 8985, 6.2, step 5). */
-static bool probe_overtook(const struct tcp_board *b)
+static bool probe_overtook(const struct tcp_scoreboard *b)
 {
     return b->probing && b->probe_apart && b->newest_known && b->newest.right == b->probe_end;
 }
@@ -99,7 +99,7 @@ static bool first_is_dsack(const struct tcp_conn *c, const struct tcp_segment *s
 
 static void dsack_input(struct tcp *t, struct tcp_conn *c, struct tcp_block block)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     /* Else the network has doubled something. */
     if (!b || b->resent_count == 0)
         return;
@@ -124,18 +124,18 @@ uint32_t tcp_rack_input(struct tcp *t, struct tcp_conn *c, const struct tcp_segm
 {
     uint32_t from = 0, fresh = 0;
     if (c->board)
-        tcp_board_begin(&c->board, c->snd_max);
+        tcp_scoreboard_begin(&c->board, c->snd_max);
     if (s->options.sack_count && (c->flags & TCPF_SACK) && first_is_dsack(c, s)) {
         dsack_input(t, c, s->options.sack[0]);
         from = 1;
     }
     for (uint32_t i = from; i < s->options.sack_count && (c->flags & TCPF_SACK); i++) {
         /* Only blocks that can be true cost memory. */
-        if (!tcp_board_block_valid(c->snd_una, c->snd_max, s->options.sack[i]))
+        if (!tcp_scoreboard_block_valid(c->snd_una, c->snd_max, s->options.sack[i]))
             continue;
         if (!c->board && !tcp_rack_board(c))
             return 0; /* as if it had not been told */
-        tcp_board_sack(&c->board, s->options.sack[i], (uint32_t)t->now_us, c->rtt.min_us);
+        tcp_scoreboard_sack(&c->board, s->options.sack[i], (uint32_t)t->now_us, c->rtt.min_us);
         fresh = c->board->arrival.bytes;
     }
     return fresh;
@@ -148,7 +148,7 @@ uint32_t tcp_rack_input(struct tcp *t, struct tcp_conn *c, const struct tcp_segm
  * and tells it again lets the same bytes count many times. */
 static void slow_start_catch_up(struct tcp_conn *c)
 {
-    const struct tcp_board *b = c->board;
+    const struct tcp_scoreboard *b = c->board;
     struct tcp_cc_state *cc = &c->cc;
     if (b->timed_out || cc->cwnd_bytes >= cc->ssthresh_bytes ||
         b->prr.flight_bytes < cc->cwnd_bytes / 2)
@@ -161,7 +161,7 @@ static void slow_start_catch_up(struct tcp_conn *c)
 
 static void recovery_undo(struct tcp *t, struct tcp_conn *c)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     uint32_t cwnd = c->cc.cwnd_bytes;
     t->stats.recoveries_undone++;
     c->cc = b->before;
@@ -170,7 +170,7 @@ static void recovery_undo(struct tcp *t, struct tcp_conn *c)
     if (c->cc.cwnd_bytes < cwnd)
         c->cc.cwnd_bytes = cwnd;
     b->undo = false;
-    tcp_board_unlose(b);
+    tcp_scoreboard_undo_loss(b);
     c->flags &= ~(uint32_t)(TCPF_FAST_RECOVERY | TCPF_RTO_RECOVERY | TCPF_RETRANSMIT_NOW);
     c->dup_acks = 0;
     c->rtt.backoff = 0;
@@ -193,7 +193,7 @@ static bool echo_is_older(const struct tcp *t, const struct tcp_conn *c,
 
 static void undo_if_needless(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     const struct tcp_arrival *a = &b->arrival;
     if (!b->undo)
         return;
@@ -217,7 +217,7 @@ static void undo_if_needless(struct tcp *t, struct tcp_conn *c, const struct tcp
 /* RFC 8985, 7.4.2: what follows the probe has arrived, and no D-SACK: the probe repaired a loss. */
 static void probe_conclude(struct tcp *t, struct tcp_conn *c)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     /* All has arrived before the probe had its turn. */
     if (b->probe_now && c->snd_una == c->snd_max)
         b->probing = b->probe_now = false;
@@ -238,7 +238,7 @@ static void probe_conclude(struct tcp *t, struct tcp_conn *c)
 /* The timeout, or the probe, goes on where the wait for a late segment has interrupted it. */
 static void timer_resume(struct tcp *t, struct tcp_conn *c)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     int32_t left_ms = (int32_t)(b->resume_ms - now_ms32(t));
     b->wait = TCP_WAIT_ACK;
     if (b->resume_tail)
@@ -248,7 +248,7 @@ static void timer_resume(struct tcp *t, struct tcp_conn *c)
 
 static void timer_interrupt(struct tcp *t, struct tcp_conn *c, uint32_t wait_us)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     if (b->wait != TCP_WAIT_REORDER) {
         b->wait = TCP_WAIT_REORDER;
         b->resume_ms = c->timer_ms[TCP_TIMER_RTX];
@@ -263,7 +263,7 @@ static void losses_find(struct tcp *t, struct tcp_conn *c)
     const uint32_t recovery = TCPF_FAST_RECOVERY | TCPF_RTO_RECOVERY;
     uint32_t wait_us;
     uint32_t lost =
-        tcp_board_detect(&c->board, (uint32_t)t->now_us, reorder_window_us(c), &wait_us);
+        tcp_scoreboard_detect(&c->board, (uint32_t)t->now_us, reorder_window_us(c), &wait_us);
     if (lost)
         tcp_conn_flush_later(t, c);
     if (lost && !(c->flags & recovery))
@@ -277,7 +277,7 @@ static void losses_find(struct tcp *t, struct tcp_conn *c)
 /* Nothing is missing any more: the board stays for two round trips if a D-SACK may still come. */
 static void settle(struct tcp *t, struct tcp_conn *c)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     if (b->sacked_bytes || b->lost_bytes || b->probe_now ||
         (c->flags & (TCPF_FAST_RECOVERY | TCPF_RTO_RECOVERY))) {
         b->settled_us = 0;
@@ -303,7 +303,7 @@ static void settle(struct tcp *t, struct tcp_conn *c)
 
 void tcp_rack_conclude(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
 {
-    struct tcp_board *b = c->board;
+    struct tcp_scoreboard *b = c->board;
     if (b->arrival.reordered)
         reordering_seen(t, c);
     undo_if_needless(t, c, o);
@@ -393,7 +393,7 @@ bool tcp_rack_timer_fired(struct tcp *t, struct tcp_conn *c)
 {
     uint8_t wait = c->board ? c->board->wait : TCP_WAIT_ACK;
     if (wait == TCP_WAIT_REORDER && c->snd_una != c->snd_max) {
-        tcp_board_begin(&c->board, c->snd_max);
+        tcp_scoreboard_begin(&c->board, c->snd_max);
         losses_find(t, c);
     } else if (wait != TCP_WAIT_ACK) {
         board_free(c);

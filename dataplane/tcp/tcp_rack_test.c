@@ -1,6 +1,6 @@
 /* Rows 38 and 39 of README.md: reordering is told from loss, a lost tail is asked for, and what was
  * mistaken for a loss is taken back. RTT 40 ms throughout. */
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_test.h"
 
 #define MSS 1460u

@@ -144,7 +144,7 @@ void tcp_rx_in_order(struct tcp *t, struct tcp_conn *c, struct tcp_segment *s)
     if (s->len > c->rcv_mss)
         c->rcv_mss = (uint16_t)(s->len < c->mss ? s->len : c->mss);
     if (likely_false(c->window))
-        tcp_window_heard(t, c, &s->options);
+        tcp_window_on_data(t, c, &s->options);
     rx_append(t, c, m, s->len, m->nb_segs);
 }
 

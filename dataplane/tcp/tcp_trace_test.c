@@ -220,9 +220,9 @@ static void run_late(char **word)
 static void segments_fly(void)
 {
     while (sent_take()) {
-        struct trace_flying f = {.bytes.left = T.last.seq - T.iss,
-                                 .bytes.right = T.last.seq - T.iss + T.last.data_len,
-                                 .ts_val = T.last_options.ts_val};
+        struct trace_in_flight f = {.bytes.left = T.last.seq - T.iss,
+                                    .bytes.right = T.last.seq - T.iss + T.last.data_len,
+                                    .ts_val = T.last_options.ts_val};
         R.node_next = seq_max(R.node_next, f.bytes.right);
         trace_peer_sent(&peer, R.ms, &f);
     }
@@ -351,7 +351,7 @@ static void line_run(const struct line *l)
         return;
     }
     nothing_sent();
-    if (!*word || !trace_ask(word))
+    if (!*word || !trace_expect(word))
         trace_fail("no such line");
 }
 

@@ -1,5 +1,5 @@
 /* The invariants that tcp_conn.h and tcp_engine.h state, walked whole. */
-#include "tcp_board.h"
+#include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 #include "tcp_ooo.h"
 
@@ -19,16 +19,16 @@ static void rx_validate(const struct tcp_conn *c)
 
 static void board_validate(const struct tcp_conn *c)
 {
-    const struct tcp_board *b = c->board;
+    const struct tcp_scoreboard *b = c->board;
     uint32_t sacked = 0, lost = 0, left = b->una;
     CHECK(b->una == c->snd_una);
     CHECK(b->count <= b->capacity);
     CHECK(b->capacity <= TCP_PIECES_MAX);
     for (uint32_t i = 0; i < b->count; i++) {
-        const struct tcp_piece *p = &b->piece[i];
+        const struct tcp_range *p = &b->range[i];
         CHECK(seq_lt(left, p->right));
-        sacked += p->state == TCP_PIECE_SACKED ? p->right - left : 0;
-        lost += p->state == TCP_PIECE_LOST ? p->right - left : 0;
+        sacked += p->state == TCP_RANGE_SACKED ? p->right - left : 0;
+        lost += p->state == TCP_RANGE_LOST ? p->right - left : 0;
         left = p->right;
     }
     CHECK(seq_leq(left, c->snd_max));

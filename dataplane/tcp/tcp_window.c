@@ -29,7 +29,7 @@ static void edge_note(struct tcp *t, const struct tcp_conn *c, struct tcp_window
 
 static void transfer_begin(struct tcp *t, const struct tcp_conn *c, struct tcp_window *w)
 {
-    w->rtt_us = w->aim = w->last_read = 0;
+    w->rtt_us = w->target = w->last_read = 0;
     if (!(c->flags & TCPF_TS) && c->rtt.srtt_us)
         w->rtt_us = c->rtt.min_us;
     edge_note(t, c, w);
@@ -66,7 +66,7 @@ static void sample(struct tcp_window *w, uint32_t rtt_us)
         w->rtt_us = rtt_us;
 }
 
-void tcp_window_heard(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
+void tcp_window_on_data(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
 {
     struct tcp_window *w = window_of(t, c);
     if (!w || !(c->flags & TCPF_TS) || !o->has_ts || !o->ts_ecr)
@@ -91,10 +91,10 @@ static void round_trip_end(const struct tcp_conn *c, struct tcp_window *w, uint3
     uint64_t next = read;
     if (read > w->last_read)
         next = read / 2 < w->last_read ? next * read / w->last_read : 2 * next;
-    w->aim = need_of(c, next);
+    w->target = need_of(c, next);
     w->last_read = read;
-    if (c->rx_bytes > read && w->bytes > w->aim)
-        w->bytes = w->aim > TCP_RX_WINDOW ? w->aim : TCP_RX_WINDOW;
+    if (c->rx_bytes > read && w->bytes > w->target)
+        w->bytes = w->target > TCP_RX_WINDOW ? w->target : TCP_RX_WINDOW;
 }
 
 uint32_t tcp_window_bytes(struct tcp *t, struct tcp_conn *c)
@@ -126,10 +126,10 @@ uint32_t tcp_window_bytes(struct tcp *t, struct tcp_conn *c)
     if (since_us >= w->rtt_us) {
         round_trip_end(c, w, since_us ? (uint32_t)((uint64_t)read * w->rtt_us / since_us) : 0);
         round_trip_begin(t, c, w);
-    } else if (w->aim < need_of(c, read)) {
-        w->aim = need_of(c, read);
+    } else if (w->target < need_of(c, read)) {
+        w->target = need_of(c, read);
     }
-    if (w->bytes < w->aim)
-        w->bytes = w->aim - w->bytes < fresh ? w->aim : w->bytes + fresh;
+    if (w->bytes < w->target)
+        w->bytes = w->target - w->bytes < fresh ? w->target : w->bytes + fresh;
     return w->bytes;
 }

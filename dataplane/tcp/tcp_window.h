@@ -21,7 +21,7 @@ struct tcp_options;
 struct tcp_window {
     uint32_t conn;   /* whose it is; 0: nobody's */
     uint32_t bytes;  /* what the window may be now, */
-    uint32_t aim;    /* and where it grows to, by as much as is read: no burst answers it */
+    uint32_t target; /* and where it grows to, by as much as is read: no burst answers it */
     uint32_t rtt_us; /* 0: not known yet */
     /* This round trip: when it began, and how far the user had read then. */
     uint64_t begin_us;
@@ -35,4 +35,4 @@ struct tcp_window {
 /* Of a connection with window scaling, to be asked when its edge may move. */
 uint32_t tcp_window_bytes(struct tcp *t, struct tcp_conn *c);
 /* Data has come on a connection whose window may grow; o: if it has timestamps. */
-void tcp_window_heard(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o);
+void tcp_window_on_data(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o);

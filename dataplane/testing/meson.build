@@ -12,26 +12,26 @@ test_node_dep = declare_dependency(
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
 # The same where nearly every command takes a claim and proceeds element by element: for tests/race.
-hasty_lib = static_library('hasty', exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h,
-  c_args: ['-DWORK_ELEMENTS_MAX=2', '-DWORK_ARGS_MAX=2', '-DWORK_CHANGES_MAX=2', '-DWORK_WHOLE_ARGS=4', '-DWORK_PIECE=1'],
+tiny_slices_lib = static_library('tiny_slices', exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h,
+  c_args: ['-DWORK_ELEMENTS_MAX=2', '-DWORK_ARGS_MAX=2', '-DWORK_CHANGES_MAX=2', '-DWORK_WHOLE_ARGS=4', '-DWORK_SLICE=1'],
   include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands],
   dependencies: [repl_primary_dep, sandbox_dep],
   build_by_default: false)
-test_node_hasty_lib = static_library('test_node_hasty', 'test_log.c', 'test_node.c', families_h,
+test_node_tiny_slices_lib = static_library('test_node_tiny_slices', 'test_log.c', 'test_node.c', families_h,
   include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands, inc_testing],
   dependencies: [repl_primary_dep, sandbox_dep, test_helpers],
   build_by_default: false)
-test_node_hasty_dep = declare_dependency(
+test_node_tiny_slices_dep = declare_dependency(
   include_directories: [inc_exec, inc_repl_replica, inc_commands, inc_testing],
   sources: families_h,
-  link_with: [test_node_hasty_lib, test_stream_lib, hasty_lib],
+  link_with: [test_node_tiny_slices_lib, test_stream_lib, tiny_slices_lib],
   dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
 
 node_test_options = {
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'effects/propagate': ['-Wl,--wrap=malloc'],
-  'sessions/client_words': ['-Wl,--wrap=malloc'],
+  'sessions/client_attrs': ['-Wl,--wrap=malloc'],
 }
 if cmocka.found()
   foreach suites, tests : {'unit': node_tests, 'unit race-tsan': node_race_tests}

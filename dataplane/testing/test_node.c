@@ -196,7 +196,7 @@ static uint32_t ahead_run(struct session *s, struct ahead *a)
     uint32_t done = 0;
     if (a->count == 0)
         return 0;
-    command_look_ahead(a->hints, a->count, sizeof(a->hints[0]));
+    command_prefetch(a->hints, a->count, sizeof(a->hints[0]));
     command_burst_begin(s->worker);
     while (done < a->count && may_run(s)) {
         burst_execute(&a->hints[done]);

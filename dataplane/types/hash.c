@@ -28,7 +28,7 @@ struct hash *hash_new(void)
 bool hash_free_some(struct hash *h, uint32_t budget)
 {
     if (hash_has_times(h)) {
-        if (!zset_free_some(hash_times(h), budget))
+        if (!zset_free_some(hash_ttl(h), budget))
             return false;
         h->times_at = 0;
     }
@@ -62,7 +62,7 @@ size_t hash_mem_bytes(const struct hash *h)
     size_t body =
         h->encoding == ENC_LISTPACK ? listpack_mem_bytes(h->body) : dict_mem_bytes(h->body);
     return mem_class_bytes(sizeof(*h)) + body +
-           (hash_has_times(h) ? zset_mem_bytes(hash_times(h)) : 0);
+           (hash_has_times(h) ? zset_mem_bytes(hash_ttl(h)) : 0);
 }
 
 /* A dict with all pairs of h, or NULL. */
@@ -109,7 +109,7 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace)
         free(copy);
         return NULL;
     }
-    if (!hash_has_times(h) || hash_times_copy(copy, h, pace))
+    if (!hash_has_times(h) || hash_ttl_copy(copy, h, pace))
         return copy;
     hash_free(copy);
     return NULL;
@@ -328,7 +328,7 @@ uint64_t hash_scan(const struct hash *h, uint64_t cursor,
 
 static void times_validate(const struct hash *h)
 {
-    const struct zset *times = hash_times(h);
+    const struct zset *times = hash_ttl(h);
     struct zset_iter it;
     struct zset_item item;
     struct slice value;

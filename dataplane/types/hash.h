@@ -80,7 +80,7 @@ void hash_random(const struct hash *h, struct rng *rng, struct hash_item *item);
 uint64_t hash_scan(const struct hash *h, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg);
 
-/* ---- hash_times.c: fields with a time to live ---- */
+/* ---- hash_ttl.c: fields with a time to live ---- */
 
 /* Unix time in ms. One has passed when it is less than now. */
 #define HASH_TIME_MAX ((INT64_C(1) << 46) - 1) /* as Redis */
@@ -92,7 +92,7 @@ static inline bool hash_has_times(const struct hash *h)
     return likely_false(h->times_at != 0);
 }
 /* Of all fields that have one, earliest first; NULL: none has. */
-struct zset *hash_times(const struct hash *h);
+struct zset *hash_ttl(const struct hash *h);
 /* EXPIRY_NONE: it has none, or there is no such field. */
 int64_t hash_time(const struct hash *h, struct slice field);
 /* The earliest; INT64_MAX: none. */
@@ -101,11 +101,11 @@ int64_t hash_time_first(const struct hash *h);
 bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
                    const struct type_limits *limits);
 /* No field has one any more. */
-void hash_times_forget(struct hash *h);
+void hash_ttl_forget(struct hash *h);
 /* Deletes the count fields whose times are the earliest. */
 void hash_delete_first(struct hash *h, uint64_t count);
 /* to, which has the same fields, gets the times of from, which has some. False: no memory. */
-bool hash_times_copy(struct hash *to, const struct hash *from, const struct pace *pace);
+bool hash_ttl_copy(struct hash *to, const struct hash *from, const struct pace *pace);
 
 /* How many fields' times have passed. */
 uint64_t hash_passed(const struct hash *h, int64_t now_ms);

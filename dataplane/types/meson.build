@@ -2,7 +2,7 @@ inc_types = include_directories('.')
 
 types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
 types_lib = static_library('types',
-  'bits.c', 'dict.c', 'digest.c', 'geo.c', 'hash.c', 'hash_times.c', 'hll.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c',
+  'bits.c', 'dict.c', 'digest.c', 'geo.c', 'hash.c', 'hash_ttl.c', 'hll.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c',
   'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'rdb_zset.c', 'set.c',
   'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_node.c',
   'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
@@ -63,14 +63,14 @@ endif
 
 if get_option('fuzz')
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('types_listpack_fuzz', 'testing/listpack_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'listpack.c',
+  executable('types_listpack_fuzz', 'testing/listpack_fuzz.c', 'dict.c', 'hash.c', 'hash_ttl.c', 'intset.c', 'listpack.c',
     'listpack_pairs.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
   executable('types_hll_fuzz', 'testing/hll_fuzz.c', 'hll.c',
     include_directories: inc_types, dependencies: [common_dep, cc.find_library('m')],
     c_args: fuzz_args, link_args: fuzz_args)
-  executable('types_objects_fuzz', 'testing/objects_fuzz.c', 'dict.c', 'hash.c', 'hash_times.c', 'intset.c', 'list.c', 'listpack.c',
+  executable('types_objects_fuzz', 'testing/objects_fuzz.c', 'dict.c', 'hash.c', 'hash_ttl.c', 'intset.c', 'list.c', 'listpack.c',
     'listpack_pairs.c', 'quicklist.c', 'set.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
@@ -79,7 +79,7 @@ if get_option('fuzz')
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args)
   executable('types_rdb_value_fuzz', 'testing/rdb_value_fuzz.c', 'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'dict.c',
-    'hash.c', 'hash_times.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c', 'set.c',
+    'hash.c', 'hash_ttl.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c', 'set.c',
     'rdb_zset.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_node.c',
     files('../../common/rdb/rdb_lzf.c', '../../common/rdb/rdb_read.c', '../../common/rdb/rdb_write.c'),

@@ -11,7 +11,7 @@ void undo_log_watch(struct undo_log *l, void *object)
     undo_logs = l;
 }
 
-void undo_log_leave(struct undo_log *l)
+void undo_log_unwatch(struct undo_log *l)
 {
     if (!l->object)
         return;
@@ -22,8 +22,8 @@ void undo_log_leave(struct undo_log *l)
     l->object = NULL;
 }
 
-void undo_log_take_back(struct undo_log *l, void *object, const struct type_limits *limits,
-                        const struct pace *pace)
+void undo_log_rollback(struct undo_log *l, void *object, const struct type_limits *limits,
+                       const struct pace *pace)
 {
     CHECK(!l->object);
     while (l->last) {
@@ -52,7 +52,7 @@ static struct slice copied(uint8_t *to, struct slice from)
 void undo_log_add(struct undo_log *l, const struct undo_step *step)
 {
     size_t size = sizeof(*step) + step->name.len + step->value.len;
-    struct undo_step *s = scratch_take(l->room, size);
+    struct undo_step *s = scratch_alloc(l->scratch, size);
     uint8_t *bytes = (uint8_t *)(s + 1);
     *s = *step;
     s->name = copied(bytes, step->name);

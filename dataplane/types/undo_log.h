@@ -34,7 +34,7 @@ struct undo_log {
     void *object;          /* NULL: nothing is watched */
     struct undo_step *last;
     size_t bytes;
-    struct scratch *room;
+    struct scratch *scratch;
 };
 
 extern _Thread_local struct undo_log *undo_logs;
@@ -48,10 +48,10 @@ static inline bool undo_logs_any(void)
 /* From here on object is watched, … */
 void undo_log_watch(struct undo_log *l, void *object);
 /* … and no more. */
-void undo_log_leave(struct undo_log *l);
+void undo_log_unwatch(struct undo_log *l);
 /* All steps, on the value as it is after the last of them. */
-void undo_log_take_back(struct undo_log *l, void *object, const struct type_limits *limits,
-                        const struct pace *pace);
+void undo_log_rollback(struct undo_log *l, void *object, const struct type_limits *limits,
+                       const struct pace *pace);
 
 /* ---- for the types, only if undo_logs_any() ---- */
 /* NULL: it is not watched. */

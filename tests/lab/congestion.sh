@@ -5,7 +5,7 @@ set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs an AF_PACKET port behind a relay"; exit 77; }
 . "$(dirname "$0")/../lib/lone_node.sh"
 relay_binary=$1
-. "$(dirname "$0")/../lib/bad_line.sh"
+. "$(dirname "$0")/../lib/bad_link.sh"
 cli() { ip netns exec "$far" timeout 60 redis-cli -h 10.88.0.1 "$@"; }
 counter() { cli info slotwire | tr -d '\r' | sed -n "s/^$1://p"; }
 head -c 4000000 /dev/urandom > "$work/big"

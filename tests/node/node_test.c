@@ -109,17 +109,17 @@ static void test_who_had_no_turn_is_told_of(void **state)
     }
     for (int i = 0; i < PEERS; i++)
         peers[i] = peer_open(*state);
-    assert_false(atomic_load(&w->lag.puts_off));
+    assert_false(atomic_load(&w->lag.has_deferred));
     for (int i = 0; i < PEERS; i++)
         peer_send(peers[i], request, sizeof(request) - 1);
     for (int i = 0; i < 10; i++) {
         peer_rounds(peers[0], 1);
-        told |= atomic_load(&w->lag.puts_off);
+        told |= atomic_load(&w->lag.has_deferred);
     }
     assert_true(told);
     for (int i = 0; i < PEERS; i++)
         peer_expect(peers[i], reply);
-    assert_false(atomic_load(&w->lag.puts_off));
+    assert_false(atomic_load(&w->lag.has_deferred));
     for (int i = 0; i < PEERS; i++)
         peer_close(peers[i]);
 }

@@ -281,7 +281,7 @@ static void say_command(struct lane *l, const struct command_call *c)
 static void say_operation(struct lane *l, const struct operation *o)
 {
     if (o->exec && o->script) {
-        scripted_say(l, o);
+        scripted_send(l, o);
         return;
     }
     if (o->exec)

@@ -28,17 +28,17 @@ test('race/linear_short', linear_test, args: ['--operations', '9000'], suite: 'r
   is_parallel: false, priority: -10, timeout: 900)
 
 # Claims and pieces in every command that can have them.
-race_hasty_lib = static_library('race_hasty', race_sources,
-  dependencies: [test_node_hasty_dep, xxhash],
+race_tiny_slices_lib = static_library('race_tiny_slices', race_sources,
+  dependencies: [test_node_tiny_slices_dep, xxhash],
   build_by_default: false)
-test('race/replay_hasty',
-  executable('race_replay_hasty_test', 'replay_test.c',
-    dependencies: [declare_dependency(link_with: race_hasty_lib, dependencies: test_node_hasty_dep), cmocka]),
+test('race/replay_tiny_slices',
+  executable('race_replay_tiny_slices_test', 'replay_test.c',
+    dependencies: [declare_dependency(link_with: race_tiny_slices_lib, dependencies: test_node_tiny_slices_dep), cmocka]),
   args: ['300'],
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
-linear_hasty_test = executable('race_linear_hasty_test', 'linear_test.c',
-  dependencies: declare_dependency(link_with: race_hasty_lib, dependencies: [test_node_hasty_dep, test_program]))
-test('race/linear_hasty', linear_hasty_test, args: ['--operations', '3000'], suite: 'race',
+linear_tiny_slices_test = executable('race_linear_tiny_slices_test', 'linear_test.c',
+  dependencies: declare_dependency(link_with: race_tiny_slices_lib, dependencies: [test_node_tiny_slices_dep, test_program]))
+test('race/linear_tiny_slices', linear_tiny_slices_test, args: ['--operations', '3000'], suite: 'race',
   is_parallel: false, priority: -10, timeout: 900)
-test('race/linear_hasty_short', linear_hasty_test, args: ['--operations', '300'], suite: 'race-tsan',
+test('race/linear_tiny_slices_short', linear_tiny_slices_test, args: ['--operations', '300'], suite: 'race-tsan',
   is_parallel: false, priority: -10, timeout: 900)

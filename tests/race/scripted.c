@@ -34,7 +34,7 @@ void scripted_load(struct lane *l)
     take_library(l);
 }
 
-void scripted_say(struct lane *l, const struct operation *o)
+void scripted_send(struct lane *l, const struct operation *o)
 {
     struct command_words commands[OPERATION_COMMANDS_MAX];
     const char *words[3 + OPERATION_COMMANDS_MAX * (COMMAND_KEYS_MAX + 1 + COMMAND_WORDS_MAX)];

@@ -6,7 +6,7 @@
 #include "lane.h"
 
 /* Asks for o, which has a script. */
-void scripted_say(struct lane *l, const struct operation *o);
+void scripted_send(struct lane *l, const struct operation *o);
 /* Takes what is replied before o's own reply. */
 void scripted_take(struct lane *l, const struct operation *o);
 /* Any function may be called from now on. */

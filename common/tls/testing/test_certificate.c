@@ -44,7 +44,7 @@ struct test_certificate test_certificate_new(const char *name,
     return certificate_new(name, issuer, issuer == NULL, from_s, until_s);
 }
 
-struct test_certificate test_authority_new(const char *name, const struct test_certificate *issuer)
+struct test_certificate test_ca_new(const char *name, const struct test_certificate *issuer)
 {
     return certificate_new(name, issuer, true, -60, 86400);
 }
@@ -75,21 +75,21 @@ void test_certificate_free(struct test_certificate *c)
     EVP_PKEY_free(c->key);
 }
 
-static FILE *file_open(const char *folder, const char *name, const char *kind)
+static FILE *file_open(const char *directory, const char *name, const char *kind)
 {
     char path[4096];
-    snprintf(path, sizeof(path), "%s/%s.%s", folder, name, kind);
+    snprintf(path, sizeof(path), "%s/%s.%s", directory, name, kind);
     FILE *file = fopen(path, "w");
     CHECK(file);
     return file;
 }
 
-void test_certificate_save(const struct test_certificate *c, const char *folder, const char *name,
-                           const char *pass)
+void test_certificate_save(const struct test_certificate *c, const char *directory,
+                           const char *name, const char *pass)
 {
-    FILE *file = file_open(folder, name, "crt");
+    FILE *file = file_open(directory, name, "crt");
     CHECK(PEM_write_X509(file, c->x509) && fclose(file) == 0);
-    file = file_open(folder, name, "key");
+    file = file_open(directory, name, "key");
     CHECK(PEM_write_PrivateKey(file, c->key, pass ? EVP_aes_128_cbc() : NULL,
                                (const unsigned char *)pass, pass ? (int)strlen(pass) : 0, NULL,
                                NULL) &&

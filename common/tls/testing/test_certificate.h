@@ -15,10 +15,10 @@ struct test_certificate test_certificate_new(const char *name,
 void test_certificate_free(struct test_certificate *c);
 /* As PEM, certificate and key, into folder/name.crt and folder/name.key. pass: the key's; may be
  * NULL. */
-void test_certificate_save(const struct test_certificate *c, const char *folder, const char *name,
-                           const char *pass);
+void test_certificate_save(const struct test_certificate *c, const char *directory,
+                           const char *name, const char *pass);
 /* A certificate signed by issuer that may sign others. */
-struct test_certificate test_authority_new(const char *name, const struct test_certificate *issuer);
+struct test_certificate test_ca_new(const char *name, const struct test_certificate *issuer);
 /* Appends a CRL of issuer to the file at path, in PEM. It lists revoked, if that is not NULL, and
  * expires until_s seconds from now. */
 void test_crl_append(const char *path, const struct test_certificate *issuer,

@@ -77,7 +77,7 @@ static bool below_is_over(const struct test_tls *t)
 
 static size_t some(struct test_tls *t, size_t len)
 {
-    size_t max = len < t->piece_max ? len : t->piece_max;
+    size_t max = len < t->chunk_max ? len : t->chunk_max;
     return max ? 1 + rng_below(&t->rng, max) : 0;
 }
 
@@ -185,13 +185,13 @@ bool test_tls_until_bytes(struct test_tls *t, const size_t *len, size_t bytes)
     return steps(t, NULL, len, bytes);
 }
 
-void test_tls_peer_says(struct test_tls *t, const void *data, size_t len)
+void test_tls_peer_send(struct test_tls *t, const void *data, size_t len)
 {
     size_t put;
     CHECK(len == 0 || (SSL_write_ex(t->peer, data, len, &put) && put == len));
 }
 
-void test_tls_say(struct test_tls *t, const void *data, size_t len)
+void test_tls_send(struct test_tls *t, const void *data, size_t len)
 {
     outbuf_append(&t->stream->out, data, len);
     t->stream->ops->kick(t->stream);
@@ -203,7 +203,7 @@ const struct config *test_tls_config;
 
 void test_tls_begin(struct test_tls *t, uint64_t seed, bool server, SSL_CTX *ours, SSL_CTX *peers)
 {
-    *t = (struct test_tls){.now_us = 1000000, .piece_max = 20000};
+    *t = (struct test_tls){.now_us = 1000000, .chunk_max = 20000};
     rng_seed(&t->rng, seed);
     CHECK(mailbox_init(&t->home));
     t->tls = tls_new(&(struct tls_options){.home = &t->home,
@@ -300,6 +300,6 @@ void test_tls_begin_open(struct test_tls *t, uint64_t seed, int version)
     test_tls_begin(t, seed, true, test_server_context(SSL_VERIFY_NONE, version),
                    test_client_context(NULL, version));
     CHECK(test_tls_until(t, &t->peer_ready));
-    test_tls_peer_says(t, "PING\r\n", 6);
+    test_tls_peer_send(t, "PING\r\n", 6);
     CHECK(test_tls_until_bytes(t, &t->got.len, 6));
 }

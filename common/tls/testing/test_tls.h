@@ -22,7 +22,7 @@ struct test_tls {
     SSL *peer;
     BIO *peer_in, *peer_out;
     struct rng rng;
-    size_t piece_max; /* of one step, each way */
+    size_t chunk_max; /* of one step, each way */
     bool holds;       /* the user consumes nothing */
     unsigned
         damage; /* one in so many pieces to us has a wrong byte, is cut or comes twice; 0: none */
@@ -49,8 +49,8 @@ bool test_tls_until(struct test_tls *t, const bool *done);
 /* The same until *len reaches so many. */
 bool test_tls_until_bytes(struct test_tls *t, const size_t *len, size_t bytes);
 /* The peer says it; all of it must be taken. */
-void test_tls_peer_says(struct test_tls *t, const void *data, size_t len);
-void test_tls_say(struct test_tls *t, const void *data, size_t len);
+void test_tls_peer_send(struct test_tls *t, const void *data, size_t len);
+void test_tls_send(struct test_tls *t, const void *data, size_t len);
 
 /* own NULL: without a certificate. verify: SSL_VERIFY_…, against authority. version 0: any. */
 SSL_CTX *test_context(bool server, const struct test_certificate *own,

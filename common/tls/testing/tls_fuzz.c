@@ -26,14 +26,14 @@ struct fuzz {
 };
 
 /* Here, so that the same input is the same run. */
-void tls_help(struct mail *mail)
+void tls_helper_post(struct mail *mail)
 {
     mail->run(mail, NULL);
 }
 
-void tls_help_first(struct mail *mail)
+void tls_helper_post_priority(struct mail *mail)
 {
-    tls_help(mail);
+    tls_helper_post(mail);
 }
 
 static uint8_t next(struct fuzz *f)
@@ -103,7 +103,7 @@ static void user_acts(struct fuzz *f)
     uint8_t what = next(f) % 8;
     if (what < 4) {
         struct slice text = next_bytes(f, 4 * CONTENT_MAX);
-        test_tls_say(&f->t, text.data, text.len);
+        test_tls_send(&f->t, text.data, text.len);
     } else if (what < 6) {
         f->t.holds = !f->t.holds;
         if (!f->t.holds)

@@ -30,20 +30,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     rules_commands_set(test_commands, count_of(test_commands));
     struct rules *rules = rules_edit(NULL, size % 2);
     uint32_t count = words_cut(data, size, '\n', words);
-    enum rules_fault fault = rules_set(rules, words, count, &place);
-    if (fault == RULES_SOUND) {
+    enum rules_error fault = rules_set(rules, words, count, &place);
+    if (fault == RULES_OK) {
         const char *text = rules->text;
         struct rules *again = rules_edit(NULL, false);
         count = words_cut((const uint8_t *)text, strlen(text), ' ', words);
         if (count > 0) {
-            CHECK(rules_set(again, words, count, &place) == RULES_SOUND);
+            CHECK(rules_set(again, words, count, &place) == RULES_OK);
             CHECK(strcmp(text, again->text) == 0);
             CHECK(rules->everything == again->everything);
         }
         rules_free(again);
     } else {
         CHECK(place.at < count);
-        CHECK(rules_fault_text(fault)[0] != '\0');
+        CHECK(rules_error_text(fault)[0] != '\0');
     }
     rules_free(rules);
     return 0;

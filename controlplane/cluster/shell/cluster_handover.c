@@ -67,7 +67,7 @@ static void command_start(struct cluster_handover *h, const struct cluster *clus
 static void alarm_raise(const struct cluster_yield *y)
 {
     static const char *const states[] = {
-        [YIELD_COPY_UNHEARD] = "is unreachable and may have the data",
+        [YIELD_COPY_UNKNOWN] = "is unreachable and may have the data",
         [YIELD_COPY_UNVERIFIED] = "is loading or cannot be queried, and may have the data",
         [YIELD_COPY_NONE] = "has no data",
         [YIELD_COPY_HELD] = "has data",

@@ -37,7 +37,7 @@ static bool deliver(const struct cluster_messages *m, struct bus_frame *frame)
     return m->deliver(m->arg, &publish, &frame->asked_us);
 }
 
-void cluster_messages_came(struct cluster_messages *m, struct bus_frame *frame)
+void cluster_messages_received(struct cluster_messages *m, struct bus_frame *frame)
 {
     /* Those behind one that waits have waited as long when their turn comes. */
     frame->asked_us = m->in != NULL ? frame->arrived_us : 0;

@@ -28,7 +28,7 @@ void cluster_messages_put(struct cluster_messages *m, struct cluster_publication
 /* The oldest of them, which there is. */
 struct cluster_publication *cluster_messages_pop(struct cluster_messages *m);
 /* Another node's, in frame: delivered now, or the frame is kept. */
-void cluster_messages_came(struct cluster_messages *m, struct bus_frame *frame);
+void cluster_messages_received(struct cluster_messages *m, struct bus_frame *frame);
 /* Delivers what can be. */
 void cluster_messages_deliver(struct cluster_messages *m);
 /* The node ends: all are dropped. */

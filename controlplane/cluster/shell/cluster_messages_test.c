@@ -62,16 +62,16 @@ static int teardown(void **state)
 static void test_at_once(void **state)
 {
     ready = true;
-    cluster_messages_came(&messages, &frames[0]);
+    cluster_messages_received(&messages, &frames[0]);
     assert_string_equal(delivered, "a");
     assert_false(frames[0].kept); /* who brought it gives it back */
 }
 
 static void test_behind_one_that_waits(void **state)
 {
-    cluster_messages_came(&messages, &frames[0]);
+    cluster_messages_received(&messages, &frames[0]);
     ready = true;
-    cluster_messages_came(&messages, &frames[1]);
+    cluster_messages_received(&messages, &frames[1]);
     assert_true(frames[0].kept && frames[1].kept);
     ready = false;
     cluster_messages_deliver(&messages);
@@ -81,7 +81,7 @@ static void test_behind_one_that_waits(void **state)
     assert_string_equal(delivered, "ab");
     assert_int_equal(asked[0], 0);
     assert_int_equal(asked[1], 11);
-    cluster_messages_came(&messages, &frames[2]);
+    cluster_messages_received(&messages, &frames[2]);
     assert_string_equal(delivered, "abc");
     assert_false(frames[2].kept);
     assert_int_equal(mailbox_run(&lcore, NULL, 8), 2);
@@ -91,7 +91,7 @@ static void test_behind_one_that_waits(void **state)
 static void test_dropped(void **state)
 {
     for (unsigned i = 0; i < FRAMES; i++)
-        cluster_messages_came(&messages, &frames[i]);
+        cluster_messages_received(&messages, &frames[i]);
     cluster_messages_drop(&messages);
     assert_string_equal(delivered, "");
     assert_int_equal(mailbox_run(&lcore, NULL, 8), FRAMES);

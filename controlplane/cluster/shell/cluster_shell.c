@@ -8,7 +8,7 @@
 #include "clock.h"
 #include "cluster_handover.h"
 #include "cluster_messages.h"
-#include "cluster_seen.h"
+#include "cluster_view_ack.h"
 #include "cluster_settings.h"
 #include "config.h"
 #include "log.h"
@@ -45,7 +45,7 @@ struct cluster_shell {
     struct nodes_file *file;
     struct nodes_writer *writer;
     struct bus_port *port;
-    struct cluster_seen *seen;
+    struct cluster_view_ack *seen;
     struct retired *retired, **retired_end; /* oldest first */
     struct admin_request *waiting;          /* requests that the state has not answered */
     struct cluster_messages messages;
@@ -86,7 +86,7 @@ static void publish_view(struct cluster_shell *s, struct cluster_action *a)
     struct cluster_view *old = cluster_view_publish(s->host.shared, a->view);
     a->view = NULL;
     retire(s, old, NULL);
-    cluster_seen_ask(s->seen, version);
+    cluster_view_ack_request(s->seen, version);
 }
 
 static void publish_pong(struct cluster_shell *s, struct cluster_action *a)
@@ -263,7 +263,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         repl_shell_empty(s->replication, s->host.delete_all, s->host.arg);
         return;
     case CLUSTER_ACTION_DELIVER:
-        cluster_messages_came(&s->messages, s->frame);
+        cluster_messages_received(&s->messages, s->frame);
         return;
     case CLUSTER_ACTION_LOG:
         tell(a);
@@ -381,7 +381,7 @@ static void catch_up(struct cluster_shell *s, const struct bus_header *h, uint64
 static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)
 {
     struct cluster_shell *s = arg;
-    cluster_yield_heard(&s->handover.yield, &frame->message.header, frame->arrived_us);
+    cluster_yield_received(&s->handover.yield, &frame->message.header, frame->arrived_us);
     struct cluster_event event = {
         .kind = CLUSTER_EVENT_FRAME,
         .now_us = frame->arrived_us,
@@ -678,7 +678,7 @@ struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct 
     cluster_messages_init(&s->messages, host->deliver, host->arg);
     cluster_actions_init(&s->actions);
     s->port = bus_port_new(control, &bus_user, s);
-    s->seen = cluster_seen_new(control, on_seen, s);
+    s->seen = cluster_view_ack_new(control, on_seen, s);
     if (shell_build(s, err))
         return s;
     cluster_shell_stop(s);
@@ -712,7 +712,7 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
                          unsigned lcore_count, uint64_t now_us)
 {
     bus_port_start(s->port, lcore_count);
-    cluster_seen_start(s->seen, lcores, lcore_count);
+    cluster_view_ack_start(s->seen, lcores, lcore_count);
     if (!s->loading)
         yield_begin(s, 0);
     cluster_shell_round(s, now_us);
@@ -723,7 +723,7 @@ void cluster_shell_stop(struct cluster_shell *s)
     bus_port_stop(s->port);
     replica_query_cancel(&s->handover.query);
     cluster_messages_drop(&s->messages);
-    cluster_seen_stop(s->seen);
+    cluster_view_ack_stop(s->seen);
     if (s->writer != NULL)
         nodes_writer_stop(s->writer);
     struct admin_request *request;
@@ -751,7 +751,7 @@ void cluster_shell_free(struct cluster_shell *s)
     free(s->owed);
     bool ended = s->writer == NULL || writer_ended(s);
     bus_port_free(s->port);
-    cluster_seen_free(s->seen);
+    cluster_view_ack_free(s->seen);
     if (s->file != NULL && ended)
         nodes_file_close(s->file);
     while (s->retired != NULL) {

@@ -2,7 +2,7 @@
  * frames, requests and answers of the disk as events, and carries its actions out.
  *
  * Owner: the control thread. Views and PONGs are published by RCU and freed a grace period later;
- * every lcore says when it has seen a view (cluster_seen.h). The lease is renewed after
+ * every lcore says when it has seen a view (cluster_view_ack.h). The lease is renewed after
  * each step. Bounds: those of cluster.h, bus_port.h and nodes_writer.h. */
 #pragma once
 #include <stdbool.h>

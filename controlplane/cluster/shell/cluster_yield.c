@@ -70,7 +70,7 @@ static void copy_held(struct cluster_yield_replica *r, uint64_t now_us)
     r->copy = YIELD_COPY_HELD;
 }
 
-void cluster_yield_heard(struct cluster_yield *y, const struct bus_header *h, uint64_t now_us)
+void cluster_yield_received(struct cluster_yield *y, const struct bus_header *h, uint64_t now_us)
 {
     if (!y->on || h->sender == NULL || bus_type_is_publish(h->type))
         return;
@@ -81,7 +81,7 @@ void cluster_yield_heard(struct cluster_yield *y, const struct bus_header *h, ui
     if (r == NULL)
         return;
     r->offset = h->offset;
-    r->heard_us = now_us;
+    r->received_us = now_us;
     r->port = h->port;
     r->pport = h->pport;
     r->eligible = follows && !(h->flags & BUS_NODE_NOFAILOVER);
@@ -89,7 +89,7 @@ void cluster_yield_heard(struct cluster_yield *y, const struct bus_header *h, ui
         copy_held(r, now_us);
     else if (h->offset > 0 && r->copy != YIELD_COPY_HELD)
         r->copy = YIELD_COPY_NONE;
-    else if (r->copy == YIELD_COPY_UNHEARD)
+    else if (r->copy == YIELD_COPY_UNKNOWN)
         r->copy = YIELD_COPY_UNVERIFIED;
 }
 
@@ -141,7 +141,7 @@ struct cluster_yield_replica *cluster_yield_to_promote(struct cluster_yield *y, 
 {
     struct cluster_yield_replica *r = only_holder(y);
     /* After an older header the replica may follow another primary, which it must not replace. */
-    if (r == NULL || !r->eligible || now_us > r->heard_us + HEADER_FRESH_US ||
+    if (r == NULL || !r->eligible || now_us > r->received_us + HEADER_FRESH_US ||
         now_us < y->promote_due_us)
         return NULL;
     /* A replica with an offset normally wins an election by itself. One without may be older than

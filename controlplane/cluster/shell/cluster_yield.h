@@ -19,7 +19,7 @@ struct nodes_conf;
 #define CLUSTER_YIELD_REPLICAS_MAX 64 /* more are not waited for */
 
 enum cluster_yield_copy {
-    YIELD_COPY_UNHEARD,    /* the replica has sent nothing yet */
+    YIELD_COPY_UNKNOWN,    /* the replica has sent nothing yet */
     YIELD_COPY_UNVERIFIED, /* it announces offset 0, and no query has succeeded */
     YIELD_COPY_NONE,       /* it has no newer data */
     YIELD_COPY_HELD,
@@ -29,7 +29,7 @@ struct cluster_yield_replica {
     char id[BUS_NAME_SIZE + 1];
     enum cluster_yield_copy copy;
     /* From its last header. */
-    uint64_t offset, heard_us;
+    uint64_t offset, received_us;
     uint16_t port, pport;
     bool eligible; /* it follows this node, and cluster-replica-no-failover is off */
     uint64_t held_us, query_due_us;
@@ -57,7 +57,7 @@ void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved)
 bool cluster_yield_begin(struct cluster_yield *y, uint64_t now_us,
                          const struct cluster_yield_start *start);
 /* Takes the header of a bus message. */
-void cluster_yield_heard(struct cluster_yield *y, const struct bus_header *h, uint64_t now_us);
+void cluster_yield_received(struct cluster_yield *y, const struct bus_header *h, uint64_t now_us);
 
 /* Returns the replica whose keys are to be queried now, or NULL. */
 struct cluster_yield_replica *cluster_yield_to_query(struct cluster_yield *y, uint64_t now_us);

@@ -42,7 +42,7 @@ static void heard_as(const char *id, uint64_t offset, uint64_t now_us, const cha
                                  .replica_of = (const uint8_t *)primary,
                                  .flags = flags,
                                  .offset = offset};
-    cluster_yield_heard(&yield, &h, now_us);
+    cluster_yield_received(&yield, &h, now_us);
 }
 
 static void heard(const char *id, uint64_t offset, uint64_t now_us)

@@ -1,6 +1,6 @@
 inc_cluster_shell = include_directories('.')
 
-cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'cluster_messages.c', 'cluster_seen.c',
+cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'cluster_messages.c', 'cluster_view_ack.c',
   'cluster_settings.c', 'cluster_shell.c', 'cluster_yield.c', 'replica_query.c',
   include_directories: inc_cluster_shell,
   dependencies: replication_shell_dep)
@@ -9,7 +9,7 @@ cluster_shell_dep = declare_dependency(include_directories: inc_cluster_shell, l
   dependencies: replication_shell_dep)
 
 if cmocka.found()
-  foreach name : ['cluster_messages', 'cluster_seen', 'cluster_yield']
+  foreach name : ['cluster_messages', 'cluster_view_ack', 'cluster_yield']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', dependencies: [cluster_shell_dep, cmocka]),
       suite: 'unit')

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include "folder_sync.h"
+#include "dir_sync.h"
 #include "log.h"
 #include "reserve.h"
 
@@ -43,7 +43,7 @@ static void *job_main(void *arg)
         job->error = marker_write(job->path);
     else
         job->error = unlink(job->path) != 0 && errno != ENOENT ? errno : 0;
-    if (job->error == 0 && !folder_sync_of(job->path))
+    if (job->error == 0 && !dir_sync_of(job->path))
         job->error = errno;
     atomic_store_explicit(&job->over, true, memory_order_release);
     return NULL;

@@ -138,16 +138,16 @@ static void happen(enum event event)
     case EVENT_SYNCED:
         w.synced = w.in_place = true;
         b.log_end = 100;
-        lcore_says(&w.live->synced);
+        lcore_sends(&w.live->synced);
         return;
     case EVENT_GONE:
         w.gone = true;
-        lcore_says(&w.live->gone);
+        lcore_sends(&w.live->gone);
         return;
     case EVENT_RELEASED: {
         struct primary_link *link = w.live;
         w.live = NULL;
-        lcore_says(&link->released);
+        lcore_sends(&link->released);
         return;
     }
     default:

@@ -35,7 +35,7 @@ static void test_follows(void **state)
     assert_int_equal(b.primary->offset, 100);
     assert_int_equal(view()->link, REPL_LINK_SYNC);
     assert_false(view()->synced);
-    lcore_says(&b.primary->synced);
+    lcore_sends(&b.primary->synced);
     assert_int_equal(view()->link, REPL_LINK_CONNECTED);
     assert_string_equal(view()->replid, ID_A);
     assert_true(view()->synced);
@@ -46,11 +46,11 @@ static void test_goes_on_after_a_cut(void **state)
     follow();
     struct primary_link *first = b.primary;
     b.log_end = 150;
-    lcore_says(&first->gone);
+    lcore_sends(&first->gone);
     assert_int_equal(b.ends, 1);
     assert_int_equal(b.opened, 1); /* not before the last command has ended */
     assert_int_equal(view()->link, REPL_LINK_CONNECT);
-    lcore_says(&first->released);
+    lcore_sends(&first->released);
     repl_shell_round(b.shell, clock_now_us() + 2000000);
     run();
     assert_int_equal(b.opened, 2);
@@ -68,7 +68,7 @@ static void test_is_promoted(void **state)
     assert_int_equal(b.ends, 1);
     assert_int_equal(b.barriers, 1);
     assert_int_equal(view()->role, REPL_ROLE_REPLICA); /* until then nobody writes */
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->released);
     assert_int_equal(b.barriers, 2);
     assert_true(!b.follows && b.logs);
     assert_int_equal(b.answered, 1);
@@ -92,8 +92,8 @@ static void test_a_lost_place_is_forgotten_by_a_primary(void **state)
     follow();
     b.log_end = 150;
     b.primary->lost = true;
-    lcore_says(&b.primary->gone);
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
     b.primary = NULL;
     replicaof("no", "one");
     role_changes();
@@ -132,7 +132,7 @@ static void test_replicas_are_cut_before_promotion(void **state)
     seat_begin();
     repl_shell_seat(b.shell, b.seat, &b.seat->ask);
     replicaof("no", "one");
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->released);
     assert_int_equal(b.barriers, 2);
     assert_true(b.was_cut);
     role_changes();
@@ -162,8 +162,8 @@ static void test_lost_data_is_asked_for_anew(void **state)
     follow();
     struct primary_link *first = b.primary;
     first->emptied = true;
-    lcore_says(&first->gone);
-    lcore_says(&first->released);
+    lcore_sends(&first->gone);
+    lcore_sends(&first->released);
     assert_false(view()->synced);
     assert_false(view()->copied); /* nobody may elect it */
 }
@@ -174,7 +174,7 @@ static void test_spoilt_data_has_no_history(void **state)
 {
     follow();
     b.primary->stuck = b.primary->lost = true;
-    lcore_says(&b.primary->gone);
+    lcore_sends(&b.primary->gone);
     assert_int_equal(b.ends, 1);
     assert_false(view()->synced);
     assert_true(view()->copied); /* it is still better than nothing */
@@ -192,7 +192,7 @@ static void test_a_place_that_is_lost_here(void **state)
     assert_int_equal(b.ends, 1);
     assert_false(view()->synced);
     assert_int_equal(b.opened, 1);
-    lcore_says(&first->released);
+    lcore_sends(&first->released);
     assert_int_equal(b.opened, 2);
     answers("+FULLRESYNC " ID_A " 170\r\n");
     assert_non_null(strstr(b.sent, "PSYNC\r\n$1\r\n?"));
@@ -209,8 +209,8 @@ static void test_stands_still_until_told(void **state)
 {
     follow();
     b.primary->stuck = true;
-    lcore_says(&b.primary->gone);
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
     assert_true(repl_shell_standing(b.shell).stuck);
     repl_shell_follow(b.shell, "10.0.0.1", 6379, false);
     assert_false(repl_shell_standing(b.shell).stuck);
@@ -226,12 +226,12 @@ static void test_load_ends_after_another_is_wanted(void **state)
     replicaof("10.0.0.2", "6379");
     assert_int_equal(b.ends, 1);
     b.log_end = 100;
-    lcore_says(&first->synced);
+    lcore_sends(&first->synced);
     assert_false(repl_shell_standing(b.shell).synced);
-    lcore_says(&first->released);
+    lcore_sends(&first->released);
     answers("+FULLRESYNC " ID_B " 7\r\n");
     assert_false(b.primary->cautious);
-    lcore_says(&b.primary->synced);
+    lcore_sends(&b.primary->synced);
     assert_true(repl_shell_standing(b.shell).synced);
 }
 
@@ -249,7 +249,7 @@ static void test_emptied_behind_the_link(void **state)
     repl_shell_empty(b.shell, on_empty, NULL);
     run();
     assert_int_equal(b.emptied, 0);
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->released);
     assert_int_equal(b.emptied, 1);
     assert_int_equal(b.barriers, 2);
     role_changes();
@@ -369,8 +369,8 @@ static void test_a_name_with_two_addresses(void **state)
         assert_int_equal(b.link->address[0], i == 2 ? 0 : 0xfd);
     }
     answers("+FULLRESYNC " ID_A " 100\r\n");
-    lcore_says(&b.primary->gone);
-    lcore_says(&b.primary->released);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
     retry(3);
     look(4);
     assert_int_equal(b.link->address[0], 0xfd); /* a good one stays */

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "expire_time.h"
 #include "families.h"
-#include "field_times.h"
+#include "field_ttl.h"
 #include "propagate.h"
 #include "reserve.h"
 
@@ -43,7 +43,8 @@ static bool fields_delete(struct call *c, struct aggregate *a, const struct fiel
 
 static void say_hdel(struct call *c, const struct field_args *f, const struct field_results *r)
 {
-    fields_say(c, f, r, &(struct field_say){"HDEL", FIELD_DELETED, .when_ms = EXPIRY_NONE});
+    fields_propagate(c, f, r,
+                     &(struct field_propagation){"HDEL", FIELD_DELETED, .when_ms = EXPIRY_NONE});
 }
 
 static void get_and_delete(struct call *c, struct aggregate *a, const struct field_args *f,
@@ -73,7 +74,7 @@ void cmd_hgetdel(struct call *c)
 static void get_and_expire(struct call *c, struct aggregate *a, const struct field_options *o,
                            struct field_results *r)
 {
-    if (o->expire == FIELD_EXPIRE_AT && field_is_over(c, o->when_ms))
+    if (o->expire == FIELD_EXPIRE_AT && field_is_expired(c, o->when_ms))
         get_and_delete(c, a, &o->fields, r);
     else if (o->expire == FIELD_EXPIRE_NONE ||
              (o->expire == FIELD_EXPIRE_KEEP && fields_persist(c, a, &o->fields, r)) ||
@@ -143,11 +144,11 @@ static void say_fields(struct call *c, const struct hash *h, const struct field_
     repl_command(c->worker, argv, argc);
     free(argv);
     if (o->expire == FIELD_EXPIRE_AT)
-        fields_say(
-            c, f, r,
-            &(struct field_say){"HPEXPIREAT", FIELD_SET, .when_ms = o->when_ms, .counted = true});
+        fields_propagate(c, f, r,
+                         &(struct field_propagation){"HPEXPIREAT", FIELD_SET, .when_ms = o->when_ms,
+                                                     .counted = true});
     for (uint32_t i = 0; o->expire == FIELD_EXPIRE_KEEP && i < f->count; i++)
-        hash_say_time(c, h, field_at(c, f, i));
+        hash_propagate_ttl(c, h, field_at(c, f, i));
 }
 
 /* Their time is over already: as if they had been set and deleted. */
@@ -164,7 +165,7 @@ static void set_none(struct call *c, struct aggregate *a, const struct field_arg
 static bool set_and_expire(struct call *c, struct aggregate *a, const struct field_options *o,
                            struct field_results *r)
 {
-    if (o->expire == FIELD_EXPIRE_AT && field_is_over(c, o->when_ms)) {
+    if (o->expire == FIELD_EXPIRE_AT && field_is_expired(c, o->when_ms)) {
         set_none(c, a, &o->fields, r);
         return true;
     }

@@ -8,7 +8,7 @@
 #include "random_elements.h"
 #include "scan_elements.h"
 
-bool hash_tidy(struct call *c, struct aggregate *a)
+bool hash_delete_expired(struct call *c, struct aggregate *a)
 {
     if (call_is_applied(c))
         return true;
@@ -26,7 +26,7 @@ bool hash_tidy(struct call *c, struct aggregate *a)
     return true;
 }
 
-void hash_say_time(struct call *c, const struct hash *h, struct slice field)
+void hash_propagate_ttl(struct call *c, const struct hash *h, struct slice field)
 {
     int64_t when_ms = hash_time(h, field);
     if (when_ms != EXPIRY_NONE)
@@ -287,7 +287,7 @@ void cmd_hincrbyfloat(struct call *c)
     struct slice value = slice_from(text, format_long_double_human(text, sum));
     if (set_one(c, &a, value, "hincrbyfloat")) {
         call_says(c, SAY("HSET"), c->argv[1], c->argv[2], value);
-        hash_say_time(c, a.object, c->argv[2]);
+        hash_propagate_ttl(c, a.object, c->argv[2]);
         reply_bulk(c->reply, value);
     }
 }
@@ -365,8 +365,8 @@ static void reply_random_drawn(struct call *c, const struct hash *h, uint64_t co
             call_pace(c, work_cost(item.value.len));
         }
     }
-    while (drawn && !dict_free_some(drawn, WORK_PIECE))
-        call_pace(c, WORK_PIECE);
+    while (drawn && !dict_free_some(drawn, WORK_SLICE))
+        call_pace(c, WORK_SLICE);
 }
 
 static void reply_random_distinct(struct call *c, const struct hash *h, uint64_t count,

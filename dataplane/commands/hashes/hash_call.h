@@ -12,12 +12,12 @@ static inline bool hash_find(struct call *c, struct aggregate *a)
 }
 
 /* The slow half. */
-bool hash_tidy(struct call *c, struct aggregate *a);
+bool hash_delete_expired(struct call *c, struct aggregate *a);
 
 /* Behind hash_find(), before a change; a->object may be NULL afterwards. False: return. */
 static inline bool hash_enter(struct call *c, struct aggregate *a)
 {
-    return likely_true(!a->object || !hash_has_times(a->object)) || hash_tidy(c, a);
+    return likely_true(!a->object || !hash_has_times(a->object)) || hash_delete_expired(c, a);
 }
 
 /* As aggregate_open(). */
@@ -27,8 +27,8 @@ static inline bool hash_open(struct call *c, struct aggregate *a)
         return false;
     if (likely_true(!hash_has_times(a->object)))
         return true;
-    return hash_tidy(c, a) && (a->object || aggregate_open(c, &c->keys[0], OBJ_HASH, a));
+    return hash_delete_expired(c, a) && (a->object || aggregate_open(c, &c->keys[0], OBJ_HASH, a));
 }
 
 /* Replicas hear of a field's time, which HSET has taken away there. */
-void hash_say_time(struct call *c, const struct hash *h, struct slice field);
+void hash_propagate_ttl(struct call *c, const struct hash *h, struct slice field);

@@ -208,8 +208,8 @@ static void value_drop(struct call *c, const struct rdb_value *v)
         call_object_free(c, v->type, v->object);
     if (!v->big)
         return;
-    for (uint32_t budget = WORK_PIECE; !bigstr_put_some(v->big, &budget); budget = WORK_PIECE)
-        call_pace(c, WORK_PIECE);
+    for (uint32_t budget = WORK_SLICE; !bigstr_put_some(v->big, &budget); budget = WORK_SLICE)
+        call_pace(c, WORK_SLICE);
 }
 
 /* The entry, not stored yet; it has taken the value over. NULL: no memory. */

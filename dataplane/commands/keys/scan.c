@@ -219,7 +219,7 @@ void cmd_scan(struct call *c)
     reply_defer_begin(c->reply, &keys);
     cursor = scan_some(c, &f, cursor, &count);
     scan_found_free(&f);
-    if (f.failed || call_is_put_off(c)) {
+    if (f.failed || call_is_deferred(c)) {
         outbuf_clear(&keys.inner);
         c->reply->out = keys.outer;
         if (f.failed)

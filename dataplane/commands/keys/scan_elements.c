@@ -25,7 +25,7 @@ struct elements {
 static bool element_matches(struct elements *e, struct slice name)
 {
     struct glob glob = {.pattern = e->pattern, .text = name};
-    enum glob_result result = call_is_put_off(e->call) ? GLOB_NO : GLOB_MORE;
+    enum glob_result result = call_is_deferred(e->call) ? GLOB_NO : GLOB_MORE;
     while (result == GLOB_MORE) {
         size_t steps = STEPS_PER_PIECE;
         result = glob_step(&glob, &steps);
@@ -131,7 +131,7 @@ void scan_elements(struct call *c, enum obj_type type, scan_step step, bool with
     do {
         cursor = step(a.object, cursor, element_reply, &e);
     } while (call_pace(c, 2) && cursor != 0 && --buckets > 0 && e.met < (uint64_t)count);
-    if (call_is_put_off(c)) {
+    if (call_is_deferred(c)) {
         outbuf_clear(&elements.inner);
         c->reply->out = elements.outer;
         return;

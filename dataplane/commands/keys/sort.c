@@ -101,7 +101,7 @@ static struct found look_up(struct sorting *w, const struct sort_pattern *p, str
     if (p->kind < PATTERN_STRING || !name_make(w, p, element, &name))
         return f;
     struct key key = call_key(w->call, name);
-    const struct entry *e = call_may_look(w->call, &key) ? ks_find(w->call->ks, &key, 0) : NULL;
+    const struct entry *e = call_may_read_key(w->call, &key) ? ks_find(w->call->ks, &key, 0) : NULL;
     if (!e)
         return f;
     if (p->kind == PATTERN_STRING && entry_type(e) == OBJ_STRING)
@@ -294,7 +294,7 @@ static void store_items(struct sorting *w)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    if (call_is_put_off(c)) {
+    if (call_is_deferred(c)) {
         call_object_free(c, OBJ_LIST, result);
         return;
     }

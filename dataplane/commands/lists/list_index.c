@@ -29,7 +29,7 @@ struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_
 }
 
 /* Elements per step: a few nodes, as a rule. */
-#define CUT_ELEMENTS (4 * WORK_PIECE)
+#define CUT_ELEMENTS (4 * WORK_SLICE)
 
 void list_cut(struct call *c, struct quicklist *q, bool at_head, uint64_t count)
 {
@@ -37,7 +37,7 @@ void list_cut(struct call *c, struct quicklist *q, bool at_head, uint64_t count)
         uint64_t step = count < CUT_ELEMENTS ? count : CUT_ELEMENTS;
         quicklist_delete_range(q, quicklist_seek(q, at_head ? 0 : -(int64_t)step), step);
         count -= step;
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
     }
 }
 

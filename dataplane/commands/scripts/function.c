@@ -178,7 +178,7 @@ void cmd_function_dump(struct call *c)
     functions_part(c->worker->node->persistence, &p.out);
     dump_payload_close(&p);
     while (!dump_payload_step(&p))
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
     reply_bulk_begin(c->reply, p.out.len);
     if (!c->reply->muted)
         outbuf_splice(c->reply->out, &p.out);

@@ -162,7 +162,7 @@ static bool payload_valid(struct call *c)
     struct dump_check check = {0};
     enum dump_verdict verdict;
     while ((verdict = dump_check_step(&check, c->argv[2])) == DUMP_GOES_ON)
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
     return verdict == DUMP_VALID;
 }
 

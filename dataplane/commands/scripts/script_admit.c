@@ -92,7 +92,7 @@ static const char *refusal(const struct call *c, uint32_t flags, bool read_only)
         return "MASTERDOWN Link with MASTER is down, replica-serve-stale-data is set to 'no' and "
                "'allow-stale' flag is not set on the script.";
     const char *text = flags & SCRIPT_NO_WRITES ? NULL : refusal_to_write(c, read_only);
-    if (!text && !(flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)) && admit_is_full(c))
+    if (!text && !(flags & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)) && admit_is_oom(c))
         return "OOM allow-oom flag is not set on the script, can not run it when used memory > "
                "'maxmemory'";
     return text;
@@ -102,7 +102,7 @@ bool call_script_admit(struct call *c, uint32_t flags, bool read_only)
 {
     const char *text = NULL;
     /* Now that it is compiled for sure. */
-    if (flags & SCRIPT_FUNCTION && !call_is_part(c))
+    if (flags & SCRIPT_FUNCTION && !call_is_nested(c))
         text = admit_within(c, false);
     if (!text && !call_is_applied(c))
         text = refusal(c, flags, read_only);

@@ -49,7 +49,7 @@ static int load_chunk(lua_State *L)
                       "@user_script") != 0)
         return lua_error(L);
     if (script->len <= EASED_BYTES_MAX)
-        sandbox_ease_globals(L);
+        sandbox_optimize_globals(L);
     chunk->function = registry_add(L);
     return 0;
 }
@@ -68,7 +68,7 @@ static bool compile(struct call *c, struct script_state *state, const struct scr
                     int *function)
 {
     struct chunk chunk = {.script = script};
-    struct script_run run = {.call = c, .state = state, .may_move = call_goes_in_pieces(c)};
+    struct script_run run = {.call = c, .state = state, .may_move = call_is_time_sliced(c)};
     if (!script_run_begin(&run)) {
         reply_error(c->reply, REPLY_OOM);
         return false;
@@ -134,7 +134,7 @@ struct compiled_script *call_script_by_sha(struct call *c, struct slice sha)
 
 static void pace_digest(void *c)
 {
-    call_pace(c, WORK_PIECE);
+    call_pace(c, WORK_SLICE);
 }
 
 /* What cannot be compiled is not kept. */

@@ -33,9 +33,9 @@ static bool writers_end(struct call *c)
 {
     if (!call_each_lcore(c, NULL))
         return false;
-    if (!call_is_part(c) && ks_claims_ahead(c->ks))
-        call_begins_anew(c);
-    return !call_is_put_off(c);
+    if (!call_is_nested(c) && ks_claims_ahead(c->ks))
+        call_restart(c);
+    return !call_is_deferred(c);
 }
 
 void cmd_flushall(struct call *c)
@@ -224,13 +224,13 @@ void cmd_swapdb(struct call *c)
         return;
     call_says_always(c);
     if (s.a != s.b) {
-        if (!call_alone_begin(c))
+        if (!call_exclusive_begin(c))
             return;
         ks_swap(c->ks->shared, s.a, s.b);
         /* Behind it no lcore knows a slot any more that a key had before. */
         bool told = call_each_lcore(c, c->worker->databases_moved);
         tracking_flush(c->worker); /* the same names have other values */
-        call_alone_end(c);
+        call_exclusive_end(c);
         if (!told)
             return;
     }

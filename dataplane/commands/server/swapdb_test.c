@@ -9,7 +9,7 @@
 #include <cmocka.h>
 #include "blocking.h"
 #include "claim.h"
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "command.h"
 #include "list.h"
 #include "metrics.h"
@@ -121,7 +121,7 @@ static void a_key_hashed_before_is_no_longer_used(void **state)
         test_lcore_run(node, 0);
     test_lcore_run(node, 1);
     push(reads, "GET k\r\n");
-    command_look_ahead(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1, sizeof(hint));
     for (unsigned i = 0; i < 100; i++)
         test_lcore_run(node, 0);
     command_execute(s, get, 2, &hint);

@@ -2,14 +2,14 @@
 #include <stdlib.h>
 #include "blocking.h"
 #include "check.h"
-#include "client_word.h"
+#include "client_attr.h"
 #include "families.h"
 #include "numbers.h"
 #include "reserve.h"
 #include "session.h"
 #include "visit.h"
 
-bool client_word_accept(struct call *c, enum client_word which, struct slice what,
+bool client_attr_accept(struct call *c, enum client_attr which, struct slice what,
                         struct slice word)
 {
     for (size_t i = 0; i < word.len; i++) {
@@ -20,7 +20,7 @@ bool client_word_accept(struct call *c, enum client_word which, struct slice wha
             return false;
         }
     }
-    if (client_word_set(c->session, which, word))
+    if (client_attr_set(c->session, which, word))
         return true;
     reply_error(c->reply, REPLY_OOM);
     return false;
@@ -28,13 +28,13 @@ bool client_word_accept(struct call *c, enum client_word which, struct slice wha
 
 void cmd_client_setname(struct call *c)
 {
-    if (client_word_accept(c, CLIENT_NAME, CLIENT_NAMES, c->argv[2]))
+    if (client_attr_accept(c, CLIENT_NAME, CLIENT_NAMES, c->argv[2]))
         reply_ok(c->reply);
 }
 
 void cmd_client_getname(struct call *c)
 {
-    const char *name = client_word(c->session, CLIENT_NAME);
+    const char *name = client_attr(c->session, CLIENT_NAME);
     if (*name)
         reply_bulk_str(c->reply, name);
     else
@@ -48,7 +48,7 @@ void cmd_client_setinfo(struct call *c)
     if (!is_name && !slice_equal_word(what, "lib-ver")) {
         reply_errorf(c->reply, "ERR Unrecognized option '%.*s'",
                      what.len < 128 ? (int)what.len : 128, (const char *)what.data);
-    } else if (client_word_accept(c, is_name ? CLIENT_LIB_NAME : CLIENT_LIB_VERSION, what, word)) {
+    } else if (client_attr_accept(c, is_name ? CLIENT_LIB_NAME : CLIENT_LIB_VERSION, what, word)) {
         reply_ok(c->reply);
     }
 }
@@ -92,7 +92,7 @@ void cmd_client_reply(struct call *c)
     struct session *s = c->session;
     if (slice_equal_word(c->argv[2], "on")) {
         s->flags &= ~(uint32_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT);
-        if (!call_is_part(c)) /* EXEC's reply comes as a whole, or not at all */
+        if (!call_is_nested(c)) /* EXEC's reply comes as a whole, or not at all */
             session_reply_mode_apply(s);
         reply_ok(c->reply);
     } else if (slice_equal_word(c->argv[2], "off")) {
@@ -141,7 +141,7 @@ static void pause_holds(struct worker *w, void *arg)
 
 static void pause_reply(struct call *c)
 {
-    if (call_is_part(c) || c->worker->node->lcore_count == 1) {
+    if (call_is_nested(c) || c->worker->node->lcore_count == 1) {
         reply_ok(c->reply);
         return;
     }

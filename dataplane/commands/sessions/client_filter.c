@@ -244,9 +244,9 @@ static bool flags_fit(const struct session *s, const char *letters)
     return strspn(letters, flags) == strlen(letters);
 }
 
-static bool word_fits(const struct session *s, enum client_word which, struct slice want)
+static bool word_fits(const struct session *s, enum client_attr which, struct slice want)
 {
-    const char *word = client_word(s, which);
+    const char *word = client_attr(s, which);
     return *word && slice_equal(slice_str(word), want);
 }
 
@@ -287,7 +287,7 @@ static bool term_fits(enum client_filter_by by, const struct client_term *t,
     return false;
 }
 
-bool client_filter_fits(const struct client_filter *f, const struct session *s)
+bool client_filter_matches(const struct client_filter *f, const struct session *s)
 {
     if (!s->stream || s->id == f->skip)
         return false;

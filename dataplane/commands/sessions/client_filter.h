@@ -42,5 +42,5 @@ struct client_filter {
 bool client_filter_parse(struct call *c, uint32_t first, struct client_filter *f);
 /* CLIENT KILL address. The same. */
 bool client_filter_address(struct call *c, struct client_filter *f, struct slice address);
-bool client_filter_fits(const struct client_filter *f, const struct session *s);
+bool client_filter_matches(const struct client_filter *f, const struct session *s);
 void client_filter_free(struct client_filter *f);

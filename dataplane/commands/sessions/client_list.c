@@ -30,7 +30,7 @@ struct list_gather {
 static void list_each(struct gather *g, struct session *s)
 {
     struct list_gather *l = container_from(g, struct list_gather, gather);
-    if (!client_filter_fits(&l->filter, s))
+    if (!client_filter_matches(&l->filter, s))
         return;
     char *line = session_describe(s);
     size_t len = strlen(line);
@@ -113,7 +113,7 @@ struct kill_gather {
 static void kill_each(struct gather *g, struct session *s)
 {
     struct kill_gather *k = container_from(g, struct kill_gather, gather);
-    if (!client_filter_fits(&k->filter, s))
+    if (!client_filter_matches(&k->filter, s))
         return;
     k->killed++;
     if (s->worker == g->home && s->id == g->session_id) {

@@ -2,7 +2,7 @@
 #include "acl_log.h"
 #include "aggregate.h"
 #include "blocking.h"
-#include "client_word.h"
+#include "client_attr.h"
 #include "monitor.h"
 #include "numbers.h"
 #include "session.h"
@@ -64,8 +64,8 @@ void cmd_reset(struct call *c)
     if (call_is_long(c, subscriptions_all(c->session)))
         return;
     do {
-        budget = WORK_PIECE / 2;
-    } while (!subscriptions_drop_some(c->session, &budget) && call_pace(c, WORK_PIECE));
+        budget = WORK_SLICE / 2;
+    } while (!subscriptions_drop_some(c->session, &budget) && call_pace(c, WORK_SLICE));
     session_reset(c->session);
     c->ks->keeps_clocks = false; /* NO-TOUCH has ended, and command_execute() sees none */
     session_reply_mode_apply(c->session);
@@ -133,7 +133,7 @@ static bool hello_options(struct call *c)
                 return false;
             i += 2;
         } else if (slice_equal_word(c->argv[i], "setname") && left >= 1) {
-            if (!client_word_accept(c, CLIENT_NAME, CLIENT_NAMES, c->argv[++i]))
+            if (!client_attr_accept(c, CLIENT_NAME, CLIENT_NAMES, c->argv[++i]))
                 return false;
         } else {
             reply_errorf(c->reply, "ERR Syntax error in HELLO option '%.*s'",

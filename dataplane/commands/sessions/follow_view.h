@@ -11,4 +11,4 @@ void tracking_follow_view(struct worker *w);
 /* As often: clients that said CLIENT MAINT_NOTIFICATIONS ON get SMIGRATED for each failed primary
  * whose slots another node has now. Only the first lcore does something, for all of them, in
  * bounded pieces. */
-void successions_follow_view(struct worker *w);
+void maint_notifications_follow_view(struct worker *w);

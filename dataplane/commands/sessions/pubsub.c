@@ -8,7 +8,7 @@
 #include "propagate.h"
 #include "session.h"
 #include "subscribe.h"
-#include "withhold.h"
+#include "deferred_messages.h"
 
 /* One confirmation; CLIENT REPLY OFF does not silence those. name.data NULL: nothing was
  * subscribed. Sharded channels are counted by themselves. */
@@ -32,7 +32,7 @@ static void confirm(struct session *s, const struct reply *to, enum channel_kind
 static void confirm_at_once(struct call *c, enum channel_kind kind, const char *word,
                             struct slice name)
 {
-    confirm(c->session, call_reply_at_once(c), kind, word, name);
+    confirm(c->session, call_reply_immediate(c), kind, word, name);
     call_reply_flush(c);
     call_pace(c, 4);
 }
@@ -163,7 +163,7 @@ static void publish_as(struct call *c, bool sharded)
         return;
     }
     audience_begin(&a, c->worker->node, &pub);
-    if (call_withholds(c, &pub)) {
+    if (call_defers_publish(c, &pub)) {
         c->worker->lag.script_published_us = c->worker->now_us;
         while (!audience_go_on(&a, &pub))
             continue;

@@ -7,7 +7,7 @@
 #include "gather.h"
 #include "numbers.h"
 #include "reserve.h"
-#include "tracked.h"
+#include "call_tracking.h"
 
 /* ---- TRACKING ---- */
 

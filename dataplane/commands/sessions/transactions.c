@@ -63,7 +63,7 @@ void cmd_exec(struct call *c)
         reply_error(c->reply, "EXECABORT Transaction discarded because of previous errors.");
     else
         transaction_run(c);
-    if (call_is_put_off(c))
+    if (call_is_deferred(c))
         return;
     transaction_discard(s);
     session_reply_mode_apply(s);

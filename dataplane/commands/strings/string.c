@@ -1,7 +1,7 @@
 /* Strings as a whole: the GET and SET families. What edits a string in part stands in
  * string_edit.c. */
 #include "families.h"
-#include "glance.h"
+#include "get_fast.h"
 #include "hot.h"
 #include "keyhash.h"
 #include "notify.h"
@@ -25,16 +25,16 @@ static void reply_old(struct call *c, const struct entry *old)
         reply_null(c->reply);
 }
 
-static hot_apart void get_closely(struct call *c, struct ks_glance glance)
+static hot_noinline void get_closely(struct call *c, struct ks_get_fast glance)
 {
-    const struct entry *e = ks_look_closely(c->ks, &c->keys[0], glance);
+    const struct entry *e = ks_get_slow(c->ks, &c->keys[0], glance);
     if (string_check_type(c, e) && !old_is_long(c, e))
         reply_old(c, e);
 }
 
-hot_whole void cmd_get(struct call *c)
+hot_flatten void cmd_get(struct call *c)
 {
-    struct ks_glance glance = ks_glance(c->ks, &c->keys[0]);
+    struct ks_get_fast glance = ks_get_fast(c->ks, &c->keys[0]);
     if (likely_true(glance.value.data != NULL))
         reply_bulk(c->reply, glance.value);
     else

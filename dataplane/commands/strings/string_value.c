@@ -79,7 +79,7 @@ static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, siz
     }
     reply_bulk_end(r);
     for (; !bigstr_put_some(b, &budget); budget = FREE_PIECE)
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
 }
 
 bool string_reply_is_long(struct call *c, const struct entry *e, size_t len)

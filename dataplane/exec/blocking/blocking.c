@@ -11,7 +11,7 @@
 #include "numbers.h"
 #include "permit.h"
 #include "redirect.h"
-#include "tracked.h"
+#include "call_tracking.h"
 #include "handler.h"
 
 struct blocking *blocking_new(void)

@@ -6,7 +6,7 @@
 #include "exec_worker.h"
 #include "propagate.h"
 #include "reserve.h"
-#include "tracked.h"
+#include "call_tracking.h"
 #include "work.h"
 
 /* Served under one lock; who is behind them is handed over and goes on from there. */

@@ -17,7 +17,7 @@
 #include "session.h"
 #include "stats.h"
 #include "subscribe.h"
-#include "tracked.h"
+#include "call_tracking.h"
 #include "transaction.h"
 #include "handler.h"
 
@@ -174,11 +174,11 @@ static enum admit_result check_user(struct call *c)
 {
     char text[PERMIT_TEXT_SIZE];
     uint32_t at;
-    if (permit_at_once(c))
+    if (permit_check_fast(c))
         return ADMIT_RUN;
     if (session_needs_auth(c->session) && !(c->command->flags & CMD_NO_AUTH))
         return refuse(c, REPLY_NOAUTH);
-    enum permit permit = permit_look(c, &at);
+    enum permit permit = permit_check_slow(c, &at);
     if (likely_true(permit == PERMIT_GIVEN))
         return ADMIT_RUN;
     if (!session_user(c->session)) { /* deleted: session_users.h is about to find it */
@@ -359,7 +359,7 @@ static bool has_key_to_evict(const struct call *c)
     return (policy <= POLICY_VOLATILE_TTL ? ks_expiring_count : ks_count)(c->ks->shared) > 0;
 }
 
-bool admit_is_full(const struct call *c)
+bool admit_is_oom(const struct call *c)
 {
     uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
     return (most && ks_used_bytes(c->ks->shared) > most && !has_key_to_evict(c)) ||
@@ -378,7 +378,7 @@ const char *admit_within(const struct call *c, bool allows_oom)
         return limits & WRITES_REFUSED ? REPLY_MISCONF : REPLY_MISCONF_AOF;
     if (!admit_has_replicas(c))
         return REPLY_NOREPLICAS;
-    return flags & CMD_DENYOOM && !allows_oom && admit_is_full(c) ? REPLY_OOM : NULL;
+    return flags & CMD_DENYOOM && !allows_oom && admit_is_oom(c) ? REPLY_OOM : NULL;
 }
 
 /* Who follows the log has its data from there; MONITOR makes a client one of its kind, as in Redis.
@@ -609,7 +609,7 @@ enum admit_result admit(struct call *c)
         TRY(check_protected(c));
     if (likely_false(s->flags & SESSION_MULTI) && !allowed_in_multi(c))
         return refuse(c, "ERR Command not allowed inside a transaction");
-    if (likely_false(!session_is_free(s)))
+    if (likely_false(!session_is_unrestricted(s)))
         TRY(check_user(c));
     /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
     if (likely_false(admit_applies(w, ADMIT_CHECK_CLUSTER)))
@@ -620,7 +620,7 @@ enum admit_result admit(struct call *c)
         TRY(check_log(c));
     if (likely_false(admit_applies(w, ADMIT_CHECK_REPLICAS)))
         TRY(check_good_replicas(c));
-    if (likely_false(admit_applies(w, ADMIT_CHECK_COPY)))
+    if (likely_false(admit_applies(w, ADMIT_CHECK_IS_REPLICA)))
         TRY(check_copy(c));
     if (likely_false(s->flags &
                      (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR | SESSION_NO_TOUCH)))

@@ -6,7 +6,7 @@
 
 enum admit_result {
     ADMIT_RUN,
-    ADMIT_TRACKED, /* the same, of a client with CLIENT TRACKING (tracked.h) */
+    ADMIT_TRACKED, /* the same, of a client with CLIENT TRACKING (call_tracking.h) */
     ADMIT_LONG,    /* it may run, in pieces */
     ADMIT_DONE, /* refused or queued (the reply is written), or it is held back (SESSION_PAUSED) */
 };
@@ -28,7 +28,7 @@ bool admit_reloads(struct node *node);
 bool admit_has_replicas(const struct call *c);
 /* More is in use than maxmemory and eviction cannot help, or the kernel refuses more. While
  * keys can be evicted, admit() has made a script wait for its share of the eviction. */
-bool admit_is_full(const struct call *c);
+bool admit_is_oom(const struct call *c);
 
 /* The same for a command of a script that has changed nothing so far (after that nothing may stop
  * it): the refusal, NULL: it may run. */

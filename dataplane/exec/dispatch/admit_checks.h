@@ -13,13 +13,13 @@
 #include "session.h"
 
 enum admit_check {
-    ADMIT_CHECK_CLUSTER,  /* the slot's owner */
-    ADMIT_CHECK_MEMORY,   /* maxmemory, retired memory, failed or lagging persistence */
-    ADMIT_CHECK_LOG,      /* backpressure of the replication log */
-    ADMIT_CHECK_REPLICAS, /* min-replicas-to-write */
-    ADMIT_CHECK_COPY,     /* this node is a replica */
-    ADMIT_CHECK_EVENTS,   /* backpressure of keyspace events */
-    ADMIT_CHECK_MONITOR,  /* backpressure of MONITOR */
+    ADMIT_CHECK_CLUSTER,    /* the slot's owner */
+    ADMIT_CHECK_MEMORY,     /* maxmemory, retired memory, failed or lagging persistence */
+    ADMIT_CHECK_LOG,        /* backpressure of the replication log */
+    ADMIT_CHECK_REPLICAS,   /* min-replicas-to-write */
+    ADMIT_CHECK_IS_REPLICA, /* this node is a replica */
+    ADMIT_CHECK_EVENTS,     /* backpressure of keyspace events */
+    ADMIT_CHECK_MONITOR,    /* backpressure of MONITOR */
     ADMIT_CHECK_LOADING,
     ADMIT_CHECK_PAUSE,
     ADMIT_CHECK_COUNT,
@@ -38,7 +38,7 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
         return repl_is_on(w);
     case ADMIT_CHECK_REPLICAS:
         return w->config->min_replicas_to_write > 0;
-    case ADMIT_CHECK_COPY:
+    case ADMIT_CHECK_IS_REPLICA:
         return atomic_load_explicit(&w->node->follows, memory_order_relaxed);
     case ADMIT_CHECK_EVENTS:
         return w->config->notify_events != 0;
@@ -69,7 +69,7 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
     (ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | ADMIT_BIT(EVENTS))
 /* These give the same answer for the same command throughout a burst. */
 #define ADMIT_PER_COMMAND \
-    (ADMIT_BIT(COPY) | ADMIT_BIT(MONITOR) | ADMIT_BIT(LOADING) | ADMIT_BIT(PAUSE))
+    (ADMIT_BIT(IS_REPLICA) | ADMIT_BIT(MONITOR) | ADMIT_BIT(LOADING) | ADMIT_BIT(PAUSE))
 
 /* The checks that may apply while a fast path runs. Each path verifies that this node owns the
  * slot, and that the user has the permission. */

@@ -72,7 +72,7 @@ void burst_account(struct call *c, uint64_t cycles)
     account(c, before + 1, cycles);
 }
 
-void burst_settle_slowly(struct worker *w)
+void burst_flush_stats_slow(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
     struct call last = {.worker = w,
@@ -93,13 +93,13 @@ void command_burst_begin(struct worker *w)
     /* While it is closed, each command is admitted, executed and timed on its own. */
     b->open = w->exec->slot_stats == NULL && w->config->fast_paths;
     b->reader = b->writer = NULL;
-    b->usual = b->replaces_usual = false;
+    b->fast_path_ok = b->set_fast_path_ok = false;
     b->fresh = true;
 }
 
 void command_burst_end(struct worker *w)
 {
-    burst_settle(w);
+    burst_flush_stats(w);
     w->exec->burst.open = false;
 }
 
@@ -120,19 +120,19 @@ static bool times_together(const struct worker *w)
 }
 
 /* They are timed together, and with those that came right before. */
-static bool begins_usually(const struct command_hint *hint)
+static bool fast_path_begins(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
     struct burst *b = &w->exec->burst;
-    if (!b->usual) {
+    if (!b->fast_path_ok) {
         b->view = usual_view(w);
-        b->usual = (!w->node->cluster || b->view) && times_together(w) &&
-                   admit_skippable(w, ADMIT_PATH_GET);
+        b->fast_path_ok = (!w->node->cluster || b->view) && times_together(w) &&
+                          admit_skippable(w, ADMIT_PATH_GET);
     }
-    if (!b->usual)
+    if (!b->fast_path_ok)
         return false;
     if (b->command != hint->command || b->argc != hint->argc) /* the last one's are still there */
-        burst_settle(w);
+        burst_flush_stats(w);
     if (w->tsc == 0)
         w->tsc = clock_tsc();
     b->command = hint->command;
@@ -144,13 +144,13 @@ static bool begins_usually(const struct command_hint *hint)
 bool burst_begins_gets(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
-    if (!begins_usually(hint))
+    if (!fast_path_begins(hint))
         return false;
     w->exec->burst.clock = ks_clock_now(w->ks);
     return true;
 }
 
-static bool replaces_usually(struct worker *w)
+static bool set_fast_path_begins(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
     b->logs = repl_is_on(w);
@@ -161,9 +161,9 @@ bool burst_begins_sets(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
     struct burst *b = &w->exec->burst;
-    if (!b->replaces_usual)
-        b->replaces_usual = replaces_usually(w);
-    return b->replaces_usual && begins_usually(hint);
+    if (!b->set_fast_path_ok)
+        b->set_fast_path_ok = set_fast_path_begins(w);
+    return b->set_fast_path_ok && fast_path_begins(hint);
 }
 
 /* Its expiry time. False: it has other options, or is wrong. */
@@ -178,14 +178,14 @@ static bool time_of(const struct command_hint *hint, int64_t *expiry_ms)
     return !__builtin_add_overflow(ms, hint->session->worker->ks->now_ms, expiry_ms);
 }
 
-bool burst_sets_until(const struct command_hint *hint)
+bool burst_sets_with_ttl(const struct command_hint *hint)
 {
     struct session *s = hint->session;
     struct worker *w = s->worker;
     struct burst *b = &w->exec->burst;
     int64_t expiry_ms;
     if (b->logs || w->write_limits || !burst_has_view(b, hint) || !time_of(hint, &expiry_ms) ||
-        !ks_replace_until(w->ks, &b->replaces, &hint->first, hint->argv[2], expiry_ms))
+        !ks_replace_with_expiry(w->ks, &b->replaces, &hint->first, hint->argv[2], expiry_ms))
         return false;
     reply_ok(&s->reply);
     b->fresh = false;
@@ -220,24 +220,24 @@ bool burst_permits(const struct command_hint *hint)
     const struct session *s = hint->session;
     const struct users_row *row;
     uint32_t at;
-    if (likely_true(permit_key_at_once(s, hint->command, hint->first.key.name)))
+    if (likely_true(permit_key_fast(s, hint->command, hint->first.key.name)))
         return true;
-    /* Who may do everything is to be found out by permit_look(), once. */
+    /* Who may do everything is to be found out by permit_check_slow(), once. */
     row = s->flags & SESSION_AUTHENTICATED ? session_user(s) : NULL;
     return row && !row->rules->everything &&
            rules_permit(row->rules, hint->command, hint->argv, hint->argc, &at) == PERMIT_GIVEN;
 }
 
-uint32_t burst_looks_again(struct command_hint *hint, uint32_t count, size_t apart)
+uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)
 {
     const struct session *s = hint->session;
     const struct command_hint *next = hint;
     uint32_t gets = 0;
     do
-        next = (const struct command_hint *)(const void *)((const char *)next + apart);
+        next = (const struct command_hint *)(const void *)((const char *)next + stride);
     while (++gets < count && next->session == s && next->is_get);
     if (likely_true(hint->database == s->database))
-        return ks_look_again(s->worker->ks, &hint->first, gets, apart);
+        return ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
     hint->first.seen = NULL; /* a SELECT has come between */
     return 1;
 }

@@ -9,7 +9,7 @@
  * Owner: the lcore. */
 #pragma once
 #include "admit_checks.h"
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "cluster_view.h"
 #include "command.h"
 #include "exec_worker.h"
@@ -24,14 +24,14 @@
 #define BURST_WRITE_MAX 128 /* bytes of a short write's value */
 
 /* Counts those that were not timed yet; worker->tsc is now. */
-void burst_settle_slowly(struct worker *w);
+void burst_flush_stats_slow(struct worker *w);
 /* Counts a call, and those before it that were timed with it. */
 void burst_account(struct call *c, uint64_t cycles);
 
-static inline void burst_settle(struct worker *w)
+static inline void burst_flush_stats(struct worker *w)
 {
     if (likely_false(w->exec->burst.count > 0))
-        burst_settle_slowly(w);
+        burst_flush_stats_slow(w);
 }
 
 /* In a cluster: the slot is this node's, and does not move. */
@@ -52,7 +52,7 @@ static inline bool burst_repeats(const struct session *s, const struct command *
 {
     const struct burst *b = &s->worker->exec->burst;
     return b->count > 0 && b->command == command && b->argc == argc &&
-           b->session->flags == s->flags && admit_session_is_plain(s) && session_is_free(s);
+           b->session->flags == s->flags && admit_session_is_plain(s) && session_is_unrestricted(s);
 }
 
 /* Returns true if the call repeats an admitted read, and so does not need admit(). */
@@ -80,8 +80,8 @@ static inline size_t burst_value_len(const struct slice *argv, uint32_t argc)
 
 /* Returns true if the command repeats an admitted quick read or short write with a known key, and
  * so needs neither admit() nor burst_counts(). */
-static inline bool burst_goes_on(const struct session *s, const struct command_hint *hint,
-                                 const struct slice *argv, uint32_t argc)
+static inline bool burst_continues(const struct session *s, const struct command_hint *hint,
+                                   const struct slice *argv, uint32_t argc)
 {
     const struct worker *w = s->worker;
     if (!burst_repeats(s, hint->command, argc) || !command_hint_has_key(hint) ||
@@ -96,11 +96,11 @@ static inline bool burst_goes_on(const struct session *s, const struct command_h
 /* ---- GETs and SETs ---- */
 
 /* Something else than burst_gets() and burst_sets() is about to run, which may change anything. */
-static inline void burst_sees_another(struct worker *w)
+static inline void burst_reset_fast_path(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
     b->reader = b->writer = NULL;
-    b->usual = b->replaces_usual = false;
+    b->fast_path_ok = b->set_fast_path_ok = false;
     b->fresh = false;
 }
 
@@ -115,11 +115,12 @@ bool burst_permits(const struct command_hint *hint);
 extern const struct session burst_each_time;
 
 /* Whether nothing is unusual about a client, nor about the node. asked: reader or writer. */
-static inline bool burst_lets(const struct session **asked, const struct command_hint *hint,
-                              bool (*begins)(const struct command_hint *hint))
+static inline bool burst_allows_fast_path(const struct session **asked,
+                                          const struct command_hint *hint,
+                                          bool (*begins)(const struct command_hint *hint))
 {
     struct session *s = hint->session;
-    bool is_free = session_is_free(s);
+    bool is_free = session_is_unrestricted(s);
     if (!admit_session_is_plain(s) || (likely_false(!is_free) && !burst_permits(hint)) ||
         (!*asked && !begins(hint)))
         return false;
@@ -135,18 +136,19 @@ static inline bool burst_has_view(const struct burst *b, const struct command_hi
 
 /* The next commands are another client's, who has had none run since the keys were looked up. What
  * others have changed since he may miss: he asked before they had an answer. */
-static inline void burst_turns_to_another(struct worker *w)
+static inline void burst_switch_client(struct worker *w)
 {
     w->exec->burst.fresh = true;
 }
 
 /* Behind other commands of the same client: finds what stands there now, for this GET and those of
  * his that follow it, of count commands, up to one that is not there. How many. */
-uint32_t burst_looks_again(struct command_hint *hint, uint32_t count, size_t apart);
+uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride);
 
-/* Answers a GET that burst_lets() in, and those of the same client that follow it. How many. */
-static inline uint32_t burst_answers(struct burst *b, const struct command_hint *hint,
-                                     uint32_t count, size_t apart)
+/* Answers a GET that burst_allows_fast_path() in, and those of the same client that follow it. How
+ * many. */
+static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hint *hint,
+                                        uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
     struct ks *ks = s->worker->ks;
@@ -155,11 +157,11 @@ static inline uint32_t burst_answers(struct burst *b, const struct command_hint 
     uint32_t clock = b->clock, done = 0;
     bool more = true;
     while (more) {
-        struct slice value = ks_value_seen(ks, &hint->first, clock);
+        struct slice value = ks_prefetched_value(ks, &hint->first, clock);
         if (likely_false(!value.data))
             break;
         last = hint;
-        hint = (const struct command_hint *)(const void *)((const char *)hint + apart);
+        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
         more = ++done < count && hint->session == s && hint->is_get && hint->first.seen &&
                burst_has_view(b, hint);
         if (!replies.reply) {
@@ -187,7 +189,7 @@ static inline uint32_t burst_answers(struct burst *b, const struct command_hint 
  *
  * What it reads was found when the keys of the whole burst were looked up: as long as its client
  * has had only such GETs run since, they all read in that order, and nobody can tell. */
-static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t apart)
+static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
@@ -195,20 +197,21 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
         return 0;
     if (likely_false(!b->fresh))
         /* Many only behind GETs and SETs: others mostly have others behind them. */
-        count = burst_looks_again(hint, b->reader == s || b->writer == s ? count : 1, apart);
-    if (likely_false(!hint->first.seen ||
-                     (b->reader != s && !burst_lets(&b->reader, hint, burst_begins_gets)) ||
-                     !burst_has_view(b, hint)))
+        count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1, stride);
+    if (likely_false(
+            !hint->first.seen ||
+            (b->reader != s && !burst_allows_fast_path(&b->reader, hint, burst_begins_gets)) ||
+            !burst_has_view(b, hint)))
         return 0;
     /* Who is limited is asked about each key. */
-    return burst_answers(b, hint, likely_true(b->reader == s) ? count : 1, apart);
+    return burst_reply_gets(b, hint, likely_true(b->reader == s) ? count : 1, stride);
 }
 
 /* The same as ks_replace(), and tells the replication log. */
 bool burst_replaces_logged(const struct command_hint *hint);
 /* SET key value EX seconds, or PX milliseconds. False: it is another one, or command_execute() does
  * it. */
-bool burst_sets_until(const struct command_hint *hint);
+bool burst_sets_with_ttl(const struct command_hint *hint);
 
 static inline bool burst_replaces(const struct burst *b, const struct command_hint *hint)
 {
@@ -220,7 +223,7 @@ static inline bool burst_replaces(const struct burst *b, const struct command_hi
 /* Runs SET key value, where one short string takes the place of another, and those of its client
  * that follow it, of count commands that lie so many bytes apart. How many; 0: command_execute()
  * does it. */
-static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t apart)
+static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
     struct worker *w = s->worker;
@@ -228,18 +231,19 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     uint32_t done = 0;
     if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5))
         return 0;
-    if (likely_false(b->writer != s && !burst_lets(&b->writer, hint, burst_begins_sets)))
+    if (likely_false(b->writer != s &&
+                     !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
         return 0;
     if (likely_false(b->writer != s)) /* who is limited is asked about each key */
         count = 1;
     if (likely_false(hint->database != s->database))
         return 0;
     if (likely_false(hint->argc == 5))
-        return burst_sets_until(hint);
+        return burst_sets_with_ttl(hint);
     const struct command_hint *last = hint, *next = hint;
     while (likely_true(!w->write_limits && burst_has_view(b, next)) && burst_replaces(b, next)) {
         last = next;
-        next = (const struct command_hint *)(const void *)((const char *)next + apart);
+        next = (const struct command_hint *)(const void *)((const char *)next + stride);
         if (++done == count || next->session != s || !next->again)
             break;
     }
@@ -259,13 +263,13 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
 
 /* How many commands from this one on, of count that lie so many bytes apart, were such and have
  * run: all of one client, and nothing has changed but their keys. */
-static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, size_t apart)
+static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, size_t stride)
 {
-    uint32_t done = burst_gets(hint, count, apart);
-    return likely_true(done > 0) ? done : burst_sets(hint, count, apart);
+    uint32_t done = burst_gets(hint, count, stride);
+    return likely_true(done > 0) ? done : burst_sets(hint, count, stride);
 }
 
-/* The next command of a burst, which command_look_ahead() has looked up. */
+/* The next command of a burst, which command_prefetch() has looked up. */
 static inline void burst_execute(struct command_hint *hint)
 {
     if (burst_serves(hint, 1, 0) == 0)

@@ -166,7 +166,7 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
         requests[i].hint.again =
             requests[i].hint.argc == requests[i - 1].hint.argc &&
             slice_equal(requests[i].hint.argv[0], requests[i - 1].hint.argv[0]);
-    command_look_ahead(&requests[0].hint, TOGETHER, sizeof(requests[0]));
+    command_prefetch(&requests[0].hint, TOGETHER, sizeof(requests[0]));
     if (together)
         command_burst_begin(w);
     for (uint32_t i = 0; i < TOGETHER;) {

@@ -39,7 +39,7 @@ static void run_by(struct test_client *who, const char *name, const char *key)
     struct worker *w = test_worker(node, 0);
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = who->stream->stream.user, .argv = argv, .argc = 2};
-    command_look_ahead(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1, sizeof(hint));
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
 }
@@ -110,7 +110,7 @@ static void run_set_until(const char *value, const char *seconds)
     struct worker *w = test_worker(node, 0);
     uint64_t started = w->tsc;
     struct command_hint hint = {.session = client->stream->stream.user, .argv = argv, .argc = argc};
-    command_look_ahead(&hint, 1, sizeof(hint));
+    command_prefetch(&hint, 1, sizeof(hint));
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
     used = (used + argc) % (count_of(room) - 5);
@@ -263,9 +263,9 @@ static void a_limited_user_is_asked_about_each_key(void **state)
 static void who_may_do_everything_is_known_by_his_first_read(void **state)
 {
     struct test_client *other = test_connect(node, 0);
-    assert_false(session_is_free(other->stream->stream.user));
+    assert_false(session_is_unrestricted(other->stream->stream.user));
     TEST_SAYS(other, "GET k\r\n", "$1\r\nv\r\n");
-    assert_true(session_is_free(other->stream->stream.user));
+    assert_true(session_is_unrestricted(other->stream->stream.user));
 }
 
 /* Returns how many of two GETs, a SET and two STRLENs took a fast path. */
@@ -343,7 +343,7 @@ static void later_reads_see_nothing_older(void **state)
                                    {.session = s, .argv = second, .argc = 2}};
     TEST_SAYS(writes, "SET second old\r\n", "+OK\r\n");
     TEST_SAYS(reads, "GET second\r\n", "$3\r\nold\r\n");
-    command_look_ahead(hints, 2, sizeof(hints[0]));
+    command_prefetch(hints, 2, sizeof(hints[0]));
     /* Without a quiescent state, which no burst has in it. */
     command_execute(writes->stream->stream.user, set_second, 3, NULL);
     command_execute(writes->stream->stream.user, set_first, 3, NULL);

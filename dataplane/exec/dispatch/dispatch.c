@@ -1,7 +1,7 @@
 #include "command.h"
 #include <stdlib.h>
 #include "admit.h"
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "blocking.h"
 #include "burst.h"
 #include "check.h"
@@ -16,7 +16,7 @@
 #include "session.h"
 #include "slot_stats.h"
 #include "stats.h"
-#include "tracked.h"
+#include "call_tracking.h"
 #include "watching.h"
 #include "work.h"
 
@@ -78,7 +78,7 @@ static void run_locking_slots(struct call *c, const uint16_t *slots, unsigned co
     bool claimed = ks_lock_many(c->ks, slots, count, false);
     if (likely_true(!claimed) || call_may_enter(c)) {
         call_handle(c);
-        if (likely_false(c->verdict == CALL_GOES_ON))
+        if (likely_false(c->verdict == CALL_CONTINUES))
             work_take_over(c);
         else
             blocking_serve(c->worker);
@@ -128,7 +128,7 @@ void command_run(struct call *c)
  * before. */
 static bool put_off(struct call *c, size_t replied_before)
 {
-    burst_settle(c->worker);
+    burst_flush_stats(c->worker);
     if (c->verdict == CALL_FINDS) {
         c->verdict = CALL_DONE;
         c->found = true;
@@ -148,7 +148,7 @@ static bool put_off(struct call *c, size_t replied_before)
         blocking_park(c, false);
         return true;
     }
-    if (c->verdict == CALL_JOB || c->verdict == CALL_GOES_ON) {
+    if (c->verdict == CALL_JOB || c->verdict == CALL_CONTINUES) {
         c->worker->tsc = 0;
         return true;
     }
@@ -206,7 +206,7 @@ void command_call_keyed(struct call *c)
 }
 
 /* Of a client that wants to hear when what it has read changes. */
-static hot_apart void run_tracked(struct call *c)
+static hot_noinline void run_tracked(struct call *c)
 {
     tracked_changes_begin(c);
     command_call_nested(c);
@@ -243,7 +243,7 @@ static inline bool has_many_args(const struct call *c)
     return c->argc > args_at_once(c->command) && c->command->keys[0].begin != 0;
 }
 
-/* What burst_goes_on() has let in, without questions: it locks for itself, if at all. */
+/* What burst_continues() has let in, without questions: it locks for itself, if at all. */
 static void execute_more(struct session *s, const struct slice *argv, uint32_t argc,
                          const struct command_hint *hint)
 {
@@ -281,8 +281,8 @@ static void execute_more(struct session *s, const struct slice *argv, uint32_t a
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
                      const struct command_hint *hint)
 {
-    burst_sees_another(s->worker);
-    if (likely_true(hint && burst_goes_on(s, hint, argv, argc))) {
+    burst_reset_fast_path(s->worker);
+    if (likely_true(hint && burst_continues(s, hint, argv, argc))) {
         execute_more(s, argv, argc, hint);
         return;
     }
@@ -301,7 +301,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         .first_key = hint && command_hint_has_key(hint) ? &hint->first.key : NULL,
     };
     if (likely_false(w->exec->burst.count > 0 && w->exec->burst.command != c.command))
-        burst_settle(w);
+        burst_flush_stats(w);
     if (!hint)
         w->tsc = 0;
     enum admit_result admitted = ADMIT_RUN;
@@ -314,7 +314,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         if (likely_false(has_many_args(&c)))
             c.verdict = CALL_LONG; /* its keys are hashed in pieces, too */
         if (likely_false(c.verdict != CALL_DONE)) {
-            burst_settle(w);
+            burst_flush_stats(w);
             work_start(&c);
         } else {
             keys_find(&c, &keys, hint);
@@ -326,7 +326,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         run_tracked(&c);
     } else if (admitted != ADMIT_DONE) {
         c.verdict = CALL_LONG;
-        burst_settle(w);
+        burst_flush_stats(w);
         work_start(&c);
     }
     if (likely_false(s->flags & (SESSION_ASKING | SESSION_CACHING | SESSION_NO_TOUCH))) {

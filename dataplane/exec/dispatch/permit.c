@@ -57,7 +57,7 @@ static bool allows_keys(const struct rules_selector *selector, struct asked *a, 
     enum rules_match match = match_method();
     if (likely_true(a->command->flags & CMD_ONE_KEY && !(spec->flags & KEY_VARIABLE))) {
         *at = (uint32_t)spec->begin;
-        return selector_allows_key(selector, a->argv[*at], permit_rights(spec->flags), match);
+        return selector_allows_key(selector, a->argv[*at], permit_key_access(spec->flags), match);
     }
     if (!a->has_keys)
         find_keys(a);
@@ -65,7 +65,7 @@ static bool allows_keys(const struct rules_selector *selector, struct asked *a, 
         if (a->paced)
             call_pace(a->paced, 1);
         *at = a->at[i];
-        if (!selector_allows_key(selector, a->argv[*at], permit_rights(a->flags[i]), match))
+        if (!selector_allows_key(selector, a->argv[*at], permit_key_access(a->flags[i]), match))
             return false;
     }
     return true;
@@ -159,7 +159,7 @@ static enum permit look(struct call *c, const struct rules *rules, uint32_t *at)
     return selector_find(rules, &a, &why, at) ? PERMIT_GIVEN : why;
 }
 
-enum permit permit_look(struct call *c, uint32_t *at)
+enum permit permit_check_slow(struct call *c, uint32_t *at)
 {
     struct session *s = c->session;
     const struct users *users = users_get();
@@ -191,7 +191,7 @@ bool call_may_read_all(const struct call *c)
 {
     const struct users_row *row = session_user(c->session);
     struct asked a = {.command = c->command, .argv = c->argv, .argc = c->argc};
-    bool may = session_is_free(c->session) || (row && row->rules->everything);
+    bool may = session_is_unrestricted(c->session) || (row && row->rules->everything);
     for (uint32_t i = 0; row && i < row->rules->selector_count && !may; i++) {
         const struct rules_selector *selector = &row->rules->selectors[i];
         uint32_t at;

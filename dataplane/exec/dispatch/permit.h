@@ -24,46 +24,47 @@ enum permit rules_permit(const struct rules *rules, const struct command *cmd,
 
 /* The slow half. Of a command with many arguments, which is about to run in pieces, it looks at the
  * keys when it is called again there (work.c, EXEC). */
-enum permit permit_look(struct call *c, uint32_t *at);
+enum permit permit_check_slow(struct call *c, uint32_t *at);
 
 /* Nothing needs to be asked: its user may do everything. */
-static inline bool session_is_free(const struct session *s)
+static inline bool session_is_unrestricted(const struct session *s)
 {
     return s->users_version == atomic_load_explicit(&users_version, memory_order_acquire);
 }
 
-static inline unsigned permit_rights(uint32_t key_flags)
+static inline unsigned permit_key_access(uint32_t key_flags)
 {
-    unsigned rights = key_flags & KEY_ACCESS ? RULES_READ : 0;
-    return key_flags & (KEY_INSERT | KEY_DELETE | KEY_UPDATE) ? rights | RULES_WRITE : rights;
+    unsigned perms = key_flags & KEY_ACCESS ? RULES_READ : 0;
+    return key_flags & (KEY_INSERT | KEY_DELETE | KEY_UPDATE) ? perms | RULES_WRITE : perms;
 }
 
 /* What limited users mostly do: a command on one key (CMD_ONE_KEY), which their first rules allow.
  * False: nothing is known yet. */
-static inline bool permit_key_at_once(const struct session *s, const struct command *cmd,
-                                      struct slice key)
+static inline bool permit_key_fast(const struct session *s, const struct command *cmd,
+                                   struct slice key)
 {
     const struct users_row *row = users_row_of(users_get(), s->user, s->users_version);
     uint32_t key_flags = cmd->keys[0].flags;
     if (!row || !(s->flags & SESSION_AUTHENTICATED))
         return false;
     /* What varies (SET with GET) needs both rights at most. */
-    unsigned rights =
-        key_flags & KEY_VARIABLE ? RULES_READ | RULES_WRITE : permit_rights(key_flags);
-    return rules_quickly_allow(&row->rules->quick, cmd->id, key, rights);
+    unsigned perms =
+        key_flags & KEY_VARIABLE ? RULES_READ | RULES_WRITE : permit_key_access(key_flags);
+    return rules_fast_allow(&row->rules->fast, cmd->id, key, perms);
 }
 
-static inline bool permit_at_once(const struct call *c)
+static inline bool permit_check_fast(const struct call *c)
 {
     const struct command *cmd = c->command;
     return cmd->flags & CMD_ONE_KEY && c->worker->config->fast_paths &&
-           permit_key_at_once(c->session, cmd, c->argv[cmd->keys[0].begin]);
+           permit_key_fast(c->session, cmd, c->argv[cmd->keys[0].begin]);
 }
 
 static inline enum permit call_permit(struct call *c, uint32_t *at)
 {
-    return likely_true(session_is_free(c->session)) || permit_at_once(c) ? PERMIT_GIVEN
-                                                                         : permit_look(c, at);
+    return likely_true(session_is_unrestricted(c->session)) || permit_check_fast(c)
+               ? PERMIT_GIVEN
+               : permit_check_slow(c, at);
 }
 
 /* The error for its client, in Redis' words. */

@@ -19,8 +19,8 @@ static void keep_in_pieces(struct call *c, const struct key *key)
     struct snapshot_value *value;
     while (!snapshot_value_begin(c->worker, key, &value)) {
         while (value && !snapshot_value_step(c->worker, value))
-            call_pace(c, WORK_PIECE);
-        call_pace(c, WORK_PIECE);
+            call_pace(c, WORK_SLICE);
+        call_pace(c, WORK_SLICE);
     }
 }
 

@@ -9,7 +9,7 @@
 #include "reserve.h"
 #include "subscribe.h"
 #include "tracking.h"
-#include "withhold.h"
+#include "deferred_messages.h"
 
 #define PREFIX_SIZE 32 /* "__keyspace@0__:" */
 #define CHANNEL_INLINE 256
@@ -30,8 +30,8 @@ static void tell(struct worker *w, const char *class, unsigned database, struct 
     if (name.len > 0)
         memcpy(channel + prefix_len, name.data, name.len);
     const struct publication pub = {.channel = slice_from(channel, len), .message = message};
-    if (w->exec->withheld)
-        withheld_add(w->exec->withheld, &pub, true);
+    if (w->exec->deferred)
+        deferred_messages_add(w->exec->deferred, &pub, true);
     else
         publish_own(w, &pub);
     if (channel != room)
@@ -52,17 +52,17 @@ static void on_delete(void *arg, const struct key *key, int why)
 {
     struct worker *w = arg;
     bool expired = why == KS_DELETE_EXPIRED;
-    struct withheld *withheld = w->exec->withheld;
-    bool for_good = withheld && !withheld->has_changed(withheld->arg, key);
+    struct deferred_messages *deferred = w->exec->deferred;
+    bool for_good = deferred && !deferred->has_changed(deferred->arg, key);
     if (for_good)
-        w->exec->withheld = NULL;
+        w->exec->deferred = NULL;
     if (repl_is_on(w))
         repl_on_delete(
             w, key, expired ? w->config->lazyfree_lazy_expire : w->config->lazyfree_lazy_eviction,
             for_good);
     if (w->config->notify_events & (expired ? NOTIFY_EXPIRED : NOTIFY_EVICTED))
         notify_tell(w, expired ? "expired" : "evicted", key);
-    w->exec->withheld = withheld;
+    w->exec->deferred = deferred;
 }
 
 static void on_add(void *arg, const struct key *key)

@@ -62,7 +62,7 @@ void call_handle_logged(struct call *c)
     repl_runs(w, c->database, c->command->flags & CMD_WRITE);
     uint32_t oom_count = reply_oom_count;
     c->command->handler(c);
-    if (likely_false(c->verdict == CALL_GOES_ON))
+    if (likely_false(c->verdict == CALL_CONTINUES))
         return; /* work_take_over() */
     /* It ran out of memory half-way, and a replica or the AOF would do all of it. */
     if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed)

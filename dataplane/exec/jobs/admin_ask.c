@@ -5,7 +5,7 @@
 #include "check.h"
 #include "clock.h"
 #include "exec_worker.h"
-#include "follow_users.h"
+#include "acl_recheck.h"
 #include "latency.h"
 #include "redirect.h"
 #include "reserve.h"
@@ -64,7 +64,7 @@ static struct admin_request *answered(struct mail *mail, struct worker *w)
     if (request->kind == ADMIN_CONFIG_RESETSTAT)
         statistics_reset(w->node);
     if (changes_users(request->kind) && !request->error[0])
-        clients_follow_users(w);
+        clients_recheck_acl(w);
     return request;
 }
 
@@ -159,7 +159,7 @@ static bool changes_slots(const struct command *cmd)
 /* Those of the queue that follow the call without another between. */
 static void ask_ahead(struct call *c, struct admin_request *first)
 {
-    struct admin_request **also = &first->also, **ahead = work_ahead(c->work);
+    struct admin_request **also = &first->also, **ahead = work_early_request(c->work);
     const struct queued_command *q = c->session->transaction->first;
     for (q = q->next; q && changes_slots(q->command); q = q->next) {
         struct admin_request *request = ask_new(c, ADMIN_CLUSTER, q->argv + 1, q->argc - 1);
@@ -175,7 +175,7 @@ static void ask_ahead(struct call *c, struct admin_request *first)
 
 static struct admin_request *ahead_take(struct call *c)
 {
-    struct admin_request **ahead = work_ahead(c->work), *request = *ahead;
+    struct admin_request **ahead = work_early_request(c->work), *request = *ahead;
     if (!request || request->ahead_for != c->argv)
         return NULL;
     *ahead = request->ahead_next;

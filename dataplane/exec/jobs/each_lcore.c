@@ -19,16 +19,16 @@ bool call_each_lcore(struct call *c, void (*run)(struct worker *w))
     return false;
 }
 
-bool call_alone_begin(struct call *c)
+bool call_exclusive_begin(struct call *c)
 {
     clients_hold_back(c->worker->node, true);
     if (call_each_lcore(c, NULL))
         return true;
-    call_alone_end(c);
+    call_exclusive_end(c);
     return false;
 }
 
-void call_alone_end(struct call *c)
+void call_exclusive_end(struct call *c)
 {
     if (!c->nested)
         clients_hold_back(c->worker->node, false);

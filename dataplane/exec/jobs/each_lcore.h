@@ -9,8 +9,8 @@
 
 /* Commands of clients wait from now on, and those that had begun have ended. False: the node ends,
  * which was replied. */
-bool call_alone_begin(struct call *c);
+bool call_exclusive_begin(struct call *c);
 /* Within EXEC they wait on, until all of it has ended (work.c): they see nothing between. */
-void call_alone_end(struct call *c);
+void call_exclusive_end(struct call *c);
 /* Between the two, or by itself: run on each lcore; NULL: only waits for them. False: as above. */
 bool call_each_lcore(struct call *c, void (*run)(struct worker *w));

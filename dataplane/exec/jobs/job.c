@@ -134,7 +134,7 @@ bool job_start(struct call *c, struct job *j)
     if (c->held) {
         held_wait(c, j);
         while (!j->step(j))
-            call_pace(c, WORK_PIECE);
+            call_pace(c, WORK_SLICE);
         j->free(j);
         return false;
     }

@@ -20,9 +20,9 @@
 #include "reserve.h"
 #include "session.h"
 #include "slot_stats.h"
-#include "tracked.h"
+#include "call_tracking.h"
 #include "transaction.h"
-#include "withhold.h"
+#include "deferred_messages.h"
 
 /* Elements between two looks at the clock. */
 #define WORK_LOOK 16
@@ -50,11 +50,11 @@ struct work {
     struct fiber *fiber;
     struct reply reply; /* aside */
     struct outbuf out;
-    int64_t now_ms;               /* of the whole command */
-    uint64_t cycles, part_cycles; /* of all, and of the command at hand in EXEC */
-    uint32_t units, looked;       /* of the piece; of them when the clock was read last */
-    struct withheld *withheld;    /* worker->exec->withheld, between pieces */
-    struct repl_unit repl;        /* what it has to say to replicas, between pieces */
+    int64_t now_ms;                     /* of the whole command */
+    uint64_t cycles, part_cycles;       /* of all, and of the command at hand in EXEC */
+    uint32_t units, looked;             /* of the piece; of them when the clock was read last */
+    struct deferred_messages *deferred; /* worker->exec->deferred, between pieces */
+    struct repl_unit repl;              /* what it has to say to replicas, between pieces */
 };
 
 static void work_free(struct work *w)
@@ -195,7 +195,7 @@ static void claim_end(struct call *c)
 {
     blocking_serve_claimed(c);
     while (!ks_claim_close(c->ks, c->work->claim, SLOTS_PER_PIECE))
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
 }
 
 /* On the fiber. A claim of the whole keyspace can be granted between a push on another lcore and
@@ -206,7 +206,7 @@ static bool overtakes_blocked_client(struct call *c)
     if (c->worker->node->lcore_count == 1 || !ks_claim_covers_all(c->ks))
         return false;
     for (uint32_t cursor = 0; ks_claim_awaits_push(c->ks, &cursor);)
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
     return ks_claims_ahead(c->ks);
 }
 
@@ -216,7 +216,7 @@ static void work_main(void *arg)
     struct work *w = arg;
     struct call *c = &w->call;
     if (overtakes_blocked_client(c)) {
-        call_begins_anew(c);
+        call_restart(c);
         return;
     }
     if (!w->keys_found)
@@ -246,7 +246,7 @@ static void work_main(void *arg)
         return;
     }
     while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_PIECE))
-        call_pace(c, WORK_PIECE);
+        call_pace(c, WORK_SLICE);
     w->now_ms = ks_claim_time(c->ks);
     call_track(c);
     if (c->wait)
@@ -269,7 +269,7 @@ bool work_pace(struct work *w, uint32_t cost)
 {
     const struct call *c = &w->call;
     w->units += cost;
-    bool ends = w->units >= WORK_PIECE;
+    bool ends = w->units >= WORK_SLICE;
     if (!ends && w->units - w->looked >= WORK_LOOK) {
         w->looked = w->units;
         ends = jobs_late(c->worker);
@@ -340,7 +340,7 @@ static bool work_piece(struct work *w)
     uint64_t start = clock_tsc();
     w->units = w->looked = 0;
     worker->tsc = start - w->part_cycles;
-    withhold(worker, w->withheld);
+    defer_messages(worker, w->deferred);
     metric_inc(long_command_pieces);
     ks_claim_enter(c->ks, w->claim, w->now_ms);
     repl_unit_swap(worker, &w->repl);
@@ -355,8 +355,8 @@ static bool work_piece(struct work *w)
     repl_unit_swap(worker, &w->repl);
     ks_claim_leave(c->ks);
     c->ks->met_claim = false;
-    w->withheld = worker->exec->withheld;
-    withhold(worker, NULL);
+    w->deferred = worker->exec->deferred;
+    defer_messages(worker, NULL);
     uint64_t end = clock_tsc();
     w->part_cycles = end - worker->tsc;
     w->cycles += end - start;
@@ -374,7 +374,7 @@ static void work_end(struct work *w)
     else if (c->verdict == CALL_WAITS)
         blocking_park(c, true);
     if (w->whole && w->claim)
-        call_alone_end(c); /* nobody else can be alone meanwhile */
+        call_exclusive_end(c); /* nobody else can be alone meanwhile */
     if (w->claim)
         blocking_claim_release(c->worker, w->claim);
     w->job.stays_parked = c->verdict == CALL_WAITS;
@@ -452,7 +452,7 @@ static bool waits_for(const struct job *j, const void *what)
     return j->step == work_step && container_from(j, struct work, job)->waits_for == what;
 }
 
-struct admin_request **work_ahead(struct work *w)
+struct admin_request **work_early_request(struct work *w)
 {
     return &w->ahead;
 }
@@ -698,7 +698,7 @@ static struct claim *claim_locked_keys(struct call *c)
 }
 
 /* All that work_take_over() needs is allocated here, where the call can still be undone. */
-bool call_may_go_on(struct call *c)
+bool call_may_continue(struct call *c)
 {
     struct claim *claim = claim_locked_keys(c);
     if (!claim)
@@ -727,8 +727,8 @@ void work_take_over(struct call *c)
     w->call.paced = true;
     ks_claim_from_locks(c->ks, w->claim);
     repl_unit_swap(c->worker, &w->repl);
-    w->withheld = c->worker->exec->withheld;
-    withhold(c->worker, NULL);
+    w->deferred = c->worker->exec->deferred;
+    defer_messages(c->worker, NULL);
     w->now_ms = c->ks->now_ms;
     w->fiber = stack->fiber;
     stack->moved(stack->arg, &w->call);

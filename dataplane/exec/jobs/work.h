@@ -31,7 +31,7 @@ bool work_answer(struct worker *worker, const void *what);
 /* Until then, unless its client or the node goes; others run meanwhile. */
 void work_sleep(struct work *w, uint64_t until_us);
 /* What EXEC has asked the control thread before its turn (admin_ask.h): the head of a list. */
-struct admin_request **work_ahead(struct work *w);
+struct admin_request **work_early_request(struct work *w);
 
 /* For dispatch: takes over the call that has said CALL_LONG or CALL_BLOCKED, or has too many
  * arguments. */
@@ -50,13 +50,13 @@ struct call_stack {
     struct fiber *fiber;
     void (*moved)(void *arg, struct call *c);
     void *arg;
-    struct work *work; /* call_may_go_on() */
+    struct work *work; /* call_may_continue() */
 };
 /* [locked] From that stack, before it yields. False: somebody has been granted a claim of one of
  * its keys since, and waits for the locks, or FLUSHALL has come, or memory is short: undo all, and
  * end with CALL_LONG. */
-bool call_may_go_on(struct call *c);
-/* [locked] For dispatch: the call has said CALL_GOES_ON, and left worker->exec->stack. */
+bool call_may_continue(struct call *c);
+/* [locked] For dispatch: the call has said CALL_CONTINUES, and left worker->exec->stack. */
 void work_take_over(struct call *c);
 /* At the end of what runs on that stack, if it was taken over: what belongs to it. */
 void work_taken_end(struct call *c);

@@ -17,8 +17,8 @@
 
 #define MANY 5000
 /* Loops that so many elements take at least, and at most when each costs a few times as much. */
-#define PIECES_MIN(elements) ((elements) / WORK_PIECE)
-#define PIECES_MAX(elements) (8 * (elements) / WORK_PIECE + 300)
+#define PIECES_MIN(elements) ((elements) / WORK_SLICE)
+#define PIECES_MAX(elements) (8 * (elements) / WORK_SLICE + 300)
 
 static struct test_client *a, *b;
 
@@ -223,7 +223,7 @@ static void test_far_away_in_a_list(void **state)
     LONG_SAYS("LINDEX l -2400", 2399, "$5\r\ne2600\r\n");
     LONG_SAYS("LSET l 2500 x", 2499, "+OK\r\n");
     LONG_SAYS("LRANGE l 2499 2501", 2499, "*3\r\n$5\r\ne2499\r\n$1\r\nx\r\n$5\r\ne2501\r\n");
-    LONG_SAYS("LTRIM l 2000 2001", 4 * WORK_PIECE, "+OK\r\n");
+    LONG_SAYS("LTRIM l 2000 2001", 4 * WORK_SLICE, "+OK\r\n");
     TEST_SAYS(a, "LRANGE l 0 -1\r\n", "*2\r\n$5\r\ne2000\r\n$5\r\ne2001\r\n");
     uint64_t before = pieces();
     TEST_SAYS(a, "LINDEX l 1\r\nLINDEX l 2\r\n", "$5\r\ne2001\r\n$-1\r\n");

@@ -50,7 +50,7 @@ static void line_write(struct text *t, const struct call *c, const char *from)
     text_append(t, "\r\n", 2);
 }
 
-void monitor_line_tell(const struct call *c)
+void monitor_line_publish(const struct call *c)
 {
     const struct session *s = c->session;
     char peer[STREAM_NAME_SIZE] = "?:0";
@@ -60,17 +60,17 @@ void monitor_line_tell(const struct call *c)
     text_printf(&from, "%s%s", s->flags & SESSION_UNIX ? "unix:" : "",
                 s->flags & SESSION_UNIX ? c->worker->config->unixsocket : peer);
     line_write(&t, c, from.data);
-    monitor_lines_tell(c->worker, &t);
+    monitor_lines_publish(c->worker, &t);
     free(from.data);
 }
 
-void monitor_line_keep(const struct call *c, struct text *kept)
+void monitor_line_defer(const struct call *c, struct text *kept)
 {
     if (!(c->command->flags & (CMD_SKIP_MONITOR | CMD_ADMIN)))
         line_write(kept, c, "lua");
 }
 
-void monitor_lines_tell(struct worker *w, struct text *kept)
+void monitor_lines_publish(struct worker *w, struct text *kept)
 {
     if (kept->len > 0)
         monitor_tell(w, slice_from(kept->data, kept->len));

@@ -7,7 +7,7 @@
 #define MONITOR_ARG_MAX 65536
 
 /* The slow half of monitor_show(). */
-void monitor_line_tell(const struct call *c);
+void monitor_line_publish(const struct call *c);
 
 static inline bool monitor_is_on(const struct worker *w)
 {
@@ -20,11 +20,11 @@ static inline void monitor_show(const struct call *c)
 {
     if (monitor_is_on(c->worker) && c->nested != NESTED_IN_SCRIPT &&
         !(c->command->flags & (CMD_SKIP_MONITOR | CMD_ADMIN)))
-        monitor_line_tell(c);
+        monitor_line_publish(c);
 }
 
 /* ---- for scripts, whose own line comes before those of what they call ---- */
 /* Adds the line of a command that a script has called. */
-void monitor_line_keep(const struct call *c, struct text *kept);
+void monitor_line_defer(const struct call *c, struct text *kept);
 /* Tells of them, and empties kept. */
-void monitor_lines_tell(struct worker *w, struct text *kept);
+void monitor_lines_publish(struct worker *w, struct text *kept);

@@ -88,7 +88,7 @@ static struct slow_entry *entry_new(const struct session *s, const struct slice 
                                     uint32_t argc)
 {
     uint32_t shown = argc > SLOWLOG_ARGS_MAX ? SLOWLOG_ARGS_MAX : argc;
-    const char *name = client_word(s, CLIENT_NAME);
+    const char *name = client_attr(s, CLIENT_NAME);
     size_t name_len = strlen(name);
     size_t bytes = name_len + 1;
     for (uint32_t i = 0; i < shown; i++)

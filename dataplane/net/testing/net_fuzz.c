@@ -172,7 +172,7 @@ static void addresses_move(uint8_t kind, const uint8_t *bytes, uint16_t len)
         list[count++].b[15] = bytes[i];
     }
     if (kind & 0x10)
-        floating_ask(net.nif, list, count, kind & 0x20);
+        floating_probe(net.nif, list, count, kind & 0x20);
     else
         floating_set(net.nif, list, count, kind & 0x20);
     if (kind & 0x40)

@@ -69,8 +69,8 @@ void test_net_init(struct test_net *t, uint32_t caps, uint16_t lcores, const str
                    void *l4_arg);
 void test_net_fini(struct test_net *t);
 /* Environment: ports say which sums of TCP over IPv4 are right, as cards do, so that segments take
- * the short way (net_usual.h). */
-#define TEST_PORT_SUMS "SLOTWIRE_TEST_PORT_SUMS"
+ * the short way (net_fast_path.h). */
+#define TEST_PORT_SUMS "SLOTWIRE_TEST_PORT_CHECKSUMS"
 /* What a port and flow_owner_of_frame() do to a frame before netif_input(). */
 void test_port_receive(const struct flow_steering *steering, struct rte_mbuf *m);
 /* One frame through both, then netif_flush(). */

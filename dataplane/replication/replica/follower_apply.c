@@ -142,7 +142,7 @@ static void command_done(struct follower *f, size_t end)
         return;
     uint16_t database = f->foreign ? f->foreign_database : f->session->database;
     if (likely_false(f->has_times))
-        follower_times_note(f, end, database);
+        follower_ttl_note(f, end, database);
     f->applied = end;
     f->applied_database = database;
 }
@@ -178,7 +178,7 @@ static bool execute(struct follower *f, const struct follower_command *item)
     s->flags &= ~(uint32_t)SESSION_QUERY_LONG;
     if (item->end - f->next > LONG_BYTES)
         s->flags |= SESSION_QUERY_LONG;
-    follower_times_look(f, item);
+    follower_ttl_look(f, item);
     s->reply.failed = s->reply.failed_within = false;
     f->worker->ks->applying = true;
     command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
@@ -280,7 +280,7 @@ static uint32_t burst_run(struct follower *f, bool *waits)
     while (parse_one(f, &b))
         ;
     if (b.count > 0)
-        command_look_ahead(&b.items[0].hint, b.count, sizeof(b.items[0]));
+        command_prefetch(&b.items[0].hint, b.count, sizeof(b.items[0]));
     while (done < b.count && execute(f, &b.items[done]))
         done++;
     *waits = done < b.count;

@@ -1,6 +1,6 @@
 /* What the files of follower.h share. */
 #pragma once
-#include "ahead.h"
+#include "command_prefetch.h"
 #include "follower.h"
 #include "parse.h"
 #include "repl_log.h"
@@ -99,12 +99,12 @@ enum inspected follower_inspect(struct follower *f, const struct follower_comman
 /* The stream is in that one. */
 void follower_select(struct follower *f, uint16_t database);
 
-/* ---- follower_times.c ---- */
+/* ---- follower_ttl.c ---- */
 /* Before it is executed. */
-void follower_times_look(struct follower *f, const struct follower_command *c);
+void follower_ttl_look(struct follower *f, const struct follower_command *c);
 /* With has_times, when all up to end is done and nothing of it in the log. The stream is in
  * database `after` then, which may be none that is here. */
-void follower_times_note(struct follower *f, size_t end, uint16_t after);
+void follower_ttl_note(struct follower *f, size_t end, uint16_t after);
 
 /* ---- follower_load.c ---- */
 void follower_load_begin(struct follower *f);

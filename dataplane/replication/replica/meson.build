@@ -1,7 +1,7 @@
 inc_repl_replica = include_directories('.')
 
 repl_replica_sources = files('follower.c', 'follower_apply.c', 'follower_inspect.c', 'follower_load.c',
-  'follower_session.c', 'follower_times.c')
+  'follower_session.c', 'follower_ttl.c')
 repl_replica_lib = static_library('repl_replica', repl_replica_sources,
   include_directories: inc_repl_replica,
   dependencies: exec_dep)
@@ -13,5 +13,5 @@ repl_replica_dep = declare_dependency(
 
 node_tests += {
   'replica/follower': files('follower_test.c'),
-  'replica/follower_times': files('follower_times_test.c'),
+  'replica/follower_ttl': files('follower_ttl_test.c'),
 }

@@ -264,7 +264,7 @@ static int table_foreach(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TTABLE);
     luaL_checktype(L, 2, LUA_TFUNCTION);
-    sandbox_see_through(L, 1);
+    sandbox_unwrap_proxy(L, 1);
     lua_pushnil(L);
     while (lua_next(L, 1)) {
         if (visit(L))

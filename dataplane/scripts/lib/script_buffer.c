@@ -14,7 +14,7 @@ void script_buffer_open(struct script_buffer *b, lua_State *L)
     b->slot = lua_gettop(L);
     b->bytes = b->first;
     b->length = 0;
-    b->room = sizeof b->first;
+    b->capacity = sizeof b->first;
 }
 
 static void copy(lua_State *L, char *to, const char *from, size_t length)
@@ -34,14 +34,14 @@ void script_buffer_grow(struct script_buffer *b, size_t more)
     if (more > SIZE_MAX / 4 - b->length)
         luaL_error(b->L, "not enough memory");
     size_t room = b->length + more;
-    if (room < 2 * b->room)
-        room = 2 * b->room;
+    if (room < 2 * b->capacity)
+        room = 2 * b->capacity;
     luaL_checkstack(b->L, 1, "string buffer");
     char *bytes = lua_newuserdata(b->L, room);
     copy(b->L, bytes, b->bytes, b->length);
     lua_replace(b->L, b->slot);
     b->bytes = bytes;
-    b->room = room;
+    b->capacity = room;
     collector_follow(b->L, room);
 }
 

@@ -13,7 +13,7 @@
 struct script_buffer {
     lua_State *L;
     char *bytes;
-    size_t length, room; /* as callers like; length ≤ room */
+    size_t length, capacity; /* as callers like; length ≤ room */
     int slot;
     char first[512] __attribute__((aligned(16)));
 };
@@ -30,7 +30,7 @@ void script_buffer_push(const struct script_buffer *b);
 /* Where the next bytes go, of which there may be so many. The caller adds them to length. */
 static inline char *script_buffer_end(struct script_buffer *b, size_t more)
 {
-    if (b->room - b->length < more)
+    if (b->capacity - b->length < more)
         script_buffer_grow(b, more);
     return b->bytes + b->length;
 }

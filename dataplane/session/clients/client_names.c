@@ -7,27 +7,27 @@ struct client_names {
     uint32_t clients;          /* that have it */
     bool shared;
     uint32_t bytes;
-    uint32_t at[CLIENT_WORDS]; /* where each begins in text; it ends with a NUL */
+    uint32_t at[CLIENT_ATTRS]; /* where each begins in text; it ends with a NUL */
     char text[];
 };
 
-const char *client_word(const struct session *s, enum client_word which)
+const char *client_attr(const struct session *s, enum client_attr which)
 {
     return s->names ? s->names->text + s->names->at[which] : "";
 }
 
 /* NULL: out of memory, or longer than anybody can mean. */
-static struct client_names *names_new(const struct slice words[CLIENT_WORDS])
+static struct client_names *names_new(const struct slice words[CLIENT_ATTRS])
 {
     size_t bytes = 0;
-    for (int i = 0; i < CLIENT_WORDS; i++)
+    for (int i = 0; i < CLIENT_ATTRS; i++)
         bytes += words[i].len + 1;
     struct client_names *n = bytes <= UINT32_MAX ? malloc(sizeof(*n) + bytes) : NULL;
     if (!n)
         return NULL;
     *n = (struct client_names){.clients = 1, .bytes = (uint32_t)bytes};
     uint32_t at = 0;
-    for (int i = 0; i < CLIENT_WORDS; i++) {
+    for (int i = 0; i < CLIENT_ATTRS; i++) {
         n->at[i] = at;
         if (words[i].len > 0)
             memcpy(n->text + at, words[i].data, words[i].len);
@@ -72,14 +72,14 @@ static struct client_names *names_share(struct session_list *l, struct client_na
     return n;
 }
 
-bool client_word_set(struct session *s, enum client_word which, struct slice word)
+bool client_attr_set(struct session *s, enum client_attr which, struct slice word)
 {
     struct session_list *l = s->worker->sessions;
     struct client_names *old = s->names;
-    struct slice words[CLIENT_WORDS];
+    struct slice words[CLIENT_ATTRS];
     size_t len = 0;
-    for (int i = 0; i < CLIENT_WORDS; i++) {
-        words[i] = i == (int)which ? word : slice_str(client_word(s, (enum client_word)i));
+    for (int i = 0; i < CLIENT_ATTRS; i++) {
+        words[i] = i == (int)which ? word : slice_str(client_attr(s, (enum client_attr)i));
         len += words[i].len;
     }
     struct client_names *now = len > 0 ? names_new(words) : NULL;
@@ -90,13 +90,13 @@ bool client_word_set(struct session *s, enum client_word which, struct slice wor
     return true;
 }
 
-void client_words_drop(struct session *s)
+void client_attrs_drop(struct session *s)
 {
     names_put(s->worker->sessions, s->names);
     s->names = NULL;
 }
 
-size_t client_words_mem_bytes(const struct session *s)
+size_t client_attrs_mem_bytes(const struct session *s)
 {
     return s->names && !s->names->shared ? sizeof(*s->names) + s->names->bytes : 0;
 }

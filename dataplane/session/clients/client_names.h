@@ -12,17 +12,17 @@
 
 struct session;
 
-enum client_word { CLIENT_NAME, CLIENT_LIB_NAME, CLIENT_LIB_VERSION, CLIENT_WORDS };
+enum client_attr { CLIENT_NAME, CLIENT_LIB_NAME, CLIENT_LIB_VERSION, CLIENT_ATTRS };
 
 #define CLIENT_NAMES_SHARED 64
 #define CLIENT_NAMES_SHARED_BYTES 256 /* longer ones are not */
 
 /* Empty: it has not said it. Until it says another, or ends. */
-const char *client_word(const struct session *s, enum client_word which);
+const char *client_attr(const struct session *s, enum client_attr which);
 /* word has no NUL; empty: none. False: no memory for it, nothing has changed. An empty one always
  * succeeds; without memory it takes the others along. */
-bool client_word_set(struct session *s, enum client_word which, struct slice word);
+bool client_attr_set(struct session *s, enum client_attr which, struct slice word);
 /* The session ends. */
-void client_words_drop(struct session *s);
+void client_attrs_drop(struct session *s);
 /* Memory that is this client's own. */
-size_t client_words_mem_bytes(const struct session *s);
+size_t client_attrs_mem_bytes(const struct session *s);

@@ -19,7 +19,7 @@ size_t session_mem_bytes(const struct session *s)
         bytes += s->stream->out.mem_bytes;
     if (s->stream && s->stream->ops->held_bytes)
         bytes += s->stream->ops->held_bytes(s->stream);
-    return bytes + client_words_mem_bytes(s);
+    return bytes + client_attrs_mem_bytes(s);
 }
 
 /* One letter each, as Redis; "N" when there is none. */
@@ -94,8 +94,8 @@ char *session_describe(const struct session *s)
     }
     session_flags_text(s, flags);
     struct describe_sizes n = describe_sizes_of(s);
-    const char *name = client_word(s, CLIENT_NAME), *lib = client_word(s, CLIENT_LIB_NAME);
-    const char *lib_version = client_word(s, CLIENT_LIB_VERSION);
+    const char *name = client_attr(s, CLIENT_NAME), *lib = client_attr(s, CLIENT_LIB_NAME);
+    const char *lib_version = client_attr(s, CLIENT_LIB_VERSION);
     const struct tracking_state *tracking = tracking_of(s);
     struct slice user = session_user_name(s);
     size_t room = DESCRIBE_ROOM + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;

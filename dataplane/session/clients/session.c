@@ -283,7 +283,7 @@ void session_reset(struct session *s)
     subscriptions_drop(s);
     tracking_end(s);
     monitor_remove(s);
-    (void)client_word_set(s, CLIENT_NAME, slice_from(NULL, 0)); /* its library stays the same */
+    (void)client_attr_set(s, CLIENT_NAME, slice_from(NULL, 0)); /* its library stays the same */
     session_log_out(s);
     s->reply.protocol = 2;
     s->database = 0;
@@ -331,7 +331,7 @@ static void session_end(struct session *s)
             stream_end_in_order(s->stream);
     }
     session_input_free(s);
-    client_words_drop(s);
+    client_attrs_drop(s);
     free(s);
 }
 

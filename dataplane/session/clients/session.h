@@ -46,7 +46,7 @@ enum session_flags {
     SESSION_REPLICA = 1 << 25,    /* said PSYNC or SYNC: gets the log's bytes, and no reply */
     SESSION_PRIMARY = 1 << 26,    /* what our primary sends is executed in its name, unanswered */
     SESSION_PAUSED_ALL = 1 << 27, /* with SESSION_PAUSED: though it may only read */
-    SESSION_HEARS_MOVES = 1 << 28, /* CLIENT MAINT_NOTIFICATIONS ON: sessions/successions.c */
+    SESSION_HEARS_MOVES = 1 << 28, /* CLIENT MAINT_NOTIFICATIONS ON: sessions/maint_notifications.c */
     SESSION_TRACKS = 1 << 29,      /* CLIENT TRACKING ON: tracking.h */
     SESSION_CACHING = 1 << 30,     /* CLIENT CACHING came before this command, or MULTI */
 };

@@ -22,8 +22,8 @@ static inline uint32_t session_queue_count(const struct session_queue *q)
     return q->to - q->from;
 }
 
-static hot_apart __attribute__((unused)) void session_queue_grow_put(struct session_queue *q,
-                                                                     struct session *s)
+static hot_noinline __attribute__((unused)) void session_queue_grow_put(struct session_queue *q,
+                                                                        struct session *s)
 {
     uint32_t count = session_queue_count(q), size = q->size ? 2 * q->size : SESSION_QUEUE_FIRST;
     struct session **at = must_malloc(size * sizeof(struct session *));

@@ -36,7 +36,7 @@ static bool any_leaves(const struct node *node)
     for (unsigned i = 0; i < node->lcore_count; i++) {
         const struct lag *lag = &node->workers[i]->lag;
         if (atomic_load_explicit(&lag->hands_on, memory_order_relaxed) ||
-            atomic_load_explicit(&lag->puts_off, memory_order_relaxed))
+            atomic_load_explicit(&lag->has_deferred, memory_order_relaxed))
             return true;
     }
     return false;

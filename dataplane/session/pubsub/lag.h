@@ -38,8 +38,9 @@ struct lag {
     _Alignas(64) _Atomic(uint64_t) served_us; /* when the last finished round began; w: the lcore */
     _Atomic(bool) asleep;   /* nothing is to do until wake_fd can be read; w: the lcore */
     _Atomic(bool) hands_on; /* it has passed frames to other lcores; w: the lcore */
-    _Atomic(bool) puts_off; /* clients had no turn in that round, and are first in the next; same */
-    int wake_fd;            /* set before the first asleep */
+    _Atomic(bool)
+        has_deferred; /* clients had no turn in that round, and are first in the next; same */
+    int wake_fd;      /* set before the first asleep */
     /* The lcore's own, as a publisher. */
     uint64_t script_published_us;
     struct lag_wait wait;

@@ -80,13 +80,13 @@ static void and_for_another_where_frames_are_handed_on(void **state)
 /* A SUBSCRIBE may be among what it has left for its next round. */
 static void and_for_another_where_clients_had_no_turn(void **state)
 {
-    atomic_store(&workers[FAR].lag.puts_off, true);
+    atomic_store(&workers[FAR].lag.has_deferred, true);
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
     round_of_all(LCORES, 2 * LAG_RECEIVE_US);
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
     round_of_all(LCORES, 2 * LAG_RECEIVE_US);
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
-    atomic_store(&workers[FAR].lag.puts_off, false);
+    atomic_store(&workers[FAR].lag.has_deferred, false);
     assert_int_equal(held(true), 2);
     round_of_all(LCORES, 2 * LAG_RECEIVE_US);
     assert_int_equal(held(true), 2);

@@ -101,7 +101,7 @@ bool tracking_reads(const struct session *s)
     return state->mode & TRACKING_OPTIN ? caching : !caching;
 }
 
-void tracking_spare(struct worker *w, const struct session *s)
+void tracking_set_noloop_client(struct worker *w, const struct session *s)
 {
     const struct tracking_state *state = s ? tracking_of(s) : NULL;
     bool spares = state && state->mode & TRACKING_NOLOOP;

@@ -78,7 +78,7 @@ void tracking_read(struct session *s, const struct key *key);
 void tracking_read_for(struct worker *w, struct session *s, const struct key *key);
 /* The lcore runs a command of s now, or (NULL) no longer: with NOLOOP what that changes is not told
  * to s. */
-void tracking_spare(struct worker *w, const struct session *s);
+void tracking_set_noloop_client(struct worker *w, const struct session *s);
 
 /* Hook of the keyspace (on_tracked); arg: the worker. */
 void tracking_changed(void *arg, const struct key *key, uint64_t lcores);

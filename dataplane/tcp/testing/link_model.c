@@ -26,8 +26,8 @@ bool link_chance(struct rng *rng, double p)
 #define RUN_US_MAX 10000 /* a fade of a radio link: it ends while nobody sends, too */
 
 /* Runs by two states (Gilbert): as many frames are lost as without them. */
-bool link_loses(const struct link_config *l, struct link_way *w, struct rng *rng, uint64_t now_us,
-                enum link_frame frame)
+bool link_loses(const struct link_config *l, struct link_direction *w, struct rng *rng,
+                uint64_t now_us, enum link_frame frame)
 {
     if (frame == LINK_TAIL && link_chance(rng, l->tail_loss))
         return true;
@@ -40,7 +40,8 @@ bool link_loses(const struct link_config *l, struct link_way *w, struct rng *rng
     return w->losing;
 }
 
-static bool policed(const struct link_config *l, struct link_way *w, uint64_t now_us, uint32_t len)
+static bool policed(const struct link_config *l, struct link_direction *w, uint64_t now_us,
+                    uint32_t len)
 {
     if (l->police_bps == 0)
         return false;
@@ -54,8 +55,8 @@ static bool policed(const struct link_config *l, struct link_way *w, uint64_t no
     return false;
 }
 
-bool link_arrival(const struct link_config *l, struct link_way *w, struct rng *rng, uint64_t now_us,
-                  uint32_t len, uint64_t *at_us)
+bool link_arrival(const struct link_config *l, struct link_direction *w, struct rng *rng,
+                  uint64_t now_us, uint32_t len, uint64_t *at_us)
 {
     if (policed(l, w, now_us, len))
         return false;
@@ -73,7 +74,7 @@ bool link_arrival(const struct link_config *l, struct link_way *w, struct rng *r
     return true;
 }
 
-bool link_marks(const struct link_config *l, const struct link_way *w, uint64_t now_us)
+bool link_marks(const struct link_config *l, const struct link_direction *w, uint64_t now_us)
 {
     return l->mark_min && w->free_us > now_us &&
            (w->free_us - now_us) * l->rate_bps / 8000000 >= (uint64_t)l->mark_min * 1500;

@@ -22,7 +22,7 @@ struct link_config {
 };
 
 /* One direction; zeroed at first. */
-struct link_way {
+struct link_direction {
     uint64_t free_us;     /* when the rate can take the next frame */
     uint64_t policed_us;  /* when the policer was last looked at, */
     double policed_bytes; /* and how much of its burst was used up */
@@ -40,13 +40,13 @@ enum link_frame link_frame_of(const uint8_t *frame, uint32_t len);
 
 bool link_chance(struct rng *rng, double p);
 /* Whether the next frame is lost by chance. */
-bool link_loses(const struct link_config *l, struct link_way *w, struct rng *rng, uint64_t now_us,
-                enum link_frame frame);
+bool link_loses(const struct link_config *l, struct link_direction *w, struct rng *rng,
+                uint64_t now_us, enum link_frame frame);
 /* When a frame of len bytes, sent now, arrives. False: no queue has room for it. */
-bool link_arrival(const struct link_config *l, struct link_way *w, struct rng *rng, uint64_t now_us,
-                  uint32_t len, uint64_t *at_us);
+bool link_arrival(const struct link_config *l, struct link_direction *w, struct rng *rng,
+                  uint64_t now_us, uint32_t len, uint64_t *at_us);
 /* Whether so many frames wait that one sent now is to be marked. */
-bool link_marks(const struct link_config *l, const struct link_way *w, uint64_t now_us);
+bool link_marks(const struct link_config *l, const struct link_direction *w, uint64_t now_us);
 /* Whether a frame is of IPv4, and its sender allows routers to mark it. */
 bool link_may_mark(const uint8_t *frame);
 /* Marks an IPv4 frame. False: its sender does not allow that. */

@@ -231,7 +231,7 @@ static void start(struct fuzz_input *in)
     test_net_resolve(&net, &peer, test_mac_peer);
     struct ip_addr peer6 = test_ip("fd77::2");
     test_net_resolve(&net, &peer6, test_mac_peer);
-    user_habits = habits & 15;
+    user_behaviour = habits & 15;
     CHECK(tcp_listen(engine, FUZZ_PORT, user_accept, NULL));
     if (how & 32)
         user_stream = tcp_connect(engine, &peer, 7000, 0, &user_ops, NULL);
@@ -279,7 +279,7 @@ static void open_step(uint32_t how)
     static struct fuzz_peer peer;
     peer = honest_peer(how);
     fuzz_peer_open(&peer);
-    fuzz_peer_hear(&peer, 20000, 0);
+    fuzz_peer_receive(&peer, 20000, 0);
     user_answer();
     loop_round();
 }
@@ -315,13 +315,13 @@ static void honest_rounds(struct fuzz_input *in, struct fuzz_peer *peer)
     for (; rounds; rounds--) {
         uint32_t what = take(in, 1);
         peer->dry = false;
-        fuzz_peer_hear(peer, rtt_us, what & 1 ? losses(in, peer) : 0);
+        fuzz_peer_receive(peer, rtt_us, what & 1 ? losses(in, peer) : 0);
         if (what & 2)
             user_answers(take(in, 1));
         if (what & 4) {
             uint32_t len = lengths[what >> 3 & 3], count = 1 + take(in, 1) % 16;
             /* More small ones than there are buffers, now and then. */
-            fuzz_peer_talk(peer, what & 128 && len == 1 ? count * 200 : count, len, what & 32);
+            fuzz_peer_send(peer, what & 128 && len == 1 ? count * 200 : count, len, what & 32);
         }
         if (what & 64) /* a queue fills */
             rtt_us += rtt_us / 4 + 1000;
@@ -350,7 +350,7 @@ static void honest_phase(struct fuzz_input *in)
     for (int i = 0; i < 8 && then != 1; i++) {
         if (i == 4)
             fuzz_peer_close(&peer);
-        fuzz_peer_hear(&peer, 20000, 0);
+        fuzz_peer_receive(&peer, 20000, 0);
     }
     fuzz_peer_open(&next);
     honest_rounds(in, &next);

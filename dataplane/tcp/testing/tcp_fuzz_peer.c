@@ -76,7 +76,7 @@ void fuzz_peer_close(struct fuzz_peer *p)
     fuzz_engine_round(p);
 }
 
-void fuzz_peer_talk(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool mixed)
+void fuzz_peer_send(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool mixed)
 {
     uint32_t first = p->seq;
     len = len < SEGMENT_MAX ? len : SEGMENT_MAX;
@@ -171,7 +171,7 @@ static uint32_t take_sent(struct fuzz_peer *p, struct heard *heard)
     return count;
 }
 
-void fuzz_peer_hear(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses)
+void fuzz_peer_receive(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses)
 {
     static struct heard heard[HEARD_MAX];
     for (int i = 0; i < RTT_STEPS; i++) { /* the engine paces what it sends */

@@ -31,9 +31,9 @@ void fuzz_peer_open(struct fuzz_peer *p);
 void fuzz_peer_close(struct fuzz_peer *p);
 /* Takes what the engine has sent to it, and answers after rtt_us. losses: bit i stands for every
  * segment i, i + 32 and so on. */
-void fuzz_peer_hear(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses);
+void fuzz_peer_receive(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses);
 /* Sends so many segments of len bytes, as far as the window lets it. mixed: every second one leaves
  * behind all the others. */
-void fuzz_peer_talk(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool mixed);
+void fuzz_peer_send(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool mixed);
 /* What an lcore does with a connection in one round. */
 void fuzz_engine_round(struct fuzz_peer *p);

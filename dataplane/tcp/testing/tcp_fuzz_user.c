@@ -5,7 +5,7 @@
 #define ANSWER 40000u
 
 struct stream *user_stream;
-uint8_t user_habits;
+uint8_t user_behaviour;
 static uint32_t user_calls;
 
 void user_leave(struct stream *s, bool abort)
@@ -33,9 +33,9 @@ static void user_readable(struct stream *s)
 {
     CHECK(s == user_stream);
     CHECK(s->ops->peek(s).len > 0);
-    if (user_habits & 4)
+    if (user_behaviour & 4)
         user_leave(s, true);
-    else if (!(user_habits & 1))
+    else if (!(user_behaviour & 1))
         user_read(s, SIZE_MAX);
 }
 
@@ -47,14 +47,14 @@ static void user_connected(struct stream *s)
 static void user_drained(struct stream *s)
 {
     CHECK(s == user_stream);
-    if (user_habits & 8)
+    if (user_behaviour & 8)
         user_leave(s, false);
 }
 
 static void user_eof(struct stream *s)
 {
     CHECK(s == user_stream);
-    if (user_habits & 2)
+    if (user_behaviour & 2)
         user_leave(s, false);
 }
 
@@ -87,7 +87,7 @@ void user_step(struct fuzz_input *in)
     static const uint8_t bytes[4096];
     uint32_t what = take(in, 1), amount = take(in, 2);
     if (what % 8 == 7)
-        user_habits = (uint8_t)amount;
+        user_behaviour = (uint8_t)amount;
     if (!user_stream)
         return;
     if (what % 8 < 4 && user_stream->out.len < OUT_MAX) {

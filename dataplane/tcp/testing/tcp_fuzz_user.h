@@ -21,7 +21,7 @@ static inline uint32_t take(struct fuzz_input *in, unsigned bytes)
 
 extern struct stream *user_stream; /* NULL: none */
 /* Bit 0: holds what comes, 1: closes on eof, 2: aborts on readable, 3: closes on drained. */
-extern uint8_t user_habits;
+extern uint8_t user_behaviour;
 extern const struct stream_user_ops user_ops;
 
 bool user_accept(void *arg, struct stream *s);

@@ -37,7 +37,7 @@ struct sim_node {
     struct tcp *tcp;
     struct sim_app app;
     struct sim *sim;
-    struct link_way way; /* from here */
+    struct link_direction way; /* from here */
 };
 
 struct sim {

@@ -4,7 +4,7 @@
 #include <string.h>
 #include "tcp_sim.h"
 
-static void step(struct sim *s, struct link_way ways[2])
+static void step(struct sim *s, struct link_direction ways[2])
 {
     for (int i = 0; i < 2; i++)
         s->node[i].way = ways[i];
@@ -16,7 +16,7 @@ static void step(struct sim *s, struct link_way ways[2])
 void sim_share(const struct sim_config c[2], uint64_t from_us, uint64_t bytes[2])
 {
     static struct sim sims[2];
-    struct link_way ways[2] = {0};
+    struct link_direction ways[2] = {0};
     uint64_t before[2] = {0}, now_us = TEST_NOW_US, end_us = now_us + c->limit_us;
     for (int i = 0; i < 2; i++)
         sim_begin(&sims[i], &c[i], now_us + (uint64_t)i * from_us / 2);
@@ -55,7 +55,7 @@ void sim_together(const struct sim_config *c, uint32_t count, struct sim_result 
 {
     struct sim *sims = calloc(count, sizeof(*sims));
     bool *over = calloc(count, sizeof(*over));
-    struct link_way ways[2] = {0};
+    struct link_direction ways[2] = {0};
     uint32_t next;
     CHECK(sims && over);
     memset(r, 0, count * sizeof(*r));

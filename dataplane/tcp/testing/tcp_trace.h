@@ -27,4 +27,4 @@ struct trace_segment trace_segment_read(char **word);
 void trace_sent_print(char *out, size_t size);
 
 /* Words that ask something of the node, as it is now; false: they do not. */
-bool trace_ask(char **word);
+bool trace_expect(char **word);

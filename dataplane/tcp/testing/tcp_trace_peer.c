@@ -2,9 +2,9 @@
 #include "check.h"
 #include "tcp_seq.h"
 
-void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_flying *segment)
+void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_in_flight *segment)
 {
-    struct trace_flying s = *segment;
+    struct trace_in_flight s = *segment;
     if (p->lose) {
         p->lose--;
         return;
@@ -23,8 +23,8 @@ void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_f
         p->late = s;
         return;
     }
-    CHECK(p->count < TRACE_FLYING_MAX);
-    p->flying[(p->first + p->count++) % TRACE_FLYING_MAX] = s;
+    CHECK(p->count < TRACE_IN_FLIGHT_MAX);
+    p->in_flight[(p->first + p->count++) % TRACE_IN_FLIGHT_MAX] = s;
 }
 
 /* Joins the bytes with the blocks that they touch. Where they are then. */
@@ -64,7 +64,7 @@ static void sack_put(struct trace_answer *a, struct tcp_block block)
 }
 
 /* RFC 2018, 4 and RFC 2883, 4: the duplicate, the block with the newest bytes, the others. */
-static struct trace_answer take(struct trace_peer *p, const struct trace_flying *s)
+static struct trace_answer take(struct trace_peer *p, const struct trace_in_flight *s)
 {
     uint32_t newest = TRACE_BLOCKS_MAX;
     if (seq_leq(s->bytes.left, p->next))
@@ -97,7 +97,7 @@ bool trace_peer_answer(struct trace_peer *p, uint64_t now_ms, struct trace_answe
         p->late.due_us = 0;
         return true;
     }
-    const struct trace_flying *s = &p->flying[p->first % TRACE_FLYING_MAX];
+    const struct trace_in_flight *s = &p->in_flight[p->first % TRACE_IN_FLIGHT_MAX];
     if (p->count == 0 || s->due_us > now_ms * 1000)
         return false;
     *answer = take(p, s);

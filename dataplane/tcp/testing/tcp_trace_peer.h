@@ -6,10 +6,10 @@
 #include <stdint.h>
 #include "tcp_options.h"
 
-#define TRACE_FLYING_MAX 16384u
+#define TRACE_IN_FLIGHT_MAX 16384u
 #define TRACE_BLOCKS_MAX 8u
 
-struct trace_flying {
+struct trace_in_flight {
     uint64_t due_us; /* when the answer is back */
     struct tcp_block bytes;
     uint32_t ts_val;
@@ -22,7 +22,7 @@ struct trace_peer {
     uint32_t late_ms; /* the next one */
     uint64_t free_us; /* when the bottleneck has sent all that waits */
 
-    struct trace_flying flying[TRACE_FLYING_MAX], late; /* in order; late: out of it */
+    struct trace_in_flight in_flight[TRACE_IN_FLIGHT_MAX], late; /* in order; late: out of it */
     uint32_t first, count;
 
     uint32_t ts_recent;                       /* RFC 7323, 4.3 */
@@ -38,6 +38,6 @@ struct trace_answer {
 };
 
 /* A segment has left the node. */
-void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_flying *segment);
+void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_in_flight *segment);
 /* The next answer that is back by now; false: none. */
 bool trace_peer_answer(struct trace_peer *p, uint64_t now_ms, struct trace_answer *answer);

@@ -206,7 +206,7 @@ static inline void answers(const char *psync)
     b.primary->end.run = on_end;
 }
 
-static inline void lcore_says(struct mail *mail)
+static inline void lcore_sends(struct mail *mail)
 {
     mail_post(&b.control, mail);
     run();
@@ -219,5 +219,5 @@ static inline void follow(void)
     role_changes();
     answers("+FULLRESYNC " ID_A " 100\r\n");
     b.log_end = 100;
-    lcore_says(&b.primary->synced);
+    lcore_sends(&b.primary->synced);
 }

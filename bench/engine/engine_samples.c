@@ -1,0 +1,203 @@
+#include "engine_samples.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include "check.h"
+#include "clock.h"
+#include "qsbr.h"
+
+#define SETTLE_REQUESTS 4000
+#define TRAIL_REQUESTS 500
+
+static uint64_t thread_cpu_ns(void)
+{
+    struct timespec t;
+    CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
+
+/* Where a profiler can tell the pieces from what is between them. */
+void engine_mark(void);
+__attribute__((noinline)) void engine_mark(void)
+{
+    __asm__ volatile("" ::: "memory");
+}
+
+static struct engine_cost cost_now(const struct engine_lcore *s)
+{
+    struct engine_cost cost = {.requests = clients_answered(engine_port_clients(s->port)),
+                               .cpu_ns = thread_cpu_ns(),
+                               .port_cycles = engine_port_cycles(s->port)};
+    engine_stages_now(cost.stages);
+    return cost;
+}
+
+static void piece_begin(struct engine_lcore *s)
+{
+    engine_mark();
+    s->cost = cost_now(s);
+}
+
+static void piece_end(struct engine_lcore *s)
+{
+    struct engine_cost now = cost_now(s);
+    engine_mark();
+    s->cost.requests = now.requests - s->cost.requests;
+    s->cost.cpu_ns = now.cpu_ns - s->cost.cpu_ns;
+    s->cost.port_cycles = now.port_cycles - s->cost.port_cycles;
+    for (unsigned i = 0; i < ENGINE_STAGES; i++)
+        s->cost.stages[i] = now.stages[i] - s->cost.stages[i];
+    atomic_fetch_add(&s->all->measured, 1);
+}
+
+static void barrier_wait(struct engine_lcore *s)
+{
+    qsbr_offline();
+    pthread_barrier_wait(&s->all->barrier);
+    qsbr_online();
+}
+
+/* ---- lcore 0, while the others wait ---- */
+
+static void piece_print(const struct engine_samples *p, unsigned piece)
+{
+    const struct request_kinds *kinds = &p->options->kinds;
+    unsigned kind = piece % request_kinds_count(kinds);
+    char name[REQUEST_KIND_NAME_SIZE];
+    struct engine_cost sum = {0};
+    for (unsigned i = 0; i < p->options->lcores; i++) {
+        sum.requests += p->lcores[i].cost.requests;
+        sum.cpu_ns += p->lcores[i].cost.cpu_ns;
+        sum.port_cycles += p->lcores[i].cost.port_cycles;
+        for (unsigned j = 0; j < ENGINE_STAGES; j++)
+            sum.stages[j] += p->lcores[i].cost.stages[j];
+    }
+    request_kinds_name(kinds, kind, name);
+    printf("engine %s %u %lu %.1f %.1f %lu", name, request_kinds_plan(kinds, kind).pipeline,
+           sum.requests, (double)sum.cpu_ns * (double)clock_tsc_hz() / 1e9 / (double)sum.requests,
+           (double)sum.port_cycles / (double)sum.requests, clock_tsc_hz() / 1000000);
+    for (unsigned i = 0; i < ENGINE_STAGES && engine_batch_cycles.last > 0; i++)
+        printf(" %s=%.1f", engine_stage_name(i), (double)sum.stages[i] / (double)sum.requests);
+    putchar('\n');
+    fflush(stdout);
+}
+
+/* False: there is none. */
+static bool line_wait(void)
+{
+    int c;
+    qsbr_offline();
+    do {
+        c = getchar();
+    } while (c != '\n' && c != EOF);
+    qsbr_online();
+    return c != EOF;
+}
+
+static void between_pieces(struct engine_samples *p, unsigned piece)
+{
+    const struct engine_options *o = p->options;
+    if (piece > 0)
+        piece_print(p, piece - 1);
+    p->ended = piece == request_kinds_count(&o->kinds) * o->rounds || (o->step && !line_wait());
+}
+
+/* ---- every lcore ---- */
+
+static void give(const struct engine_lcore *s, const struct requests_plan *plan, uint64_t requests)
+{
+    CHECK(clients_plan(engine_port_clients(s->port), plan, requests));
+}
+
+/* All keys, shared among the lcores, and every client has its turn. */
+static void give_fill(const struct engine_lcore *s)
+{
+    const struct engine_options *o = s->all->options;
+    struct requests_plan plan = {.kind = REQUEST_SET,
+                                 .order = KEYS_ALL,
+                                 .first_key = s->lcore,
+                                 .key_step = o->lcores,
+                                 .pipeline = 16};
+    uint64_t keys = o->keys / o->lcores + 1, turns = (uint64_t)o->connections * plan.pipeline;
+    give(s, &plan, keys > turns ? keys : turns);
+}
+
+static void give_script(const struct engine_lcore *s)
+{
+    bool limiter = s->all->options->script == REQUEST_LIMITER;
+    struct requests_plan plan = {.kind = limiter ? REQUEST_LIMITER_LOAD : REQUEST_EVALSHA_LOAD,
+                                 .pipeline = 1};
+    give(s, &plan, 1);
+}
+
+static void give_piece(const struct engine_lcore *s, uint64_t requests)
+{
+    const struct request_kinds *kinds = &s->all->options->kinds;
+    struct requests_plan plan = request_kinds_plan(kinds, s->sample % request_kinds_count(kinds));
+    give(s, &plan, requests);
+}
+
+/* The clients come to send the next piece's kind; or have nothing more to do. */
+static void next_piece(struct engine_lcore *s)
+{
+    barrier_wait(s);
+    if (s->lcore == 0)
+        between_pieces(s->all, s->sample);
+    barrier_wait(s);
+    if (s->all->ended) {
+        engine_port_disconnect(s->port);
+        sem_post(&s->all->done);
+        return;
+    }
+    s->stage = ENGINE_STAGE_SETTLED;
+    give_piece(s, SETTLE_REQUESTS);
+}
+
+void engine_lcore_idle(void *seat)
+{
+    struct engine_lcore *s = seat;
+    const struct engine_options *o = s->all->options;
+    switch (s->stage) {
+    case ENGINE_STAGE_NEW:
+        s->stage = o->script == REQUEST_GET ? ENGINE_STAGE_READY : ENGINE_STAGE_FILLED;
+        give_fill(s);
+        break;
+    case ENGINE_STAGE_FILLED:
+        s->stage = ENGINE_STAGE_READY;
+        give_script(s);
+        break;
+    case ENGINE_STAGE_READY:
+        next_piece(s);
+        break;
+    case ENGINE_STAGE_SETTLED:
+        s->stage = ENGINE_STAGE_MEASURING;
+        give_piece(s, o->requests);
+        barrier_wait(s);
+        piece_begin(s);
+        break;
+    case ENGINE_STAGE_MEASURING:
+        piece_end(s);
+        s->sample++;
+        s->stage = ENGINE_STAGE_TRAILING;
+        /* fall through */
+    case ENGINE_STAGE_TRAILING:
+        if (atomic_load(&s->all->measured) < s->sample * o->lcores)
+            clients_continue(engine_port_clients(s->port), TRAIL_REQUESTS);
+        else
+            next_piece(s);
+        break;
+    }
+}
+
+bool engine_samples_init(struct engine_samples *p, const struct engine_options *options)
+{
+    p->options = options;
+    p->lcores =
+        aligned_alloc(_Alignof(struct engine_lcore), options->lcores * sizeof(struct engine_lcore));
+    if (p->lcores == NULL)
+        return false;
+    for (unsigned i = 0; i < options->lcores; i++)
+        p->lcores[i] = (struct engine_lcore){.all = p, .lcore = i};
+    return pthread_barrier_init(&p->barrier, NULL, options->lcores) == 0 &&
+           sem_init(&p->done, 0, 0) == 0;
+}

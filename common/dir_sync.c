@@ -1,0 +1,29 @@
+#include "dir_sync.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+bool dir_sync(int folder_fd)
+{
+    return fsync(folder_fd) == 0 || errno == EINVAL || errno == EBADF;
+}
+
+bool dir_sync_of(const char *path)
+{
+    char directory[PATH_MAX];
+    const char *slash = strrchr(path, '/');
+    /* With its slash, so that "/" is itself. */
+    snprintf(directory, sizeof(directory), "%.*s", slash ? (int)(slash - path) + 1 : 1,
+             slash ? path : ".");
+    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool synced = dir_sync(fd);
+    int why = errno;
+    close(fd);
+    errno = why;
+    return synced;
+}

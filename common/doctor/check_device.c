@@ -1,0 +1,214 @@
+#include <stdio.h>
+#include <string.h>
+#include "doctor_check.h"
+
+#define LINUX_FIRMWARE \
+    "https://git.kernel.org/pub/scm/linux/kernel/git/firmware/linux-firmware.git/plain"
+#define WAIVE_IOMMU \
+    "modprobe vfio; echo 1 > /sys/module/vfio/parameters/enable_unsafe_noiommu_mode; "
+
+/* The address leads to nothing, or to a disk. */
+static void tell_others(const struct doctor_device *d, struct doctor_finding *found)
+{
+    bool others = d->others[0] != '\0';
+    if (d->present)
+        snprintf(found->what, sizeof(found->what), "%s is no network card%s%s", d->address,
+                 others ? "; the machine has " : "", d->others);
+    else
+        snprintf(found->what, sizeof(found->what), "there is no device %s%s%s", d->address,
+                 others ? "; the machine has " : ", nor any network card", d->others);
+    snprintf(found->remedy, sizeof(found->remedy),
+             others ? "slotwire doctor   # says what a node could have"
+                    : "nic tap:sw0   # in the configuration: a port that needs none");
+}
+
+static void judge_card(const struct doctor_device *d, struct doctor_findings *findings)
+{
+    doctor_mark_checked(findings, DOCTOR_NIC);
+    if (d->present && d->driver.name[0] != '\0')
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
+    if (!d->present || !d->network) {
+        tell_others(d, found);
+        return;
+    }
+    snprintf(found->what, sizeof(found->what),
+             "this version has no driver for the device (%04x:%04x)", d->vendor, d->model);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "nic af_xdp:%s   # in the configuration: it goes through the kernel",
+             d->interface[0] == '\0' ? "INTERFACE" : d->interface);
+}
+
+static const char *install_driverctl(const struct doctor_machine *m)
+{
+    return m->driverctl ? "" : "apt install driverctl; ";
+}
+
+/* vfio-pci has interrupts for each queue, and wants an IOMMU or to be told that there is none. */
+static bool vfio_works(const struct doctor_machine *m)
+{
+    return m->iommu || m->iommu_waived || m->waivable;
+}
+
+/* The command that gives the device to user space. */
+static void tell_binding(const struct doctor_device *d, const struct doctor_machine *m,
+                         struct doctor_finding *found)
+{
+    const char *first = install_driverctl(m), *driver = "vfio-pci";
+    if (d->vmbus) {
+        driver = "uio_hv_generic";
+    } else if (!vfio_works(m) && d->pin) {
+        driver = "uio_pci_generic";
+    } else if (!vfio_works(m)) {
+        first = "apt install driverctl dpdk-kmods-dkms linux-headers-$(uname -r); ";
+        driver = "igb_uio";
+    }
+    snprintf(found->remedy, sizeof(found->remedy), "%s%sdriverctl %sset-override %s %s", first,
+             d->vmbus || m->iommu || m->iommu_waived || !m->waivable ? "" : WAIVE_IOMMU,
+             d->vmbus ? "-b vmbus " : "", d->address, driver);
+}
+
+/* All queues share one interrupt there, if there is any. */
+static void judge_uio(const struct doctor_device *d, const struct doctor_machine *m,
+                      struct doctor_findings *findings)
+{
+    bool uio = strcmp(d->kernel_driver, "uio_pci_generic") == 0 ||
+               strcmp(d->kernel_driver, "igb_uio") == 0;
+    if (!uio || !vfio_works(m))
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_DRIVER, false);
+    snprintf(found->what, sizeof(found->what),
+             "the device is bound to %s, which has no interrupts for its queues: idle lcores look "
+             "every 500 us",
+             d->kernel_driver);
+    tell_binding(d, m, found);
+}
+
+/* Some cards stay with the kernel; of the others the kernel has to let go. */
+static void judge_binding(const struct doctor_device *d, const struct doctor_machine *m,
+                          struct doctor_findings *findings)
+{
+    doctor_mark_checked(findings, DOCTOR_DRIVER);
+    if (doctor_driver_takes(&d->driver, d->kernel_driver)) {
+        judge_uio(d, m, findings);
+        return;
+    }
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_DRIVER, true);
+    const char *has = d->kernel_driver[0] == '\0' ? "no driver" : d->kernel_driver;
+    if (d->driver.shares) {
+        snprintf(found->what, sizeof(found->what),
+                 "the device is bound to %s, and belongs with the kernel's own driver", has);
+        snprintf(found->remedy, sizeof(found->remedy), "%sdriverctl unset-override %s",
+                 install_driverctl(m), d->address);
+        return;
+    }
+    const char *lacks = "";
+    if (!d->vmbus && !vfio_works(m) && !d->pin)
+        lacks = ", and there is no IOMMU, nor an interrupt line (INTx) for uio_pci_generic";
+    else if (!d->vmbus && !m->iommu && !m->iommu_waived)
+        lacks = ", and there is no IOMMU";
+    snprintf(found->what, sizeof(found->what), "the device is bound to %s%s%s%s%s", has, lacks,
+             d->routed ? ". Mind that the machine's default route leads over " : "",
+             d->routed ? d->interface : "", d->routed ? ": logins may end" : "");
+    tell_binding(d, m, found);
+}
+
+/* Of those that vfio takes: as a whole. */
+static void judge_group(const struct doctor_device *d, const struct doctor_machine *m,
+                        struct doctor_findings *findings)
+{
+    if (d->group_mate[0] == '\0' || !d->iommu_group || d->driver.shares)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_IOMMU, true);
+    snprintf(found->what, sizeof(found->what),
+             "the device shares its IOMMU group with %s, which the kernel %s", d->group_mate,
+             d->mate_spare ? "still has" : "needs: the card has to go into another slot");
+    if (d->mate_spare)
+        snprintf(found->remedy, sizeof(found->remedy), "%sdriverctl set-override %s vfio-pci",
+                 install_driverctl(m), d->group_mate);
+    else
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "apt install pciutils; lspci -s %s   # says what that is", d->group_mate);
+}
+
+/* Virtual machines seldom have one, and get it from their host. */
+static void judge_iommu(const struct doctor_machine *m, struct doctor_findings *findings)
+{
+    if (m->virtual && !m->iommu)
+        return;
+    doctor_mark_checked(findings, DOCTOR_IOMMU);
+    if (m->iommu)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_IOMMU, false);
+    snprintf(found->what, sizeof(found->what),
+             "there is no IOMMU: the card reaches all memory, and needs hugepages. Switch %s on in "
+             "the machine's firmware settings",
+             m->intel ? "VT-d" : "the IOMMU");
+    snprintf(found->remedy, sizeof(found->remedy),
+             DOCTOR_GRUB "%siommu=pt" DOCTOR_GRUB_END("iommu"), m->intel ? "intel_iommu=on " : "");
+}
+
+static void judge_firmware(const struct doctor_device *d, struct doctor_findings *findings)
+{
+    const char *path = d->firmware.path;
+    doctor_mark_checked(findings, DOCTOR_FIRMWARE);
+    if (path == NULL)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_FIRMWARE, true);
+    snprintf(found->what, sizeof(found->what), "the device needs firmware that is not there: %s",
+             path);
+    if (d->firmware.package != NULL) {
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "apt install %s   # of Debian's component non-free-firmware", d->firmware.package);
+        return;
+    }
+    const char *file = path + strlen("/lib/firmware/");
+    snprintf(found->remedy, sizeof(found->remedy),
+             "wget -P /lib/firmware/%.*s " LINUX_FIRMWARE "/%s", (int)strcspn(file, "/"), file,
+             file);
+}
+
+bool doctor_wants_hugepages(const struct doctor_device *device,
+                            const struct doctor_machine *machine)
+{
+    return device->present && device->driver.name[0] != '\0' && !device->vmbus &&
+           !device->driver.shares && (!machine->iommu || !device->iommu_group);
+}
+
+void doctor_check_small_pages(const struct doctor_device *device,
+                              const struct doctor_machine *machine, size_t bytes,
+                              struct doctor_findings *findings)
+{
+    size_t used = 0, unused = 0, page = machine->page_bytes;
+    if (bytes == 0 || page == 0 || !doctor_wants_hugepages(device, machine))
+        return;
+    for (int i = 0; i < machine->node_count; i++) {
+        used += machine->node[i].pages - machine->node[i].pages_free;
+        unused += machine->node[i].pages_free;
+    }
+    size_t wanted = (bytes + page - 1) / page;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_HUGEPAGES, true);
+    snprintf(found->what, sizeof(found->what),
+             "without an IOMMU the device works with hugepages only, and %s",
+             unused < wanted ? "too few are free" : "the node was told to do without");
+    if (unused < wanted)
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "echo %zu > /sys/kernel/mm/hugepages/hugepages-%zukB/nr_hugepages   # and set "
+                 "hugepages auto",
+                 used + wanted, page >> 10);
+    else
+        snprintf(found->remedy, sizeof(found->remedy), "set hugepages auto");
+}
+
+void doctor_check_device(const struct doctor_device *device, const struct doctor_machine *machine,
+                         struct doctor_findings *findings)
+{
+    judge_card(device, findings);
+    if (!device->present || device->driver.name[0] == '\0')
+        return;
+    judge_binding(device, machine, findings);
+    judge_group(device, machine, findings);
+    if (!device->driver.shares && !device->vmbus)
+        judge_iommu(machine, findings);
+    judge_firmware(device, findings);
+}

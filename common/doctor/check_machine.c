@@ -1,0 +1,344 @@
+#include <stdio.h>
+#include <stdlib.h>
+#include "doctor_check.h"
+
+#define STOLEN_PERMILLE 10
+
+static bool linux_before(const struct doctor_machine *m, int major, int minor)
+{
+    return m->linux_major < major || (m->linux_major == major && m->linux_minor < minor);
+}
+
+static void tell_no_hugepages(const struct doctor_machine *m, struct doctor_finding *found)
+{
+    snprintf(found->what, sizeof(found->what),
+             m->page_bytes == 0 ? "this kernel has no hugepages"
+                                : "the configuration does without hugepages");
+    snprintf(found->remedy, sizeof(found->remedy),
+             m->page_bytes == 0 ? "apt install linux-image-amd64   # Debian's own has them"
+                                : "hugepages auto   # in the configuration");
+}
+
+static void tell_no_hugetlbfs(struct doctor_finding *found)
+{
+    snprintf(found->what, sizeof(found->what),
+             "capture-secondary yes needs hugetlbfs, which is not mounted");
+    snprintf(found->remedy, sizeof(found->remedy),
+             "mkdir -p /dev/hugepages; mount -t hugetlbfs none /dev/hugepages");
+}
+
+/* card: it works with no other memory. */
+static void tell_few_hugepages(const struct doctor_machine *m, int node, size_t wanted, bool card,
+                               struct doctor_finding *found)
+{
+    const struct doctor_node *on = &m->node[node];
+    char folder[64] = "/sys/kernel/mm";
+    if (m->numa)
+        snprintf(folder, sizeof(folder), "/sys/devices/system/node/node%d", node);
+    snprintf(found->what, sizeof(found->what),
+             "NUMA node %d has %zu hugepages of %zu kB, %zu of them free, and slotwire takes %zu "
+             "there%s",
+             node, on->pages, m->page_bytes >> 10, on->pages_free, wanted,
+             card ? ". Without an IOMMU the card works with no other memory" : "");
+    snprintf(found->remedy, sizeof(found->remedy),
+             "echo %zu > %s/hugepages/hugepages-%zukB/nr_hugepages",
+             on->pages + wanted - on->pages_free, folder, m->page_bytes >> 10);
+}
+
+static void judge_hugepages(const struct doctor_machine *m, const struct doctor_device *device,
+                            const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    bool card =
+        device != NULL && needs->port != DOCTOR_PORT_INTERFACE && doctor_wants_hugepages(device, m);
+    bool stops = card || needs->hugepages_must;
+    doctor_mark_checked(findings, DOCTOR_HUGEPAGES);
+    if (m->page_bytes == 0 || !needs->hugepages)
+        tell_no_hugepages(m, doctor_add_finding(findings, DOCTOR_HUGEPAGES, stops));
+    if (m->page_bytes == 0)
+        return;
+    /* Also for who did without: the directive alone would not help. */
+    for (int i = 0; i < m->node_count; i++)
+        if (m->node[i].pages_free < needs->node_pages[i])
+            tell_few_hugepages(m, i, needs->node_pages[i], card,
+                               doctor_add_finding(findings, DOCTOR_HUGEPAGES, stops));
+    if (needs->hugetlbfs && !m->hugetlbfs)
+        tell_no_hugetlbfs(doctor_add_finding(findings, DOCTOR_HUGEPAGES, true));
+}
+
+/* Adds CPUs from the last on, and not the first of the machine: it has interrupts to serve.
+ * Second threads of cores come last. */
+static void cpus_take(const struct doctor_machine *m, struct doctor_cpus *chosen,
+                      const struct doctor_cpus *from, int wanted, bool second)
+{
+    for (unsigned cpu = DOCTOR_CPUS_MAX - 1;
+         cpu > 0 && doctor_cpus_count(chosen) < (unsigned)wanted; cpu--)
+        if (doctor_cpus_have(from, cpu) && (second || m->core[cpu] == cpu))
+            doctor_cpus_add(chosen, cpu);
+}
+
+/* The first CPU of each. */
+static struct doctor_cpus cores_of(const struct doctor_machine *m, const struct doctor_cpus *cpus)
+{
+    struct doctor_cpus cores = {0};
+    for (unsigned cpu = 0; cpu < DOCTOR_CPUS_MAX; cpu++)
+        if (doctor_cpus_have(cpus, cpu))
+            doctor_cpus_add(&cores, m->core[cpu]);
+    return cores;
+}
+
+/* Besides these CPUs, the system has a core that it shares with none of them. */
+static bool leave_a_core(const struct doctor_machine *m, const struct doctor_cpus *cpus)
+{
+    struct doctor_cpus all = cores_of(m, &m->online), taken = cores_of(m, cpus);
+    all = doctor_cpus_minus(&all, &taken);
+    return doctor_cpus_count(&all) > 0;
+}
+
+/* The other threads of their cores, but for the machine's first CPU. */
+static struct doctor_cpus twins_of(const struct doctor_machine *m, const struct doctor_cpus *cpus)
+{
+    struct doctor_cpus cores = cores_of(m, cpus), twins = {0};
+    for (unsigned cpu = 1; cpu < DOCTOR_CPUS_MAX; cpu++)
+        if (doctor_cpus_have(&m->online, cpu) && doctor_cpus_have(&cores, m->core[cpu]))
+            doctor_cpus_add(&twins, cpu);
+    return doctor_cpus_minus(&twins, cpus);
+}
+
+/* The first with so many CPUs besides the machine's first; else 0. */
+static int node_with_room(const struct doctor_machine *m, int wanted)
+{
+    for (int i = 0; i < m->node_count; i++) {
+        const struct doctor_cpus *cpus = &m->node[i].cpus;
+        if (doctor_cpus_count(cpus) >= (unsigned)wanted + doctor_cpus_have(cpus, 0))
+            return i;
+    }
+    return 0;
+}
+
+/* As many as wanted, near the card and already set apart where that is possible. */
+static struct doctor_cpus cpus_propose(const struct doctor_machine *m,
+                                       const struct doctor_device *device, int wanted)
+{
+    struct doctor_cpus chosen = {0};
+    int near = device != NULL ? device->numa_node : -1;
+    if (near < 0)
+        near = node_with_room(m, wanted);
+    for (int i = 0; i < m->node_count; i++) {
+        const struct doctor_cpus *cpus = &m->node[(near + i) % m->node_count].cpus;
+        struct doctor_cpus shared = doctor_cpus_minus(cpus, &m->isolated);
+        struct doctor_cpus apart = doctor_cpus_minus(cpus, &shared);
+        for (int second = 0; second < 2; second++) {
+            cpus_take(m, &chosen, &apart, wanted, second);
+            cpus_take(m, &chosen, &shared, wanted, second);
+        }
+    }
+    return chosen;
+}
+
+/* CPUs for lcores, and those to set apart for them. */
+struct proposal {
+    struct doctor_cpus lcores, apart;
+};
+
+/* For as many lcores as wanted, or fewer: a whole core is left to the system. False: none can be.
+ */
+static bool propose_apart(const struct doctor_machine *m, const struct doctor_device *device,
+                          int wanted, struct proposal *out)
+{
+    for (; wanted > 0; wanted--) {
+        out->lcores = cpus_propose(m, device, wanted);
+        struct doctor_cpus twins = twins_of(m, &out->lcores);
+        out->apart = doctor_cpus_plus(&out->lcores, &twins);
+        if (leave_a_core(m, &out->apart))
+            return true;
+    }
+    return false;
+}
+
+/* As the directive has it, where a single number says how many. */
+static const char *lcores_write(const struct doctor_cpus *cpus, char text[DOCTOR_CPUS_TEXT])
+{
+    doctor_cpus_write(cpus, text);
+    if (doctor_cpus_count(cpus) == 1)
+        snprintf(text, DOCTOR_CPUS_TEXT, "%lu-%lu", strtoul(text, NULL, 10),
+                 strtoul(text, NULL, 10));
+    return text;
+}
+
+/* Of several isolcpus that differ, the kernel takes the first. */
+static void tell_isolation(const struct doctor_machine *m, const struct proposal *proposal,
+                           struct doctor_finding *found)
+{
+    char all[DOCTOR_CPUS_TEXT], ours[DOCTOR_CPUS_TEXT];
+    bool again = doctor_cpus_count(&m->isolated) > 0;
+    lcores_write(&proposal->apart, all);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "%s" DOCTOR_GRUB
+             "isolcpus=%s nohz_full=%s rcu_nocbs=%s" DOCTOR_GRUB_END("cpus") "   # and lcores %s",
+             again
+                 ? "first take the old isolcpus, nohz_full and rcu_nocbs out of /etc/default/grub "
+                   "and /etc/default/grub.d; then "
+                 : "",
+             all, all, all, lcores_write(&proposal->lcores, ours));
+}
+
+/* The lcores' CPUs are set apart. What runs on the second thread of a core takes half of it. */
+static void judge_twins(const struct doctor_machine *m, const struct doctor_device *device,
+                        const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    char text[DOCTOR_CPUS_TEXT];
+    struct doctor_cpus twins = twins_of(m, &needs->lcores);
+    twins = doctor_cpus_minus(&twins, &m->isolated);
+    if (doctor_cpus_count(&twins) == 0)
+        return;
+    struct proposal proposal = {.lcores = needs->lcores,
+                                .apart = doctor_cpus_plus(&m->isolated, &twins)};
+    if (!leave_a_core(m, &proposal.apart) &&
+        !propose_apart(m, device, needs->lcore_count - 1, &proposal))
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
+    snprintf(found->what, sizeof(found->what),
+             "other programs run on the second threads of the lcores' cores (CPUs %s)",
+             doctor_cpus_write(&twins, text));
+    tell_isolation(m, &proposal, found);
+}
+
+static void judge_isolation(const struct doctor_machine *m, const struct doctor_device *device,
+                            const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    char text[DOCTOR_CPUS_TEXT], now[DOCTOR_CPUS_TEXT];
+    unsigned online = doctor_cpus_count(&m->online);
+    struct doctor_cpus shared = doctor_cpus_minus(&needs->lcores, &m->isolated);
+    if (online == 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_CPUS);
+    if (doctor_cpus_count(&shared) == 0) {
+        judge_twins(m, device, needs, findings);
+        return;
+    }
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
+    if (online <= (unsigned)needs->lcore_count) {
+        snprintf(found->what, sizeof(found->what),
+                 "%d lcores on %u CPUs leave none to the rest of the system", needs->lcore_count,
+                 online);
+        snprintf(found->remedy, sizeof(found->remedy),
+                 online > 1 ? "lcores %u   # in the configuration"
+                            : "virsh setvcpus DOMAIN 2 --config   # on the host",
+                 online - 1);
+        return;
+    }
+    struct proposal proposal;
+    if (!propose_apart(m, device, needs->lcore_count, &proposal))
+        proposal.lcores = proposal.apart = cpus_propose(m, device, needs->lcore_count);
+    struct doctor_cpus rest = doctor_cpus_minus(&proposal.apart, &m->isolated);
+    snprintf(found->what, sizeof(found->what), "other programs run on the lcores' CPUs (%s), too",
+             doctor_cpus_write(&shared, now));
+    if (doctor_cpus_count(&rest) == 0)
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "lcores %s   # in the configuration: these are set apart",
+                 lcores_write(&proposal.lcores, text));
+    else
+        tell_isolation(m, &proposal, found);
+}
+
+static void judge_governor(const struct doctor_machine *m, struct doctor_findings *findings)
+{
+    char text[DOCTOR_CPUS_TEXT];
+    if (doctor_cpus_count(&m->governed) == 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_GOVERNOR);
+    if (doctor_cpus_count(&m->throttled) == 0)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_GOVERNOR, false);
+    snprintf(found->what, sizeof(found->what), "CPUs %s are governed by \"%s\": they start slow",
+             doctor_cpus_write(&m->throttled, text), m->governor);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "echo performance | tee /sys/devices/system/cpu/cpu*/cpufreq/scaling_governor");
+}
+
+static void judge_numa(const struct doctor_machine *m, const struct doctor_device *device,
+                       const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    char text[DOCTOR_CPUS_TEXT], far[DOCTOR_CPUS_TEXT];
+    if (needs->port == DOCTOR_PORT_UNSPECIFIED || device == NULL || device->numa_node < 0 ||
+        device->numa_node >= m->node_count)
+        return;
+    doctor_mark_checked(findings, DOCTOR_NUMA);
+    const struct doctor_cpus *near = &m->node[device->numa_node].cpus;
+    struct doctor_cpus away = doctor_cpus_minus(&needs->lcores, near);
+    if (doctor_cpus_count(&away) == 0 || doctor_cpus_count(near) == 0)
+        return;
+    struct doctor_cpus chosen = cpus_propose(m, device, needs->lcore_count);
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NUMA, false);
+    snprintf(found->what, sizeof(found->what),
+             "the card is on NUMA node %d, and lcores run on CPUs of another one (%s)",
+             device->numa_node, doctor_cpus_write(&away, far));
+    snprintf(found->remedy, sizeof(found->remedy), "lcores %s   # in the configuration",
+             lcores_write(&chosen, text));
+}
+
+static void judge_steal(const struct doctor_machine *m, struct doctor_findings *findings)
+{
+    if (!m->virtual || m->stolen_permille < 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_STEAL);
+    if (m->stolen_permille < STOLEN_PERMILLE)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_STEAL, false);
+    snprintf(found->what, sizeof(found->what),
+             "the host has given %d.%d %% of this machine's CPU time to others since its start",
+             m->stolen_permille / 10, m->stolen_permille % 10);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "virsh vcpupin DOMAIN VCPU CPU   # on the host; in a cloud, an instance with CPUs of "
+             "its own");
+}
+
+static void judge_kernel(const struct doctor_machine *m, const struct doctor_device *device,
+                         const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    if (m->linux_major == 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_KERNEL);
+    const char *lacks = NULL;
+    if (needs->af_xdp && linux_before(m, 5, 11))
+        lacks = "cannot poll af_xdp's sockets without interrupts (5.11 can)";
+    else if (device != NULL && device->vmbus && linux_before(m, 4, 17))
+        lacks = "gives DPDK one queue of a device on VMBus (4.17 gives all)";
+    if (lacks == NULL)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_KERNEL, false);
+    snprintf(found->what, sizeof(found->what), "Linux %d.%d %s", m->linux_major, m->linux_minor,
+             lacks);
+    snprintf(found->remedy, sizeof(found->remedy), "apt install linux-image-amd64; reboot");
+}
+
+static void judge_lock(const struct doctor_machine *m, const struct doctor_needs *needs,
+                       struct doctor_findings *findings)
+{
+    if (needs->port != DOCTOR_PORT_INTERFACE)
+        return;
+    doctor_mark_checked(findings, DOCTOR_LOCK);
+    if (!m->lock_limited || m->lock_bytes >= needs->lock_bytes)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LOCK, true);
+    found->of_user = true;
+    snprintf(found->what, sizeof(found->what),
+             "the port's %s lock %zu kB of memory, and %zu are allowed for this user",
+             needs->af_xdp ? "packet buffers" : "rings", needs->lock_bytes >> 10,
+             m->lock_bytes >> 10);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "ulimit -l %zu   # in a service of systemd: LimitMEMLOCK=%zu", needs->lock_bytes >> 10,
+             needs->lock_bytes);
+}
+
+void doctor_check_machine(const struct doctor_machine *machine, const struct doctor_device *device,
+                          const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    judge_hugepages(machine, device, needs, findings);
+    judge_isolation(machine, device, needs, findings);
+    judge_governor(machine, findings);
+    judge_numa(machine, device, needs, findings);
+    judge_steal(machine, findings);
+    judge_kernel(machine, device, needs, findings);
+    judge_lock(machine, needs, findings);
+}

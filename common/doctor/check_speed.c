@@ -1,0 +1,136 @@
+#include <stdio.h>
+#include "doctor_check.h"
+
+#define RING_WANTED 1024 /* frames that come while an lcore is busy for half a millisecond */
+#define VIRTIO_VENDOR 0x1af4
+
+/* The kernel tells of a link only while the interface is up. */
+static void tell_no_link(const struct doctor_device *d, struct doctor_finding *found)
+{
+    bool card = d->address[0] != '\0';
+    snprintf(found->what, sizeof(found->what), "%s has no link%s", d->interface,
+             card ? ": look at the cable and the switch's port" : "");
+    if (card)
+        snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s",
+                 d->interface);
+    else
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "ip link set PEER up   # the other end of a veth pair");
+}
+
+static void judge_link(const struct doctor_device *d, struct doctor_findings *findings)
+{
+    if (d->speed_mb == 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_LINK);
+    bool slow = d->speed_mb > 0 && d->link.speed_max_mb > (unsigned)d->speed_mb;
+    if (d->speed_mb > 0 && !slow)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LINK, false);
+    if (!slow) {
+        tell_no_link(d, found);
+        return;
+    }
+    snprintf(found->what, sizeof(found->what),
+             "%s runs at %d Mb/s and could do %u: look at the cable and the switch's port",
+             d->interface, d->speed_mb, d->link.speed_max_mb);
+    snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s", d->interface);
+}
+
+/* The node leaves an interface of the kernel as it is. DPDK switches those on that it opens. */
+static void judge_down(const struct doctor_device *d, const struct doctor_needs *needs,
+                       struct doctor_findings *findings)
+{
+    if (needs->port != DOCTOR_PORT_INTERFACE || !d->down)
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LINK, false);
+    snprintf(found->what, sizeof(found->what), "%s is down, so that nothing reaches the node",
+             d->interface);
+    snprintf(found->remedy, sizeof(found->remedy), "ip link set %s up", d->interface);
+}
+
+/* Megabits per second, without what the encoding takes. */
+static int pcie_mb(int lanes, int speed)
+{
+    return lanes * speed * (speed <= 50 ? 80 : 98);
+}
+
+/* A slot with fewer lanes than the card matters when its link could fill it. */
+static void judge_pcie(const struct doctor_device *d, struct doctor_findings *findings)
+{
+    const struct doctor_pcie *p = &d->pcie;
+    if (p->lanes <= 0 || p->lanes_max <= 0 || p->speed <= 0 || p->speed_max <= 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_PCIE);
+    int slot_mb = pcie_mb(p->lanes, p->speed), link_mb = (int)d->link.speed_max_mb;
+    if ((p->lanes >= p->lanes_max && p->speed >= p->speed_max) ||
+        (link_mb > 0 && slot_mb > link_mb + link_mb / 4))
+        return;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_PCIE, false);
+    snprintf(found->what, sizeof(found->what),
+             "the card has %d lanes of %d.%d GT/s, %d Gb/s in all, and is made for %d of %d.%d: "
+             "another slot may have them",
+             p->lanes, p->speed / 10, p->speed % 10, slot_mb / 1000, p->lanes_max,
+             p->speed_max / 10, p->speed_max % 10);
+    snprintf(found->remedy, sizeof(found->remedy), "grep . /sys/bus/pci/devices/%s/*_link_*",
+             d->address);
+}
+
+/* DPDK makes rings of its own, as large as the device takes: those of virtio are the host's. */
+static void judge_rings(const struct doctor_device *d, const struct doctor_needs *needs,
+                        struct doctor_findings *findings)
+{
+    bool host = d->vendor == VIRTIO_VENDOR;
+    bool kernel = needs->port == DOCTOR_PORT_INTERFACE;
+    const struct doctor_link *link = &d->link;
+    if (link->rx_ring_max == 0 || !(host || kernel))
+        return;
+    doctor_mark_checked(findings, DOCTOR_RINGS);
+    if (host && link->rx_ring_max < RING_WANTED) {
+        struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_RINGS, false);
+        snprintf(found->what, sizeof(found->what),
+                 "the host gives %s rings for %u frames: bursts get lost", d->interface,
+                 link->rx_ring_max);
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "-device virtio-net-pci,rx_queue_size=1024,...   # of qemu on the host; libvirt: "
+                 "<driver rx_queue_size='1024'/>");
+    } else if (kernel && link->rx_ring < RING_WANTED && link->rx_ring < link->rx_ring_max) {
+        struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_RINGS, false);
+        snprintf(found->what, sizeof(found->what),
+                 "%s has room for %u received frames and could have %u: bursts get lost",
+                 d->interface, link->rx_ring, link->rx_ring_max);
+        snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool -G %s rx %u",
+                 d->interface, link->rx_ring_max);
+    }
+}
+
+/* af_xdp has one queue for each lcore, from the first on; what comes in others is the kernel's. */
+static void judge_queues(const struct doctor_device *d, const struct doctor_needs *needs,
+                         struct doctor_findings *findings)
+{
+    if (!needs->af_xdp || d->link.rx_queues == 0)
+        return;
+    doctor_mark_checked(findings, DOCTOR_QUEUES);
+    if (d->link.rx_queues <= (unsigned)needs->lcore_count)
+        return;
+    const int lcores = needs->lcore_count;
+    struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_QUEUES, false);
+    snprintf(found->what, sizeof(found->what),
+             "only %d of the %u queues of %s reach the node, one for each lcore", lcores,
+             d->link.rx_queues, d->interface);
+    snprintf(
+        found->remedy, sizeof(found->remedy),
+        "apt install ethtool; ethtool -L %s combined %d   # of a veth pair: ethtool -L PEER tx "
+        "%d; ethtool -L %s rx %d",
+        d->interface, lcores, lcores, d->interface, lcores);
+}
+
+void doctor_check_speed(const struct doctor_device *device, const struct doctor_needs *needs,
+                        struct doctor_findings *findings)
+{
+    judge_down(device, needs, findings);
+    judge_link(device, findings);
+    judge_pcie(device, findings);
+    judge_rings(device, needs, findings);
+    judge_queues(device, needs, findings);
+}

@@ -1,9 +1,0 @@
-/* Makes sure that the names in a folder are on the disk. A file system that cannot sync folders
- * says EINVAL or EBADF; there is no more to be done there, as Redis has it. False: errno says why.
- */
-#pragma once
-#include <stdbool.h>
-
-bool folder_sync(int folder_fd);
-/* The folder that a path is in. */
-bool folder_sync_of(const char *path);

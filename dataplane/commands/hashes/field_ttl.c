@@ -1,0 +1,238 @@
+/* HEXPIRE, HTTL, HPERSIST and their relatives: fields with a time to live. */
+#include "field_ttl.h"
+#include <stdlib.h>
+#include <string.h>
+#include "expire_time.h"
+#include "families.h"
+#include "propagate.h"
+#include "reserve.h"
+
+/* ---- what became of each field ---- */
+
+bool field_results_init(struct call *c, struct field_results *r, uint32_t count)
+{
+    r->at = count <= count_of(r->inline_storage) ? r->inline_storage : malloc(count);
+    if (!r->at)
+        reply_error(c->reply, REPLY_OOM);
+    return r->at;
+}
+
+void field_results_free(struct field_results *r)
+{
+    if (r->at != r->inline_storage)
+        free(r->at);
+}
+
+/* How many have come out so. */
+static uint32_t results_count(const struct field_results *r, uint32_t count, int8_t result)
+{
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < count; i++)
+        found += r->at[i] == result;
+    return found;
+}
+
+void fields_propagate(struct call *c, const struct field_args *f, const struct field_results *r,
+                      const struct field_propagation *say)
+{
+    char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
+    uint32_t named = results_count(r, f->count, say->result), argc = 0;
+    if (!repl_is_on(c->worker) || named == 0)
+        return;
+    struct slice *argv = must_malloc((named + 5) * sizeof(*argv));
+    argv[argc++] = slice_str(say->command);
+    argv[argc++] = c->argv[1];
+    if (say->when_ms != EXPIRY_NONE)
+        argv[argc++] = call_number(time, say->when_ms);
+    if (say->counted) {
+        argv[argc++] = SAY("FIELDS");
+        argv[argc++] = call_number(number, named);
+    }
+    for (uint32_t i = 0; i < f->count; i++)
+        if (r->at[i] == say->result)
+            argv[argc++] = field_at(c, f, i);
+    repl_command(c->worker, argv, argc);
+    free(argv);
+}
+
+/* ---- HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT ---- */
+
+bool field_is_expired(const struct call *c, int64_t when_ms)
+{
+    return when_ms <= c->ks->now_ms && ks_is_own(c->ks);
+}
+
+/* False: no memory. */
+static bool expire_field(struct call *c, struct hash *h, struct slice field,
+                         const struct field_options *o, int8_t *result)
+{
+    struct type_limits limits = call_type_limits(c);
+    struct slice value;
+    char text[NUMBER_TEXT_SIZE];
+    *result = FIELD_ABSENT;
+    if (!hash_get(h, field, &value, text))
+        return true;
+    *result = FIELD_REFUSED;
+    if (!expire_allowed(o->conditions, hash_time(h, field), o->when_ms))
+        return true;
+    if (field_is_expired(c, o->when_ms)) {
+        *result = FIELD_DELETED;
+        return hash_delete(h, field);
+    }
+    *result = FIELD_SET;
+    return hash_time_set(h, field, o->when_ms, &limits);
+}
+
+bool fields_expire_at(struct call *c, struct aggregate *a, const struct field_options *o,
+                      struct field_results *r)
+{
+    bool done = true;
+    uint32_t deleted, set;
+    for (uint32_t i = 0; i < o->fields.count && done; i++) {
+        done = expire_field(c, a->object, field_at(c, &o->fields, i), o, &r->at[i]);
+        if (!done)
+            memset(r->at + i, FIELD_REFUSED, o->fields.count - i);
+        call_pace(c, 1);
+    }
+    set = results_count(r, o->fields.count, FIELD_SET);
+    deleted = results_count(r, o->fields.count, FIELD_DELETED);
+    if (set > 0)
+        call_notify(c, NOTIFY_HASH, "hexpire", a->key);
+    if (deleted > 0)
+        aggregate_close_event(c, a, true, NOTIFY_HASH, "hdel");
+    else
+        aggregate_close(c, a, set > 0);
+    fields_propagate(c, &o->fields, r,
+                     &(struct field_propagation){"HPEXPIREAT", FIELD_SET, .when_ms = o->when_ms,
+                                                 .counted = true});
+    fields_propagate(c, &o->fields, r,
+                     &(struct field_propagation){"HDEL", FIELD_DELETED, .when_ms = EXPIRY_NONE});
+    if (!done)
+        reply_error(c->reply, REPLY_OOM);
+    return done;
+}
+
+static void reply_results(struct call *c, const struct field_results *r, uint32_t count)
+{
+    reply_array(c->reply, count);
+    for (uint32_t i = 0; i < count; i++)
+        reply_i64(c->reply, r->at[i]);
+}
+
+static void expire_fields(struct call *c, bool seconds, bool absolute)
+{
+    struct aggregate a;
+    struct field_options o;
+    struct field_results r;
+    int64_t when_ms;
+    if (!hash_find(c, &a) || !field_time_parse(c, c->argv[2], seconds, absolute, &when_ms) ||
+        !field_args_expire(c, &o) || !hash_enter(c, &a) ||
+        !field_results_init(c, &r, o.fields.count))
+        return;
+    o.when_ms = when_ms;
+    memset(r.at, FIELD_ABSENT, o.fields.count);
+    if (!a.object || fields_expire_at(c, &a, &o, &r))
+        reply_results(c, &r, o.fields.count);
+    field_results_free(&r);
+}
+
+void cmd_hexpire(struct call *c)
+{
+    expire_fields(c, true, false);
+}
+
+void cmd_hpexpire(struct call *c)
+{
+    expire_fields(c, false, false);
+}
+
+void cmd_hexpireat(struct call *c)
+{
+    expire_fields(c, true, true);
+}
+
+void cmd_hpexpireat(struct call *c)
+{
+    expire_fields(c, false, true);
+}
+
+/* ---- HPERSIST ---- */
+
+bool fields_persist(struct call *c, struct aggregate *a, const struct field_args *f,
+                    struct field_results *r)
+{
+    struct slice value;
+    char text[NUMBER_TEXT_SIZE];
+    for (uint32_t i = 0; i < f->count; i++) {
+        struct slice field = field_at(c, f, i);
+        bool found = hash_get(a->object, field, &value, text);
+        bool timed = hash_time(a->object, field) != EXPIRY_NONE;
+        r->at[i] = !found ? FIELD_ABSENT : timed ? FIELD_SET : FIELD_NO_TTL;
+        hash_time_set(a->object, field, EXPIRY_NONE, NULL);
+        call_pace(c, 1);
+    }
+    bool changed = results_count(r, f->count, FIELD_SET) > 0;
+    if (changed)
+        call_notify(c, NOTIFY_HASH, "hpersist", a->key);
+    fields_propagate(c, f, r,
+                     &(struct field_propagation){"HPERSIST", FIELD_SET, .when_ms = EXPIRY_NONE,
+                                                 .counted = true});
+    return aggregate_close(c, a, changed);
+}
+
+void cmd_hpersist(struct call *c)
+{
+    struct aggregate a;
+    struct field_args f;
+    struct field_results r;
+    if (!hash_find(c, &a) || !field_args_only(c, &f) || !hash_enter(c, &a) ||
+        !field_results_init(c, &r, f.count))
+        return;
+    memset(r.at, FIELD_ABSENT, f.count);
+    if (a.object)
+        fields_persist(c, &a, &f, &r);
+    reply_results(c, &r, f.count);
+    field_results_free(&r);
+}
+
+/* ---- HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME ---- */
+
+static void fields_left(struct call *c, bool seconds, int64_t from_ms)
+{
+    struct aggregate a;
+    struct field_args f;
+    struct slice value;
+    char text[NUMBER_TEXT_SIZE];
+    if (!hash_find(c, &a) || !field_args_only(c, &f))
+        return;
+    reply_array(c->reply, f.count);
+    for (uint32_t i = 0; i < f.count && call_pace(c, 1); i++) {
+        struct slice field = field_at(c, &f, i);
+        int64_t left = FIELD_ABSENT;
+        if (a.object && hash_get_seen(a.object, hash_now(c), field, &value, text))
+            left = hash_time(a.object, field);
+        if (left >= 0)
+            left = seconds ? (left - from_ms + 999) / 1000 : left - from_ms;
+        reply_i64(c->reply, left);
+    }
+}
+
+void cmd_httl(struct call *c)
+{
+    fields_left(c, true, ks_time_ms(c->ks));
+}
+
+void cmd_hpttl(struct call *c)
+{
+    fields_left(c, false, ks_time_ms(c->ks));
+}
+
+void cmd_hexpiretime(struct call *c)
+{
+    fields_left(c, true, 0);
+}
+
+void cmd_hpexpiretime(struct call *c)
+{
+    fields_left(c, false, 0);
+}

@@ -1,0 +1,36 @@
+#include "acl_recheck.h"
+#include <stdlib.h>
+#include "blocking.h"
+#include "check.h"
+#include "gather.h"
+#include "reserve.h"
+#include "subscribe.h"
+#include "users.h"
+
+static bool may_hear(const void *arg, enum channel_kind kind, struct slice name)
+{
+    return rules_allow_channel(arg, name, kind == CHANNEL_PATTERN);
+}
+
+static void follow(struct gather *g, struct session *s)
+{
+    const struct users_row *row = session_user(s);
+    if (s->flags & SESSION_PRIMARY)
+        return;
+    if (!row || (!row->rules->everything && !subscriptions_fit(s, may_hear, row->rules)))
+        session_close(s, true);
+    else
+        blocking_follow_user(s);
+}
+
+static void gather_free(struct gather *g)
+{
+    free(g);
+}
+
+void clients_recheck_acl(struct worker *w)
+{
+    struct gather *g = must_calloc(1, sizeof(*g));
+    *g = (struct gather){.each = follow, .free = gather_free, .gathered = gather_free};
+    gather_start_unasked(g, w);
+}

@@ -1,0 +1,179 @@
+#include "command_prefetch.h"
+#include "hot.h"
+#include "name_key.h"
+#include "session.h"
+
+/* Of a command that counts its keys, and has one. */
+static bool counts_one_key(const struct command *cmd, const struct slice *argv, uint32_t argc)
+{
+    const struct key_spec *spec = &cmd->keys[0];
+    if ((uint32_t)(spec->begin + spec->keynum_first) >= argc || cmd->keys[1].begin != 0)
+        return false;
+    struct slice count = argv[spec->begin + spec->keynum_index];
+    return count.len == 1 && *count.data == '1' && !cmd->find_keys;
+}
+
+/* Index of its first key, where that is easily told; 0: it is not. */
+static uint32_t first_key_at(const struct command *cmd, const struct slice *argv, uint32_t argc)
+{
+    const struct key_spec *spec = &cmd->keys[0];
+    if (spec->begin <= 0 || spec->keyword || (uint32_t)spec->begin >= argc)
+        return 0;
+    if (likely_true(!spec->keynum_step))
+        return (uint32_t)spec->begin;
+    return counts_one_key(cmd, argv, argc) ? (uint32_t)(spec->begin + spec->keynum_first) : 0;
+}
+
+static void key_given(struct command_hint *hint, struct ks_lookup *look, uint32_t at, bool changes)
+{
+    look->key.name = hint->argv[at];
+    look->in = hint->session->worker->ks->databases[hint->database];
+    look->use = changes ? LOOKUP_WRITE : LOOKUP_READ;
+}
+
+/* Those of a command that is not known to have exactly one. */
+static hot_noinline void keys_given(struct command_hint *hint)
+{
+    const struct key_spec *second = &hint->command->keys[1];
+    uint32_t first = first_key_at(hint->command, hint->argv, hint->argc);
+    if (first == 0)
+        return;
+    key_given(hint, &hint->first, first, !(hint->command->flags & CMD_LOCK_NONE));
+    if (second->begin > 0 && (uint32_t)second->begin < hint->argc && !second->keyword)
+        key_given(hint, &hint->second, (uint32_t)second->begin, true);
+}
+
+static hot_noinline const struct command *lookup_renamed(const struct command_hint *hint)
+{
+    /* The arguments' table is the session's, to change. */
+    struct slice *name = (struct slice *)(uintptr_t)hint->argv;
+    return command_lookup_renamed(name, (hint->session->flags & SESSION_PRIMARY) != 0);
+}
+
+/* A burst mostly has one command again and again, or one that reads and one that writes, with more
+ * arguments; and all clients write its name in one way. */
+struct name_before {
+    uint64_t word; /* 0: none */
+    size_t len;
+    const struct command *command;
+};
+
+static inline const struct command *command_of(const struct command_hint *hint,
+                                               struct name_before *before)
+{
+    struct slice name = hint->argv[0];
+    before += hint->argc == 2;
+    uint64_t word = likely_true(name.len < 8) ? name_key_load_short(name.data, name.len) : 0;
+    if (likely_true(word != 0 && word == before->word && name.len == before->len))
+        return before->command;
+    const struct command *found = command_lookup(name);
+    if (likely_false(!found))
+        return lookup_renamed(hint);
+    *before = (struct name_before){word, name.len, found};
+    return found;
+}
+
+static inline void command_look(struct command_hint *hint, struct name_before *before)
+{
+    const struct command *cmd = command_of(hint, before);
+    hint->database = hint->session->database;
+    hint->first.use = hint->second.use = LOOKUP_NONE;
+    hint->is_get = false;
+    hint->command = cmd;
+    if (likely_false(!cmd))
+        return;
+    if (likely_false(!(cmd->flags & CMD_ONE_KEY))) {
+        keys_given(hint);
+    } else if (likely_true((uint32_t)cmd->keys[0].begin < hint->argc)) {
+        key_given(hint, &hint->first, (uint32_t)cmd->keys[0].begin, !(cmd->flags & CMD_LOCK_NONE));
+        hint->is_get = cmd->role == ROLE_GET && hint->argc == 2;
+    }
+}
+
+/* One more GET, which may be another client's. */
+static inline void get_look_again(struct command_hint *hint, const struct command_hint *before,
+                                  const _Atomic(struct ks_database) *databases)
+{
+    hint->database = hint->session->database;
+    hint->second.use = LOOKUP_NONE;
+    hint->is_get = true;
+    hint->command = before->command;
+    hint->first.key.name = hint->argv[1];
+    hint->first.in = databases[hint->database];
+    hint->first.use = LOOKUP_READ;
+}
+
+/* The same for SETs of a value, without options. */
+static inline bool is_plain_set(const struct command_hint *hint)
+{
+    return hint->command && hint->command->role == ROLE_SET && hint->argc == 3;
+}
+
+static inline void set_look_again(struct command_hint *hint, const struct command_hint *before,
+                                  const _Atomic(struct ks_database) *databases)
+{
+    get_look_again(hint, before, databases);
+    hint->is_get = false;
+    hint->first.use = LOOKUP_WRITE;
+}
+
+/* Scripts may work on any type. */
+#define ACL_AGGREGATES \
+    (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_SCRIPTING)
+
+static bool may_have_objects(const struct command_hint *hint)
+{
+    return hint->command && hint->command->acl & ACL_AGGREGATES;
+}
+
+static inline struct command_hint *hint_at(struct command_hint *first, uint32_t i, size_t stride)
+{
+    return (struct command_hint *)(uintptr_t)((char *)first + i * stride);
+}
+
+static hot_noinline void objects_look_ahead(struct command_hint *first, uint32_t count,
+                                            size_t stride, void (*prefetch)(const struct entry *e))
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command_hint *hint = hint_at(first, i, stride);
+        if (!may_have_objects(hint))
+            continue;
+        if (hint->first.seen)
+            prefetch(hint->first.seen);
+        if (hint->second.seen)
+            prefetch(hint->second.seen);
+    }
+}
+
+void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
+{
+    struct worker *w = first->session->worker;
+    struct name_before before[2] = {0}; /* with one argument, and others: command_of() */
+    const struct command_hint *get = NULL, *set = NULL; /* the last one, if it was that */
+    bool objects = false, seconds = false;
+    w->tsc = 0; /* a new burst: the first command starts its own clock */
+    for (uint32_t i = 0; i < count; i++) {
+        struct command_hint *hint = hint_at(first, i, stride);
+        if (get && hint->again) {
+            get_look_again(hint, get, w->ks->databases);
+            continue;
+        }
+        if (set && hint->again) {
+            set_look_again(hint, set, w->ks->databases);
+            continue;
+        }
+        command_look(hint, before);
+        get = hint->is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
+        set = is_plain_set(hint) && hint->command == before[0].command ? hint : NULL;
+        if (likely_true(hint->is_get))
+            continue;
+        objects |= may_have_objects(hint);
+        seconds |= hint->second.use != LOOKUP_NONE;
+    }
+    ks_prefetch(w->ks, &first->first, count, stride);
+    if (likely_false(objects | seconds)) {
+        ks_prefetch(w->ks, &first->second, count, stride);
+        objects_look_ahead(first, count, stride, ks_prefetch_object);
+        objects_look_ahead(first, count, stride, ks_prefetch_elements);
+    }
+}

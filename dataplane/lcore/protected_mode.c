@@ -1,0 +1,78 @@
+#include "protected_mode.h"
+#include <string.h>
+#include "cluster_view.h"
+#include "metrics.h"
+#include "users.h"
+
+/* It begins as Redis' own: programs look for that. */
+static const char denied[] =
+    "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
+    "is set for the default user. In this mode connections are only accepted from this machine, "
+    "the networks of the node's own addresses, its replicas, and the nodes of its cluster. If you "
+    "want to connect from elsewhere, do one of the following: 1) Set a password, by 'CONFIG SET "
+    "requirepass' from there or by requirepass in the configuration file, which is the right thing "
+    "to do on a network with others. 2) Disable protected mode by 'CONFIG SET protected-mode no' "
+    "from there, or by protected-mode no in the configuration file and a restart: then whoever "
+    "reaches the node may read and change everything.\r\n";
+
+void protected_mode_refuse(struct stream *stream)
+{
+    metric_inc(connections_rejected);
+    stream->user = NULL;
+    outbuf_append(&stream->out, denied, sizeof(denied) - 1);
+    stream->ops->kick(stream);
+    stream->ops->close(stream);
+}
+
+/* "10.0.0.1:4711" and "[::1]:80" without what is around the address. */
+static const char *host_of(const struct stream *stream, char name[STREAM_NAME_SIZE])
+{
+    stream->ops->name_peer(stream, name);
+    char *port = strrchr(name, ':'), *end;
+    if (port != NULL)
+        *port = '\0';
+    if (name[0] != '[' || (end = strchr(name, ']')) == NULL)
+        return name;
+    *end = '\0';
+    return name + 1;
+}
+
+static bool is_near(const struct netif_config *net, const struct ip_addr *a)
+{
+    static const struct ip_addr none;
+    if (ip_addr_is4(a))
+        return !ip_addr_equal(&net->ip4, &none) &&
+               ip_addr_prefix_equal(a, &net->ip4, 96 + net->prefix4);
+    bool link_local = a->b[0] == 0xfe && (a->b[1] & 0xc0) == 0x80;
+    return link_local ||
+           (!ip_addr_equal(&net->ip6, &none) && ip_addr_prefix_equal(a, &net->ip6, net->prefix6));
+}
+
+static bool is_in_cluster(const struct node *node, const char *host)
+{
+    const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
+    for (uint32_t i = CLUSTER_VIEW_SELF; view != NULL && i < view->node_count; i++) {
+        if (slice_equal_word(view->nodes[i].ip, host))
+            return true;
+    }
+    return false;
+}
+
+static bool replicates(struct node *node, const char *host)
+{
+    const struct repl_view *view = repl_view_get(&node->repl);
+    return repl_host_is_known(&node->repl, host) ||
+           (view != NULL && strcmp(view->primary_host, host) == 0);
+}
+
+bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
+                           const struct stream *stream)
+{
+    char name[STREAM_NAME_SIZE];
+    struct ip_addr address;
+    if (!w->config->protected_mode || !users_get()->rows[0].rules->any_password)
+        return false;
+    const char *host = host_of(stream, name);
+    return !(ip_addr_parse(host, &address, NULL) && is_near(net, &address)) &&
+           !is_in_cluster(w->node, host) && !replicates(w->node, host);
+}

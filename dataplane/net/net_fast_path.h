@@ -1,0 +1,112 @@
+/* Frames of connections that stand, which are nearly all: what is usual about their headers, in a
+ * few wide compares, and the same headers written. What is not usual goes through netif_input()'s
+ * steps and netif_output_tcp(), which know every case.
+ *
+ * Usual: IPv4 without options, tags or fragments, in one buffer without padding, not marked as
+ * congested, with sums that the port has verified. Owner: the netif's lcore. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <rte_mbuf.h>
+#include "neigh.h"
+#include "net_checksum.h"
+#include "net_output.h"
+#include "net_wire.h"
+#include "netif.h"
+
+#define NET_FAST_TCP_AT (WIRE_ETH_LEN + 20u) /* where the TCP header begins */
+#define NET_MAC_BITS 0xffffffffffffu
+
+/* Words as they lie in memory: the machine is little-endian, as DPDK's mbufs on x86 are. */
+static inline uint64_t net_word8(const void *p)
+{
+    uint64_t v;
+    memcpy(&v, p, sizeof v);
+    return v;
+}
+
+static inline uint32_t net_word4(const void *p)
+{
+    uint32_t v;
+    memcpy(&v, p, sizeof v);
+    return v;
+}
+
+/* NONE has the bit of GOOD and that of BAD: verified, only the field is not right. A port that says
+ * nothing about the IP header, as virtio's do, leaves that to us. */
+static inline bool net_fast_flags(const struct rte_mbuf *m, const uint8_t *frame)
+{
+    const uint64_t good = RTE_MBUF_F_RX_IP_CKSUM_GOOD | RTE_MBUF_F_RX_L4_CKSUM_GOOD;
+    const uint64_t told = good | RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED;
+    if (likely((m->ol_flags & told) == good))
+        return true;
+    return (m->ol_flags & (told | RTE_MBUF_F_RX_IP_CKSUM_BAD)) == RTE_MBUF_F_RX_L4_CKSUM_GOOD &&
+           net_sum_fold(net_sum(frame + WIRE_ETH_LEN, 20)) == 0xffff;
+}
+
+/* mac: net_word8() of ours, of which six bytes count. *l4_len: TCP header and payload. The source
+ * is known to be sound only if a connection has it. */
+static inline bool net_fast_frame(uint64_t mac, const struct rte_mbuf *m, uint32_t *l4_len)
+{
+    const uint8_t *frame = rte_pktmbuf_mtod(m, const uint8_t *);
+    uint32_t len = m->data_len;
+    if (m->nb_segs != 1 || len < NET_FAST_TCP_AT + sizeof(struct wire_tcp) ||
+        !net_fast_flags(m, frame))
+        return false;
+    /* Our MAC, and a source that is no group. */
+    if (((net_word8(frame) ^ mac) & (NET_MAC_BITS | 1ull << 48)) != 0)
+        return false;
+    /* Type, version and header length; the mark of congestion, 3, is the only one with that bit
+     * that anybody sends. */
+    if ((net_word4(frame + 12) & 0x01ffffff) != 0x00450008)
+        return false;
+    /* More fragments and offset none, TCP. */
+    if ((net_word4(frame + 20) & 0xff00ff3f) != 0x06000000)
+        return false;
+    uint16_t total_len;
+    memcpy(&total_len, frame + 16, sizeof total_len);
+    *l4_len = len - NET_FAST_TCP_AT;
+    return wire16(total_len) + WIRE_ETH_LEN == len;
+}
+
+/* netif_output_tcp() would ask nobody where frames of this path go. */
+static inline bool net_fast_path_resolved(const struct netif *n, const struct net_path *path)
+{
+    return path->resolved && path->generation == n->neighbours->generation;
+}
+
+struct net_fast_send {
+    uint32_t src, dst; /* network byte order */
+    uint32_t l4_len;   /* TCP header and payload */
+    uint32_t tcp_len;  /* the header alone */
+};
+
+/* Writes the headers of m's frame, whose data begin RTE_PKTMBUF_HEADROOM into the buffer with the
+ * TCP header, as netif_output_tcp() does: m is reset, and the sum of the pseudo header for its
+ * checksum field comes back. */
+static inline uint16_t net_fast_put(const struct netif *n, const struct net_path *path,
+                                    struct rte_mbuf *m, const struct net_fast_send *s)
+{
+    uint8_t *frame = (uint8_t *)m->buf_addr + RTE_PKTMBUF_HEADROOM - NET_FAST_TCP_AT;
+    uint64_t ours = net_word8(n->config.mac) & NET_MAC_BITS;
+    uint64_t word = (net_word8(path->next_hop_mac) & NET_MAC_BITS) | ours << 48;
+    memcpy(frame, &word, 8);
+    word = ours >> 16 | UINT64_C(0x00450008) << 32; /* IPv4, five words of header */
+    memcpy(frame + 8, &word, 8);
+    /* Length, no identification, not to be fragmented, 64 hops, TCP. */
+    word = wire32(20 + s->l4_len) >> 16 | UINT64_C(0x06400040) << 32;
+    memcpy(frame + 16, &word, 8);
+    uint16_t checksum = 0; /* the port's */
+    memcpy(frame + 24, &checksum, 2);
+    memcpy(frame + 26, &s->src, 4);
+    memcpy(frame + 30, &s->dst, 4);
+    m->data_off = RTE_PKTMBUF_HEADROOM - NET_FAST_TCP_AT;
+    m->nb_segs = 1;
+    m->data_len = (uint16_t)(NET_FAST_TCP_AT + s->l4_len);
+    m->pkt_len = NET_FAST_TCP_AT + s->l4_len;
+    m->ol_flags = RTE_MBUF_F_TX_IPV4 | RTE_MBUF_F_TX_IP_CKSUM | RTE_MBUF_F_TX_TCP_CKSUM;
+    m->tx_offload =
+        WIRE_ETH_LEN | 20u << RTE_MBUF_L3_LEN_OFS | (uint64_t)s->tcp_len << RTE_MBUF_L4_LEN_OFS;
+    return net_sum_fold((uint64_t)s->src + s->dst + wire16(6) + wire32(s->l4_len));
+}

@@ -1,0 +1,141 @@
+/* Primaries before 7.0 send expiry times that count from now. Our replicas get these bytes as they
+ * are, as Redis's do, but a file may be read much later: behind such a command it has the time
+ * itself, which is that of the key (aof_note()). */
+#include <stdio.h>
+#include <stdlib.h>
+#include "aof.h"
+#include "follower_private.h"
+#include "numbers.h"
+#include "persistence_worker.h"
+#include "rdb_read.h"
+
+#define WORDS_MAX 64 /* of a command that is looked at; no such one has more */
+
+static bool has_option(const struct follower_command *c, uint32_t from)
+{
+    for (uint32_t i = from; i < c->hint.argc; i++)
+        if (slice_equal_word(c->hint.argv[i], "ex") || slice_equal_word(c->hint.argv[i], "px"))
+            return true;
+    return false;
+}
+
+/* The key is their first argument. */
+static bool is_relative(const struct follower_command *c)
+{
+    struct slice name = c->hint.argv[0];
+    if (c->hint.argc < 3 || name.len < 3 || name.len > strlen("restore-asking"))
+        return false;
+    switch (name.data[0] | 0x20) {
+    case 's':
+        return slice_equal_word(name, "set") ? c->hint.argc > 4 && has_option(c, 3)
+                                             : slice_equal_word(name, "setex");
+    case 'e':
+        return slice_equal_word(name, "expire");
+    case 'p':
+        return slice_equal_word(name, "pexpire") || slice_equal_word(name, "psetex");
+    case 'g':
+        return slice_equal_word(name, "getex") && has_option(c, 2);
+    case 'r':
+        return slice_equal_word(name, "restore") || slice_equal_word(name, "restore-asking");
+    default:
+        return false;
+    }
+}
+
+/* How many keys a script has, which may have got such times. They begin at the third argument. */
+static uint32_t script_keys(const struct follower_command *c)
+{
+    int64_t count;
+    if (c->hint.argc < 4 || !(slice_equal_word(c->hint.argv[0], "eval") ||
+                              slice_equal_word(c->hint.argv[0], "evalsha")))
+        return 0;
+    return parse_i64(c->hint.argv[2], &count) && count > 0 && count <= c->hint.argc - 3
+               ? (uint32_t)count
+               : 0;
+}
+
+void follower_ttl_look(struct follower *f, const struct follower_command *c)
+{
+    if (likely_false(aof_is_on(f->worker->node->persistence->aof)))
+        f->has_times |= is_relative(c) || script_keys(c) > 0;
+}
+
+/* ---- the note ---- */
+
+static size_t words_print(char *to, const struct slice *words, unsigned count)
+{
+    size_t len = (size_t)sprintf(to, "*%u\r\n", count);
+    for (unsigned i = 0; i < count; i++) {
+        len += (size_t)sprintf(to + len, "$%zu\r\n", words[i].len);
+        memcpy(to + len, words[i].data, words[i].len);
+        len += words[i].len;
+        memcpy(to + len, "\r\n", 2);
+        len += 2;
+    }
+    return len;
+}
+
+static size_t select_print(char *to, uint16_t database)
+{
+    char number[NUMBER_TEXT_SIZE];
+    size_t digits = format_u64(number, database);
+    return words_print(to, (struct slice[]){slice_str("SELECT"), slice_from(number, digits)}, 2);
+}
+
+/* The stream is in database `after` behind the command. */
+static void note_add(struct follower *f, struct slice name, uint16_t database, uint16_t after,
+                     size_t end)
+{
+    struct worker *w = f->worker;
+    struct key key = key_in(w->ks->databases[database], name);
+    w->ks->applying = true;
+    const struct entry *e = ks_get(w->ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    w->ks->applying = false;
+    int64_t expiry_ms = e ? entry_expiry_ms(e) : EXPIRY_NONE;
+    char number[NUMBER_TEXT_SIZE], *text = malloc(name.len + 256);
+    if (text && expiry_ms != EXPIRY_NONE) {
+        size_t digits = format_i64(number, expiry_ms);
+        size_t len = database != after ? select_print(text, database) : 0;
+        len += words_print(
+            text + len, (struct slice[]){slice_str("PEXPIREAT"), name, slice_from(number, digits)},
+            3);
+        len += database != after ? select_print(text + len, after) : 0;
+        aof_note(w->node->persistence->aof, w->node->repl_log, f->offset + end,
+                 slice_from(text, len));
+    }
+    free(text);
+}
+
+/* One command, or all of a transaction, in which SELECT may stand. */
+void follower_ttl_note(struct follower *f, size_t end, uint16_t after)
+{
+    static const struct resp_limits limits = {.bulk_max_bytes = RDB_STRING_MAX,
+                                              .inline_max_bytes = RESP_INLINE_MAX,
+                                              .authenticated = true};
+    uint16_t database = f->applied_database;
+    struct resp_parser parser;
+    struct slice words[WORDS_MAX];
+    struct resp_command cmd;
+    int64_t selected;
+    f->has_times = false;
+    resp_parser_init(&parser);
+    for (size_t at = f->applied; at < end; at += cmd.consumed) {
+        struct slice rest = slice_from(f->bytes + at, end - at);
+        enum resp_result result = resp_parse(&parser, rest, &limits, words, WORDS_MAX, &cmd);
+        if (result != RESP_COMMAND && result != RESP_NOTHING)
+            break;
+        struct follower_command c = {.hint = {.argv = cmd.argv, .argc = cmd.argc}};
+        if (result == RESP_NOTHING)
+            continue;
+        if (c.hint.argc == 2 && slice_equal_word(c.hint.argv[0], "select") &&
+            parse_i64(c.hint.argv[1], &selected))
+            database = (uint16_t)selected;
+        else if (is_relative(&c) && database < ks_databases(f->worker->ks->shared))
+            note_add(f, c.hint.argv[1], database, after, end);
+        for (uint32_t i = 0, keys = script_keys(&c);
+             i < keys && database < ks_databases(f->worker->ks->shared); i++)
+            note_add(f, c.hint.argv[3 + i], database, after, end);
+        resp_parser_trim(&parser);
+    }
+    resp_parser_free(&parser);
+}

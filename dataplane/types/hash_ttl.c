@@ -1,0 +1,116 @@
+#include "hash.h"
+#include "zset.h"
+
+struct zset *hash_ttl(const struct hash *h)
+{
+    return (struct zset *)(uintptr_t)h->times_at; // NOLINT(performance-no-int-to-ptr)
+}
+
+static void times_keep(struct hash *h, const struct zset *times)
+{
+    h->times_at = (uintptr_t)times & ((UINT64_C(1) << 56) - 1);
+}
+
+bool hash_ttl_copy(struct hash *to, const struct hash *from, const struct pace *pace)
+{
+    times_keep(to, zset_copy(hash_ttl(from), pace));
+    return hash_has_times(to);
+}
+
+int64_t hash_time(const struct hash *h, struct slice field)
+{
+    double when_ms;
+    if (!hash_has_times(h) || !zset_score(hash_ttl(h), field, &when_ms))
+        return EXPIRY_NONE;
+    return (int64_t)when_ms;
+}
+
+int64_t hash_time_first(const struct hash *h)
+{
+    struct zset_iter it;
+    struct zset_item first;
+    if (!hash_has_times(h))
+        return INT64_MAX;
+    zset_iter_init(&it, hash_ttl(h), 0, false);
+    return zset_iter_next(&it, &first) ? (int64_t)first.score : INT64_MAX;
+}
+
+static void times_drop(struct hash *h)
+{
+    zset_free(hash_ttl(h));
+    times_keep(h, NULL);
+}
+
+void hash_ttl_forget(struct hash *h)
+{
+    if (hash_has_times(h))
+        times_drop(h);
+}
+
+static void time_remove(struct hash *h, struct slice field)
+{
+    struct zset *times = hash_ttl(h);
+    if (times && zset_remove(times, field) && zset_count(times) == 0)
+        times_drop(h);
+}
+
+void hash_delete_first(struct hash *h, uint64_t count)
+{
+    struct hash body = {.body = h->body, .encoding = h->encoding}; /* the times stay as they are */
+    struct zset *times = hash_ttl(h);
+    struct zset_iter it;
+    struct zset_item item;
+    zset_iter_init(&it, times, 0, false);
+    for (uint64_t i = 0; i < count; i++)
+        CHECK(zset_iter_next(&it, &item) && hash_delete(&body, item.member));
+    h->body = body.body;
+    if (count == zset_count(times))
+        times_drop(h);
+    else
+        zset_remove_span(times, (struct zset_span){0, count}, NULL);
+}
+
+bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
+                   const struct type_limits *limits)
+{
+    if (when_ms == EXPIRY_NONE) {
+        time_remove(h, field);
+        return true;
+    }
+    struct zset *times = hash_has_times(h) ? hash_ttl(h) : zset_new();
+    struct zset_change change = {.score = (double)when_ms};
+    if (!times)
+        return false;
+    bool done = zset_add(times, field, &change, limits) != ZSET_NO_MEMORY;
+    if (zset_count(times) == 0) {
+        zset_free(times);
+        times = NULL;
+    }
+    times_keep(h, times);
+    return done;
+}
+
+uint64_t hash_passed(const struct hash *h, int64_t now_ms)
+{
+    const struct zset_score_range passed = {.min = 0, .max = (double)now_ms, .max_exclusive = true};
+    if (!hash_has_times(h) || now_ms <= 0)
+        return 0;
+    return zset_score_span(hash_ttl(h), &passed).count;
+}
+
+bool hash_field_passed(const struct hash *h, struct slice field, int64_t now_ms)
+{
+    int64_t when_ms = now_ms == HASH_SEE_ALL ? EXPIRY_NONE : hash_time(h, field);
+    return when_ms != EXPIRY_NONE && when_ms < now_ms;
+}
+
+bool hash_random_seen(const struct hash *h, int64_t now_ms, struct rng *rng, struct hash_item *item)
+{
+    uint64_t seen = hash_count_seen(h, now_ms);
+    if (seen == 0)
+        return false;
+    do
+        hash_random(h, rng, item);
+    while (seen < hash_count(h) && hash_field_passed(h, item->field, now_ms));
+    return true;
+}

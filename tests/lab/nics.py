@@ -1,0 +1,25 @@
+"""Every lcore of a node has its share of connections, and a megabyte comes back as it went. usage: nics.py HOST LCORES"""
+import os
+import random
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from resp import Client  # noqa: E402
+
+CONNECTIONS = 64  # on 4 lcores, one of them is left out once in 10 million times
+
+host, lcores = sys.argv[1], int(sys.argv[2])
+clients = [Client(host, timeout=240) for _ in range(CONNECTIONS)]
+for client in clients:
+    assert client.call("PING") == b"PONG"
+info = clients[0].call("INFO", "everything").decode()
+commands = [int(n) for n in re.findall(r"^lcore\d+:commands=(\d+)", info, re.MULTILINE)]
+steered = re.search(r"^rx_steered:(\d+)", info, re.MULTILINE)
+assert steered, info
+print("commands of each lcore:", *commands, "- frames handed from one to another:", steered[1])
+assert len(commands) == lcores and all(commands), "an lcore without connections"
+data = random.Random(1).randbytes(1 << 20)
+for client in clients[:: CONNECTIONS // lcores]:
+    assert client.call("SET", "large", data) == b"OK"
+    assert client.call("GET", "large") == data, "other bytes came back"

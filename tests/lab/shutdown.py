@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""Clients of every kind, by every way in, who stay until the node ends, and must all see that it does.
+usage: shutdown.py HOST UNIX-SOCKET (TLS_FOLDER: where certificates are); says "ready" when they are there."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import tls  # noqa: E402
+from resp import Client, Closed, encode  # noqa: E402
+
+LARGE = 3000000
+
+
+def idles(c):
+    c.call("PING")
+
+
+def waits(c):
+    c.send("BLPOP", "nothing", 0)
+
+
+def listens(c):
+    c.call("SUBSCRIBE", "news")
+
+
+def watches_all(c):
+    c.call("MONITOR")
+
+
+def in_a_transaction(c):
+    c.call("WATCH", "k")
+    c.call("MULTI")
+    c.call("SET", "k", b"v" * 100000)
+
+
+def in_half_a_request(c):
+    c.send_raw(encode(["SET", "k", b"v" * 200000])[:150000])
+
+
+def reads_nothing(c):
+    for _ in range(5):
+        c.send("GET", "large")
+
+
+KINDS = [idles, waits, listens, watches_all, in_a_transaction, in_half_a_request, reads_nothing]
+
+
+def sees_the_end(c):
+    try:
+        while True:
+            c.read()
+    except (Closed, ConnectionError):
+        return True
+    except OSError:
+        return False
+
+
+def main():
+    host, path = sys.argv[1:3]
+    ways = {"TCP": lambda: Client(host), "TLS": lambda: Client(host, 7000, tls=tls.context()),
+            "unix socket": lambda: Client(path), "loopback": lambda: Client("127.0.0.1")}
+    with_large = Client(host)
+    with_large.call("SET", "large", b"x" * LARGE)
+    with_large.close()
+    clients = []
+    for way, connect in ways.items():
+        for kind in KINDS:
+            clients.append((way, kind.__name__, connect()))
+            kind(clients[-1][2])
+    print("ready", flush=True)
+    left = ["%s, %s" % (way, kind) for way, kind, c in clients if not sees_the_end(c)]
+    if left:
+        print("no end seen: " + "; ".join(left))
+    return 1 if left else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
