@@ -51,9 +51,9 @@ cmocka = dependency('cmocka', required: get_option('tests'))
 # Headers in the modules' testing/ directories. The node's own libraries do not see them.
 test_helpers = declare_dependency(include_directories: include_directories(
   'common/bus/testing', 'common/testing', 'common/tls/testing', 'common/users/testing', 'controlplane/cluster/testing',
-  'controlplane/replication/shell/testing', 'dataplane/bus/testing', 'dataplane/keyspace/testing',
-  'dataplane/net/testing', 'dataplane/persistence/testing', 'dataplane/tcp/testing', 'dataplane/types/testing',
-  'drivers/testing'))
+  'controlplane/replication/shell/testing', 'dataplane/bus/testing', 'dataplane/commands/keys/testing',
+  'dataplane/keyspace/testing', 'dataplane/net/testing', 'dataplane/persistence/testing', 'dataplane/tcp/testing',
+  'dataplane/types/testing', 'drivers/testing'))
 # There are some two hundred tests, with DPDK in many; programs that tests run need this, too.
 quick_linker = cc.has_link_argument('-fuse-ld=mold') ? ['-fuse-ld=mold'] : []
 test_program = declare_dependency(compile_args: test_args, link_args: test_args + quick_linker,

@@ -1,0 +1,206 @@
+/* MIGRATE: clients that use a key while its slot moves to node 2. */
+#include "migrate_fixture.h"
+#include <pthread.h>
+#include <semaphore.h>
+#include "cluster_view.h"
+#include "command.h"
+#include "qsbr.h"
+#include "redirect.h"
+
+#define SLOT_A 15495
+#define TARGET 2
+
+static struct cluster_view *cluster_begin(struct cluster_shared *shared)
+{
+    char *text;
+    struct cluster_view *view = cluster_view_alloc(3, 1, 0, &text);
+    view->version = 1;
+    view->ok = view->primary = true;
+    view->self_primary = CLUSTER_VIEW_SELF;
+    view->slots[SLOT_A] = CLUSTER_VIEW_SELF | CLUSTER_VIEW_MIGRATING;
+    view->moves[0] = (struct cluster_view_move){SLOT_A, TARGET};
+    view->nodes[CLUSTER_VIEW_SELF].redirect = slice_str("10.0.0.1:6379");
+    view->nodes[TARGET].redirect = slice_str("10.0.0.2:7001");
+    atomic_store(&shared->view, view);
+    atomic_store(&shared->lease_until_us, UINT64_MAX);
+    test_node_shared(node)->cluster = shared;
+    return view;
+}
+
+/* The grace period before the first value passes in its own time. */
+static void wait_for_target(unsigned count)
+{
+    for (unsigned i = 0; targets.count < count && i < 100000; i++) {
+        usleep(100);
+        test_node_advance(node, 1);
+        test_node_run(node);
+    }
+    assert_int_equal(targets.count, count);
+}
+
+/* So does the one after the deletion. */
+static void wait_for_reply(const char *want)
+{
+    char got[64] = "";
+    for (unsigned i = 0; got[0] == '\0' && i < 100000; i++) {
+        usleep(100);
+        test_node_advance(node, 1);
+        test_node_run(node);
+        snprintf(got, sizeof(got), "%s", test_replies(client, NULL));
+    }
+    assert_string_equal(got, want);
+}
+
+static void test_who_waited_is_sent_after_the_key(void **state)
+{
+    struct cluster_shared shared = {0};
+    SAYS("SET a hello", OK);
+    struct cluster_view *view = cluster_begin(&shared);
+    SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
+    TEST_SAYS(other, "APPEND a x\r\n", "");
+    wait_for_target(1);
+    accept_it(0);
+    assert_sent(0, SELECT_0 "*4\r\n$14\r\nRESTORE-ASKING\r\n$1\r\na\r\n$1\r\n0\r\n$17\r\n",
+                HELLO_LEN, "\r\n");
+    struct test_client *third = test_connect(node, 0), *fourth = test_connect(node, 0);
+    TEST_SAYS(third, "GET a\r\nSET a 1\r\n", "$5\r\nhello\r\n");
+    TEST_SAYS(fourth, "MULTI\r\nGET a\r\nSET a 1\r\nEXEC\r\n", OK "+QUEUED\r\n+QUEUED\r\n");
+    answer(0, "+OK\r\n+OK\r\n");
+    wait_for_reply(OK);
+    static const char ask[] = "-ASK 15495 10.0.0.2:7001\r\n";
+    assert_string_equal(test_replies(other, NULL), ask);
+    assert_string_equal(test_replies(third, NULL), ask);
+    assert_string_equal(test_replies(fourth, NULL), ask);
+    TEST_SAYS(fourth, "EXEC\r\nMULTI\r\n", "-ERR EXEC without MULTI\r\n" OK);
+    SAYS("GET a", ask);
+    SAYS("DBSIZE", ":0\r\n");
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
+/* The script has all keys, and takes long. */
+static void test_a_script_has_the_key(void **state)
+{
+    static const char script[] =
+        "EVAL \"redis.call('SET', KEYS[1], 'hello') for i = 1, 3e7 do end\""
+        " 1 a\r\n";
+    struct cluster_shared shared = {0};
+    SAYS("SET a old", OK);
+    struct cluster_view *view = cluster_begin(&shared);
+    test_stream_push(other->stream, script, strlen(script));
+    for (unsigned i = 0; i < 20; i++)
+        test_lcore_run(node, 0);
+    assert_true(test_is_waiting(other));
+    SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
+    wait_for_target(1);
+    assert_false(test_is_waiting(other));
+    accept_it(0);
+    assert_sent(0, SELECT_0 "*4\r\n$14\r\nRESTORE-ASKING\r\n$1\r\na\r\n$1\r\n0\r\n$17\r\n",
+                HELLO_LEN, "\r\n");
+    answer(0, "+OK\r\n+OK\r\n");
+    wait_for_reply(OK);
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
+/* An lcore that has found the key here (redirect_check()), and comes to its handler only when the
+ * key is gone: GET of it, and SET, which locks. */
+struct late_reader {
+    pthread_t thread;
+    sem_t checked, go;
+    struct call calls[2];
+    struct slice words[5];
+    struct reply reply;
+    struct outbuf out;
+};
+
+static void *late_reader_run(void *arg)
+{
+    struct late_reader *r = arg;
+    char text[REDIRECT_TEXT_SIZE];
+    qsbr_register();
+    for (unsigned i = 0; i < 2; i++)
+        CHECK(redirect_check(&r->calls[i], text) && r->calls[i].verdict == CALL_DONE);
+    sem_post(&r->checked);
+    sem_wait(&r->go);
+    for (unsigned i = 0; i < 2; i++) {
+        command_run(&r->calls[i]);
+        if (r->calls[i].ks->met_claim)
+            r->calls[i].verdict = CALL_BLOCKED;
+        r->calls[i].ks->met_claim = false;
+    }
+    qsbr_unregister();
+    return NULL;
+}
+
+static void late_reader_start(struct late_reader *r, struct session *s, struct key *key)
+{
+    memset(r, 0, sizeof(*r));
+    r->words[0] = slice_str("GET");
+    r->words[1] = slice_str("a");
+    r->words[2] = slice_str("SET");
+    r->words[3] = slice_str("a");
+    r->words[4] = slice_str("lost");
+    outbuf_init(&r->out);
+    r->reply = s->reply;
+    r->reply.out = &r->out;
+    for (unsigned i = 0; i < 2; i++)
+        r->calls[i] = (struct call){.worker = s->worker,
+                                    .session = s,
+                                    .ks = s->worker->ks,
+                                    .reply = &r->reply,
+                                    .command = command_lookup(slice_str(i ? "set" : "get")),
+                                    .argv = &r->words[i * 2],
+                                    .argc = i ? 3 : 2,
+                                    .keys = key,
+                                    .key_count = 1};
+    sem_init(&r->checked, 0, 0);
+    sem_init(&r->go, 0, 0);
+    assert_int_equal(pthread_create(&r->thread, NULL, late_reader_run, r), 0);
+    sem_wait(&r->checked);
+}
+
+/* MIGRATE ends when nobody thinks any more that the key is here; until then its claim is met. */
+static void test_who_has_found_the_key_here(void **state)
+{
+    struct cluster_shared shared = {0};
+    struct late_reader r;
+    struct test_client *reader = test_connect(node, 1);
+    struct key key = key_of(slice_str("a"));
+    SAYS("SET a hello", OK);
+    struct cluster_view *view = cluster_begin(&shared);
+    SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
+    wait_for_target(1);
+    accept_it(0);
+    late_reader_start(&r, reader->stream->stream.user, &key);
+    answer(0, "+OK\r\n+OK\r\n");
+    for (unsigned i = 0; i < 100; i++) {
+        usleep(100);
+        test_node_advance(node, 1);
+        test_node_run(node);
+    }
+    bool waits = test_is_waiting(client);
+    uint64_t count = ks_count(test_worker(node, 0)->ks->shared);
+    sem_post(&r.go);
+    pthread_join(r.thread, NULL);
+    outbuf_clear(&r.out);
+    assert_true(waits);
+    assert_int_equal(count, 0);
+    assert_int_equal(r.calls[0].verdict, CALL_BLOCKED);
+    assert_int_equal(r.calls[1].verdict, CALL_BLOCKED);
+    assert_int_equal(ks_count(test_worker(node, 0)->ks->shared), 0);
+    wait_for_reply(OK);
+    TEST_SAYS(reader, "GET a\r\n", "-ASK 15495 10.0.0.2:7001\r\n");
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_who_waited_is_sent_after_the_key),
+        TEST(test_a_script_has_the_key),
+        TEST(test_who_has_found_the_key_here),
+    };
+    return cmocka_run_group_tests_name("migrate_cluster", tests, NULL, NULL);
+}
