@@ -185,7 +185,7 @@ static void complain(struct bus_end *e, const char *what, enum bus_reason why)
         return;
     }
     e->stream->ops->name_peer(e->stream, peer);
-    log_warning("Cluster bus: %s %s: %s (and %u other faults of peers before it)", what, peer,
+    log_warning("Cluster bus: %s %s: %s (%u earlier protocol errors were not logged)", what, peer,
                 bus_reason_text(why), l->unlogged);
     l->logged_us = now_us;
     l->unlogged = 0;

@@ -33,7 +33,7 @@ struct idle *idle_new(struct lcore *l)
     struct epoll_event mail = {.events = EPOLLIN};
     if (i->epoll_fd < 0 ||
         epoll_ctl(i->epoll_fd, EPOLL_CTL_ADD, l->worker.mailbox.event_fd, &mail) != 0) {
-        log_warning("lcore %u: no epoll set: %s", l->config.id, strerror(errno));
+        log_warning("Cannot create the epoll set of lcore %u: %s", l->config.id, strerror(errno));
         idle_free(i);
         return NULL;
     }
@@ -62,8 +62,8 @@ static void idle_follow_port(struct idle *i)
     i->port_fd_generation = q->wake_fd_generation;
     struct epoll_event event = {.events = EPOLLIN};
     if (i->port_fd >= 0 && epoll_ctl(i->epoll_fd, EPOLL_CTL_ADD, i->port_fd, &event) != 0) {
-        log_warning("lcore %u: port wake-up cannot be watched: %s", i->lcore->config.id,
-                    strerror(errno));
+        log_warning("Cannot add the port's wake-up descriptor to the epoll set of lcore %u: %s",
+                    i->lcore->config.id, strerror(errno));
         i->port_fd = -1;
     }
 }

@@ -154,7 +154,9 @@ struct lcore *lcore_new(const struct lcore_config *config)
     l->batch = batch_new();
     if (l->steered == NULL || l->batch == NULL || !lcore_build_worker(l) ||
         !lcore_build_network(l) || !lcore_build_bus(l) || (l->idle = idle_new(l)) == NULL) {
-        log_warning("lcore %u cannot be built: out of memory", config->id);
+        log_warning("Cannot create lcore %u: out of memory or file descriptors, or two listeners "
+                    "have the same TCP port",
+                    config->id);
         lcore_free(l);
         return NULL;
     }

@@ -59,5 +59,7 @@ void listeners_change(struct lcore *l)
         return;
     ports_close(l);
     if (!ports_open(l, l->worker.config->port, l->worker.config->tls_port))
-        log_warning("lcore %u cannot listen on port %u or %u", l->config.id, l->port, l->tls_port);
+        log_warning("Lcore %u cannot listen on port %u or tls-port %u: the node already uses one "
+                    "of them for another listener",
+                    l->config.id, l->port, l->tls_port);
 }

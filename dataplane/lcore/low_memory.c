@@ -40,9 +40,9 @@ static void low_log(struct low_memory *m, const struct worker *w)
         return;
     m->logged = true;
     m->log_due_us = w->now_us + LOG_PAUSE_US;
-    log_warning("Out of memory: the kernel refuses more, with %llu MB of data. Lcore %u rejects "
-                "commands that add data. Delete keys, raise the memory limit of the process, or "
-                "set maxmemory below it",
+    log_warning("Out of memory: the kernel refused an allocation with %llu MB of data stored. "
+                "Lcore %u rejects commands that add data. Delete keys, raise the memory limit of "
+                "the process, or set maxmemory below that limit",
                 (unsigned long long)(m->used_bytes >> 20), w->id);
 }
 

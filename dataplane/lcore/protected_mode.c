@@ -8,12 +8,12 @@
 static const char denied[] =
     "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
     "is set for the default user. In this mode connections are only accepted from this machine, "
-    "the networks of the node's own addresses, its replicas, and the nodes of its cluster. If you "
-    "want to connect from elsewhere, do one of the following: 1) Set a password, by 'CONFIG SET "
-    "requirepass' from there or by requirepass in the configuration file, which is the right thing "
-    "to do on a network with others. 2) Disable protected mode by 'CONFIG SET protected-mode no' "
-    "from there, or by protected-mode no in the configuration file and a restart: then whoever "
-    "reaches the node may read and change everything.\r\n";
+    "the node's own subnets, its primary, its replicas, and the nodes of its cluster. To connect "
+    "from other hosts, do one of the following: 1) Set a password (recommended): run 'CONFIG SET "
+    "requirepass <password>' from an accepted host, or set requirepass in the configuration file "
+    "and restart the node. 2) Disable protected mode: run 'CONFIG SET protected-mode no' from an "
+    "accepted host, or set 'protected-mode no' in the configuration file and restart the node. Any "
+    "client that can reach the node can then read and modify all data.\r\n";
 
 void protected_mode_refuse(struct stream *stream)
 {

@@ -231,7 +231,7 @@ static void inline_requests_are_unquoted(void **state)
 static void strangers_are_refused(void **state)
 {
     EXPECT("PI\0NG\r\n", "!NUL in inline request");
-    EXPECT("\x16\x03\x01\x02\x00\x01", "!TLS on a port without it");
+    EXPECT("\x16\x03\x01\x02\x00\x01", "!TLS handshake on a non-TLS port");
     EXPECT("RCmb\0\0\x08\xd0", "!NUL in inline request");
 }
 

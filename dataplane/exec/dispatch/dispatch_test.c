@@ -164,7 +164,7 @@ static void bad_requests_end_the_connection(void **state)
     struct test_client *tls = test_connect(node, 0); /* 15 */
     TEST_SEND(tls, "\x16\x03\x01\x02\x00\x01\x00");
     assert_string_equal(test_replies(tls, NULL),
-                        "-ERR Protocol error: TLS on a port without it\r\n");
+                        "-ERR Protocol error: TLS handshake on a non-TLS port\r\n");
     assert_true(tls->stream->closed);
     TEST_SAYS(client, "PING\r\n", "+PONG\r\n");
 }

@@ -241,8 +241,8 @@ static void orphan_evict(struct orphan *o)
     char peer[STREAM_NAME_SIZE];
     o->stream->ops->name_peer(o->stream, peer);
     metric_inc(clients_evicted);
-    log_notice("Evicting client: addr=%s, which has quit with %zu bytes of replies unread", peer,
-               o->client.bytes);
+    log_notice("Evicting client: addr=%s (closed, but its unread replies still use %zu bytes)",
+               peer, o->client.bytes);
     class_remove(o->worker->sessions->memory, &o->client);
     o->evicted = true;
     o->worker->sessions->orphans_evicted = true;

@@ -79,7 +79,7 @@ static void mail_arrived(struct mail *mail, void *receiver)
         if (!s->stream || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
             continue;
         if (m->len == 0)
-            session_out_of_memory(s, "a line of MONITOR");
+            session_out_of_memory(s, "MONITOR output");
         outbuf_append(s->reply.out, m->bytes, m->len);
         session_flush(s);
     }

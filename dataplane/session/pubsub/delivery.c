@@ -50,7 +50,7 @@ uint32_t publication_send(struct publication *pub, struct session *s)
         return 1;
     unsigned i = s->reply.protocol - 2u;
     if (pub->lost || (!pub->rendered[i] && !publication_render(pub, s->reply.protocol))) {
-        session_out_of_memory(s, "a message"); /* so that it knows that it has missed one */
+        session_out_of_memory(s, "a pub/sub message"); /* closing signals the lost message */
         return 1;
     }
     outbuf_append(&s->stream->out, pub->rendered[i], pub->rendered_len[i]);
