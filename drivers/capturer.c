@@ -278,7 +278,7 @@ bool capturer_start(struct capturer *c, const struct capture_spec *spec,
                     char err[CAPTURE_ERROR_SIZE])
 {
     if (capture_active(state_get(c))) {
-        snprintf(err, CAPTURE_ERROR_SIZE, "a capture runs already");
+        snprintf(err, CAPTURE_ERROR_SIZE, "a capture is already running");
         return false;
     }
     join(c);
@@ -289,10 +289,11 @@ bool capturer_start(struct capturer *c, const struct capture_spec *spec,
     c->now.state = CAPTURE_STARTING;
     c->end = CAPTURE_END_NONE;
     c->stop = false;
-    c->joinable = pthread_create(&c->thread, NULL, thread_main, c) == 0;
+    int error = pthread_create(&c->thread, NULL, thread_main, c);
+    c->joinable = error == 0;
     if (!c->joinable) {
         c->now.state = CAPTURE_NONE;
-        snprintf(err, CAPTURE_ERROR_SIZE, "no thread can be had");
+        snprintf(err, CAPTURE_ERROR_SIZE, "cannot create the capture thread: %s", strerror(error));
     }
     return c->joinable;
 }

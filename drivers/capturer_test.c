@@ -455,7 +455,7 @@ static void test_starts_that_fail(void **state)
                          "SNAPLEN");
     capture_begin(&spec);
     assert_false(capturer_start(capturer, &spec, err));
-    assert_string_equal(err, "a capture runs already");
+    assert_string_equal(err, "a capture is already running");
     frames_send(1, 10);
     assert_int_equal(frames_receive(), 1);
     assert_int_equal(capture_finish().packets, 2);

@@ -38,7 +38,9 @@ int __wrap_xsk_umem__create(struct xsk_umem **umem, void *area, __u64 size,
     struct pool_search search = {.area = (uintptr_t)area};
     rte_mempool_walk(pool_look, &search);
     if (search.end == 0) {
-        RTE_LOG(ERR, MEMPOOL, "no room for the packet buffers in one piece\n");
+        RTE_LOG(ERR, MEMPOOL,
+                "af_xdp needs the mbuf pool in contiguous memory, but it is "
+                "fragmented\n");
         return -ENOMEM;
     }
     return __real_xsk_umem__create(umem, area, search.end - search.area, fill, done, config);

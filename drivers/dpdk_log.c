@@ -35,7 +35,7 @@ static void warn(void)
         return;
     }
     if (unsaid > 0)
-        log_warning("dpdk: %s (%u times more)", said, unsaid + same);
+        log_warning("dpdk: %s (repeated %u times)", said, unsaid + same);
     if (!same || unsaid == 0)
         log_warning("dpdk: %s", line);
     memcpy(said, line, sizeof(said));

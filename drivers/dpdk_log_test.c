@@ -39,7 +39,7 @@ static void test_repeated_error_is_counted(void **state)
     assert_int_equal(count("dpdk: port 0 is down"), 1);
     say("something else");
     assert_int_equal(count("dpdk: port 0 is down"), 2);
-    assert_int_equal(count("dpdk: port 0 is down (599 times more)"), 1);
+    assert_int_equal(count("dpdk: port 0 is down (repeated 599 times)"), 1);
     assert_int_equal(count("dpdk: something else"), 1);
     say("port 0 is down");
     assert_int_equal(count("dpdk: port 0 is down"), 3);

@@ -122,8 +122,8 @@ static bool eal_memory_plan(const struct eal_options *options, const struct eal_
         eal->hugepages = false;
         if (options->hugepages == HUGEPAGES_YES || options->capture_secondary) {
             snprintf(err, EAL_ERROR_SIZE,
-                     "hugepages: %zu MB of them are free, but this process does not get them: does "
-                     "its container have a limit? Raise that, or set hugepages no",
+                     "hugepages: cannot allocate %zu MB although enough pages are free: raise "
+                     "the hugepage limit of the container, if it has one, or set hugepages no",
                      all >> 20);
             return false;
         }
@@ -160,9 +160,9 @@ static bool eal_init(struct eal *eal, struct eal_args *args, const char *nic,
         return false;
     /* Others do not know of our lock, and EAL starts only once in a process. */
     bool taken = eal->hugepages && rte_errno == ENOMEM;
-    snprintf(err, EAL_ERROR_SIZE, "EAL did not start: %s%s%s%s", rte_strerror(rte_errno),
+    snprintf(err, EAL_ERROR_SIZE, "EAL initialization failed: %s%s%s%s", rte_strerror(rte_errno),
              eal->complaint[0] == '\0' ? "" : ": ", eal->complaint,
-             taken ? ". Another process may have taken the hugepages meanwhile: start again" : "");
+             taken ? ". Another process may have just taken the hugepages: try again" : "");
     return false;
 }
 
@@ -170,7 +170,7 @@ bool eal_prefix_check(const char *prefix, char err[EAL_ERROR_SIZE])
 {
     if (strpbrk(prefix, "%/ ") == NULL && strlen(prefix) <= 60)
         return true;
-    snprintf(err, EAL_ERROR_SIZE, "file-prefix: at most 60 characters, no slash, %% or blank");
+    snprintf(err, EAL_ERROR_SIZE, "file-prefix: at most 60 characters, no slash, %% or space");
     return false;
 }
 
@@ -227,7 +227,7 @@ bool eal_start(const struct eal_options *options, struct eal *eal, char err[EAL_
         return false;
     eal_folders_sweep();
     if (options->capture_secondary && rte_pdump_init() != 0) {
-        snprintf(err, EAL_ERROR_SIZE, "capture-secondary yes: packet capture did not start: %s",
+        snprintf(err, EAL_ERROR_SIZE, "capture-secondary yes: cannot initialize DPDK's pdump: %s",
                  rte_strerror(rte_errno));
         return false;
     }

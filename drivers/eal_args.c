@@ -73,7 +73,7 @@ static bool cpu_allowed(const struct eal_machine *machine, long cpu)
 static int cpu_list_fail(const char *spec, char *err, const char *why)
 {
     snprintf(err, EAL_ERROR_SIZE,
-             "lcores \"%.100s\": %s (a number, or a list of CPUs such as \"0,2-3\")", spec, why);
+             "lcores \"%.100s\": %s (use a count, or a CPU list such as \"0,2-3\")", spec, why);
     return 0;
 }
 
@@ -121,7 +121,7 @@ static int cpu_list_parse(const char *spec, const struct eal_machine *machine, i
         if (*end == '\0')
             return count;
         if (*end != ',')
-            return cpu_list_fail(spec, err, "not understood");
+            return cpu_list_fail(spec, err, "invalid syntax");
         p = end + 1;
     }
 }
@@ -135,7 +135,7 @@ int eal_lcores_parse(const char *spec, const struct eal_machine *machine, int *c
     char *end;
     long count = strtol(spec, &end, 10);
     if (*spec < '0' || *spec > '9' || *end != '\0')
-        return cpu_list_fail(spec, err, "not understood");
+        return cpu_list_fail(spec, err, "invalid syntax");
     if (count < 1 || count > EAL_LCORES_MAX)
         return cpu_list_fail(spec, err, "must be 1 to 62 lcores");
     for (int i = 0; i < count; i++)
@@ -275,7 +275,8 @@ bool eal_hugepages_choose(const struct eal_options *options, const struct eal_ma
         return false;
     }
     if (needed && !any) {
-        snprintf(err, EAL_ERROR_SIZE, "%s yes: this kernel has no hugepages; set it to no",
+        snprintf(err, EAL_ERROR_SIZE,
+                 "%s yes: this kernel does not support hugepages; set it to no",
                  options->capture_secondary ? "capture-secondary" : "hugepages");
         return false;
     }

@@ -75,7 +75,7 @@ static void test_errors(void **state)
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     struct rlimit few = {.rlim_cur = 6, .rlim_max = before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
-    assert_true(fails_with(&defaults, "EAL did not start"));
+    assert_true(fails_with(&defaults, "EAL initialization failed"));
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 }
 

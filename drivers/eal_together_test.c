@@ -53,7 +53,7 @@ static char node_start(int hugepages, bool capture)
     if (eal_start(&options, &eal, err))
         return eal.hugepages ? 'h' : 's';
     fprintf(stderr, "%s\n", err);
-    return strstr(err, "does not get them") == NULL ? 'f' : 'l';
+    return strstr(err, "enough pages are free") == NULL ? 'f' : 'l';
 }
 
 /* As containers are: with a sysfs and a procfs of its own. */

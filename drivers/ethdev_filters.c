@@ -57,7 +57,8 @@ static bool netdev_filters(struct ethdev_port *port, char *err)
     port->control_fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
     if (port->control_fd < 0 || setsockopt(port->control_fd, SOL_PACKET, PACKET_ADD_MEMBERSHIP,
                                            &request, sizeof(request)) != 0)
-        return ethdev_fail_code(port, err, "its receive filter cannot be opened", -errno);
+        return ethdev_fail_code(port, err, "cannot enable promiscuous or all-multicast mode",
+                                -errno);
     return true;
 }
 
@@ -67,7 +68,7 @@ static bool vlan_join(const struct ethdev_port *port, char *err)
     if (port->vlan.id == 0 || (port->rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER) == 0)
         return true;
     int code = rte_eth_dev_vlan_filter(port->port_id, port->vlan.id, 1);
-    return code == 0 || ethdev_fail_code(port, err, "it does not join the VLAN", code);
+    return code == 0 || ethdev_fail_code(port, err, "cannot add the VLAN filter", code);
 }
 
 /* All groups, and ours by name: functions of a card that others do not trust get no more. */
@@ -79,8 +80,9 @@ static void groups_join(struct ethdev_port *port)
     memcpy(groups[0].addr_bytes + 3, port->info.mac + 3, 3);
     int listed = rte_eth_dev_set_mc_addr_list(port->port_id, groups, port->group_count);
     if (rte_eth_allmulticast_enable(port->port_id) != 0 && listed != 0)
-        log_warning("port %s: the device takes no multicast: IPv6 neighbours do not find the node",
-                    port->info.name);
+        log_warning("port %s: cannot enable multicast reception (%s): IPv6 neighbour discovery "
+                    "will not find this node",
+                    port->info.name, strerror(-listed));
 }
 
 void ethdev_groups_follow(struct ethdev_port *port, const char *floating)
@@ -102,7 +104,7 @@ bool ethdev_filters_set(struct ethdev_port *port, char *err)
     if (port->kind->own_mac)
         return true;
     if (rte_eth_macaddr_get(port->port_id, &mac) != 0)
-        return ethdev_fail(port, err, "it has no MAC", "set mac");
+        return ethdev_fail(port, err, "cannot read the MAC address", "set the mac directive");
     if (!port->mac_known)
         memcpy(port->info.mac, mac.addr_bytes, sizeof(port->info.mac));
     port->mac_known = true;

@@ -22,10 +22,10 @@ static bool set_up(struct ethdev_port *port)
         code = rte_eth_dev_stop(port->port_id);
     bool done = code == 0 && ethdev_start(port, err);
     if (code != 0)
-        ethdev_fail_code(port, err, "it cannot be reset", code);
+        ethdev_fail_code(port, err, "cannot reset the device", code);
     dpdk_log_collected((char[8]){0}, 8);
     if (!done && !port->reset_failed)
-        log_warning("%s; trying again", err);
+        log_warning("%s; retrying", err);
     port->reset_failed = !done;
     return done;
 }
@@ -35,7 +35,7 @@ void ethdev_reset_run(struct ethdev_port *port)
     if (likely_true(!__atomic_exchange_n(&port->reset_asked, false, __ATOMIC_ACQUIRE)))
         return;
     if (!port->reset_failed)
-        log_warning("port %s: the device wants to be set up again", port->info.name);
+        log_warning("port %s: the device requested a reset", port->info.name);
     for (int i = 0; i < port->queue_count; i++)
         ethdev_queue_rest(&port->queue[i]);
     qsbr_synchronize(); /* no lcore is in the driver any more */
@@ -47,5 +47,5 @@ void ethdev_reset_run(struct ethdev_port *port)
         ethdev_queue_watch(&port->queue[i]);
         ethdev_queue_go_on(&port->queue[i]);
     }
-    log_notice("port %s: the device is set up again, connections go on", port->info.name);
+    log_notice("port %s: device reset complete; connections were kept", port->info.name);
 }

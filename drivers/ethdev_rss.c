@@ -54,8 +54,8 @@ static void hashes_refuse(struct ethdev_queue *q)
     const uint32_t ours = PORT_RX_HASH | PORT_RX_STEERED;
     q->hashes = ETHDEV_HASHES_FOREIGN;
     if (__atomic_fetch_and(&port->info.caps, ~ours, __ATOMIC_RELAXED) & PORT_RX_HASH)
-        log_notice("port %s: the device hashes flows under a key of its own: from now on they are "
-                   "hashed, and spread over lcores, in software",
+        log_notice("port %s: the device ignores the node's RSS key; falling back to software "
+                   "flow hashing and steering",
                    port->info.name);
 }
 

@@ -21,8 +21,8 @@ static bool mac_choose(struct ethdev_port *port, const struct port_options *opti
 {
     char text[160];
     if (options->mac[0] != '\0' && !port_mac_parse(options->mac, port->info.mac)) {
-        snprintf(err, PORT_ERROR_SIZE, "mac \"%.40s\": must look like 02:00:00:00:00:01, unicast",
-                 options->mac);
+        snprintf(err, PORT_ERROR_SIZE,
+                 "mac \"%.40s\": must be a unicast address such as 02:00:00:00:00:01", options->mac);
         return false;
     }
     if (options->mac[0] == '\0' && port->kind->own_mac) {
@@ -64,8 +64,8 @@ static bool queues_suffice(const struct ethdev_port *port, char *err)
         return true;
     snprintf(
         remedy, sizeof(remedy),
-        "the interface has %d queue%s: set lcores %d, or ethtool -L %.15s combined %d where it can "
-        "have more",
+        "the interface has %d queue%s: set lcores %d, or run ethtool -L %.15s combined %d if it "
+        "supports more",
         has, has == 1 ? "" : "s", has, interface, port->queue_count);
     return ethdev_fail(port, err, "too many lcores", remedy);
 }
@@ -80,11 +80,11 @@ static bool plug_vdev(struct ethdev_port *port, char *name, size_t size, char *e
     if (!queues_suffice(port, err))
         return false;
     if (!memory_locks(locked))
-        return locks_refused(port, "its rings have to be locked in memory", locked, err);
+        return locks_refused(port, "the packet rings must be locked in memory", locked, err);
     CHECK(port_spec_devargs(&port->spec, &device, args, sizeof(args)));
     snprintf(name, size, "%s%d", port->kind->vdev, number++);
     int code = rte_eal_hotplug_add("vdev", name, args);
-    return code == 0 || ethdev_fail_code(port, err, "the driver cannot open it", code);
+    return code == 0 || ethdev_fail_code(port, err, "the driver cannot open the device", code);
 }
 
 /* Drivers of cards with several ports behind one address name these in their own ways. */
@@ -106,18 +106,18 @@ static bool plug(struct ethdev_port *port, char *err)
 {
     char name[PORT_SPEC_TARGET_SIZE], why[sizeof(port->eal.complaint) + 64] = "";
     if (port->spec.server && port->spec.kind == PORT_KIND_VIRTIO_USER)
-        log_notice("port %s: waiting for its vhost side to connect", port->info.name);
+        log_notice("port %s: waiting for the vhost backend to connect", port->info.name);
     if (port->kind->vdev == NULL) {
         snprintf(name, sizeof(name), "%s", port->spec.target);
         bool said = port->eal.complaint[0] != '\0';
         snprintf(why, sizeof(why), "%s%s",
-                 said ? "DPDK said at its start: " : "is its driver among those linked?",
+                 said ? "EAL reported: " : "check that this build includes its DPDK driver",
                  port->eal.complaint);
     } else if (!plug_vdev(port, name, sizeof(name), err)) {
         return false;
     }
     if (!device_port(name, &port->port_id))
-        return ethdev_fail_driver(port, err, "no driver took it", why);
+        return ethdev_fail_driver(port, err, "no driver claimed the device", why);
     port->plugged = true;
     return true;
 }
@@ -134,7 +134,7 @@ static bool start(struct ethdev_port *port, char *err)
     if (ethdev_start(port, err))
         return true;
     return !memory_locks(locked) &&
-           locks_refused(port, "the packet buffers have to be locked in memory", locked, err);
+           locks_refused(port, "the packet buffers must be locked in memory", locked, err);
 }
 
 static bool bring_up(struct ethdev_port *port, char *err)
@@ -146,7 +146,9 @@ static bool bring_up(struct ethdev_port *port, char *err)
         return false;
     for (int i = 0; i < port->queue_count; i++)
         if (!ethdev_wake_open(&port->queue[i]))
-            return ethdev_fail(port, err, "no file descriptors left", "raise ulimit -n");
+            return ethdev_fail(port, err, "cannot set up RX interrupts",
+                               errno == EMFILE ? "out of file descriptors: raise ulimit -n"
+                                               : strerror(errno));
     ethdev_poll(port);
     return true;
 }
@@ -159,9 +161,9 @@ static void deaf_queues_tell(const struct ethdev_port *port)
         return;
     int all = port_device_queues(interface).receive, ours = port->queue_count;
     if (all > ours)
-        log_warning("port %s: only %d of the interface's %d queues reach the node, one for each "
-                    "lcore: ethtool -L %s combined %d. Of a veth pair: ethtool -L PEER tx %d, then "
-                    "ethtool -L %s rx %d",
+        log_warning("port %s: the node receives from only %d of the interface's %d queues (one "
+                    "per lcore). Run ethtool -L %s combined %d; on a veth pair, run ethtool -L "
+                    "PEER tx %d, then ethtool -L %s rx %d",
                     port->info.name, ours, all, interface, ours, ours, interface, ours);
 }
 
@@ -202,8 +204,8 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
     dpdk_log_collected(ignored, sizeof(ignored));
     if (up && port->kind->netdev && options->ip != NULL &&
         port_address_shared(spec->target, options->ip))
-        log_warning("port %s: the kernel has the node's address there, too, and refuses its "
-                    "connections: ip addr del %s dev %s, or give the node another one",
+        log_warning("port %s: the kernel also has the node's IP address and will reset its "
+                    "connections. Run ip addr del %s dev %s, or give the node another address",
                     port->info.name, options->ip, spec->target);
     if (up) {
         deaf_queues_tell(port);

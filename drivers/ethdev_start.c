@@ -53,8 +53,8 @@ static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *d
         most = dev->max_rx_pktlen - FRAME_OVERHEAD_BYTES;
     if (port->info.mtu <= most)
         return;
-    log_warning("port %s: the device has an MTU of %u at most, and not %u", port->info.name, most,
-                port->info.mtu);
+    log_warning("port %s: using the device's maximum MTU of %u instead of the configured %u",
+                port->info.name, most, port->info.mtu);
     port->info.mtu = (uint16_t)most;
 }
 
@@ -73,13 +73,13 @@ static bool configure(struct ethdev_port *port, char *err)
     char why[96];
     int code = rte_eth_dev_info_get(port->port_id, &dev);
     if (code != 0)
-        return ethdev_fail_code(port, err, "cannot be asked what it offers", code);
+        return ethdev_fail_code(port, err, "cannot query the device's capabilities", code);
     snprintf(port->info.driver, sizeof(port->info.driver), "%s", dev.driver_name);
     port->info.tx_segments = tx_segments(port, &dev);
     if (port->spec.kind == PORT_KIND_TAP)
         dev.max_rx_queues = (uint16_t)RTE_MIN(dev.max_rx_queues, PORT_TAP_QUEUES_MAX);
     if (queues > dev.max_rx_queues || queues > dev.max_tx_queues) {
-        snprintf(why, sizeof(why), "it has %u queues: set lcores to at most that many",
+        snprintf(why, sizeof(why), "the device has %u queues: set lcores to at most that many",
                  RTE_MIN(dev.max_rx_queues, dev.max_tx_queues));
         return ethdev_fail(port, err, "too many lcores", why);
     }
@@ -96,11 +96,11 @@ static bool configure(struct ethdev_port *port, char *err)
     }
     if (port->spec.kind == PORT_KIND_AF_XDP && port->info.mtu > dev.max_mtu) {
         snprintf(why, sizeof(why), "set mtu to at most %u", dev.max_mtu);
-        return ethdev_fail(port, err, "af_xdp has one page per frame", why);
+        return ethdev_fail(port, err, "af_xdp limits a frame to one page", why);
     }
     if (port->spec.kind == PORT_KIND_AF_XDP && port->eal.packet_buffers < AF_XDP_BUFFERS_MIN) {
         snprintf(why, sizeof(why), "set packet-buffers to at least %d", AF_XDP_BUFFERS_MIN);
-        return ethdev_fail(port, err, "af_xdp keeps 2048 of them for receiving", why);
+        return ethdev_fail(port, err, "too few packet buffers (af_xdp reserves 2048 for RX)", why);
     }
     conf.intr_conf.rxq = port->kind->wake != PORT_WAKE_NONE &&
                          port->kind->wake != PORT_WAKE_SOCKET &&
@@ -111,7 +111,7 @@ static bool configure(struct ethdev_port *port, char *err)
         code = rte_eth_dev_configure(port->port_id, queues, queues, &conf);
     }
     if (code != 0)
-        return ethdev_fail_code(port, err, "cannot be configured", code);
+        return ethdev_fail_code(port, err, "cannot configure the device", code);
     port->wakes = conf.intr_conf.rxq != 0;
     port->rx_offloads = conf.rxmode.offloads;
     port->tx_offloads = conf.txmode.offloads;
@@ -146,7 +146,8 @@ static bool queue_setup(struct ethdev_port *port, int index, char *err)
         q->stage.offload.indirect =
             rte_pktmbuf_pool_create(name, INDIRECT_BUFFERS, 128, 0, 0, lcore->numa_node);
     if (q->stage.offload.indirect == NULL)
-        return ethdev_fail(port, err, "no memory for its buffers", "lower packet-buffers");
+        return ethdev_fail(port, err, "cannot allocate the indirect mbuf pool",
+                           "lower packet-buffers");
     struct rte_eth_dev_info dev;
     int code = rte_eth_dev_info_get(port->port_id, &dev);
     if (code == 0)
@@ -158,7 +159,7 @@ static bool queue_setup(struct ethdev_port *port, int index, char *err)
                                       lcore->pool);
     if (code == 0)
         code = rte_eth_tx_queue_setup(port->port_id, id, tx_count, node, NULL);
-    return code == 0 || ethdev_fail_code(port, err, "its queues cannot be set up", code);
+    return code == 0 || ethdev_fail_code(port, err, "cannot set up the RX and TX queues", code);
 }
 
 static void caps_set(struct ethdev_port *port)
@@ -210,7 +211,7 @@ static bool tap_mtu_set(const struct ethdev_port *port, char *err)
     int code = fd < 0 || ioctl(fd, SIOCSIFMTU, &request) != 0 ? -errno : 0;
     if (fd >= 0)
         close(fd);
-    return code == 0 || ethdev_fail_code(port, err, "its MTU cannot be set", code);
+    return code == 0 || ethdev_fail_code(port, err, "cannot set the MTU", code);
 }
 
 static bool start(struct ethdev_port *port, char *err)
@@ -224,7 +225,7 @@ static bool start(struct ethdev_port *port, char *err)
         return false;
     ethdev_callbacks_set(port, true);
     int code = rte_eth_dev_start(port->port_id);
-    return code == 0 || ethdev_fail_code(port, err, "cannot be started", code);
+    return code == 0 || ethdev_fail_code(port, err, "cannot start the device", code);
 }
 
 /* What a driver says of RSS is not always what its device, or the device's host, then takes. */
@@ -238,7 +239,7 @@ static bool start_without_rss(struct ethdev_port *port, char *err)
     dpdk_log_collect();
     if (!start(port, err))
         return false;
-    log_notice("%s: it refuses RSS and does without, flows are spread in software", why);
+    log_notice("%s; started without RSS instead, with software flow steering", why);
     return true;
 }
 

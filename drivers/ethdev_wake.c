@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <linux/if_packet.h>
 #include <net/if.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -181,6 +182,7 @@ void ethdev_queue_go_on(struct ethdev_queue *q)
     struct epoll_event edge = {.events = EPOLLIN | EPOLLET};
     int fd = q->poke_fd < 0 ? -1 : rte_eth_dev_rx_intr_ctl_q_get_fd(q->port->port_id, q->base.id);
     if (fd >= 0 && epoll_ctl(q->base.wake_fd, EPOLL_CTL_ADD, fd, &edge) != 0 && errno != EEXIST)
-        log_warning("port %s: queue %u wakes nobody any more", q->port->info.name, q->base.id);
+        log_warning("port %s: cannot re-arm the RX interrupt of queue %u: %s", q->port->info.name,
+                    q->base.id, strerror(errno));
     calls_set(&q->base, &q->before);
 }

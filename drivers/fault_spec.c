@@ -78,7 +78,7 @@ static const struct {
     [KEY_REORDER] = {"reorder=", "a rate such as 5%"},
     [KEY_DELAY] = {"delay=", "a time such as 10ms, at most 60s"},
     [KEY_CORRUPT] = {"corrupt=", "a rate such as 0.1%"},
-    [KEY_STALL] = {"stall=", "two times such as 50ms/1s, the first shorter"},
+    [KEY_STALL] = {"stall=", "a duration and a longer period, such as 50ms/1s"},
     [KEY_SEED] = {"seed=", "a number"},
 };
 
@@ -129,7 +129,8 @@ static bool item_parse(const char **p, struct fault_spec *spec, unsigned *seen, 
         return fail(err, at, why);
     }
     return fail(err, at,
-                "must be loss=, dup=, reorder=, delay=, corrupt=, stall= or seed=, with commas");
+                "expected a comma-separated list of loss=, dup=, reorder=, delay=, corrupt=, "
+                "stall= or seed=");
 }
 
 bool fault_spec_parse(const char *text, struct fault_spec *spec, char err[FAULT_ERROR_SIZE])

@@ -191,9 +191,8 @@ static void cut_frames_tell(struct ethdev_port *port)
     if (port->cut_told || !__atomic_load_n(&port->cut, __ATOMIC_RELAXED))
         return;
     port->cut_told = true;
-    log_warning("port %s: frames longer than its MTU arrive, and are lost. From the other end of a "
-                "veth pair: ip link set PEER gso_max_segs 1; from a network card: ethtool -K %s "
-                "gro off lro off",
+    log_warning("port %s: dropping received frames that exceed the MTU. On a veth pair, run ip "
+                "link set PEER gso_max_segs 1; on a NIC, run ethtool -K %s gro off lro off",
                 port->info.name, port->spec.target);
 }
 
@@ -210,7 +209,7 @@ static void link_follow(struct ethdev_port *port)
     if (before >= 0)
         log_notice("port %s: link is %s", port->info.name, up ? "up" : "down");
     if (before > 0 && peer_is_lost(&port->spec))
-        log_warning("port %s: its peer has gone, and the driver does not connect again: restart "
+        log_warning("port %s: the peer disconnected and the driver cannot reconnect: restart "
                     "this node once the peer is back",
                     port->info.name);
 }

@@ -163,9 +163,9 @@ static void test_told_once(void **state)
     int fd = mkstemp(path);
     assert_true(fd >= 0 && log_open(path, LOG_LEVEL_NOTICE));
     card_check(&ena, LCORES);
-    assert_int_equal(log_count(path, "key of its own"), 1);
+    assert_int_equal(log_count(path, "ignores the node's RSS key"), 1);
     card_check(&refuses, LCORES);
-    assert_int_equal(log_count(path, "refuses RSS"), 1);
+    assert_int_equal(log_count(path, "started without RSS"), 1);
     assert_true(log_open(NULL, LOG_LEVEL_NOTICE));
     close(fd);
     unlink(path);
@@ -179,7 +179,7 @@ static void test_not_taken(void **state)
     struct port_options options = {.nic = TEST_NIC_NIC, .fault = "", .mac = "", .mtu = 1500};
     snprintf(eal.complaint, sizeof(eal.complaint), "VFIO group is not viable!");
     assert_null(port_open(&options, &eal, err));
-    assert_non_null(strstr(err, "no driver took it"));
+    assert_non_null(strstr(err, "no driver claimed the device"));
     assert_non_null(strstr(err, "VFIO group is not viable!"));
 }
 

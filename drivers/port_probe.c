@@ -35,7 +35,7 @@ static bool fail(char *err, const struct port_spec *spec, const char *why)
 static const char *tun_open_fault(int error)
 {
     if (error == ENOENT || error == ENODEV || error == ENXIO)
-        return "there is no " TUN_DEVICE ": modprobe tun, or give the container that device";
+        return "cannot find " TUN_DEVICE ": run modprobe tun, or pass the device to the container";
     if (error == EACCES || error == EPERM)
         return "no permission to open " TUN_DEVICE ": run as root or with CAP_NET_ADMIN";
     return strerror(error);
@@ -80,21 +80,20 @@ static bool probe_tap(const struct port_spec *spec, char *err)
         return true;
     if (error == EPERM || error == EACCES)
         return fail(err, spec,
-                    "no permission to make a TAP interface: run as root or with "
-                    "CAP_NET_ADMIN");
+                    "no permission to create a TAP interface: run as root or with CAP_NET_ADMIN");
     if (error == EBUSY)
         return fail(err, spec, "another process uses this interface: choose another name");
     if (error == EINVAL)
         return fail(err, spec,
-                    "an interface of this name exists and is no multi-queue TAP: choose "
-                    "another name, or ip link del it");
+                    "an interface of this name exists and is not a multi-queue TAP: choose "
+                    "another name, or remove it with ip link del");
     return fail(err, spec, strerror(error));
 }
 
 static bool probe_interface(const struct port_spec *spec, uint16_t mtu, char *err)
 {
     struct ifreq request = {0};
-    char text[PORT_SPEC_TARGET_SIZE + 80];
+    char text[PORT_SPEC_TARGET_SIZE + 100];
     memcpy(request.ifr_name, spec->target, IFNAMSIZ); /* port_spec_parse saw to its length */
     if (if_nametoindex(spec->target) == 0)
         return fail(err, spec, "there is no such interface in this network namespace (ip link)");
@@ -109,7 +108,8 @@ static bool probe_interface(const struct port_spec *spec, uint16_t mtu, char *er
         return fail(err, spec, strerror(error));
     if (request.ifr_mtu >= mtu)
         return true;
-    snprintf(text, sizeof(text), "its MTU is %d: ip link set %s mtu %u, or set mtu %d",
+    snprintf(text, sizeof(text),
+             "the interface's MTU is only %d: run ip link set %s mtu %u, or set mtu %d",
              request.ifr_mtu, spec->target, mtu, request.ifr_mtu);
     return fail(err, spec, text);
 }
@@ -147,7 +147,7 @@ static bool probe_socket(const struct port_spec *spec, char *err)
         return true;
     struct doctor_findings *findings = calloc(1, sizeof(*findings));
     if (findings == NULL)
-        return fail(err, spec, "its socket cannot be used");
+        return fail(err, spec, "cannot use the socket");
     doctor_check_socket(&socket, findings);
     doctor_format_fatal(findings, why, sizeof(why));
     free(findings);

@@ -118,18 +118,18 @@ static bool uuid_valid(const char *text)
 static const char *target_fault(enum port_kind kind, char target[PORT_SPEC_TARGET_SIZE])
 {
     if (target[0] == '\0')
-        return "nothing after the colon";
+        return "missing name after the colon";
     for (const char *p = target; *p != '\0'; p++)
         if (!isgraph((unsigned char)*p) || *p == '=' || *p == '[' || *p == ']')
-            return "a character that cannot stand there";
+            return "the name must be printable ASCII without spaces, '=', '[' or ']'";
     if (is_interface(kind) && strlen(target) >= IFNAMSIZ)
         return "an interface name has at most 15 characters";
     if (is_interface(kind) && strchr(target, '/') != NULL)
-        return "an interface name has no slash";
+        return "an interface name must not contain a slash";
     if (kind == PORT_KIND_PCI && !pci_address_write(target))
-        return "a PCI address looks like 0000:3b:00.1 (slotwire doctor lists them)";
+        return "expected a PCI address such as 0000:3b:00.1 (slotwire doctor lists them)";
     if (kind == PORT_KIND_VMBUS && !uuid_valid(target))
-        return "a device's name looks like 7a08391f-f5a0-4ac0-9802-d13fd964f8df (ls "
+        return "expected a UUID such as 7a08391f-f5a0-4ac0-9802-d13fd964f8df (see "
                "/sys/bus/vmbus/devices)";
     return NULL;
 }
@@ -195,7 +195,7 @@ bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPE
     const char *target = colon + 1;
     size_t len = strcspn(target, ",");
     if (len >= sizeof(spec->target))
-        return spec_fail(err, text, "longer than 107 characters");
+        return spec_fail(err, text, "the name or path is longer than 107 characters");
     memcpy(spec->target, target, len);
     for (char *p = spec->target; spec->kind == PORT_KIND_VMBUS && *p != '\0'; p++)
         *p = (char)tolower((unsigned char)*p);
@@ -207,8 +207,8 @@ bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPE
         if (!option_parse(spec, slice_from(p + 1, word)))
             return spec_fail(err, text,
                              kinds[spec->kind].vdev == NULL
-                                 ? "what follows a comma is key=value for the driver"
-                                 : "an option after the comma that this port does not have");
+                                 ? "driver arguments must be key=value"
+                                 : "invalid option for this port type");
         p += 1 + word;
     }
     return true;

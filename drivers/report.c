@@ -7,15 +7,15 @@ static void report_port(const struct port_info *info, const struct port_queue *q
     fprintf(out, "port %s: driver %s, MAC %02x:%02x:%02x:%02x:%02x:%02x, MTU %u, link %s\n",
             info->name, info->driver, m[0], m[1], m[2], m[3], m[4], m[5], info->mtu,
             queue->link_up ? "up" : "down");
-    fprintf(out, "queues: %u receive, %u transmit; flows spread by %s\n", info->queue_count,
+    fprintf(out, "queues: %u RX, %u TX; flow steering: %s\n", info->queue_count,
             info->queue_count,
-            info->queue_count == 1         ? "nothing, there is one"
-            : info->caps & PORT_RX_STEERED ? "the port's RSS"
-                                           : "software, from ring to ring");
+            info->queue_count == 1         ? "none (single queue)"
+            : info->caps & PORT_RX_STEERED ? "RSS"
+                                           : "software");
     if (queue->wake_fd >= 0)
-        fprintf(out, "wake-up: by the port\n");
+        fprintf(out, "wake-up: RX notification from the port\n");
     else
-        fprintf(out, "wake-up: the port has none, an idle lcore looks every %u us\n",
+        fprintf(out, "wake-up: no RX notification; an idle lcore polls every %u us\n",
                 queue->idle_max_us);
 }
 
@@ -23,12 +23,13 @@ static void report_offloads(uint32_t caps, FILE *out)
 {
     fprintf(
         out,
-        "offloads: checksums in %s, segmentation %s, chains %s, scattered receive %s, hash in %s\n",
+        "offloads: checksums in %s, segmentation %s, multi-segment TX %s, scattered RX %s, RSS "
+        "hash in %s\n",
         caps & PORT_TX_CHECKSUM ? "the port" : "software",
-        caps & PORT_TX_TSO   ? "in the port"
-        : caps & PORT_TX_GSO ? "in software"
+        caps & PORT_TX_TSO   ? "by TSO"
+        : caps & PORT_TX_GSO ? "by GSO"
                              : "by TCP",
-        caps & PORT_TX_MULTI_SEG ? "sent as they are" : "copied together",
+        caps & PORT_TX_MULTI_SEG ? "on" : "off",
         caps & PORT_RX_SCATTER ? "on" : "off", caps & PORT_RX_HASH ? "the port" : "software");
 }
 
@@ -51,7 +52,7 @@ void report_write(struct port *port, const struct eal *eal, FILE *out)
     if (info->numa_node >= 0)
         fprintf(out, "NUMA: the port is on node %d\n", info->numa_node);
     else
-        fprintf(out, "NUMA: the port's node is not known\n");
+        fprintf(out, "NUMA: the port's node is unknown\n");
     fprintf(out, "lcores: %d:", eal->lcore_count);
     for (int i = 0; i < eal->lcore_count; i++)
         fprintf(out, " %d on CPU %d (node %d)%s", i, eal->lcore[i].cpu, eal->lcore[i].numa_node,

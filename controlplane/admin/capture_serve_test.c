@@ -108,7 +108,7 @@ static bool fake_start(void *arg, const struct capture_spec *spec, char *err)
 {
     assert_ptr_equal(arg, &fake);
     if (fake_refuses) {
-        strcpy(err, "a capture runs already");
+        strcpy(err, "a capture is already running");
         return false;
     }
     fake = (struct capture_status){.state = CAPTURE_STARTING, .spec = *spec};
@@ -186,7 +186,7 @@ static void test_from_start_to_stop(void **state)
     assert_string_equal(answered, "/d/a.pcapng");
     fake_refuses = true;
     ask(ADMIN_CAPTURE_START, "FILE", "b.pcapng");
-    assert_string_equal(answered, "ERR a capture runs already");
+    assert_string_equal(answered, "ERR a capture is already running");
     ask(ADMIN_CAPTURE_STOP, "", "");
     ask(ADMIN_CAPTURE_STOP, "", "");
     assert_int_equal(fake_stops, 2);

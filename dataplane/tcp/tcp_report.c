@@ -10,19 +10,19 @@ enum tcp_report_weight tcp_report(struct tcp_stats *before, const struct tcp_sta
     TCP_STATS
 #undef X
     *before = *now;
-    uint64_t again = d.retransmitted_segments;
-    if (again == 0)
+    uint64_t resent = d.retransmitted_segments;
+    if (resent == 0)
         return TCP_REPORT_NOTHING;
     uint64_t timeouts =
-        d.retransmitted_after_timeout < again ? d.retransmitted_after_timeout : again;
+        d.retransmitted_after_timeout < resent ? d.retransmitted_after_timeout : resent;
     snprintf(text, TCP_REPORT_SIZE,
-             "TCP sent %" PRIu64 " segments, %" PRIu64 " of them again (%" PRIu64
-             " after timeouts, %" PRIu64 " in handshakes, %" PRIu64 " as tail probes, %" PRIu64
-             " by fast retransmission), %" PRIu64 " needlessly; %" PRIu64 " tail probes, %" PRIu64
-             " segments came late, %" PRIu64 " recoveries were undone, %" PRIu64
-             " times routers told of congestion",
-             d.segments_out, again, timeouts, d.retransmitted_handshakes, d.retransmitted_probes,
+             "TCP sent %" PRIu64 " segments: %" PRIu64 " retransmitted (%" PRIu64
+             " after timeouts, %" PRIu64 " in handshakes, %" PRIu64 " as tail loss probes, %" PRIu64
+             " by fast retransmit), %" PRIu64 " spuriously; %" PRIu64 " tail loss probes, %" PRIu64
+             " reordered segments, %" PRIu64 " recoveries undone, %" PRIu64
+             " ECN window reductions",
+             d.segments_out, resent, timeouts, d.retransmitted_handshakes, d.retransmitted_probes,
              d.retransmitted_fast, d.retransmits_needless, d.tail_probes, d.reorderings,
              d.recoveries_undone, d.ecn_reductions);
-    return again >= 100 && again >= d.segments_out / 100 ? TCP_REPORT_MUCH : TCP_REPORT_LITTLE;
+    return resent >= 100 && resent >= d.segments_out / 100 ? TCP_REPORT_MUCH : TCP_REPORT_LITTLE;
 }

@@ -28,10 +28,9 @@ static void test_since_the_last_report(void **state)
                             .recoveries_undone = 1};
     assert_int_equal(tcp_report(&before, &now, text), TCP_REPORT_LITTLE);
     assert_string_equal(
-        text,
-        "TCP sent 10000 segments, 99 of them again (9 after timeouts, 5 in handshakes, 2 as tail "
-        "probes, 83 by fast retransmission), 4 needlessly; 3 tail probes, 2 segments came late, 1 "
-        "recoveries were undone, 0 times routers told of congestion");
+        text, "TCP sent 10000 segments: 99 retransmitted (9 after timeouts, 5 in handshakes, 2 as "
+              "tail loss probes, 83 by fast retransmit), 4 spuriously; 3 tail loss probes, 2 "
+              "reordered segments, 1 recoveries undone, 0 ECN window reductions");
     now.segments_out += 10000;
     now.retransmitted_segments += 100;
     assert_int_equal(tcp_report(&before, &now, text), TCP_REPORT_MUCH);
@@ -46,7 +45,7 @@ static void test_the_largest_numbers_fit(void **state)
     struct tcp_stats before = {0}, now;
     memset(&now, 0xff, sizeof(now));
     tcp_report(&before, &now, text);
-    assert_non_null(strstr(text, "congestion"));
+    assert_non_null(strstr(text, "ECN window reductions"));
 }
 
 int main(void)

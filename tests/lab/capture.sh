@@ -87,7 +87,7 @@ expect "ERR no capture is running" cli capture stop
 cli capture start file ../talk.pcapng | grep -q "ERR FILE must be a plain name" || fail "a path was taken"
 cli capture start file dump.rdb | grep -q "ERR FILE must be a plain name" || fail "another kind of file was taken"
 cli capture start > /dev/null
-expect "ERR a capture runs already" cli capture start
+expect "ERR a capture is already running" cli capture start
 cli capture stop > /dev/null
 
 echo "a full disk"

@@ -20,7 +20,7 @@ for card in $SLOTWIRE_NICS; do
   echo "== $kind, $lcores lcores"
   export SLOTWIRE_NIC=pci:$address SLOTWIRE_EXTRA="lcores $lcores"
   lab up 1 standalone > /dev/null
-  grep -hE "flows spread by|wake-up" "/tmp/slotwire-$SLOTWIRE_LAB/node-1/start.log"
+  grep -hE "flow steering|wake-up" "/tmp/slotwire-$SLOTWIRE_LAB/node-1/start.log"
   # Buffers that were sent stay in the cards' rings: there is no number of them to come back to.
   lab exec /usr/bin/python3 "$root/tests/lab/nics.py" 10.77.0.1 "$lcores"
   lab down

@@ -70,8 +70,8 @@ static void test_the_control_thread_is_asked(void **state)
     assert_string_equal(control_answers("/d/a.pcapng", NULL), "$11\r\n/d/a.pcapng\r\n");
     assert_string_equal(control.asked, "0 FILE a.pcapng packets 10");
     TEST_SAYS(client, "capture start\r\n", "");
-    assert_string_equal(control_answers(NULL, "ERR a capture runs already"),
-                        "-ERR a capture runs already\r\n");
+    assert_string_equal(control_answers(NULL, "ERR a capture is already running"),
+                        "-ERR a capture is already running\r\n");
     assert_string_equal(control.asked, "0");
     TEST_SAYS(client, "CAPTURE STOP\r\n", "");
     assert_string_equal(control_answers("x", NULL), "$1\r\nx\r\n");
