@@ -105,7 +105,7 @@ static void make(lua_State *L)
 
 void function_env_push(lua_State *L)
 {
-    luaL_checkstack(L, 16, "no room for an environment");
+    luaL_checkstack(L, 16, "cannot create the function environment");
     for (;;) {
         registry_get(L, &environment);
         if (!lua_isnil(L, -1))

@@ -37,7 +37,8 @@ static bool push_reply(struct script_run *run, lua_State *L)
     if (likely_false(run->out.failed)) {
         outbuf_clear(&run->out);
         outbuf_init(&run->out); /* so that the error itself cannot fail */
-        reply_error(&run->reply, "OOM no memory for the reply of a command that was executed");
+        reply_error(&run->reply,
+                    "OOM the command was executed, but there is no memory for its reply");
         run->out.may_fail = true;
     }
     bool failed = lua_push_reply(L, &run->out);

@@ -388,7 +388,8 @@ static void tell(struct function_library *source, const char *error)
 {
     struct slice name = function_library_name(source);
     if (!atomic_exchange_explicit(&source->told, true, memory_order_relaxed))
-        log_warning("The library of functions '%.*s' is kept, but cannot be used: %s",
+        log_warning("Function library '%.*s' failed to load: %s. It stays in the dataset, but its "
+                    "functions cannot be called; replace it with FUNCTION LOAD REPLACE.",
                     (int)(name.len < 128 ? name.len : 128), (const char *)name.data, error);
 }
 

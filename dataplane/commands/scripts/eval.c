@@ -179,17 +179,18 @@ void cmd_script_flush(struct call *c)
 
 void cmd_script_help(struct call *c)
 {
-    static const char *const lines[] = {"EXISTS <sha1> [<sha1> ...]",
-                                        "    Which of these scripts are known.",
-                                        "FLUSH [ASYNC|SYNC]",
-                                        "    Forget all scripts.",
-                                        "KILL",
-                                        "    End a running script that has written nothing.",
-                                        "LOAD <script>",
-                                        "    Keep a script without running it.",
-                                        "SHOW <sha1>",
-                                        "    The text of a script that is kept.",
-                                        NULL};
+    static const char *const lines[] = {
+        "EXISTS <sha1> [<sha1> ...]",
+        "    Report for each SHA-1 digest whether the script is cached.",
+        "FLUSH [ASYNC|SYNC]",
+        "    Remove all scripts from the cache.",
+        "KILL",
+        "    Abort a running script, unless it has already written.",
+        "LOAD <script>",
+        "    Cache a script without running it, and return its digest.",
+        "SHOW <sha1>",
+        "    Return the source code of a cached script.",
+        NULL};
     command_reply_help(c, lines);
 }
 

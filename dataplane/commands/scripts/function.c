@@ -224,22 +224,22 @@ void cmd_function_help(struct call *c)
 {
     static const char *const lines[] = {
         "DELETE <library>",
-        "    Delete a library with its functions.",
+        "    Delete a library and its functions.",
         "DUMP",
-        "    All libraries, as RESTORE takes them.",
+        "    Return all libraries, serialized for FUNCTION RESTORE.",
         "FLUSH [ASYNC|SYNC]",
         "    Delete all libraries.",
         "KILL",
-        "    End a running function that has written nothing.",
+        "    Abort a running function, unless it has already written.",
         "LIST [LIBRARYNAME <pattern>] [WITHCODE]",
-        "    The libraries, each with its functions, their descriptions and flags.",
+        "    List the libraries with the names, descriptions and flags of their functions.",
         "LOAD [REPLACE] <code>",
-        "    Load a library, whose code begins with \"#!lua name=<library>\".",
+        "    Load a library. Its code must begin with \"#!lua name=<library>\".",
         "RESTORE <dump> [APPEND|FLUSH|REPLACE]",
-        "    Load the libraries of a dump: beside those that are here (default), instead of all,",
-        "    or instead of those that have the same names.",
+        "    Load libraries from FUNCTION DUMP. APPEND (default) fails on a name conflict, FLUSH",
+        "    deletes all existing libraries, and REPLACE overwrites those with the same name.",
         "STATS",
-        "    Which function runs, and how many there are.",
+        "    Return the running function and the number of libraries and functions.",
         NULL};
     command_reply_help(c, lines);
 }
