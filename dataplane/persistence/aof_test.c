@@ -99,7 +99,7 @@ static const char *content(const char *name)
 static void test_on_and_off(void **state)
 {
     SAYS("SET a 1", OK);
-    SAYS("BGREWRITEAOF", "-ERR appendonly is no: there is no append-only file\r\n");
+    SAYS("BGREWRITEAOF", "-ERR Cannot rewrite the AOF: appendonly is disabled\r\n");
     turn_on();
     assert_string_equal(content(MANIFEST), "file appendonly.aof.1.base.rdb seq 1 type b\n"
                                            "file appendonly.aof.2.incr.aof seq 2 type i\n");

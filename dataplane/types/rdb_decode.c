@@ -509,7 +509,7 @@ static const struct rdb_row rows[] = {
     [RDB_HASH_TTL] = {HASH_TTL, rdb_hash_read_counted, OBJ_HASH, 0},
     [RDB_HASH_LISTPACK_TTL] = {HASH_TTL, rdb_hash_read_compact, OBJ_HASH, 0},
     [RDB_STREAM_LISTPACKS_4] = {"a stream of Redis 8.6", read_stream_4, OBJ_STREAM, 0},
-    [RDB_STREAM_LISTPACKS_5] = {"a stream with entries that XNACK gave back", read_stream_5,
+    [RDB_STREAM_LISTPACKS_5] = {"a stream with entries released by XNACK", read_stream_5,
                                 OBJ_STREAM, 0},
     [RDB_ARRAY] = {"an array of Redis 8.8", UNSUPPORTED},
 };

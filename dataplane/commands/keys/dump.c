@@ -174,7 +174,7 @@ static void reply_invalid(struct call *c, enum rdb_result result, const struct r
     if (result == RDB_NO_MEMORY)
         reply_error(c->reply, REPLY_OOM);
     else if (result == RDB_UNSUPPORTED)
-        reply_errorf(c->reply, "ERR Bad data format: this node cannot hold %s",
+        reply_errorf(c->reply, "ERR Bad data format: this node does not support %s",
                      rdb_decoder_what(d));
     else
         reply_error(c->reply, "ERR Bad data format");

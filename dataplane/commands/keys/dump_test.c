@@ -284,8 +284,8 @@ static void test_payloads_of_other_versions(void **state)
         text_put(&array, "\x1c\1\1", 3);
         seal(&array, versions[i]);
         restore_says("k", "0", text_slice(&array), "REPLACE",
-                     versions[i] < 80 ? "-ERR Bad data format: this node cannot hold an array of "
-                                        "Redis 8.8\r\n"
+                     versions[i] < 80 ? "-ERR Bad data format: this node does not support an "
+                                        "array of Redis 8.8\r\n"
                                       : BAD);
         free(string.data);
         free(array.data);
@@ -319,7 +319,8 @@ static void test_values_that_are_wrong(void **state)
     SEALED_SAYS("\x00\xc3\x03\x81\x00\x00\x00\x01\x00\x00\x00\x00"
                 "abc",
                 BAD);
-    SEALED_SAYS("\x07\x01\x01", "-ERR Bad data format: this node cannot hold a module's value\r\n");
+    SEALED_SAYS("\x07\x01\x01",
+                "-ERR Bad data format: this node does not support a module's value\r\n");
     SAYS("GET k", "$3\r\nold\r\n");
 }
 

@@ -152,7 +152,7 @@ static void encode_begin(struct migrate *m)
 static void skip_for_memory(struct migrate *m)
 {
     if (m->error[0] == '\0')
-        snprintf(m->error, sizeof(m->error), "OOM no memory to serialize the key");
+        snprintf(m->error, sizeof(m->error), "OOM not enough memory to serialize the key");
     dump_payload_fini(&m->payload);
     m->encoding = false;
     m->keys[m->next++].state = MIGRATE_KEY_ABSENT;

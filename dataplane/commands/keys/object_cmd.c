@@ -84,13 +84,14 @@ void cmd_object_help(struct call *c)
 {
     static const char *const lines[] = {
         "ENCODING <key>",
-        "    How the value of <key> is held in memory.",
+        "    Return the internal encoding of the value of <key>.",
         "FREQ <key>",
-        "    Access counter of <key>, while an LFU policy is selected.",
+        "    Return the access frequency counter of <key>. Requires an LFU maxmemory-policy.",
         "IDLETIME <key>",
-        "    Seconds since <key> was last used, unless an LFU policy is selected.",
+        "    Return the seconds since the last access to <key>. Not available with an LFU",
+        "    maxmemory-policy.",
         "REFCOUNT <key>",
-        "    Number of references to the value of <key>.",
+        "    Return the reference count of the value of <key>.",
         NULL};
     command_reply_help(c, lines);
 }

@@ -22,12 +22,12 @@ void cmd_capture_help(struct call *c)
     static const char *const lines[] = {
         "START [FILE <name>] [SNAPLEN <bytes>] [PACKETS <count>] [BYTES <size>] [SECONDS <time>]",
         "      [QUEUE <packets>]",
-        "    Capture packets into <name> (*.pcapng) in the working directory, until a bound is "
-        "reached.",
+        "    Capture packets to the file <name> (*.pcapng) in the working directory, until one of",
+        "    the limits is reached.",
         "STATUS",
-        "    What the last capture has done, and why it ended.",
+        "    Return the state and counters of the latest capture, and the reason why it stopped.",
         "STOP",
-        "    End the capture that runs.",
+        "    Stop the running capture.",
         NULL};
     command_reply_help(c, lines);
 }

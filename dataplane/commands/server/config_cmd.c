@@ -89,13 +89,13 @@ void cmd_config_help(struct call *c)
 {
     static const char *const lines[] = {
         "GET <pattern> [<pattern> ...]",
-        "    Directives whose names match, and their values.",
+        "    Return the directives that match the patterns, with their values.",
         "SET <directive> <value> [<directive> <value> ...]",
-        "    Change directives: all of them or, if one cannot be, none.",
+        "    Set one or more directives. If one of them fails, none is changed.",
         "RESETSTAT",
-        "    Count statistics from zero again.",
+        "    Reset the statistics counters.",
         "REWRITE",
-        "    Write the values in force into the configuration file.",
+        "    Write the current settings to the configuration file.",
         NULL};
     command_reply_help(c, lines);
 }

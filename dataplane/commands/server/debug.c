@@ -60,7 +60,7 @@ static void debug_sleep(struct call *c)
 {
     double wait_us = sleep_us(c->argv[2]);
     if (wait_us > SLEEP_MAX_US) {
-        reply_error(c->reply, "ERR value is out of range, a day at most");
+        reply_error(c->reply, "ERR value is out of range, the maximum is 86400 seconds");
         return;
     }
     struct job *j = must_calloc(1, sizeof(*j));
@@ -331,39 +331,40 @@ static void debug_help(struct call *c)
 {
     static const char *const lines[] = {
         "DIGEST",
-        "    A digest of all keys and values, the same on nodes that hold the same.",
+        "    Return a digest of all keys and values. Nodes with equal data have equal digests.",
         "DIGEST-VALUE <key> [<key> ...]",
-        "    Digests of the values of keys.",
+        "    Return a digest of the value of each key.",
         "ERROR <string>",
-        "    Reply the given error.",
+        "    Reply with <string> as an error.",
         "HTSTATS-KEY <key> [full]",
-        "    Size of the table behind a large hash, set or sorted set.",
+        "    Return the hash table size of a large hash, set or sorted set.",
         "LOADAOF",
-        "    Put the data set away and load the append-only file, as at the start.",
+        "    Discard the data set and load the append-only file, as at startup.",
         "LOG <message>",
-        "    Write <message> into the log.",
+        "    Write <message> to the log.",
         "OBJECT <key>",
-        "    How <key> is held in memory.",
+        "    Return details of the internal representation of <key>.",
         "PAUSE-CRON <0|1>",
-        "    Whether background work (idle clients, active expiry) stands still.",
+        "    Pause (1) or resume (0) periodic work such as client timeouts and active expiry.",
         "PEER <address> <port>",
-        "    Connect to another node, send PING, and tell how long its answer took.",
+        "    Connect to another node, send PING and report the response time.",
         "POPULATE <count> [<prefix>] [<size>]",
-        "    Make keys <prefix>:0 ... (default: key) with values of <size> bytes, where they do "
-        "not",
-        "    exist yet.",
+        "    Create <count> keys named <prefix>:0, <prefix>:1, ... (default prefix: key) with",
+        "    values of <size> bytes. Existing keys are not changed.",
         "PROTOCOL <type>",
-        "    A reply of that type: string, integer, double, null, array, set, map, attrib, push,",
-        "    bignum, verbatim, true, false.",
+        "    Return a test reply of the given type: string, integer, double, null, array, set,",
+        "    map, attrib, push, bignum, verbatim, true or false.",
         "QUICKLIST-PACKED-THRESHOLD <size>",
+        "    Accepted for compatibility. Has no effect.",
         "RELOAD [NOSAVE]",
-        "    Save the data set and load it again; what others write meanwhile is lost.",
+        "    Save the data set to the RDB file (unless NOSAVE is given) and load it from there.",
+        "    On a primary, writes are paused until the load completes.",
         "REPLYBUFFER PEAK-RESET-TIME|RESIZING <value>",
-        "    Accepted, without effect.",
+        "    Accepted for compatibility. Has no effect.",
         "SET-ACTIVE-EXPIRE <0|1>",
-        "    Whether keys that nobody looks at are deleted when their time has come.",
+        "    Enable (1) or disable (0) the background deletion of expired keys.",
         "SLEEP <seconds>",
-        "    Reply after that time, a day at most; other clients are served meanwhile.",
+        "    Delay the reply by <seconds> (at most 86400). Other clients are not blocked.",
         NULL};
     command_reply_help(c, lines);
 }
@@ -373,7 +374,7 @@ static void debug_loadaof(struct call *c)
     if (call_may_block(c))
         admin_ask(c, ADMIN_LOAD_FILE, NULL, 0);
     else /* EXEC keeps its keys, which are to go */
-        reply_error(c->reply, "ERR DEBUG LOADAOF is not possible inside MULTI");
+        reply_error(c->reply, "ERR DEBUG LOADAOF is not allowed inside MULTI");
 }
 
 static const struct {

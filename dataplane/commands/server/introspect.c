@@ -390,19 +390,19 @@ void cmd_command_help(struct call *c)
 {
     static const char *const lines[] = {
         "(no subcommand)",
-        "    Describe all commands.",
+        "    Return details of all commands.",
         "COUNT",
-        "    Number of commands.",
+        "    Return the number of commands.",
         "DOCS [<command-name> ...]",
-        "    Documentation of the given commands, or of all.",
+        "    Return the documentation of the given commands (default: all).",
         "GETKEYS <full-command>",
-        "    The keys of a command with its arguments.",
+        "    Return the key names in the given command line.",
         "GETKEYSANDFLAGS <full-command>",
-        "    The same, with what the command does to each key.",
+        "    Return the key names in the given command line, with their access flags.",
         "INFO [<command-name> ...]",
-        "    Describe the given commands, or all.",
+        "    Return details of the given commands (default: all).",
         "LIST [FILTERBY (MODULE <name> | ACLCAT <category> | PATTERN <pattern>)]",
-        "    Names of commands.",
+        "    Return the command names, optionally filtered.",
         NULL};
     command_reply_help(c, lines);
 }

@@ -88,7 +88,7 @@ void cmd_latency_graph(struct call *c)
     static const char bar[] = "########################################";
     struct text t = {0};
     const struct latency_sample_row *row;
-    text_printf(&t, "%s - worst ever %llu ms\n", e.name, (unsigned long long)e.max_ms);
+    text_printf(&t, "%s - all-time maximum %llu ms\n", e.name, (unsigned long long)e.max_ms);
     for (unsigned i = 0; (row = latency_event_row(&e, i)); i++) {
         uint64_t width = e.max_ms ? row->delay_ms * (sizeof(bar) - 1) / e.max_ms : 0;
         text_printf(&t, "%6llds ago %8llu ms %.*s\n",
@@ -108,7 +108,7 @@ static void doctor_event(struct text *t, const struct latency_event *e)
         worst = row->delay_ms > worst ? row->delay_ms : worst;
     }
     text_printf(
-        t, "%s: %u delays recorded, mean %llu ms, worst of these %llu ms, worst ever %llu ms\n",
+        t, "%s: %u latency spikes, mean %llu ms, maximum %llu ms, all-time maximum %llu ms\n",
         e->name, n, (unsigned long long)(n ? sum / n : 0), (unsigned long long)worst,
         (unsigned long long)e->max_ms);
 }
@@ -120,8 +120,8 @@ void cmd_latency_doctor(struct call *c)
     unsigned seen = 0;
     if (c->worker->config->latency_monitor_threshold_ms == 0) {
         text_printf(&t,
-                    "Nothing is recorded: set latency-monitor-threshold to the milliseconds from "
-                    "which on a delay matters.\n");
+                    "Latency monitoring is disabled. Enable it with CONFIG SET "
+                    "latency-monitor-threshold <milliseconds>.\n");
         text_reply(&t, c->reply);
         return;
     }
@@ -132,12 +132,12 @@ void cmd_latency_doctor(struct call *c)
         }
     }
     if (seen == 0)
-        text_printf(&t, "No delay of %lld ms or more has been seen.\n",
+        text_printf(&t, "No latency spike of %lld ms or more has been recorded.\n",
                     (long long)c->worker->config->latency_monitor_threshold_ms);
     else
         text_printf(&t,
-                    "SLOWLOG GET names slow commands; INFO slotwire shows where the lcores spend "
-                    "their cycles.\n");
+                    "SLOWLOG GET lists slow commands; INFO slotwire shows where the lcores spend"
+                    " their CPU cycles.\n");
     text_reply(&t, c->reply);
 }
 
@@ -245,17 +245,17 @@ void cmd_latency_help(struct call *c)
 {
     static const char *const lines[] = {
         "DOCTOR",
-        "    A judgement of the recorded delays.",
+        "    Return a readable summary of the recorded latency spikes.",
         "GRAPH <event>",
-        "    The delays of <event>, drawn.",
+        "    Return an ASCII graph of the latency samples of <event>.",
         "HISTORY <event>",
-        "    Time and delay of each sample of <event>.",
+        "    Return the timestamp and latency of each sample of <event>.",
         "LATEST",
-        "    The last and the worst delay of each event.",
+        "    Return the latest and the maximum latency of each event.",
         "RESET [<event> ...]",
-        "    Forget the samples of the given events, or of all.",
+        "    Delete the samples of the given events (default: all).",
         "HISTOGRAM [<command> ...]",
-        "    Cumulative distribution of the durations of the given commands, or of all.",
+        "    Return the cumulative latency distribution of the given commands (default: all).",
         NULL};
     command_reply_help(c, lines);
 }

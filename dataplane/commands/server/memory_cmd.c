@@ -104,28 +104,29 @@ void cmd_memory_doctor(struct call *c)
     memory_view_read(c->worker, &m);
     bool trouble = false;
     if (m.data < DOCTOR_SMALL_BYTES) {
-        text_printf(&t, "There is too little data to judge.\n");
+        text_printf(&t, "The data set is too small for a memory analysis (less than 5 MB).\n");
         text_reply(&t, c->reply);
         return;
     }
     if (m.heap.peak > m.heap.used + m.heap.used / 2) {
-        text_printf(&t, "Half as much memory again was in use once: the process may still hold the "
-                        "memory of that time. MEMORY PURGE gives back what is free.\n");
+        text_printf(&t, "Peak memory usage was more than 150%% of the current usage, and the "
+                        "process may still hold that memory. MEMORY PURGE releases unused "
+                        "memory.\n");
         trouble = true;
     }
     if (m.heap.active > m.heap.allocated + m.heap.allocated * 2 / 5) {
-        text_printf(&t, "More than a quarter of the allocator's active memory is unused: it is "
-                        "fragmented.\n");
+        text_printf(&t, "High fragmentation: more than 25%% of the allocator's active memory is "
+                        "unused.\n");
         trouble = true;
     }
     if (m.retired > m.data / 10) {
         text_printf(&t,
-                    "More than a tenth of the data waits to be freed: a reader is late, or much "
-                    "was deleted just now.\n");
+                    "Memory waiting to be freed exceeds 10%% of the data set: a slow reader is "
+                    "delaying reclamation, or a large amount of data was just deleted.\n");
         trouble = true;
     }
     if (!trouble)
-        text_printf(&t, "Nothing is wrong with the use of memory.\n");
+        text_printf(&t, "No memory problems detected.\n");
     text_reply(&t, c->reply);
 }
 
@@ -143,16 +144,16 @@ void cmd_memory_help(struct call *c)
 {
     static const char *const lines[] = {
         "DOCTOR",
-        "    A judgement of the use of memory.",
+        "    Return a readable report of memory problems.",
         "MALLOC-STATS",
-        "    The allocator's own report.",
+        "    Return the statistics of the memory allocator.",
         "PURGE",
-        "    Give free memory back to the system.",
+        "    Release unused memory to the operating system.",
         "STATS",
-        "    Where memory is used.",
+        "    Return a breakdown of memory usage.",
         "USAGE <key> [SAMPLES <count>]",
-        "    Bytes that <key> and its value take; nested values are estimated from <count>",
-        "    elements (default: 5, 0: all).",
+        "    Return the bytes used by <key> and its value. The size of a nested value is",
+        "    estimated from <count> elements (default: 5, 0: all).",
         NULL};
     command_reply_help(c, lines);
 }

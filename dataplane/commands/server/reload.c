@@ -1,4 +1,5 @@
 #include "reload.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -142,7 +143,7 @@ static void on_loaded(void *arg, struct load *load)
         load_place(r->job.worker, load_result(load), on_placed, r);
         return;
     }
-    log_warning("DEBUG RELOAD: the file can't be loaded: %s", load_result(load)->error);
+    log_warning("DEBUG RELOAD: cannot load the RDB file: %s", load_result(load)->error);
     reload_go_on(r, RELOAD_DONE);
 }
 
@@ -150,7 +151,8 @@ static void load_begin(struct reload *r)
 {
     struct stat stat;
     bool follows = atomic_load_explicit(&r->job.worker->node->follows, memory_order_relaxed);
-    r->fd = open(r->job.worker->config->db_filename, O_RDONLY | O_CLOEXEC);
+    const char *name = r->job.worker->config->db_filename;
+    r->fd = open(name, O_RDONLY | O_CLOEXEC);
     if (r->fd >= 0 && fstat(r->fd, &stat) == 0) {
         const struct load_options options = {.fd = r->fd,
                                              .size = (uint64_t)stat.st_size,
@@ -160,6 +162,10 @@ static void load_begin(struct reload *r)
                                              .ended = on_loaded,
                                              .arg = r};
         r->load = load_new(&options);
+        if (!r->load)
+            log_warning("DEBUG RELOAD: cannot start the loader thread");
+    } else {
+        log_warning("DEBUG RELOAD: cannot open the RDB file %s: %s", name, strerror(errno));
     }
     r->stage = r->load ? RELOAD_LOADING : RELOAD_DONE;
 }
@@ -205,7 +211,7 @@ void debug_reload(struct call *c)
         return;
     }
     if (!call_may_block(c)) { /* EXEC's claim would be in the way of the snapshot */
-        reply_error(c->reply, "ERR DEBUG RELOAD is not possible inside MULTI");
+        reply_error(c->reply, "ERR DEBUG RELOAD is not allowed inside MULTI");
         return;
     }
     struct reload *r = must_calloc(1, sizeof(*r));

@@ -55,7 +55,7 @@ void cmd_bgrewriteaof(struct call *c)
     struct node *node = c->worker->node;
     bool waits;
     if (!c->worker->config->appendonly) {
-        reply_error(c->reply, "ERR appendonly is no: there is no append-only file");
+        reply_error(c->reply, "ERR Cannot rewrite the AOF: appendonly is disabled");
     } else if (aof_is_rewritten(c->worker, &waits)) { /* or is about to be */
         reply_error(c->reply, "ERR Background append only file rewriting already in progress");
     } else {

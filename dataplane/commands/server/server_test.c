@@ -491,7 +491,7 @@ static void test_debug_loadaof_is_the_control_threads_matter(void **state)
     assert_int_equal(control.kind, ADMIN_LOAD_FILE);
     assert_string_equal(test_replies(client, NULL), "-ERR no\r\n");
     SAYS("MULTI\r\nDEBUG LOADAOF\r\nEXEC",
-         "+OK\r\n+QUEUED\r\n*1\r\n-ERR DEBUG LOADAOF is not possible inside MULTI\r\n");
+         "+OK\r\n+QUEUED\r\n*1\r\n-ERR DEBUG LOADAOF is not allowed inside MULTI\r\n");
     assert_int_equal(control.served, 1);
 }
 
@@ -529,8 +529,8 @@ static void test_debug_sleep_times(void **state)
         assert_string_equal(ask(command), OK);
     }
     SAYS("DEBUG SLEEP \"\"", OK);
-    SAYS("DEBUG SLEEP 86400.1", "-ERR value is out of range, a day at most\r\n");
-    SAYS("DEBUG SLEEP 1e12", "-ERR value is out of range, a day at most\r\n");
+    SAYS("DEBUG SLEEP 86400.1", "-ERR value is out of range, the maximum is 86400 seconds\r\n");
+    SAYS("DEBUG SLEEP 1e12", "-ERR value is out of range, the maximum is 86400 seconds\r\n");
     SAYS("DEBUG SLEEP 0.5s", "");
     assert_int_equal(jobs_next_us(test_worker(node, 0)), test_worker(node, 0)->now_us + 500000);
 }

@@ -41,12 +41,13 @@ void cmd_slowlog_help(struct call *c)
 {
     static const char *const lines[] = {
         "GET [<count>]",
-        "    The newest <count> entries (default: 10, -1: all). An entry is: id, Unix time,",
-        "    microseconds, arguments, address of the client, name of the client.",
+        "    Return the newest <count> entries (default: 10, -1: all). Each entry has an ID, a",
+        "    Unix time, the duration in microseconds, the arguments, the client address and the",
+        "    client name.",
         "LEN",
-        "    How many entries there are.",
+        "    Return the number of entries.",
         "RESET",
-        "    Forget all entries.",
+        "    Delete all entries.",
         NULL};
     command_reply_help(c, lines);
 }

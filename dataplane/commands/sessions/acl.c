@@ -25,7 +25,8 @@ static bool is_short(struct call *c)
         bytes += c->argv[i].len;
     if (c->argc <= WORDS_MAX && bytes <= BYTES_MAX)
         return true;
-    reply_errorf(c->reply, "ERR ACL takes %d words and %d bytes at once", WORDS_MAX, BYTES_MAX);
+    reply_errorf(c->reply, "ERR ACL command too large: the limit is %d arguments and %d bytes",
+                 WORDS_MAX, BYTES_MAX);
     return false;
 }
 
@@ -280,29 +281,29 @@ void cmd_acl_help(struct call *c)
 {
     static const char *const lines[] = {
         "CAT [<category>]",
-        "    The categories of commands, or the commands of one.",
+        "    List the command categories, or the commands in <category>.",
         "DELUSER <username> [<username> ...]",
-        "    Delete users.",
+        "    Delete the given users.",
         "DRYRUN <username> <command> [<arg> ...]",
-        "    Whether the user may run the command, which is not run.",
+        "    Check whether the user may run the command, without running it.",
         "GETUSER <username>",
-        "    The rules of a user.",
+        "    Return the rules of the user.",
         "GENPASS [<bits>]",
-        "    A random password, of 256 bits or as many as are given.",
+        "    Generate a random password of <bits> bits (default: 256).",
         "LIST",
-        "    All users and their rules, as a file has them.",
+        "    List all users and their rules, in the format of the ACL file.",
         "LOAD",
-        "    Read all users from the file that aclfile names.",
+        "    Reload all users from the ACL file (aclfile).",
         "LOG [<count> | RESET]",
-        "    What users were refused lately.",
+        "    Return or clear the log of denied commands and failed logins.",
         "SAVE",
-        "    Write all users into that file.",
+        "    Write all users to the ACL file (aclfile).",
         "SETUSER <username> <attribute> [<attribute> ...]",
-        "    Make a user, or change one.",
+        "    Create a user or change its rules.",
         "USERS",
-        "    The names of all users.",
+        "    List the names of all users.",
         "WHOAMI",
-        "    The name of this connection's user.",
+        "    Return the user name of this connection.",
         NULL};
     command_reply_help(c, lines);
 }

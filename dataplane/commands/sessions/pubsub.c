@@ -321,15 +321,15 @@ void cmd_pubsub_help(struct call *c)
 {
     static const char *const lines[] = {
         "CHANNELS [<pattern>]",
-        "    Channels that have subscribers, those matching <pattern> (default: all).",
+        "    List the channels that have subscribers and match <pattern> (default: all).",
         "NUMPAT",
-        "    How many patterns are subscribed to.",
+        "    Return the number of subscribed patterns.",
         "NUMSUB [<channel> ...]",
-        "    How many subscribers each channel has, not counting patterns.",
+        "    Return the number of subscribers of each channel, excluding pattern subscribers.",
         "SHARDCHANNELS [<pattern>]",
-        "    Sharded channels that have subscribers, those matching <pattern> (default: all).",
+        "    List the shard channels that have subscribers and match <pattern> (default: all).",
         "SHARDNUMSUB [<shardchannel> ...]",
-        "    How many subscribers each sharded channel has.",
+        "    Return the number of subscribers of each shard channel.",
         NULL,
     };
     command_reply_help(c, lines);

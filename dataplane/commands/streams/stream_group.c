@@ -190,19 +190,19 @@ void cmd_xgroup_help(struct call *c)
 {
     static const char *const lines[] = {
         "CREATE <key> <group> (<id>|$) [MKSTREAM] [ENTRIESREAD <count>]",
-        "    Makes a consumer group that has read the entries up to <id>, $: all of them.",
+        "    Create a consumer group whose last delivered ID is <id> ($: the stream's last ID).",
         "    MKSTREAM",
-        "        Make an empty stream if <key> does not exist.",
+        "        Create an empty stream if <key> does not exist.",
         "    ENTRIESREAD <count>",
-        "        How many entries these are; counted from the first that was ever added.",
+        "        Set the number of entries that the group has read since the stream was created.",
         "CREATECONSUMER <key> <group> <consumer>",
-        "    Makes a consumer in a group.",
+        "    Create a consumer in the group.",
         "DELCONSUMER <key> <group> <consumer>",
-        "    Removes a consumer with all that is pending for it.",
+        "    Delete a consumer and its pending entries.",
         "DESTROY <key> <group>",
-        "    Removes a consumer group.",
+        "    Delete the consumer group.",
         "SETID <key> <group> (<id>|$) [ENTRIESREAD <count>]",
-        "    Sets what the group has read.",
+        "    Set the last delivered ID of the group.",
         NULL};
     command_reply_help(c, lines);
 }

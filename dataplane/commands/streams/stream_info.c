@@ -235,12 +235,12 @@ void cmd_xinfo_help(struct call *c)
 {
     static const char *const lines[] = {
         "CONSUMERS <key> <group>",
-        "    The consumers of a group.",
+        "    List the consumers of the group.",
         "GROUPS <key>",
-        "    The groups of a stream.",
+        "    List the consumer groups of the stream.",
         "STREAM <key> [FULL [COUNT <count>]",
-        "    A stream; FULL: with its first <count> entries, groups, consumers and what is",
-        "    pending (default: 10, 0: all).",
+        "    Return details of the stream. FULL adds its groups, its consumers, and the first",
+        "    <count> entries and pending entries (default: 10, 0: all).",
         NULL};
     command_reply_help(c, lines);
 }

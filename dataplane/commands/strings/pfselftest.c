@@ -77,7 +77,7 @@ void cmd_pfselftest(struct call *c)
     if (!registers_are_kept(c, &rng))
         reply_error(c->reply, "TESTFAILED a register does not keep its value");
     else if (!estimates_are_good(c, &rng))
-        reply_error(c->reply, "TESTFAILED an estimate is too far off, or differs by encoding");
+        reply_error(c->reply, "TESTFAILED an estimate is inaccurate or differs between encodings");
     else
         reply_ok(c->reply);
 }
