@@ -1,11 +1,11 @@
 /* MIGRATE: clients that use a key while its slot moves to node 2. */
-#include "migrate_fixture.h"
 #include <pthread.h>
 #include <semaphore.h>
 #include "cluster_view.h"
 #include "command.h"
 #include "qsbr.h"
 #include "redirect.h"
+#include "migrate_fixture.h"
 
 #define SLOT_A 15495
 #define TARGET 2
