@@ -106,7 +106,7 @@ static void on_crash(int signal, siginfo_t *info, void *context)
     say_why(signal, info);
     say("\n------ stack trace ------\n");
     stack_symbols_write(frames, backtrace(frames, FRAMES_MAX), log_raw);
-    say("\n------ configuration, where it is not the default ------\n");
+    say("\n------ non-default configuration ------\n");
     const char *text = configurations[atomic_load(&configuration_shown)];
     log_raw(text, strlen(text));
     say("=== SLOTWIRE BUG REPORT END ===\n");

@@ -551,7 +551,7 @@ def unusual(m: Machine) -> None:
     code, text = m.ask("nic tap:sw0\n")
     m.expect(code == 1 and "Not to be seen, or not needed: " in text, f"code {code}: {text}")
     code, text = m.ask("nic tap:sw0\nip 10.0.0.1/24\nip 10.0.0.2/24\n")
-    told = f"WARNING: {m.path('/node.conf')}, line 3: ip 10.0.0.2/24 takes the place of ip 10.0.0.1/24 in line 2; "
+    told = f"WARNING: {m.path('/node.conf')}, line 3: ip 10.0.0.2/24 overrides ip 10.0.0.1/24 in line 2; "
     m.expect(code == 1 and text.startswith(told), f"code {code}: {text}")
     code, text = m.ask("nic nonsense\n")
     m.expect(code == 2 and 'nic "nonsense"' in text, f"code {code}: {text}")

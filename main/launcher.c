@@ -62,11 +62,11 @@ int main(int argc, char **argv)
     if (level == NULL)
         return fail("DPDK needs SSE4.2 and POPCNT (x86-64-v2: Intel since 2008, AMD since 2011), "
                     "which this processor lacks",
-                    ", or the model of one that a virtual machine shows");
+                    "; in a virtual machine, check the CPU model");
     if (!level->supported)
-        return fail("SLOTWIRE_CPU: this processor lacks instructions of ", wanted);
+        return fail("SLOTWIRE_CPU: this processor does not support ", wanted);
     if (!package_find(package))
-        return fail("/proc is not mounted", "");
+        return fail("cannot read /proc/self/exe: is /proc mounted?", "");
     snprintf(node, sizeof(node), "%s/lib/slotwire/%s/slotwire", package, level->name);
     execv(node, argv);
     fprintf(stderr, "slotwire: %s cannot be started: %m\n", node);

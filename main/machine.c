@@ -80,9 +80,9 @@ static bool machine_addresses(const struct config *c, struct netif_config *net,
     if (c->ip6[0] != '\0' && ip_addr_is4(&net->ip6))
         return refuse_address("ip6", c->ip6, "is not an IPv6 address", err);
     if (c->ip[0] != '\0' && !is_host4(&net->ip4, net->prefix4))
-        return refuse_address("ip", c->ip, "is not an address that a host can have", err);
+        return refuse_address("ip", c->ip, "is not a valid host address", err);
     if (c->ip6[0] != '\0' && !is_host6(&net->ip6))
-        return refuse_address("ip6", c->ip6, "is not an address that a host can have", err);
+        return refuse_address("ip6", c->ip6, "is not a valid host address", err);
     if (c->gateway[0] != '\0' &&
         (!ip_addr_is4(&net->gateway4) || ip_addr_equal(&net->gateway4, &net->ip4)))
         return refuse_address("gateway", c->gateway, "is not another host's IPv4 address", err);
@@ -105,8 +105,8 @@ static void warn_outside(const char *directive, const char *gateway, const char 
 {
     char text[256];
     snprintf(text, sizeof(text),
-             "%s %s is outside of the node's network %s: it is taken to be on the same link",
-             directive, gateway, ip);
+             "%s %s is outside the node's subnet %s: assuming that it is on-link", directive,
+             gateway, ip);
     tell(arg, text);
 }
 
@@ -120,8 +120,8 @@ static bool default_is_described(const struct config *c)
 void machine_warn(const struct config *c, void (*tell)(void *arg, const char *warning), void *arg)
 {
     if (c->requirepass.len == 0 && !c->protected_mode && !default_is_described(c))
-        tell(arg, "WARNING: whoever reaches this node may read and change everything: there is no "
-                  "requirepass, and protected-mode is no");
+        tell(arg, "WARNING: any client that reaches this node can read and change all data: "
+                  "requirepass is not set, and protected-mode is no");
     struct netif_config net = {0};
     char ignored[MACHINE_ERROR_SIZE];
     if (!machine_addresses(c, &net, ignored))
@@ -199,7 +199,7 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
         memcpy(c.tcp.secret, secret, sizeof(secret));
         m->lcores[i] = lcore_new(&c);
         if (m->lcores[i] == NULL) {
-            snprintf(err, MACHINE_ERROR_SIZE, "lcore %u cannot be built: out of memory", i);
+            snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize lcore %u: out of memory", i);
             return false;
         }
     }
@@ -232,7 +232,8 @@ static bool lcores_check(const struct config *c, const struct port_spec *nic,
     int count = eal_lcores_check(c->lcores, err);
     if (nic->kind != PORT_KIND_TAP || count <= PORT_TAP_QUEUES_MAX)
         return count > 0;
-    snprintf(err, MACHINE_ERROR_SIZE, "lcores \"%.100s\": a TAP port has %d queues, one per lcore",
+    snprintf(err, MACHINE_ERROR_SIZE,
+             "lcores \"%.100s\": a TAP port supports at most %d queues, and each lcore needs one",
              c->lcores, PORT_TAP_QUEUES_MAX);
     return false;
 }
@@ -278,7 +279,7 @@ bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
     }
     if (c->nic[0] == '\0') {
         snprintf(err, MACHINE_ERROR_SIZE,
-                 "the node has no port: set 'nic', for example nic tap:sw0");
+                 "the node has no NIC: set 'nic', for example nic tap:sw0");
         return false;
     }
     if (!port_spec_parse(c->nic, &nic, why)) {
@@ -316,7 +317,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     m->lcore_count = (unsigned)m->eal.lcore_count;
     m->capturer = machine_capturer_new(m);
     if (m->capturer == NULL) {
-        snprintf(err, MACHINE_ERROR_SIZE, "packet capture cannot be set up: out of memory");
+        snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize packet capture: out of memory");
         return false;
     }
     m->node.lcore_count = m->lcore_count;
@@ -332,7 +333,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         users_warn_open(c);
     m->keyspace = keyspace_new(object_ops, ks_databases_wanted(c));
     if (m->keyspace == NULL) {
-        snprintf(err, MACHINE_ERROR_SIZE, "the keyspace cannot be built: out of memory");
+        snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");
         return false;
     }
     struct slice primary;
@@ -394,9 +395,10 @@ void machine_watch(struct machine *m, uint64_t now_us)
             atomic_load_explicit(&m->lcores[i]->worker.lag.served_us, memory_order_relaxed);
         bool stopped = beat != 0 && now_us > beat + HEART_STOPPED_US;
         if (stopped && !m->heart_stopped[i])
-            log_warning("lcore %u has not finished a round for %lu ms", i, (now_us - beat) / 1000);
+            log_warning("lcore %u is stalled: no loop iteration has completed for %lu ms", i,
+                        (now_us - beat) / 1000);
         else if (!stopped && m->heart_stopped[i])
-            log_warning("lcore %u goes on", i);
+            log_warning("lcore %u is running again", i);
         m->heart_stopped[i] = stopped;
     }
 }

@@ -53,15 +53,16 @@ void machine_address_conflict(struct mail *mail, void *control)
              claim->mac[2], claim->mac[3], claim->mac[4], claim->mac[5]);
     if (claim->probing) {
         if (configuration_drop(address)) {
-            log_warning("floating-ip %s is at %s now: it is left there, until CONFIG SET names it",
-                        address, mac);
+            log_warning("floating-ip %s is in use by %s: removed from this node. To take it over: "
+                        "CONFIG SET floating-ip +%s",
+                        address, mac, address);
             machine_addresses_follow(m);
             machine_addresses_disconnect_removed(m);
         }
     } else if (now_us >= m->claim_told_us + TOLD_US) {
         m->claim_told_us = now_us;
-        log_notice("floating-ip %s is used here, and %s says that it has it, too; if it has moved "
-                   "there: CONFIG SET floating-ip -%s",
+        log_notice("floating-ip %s: address conflict with %s. If the address has moved to that "
+                   "host: CONFIG SET floating-ip -%s",
                    address, mac, address);
     }
     free(claim);

@@ -32,12 +32,12 @@ bool process_background(char *err, size_t err_size)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
-        snprintf(err, err_size, "can't go to the background: %s", strerror(errno));
+        snprintf(err, err_size, "can't daemonize: pipe: %s", strerror(errno));
         return false;
     }
     pid_t child = fork();
     if (child < 0) {
-        snprintf(err, err_size, "can't go to the background: %s", strerror(errno));
+        snprintf(err, err_size, "can't daemonize: fork: %s", strerror(errno));
         close(ends[0]);
         close(ends[1]);
         return false;

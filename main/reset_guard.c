@@ -267,7 +267,9 @@ void reset_guard_begin(const struct reset_guard_options *options)
         guard_run();
     }
     if (guard.pid < 0)
-        log_warning("no process to reset the connections if this one dies: %s", strerror(errno));
+        log_warning(
+            "Cannot start slotwire-guard: %s. Connections will not be reset if this node crashes",
+            strerror(errno));
     if (ends[1] >= 0)
         close(ends[1]);
     guard.socket = ends[0];

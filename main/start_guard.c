@@ -59,7 +59,7 @@ bool start_guard_begin(void (*leave)(void *arg, const char *why), void *arg, cha
     if (guard.begun)
         return true;
     fds_close();
-    snprintf(err, err_size, "signals can't be watched: %s", strerror(why));
+    snprintf(err, err_size, "can't set up signal handling: %s", strerror(why));
     return false;
 }
 

@@ -41,7 +41,7 @@ static void tell(const char *state)
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     const struct sockaddr *to = (const struct sockaddr *)&supervisor.address;
     if (fd < 0 || sendto(fd, state, strlen(state), MSG_NOSIGNAL, to, supervisor.address_len) < 0)
-        log_warning("systemd can't be told '%s': %s", state, strerror(errno));
+        log_warning("Cannot send '%s' to systemd: %s", state, strerror(errno));
     if (fd >= 0)
         close(fd);
 }
@@ -53,16 +53,17 @@ bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE])
     supervisor.address_len = 0;
     supervisor.told_us = 0;
     if (mode == SUPERVISED_UPSTART)
-        snprintf(note, SUPERVISOR_NOTE_SIZE, "supervised upstart: nothing is told to upstart");
+        snprintf(note, SUPERVISOR_NOTE_SIZE,
+                 "supervised upstart: upstart is not supported and will not be notified");
     if (mode != SUPERVISED_SYSTEMD && mode != SUPERVISED_AUTO)
         return false;
     if (path != NULL && address_from(path))
         return true;
     if (mode == SUPERVISED_SYSTEMD || path != NULL)
         snprintf(note, SUPERVISOR_NOTE_SIZE,
-                 "supervised: NOTIFY_SOCKET %s, so nobody is told when the node serves; the unit "
-                 "needs Type=notify",
-                 path == NULL ? "is not set" : "names no socket");
+                 "supervised: NOTIFY_SOCKET %s, so systemd will not be notified when the node is "
+                 "ready; the unit needs Type=notify",
+                 path == NULL ? "is not set" : "is not a socket address");
     return false;
 }
 
@@ -92,5 +93,5 @@ void supervisor_busy(unsigned long now_us, const char *status)
 
 void supervisor_stopping(void)
 {
-    tell("STOPPING=1\nSTATUS=Ending");
+    tell("STOPPING=1\nSTATUS=Shutting down");
 }

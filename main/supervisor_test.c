@@ -54,7 +54,7 @@ static void a_life(int fd, int mode)
     supervisor_ready();
     expect(fd, "READY=1\nSTATUS=Ready to accept connections");
     supervisor_stopping();
-    expect(fd, "STOPPING=1\nSTATUS=Ending");
+    expect(fd, "STOPPING=1\nSTATUS=Shutting down");
 }
 
 static void test_systemd_hears_of_it(void **state)
@@ -91,7 +91,7 @@ static void test_nobody_is_there(void **state)
     assert_non_null(strstr(note, "NOTIFY_SOCKET is not set"));
     setenv("NOTIFY_SOCKET", "x", 1);
     assert_false(supervisor_begin(SUPERVISED_AUTO, note));
-    assert_non_null(strstr(note, "names no socket"));
+    assert_non_null(strstr(note, "is not a socket address"));
 }
 
 int main(void)

@@ -118,7 +118,7 @@ enum admin_outcome capture_serve(struct capture_desk *desk, struct admin_request
 {
     struct capture_status status;
     if (!desk->ops) {
-        error_set(request, "this node cannot capture");
+        error_set(request, "packet capture is not available on this node");
         return ADMIN_DONE;
     }
     switch (request->kind) {
@@ -140,11 +140,11 @@ static void tell(struct capture_desk *desk, const struct capture_status *s)
     bool was_begun = desk->told >= CAPTURE_RUNNING;
     bool begun = s->state >= CAPTURE_RUNNING && s->state != CAPTURE_FAILED;
     if (begun && !was_begun)
-        log_notice("Packets are captured into %s", s->path);
+        log_notice("Packet capture to %s started", s->path);
     if (s->state == CAPTURE_FAILED)
-        log_warning("Packets cannot be captured: %s", s->error);
+        log_warning("Packet capture failed: %s", s->error);
     if (s->state == CAPTURE_ENDED)
-        log_notice("The capture into %s has ended (%s%s%s): %llu packets, %llu dropped", s->path,
+        log_notice("Packet capture to %s ended (%s%s%s): %llu packets, %llu dropped", s->path,
                    end_names[s->end], s->error[0] ? ": " : "", s->error,
                    (unsigned long long)s->packets, (unsigned long long)s->dropped);
     desk->told = s->state;

@@ -14,7 +14,7 @@
 #define SOME_TIME_S 1795316645
 #define FILE_ERROR                                                                              \
     "ERR FILE must be a plain name of letters, digits, '.', '_' and '-' that ends in .pcapng, " \
-    "at most 127 bytes: it is made in the working directory"
+    "at most 127 bytes: the file is created in the working directory"
 
 /* ---- words ---- */
 
@@ -252,7 +252,7 @@ static void test_a_node_without_a_port(void **state)
 {
     desk.ops = NULL;
     ask(ADMIN_CAPTURE_START, "", "");
-    assert_string_equal(answered, "ERR this node cannot capture");
+    assert_string_equal(answered, "ERR packet capture is not available on this node");
 }
 
 int main(void)

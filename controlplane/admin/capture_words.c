@@ -46,7 +46,7 @@ static bool file_set(struct slice name, struct capture_spec *spec, char *error)
     if (!file_name_good(name)) {
         snprintf(error, ADMIN_ERROR_SIZE,
                  "ERR FILE must be a plain name of letters, digits, '.', '_' and '-' that ends in "
-                 "%s, at most %d bytes: it is made in the working directory",
+                 "%s, at most %d bytes: the file is created in the working directory",
                  SUFFIX, CAPTURE_FILE_SIZE - 1);
         return false;
     }

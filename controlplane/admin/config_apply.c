@@ -53,8 +53,8 @@ static bool dir_enter(const struct config *config, char err[CONFIG_APPLY_ERROR_S
 {
     if (chdir(config->dir) == 0)
         return true;
-    return refuse(err, "can't change to dir '%.256s': %s; make it, or set another dir", config->dir,
-                  strerror(errno));
+    return refuse(err, "can't change to dir '%.256s': %s; create it, or set another dir",
+                  config->dir, strerror(errno));
 }
 
 /* A file can be made or written there; what: the error's beginning. An empty path is none. */
@@ -88,7 +88,7 @@ static bool aof_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SI
     if (!config->appendonly || access(inside, W_OK | X_OK) == 0 ||
         (errno == ENOENT && access(".", W_OK | X_OK) == 0))
         return true;
-    return refuse(err, "the folder %.128s cannot be opened: %s", config->appenddirname,
+    return refuse(err, "can't open appenddirname '%.128s': %s", config->appenddirname,
                   strerror(errno));
 }
 
@@ -131,7 +131,7 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
     if (!dir_enter(config, err))
         return false;
     if (!dir_name(config))
-        return refuse(err, "the name of dir '%.256s' can't be told", config->dir);
+        return refuse(err, "can't get the absolute path of dir '%.256s'", config->dir);
     if (!log_open(config->logfile, (enum log_level)config->loglevel))
         return refuse(err, "can't open logfile '%.256s': %s", config->logfile, strerror(errno));
     struct tls_contexts tls;
@@ -208,7 +208,7 @@ static void set_log(const struct config *next, const struct config *before,
                     const struct slice *words, uint32_t word_count)
 {
     if (strcmp(next->floating_ip, before->floating_ip) != 0)
-        log_notice("Floating addresses here: %s",
+        log_notice("Floating IPs of this node: %s",
                    next->floating_ip[0] ? next->floating_ip : "none");
     for (uint32_t i = 0; i < word_count; i += 2) {
         if (config_option_find(words[i]) < 0)
@@ -223,11 +223,13 @@ static void set_log(const struct config *next, const struct config *before,
  * follow is told now: it would keep all of its old settings without a word. */
 static bool set_is_sound(const struct config *next, char reason[CONFIG_ERROR_SIZE])
 {
-    _Static_assert(CLUSTER_SETTINGS_ERROR_SIZE <= CONFIG_ERROR_SIZE, "a reason has room");
+    _Static_assert(CLUSTER_SETTINGS_ERROR_SIZE <= CONFIG_ERROR_SIZE,
+                   "the reason buffer is too small");
     struct cluster_config settings;
     if (bus_port != 0 && (next->port == bus_port || next->tls_port == bus_port)) {
         snprintf(reason, CONFIG_ERROR_SIZE,
-                 "Unable to listen on port %u: the cluster bus has it until a restart", bus_port);
+                 "Unable to listen on port %u: the cluster bus uses it until the next restart",
+                 bus_port);
         return false;
     }
     return config_validate(next, reason) &&
@@ -261,7 +263,8 @@ static bool set_dir(struct config *next, char *err)
 {
     if (chdir(next->dir) != 0)
         return refuse_set(err, slice_str("dir"), strerror(errno));
-    return dir_name(next) || refuse_set(err, slice_str("dir"), "its name can't be told");
+    return dir_name(next) ||
+           refuse_set(err, slice_str("dir"), "can't get the absolute path of the directory");
 }
 
 /* What can fail outside: last, so that a failure leaves nothing half done. Files of TLS may be
@@ -272,7 +275,8 @@ static bool set_take_effect(struct config *next, const struct config *before,
     bool moves = strcmp(next->dir, before->dir) != 0;
     if ((moves && !set_dir(next, err)) || (tls_name && !set_tls(next, *tls_name, tls, err))) {
         if (moves && chdir(before->dir) != 0)
-            log_warning("The node cannot go back to its dir %s: %s", before->dir, strerror(errno));
+            log_warning("Cannot change back to dir %s after the failed CONFIG SET: %s", before->dir,
+                        strerror(errno));
         return false;
     }
     log_level_set((enum log_level)next->loglevel);

@@ -204,7 +204,7 @@ static bool include_matches(const struct source *source, const char *pattern, st
     if (status == GLOB_NOMATCH)
         return true;
     if (status != 0)
-        return refuse_line(source, line, "the folder of the included files can't be read");
+        return refuse_line(source, line, "can't read the directory of the included files");
     bool loaded = true;
     for (size_t i = 0; loaded && i < found.gl_pathc; i++)
         loaded = load_file(source->loading, found.gl_pathv[i], source, line);
@@ -235,7 +235,7 @@ static bool port_is_single(struct source *source, struct slice line)
     int64_t port = source->loading->config->port;
     if (source->port_seen >= 0 && source->port_seen != port) {
         char reason[96];
-        snprintf(reason, sizeof(reason), "port was given already, at line %d of this file",
+        snprintf(reason, sizeof(reason), "port is already set at line %d of this file",
                  source->port_line);
         return refuse_line(source, line, reason);
     }

@@ -185,7 +185,7 @@ static void test_bad_lines_are_named(void **state)
         {"daemonize maybe", "1\n>>> 'daemonize maybe", "argument must be 'yes' or 'no'"},
         {"requirepass very secret", "1\n>>> 'requirepass...", "wrong number of arguments"},
         {"port 1\ntimeout 1\nport 2\n", "3\n>>> 'port 2",
-         "port was given already, at line 1 of this file"},
+         "port is already set at line 1 of this file"},
         {"include", "1\n>>> 'include", "wrong number of arguments"},
         {"include ''", "1\n>>> 'include ''", "wrong number of arguments"},
         {"include a b", "1\n>>> 'include a b", "wrong number of arguments"},

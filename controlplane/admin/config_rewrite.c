@@ -319,8 +319,9 @@ bool config_rewrite(const struct config *config, const char *path,
     bool done = text && file_replace(real, text, len);
     if (!text)
         snprintf(err, CONFIG_REWRITE_ERROR_SIZE,
-                 "ERR Rewriting config file: the users cannot stand there: some have more rules than a "
-                 "line holds, or an included file has others of these names; aclfile has room");
+                 "ERR Rewriting config file: the users cannot be stored in it: a user's rules "
+                 "exceed the line length limit, or an included file defines the same user "
+                 "differently. Use aclfile");
     else if (!done)
         refuse(err);
     free(text);

@@ -93,8 +93,8 @@ static void note_twice(struct config_trace *trace, int index, const struct origi
         snprintf(place, sizeof(place), "%.400s, line %d", now->file, now->line);
         snprintf(at, sizeof(at), " in line %d", before->line);
     }
-    snprintf(text, sizeof(text), "WARNING: %s: %s %.150s takes the place of %s %.150s%s; %s", place,
-             name, now->value, name, before->value, at, config_option_more(index));
+    snprintf(text, sizeof(text), "WARNING: %s: %s %.150s overrides %s %.150s%s; %s", place, name,
+             now->value, name, before->value, at, config_option_more(index));
     config_trace_note(trace, text);
 }
 
@@ -134,7 +134,7 @@ void config_trace_notes(const struct config_trace *trace, void (*tell)(const cha
         tell(trace->notes[i]);
     if (trace->notes_dropped == 0)
         return;
-    snprintf(more, sizeof(more), "… and %d more of the kind", trace->notes_dropped);
+    snprintf(more, sizeof(more), "... and %d more configuration notes", trace->notes_dropped);
     tell(more);
 }
 

@@ -94,8 +94,7 @@ static bool control_open(struct control *c, char err[CONTROL_ERROR_SIZE])
     if (c->signal_fd < 0 || c->epoll_fd < 0 || !mailbox_init(&c->mailbox) ||
         !control_watch(c, c->signal_fd, &c->signal_source) ||
         !control_watch(c, c->mailbox.event_fd, &c->mail_source)) {
-        snprintf(err, CONTROL_ERROR_SIZE, "the control thread can't be set up: %s",
-                 strerror(errno));
+        snprintf(err, CONTROL_ERROR_SIZE, "can't set up the control thread: %s", strerror(errno));
         return false;
     }
     struct unix_pump_options common = {.epoll_fd = c->epoll_fd,

@@ -132,7 +132,7 @@ static void give_up(struct control_end *end, const char *refusal)
 
 static void busy(struct control_end *end, const char *error)
 {
-    log_notice("SHUTDOWN is refused: a script is busy. SHUTDOWN NOSAVE does not wait for it.");
+    log_notice("Shutdown refused: a script is busy. SHUTDOWN NOSAVE does not wait for it.");
     if (end->signal)
         askers_refuse(end, error);
     else
@@ -142,8 +142,8 @@ static void busy(struct control_end *end, const char *error)
 static void tell(struct control_end *end, bool script)
 {
     end->tell_us = UINT64_MAX;
-    log_notice("Waiting for a %s to end before shutting down.%s",
-               script ? "script" : "command that takes long",
+    log_notice("Waiting for a %s to finish before shutting down.%s",
+               script ? "script" : "long-running command",
                script ? " SHUTDOWN NOSAVE does not wait for it." : "");
 }
 
@@ -153,7 +153,7 @@ static void hold_round(struct control_server *server, uint64_t now_us)
     struct control_end *end = &server->end;
     const char *script = end->host.script(end->arg);
     if (script && end->at_once) {
-        log_notice("A script is still running: it ends with the node.");
+        log_notice("A script is still running: shutting down without waiting for it.");
         end->host.writes_hold(end->arg, true);
         replicas_wait(server);
     } else if (now_us >= end->until_us && !end->saves) {
@@ -210,8 +210,8 @@ static void file_round(struct control_server *server)
     if (file == CONTROL_FILE_WHOLE) {
         hold_or_leave(server);
     } else if (file == CONTROL_FILE_FAILED) {
-        log_warning("The append-only file does not have the data set, can't exit. SHUTDOWN FORCE "
-                    "ends the node all the same.");
+        log_warning("The append-only file does not contain the whole dataset, can't exit. Use "
+                    "SHUTDOWN FORCE to exit anyway.");
         stay(server, failed);
     }
 }
@@ -239,7 +239,7 @@ static void begin(struct control_server *server, const char *why, bool now)
         hold_or_leave(server);
         return;
     }
-    log_notice("Waiting for the append-only file to have the data set before shutting down.");
+    log_notice("Waiting for the AOF rewrite to finish before shutting down.");
     end->stage = CONTROL_END_FILE;
 }
 
@@ -272,7 +272,7 @@ static bool has_word(const struct admin_request *request, const char *word)
 static enum admin_outcome abort_serve(struct control_end *end, struct admin_request *request)
 {
     if (end->stage == CONTROL_END_SAVES)
-        return refuse(request, "ERR The data set is being saved: the node ends behind that.");
+        return refuse(request, "ERR Shutdown cannot be aborted: the final save has started");
     if (end->stage == CONTROL_END_NONE || end->stage == CONTROL_END_GIVES_UP)
         return refuse(request, "ERR No shutdown in progress.");
     log_notice("Shutdown manually aborted.");
@@ -287,7 +287,7 @@ enum admin_outcome control_end_serve(struct control_server *server, struct admin
     if (has_word(request, "abort"))
         return abort_serve(end, request);
     if (end->stage == CONTROL_END_GIVES_UP)
-        return refuse(request, "ERR Another SHUTDOWN is just being given up: try again.");
+        return refuse(request, "ERR A previous SHUTDOWN is still being aborted: try again");
     request->next = end->askers;
     end->askers = request;
     bool changes_it = (end->stage == CONTROL_END_HOLDS && at_once) ||

@@ -257,7 +257,7 @@ static enum admin_outcome serve(struct admin_server *admin, struct admin_request
     case ADMIN_USERS_DELETE:
         return users_serve(request);
     }
-    check_failed(__FILE__, __LINE__, "a kind of request that nobody serves");
+    check_failed(__FILE__, __LINE__, "unknown kind of admin request");
 }
 
 void control_server_init(struct control_server *server, struct control *control,

@@ -524,7 +524,7 @@ static void test_no_socket_no_control(void **state)
     struct control_options options = {0};
     test_file_write(test_path(&bench.folder, "s"), "", 0);
     assert_null(control_new(&options, err));
-    assert_non_null(strstr(err, "a file with that name exists and is no socket"));
+    assert_non_null(strstr(err, "a file with that name exists and is not a socket"));
 }
 
 /* ---- the unix socket ---- */

@@ -138,7 +138,7 @@ static void loopbacks_retry(struct local_listeners *ways, uint64_t now_us)
     for (unsigned i = 0; i < ways->loopback_count; i++) {
         if (ways->loopbacks[i].port != 0 && !ways->loopbacks[i].opened &&
             !loopback_open(ways, i, err, sizeof(err)) && last)
-            log_warning("bind: %s. Programs of this machine reach the node by its ip only", err);
+            log_warning("bind: %s. Local clients must connect to the node's ip instead", err);
     }
     if (last)
         ways->port_until_us = TOLD;

@@ -68,7 +68,7 @@ static void on_readable(struct stream *s)
     if (as_hoped)
         ping_done(p);
     else
-        ping_fail(p, "answered something else");
+        ping_fail(p, "unexpected reply to PING");
 }
 
 static void on_drained(struct stream *s)
@@ -88,7 +88,7 @@ static void on_ended(struct stream *s, enum stream_end why)
         [STREAM_END_RESET] = "closed",
         [STREAM_END_DIED] = "closed",
         [STREAM_END_TIMEOUT] = "timed out",
-        [STREAM_END_ABORTED] = "given up",
+        [STREAM_END_ABORTED] = "connection aborted",
         [STREAM_END_REFUSED] = "connection refused",
         [STREAM_END_UNREACHABLE] = "unreachable",
     };
@@ -136,7 +136,8 @@ enum admin_outcome peer_ping_serve(struct control_server *server, struct admin_r
     p->start_us = clock_now_us();
     if (link_open(server->links, &to, &ping_user_ops, p))
         return ADMIN_LATER;
-    snprintf(request->error, sizeof(request->error), "ERR peer %s: too many links", p->name);
+    snprintf(request->error, sizeof(request->error), "ERR peer %s: too many control connections",
+             p->name);
     free(p);
     return ADMIN_DONE;
 }

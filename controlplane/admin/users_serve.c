@@ -69,8 +69,8 @@ void users_load(struct admin_request *request, const struct config *config,
 {
     char err[USERS_ERROR_SIZE];
     if (!users_load_file(config, users, err))
-        snprintf(request->error, sizeof(request->error),
-                 "ERR %.400s The users are as they were before.", err);
+        snprintf(request->error, sizeof(request->error), "ERR %.400s The users were not changed.",
+                 err);
 }
 
 bool users_load_file(const struct config *config, struct users_file *users,
@@ -94,7 +94,7 @@ bool users_load_file(const struct config *config, struct users_file *users,
 void users_warn_open(const struct config *config)
 {
     if (users_are_open(users_get()) && !config->protected_mode)
-        log_warning("WARNING: whoever reaches this node is the user default without a password: %s "
-                    "says so, or does not speak of him, and protected-mode is no",
+        log_warning("WARNING: any client can connect as the default user without a password: %s "
+                    "allows it or does not define that user, and protected-mode is no",
                     config->aclfile);
 }

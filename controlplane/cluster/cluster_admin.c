@@ -54,7 +54,8 @@ static struct cluster_pending *pending_add(struct cluster *c, const struct clust
                                            const char *text)
 {
     if (c->pending_count == CLUSTER_PENDING_MAX) {
-        cluster_admin_error(c, admin, "too many cluster commands are waiting for the disk");
+        cluster_admin_error(
+            c, admin, "too many CLUSTER commands are waiting for cluster-config-file to be saved");
         return NULL;
     }
     if (c->pending_count == c->pending_size) {

@@ -26,7 +26,7 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
                             (int)(ip.len < 128 ? ip.len : 128), (const char *)ip.data,
                             (int)(text.len < 64 ? text.len : 64), (const char *)text.data);
     else if (result == CLUSTER_MEET_FULL)
-        cluster_admin_error(c, admin, "Too many nodes are known or in handshake already");
+        cluster_admin_error(c, admin, "Too many known nodes or pending handshakes");
     else
         cluster_admin_ok(c, admin);
 }

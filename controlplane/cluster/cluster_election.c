@@ -62,13 +62,13 @@ static const char *obstacle(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
     if (primary->slot_count == 0)
-        return "its master has no slots";
+        return "the primary has no slots";
     if (c->config.replica_no_failover)
         return "replica-no-failover is set";
     if (!c->replication.synced)
-        return "it never completed a synchronisation with its master";
+        return "this replica has never completed a synchronization with its primary";
     if (data_is_old(c))
-        return "it was disconnected from its master for longer than "
+        return "this replica was disconnected from its primary for longer than "
                "cluster-replica-validity-factor allows";
     return NULL;
 }
@@ -254,6 +254,11 @@ static struct votes votes_count(const struct cluster *c)
     return votes;
 }
 
+uint32_t election_votes_received(const struct cluster *c)
+{
+    return votes_count(c).given;
+}
+
 /* Somebody was elected in this epoch, or in a later one. */
 static bool epoch_is_taken(const struct cluster *c)
 {
@@ -307,7 +312,8 @@ static void asking_advance(struct cluster *c)
     struct election *e = &c->election;
     const struct cluster_node *primary = c->self->primary;
     if (!e->forced && !node_has(primary, BUS_NODE_FAIL)) {
-        cluster_log(c, LOG_LEVEL_NOTICE, "The master is back: the election ends.");
+        cluster_log(c, LOG_LEVEL_NOTICE,
+                    "Failover election cancelled: the primary is reachable again.");
         election_abandon(c);
         return;
     }

@@ -85,6 +85,9 @@ struct election_node {
     uint64_t epoch;            /* currentEpoch of its last header */
     uint64_t orphaned_us;      /* a primary with slots, all of whose replicas are gone, since */
     uint32_t working_replicas; /* not FAIL; as of the last replicas_count() */
+    /* The last denial of a vote to this node that was logged at notice level. */
+    const char *denied_reason; /* NULL: none */
+    uint64_t denied_epoch, denied_us;
 };
 
 /* ---- cluster_election.c: what the core calls, and the candidate ---- */
@@ -151,6 +154,9 @@ void election_epoch_reserve(struct cluster *c);
 /* The frame asks for votes in the epoch of our own election, or for our primary's place. */
 void election_rival_note(struct cluster *c, const struct cluster_node *sender,
                          const struct bus_header *h);
+
+/* Returns the number of votes received in the current election. Only in ELECTION_ASKING. */
+uint32_t election_votes_received(const struct cluster *c);
 
 void manual_tick(struct cluster *c);
 uint64_t manual_next_us(const struct cluster *c);

@@ -219,9 +219,9 @@ static void an_unsynchronised_replica_never_stands(void **state)
     trace_begin(trace);
     test_net_crash(net, 0);
     test_net_run(net, 10000);
-    assert_true(trace_is(trace, "3",
-                         "[   0] 3 cannot: it never completed a synchronisation with its "
-                         "master\n"));
+    assert_true(trace_is(
+        trace, "3",
+        "[   0] 3 cannot: this replica has never completed a synchronization with its primary\n"));
     assert_int_equal(owner_of(0, 3), 0);
     /* It stands behind no one who has data. */
     test_net_restart(net, 6);
@@ -243,8 +243,8 @@ static void old_data_is_no_data(void **state)
     test_net_crash(net, 0);
     test_net_run(net, 5000);
     assert_true(trace_is(trace, "3",
-                         "[   0] 3 cannot: it was disconnected from its master for longer than "
-                         "cluster-replica-validity-factor allows\n"));
+                         "[   0] 3 cannot: this replica was disconnected from its primary for "
+                         "longer than cluster-replica-validity-factor allows\n"));
     /* 0: better old data than none. */
     config.replica_validity_factor = 0;
     test_net_configure(net, 3, &config);

@@ -147,8 +147,8 @@ static void fail_take(struct cluster *c, const struct cluster_node *sender,
     if (n)
         cluster_fail_learnt(c, n, sender);
     else
-        cluster_log(c, LOG_LEVEL_NOTICE,
-                    "Ignoring FAIL message from unknown node about a node unknown to us");
+        cluster_log(c, LOG_LEVEL_NOTICE, "Ignoring FAIL message from %s about an unknown node",
+                    sender->id);
 }
 
 static void publish_take(struct cluster *c, const struct bus_message *m)

@@ -91,7 +91,8 @@ static void address_refuse(struct cluster *c, const struct cluster_node *n, cons
     if (c->refused_us != 0 && c->now_us - c->refused_us < SECOND)
         return;
     c->refused_us = c->now_us;
-    cluster_alarm(c, "Node %s speaks from %s, which cluster-bus-allow does not have", n->id, ip);
+    cluster_alarm(c, "Rejecting bus messages of node %s: address %s is not in cluster-bus-allow",
+                  n->id, ip);
 }
 
 bool cluster_origin_allowed(struct cluster *c, const struct cluster_node *n,

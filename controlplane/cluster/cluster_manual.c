@@ -67,7 +67,7 @@ static const char *failover_obstacle(const struct cluster *c, enum failover mode
         return "Master is down or failed, please use CLUSTER FAILOVER FORCE";
     bool has_data = c->replication.synced || (mode == FAILOVER_FORCE && c->replication.restored);
     if (mode != FAILOVER_TAKEOVER && !has_data)
-        return "This replica has no data of its master yet, please use CLUSTER FAILOVER TAKEOVER";
+        return "This replica has no data from its master yet, please use CLUSTER FAILOVER TAKEOVER";
     return NULL;
 }
 
@@ -241,12 +241,38 @@ void manual_on_settled(struct cluster *c)
     cluster_emit(c, CLUSTER_ACTION_UNPAUSE);
 }
 
+/* Logs the step at which this replica's manual failover has timed out. */
+static void timeout_cause_log(struct cluster *c)
+{
+    const struct election *e = &c->election;
+    if (e->manual == MANUAL_STOPPING)
+        cluster_log(
+            c, LOG_LEVEL_WARNING,
+            "Manual failover failed: the primary did not confirm that it has paused writes");
+    else if (e->manual == MANUAL_CATCHING)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Manual failover failed: this replica (offset %llu) did not catch up with the "
+                    "paused primary (offset %llu)",
+                    (unsigned long long)c->replication.offset,
+                    (unsigned long long)e->manual_offset);
+    else if (e->forced)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Manual failover failed: received %u of %u required votes. The other primaries "
+                    "are unreachable or have logged why they denied the vote",
+                    election_votes_received(c), cluster_quorum(c));
+    else
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Manual failover failed: the election could not start, because "
+                    "cluster-config-file was not saved in time or the primary has no slots");
+}
+
 void manual_tick(struct cluster *c)
 {
     struct election *e = &c->election;
     bool pausing = e->pause == PAUSE_STOPPING || e->pause == PAUSE_STOPPED;
     if (e->manual != MANUAL_NONE && c->now_us >= e->manual_end_us) {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover timed out.");
+        timeout_cause_log(c);
         manual_end(c);
     }
     if (pausing && c->now_us >= e->pause_end_us) {

@@ -304,7 +304,7 @@ static void what_is_refused(void **state)
     test_net_unsynced(net, 3, true);
     test_net_run(net, 200);
     failover(3, "force",
-             "-ERR This replica has no data of its master yet, please use CLUSTER FAILOVER "
+             "-ERR This replica has no data from its master yet, please use CLUSTER FAILOVER "
              "TAKEOVER\r\n");
     test_net_unsynced(net, 3, false);
     struct cluster_config config = *test_net_config(net, 3);
@@ -394,6 +394,36 @@ static void force_during_an_election(void **state)
     assert_int_equal(owner(), 3);
 }
 
+static char timeout_cause[256];
+
+static void timeout_cause_keep(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    (void)ctx;
+    if (node == 3 && action->kind == CLUSTER_ACTION_LOG &&
+        strstr(action->log.text, "Manual failover failed: "))
+        snprintf(timeout_cause, sizeof(timeout_cause), "%s", action->log.text);
+}
+
+static void a_timeout_is_logged_with_its_cause(void **state)
+{
+    (void)state;
+    test_net_watch_actions(net, timeout_cause_keep, NULL);
+    test_net_replica_stop(net, 3, true);
+    test_net_write(net, 0, 1000);
+    test_net_run(net, 300);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 8000);
+    assert_non_null(strstr(timeout_cause, "did not catch up with the paused primary"));
+
+    test_net_replica_stop(net, 3, false);
+    test_net_run(net, 300);
+    test_net_disk(net, 1, 7000, true);
+    test_net_disk(net, 2, 7000, true);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 13000);
+    assert_non_null(strstr(timeout_cause, "received 1 of 2 required votes"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -411,6 +441,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(mfstart_is_not_believed_from_everyone, begin, end),
         cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
         cmocka_unit_test_setup_teardown(force_during_an_election, begin, end),
+        cmocka_unit_test_setup_teardown(a_timeout_is_logged_with_its_cause, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

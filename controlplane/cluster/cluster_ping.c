@@ -277,7 +277,9 @@ static void stall_forgive(struct cluster *c)
     uint64_t late_us = c->now_us - c->tick_due_us;
     if (late_us <= cluster_timeout_us(c) / 4)
         return;
-    cluster_log(c, LOG_LEVEL_WARNING, "The cluster's clock stood still for %llu ms",
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Cluster timer ran %llu ms late: the control thread or the machine was stalled. "
+                "The delay does not count towards the timeouts of other nodes",
                 (unsigned long long)(late_us / MS));
     for (uint32_t i = 0; i < c->node_count; i++) {
         time_move(&c->nodes[i]->ping_sent_us, late_us, c->now_us);
@@ -303,12 +305,16 @@ static void chain_tick(struct cluster *c)
         return;
     c->chain_us = 0;
     if (primary->primary != c->self) {
-        cluster_log(c, LOG_LEVEL_WARNING, "Following %s instead of the replica %s",
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Reconfiguring this node as a replica of %s: its primary %s is itself a "
+                    "replica of that node",
                     primary->primary->id, primary->id);
         cluster_self_follow(c, primary->primary);
     } else if (memcmp(c->self->id, primary->id, BUS_NAME_SIZE) < 0) {
-        cluster_log(c, LOG_LEVEL_WARNING, "%s and this node follow each other: being a master",
-                    primary->id);
+        cluster_log(
+            c, LOG_LEVEL_WARNING,
+            "Node %s and this node are replicas of each other: promoting this node to primary",
+            primary->id);
         cluster_self_promote(c, 0);
     }
 }

@@ -93,8 +93,8 @@ void cluster_self_persisted(struct cluster *c, const struct cluster_event_persis
         c->identity_durable = c->durable.generation >= c->identity_generation;
         cluster_held_release(c);
     } else {
-        cluster_alarm(c, "The cluster configuration file could not be written: no vote, epoch or "
-                         "slot of this node is shown until it can");
+        cluster_alarm(c, "Cannot write cluster-config-file: this node does not vote or announce "
+                         "changes of its epoch, role or slots until a write succeeds");
         c->persist_want = CLUSTER_WANT_NOW;
         c->persist_retry_us = c->now_us + PERSIST_RETRY_US;
         cluster_held_drop(c);
@@ -171,7 +171,8 @@ void cluster_self_tick(struct cluster *c)
     c->won_until_us = 0;
     if (!old || !node_is_primary(old))
         return; /* nobody to go back to */
-    cluster_alarm(c, "The disk was too slow for the election that was won: it is given up");
+    cluster_alarm(c, "Failover abandoned: the election was won, but cluster-config-file was not "
+                     "saved in time. This node remains a replica; check the disk");
     cluster_slots_take_all(c, self, old);
     self->config_epoch = 0;
     c->in_flight_void = c->persist_in_flight;

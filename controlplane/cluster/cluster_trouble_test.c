@@ -119,8 +119,8 @@ static void an_epoch_that_the_candidate_never_heard(void **state)
     test_net_run(net, 3000);
     assert_true(trace_is(trace, "123",
                          "[   0] 3 > 1 2 4 5: fail 0, auth-req +1\n"
-                         "[   0] 1 denies 3: it claims slots by an older epoch than their owner's\n"
-                         "[   0] 2 denies 3: it claims slots by an older epoch than their owner's\n"
+                         "[   0] 1 denies 3: it claims slots whose owner has a newer config epoch\n"
+                         "[   0] 2 denies 3: it claims slots whose owner has a newer config epoch\n"
                          "[ 200] 3 reserves +2\n"
                          "[ 204] 3 > 1 2 4 5: fail 0, auth-req +2\n"
                          "[ 204] 1 persists vote +2\n"

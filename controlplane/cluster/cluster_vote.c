@@ -46,22 +46,23 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     const struct cluster_node *primary = sender->primary;
     bool forced = h->mflags & BUS_MFLAG_FORCEACK;
     if (h->current_epoch < c->current_epoch)
-        return "its epoch is older than ours";
+        return "the epoch of the request is older than this node's current epoch";
     if (c->last_vote_epoch >= c->current_epoch)
         return "already voted in this epoch";
     if (may_be_succeeded(c))
-        return "we may have a successor that we have not heard of";
+        return "this node has just started, stalled or been in a minority, and may itself have "
+               "been replaced";
     if (node_is_primary(sender))
         return "it is a master";
     if (!primary || !h->replica_of || memcmp(primary->id, h->replica_of, BUS_NAME_SIZE) != 0)
-        return "its master is not known";
+        return "its master is unknown or differs from the one on record";
     if (!node_has(primary, BUS_NODE_FAIL) && !forced)
         return "its master is up";
     if (!forced && primary->election.voted_us != 0 &&
         c->now_us - primary->election.voted_us < VOTE_PAUSE * cluster_timeout_us(c))
-        return "voted for a replica of its master not long ago";
+        return "already voted for a replica of the same master within two node timeouts";
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
-        return "it has no data, another replica has";
+        return "it has no data, but another replica of its master does";
     return NULL;
 }
 
@@ -105,6 +106,24 @@ static bool vote_repeat(struct cluster *c, const struct cluster_node *sender,
     return true;
 }
 
+/* A candidate repeats its request every 200 ms. So a denial is logged at notice level only if its
+ * epoch or reason is new, and at most once per second and candidate; otherwise at verbose level. */
+static void denial_log(struct cluster *c, struct cluster_node *candidate, uint64_t epoch,
+                       const char *reason)
+{
+    struct election_node *n = &candidate->election;
+    bool changed = reason != n->denied_reason || epoch != n->denied_epoch;
+    bool notice = changed && (!n->denied_reason || c->now_us - n->denied_us >= SECOND);
+    if (notice) {
+        n->denied_reason = reason;
+        n->denied_epoch = epoch;
+        n->denied_us = c->now_us;
+    }
+    cluster_log(c, notice ? LOG_LEVEL_NOTICE : LOG_LEVEL_VERBOSE,
+                "Failover auth denied to %s for epoch %llu: %s", candidate->id,
+                (unsigned long long)epoch, reason);
+}
+
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m)
 {
@@ -122,7 +141,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
             vote_give(c, sender);
             return;
         }
-        obstacle = "it claims slots by an older epoch than their owner's";
+        obstacle = "it claims slots whose owner has a newer config epoch";
         /* Its primary may have told only us of its last epoch: the next request can have it. */
         if (owner != c->self) {
             struct cluster_frame *frame = cluster_build_update(c, owner);
@@ -130,6 +149,5 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
             cluster_frame_put(frame);
         }
     }
-    cluster_log(c, LOG_LEVEL_VERBOSE, "Failover auth denied to %s for epoch %llu: %s", sender->id,
-                (unsigned long long)h->current_epoch, obstacle);
+    denial_log(c, sender, h->current_epoch, obstacle);
 }

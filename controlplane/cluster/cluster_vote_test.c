@@ -131,7 +131,9 @@ static void an_old_epoch(void **state)
     fail_primary();
     struct request r = request_of(3);
     r.epoch -= 2;
-    answers(&r, "[   0] 1 denies 3: its epoch is older than ours\n");
+    answers(
+        &r,
+        "[   0] 1 denies 3: the epoch of the request is older than this node's current epoch\n");
 }
 
 static void a_primary_that_is_up(void **state)
@@ -151,7 +153,7 @@ static void another_primary_than_we_know(void **state)
     fail_primary();
     struct request r = request_of(3);
     r.primary = 2;
-    answers(&r, "[   0] 1 denies 3: its master is not known\n");
+    answers(&r, "[   0] 1 denies 3: its master is unknown or differs from the one on record\n");
 }
 
 static void two_timeouts_between_votes_for_a_shard(void **state)
@@ -163,7 +165,8 @@ static void two_timeouts_between_votes_for_a_shard(void **state)
                 "[   2] 1 > 3: auth-ack +1\n");
     test_net_run(net, 1950);
     r = request_of(6);
-    answers(&r, "[   0] 1 denies 6: voted for a replica of its master not long ago\n");
+    answers(&r, "[   0] 1 denies 6: already voted for a replica of the same master within two node "
+                "timeouts\n");
     test_net_run(net, 50);
     r.epoch++;
     answers(&r, "[   0] 1 persists vote +1\n"
@@ -212,12 +215,12 @@ static void slots_that_have_a_newer_owner(void **state)
     fail_primary();
     struct request r = request_of(3);
     r.config_epoch--;
-    answers(&r, "[   0] 1 denies 3: it claims slots by an older epoch than their owner's\n");
+    answers(&r, "[   0] 1 denies 3: it claims slots whose owner has a newer config epoch\n");
     r = request_of(3);
     r.config_epoch = 0;
     memset(r.slots, 0, sizeof(r.slots));
     bus_slot_set(r.slots, 16383, true); /* one slot of 2 */
-    answers(&r, "[   0] 1 denies 3: it claims slots by an older epoch than their owner's\n");
+    answers(&r, "[   0] 1 denies 3: it claims slots whose owner has a newer config epoch\n");
 }
 
 static void an_empty_replica_beside_one_with_data(void **state)
@@ -231,7 +234,7 @@ static void an_empty_replica_beside_one_with_data(void **state)
     fail_primary();
     struct request r = request_of(3);
     r.offset = 0;
-    answers(&r, "[   0] 1 denies 3: it has no data, another replica has\n");
+    answers(&r, "[   0] 1 denies 3: it has no data, but another replica of its master does\n");
     test_net_crash(net, 6);
     test_net_run(net, 2000);
     r.epoch++;
@@ -310,7 +313,8 @@ static void who_was_away_does_not_vote(void **state)
     assert_true(test_net_until(net, 3000, asker_is_linked) != UINT64_MAX);
     test_net_run(net, 50);
     r.epoch = cluster_current_epoch(test_net_node(net, VOTER)) + 1;
-    answers(&r, "[   0] 1 denies 3: we may have a successor that we have not heard of\n");
+    answers(&r, "[   0] 1 denies 3: this node has just started, stalled or been in a minority, and "
+                "may itself have been replaced\n");
     test_net_run(net, 1500);
     answers(&r, "[   0] 1 persists vote +0\n"
                 "[   2] 1 > 3: auth-ack +0\n");
@@ -324,10 +328,38 @@ static void who_has_just_started_does_not_vote(void **state)
     test_net_restart(net, VOTER);
     test_net_run(net, 1500);
     struct request r = request_of(3);
-    answers(&r, "[   0] 1 denies 3: we may have a successor that we have not heard of\n");
+    answers(&r, "[   0] 1 denies 3: this node has just started, stalled or been in a minority, and "
+                "may itself have been replaced\n");
     test_net_run(net, 1000);
     answers(&r, "[   0] 1 persists vote +0\n"
                 "[   2] 1 > 3: auth-ack +0\n");
+}
+
+static void denial_notices_count(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    if (node == VOTER && action->kind == CLUSTER_ACTION_LOG &&
+        action->log.level == LOG_LEVEL_NOTICE && strstr(action->log.text, "auth denied"))
+        (*(unsigned *)ctx)++;
+}
+
+static void denials_are_logged_without_flooding(void **state)
+{
+    (void)state;
+    static unsigned notices;
+    test_net_run(net, 2000);
+    test_net_watch_actions(net, denial_notices_count, &notices);
+    struct request r = request_of(3); /* its primary is up */
+    ask(&r);
+    assert_int_equal(notices, 1);
+    test_net_run(net, 1500);
+    ask(&r); /* the same epoch and reason */
+    assert_int_equal(notices, 1);
+    r.epoch++;
+    ask(&r);
+    assert_int_equal(notices, 2);
+    r.epoch++;
+    ask(&r); /* a new epoch, but within a second */
+    assert_int_equal(notices, 2);
 }
 
 int main(void)
@@ -348,6 +380,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_held_vote_dies_with_its_link, begin, end),
         cmocka_unit_test_setup_teardown(who_was_away_does_not_vote, begin, end),
         cmocka_unit_test_setup_teardown(who_has_just_started_does_not_vote, begin, end),
+        cmocka_unit_test_setup_teardown(denials_are_logged_without_flooding, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -121,15 +121,15 @@ static bool read_endpoint(struct reader *r, struct nodes_conf_node *n, struct sl
     while (colon > 0 && word.data[colon - 1] != ':')
         colon--;
     if (colon == 0)
-        return refuse(r, "an address is ip:port@busport");
+        return refuse(r, "expected an address of the form ip:port@busport");
     struct slice ip = slice_from(word.data, colon - 1), port, cport;
     struct slice ports = slice_from(word.data + colon, word.len - colon);
     if (!ip_allowed(ip) || !keep(n->ip, sizeof(n->ip), ip))
-        return refuse(r, "no valid address");
+        return refuse(r, "invalid IP address");
     if (!take_until(&ports, '@', &port) || !take_until(&ports, '@', &cport) || ports.data)
-        return refuse(r, "an address is ip:port@busport");
+        return refuse(r, "expected an address of the form ip:port@busport");
     if (!parse_port(port, &n->port) || !parse_port(cport, &n->cport))
-        return refuse(r, "a port is out of range");
+        return refuse(r, "invalid port");
     return true;
 }
 
@@ -148,12 +148,12 @@ static bool read_aux(struct reader *r, struct nodes_conf_node *n, struct slice f
     struct slice name;
     r->conf->has_aux = true;
     if (!take_until(&field, '=', &name) || !field.data || name.len == 0)
-        return refuse(r, "an auxiliary field is name=value");
+        return refuse(r, "expected an auxiliary field of the form name=value");
     if (word_is(name, "shard-id"))
-        return keep_name(n->shard_id, field) || refuse(r, "no valid shard id");
+        return keep_name(n->shard_id, field) || refuse(r, "invalid shard id");
     if (word_is(name, "nodename")) {
         return (human_name_allowed(field) && keep(n->human_name, sizeof(n->human_name), field)) ||
-               refuse(r, "no valid nodename");
+               refuse(r, "invalid nodename");
     }
     return true;
 }
@@ -166,9 +166,9 @@ static bool read_address(struct reader *r, struct nodes_conf_node *n, struct sli
     if (!take_until(&word, ',', &part))
         return true;
     if (!bus_hostname_valid(part) || !keep(n->hostname, sizeof(n->hostname), part))
-        return refuse(r, "no valid hostname");
+        return refuse(r, "invalid hostname");
     if (part.len == 0 && !word.data)
-        return refuse(r, "an empty hostname");
+        return refuse(r, "empty hostname");
     while (take_until(&word, ',', &part)) {
         if (!read_aux(r, n, part))
             return false;
@@ -193,15 +193,15 @@ static bool read_flags(struct reader *r, struct nodes_conf_node *n, struct slice
     while (take_until(&word, ',', &part)) {
         uint16_t flag = flag_of(part);
         if (flag == 0 || n->flags & flag)
-            return refuse(r, flag == 0 ? "an unknown flag" : "a flag twice");
+            return refuse(r, flag == 0 ? "unknown flag" : "duplicate flag");
         n->flags |= flag;
     }
     if (n->flags & BUS_NODE_MASTER && n->flags & BUS_NODE_SLAVE)
-        return refuse(r, "both master and slave");
+        return refuse(r, "the flags include both master and slave");
     if (n->flags & BUS_NODE_HANDSHAKE)
-        return refuse(r, "a node in handshake is never saved");
+        return refuse(r, "unexpected handshake flag");
     if (n->flags & BUS_NODE_MYSELF && r->has_myself)
-        return refuse(r, "a second node is myself");
+        return refuse(r, "more than one node has the flag myself");
     if (n->flags & BUS_NODE_MYSELF) {
         r->has_myself = true;
         r->conf->myself = r->conf->node_count;
@@ -214,11 +214,11 @@ static bool read_primary(struct reader *r, struct nodes_conf_node *n, struct sli
     if (word_is(word, "-"))
         return true;
     if (!keep_name(n->primary, word))
-        return refuse(r, "the primary is not a node id");
+        return refuse(r, "invalid node id of the primary");
     if (!(n->flags & BUS_NODE_SLAVE))
-        return refuse(r, "a node that is no slave has a primary");
+        return refuse(r, "the node has a primary but not the flag slave");
     if (strcmp(n->primary, n->id) == 0)
-        return refuse(r, "a node is its own primary");
+        return refuse(r, "the node is its own primary");
     return true;
 }
 
@@ -229,12 +229,12 @@ static bool read_slots(struct reader *r, struct nodes_conf_node *n, struct slice
     uint16_t from, to;
     (void)take_until(&word, '-', &from_word);
     if (!parse_slot(from_word, &from))
-        return refuse(r, "a slot is out of range");
+        return refuse(r, "invalid slot number");
     to = from;
     if (word.data && !parse_slot(word, &to))
-        return refuse(r, "a slot is out of range");
+        return refuse(r, "invalid slot number");
     if (word.data && to <= from)
-        return refuse(r, "a range of slots is reversed");
+        return refuse(r, "the end of a slot range is not greater than its start");
     if (n->flags & BUS_NODE_SLAVE)
         return refuse(r, "a replica owns slots");
     uint8_t *slots = (uint8_t *)n->slots;
@@ -242,7 +242,7 @@ static bool read_slots(struct reader *r, struct nodes_conf_node *n, struct slice
         n->slots = slots = must_calloc(1, BUS_SLOTS_SIZE);
     for (unsigned slot = from; slot <= to; slot++) {
         if (bus_slot_get(r->owned, slot))
-            return refuse(r, "slot %u is owned twice", slot);
+            return refuse(r, "slot %u is assigned twice", slot);
         bus_slot_set(r->owned, slot, true);
         bus_slot_set(slots, slot, true);
     }
@@ -256,18 +256,18 @@ static bool read_move(struct reader *r, struct nodes_conf_node *n, struct slice 
     struct slice inner = slice_from(word.data + 1, word.len - 2), slot, direction;
     if (word.len < 2 || word.data[word.len - 1] != ']' || !take_until(&inner, '-', &slot) ||
         !take_until(&inner, '-', &direction) || direction.len != 1 || !inner.data)
-        return refuse(r, "a moving slot is [slot->-id] or [slot-<-id]");
+        return refuse(r, "expected [slot->-id] or [slot-<-id]");
     move.importing = direction.data[0] == '<';
     if (!move.importing && direction.data[0] != '>')
-        return refuse(r, "a moving slot is [slot->-id] or [slot-<-id]");
+        return refuse(r, "expected [slot->-id] or [slot-<-id]");
     if (!parse_slot(slot, &move.slot))
-        return refuse(r, "a slot is out of range");
+        return refuse(r, "invalid slot number");
     if (!keep_name(move.id, inner))
-        return refuse(r, "a moving slot's other end is not a node id");
+        return refuse(r, "invalid node id in a migrating or importing slot");
     if (!(n->flags & BUS_NODE_MYSELF))
-        return refuse(r, "a slot moves that is not ours");
+        return refuse(r, "migrating or importing slot on a node other than myself");
     if (n->move_count > 0 && n->moves[n->move_count - 1].slot >= move.slot)
-        return refuse(r, "slot %u moves twice, or out of order", move.slot);
+        return refuse(r, "migrating or importing slot %u is repeated or out of order", move.slot);
     struct nodes_conf_move *moves = (struct nodes_conf_move *)n->moves;
     if ((n->move_count & (n->move_count - 1)) == 0) /* full: its size is a power of two */
         moves = must_realloc(moves, (n->move_count ? n->move_count * 2 : 1) * sizeof(*moves));
@@ -281,11 +281,11 @@ static bool read_numbers(struct reader *r, struct nodes_conf_node *n, struct sli
     struct slice ping, pong, epoch;
     if (!take_until(line, ' ', &ping) || !take_until(line, ' ', &pong) ||
         !take_until(line, ' ', &epoch))
-        return refuse(r, "a node's line has eight words or more");
+        return refuse(r, "expected at least eight fields");
     if (!parse_63(ping, &n->ping_sent_ms) || !parse_63(pong, &n->pong_received_ms))
-        return refuse(r, "no valid time of a ping");
+        return refuse(r, "invalid ping or pong time");
     if (!parse_63(epoch, &n->config_epoch))
-        return refuse(r, "no valid epoch");
+        return refuse(r, "invalid epoch");
     return true;
 }
 
@@ -293,18 +293,18 @@ static bool read_fields(struct reader *r, struct nodes_conf_node *n, struct slic
 {
     struct slice id, address, flags, primary, state, word;
     if (!take_until(&line, ' ', &id) || !keep_name(n->id, id))
-        return refuse(r, "not a node id of %d characters", BUS_NAME_SIZE);
+        return refuse(r, "expected a node id of %d characters", BUS_NAME_SIZE);
     if (!take_until(&line, ' ', &address) || !take_until(&line, ' ', &flags) ||
         !take_until(&line, ' ', &primary))
-        return refuse(r, "a node's line has eight words or more");
+        return refuse(r, "expected at least eight fields");
     if (!read_address(r, n, address) || !read_flags(r, n, flags) || !read_primary(r, n, primary) ||
         !read_numbers(r, n, &line))
         return false;
     if (!take_until(&line, ' ', &state))
-        return refuse(r, "a node's line has eight words or more");
+        return refuse(r, "expected at least eight fields");
     n->connected = word_is(state, "connected");
     if (!n->connected && !word_is(state, "disconnected"))
-        return refuse(r, "the link is connected or disconnected");
+        return refuse(r, "expected the link state connected or disconnected");
     while (take_until(&line, ' ', &word)) {
         bool move = starts_with(word, "[");
         if (!(move ? read_move(r, n, word) : read_slots(r, n, word)))
@@ -317,7 +317,7 @@ static bool read_node(struct reader *r, struct slice line)
 {
     struct nodes_conf *conf = r->conf;
     if (r->by_id)
-        return refuse(r, "a node after the first line of vars");
+        return refuse(r, "node entry after the first vars line");
     if (conf->node_count == NODES_CONF_NODES_MAX)
         return refuse(r, "more than %d nodes", NODES_CONF_NODES_MAX);
     if (conf->node_count == r->size) {
@@ -355,7 +355,7 @@ static bool sort_nodes(struct reader *r)
 {
     struct nodes_conf *conf = r->conf;
     if (!r->has_myself)
-        return refuse(r, "no node before it is myself");
+        return refuse(r, "no node has the flag myself");
     r->by_id = must_malloc(conf->node_count * sizeof(*r->by_id));
     for (uint32_t i = 0; i < conf->node_count; i++)
         r->by_id[i] = &conf->nodes[i];
@@ -366,7 +366,7 @@ static bool sort_nodes(struct reader *r)
         if (strcmp(r->by_id[i - 1]->id, r->by_id[i]->id) != 0)
             continue;
         r->line = r->lines[one > other ? one : other];
-        return refuse(r, "the same node twice");
+        return refuse(r, "duplicate node id");
     }
     return true;
 }
@@ -379,7 +379,7 @@ static bool check_primaries(struct reader *r)
             continue;
         r->line = r->lines[i];
         if (!find(r, n->primary))
-            return refuse(r, "its primary is not in the file");
+            return refuse(r, "the node's primary is not in the file");
     }
     return true;
 }
@@ -395,10 +395,10 @@ static bool read_shard(struct reader *r, struct slice id, struct slice value)
     char name[BUS_NAME_SIZE + 1];
     struct nodes_conf_node *n = keep_name(name, id) ? find(r, name) : NULL;
     if (!n)
-        return refuse(r, "a shard of a node that is not in the file");
+        return refuse(r, "shard id for a node that is not in the file");
     if (n->shard_id[0] != '\0')
-        return refuse(r, "a node's shard twice");
-    return keep_name(n->shard_id, value) || refuse(r, "no valid shard id");
+        return refuse(r, "duplicate shard id for a node");
+    return keep_name(n->shard_id, value) || refuse(r, "invalid shard id");
 }
 
 static bool read_checksum(struct reader *r, struct slice value, struct vars *seen)
@@ -408,8 +408,9 @@ static bool read_checksum(struct reader *r, struct slice value, struct vars *see
     uint64_t sum = nodes_conf_checksum(slice_from(r->text.data, before));
     snprintf(digits, sizeof(digits), "%016llx", (unsigned long long)sum);
     if (seen->checksum || !word_is(value, digits))
-        return refuse(r, "the checksum is wrong: the file is damaged, or more than addresses was "
-                         "edited (then take 'checksum' and its digits out)");
+        return refuse(r,
+                      "checksum mismatch: the file is damaged, or fields other than addresses were "
+                      "edited (after a deliberate edit, omit the word 'checksum' and its value)");
     seen->checksum = r->conf->has_checksum = true;
     return true;
 }
@@ -417,15 +418,15 @@ static bool read_checksum(struct reader *r, struct slice value, struct vars *see
 static bool read_epoch(struct reader *r, struct slice value, uint64_t *epoch, bool *seen)
 {
     if (*seen)
-        return refuse(r, "an epoch twice");
+        return refuse(r, "duplicate currentEpoch or lastVoteEpoch");
     *seen = true;
-    return parse_63(value, epoch) || refuse(r, "no valid epoch");
+    return parse_63(value, epoch) || refuse(r, "invalid epoch");
 }
 
 static bool read_var(struct reader *r, struct slice name, struct slice value, struct vars *seen)
 {
     if (seen->checksum)
-        return refuse(r, "something after the checksum");
+        return refuse(r, "unexpected text after the checksum");
     if (word_is(name, "currentEpoch"))
         return read_epoch(r, value, &r->conf->current_epoch, &seen->current);
     if (word_is(name, "lastVoteEpoch"))
@@ -447,15 +448,15 @@ static bool read_vars(struct reader *r, struct slice line)
     (void)take_until(&line, ' ', &name); /* "vars" */
     while (take_until(&line, ' ', &name)) {
         if (!take_until(&line, ' ', &value) || name.len == 0 || value.len == 0)
-            return refuse(r, "vars come in pairs");
+            return refuse(r, "expected pairs of name and value after vars");
         if (!read_var(r, name, value, &seen))
             return false;
     }
     if (seen.current != seen.vote || (seen.checksum && !seen.current))
-        return refuse(r, "vars without currentEpoch or lastVoteEpoch");
+        return refuse(r, "the vars line lacks currentEpoch or lastVoteEpoch");
     r->complete = seen.current;
     if (r->complete && r->conf->last_vote_epoch > r->conf->current_epoch)
-        return refuse(r, "lastVoteEpoch is above currentEpoch");
+        return refuse(r, "lastVoteEpoch is greater than currentEpoch");
     return true;
 }
 
@@ -466,9 +467,9 @@ static bool read_line(struct reader *r, struct slice line)
     if (line.len == 0)
         return true; /* Redis pads with them when the file shrinks */
     if (memchr(line.data, '\0', line.len))
-        return refuse(r, "a NUL byte");
+        return refuse(r, "unexpected NUL byte");
     if (r->complete)
-        return refuse(r, "something after the last line");
+        return refuse(r, "unexpected text after the final vars line");
     return starts_with(line, "vars ") ? read_vars(r, line) : read_node(r, line);
 }
 
@@ -476,11 +477,11 @@ static bool read_file(struct reader *r)
 {
     struct slice rest = r->text, line;
     if (r->text.len > NODES_CONF_SIZE_MAX)
-        return refuse(r, "a file of more than %u bytes", NODES_CONF_SIZE_MAX);
+        return refuse(r, "the file is larger than %u bytes", NODES_CONF_SIZE_MAX);
     while (rest.len > 0 && take_until(&rest, '\n', &line)) {
         r->line++;
         if (!rest.data)
-            return refuse(r, "the file ends within it");
+            return refuse(r, "the file ends in the middle of the line");
         if (!read_line(r, line))
             return false;
     }

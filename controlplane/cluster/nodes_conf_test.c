@@ -164,7 +164,7 @@ static void test_addresses_are_edited(void **state)
     nodes_conf_free(conf);
     strstr(text, ":30002@")[1]++;
     assert_null(parse(text, strlen(text)));
-    assert_non_null(strstr(err, "the checksum is wrong"));
+    assert_non_null(strstr(err, "checksum mismatch"));
     free(out.data);
 }
 
@@ -189,78 +189,79 @@ static void test_nodes_refused(void **state)
 {
     expect_refused("", "line 0: the file ends without vars currentEpoch and lastVoteEpoch");
     expect_refused("\n", "line 1: the file ends without vars currentEpoch and lastVoteEpoch");
-    expect_refused(VARS "\n", "line 1: no node before it is myself");
-    expect_refused(LINE_B "\n" VARS "\n", "line 2: no node before it is myself");
+    expect_refused(VARS "\n", "line 1: no node has the flag myself");
+    expect_refused(LINE_B "\n" VARS "\n", "line 2: no node has the flag myself");
     expect_refused(LINE_A "\n",
                    "line 1: the file ends without vars currentEpoch and lastVoteEpoch");
     expect_refused(LINE_A "\n" B " " GOOD " myself,master - 0 0 0 connected\n" VARS "\n",
-                   "line 2: a second node is myself");
-    expect_refused(LINE_A "\n" LINE_A "\n" VARS "\n", "line 2: a second node is myself");
+                   "line 2: more than one node has the flag myself");
+    expect_refused(LINE_A "\n" LINE_A "\n" VARS "\n",
+                   "line 2: more than one node has the flag myself");
     expect_refused(LINE_A "\n" LINE_B "\n" B " " GOOD " master - 0 0 0 connected\n" VARS "\n",
-                   "line 3: the same node twice");
+                   "line 3: duplicate node id");
     expect_refused("07c37dfeb235213a872192d90877d0cd55635b9 " GOOD " myself,master - 0 0 0 "
                    "connected\n" VARS "\n",
-                   "line 1: not a node id of 40 characters");
+                   "line 1: expected a node id of 40 characters");
     expect_refused("07C37dfeb235213a872192d90877d0cd55635b91 " GOOD " myself,master - 0 0 0 "
                    "connected\n" VARS "\n",
-                   "line 1: not a node id of 40 characters");
+                   "line 1: expected a node id of 40 characters");
     expect_refused(MYSELF("1.2.3.4", "myself,master", "- 0 0 0 connected"),
-                   "line 1: an address is ip:port@busport");
+                   "line 1: expected an address of the form ip:port@busport");
     expect_refused(MYSELF("1.2.3.4:1", "myself,master", "- 0 0 0 connected"),
-                   "line 1: an address is ip:port@busport");
+                   "line 1: expected an address of the form ip:port@busport");
     expect_refused(MYSELF("1.2.3.4:65536@2", "myself,master", "- 0 0 0 connected"),
-                   "line 1: a port is out of range");
+                   "line 1: invalid port");
     expect_refused(MYSELF("1.2/3.4:1@2", "myself,master", "- 0 0 0 connected"),
-                   "line 1: no valid address");
+                   "line 1: invalid IP address");
     expect_refused(MYSELF(GOOD ",a_b", "myself,master", "- 0 0 0 connected"),
-                   "line 1: no valid hostname");
+                   "line 1: invalid hostname");
     expect_refused(MYSELF(GOOD ",", "myself,master", "- 0 0 0 connected"),
-                   "line 1: an empty hostname");
+                   "line 1: empty hostname");
     expect_refused(MYSELF(GOOD ",,shard-id=12", "myself,master", "- 0 0 0 connected"),
-                   "line 1: no valid shard id");
-    expect_refused(MYSELF(GOOD, "myself,primary", "- 0 0 0 connected"), "line 1: an unknown flag");
+                   "line 1: invalid shard id");
+    expect_refused(MYSELF(GOOD, "myself,primary", "- 0 0 0 connected"), "line 1: unknown flag");
     expect_refused(MYSELF(GOOD, "myself,master,master", "- 0 0 0 connected"),
-                   "line 1: a flag twice");
+                   "line 1: duplicate flag");
     expect_refused(MYSELF(GOOD, "myself,master,slave", "- 0 0 0 connected"),
-                   "line 1: both master and slave");
+                   "line 1: the flags include both master and slave");
     expect_refused(MYSELF(GOOD, "handshake", "- 0 0 0 connected"),
-                   "line 1: a node in handshake is never saved");
+                   "line 1: unexpected handshake flag");
     expect_refused(MYSELF(GOOD, "myself,master", B " 0 0 0 connected"),
-                   "line 1: a node that is no slave has a primary");
+                   "line 1: the node has a primary but not the flag slave");
     expect_refused(MYSELF(GOOD, "myself,slave", A " 0 0 0 connected"),
-                   "line 1: a node is its own primary");
+                   "line 1: the node is its own primary");
     expect_refused(MYSELF(GOOD, "myself,slave", B " 0 0 0 connected"),
-                   "line 1: its primary is not in the file");
+                   "line 1: the node's primary is not in the file");
     expect_refused(MYSELF(GOOD, "myself,slave", "me 0 0 0 connected"),
-                   "line 1: the primary is not a node id");
+                   "line 1: invalid node id of the primary");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 -1 0 connected"),
-                   "line 1: no valid time of a ping");
+                   "line 1: invalid ping or pong time");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 9223372036854775808 connected"),
-                   "line 1: no valid epoch");
+                   "line 1: invalid epoch");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 conected"),
-                   "line 1: the link is connected or disconnected");
+                   "line 1: expected the link state connected or disconnected");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0"),
-                   "line 1: a node's line has eight words or more");
+                   "line 1: expected at least eight fields");
 }
 
 static void test_slots_refused(void **state)
 {
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected -1"),
-                   "line 1: a slot is out of range");
+                   "line 1: invalid slot number");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 16384"),
-                   "line 1: a slot is out of range");
+                   "line 1: invalid slot number");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 1-16384"),
-                   "line 1: a slot is out of range");
+                   "line 1: invalid slot number");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 7-5"),
-                   "line 1: a range of slots is reversed");
+                   "line 1: the end of a slot range is not greater than its start");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 5-5"),
-                   "line 1: a range of slots is reversed");
+                   "line 1: the end of a slot range is not greater than its start");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 1-5 3"),
-                   "line 1: slot 3 is owned twice");
+                   "line 1: slot 3 is assigned twice");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected "),
-                   "line 1: a slot is out of range");
+                   "line 1: invalid slot number");
     expect_refused(LINE_A "\n" B " " GOOD " master - 0 0 0 connected 5460\n" VARS "\n",
-                   "line 2: slot 5460 is owned twice");
+                   "line 2: slot 5460 is assigned twice");
     expect_refused(LINE_A "\n" LINE_B "\n" C " " GOOD " slave " B " 0 0 0 connected 16000\n" VARS
                           "\n",
                    "line 3: a replica owns slots");
@@ -269,50 +270,55 @@ static void test_slots_refused(void **state)
 static void test_moves_refused(void **state)
 {
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected [5-" B "]"),
-                   "line 1: a moving slot is [slot->-id] or [slot-<-id]");
+                   "line 1: expected [slot->-id] or [slot-<-id]");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected ["),
-                   "line 1: a moving slot is [slot->-id] or [slot-<-id]");
+                   "line 1: expected [slot->-id] or [slot-<-id]");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected [5->-" B),
-                   "line 1: a moving slot is [slot->-id] or [slot-<-id]");
+                   "line 1: expected [slot->-id] or [slot-<-id]");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected [16384->-" B "]"),
-                   "line 1: a slot is out of range");
+                   "line 1: invalid slot number");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected [5->-12]"),
-                   "line 1: a moving slot's other end is not a node id");
+                   "line 1: invalid node id in a migrating or importing slot");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected [5->-" B "] [5-<-" B "]"),
-                   "line 1: slot 5 moves twice, or out of order");
+                   "line 1: migrating or importing slot 5 is repeated or out of order");
     expect_refused(LINE_A "\n" B " " GOOD " master - 0 0 0 connected [5->-" A "]\n" VARS "\n",
-                   "line 2: a slot moves that is not ours");
+                   "line 2: migrating or importing slot on a node other than myself");
 }
 
 static void test_vars_refused(void **state)
 {
     expect_refused(LINE_A "\nvars currentEpoch 2\n",
-                   "line 2: vars without currentEpoch or lastVoteEpoch");
-    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEpoch\n", "line 2: vars come in pairs");
-    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEp\n", "line 2: vars come in pairs");
+                   "line 2: the vars line lacks currentEpoch or lastVoteEpoch");
+    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEpoch\n",
+                   "line 2: expected pairs of name and value after vars");
+    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEp\n",
+                   "line 2: expected pairs of name and value after vars");
     expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEpoch 1",
-                   "line 2: the file ends within it");
-    expect_refused(LINE_A "\nvars", "line 2: the file ends within it");
+                   "line 2: the file ends in the middle of the line");
+    expect_refused(LINE_A "\nvars", "line 2: the file ends in the middle of the line");
     expect_refused(LINE_A "\nvars currentEpoch 9223372036854775808 lastVoteEpoch 0\n",
-                   "line 2: no valid epoch");
+                   "line 2: invalid epoch");
     expect_refused(LINE_A "\nvars currentEpoch 99999999999999999999999 lastVoteEpoch 0\n",
-                   "line 2: no valid epoch");
-    expect_refused(LINE_A "\nvars currentEpoch 1 currentEpoch 1\n", "line 2: an epoch twice");
+                   "line 2: invalid epoch");
+    expect_refused(LINE_A "\nvars currentEpoch 1 currentEpoch 1\n",
+                   "line 2: duplicate currentEpoch or lastVoteEpoch");
     expect_refused(LINE_A "\nvars currentEpoch 1 lastVoteEpoch 2\n",
-                   "line 2: lastVoteEpoch is above currentEpoch");
-    expect_refused(LINE_A "\n" VARS "\n" LINE_B "\n", "line 3: something after the last line");
-    expect_refused(LINE_A "\n" VARS "\n" VARS "\n", "line 3: something after the last line");
+                   "line 2: lastVoteEpoch is greater than currentEpoch");
+    expect_refused(LINE_A "\n" VARS "\n" LINE_B "\n",
+                   "line 3: unexpected text after the final vars line");
+    expect_refused(LINE_A "\n" VARS "\n" VARS "\n",
+                   "line 3: unexpected text after the final vars line");
     expect_refused(LINE_A "\n" VARS " checksum 0000000000000000\n",
-                   "line 2: the checksum is wrong: the file is damaged, or more than addresses was "
-                   "edited (then take 'checksum' and its digits out)");
+                   "line 2: checksum mismatch: the file is damaged, or fields other than addresses "
+                   "were edited (after a deliberate edit, omit the word 'checksum' and its value)");
     expect_refused(LINE_A "\nvars shard-id:" A " " S "\n" LINE_B "\n" VARS "\n",
-                   "line 3: a node after the first line of vars");
+                   "line 3: node entry after the first vars line");
     expect_refused(LINE_A "\nvars shard-id:" B " " S "\n" VARS "\n",
-                   "line 2: a shard of a node that is not in the file");
+                   "line 2: shard id for a node that is not in the file");
     expect_refused(LINE_A "\nvars shard-id:" A " " S "\nvars shard-id:" A " " Z "\n" VARS "\n",
-                   "line 3: a node's shard twice");
+                   "line 3: duplicate shard id for a node");
     expect_refused(STOCK "vars currentEpoch 2 lastVoteEpoch 1 shard-id:" C " " S "\n",
-                   "line 5: something after the last line");
+                   "line 5: unexpected text after the final vars line");
 }
 
 /* Valkey 8 writes such files: a name in any letters, a replica that has still its old shard. */
@@ -330,7 +336,7 @@ static void test_nul_refused(void **state)
     char text[] = STOCK;
     text[150] = '\0';
     assert_null(parse(text, sizeof(text) - 1));
-    assert_string_equal(err, "line 2: a NUL byte");
+    assert_string_equal(err, "line 2: unexpected NUL byte");
 }
 
 /* Refused, or the same content. */

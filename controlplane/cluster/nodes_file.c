@@ -76,13 +76,13 @@ static bool lock(struct nodes_file *f, const char *name, int *fd, char *err)
         close(*fd);
         *fd = openat(f->folder_fd, name, O_RDWR | O_NONBLOCK | O_CLOEXEC);
         if (*fd < 0)
-            return fail(f, err, "can't be opened for writing");
+            return fail(f, err, "can't open the file for writing");
         done = lock_soon(*fd);
     }
     if (done == 0)
         return true;
     if (errno != EWOULDBLOCK)
-        return fail(f, err, "can't be locked");
+        return fail(f, err, "can't lock the file");
     snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s is in use by another node", f->path);
     return false;
 }
@@ -93,9 +93,9 @@ static bool open_current(struct nodes_file *f, bool locks, char *err)
     struct stat st;
     f->current_fd = openat(f->folder_fd, f->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (f->current_fd < 0)
-        return errno == ENOENT || fail(f, err, "can't be opened");
+        return errno == ENOENT || fail(f, err, "can't open the file");
     if (fstat(f->current_fd, &st) != 0)
-        return fail(f, err, "can't be looked at");
+        return fail(f, err, "can't stat the file");
     if (!S_ISREG(st.st_mode)) {
         snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s is not a regular file", f->path);
         return false;
@@ -107,9 +107,9 @@ static bool open_folder(struct nodes_file *f, const char *path, char *err)
 {
     char folder[PATH_MAX];
     if (!split_path(f, path, folder))
-        return fail(f, err, "no name for a file");
+        return fail(f, err, "invalid file name");
     f->folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return f->folder_fd >= 0 || fail(f, err, "its folder can't be opened");
+    return f->folder_fd >= 0 || fail(f, err, "can't open the directory");
 }
 
 static bool open_all(struct nodes_file *f, const char *path, char *err)
@@ -118,7 +118,7 @@ static bool open_all(struct nodes_file *f, const char *path, char *err)
         return false;
     f->lock_fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
     if (f->lock_fd < 0)
-        return fail(f, err, "its lock file can't be opened");
+        return fail(f, err, "can't open the lock file");
     if (!lock(f, f->lock_name, &f->lock_fd, err) || !open_current(f, true, err))
         return false;
     (void)unlinkat(f->folder_fd, f->tmp_name, 0);
@@ -132,7 +132,7 @@ static bool look_at_all(struct nodes_file *f, const char *path, char *err)
         return false;
     if (faccessat(f->folder_fd, f->lock_name, R_OK, 0) != 0 &&
         (errno != ENOENT || faccessat(f->folder_fd, ".", W_OK | X_OK, 0) != 0))
-        return fail(f, err, "its lock file can't be opened");
+        return fail(f, err, "can't open the lock file");
     return open_current(f, false, err);
 }
 
@@ -179,10 +179,10 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
     if (f->current_fd < 0)
         return true;
     if (fstat(f->current_fd, &st) != 0)
-        return fail(f, err, "can't be looked at");
+        return fail(f, err, "can't stat the file");
     errno = EFBIG;
     if (st.st_size > NODES_CONF_SIZE_MAX)
-        return fail(f, err, "can't be read");
+        return fail(f, err, "can't read the file");
     size_t size = (size_t)st.st_size;
     char *data = must_malloc(size + 1);
     ssize_t got = 0;
@@ -194,7 +194,7 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
     }
     free(data);
     errno = got < 0 ? errno : EIO;
-    return fail(f, err, "can't be read");
+    return fail(f, err, "can't read the file");
 }
 
 /* ---- replacing ---- */
@@ -217,12 +217,12 @@ static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
     int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
     int fd = openat(f->folder_fd, f->tmp_name, flags, 0644);
     if (fd < 0)
-        return fail(f, err, "the temporary file can't be made");
+        return fail(f, err, "can't create the temporary file");
     bool done = true;
     if (!write_all(fd, text))
-        done = fail(f, err, "the temporary file can't be written");
+        done = fail(f, err, "can't write the temporary file");
     else if (fsync(fd) != 0)
-        done = fail(f, err, "the temporary file can't be synced");
+        done = fail(f, err, "can't sync the temporary file");
     close(fd);
     return done;
 }
@@ -233,14 +233,14 @@ static bool rename_tmp(struct nodes_file *f, char *err)
      * read-only. */
     int fd = openat(f->folder_fd, f->tmp_name, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return fail(f, err, "the temporary file can't be opened");
+        return fail(f, err, "can't open the temporary file");
     if (!lock(f, f->tmp_name, &fd, err)) {
         close_fd(&fd);
         return false;
     }
     if (renameat(f->folder_fd, f->tmp_name, f->folder_fd, f->name) != 0) {
         close(fd);
-        return fail(f, err, "the temporary file can't be renamed");
+        return fail(f, err, "can't rename the temporary file");
     }
     close_fd(&f->current_fd);
     f->current_fd = fd;
@@ -253,5 +253,5 @@ bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);
         return false;
     }
-    return dir_sync(f->folder_fd) || fail(f, err, "the folder can't be synced");
+    return dir_sync(f->folder_fd) || fail(f, err, "can't sync the directory");
 }

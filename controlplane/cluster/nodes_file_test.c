@@ -155,7 +155,7 @@ static void test_remains_are_removed(void **state)
 static void test_no_file_of_ours(void **state)
 {
     assert_null(nodes_file_open(test_path(&folder, "none/nodes.conf"), err));
-    assert_non_null(strstr(err, "its folder can't be opened: No such file or directory"));
+    assert_non_null(strstr(err, "can't open the directory: No such file or directory"));
     assert_null(nodes_file_open(test_path(&folder, ""), err));
     assert_int_equal(mkdir(path(), 0755), 0);
     assert_null(nodes_file_open(path(), err));
@@ -190,7 +190,7 @@ static void test_sync_that_fails(void **state)
     assert_int_equal(mkfifo(tmp, 0600), 0);
     int reader = open(tmp, O_RDONLY | O_NONBLOCK);
     assert_false(nodes_file_replace(f, new, err));
-    assert_non_null(strstr(err, "can't be synced"));
+    assert_non_null(strstr(err, "can't sync the temporary file"));
     close(reader);
     assert_int_equal(access(tmp, F_OK), -1);
     assert_true(holds(f, old));
@@ -226,7 +226,7 @@ static int run_full_disk(void)
     write_old();
     struct nodes_file *f = open_file();
     CHECK(!nodes_file_replace(f, slice_from(huge, sizeof(huge)), err));
-    CHECK(strstr(err, "can't be written: No space left on device"));
+    CHECK(strstr(err, "can't write the temporary file: No space left on device"));
     CHECK(access(test_path(&folder, "nodes.conf.tmp"), F_OK) != 0);
     CHECK(holds(f, old));
     CHECK(nodes_file_replace(f, new, err));
@@ -243,7 +243,7 @@ static int run_read_only_disk(void)
     struct nodes_file *f = open_file();
     CHECK(mount("none", folder.path, NULL, MS_REMOUNT | MS_RDONLY, NULL) == 0);
     CHECK(!nodes_file_replace(f, new, err));
-    CHECK(strstr(err, "can't be made: Read-only file system"));
+    CHECK(strstr(err, "can't create the temporary file: Read-only file system"));
     CHECK(holds(f, old));
     CHECK(mount("none", folder.path, NULL, MS_REMOUNT, NULL) == 0);
     CHECK(nodes_file_replace(f, new, err));

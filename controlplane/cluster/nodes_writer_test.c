@@ -147,7 +147,7 @@ static void test_failure_is_told_and_tried_again(void **state)
     wait_told(1);
     close(reader);
     assert_false(bench.oks[0]);
-    assert_non_null(strstr(bench.error, "can't be synced"));
+    assert_non_null(strstr(bench.error, "can't sync the temporary file"));
     save(2, 2000);
     wait_told(2);
     assert_true(bench.oks[1]);

@@ -256,10 +256,9 @@ static void lost_tell(struct bus_port *p)
 {
     if (p->lost == 0 || (p->lost_logged_us > 0 && p->now_us - p->lost_logged_us < LOST_LOG_US))
         return;
-    log_warning(
-        "Cluster bus: %llu messages of clients were lost on their way to other nodes, whose "
-        "links ended, or for lack of memory",
-        (unsigned long long)p->lost);
+    log_warning("Cluster bus: %llu Pub/Sub messages for other nodes were dropped because a link "
+                "closed or memory ran out",
+                (unsigned long long)p->lost);
     p->lost = 0;
     p->lost_logged_us = p->now_us;
 }
@@ -398,7 +397,9 @@ void bus_port_send(struct bus_port *p, cluster_link_id id, struct cluster_frame 
     bool from_client = bus_type_is_publish(bus_load16(frame->bytes + BUS_AT_TYPE));
     if (c != NULL && c->state == CONN_UP && conn_is_full(c)) {
         metric_inc(bus_links_overrun);
-        log_warning("A cluster bus link is cut: more than its limit waits to be sent");
+        log_warning("Closing a cluster bus link: its send queue holds %llu bytes, the limit is "
+                    "%llu (cluster-link-sendbuf-limit)",
+                    (unsigned long long)c->queued_bytes, (unsigned long long)queue_max());
         conn_cut(c);
     }
     struct port_send *send = NULL;

@@ -342,7 +342,8 @@ static void offer_taken(struct control_link *k)
     (void)offer_done(k);
     /* Without room for another the lcore refuses, until the next is taken. */
     if (!offer_post(listener, k->lcore))
-        log_warning("Port %u accepts fewer connections: too many links", listener->port);
+        log_warning("Port %u may refuse connections: too many control connections are open",
+                    listener->port);
     if (!listener->accept(listener->arg, &k->stream) && !k->closed)
         on_abort(&k->stream);
 }

@@ -36,7 +36,7 @@ static const char *path_judge(const char *path, bool *exists)
     if (lstat(path, &file) != 0)
         return errno == ENOENT ? NULL : strerror(errno);
     *exists = true;
-    return S_ISSOCK(file.st_mode) ? NULL : "a file with that name exists and is no socket";
+    return S_ISSOCK(file.st_mode) ? NULL : "a file with that name exists and is not a socket";
 }
 
 bool unix_listen_test(const char *path, char *err, size_t err_size)
@@ -54,7 +54,7 @@ static const char *remove_stale(const struct sockaddr_un *address)
     unsigned waited_ms = 0;
     while (is_listened_on(address))
         if (!startup_retry_wait(&waited_ms))
-            return "another process listens there";
+            return "another process is listening on it";
     return unlink(address->sun_path) == 0 || errno == ENOENT ? NULL : strerror(errno);
 }
 

@@ -102,7 +102,7 @@ static void client_watch(struct unix_client *c)
     struct epoll_event event = {.events = wanted, .data.ptr = &c->source};
     c->watched = wanted;
     if (epoll_ctl(c->pump->epoll_fd, what, c->fd, &event) != 0) {
-        log_warning("A client of the unix socket can't be watched: %s", strerror(errno));
+        log_warning("Closing a client of %s: epoll_ctl failed: %s", c->pump->path, strerror(errno));
         client_end(c);
     }
 }
@@ -222,7 +222,8 @@ static void listener_watch(struct unix_pump *p, bool on)
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &p->source};
     p->paused = !on;
     if (epoll_ctl(p->epoll_fd, on ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, p->fd, &event) != 0)
-        log_warning("The unix socket can't be watched: %s", strerror(errno));
+        log_warning("Cannot pause or resume accepting clients on %s: epoll_ctl failed: %s", p->path,
+                    strerror(errno));
 }
 
 static void client_refuse(struct unix_pump *p, int fd, const char *why)
@@ -267,7 +268,7 @@ static void listener_ready(struct control_source *source, uint32_t events)
             return;
         if (fd < 0) {
             /* Out of descriptors or memory: the listener would be told again at once. */
-            log_warning("A client of the unix socket can't be accepted: %s", strerror(errno));
+            log_warning("Cannot accept a client on %s: %s", p->path, strerror(errno));
             listener_watch(p, false);
             return;
         }

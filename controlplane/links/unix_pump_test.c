@@ -591,8 +591,8 @@ static void test_a_stale_socket_is_replaced_and_a_live_one_not(void **state)
 {
     char err[256], want[256];
     assert_null(pump_new(0, err));
-    snprintf(want, sizeof(want), "can't listen on unixsocket '%s': another process listens there",
-             socket_path());
+    snprintf(want, sizeof(want),
+             "can't listen on unixsocket '%s': another process is listening on it", socket_path());
     assert_string_equal(err, want);
     unix_pump_free(bench.pump);
     assert_int_not_equal(access(socket_path(), F_OK), 0);
@@ -640,7 +640,7 @@ static void test_other_files_are_left_alone(void **state)
     test_file_write(socket_path(), "mine", 4);
     bench.pump = pump_new(0, err);
     assert_null(bench.pump);
-    assert_non_null(strstr(err, "a file with that name exists and is no socket"));
+    assert_non_null(strstr(err, "a file with that name exists and is not a socket"));
     assert_int_equal(unlink(socket_path()), 0);
     bench.pump = pump_new(0, err);
     assert_non_null(bench.pump);

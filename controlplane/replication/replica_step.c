@@ -168,7 +168,7 @@ static void on_tick(struct replica *r, const struct replica_event *e, struct rep
         return;
     }
     tell(a, true, "Timeout %s the primary",
-         r->phase == PHASE_CONNECTING ? "connecting to" : "in the handshake with");
+         r->phase == PHASE_CONNECTING ? "connecting to" : "during the handshake with");
     give_up(r, a);
 }
 
@@ -316,7 +316,8 @@ static void on_bytes(struct replica *r, const struct replica_event *e, struct re
     a->used = end != NULL ? len + 1 : len;
     if (!awaited || r->line_len + len >= sizeof(r->line) ||
         memchr(e->bytes.data, '\0', len) != NULL) {
-        tell(a, true, "The primary says what no primary says in the handshake");
+        tell(a, true, "Unexpected reply from the primary during the handshake: %s",
+             awaited ? "the line is too long or contains a NUL byte" : "no reply was due");
         give_up(r, a);
         return;
     }
@@ -337,7 +338,8 @@ static void on_bytes(struct replica *r, const struct replica_event *e, struct re
 static void on_stuck(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     tell(a, true,
-         "Replication has stopped: %s. REPLICAOF begins it anew, in a cluster CLUSTER REPLICATE",
+         "Replication has stopped: %s. Correct the cause, then restart replication with REPLICAOF "
+         "(in a cluster, CLUSTER REPLICATE)",
          e->why);
     /* A command that cannot be taken would come first again. */
     r->anew |= r->phase == PHASE_STREAM;

@@ -276,7 +276,7 @@ static void test_timeouts(void **state)
     say(s, "\n"); /* it is there: that counts */
     later_ms(s, 59000);
     later_ms(s, 1000);
-    is(s, "open\n> PING\n[179000]\n! Timeout in the handshake with the primary\nclose\n");
+    is(s, "open\n> PING\n[179000]\n! Timeout during the handshake with the primary\nclose\n");
 }
 
 static void test_refused_connection(void **state)
@@ -303,8 +303,8 @@ static void test_stuck(void **state)
     later_ms(s, 100000);
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_CONNECT);
     event(s, REPLICA_EVENT_FOLLOW);
-    is(s, "! Replication has stopped: closed. REPLICAOF begins it anew, in a cluster CLUSTER "
-          "REPLICATE\n[100000]\nopen\n");
+    is(s, "! Replication has stopped: closed. Correct the cause, then restart replication with "
+          "REPLICAOF (in a cluster, CLUSTER REPLICATE)\n[100000]\nopen\n");
 }
 
 /* From where it was, the stream would stop at the same command: REPLICAOF asks for all data. What
@@ -378,8 +378,8 @@ static void test_data_that_is_never_loaded(void **state)
     down(s, REPLICA_EVENT_DOWN, true);
     assert_true(replica_is_stuck(s->replica));
     later_ms(s, 100000);
-    is(s, "! Replication has stopped: nonsense. REPLICAOF begins it anew, in a cluster CLUSTER "
-          "REPLICATE\n");
+    is(s, "! Replication has stopped: nonsense. Correct the cause, then restart replication with "
+          "REPLICAOF (in a cluster, CLUSTER REPLICATE)\n");
     introduce(s);
     say(s, "+FULLRESYNC " ID_A " 17\r\n");
     event(s, REPLICA_EVENT_SYNCED);

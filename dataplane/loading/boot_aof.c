@@ -1,6 +1,7 @@
 #include "boot_aof.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -35,9 +36,9 @@ static const struct aof_file *file_at(const struct boot_aof *b, size_t at)
 
 static void fail(struct boot_aof *b, const char *name, const char *why)
 {
-    log_warning("Fatal error loading the append-only file: %s: %s. The files are left as they are. "
-                "Exiting.",
-                name, why);
+    log_warning(
+        "Fatal error loading the append-only file: %s: %s. The files were not changed. Exiting.",
+        name, why);
     b->ended = true;
     if (b->begun)
         b->failed(b->arg);
@@ -103,7 +104,8 @@ static void on_started(struct mail *mail, void *control)
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
     const struct rdb_load_info info = {.repl_offset = -1, .repl_database = -1};
     if (!b->ok) {
-        fail(b, aof_of(b)->name, "it cannot be continued");
+        fail(b, aof_of(b)->name,
+             "cannot open the file for appending or start the AOF writer thread");
         return;
     }
     log_notice("DB loaded from append only file: %.3f seconds",
@@ -154,23 +156,29 @@ static void on_gone(struct mail *mail, void *control)
     mail_post(b->link.lcore, &b->link.end);
 }
 
-/* False: told already. */
+/* Truncates an incomplete last command. Returns false, after reporting the failure, if that is not
+ * allowed or fails. */
 static bool cut_off(struct boot_aof *b, const struct aof_file *file)
 {
     const char *why = NULL;
+    char text[160];
     uint64_t end = b->from + b->link.applied;
     if (!aof_is_empty(aof_of(b), b->next))
-        why = "it ends in the middle of a command, and is not the last one";
+        why = "the file ends in the middle of a command and is not the last file of the AOF";
     else if (!config_get()->aof_load_truncated)
-        why = "it ends in the middle of a command, and aof-load-truncated is no";
-    else if (!aof_truncate(aof_of(b), file->name, end))
-        why = "it ends in the middle of a command, which cannot be cut off";
+        why = "the file ends in the middle of a command, and aof-load-truncated is no";
+    else if (!aof_truncate(aof_of(b), file->name, end)) {
+        snprintf(text, sizeof(text),
+                 "the file ends in the middle of a command and cannot be truncated: %s",
+                 strerror(errno));
+        why = text;
+    }
     if (why) {
         fail(b, file->name, why);
         return false;
     }
     log_warning("!!! Warning: short read while loading the AOF file %s !!! AOF loaded anyway "
-                "because aof-load-truncated is enabled: %llu bytes were cut off",
+                "because aof-load-truncated is enabled: %llu bytes were truncated",
                 file->name, (unsigned long long)(b->size - end));
     return true;
 }
@@ -318,7 +326,8 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
         b->ended = true;
         if (go_on(b))
             return BOOT_LOAD_NONE;
-        fail(b, node->persistence->aof->name, "it cannot be continued");
+        fail(b, node->persistence->aof->name,
+             "cannot open the file for appending or start the AOF writer thread");
         return BOOT_LOAD_FAILED;
     }
     load_state_set(&node->load, LOAD_ALL);

@@ -26,8 +26,7 @@ static void tell_loaded(const struct boot_load *b, const struct rdb_load_info *i
     if (info->used_mem > 0)
         log_notice("RDB memory usage when created %.2f Mb", (double)info->used_mem / (1 << 20));
     if (info->empty > 0)
-        log_notice("Keys without elements that were skipped: %llu",
-                   (unsigned long long)info->empty);
+        log_notice("Empty keys skipped: %llu", (unsigned long long)info->empty);
     log_notice("Done loading RDB, keys loaded: %llu, keys expired: %llu.",
                (unsigned long long)info->keys, (unsigned long long)info->expired);
     log_notice("DB loaded from disk: %.3f seconds", (double)(clock_now_us() - b->start_us) / 1e6);
@@ -81,7 +80,7 @@ static void on_place(struct mail *mail, void *worker)
 
 static void tell_failed(const struct boot_load *b, const char *why)
 {
-    log_warning("Fatal error loading the DB: %s, %s. The file is left as it is. Exiting.",
+    log_warning("Fatal error loading the DB: %s, %s. The file was not changed. Exiting.",
                 b->base_fd >= 0 ? b->base_name : config_get()->db_filename, why);
 }
 
@@ -93,8 +92,8 @@ const char *boot_load_fault(int fd, const struct load_result *result)
     if (!result->good)
         return result->error;
     if (pread(fd, &behind, 1, (off_t)result->end) == 1 && (behind == '*' || behind == '#'))
-        return "commands follow the data: it is an append-only file, which is read by the name "
-               "appendfilename with appendonly yes";
+        return "commands follow the RDB data, so this is an append-only file: name it as "
+               "appendfilename and set appendonly yes";
     return NULL;
 }
 
@@ -136,7 +135,7 @@ static bool file_load(struct boot_load *b)
     load_state_set(&b->node->load, LOAD_ALL);
     b->load = load_new(&options);
     if (b->load == NULL)
-        tell_failed(b, "no thread is to be had");
+        tell_failed(b, "cannot start the loader thread (out of memory or threads)");
     return b->load != NULL;
 }
 

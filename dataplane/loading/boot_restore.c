@@ -47,14 +47,14 @@ static bool is_loadable(int fd, uint64_t size, boot_busy_fn busy, char error[ERR
     struct mailbox mailbox;
     bool checked = false;
     if (!mailbox_init(&mailbox))
-        return failed(error, "it cannot be validated");
+        return failed(error, "cannot validate the file");
     struct load *load = load_new(&(struct load_options){.fd = fd,
                                                         .size = size,
                                                         .check_only = true,
                                                         .mailbox = &mailbox,
                                                         .ended = on_checked,
                                                         .arg = &checked});
-    const char *wrong = "no thread can be created to validate it";
+    const char *wrong = "cannot start the validation thread (out of memory or threads)";
     if (load != NULL) {
         check_wait(&mailbox, &checked, busy);
         wrong = boot_load_fault(fd, load_result(load));
@@ -94,18 +94,18 @@ static bool restore(const struct config *config, const char *name, int fd, boot_
     char label[LABEL_SIZE];
     struct stat backup;
     if (fd < 0 || fstat(fd, &backup) != 0)
-        return failed(error, "it cannot be read");
+        return failed(error, "cannot read the file");
     if (!is_loadable(fd, (uint64_t)backup.st_size, busy, error))
         return false;
     if (fsync(fd) != 0)
-        return failed(error, "it cannot be synced");
+        return failed(error, "cannot sync the file");
     label_make(&backup, label);
     if (!aof_set_aside(config, label, error) ||
         !file_set_aside(config->appendfilename, label, error) || /* of Redis before 7.0 */
         !file_set_aside(config->db_filename, label, error))
         return false;
     if (!dir_sync_of(name) || rename(name, config->db_filename) != 0 || !dir_sync_of(name))
-        return failed(error, "it cannot be renamed");
+        return failed(error, "cannot rename the file");
     return true;
 }
 

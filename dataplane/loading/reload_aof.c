@@ -126,7 +126,7 @@ static void load(struct reload_aof *r)
 void reload_aof_tick(struct reload_aof *r, uint64_t now_us)
 {
     if (r->stage == RELOAD_AOF_RETRY && now_us >= r->until_us)
-        answer(r, "ERR The append-only file does not have the whole data set");
+        answer(r, "ERR The append-only file does not contain the whole dataset");
     else if (r->stage == RELOAD_AOF_RETRY)
         stop_order(r);
     else if (r->stage == RELOAD_AOF_CLOSES && !aof_runs(aof_of(r)))

@@ -56,8 +56,9 @@ static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
     atomic_store_explicit(&a->failed, true, memory_order_relaxed);
     if (a->told_us == 0 || now_us - a->told_us > TELL_US) {
         a->told_us = now_us;
-        log_warning("The append-only file cannot be %s: %s. Writes are refused until it can", what,
-                    why);
+        log_warning("The append-only file cannot be %s: %s. Write commands are refused until a "
+                    "retry succeeds",
+                    what, why);
     }
     if (!has_to_stop(a))
         rest(RETRY_US);

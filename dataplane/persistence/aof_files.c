@@ -88,7 +88,7 @@ static bool manifest_parse(struct aof *a, struct slice text, char why[AOF_ERROR_
 static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
 {
     char name[AOF_NAME_SIZE + 16], why[AOF_ERROR_SIZE] = "";
-    struct stat stat;
+    struct stat stat = {0};
     uint8_t *text = NULL;
     bool good = false;
     snprintf(name, sizeof(name), "%s.manifest", a->name);
@@ -99,8 +99,11 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
     if (fd >= 0 && fstat(fd, &stat) == 0 && stat.st_size <= MANIFEST_MAX_BYTES)
         text = malloc((size_t)stat.st_size + 1);
     ssize_t len = text ? read(fd, text, (size_t)stat.st_size) : -1;
+    if (stat.st_size > MANIFEST_MAX_BYTES)
+        errno = EFBIG;
     if (len < 0 || len != stat.st_size)
-        snprintf(why, sizeof(why), "it cannot be read");
+        snprintf(why, sizeof(why), "cannot read the manifest: %s",
+                 len < 0 ? strerror(errno) : "short read");
     else
         good = manifest_parse(a, slice_from(text, (size_t)len), why);
     if (!good)
@@ -208,11 +211,10 @@ static bool has_data(const struct aof *a, const char *source, char error[AOF_ERR
     (void)stat(source, &search.source);
     each_name(a, data_note, &search);
     if (search.name[0] != '\0')
-        snprintf(
-            error, AOF_ERROR_SIZE,
-            "%.128s has %.200s, but no manifest, which says what belongs together: restore it, "
-            "or move the files away",
-            a->folder, search.name);
+        snprintf(error, AOF_ERROR_SIZE,
+                 "%.128s contains %.200s but no manifest: restore the manifest, or move the AOF "
+                 "files to another directory",
+                 a->folder, search.name);
     return search.name[0] != '\0';
 }
 
@@ -271,7 +273,7 @@ static bool base_from(struct aof *a, const char *source)
              source == a->name ? "aof" : "rdb");
     if (!base_copy(a, source, base.name))
         return errno == ENOENT; /* there is no data yet */
-    log_notice("There is no append-only file yet: %s is copied to become its base", source);
+    log_notice("There is no append-only file yet: %s was copied to become its base", source);
     return aof_manifest_add(&a->manifest, &base);
 }
 
@@ -281,9 +283,11 @@ static void source_leave(const struct aof *a)
     char taken[AOF_NAME_SIZE + 16];
     snprintf(taken, sizeof(taken), "%s.taken", a->name);
     if (rename(a->name, taken) == 0)
-        log_notice("%s is in %s now; the old file is named %s", a->name, a->folder, taken);
+        log_notice("%s was copied to the directory %s; the original was renamed to %s", a->name,
+                   a->folder, taken);
     else
-        log_warning("%s is in %s now, and the old file cannot be renamed: %s. Move it away",
+        log_warning("%s was copied to the directory %s, but the original cannot be renamed: %s. "
+                    "Move it out of dir",
                     a->name, a->folder, strerror(errno));
 }
 
@@ -301,7 +305,7 @@ static bool files_begin(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
             source_leave(a);
         return true;
     }
-    snprintf(error, AOF_ERROR_SIZE, "its first files cannot be made: %s", strerror(errno));
+    snprintf(error, AOF_ERROR_SIZE, "cannot create the initial AOF files: %s", strerror(errno));
     return false;
 }
 
@@ -320,7 +324,7 @@ static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
     aof_manifest_free(&old);
     if (good && aof_manifest_write(a) && aof_folder_sync(a))
         return true;
-    snprintf(error, AOF_ERROR_SIZE, "its first base cannot be made: %s", strerror(errno));
+    snprintf(error, AOF_ERROR_SIZE, "cannot create the initial AOF base file: %s", strerror(errno));
     return false;
 }
 
@@ -414,8 +418,11 @@ bool aof_set_aside(const struct config *config, const char *label, char error[AO
     if (fd < 0 && errno == ENOENT)
         return true;
     a.folder_fd = fd;
-    snprintf(error, AOF_ERROR_SIZE, "%.128s cannot be opened, or is in use by another node",
-             a.folder);
+    if (fd < 0)
+        snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", a.folder,
+                 strerror(errno));
+    else
+        snprintf(error, AOF_ERROR_SIZE, "the directory %.128s is in use by another node", a.folder);
     bool done = a.folder_fd >= 0 && folder_is_ours(&a) && files_set_aside(&a, label, error);
     aof_files_close(&a);
     return done;
@@ -472,8 +479,8 @@ static void files_make_sure(struct aof *a)
     }
     if (!doubt)
         return;
-    log_warning("A sync of the append-only file has failed: some of it may not be on the disk. It "
-                "is written anew");
+    log_warning("A sync of the append-only file has failed, so part of it may not be on disk. An "
+                "AOF rewrite is scheduled");
     atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
 }
 
@@ -482,13 +489,13 @@ bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
     if (mkdir(a->folder, 0755) == 0 || errno == EEXIST)
         a->folder_fd = open(a->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (a->folder_fd < 0) {
-        snprintf(error, AOF_ERROR_SIZE, "the folder %.128s cannot be opened: %s", a->folder,
+        snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", a->folder,
                  strerror(errno));
         return false;
     }
     if (!folder_is_ours(a)) {
         snprintf(error, AOF_ERROR_SIZE,
-                 "the folder %.128s is in use by another node: set another dir or appenddirname",
+                 "the directory %.128s is in use by another node: set another dir or appenddirname",
                  a->folder);
         aof_files_close(a);
         return false;

@@ -72,17 +72,17 @@ static bool line_parse(char *line, struct aof_file *file)
 static const char *line_take(struct aof_manifest *m, const struct aof_file *file)
 {
     if (file->type == AOF_BASE && aof_manifest_seq(m, AOF_BASE) > 0)
-        return "there are two base files";
+        return "more than one base file";
     if (file->type == AOF_INCR && file->seq <= aof_manifest_seq(m, AOF_INCR))
-        return "its increments are not in order";
-    return aof_manifest_add(m, file) ? NULL : "there are too many files";
+        return "the incremental files are out of order";
+    return aof_manifest_add(m, file) ? NULL : "too many files";
 }
 
 bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
                         void (*history)(void *arg, const char *name), void *arg,
                         char error[AOF_ERROR_SIZE])
 {
-    const char *why = text.len == 0 ? "it is empty" : NULL;
+    const char *why = text.len == 0 ? "the manifest is empty" : NULL;
     unsigned number = 0;
     *m = (struct aof_manifest){0};
     while (text.len > 0 && !why) {
@@ -92,7 +92,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
         size_t len = end ? (size_t)(end - text.data) : text.len;
         number++;
         if (!end || len >= sizeof(line) || memchr(text.data, '\0', len)) {
-            why = "it is no line of a manifest";
+            why = "invalid manifest line";
             break;
         }
         memcpy(line, text.data, len);
@@ -101,7 +101,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
         if (line[0] == '#')
             continue;
         if (!line_parse(line, &file))
-            why = "it is no line of a manifest";
+            why = "invalid manifest line";
         else if (file.type == AOF_HISTORY)
             history(arg, file.name);
         else

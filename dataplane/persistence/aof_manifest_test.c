@@ -75,18 +75,18 @@ static void refused(const char *text, const char *why)
 
 static void test_what_is_wrong_is_told(void **state)
 {
-    refused("", "line 0: it is empty");
-    refused("file a seq 1 type i", "line 1: it is no line of a manifest");
-    refused("file a seq 1 type x\n", "line 1: it is no line of a manifest");
-    refused("file a seq 0 type i\n", "line 1: it is no line of a manifest");
-    refused("file ../a seq 1 type i\n", "line 1: it is no line of a manifest");
-    refused("file a seq 1 type i more\n", "line 1: it is no line of a manifest");
-    refused("file a seq 1\n", "line 1: it is no line of a manifest");
-    refused("file a seq one type i\n", "line 1: it is no line of a manifest");
-    refused("\n", "line 1: it is no line of a manifest");
-    refused("file a seq 1 type b\nfile b seq 2 type b\n", "line 2: there are two base files");
+    refused("", "line 0: the manifest is empty");
+    refused("file a seq 1 type i", "line 1: invalid manifest line");
+    refused("file a seq 1 type x\n", "line 1: invalid manifest line");
+    refused("file a seq 0 type i\n", "line 1: invalid manifest line");
+    refused("file ../a seq 1 type i\n", "line 1: invalid manifest line");
+    refused("file a seq 1 type i more\n", "line 1: invalid manifest line");
+    refused("file a seq 1\n", "line 1: invalid manifest line");
+    refused("file a seq one type i\n", "line 1: invalid manifest line");
+    refused("\n", "line 1: invalid manifest line");
+    refused("file a seq 1 type b\nfile b seq 2 type b\n", "line 2: more than one base file");
     refused("file a seq 2 type i\nfile b seq 2 type i\n",
-            "line 2: its increments are not in order");
+            "line 2: the incremental files are out of order");
 }
 
 int main(void)

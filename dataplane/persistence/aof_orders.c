@@ -48,7 +48,8 @@ static bool incr_follow(struct aof *a)
         }
         a->manifest.count--;
     }
-    log_warning("The append-only file cannot be continued in a new file: %s", strerror(errno));
+    log_warning("Cannot switch the append-only file to a new incremental file: %s",
+                strerror(errno));
     if (a->fd >= 0)
         close(a->fd);
     a->fd = old;
@@ -63,7 +64,7 @@ static bool incr_begin_anew(struct aof *a)
     size_t useless = a->disjoint; /* the last one, of a base that has failed */
     a->manifest.count -= useless;
     while (!aof_incr_new(a)) {
-        if (!aof_error(a, "continued in a new file")) {
+        if (!aof_error(a, "switched to a new incremental file")) {
             a->manifest.count += useless;
             return false;
         }

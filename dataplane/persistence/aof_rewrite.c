@@ -31,7 +31,7 @@ static void on_written(void *arg, const char *error)
     struct rewrite *r = arg;
     struct aof *a = r->worker->node->persistence->aof;
     if (error && r->given_up) {
-        log_notice("Background AOF rewrite was given up");
+        log_notice("Background AOF rewrite was cancelled");
         atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
     } else if (error) {
         log_warning("Background AOF rewrite failed: %s", error);

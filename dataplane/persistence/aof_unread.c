@@ -29,19 +29,19 @@ void aof_tell_unread(const struct config *config)
     DIR *folder = opendir(config->appenddirname);
     bool one_file = access(config->appendfilename, F_OK) == 0; /* of a Redis before 7.0 */
     if (!config->appendonly && one_file)
-        log_warning("The append-only file %s is not read: appendonly is no",
+        log_warning("The append-only file %s is not loaded: appendonly is no",
                     config->appendfilename);
     for (struct dirent *entry; folder && (entry = readdir(folder)) != NULL;) {
         if (!is_manifest(entry->d_name))
             continue;
         if (!config->appendonly)
-            log_warning("The append-only file of %s/%s is not read: appendonly is no",
+            log_warning("The append-only file of %s/%s is not loaded: appendonly is no",
                         config->appenddirname, entry->d_name);
         else if (!is_ours(config, entry->d_name))
-            log_warning("The append-only file of %s/%s is not read: appendfilename is %s",
+            log_warning("The append-only file of %s/%s is not loaded: appendfilename is %s",
                         config->appenddirname, entry->d_name, config->appendfilename);
         else if (one_file)
-            log_warning("The append-only file %s is not read: %s/%s is there",
+            log_warning("The append-only file %s is not loaded: %s/%s takes precedence",
                         config->appendfilename, config->appenddirname, entry->d_name);
     }
     if (folder)

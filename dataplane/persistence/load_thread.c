@@ -62,7 +62,7 @@ static void progress_tell(struct load *l)
     char share[16] = "";
     if (size > 0)
         snprintf(share, sizeof(share), ", %u %%", (unsigned)(100 * l->bytes / size));
-    log_notice("%s: %llu MB%s, %llu keys", l->ks ? "Loading" : "Looking at the data set",
+    log_notice("%s: %llu MB%s, %llu keys", l->ks ? "Loading" : "Validating the dataset",
                (unsigned long long)(l->bytes >> 20), share, (unsigned long long)l->load.info.keys);
 }
 
@@ -87,7 +87,7 @@ static ssize_t buffer_fill(struct load *l)
     } while (len < 0 && errno == EINTR);
     qsbr_online();
     if (len < 0)
-        snprintf(l->result.error, sizeof(l->result.error), "at byte %llu: it cannot be read: %s",
+        snprintf(l->result.error, sizeof(l->result.error), "at byte %llu: read error: %s",
                  (unsigned long long)l->bytes, strerror(errno));
     return len;
 }
@@ -124,7 +124,7 @@ static void delay(const struct load *l, uint64_t keys)
 static bool load_some(struct load *l)
 {
     if (atomic_load_explicit(&l->cancelled, memory_order_relaxed)) {
-        snprintf(l->result.error, sizeof(l->result.error), "it was cancelled");
+        snprintf(l->result.error, sizeof(l->result.error), "loading was cancelled");
         return false;
     }
     ssize_t len = buffer_fill(l);

@@ -83,7 +83,7 @@ static enum rdb_result read_end(struct rdb_file *f, struct rdb_reader *r)
     for (unsigned i = CHECKSUM_BYTES; i-- > 0;)
         stated = stated << 8 | bytes[i];
     if (stated != 0 && stated != f->crc)
-        return wrong(f, RDB_INVALID, "its checksum is wrong: the file was damaged");
+        return wrong(f, RDB_INVALID, "checksum mismatch: the file is damaged");
     return RDB_DONE;
 }
 
@@ -111,7 +111,8 @@ static enum rdb_result read_head(struct rdb_file *f, struct rdb_reader *r)
     if (result != RDB_DONE)
         return result;
     f->version = head_version(head);
-    return f->version > 0 ? RDB_DONE : wrong(f, RDB_INVALID, "it does not begin as an RDB file");
+    return f->version > 0 ? RDB_DONE
+                          : wrong(f, RDB_INVALID, "not an RDB file (invalid signature or version)");
 }
 
 /* Numbers that nobody needs here: sizes are hints, and not to be trusted. */
@@ -158,8 +159,8 @@ static enum rdb_result refuse_code(struct rdb_file *f, uint8_t code)
 {
     return wrong(f, RDB_UNSUPPORTED,
                  code == OP_SLOT_MOVE
-                     ? "it holds what a module keeps beside a key, and this node has no modules"
-                     : "it has a part that only newer versions know");
+                     ? "the file contains module metadata for a key, and modules are not supported"
+                     : "unknown RDB opcode, probably of a newer version");
 }
 
 /* A part without strings, or the begin of an item with some. Takes all of the part or, after
@@ -182,9 +183,11 @@ static enum rdb_result read_code(struct rdb_file *f, struct rdb_reader *r, uint8
     case OP_FREQUENCY:
         return read_frequency(f, r);
     case OP_MODULE:
-        return wrong(f, RDB_UNSUPPORTED, "it holds data of a module, and this node has no modules");
+        return wrong(f, RDB_UNSUPPORTED,
+                     "the file contains module data, and modules are not supported");
     case OP_FUNCTION_EARLY:
-        return wrong(f, RDB_UNSUPPORTED, "its functions are in a format of before Redis 7.0.0");
+        return wrong(f, RDB_UNSUPPORTED,
+                     "the file contains functions in a format older than Redis 7.0.0");
     case OP_AUX:
         f->begun = RDB_ITEM_AUX;
         return RDB_DONE;
@@ -267,7 +270,7 @@ enum rdb_result rdb_file_next(struct rdb_file *f, struct rdb_reader *r)
         f->begun = RDB_ITEM_NONE;
         f->has_name = false;
     } else if (result == RDB_INVALID && f->error == NULL) {
-        f->error = "it makes no sense";
+        f->error = "invalid RDB data";
     }
     return result;
 }

@@ -63,7 +63,7 @@ static void file_open(struct rdb_writer_thread *t)
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
     if (t->fd < 0)
-        fail(t, "the temporary file can't be made");
+        fail(t, "can't create the temporary file");
 }
 
 static void file_write(struct rdb_writer_thread *t, struct slice text)
@@ -73,7 +73,7 @@ static void file_write(struct rdb_writer_thread *t, struct slice text)
         if (done < 0 && errno == EINTR)
             continue;
         if (done <= 0) {
-            fail(t, "the temporary file can't be written");
+            fail(t, "can't write the temporary file");
             return;
         }
         text = slice_from(text.data + done, text.len - (size_t)done);
@@ -82,18 +82,18 @@ static void file_write(struct rdb_writer_thread *t, struct slice text)
     if (t->unsynced >= SYNC_BYTES && !t->error[0]) {
         t->unsynced = 0;
         if (fdatasync(t->fd) != 0)
-            fail(t, "the temporary file can't be synced");
+            fail(t, "can't sync the temporary file");
     }
 }
 
 static void file_finish(struct rdb_writer_thread *t)
 {
     if (!t->error[0] && fsync(t->fd) != 0)
-        fail(t, "the temporary file can't be synced");
+        fail(t, "can't sync the temporary file");
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
-        fail(t, "the temporary file can't be renamed");
+        fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
-        fail(t, "the folder can't be synced");
+        fail(t, "can't sync the directory");
     /* So the next start does not take this file for a backup: aof_tell_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])
         (void)utimensat(t->folder_fd, t->manifest, NULL, 0);
@@ -129,7 +129,7 @@ static void copy_all(struct rdb_writer_thread *t)
     bool complete = t->end > 0 && t->bytes.offset == t->end;
     CHECK(complete || t->end == 0 || stopped(t));
     if (!complete && !t->error[0])
-        snprintf(t->error, sizeof(t->error), "the snapshot was given up");
+        snprintf(t->error, sizeof(t->error), "the snapshot was aborted");
     chain_reader_close(&t->bytes);
 }
 

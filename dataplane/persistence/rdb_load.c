@@ -138,7 +138,7 @@ static enum rdb_result burst_store(struct rdb_load *l)
     l->info.keys += stored;
     l->burst_len -= stored;
     memmove(l->burst, l->burst + stored, l->burst_len * sizeof(l->burst[0]));
-    return l->burst_len == 0 ? RDB_DONE : wrong(l, RDB_INVALID, "a key is there twice");
+    return l->burst_len == 0 ? RDB_DONE : wrong(l, RDB_INVALID, "duplicate key");
 }
 
 static struct entry *entry_make(struct rdb_load *l, const struct rdb_value *v)
@@ -211,7 +211,7 @@ static enum rdb_result module_refused(struct rdb_load *l)
         return result;
     module_name(id, name);
     snprintf(l->unreadable, sizeof(l->unreadable),
-             "it holds a module's value (%s), and this node has no modules", name);
+             "the file contains a module value (%s), and modules are not supported", name);
     return wrong(l, RDB_UNSUPPORTED, l->unreadable);
 }
 
@@ -220,11 +220,11 @@ static enum rdb_result type_refused(struct rdb_load *l)
     if (l->file.type == RDB_MODULE_2)
         return module_refused(l);
     if (rdb_type_is_known(l->file.type))
-        snprintf(l->unreadable, sizeof(l->unreadable), "it holds %s, which this node does not read",
+        snprintf(l->unreadable, sizeof(l->unreadable),
+                 "the file contains %s, which this node cannot load",
                  rdb_decoder_what(&l->decoder));
     else
-        snprintf(l->unreadable, sizeof(l->unreadable),
-                 "it holds a value of type %u, which this node does not know",
+        snprintf(l->unreadable, sizeof(l->unreadable), "unknown value type %u",
                  l->file.type & UINT8_MAX);
     return wrong(l, RDB_UNSUPPORTED, l->unreadable);
 }
@@ -238,7 +238,7 @@ static enum rdb_result value_failed(struct rdb_load *l, enum rdb_result result)
     if (result != RDB_INVALID)
         return result;
     if (!l->decoder.empty)
-        return wrong(l, result, "a value makes no sense");
+        return wrong(l, result, "invalid value encoding");
     l->info.empty++;
     return RDB_DONE;
 }
@@ -274,8 +274,8 @@ static enum rdb_result key_read(struct rdb_load *l)
 {
     if (l->file.database >= l->options.databases)
         return wrong(l, RDB_UNSUPPORTED,
-                     "it has keys in a database that is not here: set 'databases' higher; "
-                     "in a cluster there is only database 0");
+                     "the file has keys in a database that this node does not have: increase "
+                     "'databases' (a cluster has only database 0)");
     if (l->file.database != l->burst_database && l->burst_len > 0) {
         enum rdb_result result = burst_store(l);
         if (result != RDB_DONE)
@@ -302,7 +302,7 @@ static enum rdb_result item_read(struct rdb_load *l)
         return l->options.followed
                    ? RDB_DONE
                    : wrong(l, RDB_UNSUPPORTED,
-                           "it was written while slots moved to its node, and holds half of them");
+                           "the file was saved during a slot import and contains incomplete slots");
     case RDB_ITEM_KEY:
         return key_read(l);
     default:
@@ -312,7 +312,7 @@ static enum rdb_result item_read(struct rdb_load *l)
 
 static enum rdb_load_result fail(struct rdb_load *l, enum rdb_result result, const struct slice *in)
 {
-    const char *error = result == RDB_MORE        ? "it ends too early"
+    const char *error = result == RDB_MORE        ? "unexpected end of file"
                         : result == RDB_NO_MEMORY ? "out of memory"
                                                   : l->file.error;
     uint64_t at = l->offset + (uint64_t)(l->reader.in.data - in->data);

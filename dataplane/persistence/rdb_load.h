@@ -92,7 +92,7 @@ struct rdb_load {
 void rdb_load_init(struct rdb_load *l, const struct rdb_load_options *options);
 /* Takes from *in what it can use and leaves less than RDB_ATOM_MAX bytes, which come again in front
  * of the next piece; after RDB_LOAD_DONE, what stands behind the file. last: nothing more comes.
- * After RDB_LOAD_FAILED error is a sentence's end: "… at byte 812: its checksum is wrong". */
+ * After RDB_LOAD_FAILED error has the form "at byte 812: checksum mismatch: ...". */
 enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool last);
 /* Frees all but the keyspace; info.functions too, unless the caller took them. */
 void rdb_load_fini(struct rdb_load *l);

@@ -268,12 +268,12 @@ static void test_refused(void **state)
         size_t len;
         const char *want;
     } cases[] = {
-        CASE("RADIS0010", "", "does not begin as"),
-        CASE("REDIS0x10", "", "does not begin as"),
-        CASE("REDIS0000", "", "does not begin as"),
-        CASE("REDIS0080", "", "does not begin as"),
-        CASE("VALKEY011", "", "does not begin as"),
-        CASE("VALKEY08x", "", "does not begin as"),
+        CASE("RADIS0010", "", "not an RDB file"),
+        CASE("REDIS0x10", "", "not an RDB file"),
+        CASE("REDIS0000", "", "not an RDB file"),
+        CASE("REDIS0080", "", "not an RDB file"),
+        CASE("VALKEY011", "", "not an RDB file"),
+        CASE("VALKEY08x", "", "not an RDB file"),
         CASE("REDIS0014",
              "\x1c\x01"
              "a"
@@ -288,39 +288,39 @@ static void test_refused(void **state)
              "\x63\x01"
              "a"
              "\x01",
-             "does not begin as"),
+             "not an RDB file"),
         CASE("REDIS0079",
              "\x63\x01"
              "a"
              "\x01",
-             "a value of type 99"),
-        CASE("REDIS0013", "\xf3\x01", "beside a key"),
-        CASE("VALKEY080", SLOTS_MOVE, "while slots moved"),
+             "unknown value type 99"),
+        CASE("REDIS0013", "\xf3\x01", "module metadata for a key"),
+        CASE("VALKEY080", SLOTS_MOVE, "during a slot import"),
         CASE("VALKEY080",
              "\xf3\x01"
              "m\x80\x00\x00\x40\x01",
-             "makes no sense"),
-        CASE("VALKEY099", "\xf2\x01", "newer versions"),
-        CASE("REDIS0010", KEY("a") KEY("b") KEY("a"), "a key is there twice"),
-        CASE("REDIS0010", "\xfe\x10" KEY("a"), "in a database that is not here"),
-        CASE("REDIS0010", "\xf7\x01", "data of a module"),
-        CASE("REDIS0010", "\xf6\x01", "before Redis 7.0.0"),
+             "invalid RDB data"),
+        CASE("VALKEY099", "\xf2\x01", "unknown RDB opcode"),
+        CASE("REDIS0010", KEY("a") KEY("b") KEY("a"), "duplicate key"),
+        CASE("REDIS0010", "\xfe\x10" KEY("a"), "in a database that this node does not have"),
+        CASE("REDIS0010", "\xf7\x01", "module data"),
+        CASE("REDIS0010", "\xf6\x01", "older than Redis 7.0.0"),
         CASE("REDIS0010",
              "\x07\x01"
              "a"
              "\x01",
-             "a module's value"),
+             "a module value"),
         CASE("REDIS0010",
              "\x63\x01"
              "a"
              "\x01",
-             "a value of type 99"),
+             "unknown value type 99"),
         CASE("REDIS0010",
              "\x07\x01"
              "a"
              "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03",
-             "a module's value (ReJSON-RL)"),
-        CASE("REDIS0010", "\xfe\xc0", "makes no sense"),
+             "a module value (ReJSON-RL)"),
+        CASE("REDIS0010", "\xfe\xc0", "invalid RDB data"),
     };
     for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct test_load t;
@@ -355,19 +355,19 @@ static void test_allocates_what_came(void **state)
     test_load_end(&t);
     const char name[] = "\x00\x80\xff\xff\xff\xff"
                         "abc";
-    check_parts(&t, "REDIS0010", name, sizeof(name) - 1, false, "it ends too early");
+    check_parts(&t, "REDIS0010", name, sizeof(name) - 1, false, "unexpected end of file");
     test_load_end(&t);
     const char value[] = "\x00\x01"
                          "a"
                          "\x80\xff\xff\xff\xff"
                          "abc";
-    check_parts(&t, "REDIS0010", value, sizeof(value) - 1, false, "it ends too early");
+    check_parts(&t, "REDIS0010", value, sizeof(value) - 1, false, "unexpected end of file");
     test_load_end(&t);
     const char count[] = "\x02\x01"
                          "a"
                          "\x81\x10\0\0\0\0\0\0\0\x01"
                          "x";
-    check_parts(&t, "REDIS0010", count, sizeof(count) - 1, false, "a value makes no sense");
+    check_parts(&t, "REDIS0010", count, sizeof(count) - 1, false, "invalid value encoding");
     test_load_end(&t);
     assert_int_equal(setrlimit(RLIMIT_AS, &before), 0);
 }
@@ -381,7 +381,7 @@ static void test_truncated(void **state)
             test_load_begin(&t, false);
             assert_int_equal(test_load_bytes(&t, slice_from(b->data, len), len % 2 ? 50 : FILE_MAX),
                              RDB_LOAD_FAILED);
-            assert_non_null(strstr(t.load.error, "it ends too early"));
+            assert_non_null(strstr(t.load.error, "unexpected end of file"));
             test_load_end(&t);
         }
         free(b);

@@ -103,7 +103,8 @@ static bool has_data_set(const struct worker *w)
 static enum save_start start_failed(struct worker *w)
 {
     struct rdb_saves *s = saves_of(w);
-    log_warning("Can't save in background: no memory for the snapshot or for its thread");
+    log_warning(
+        "Can't save in background: no memory for the snapshot, or its thread cannot be started");
     atomic_store_explicit(&s->began_us, w->now_us, memory_order_relaxed);
     atomic_store_explicit(&s->failed, true, memory_order_release);
     return SAVE_FAILED;

@@ -250,13 +250,13 @@ def damaged():
     manifest = os.path.join(FOLDER, "appendonly.aof.manifest")
     base = next(os.path.join(FOLDER, name) for name in os.listdir(FOLDER) if name.endswith(".base.rdb"))
     for why, damage in (
-            ("it is no line of a manifest", lambda: os.truncate(manifest, os.path.getsize(manifest) - 5)),
-            ("it is empty", lambda: os.truncate(manifest, 0)),
+            ("invalid manifest line", lambda: os.truncate(manifest, os.path.getsize(manifest) - 5)),
+            ("the manifest is empty", lambda: os.truncate(manifest, 0)),
             ("no manifest", lambda: os.unlink(manifest)),
             ("No such file", lambda: os.unlink(base)),
             ("No such file", lambda: os.unlink(last_file())),
             (os.path.basename(base) + ", at byte", lambda: os.truncate(base, os.path.getsize(base) // 2)),
-            ("what is no command", lambda: spoil(last_file()))):
+            ("protocol error in the command stream", lambda: spoil(last_file()))):
         damage()
         refuses(why)
         shutil.rmtree(FOLDER)

@@ -94,7 +94,7 @@ def lost(node):
 def lines_about_lost():
     """In the log of the first node."""
     with open(os.path.join(os.environ["LAB_DIR"], "node-1", "slotwire.log"), encoding="utf-8") as log:
-        return log.read().count("messages of clients were lost")
+        return log.read().count("Pub/Sub messages for other nodes were dropped")
 
 
 def bursts(ours, stock, pairs):

@@ -106,7 +106,7 @@ def misnamed():
         start_with({"dump.rdb": ONE_FILE})
     except subprocess.CalledProcessError:
         with open(os.path.join(NODE, "slotwire.log"), encoding="utf-8") as f:
-            expect("the reason", "dump.rdb, commands follow the data" in f.read(), True)
+            expect("the reason", "dump.rdb, commands follow the RDB data" in f.read(), True)
     else:
         raise Failed("the node has started")
     start_with({})
@@ -197,12 +197,12 @@ def unread():
     for value, why in ("yes", "appendfilename is appendonly.aof"), ("no", "appendonly is no"):
         start_with(files, "appendonly " + value)
         with open(os.path.join(NODE, "slotwire.log"), encoding="utf-8") as f:
-            expect(why, "appendonlydir/other.aof.manifest is not read: " + why in f.read(), True)
+            expect(why, "appendonlydir/other.aof.manifest is not loaded: " + why in f.read(), True)
     start_with({}, "appendonly yes")
     write("appendonly.aof", ONE_FILE)
     expect("DBSIZE", restart().call("DBSIZE"), 0)
     with open(os.path.join(NODE, "slotwire.log"), encoding="utf-8") as f:
-        expect("one that comes too late", "appendonly.aof is not read: appendonlydir/appendonly.aof.manifest is there"
+        expect("one that comes too late", "appendonly.aof is not loaded: appendonlydir/appendonly.aof.manifest takes precedence"
                in f.read(), True)
 
 

@@ -64,7 +64,7 @@ cp "$file.good" "$file"
 lab node 2 start
 true > "$file"
 expect OK cli 2 acl load
-tail -n 2 "$dir/node-2/slotwire.log" | grep -q "WARNING: whoever reaches this node is the user default without a password" ||
+tail -n 2 "$dir/node-2/slotwire.log" | grep -q "WARNING: any client can connect as the default user without a password" ||
   fail "an empty aclfile opens the node, and the log does not say so"
 cp "$file.good" "$file"
 expect OK cli 2 acl load

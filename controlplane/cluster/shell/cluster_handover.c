@@ -74,7 +74,7 @@ static void alarm_raise(const struct cluster_yield *y)
     };
     metric_inc(cluster_alarms);
     log_warning("No replica has replaced this primary, which has no data. Run CLUSTER FAILOVER "
-                "TAKEOVER on the replica with the best copy, or give the data up with CONFIG SET "
+                "TAKEOVER on the replica with the best copy, or discard the data with CONFIG SET "
                 "empty-primary-restart serve on this node");
     for (uint32_t i = 0; i < y->replica_count; i++)
         log_warning("Replica %s %s", y->replicas[i].id, states[y->replicas[i].copy]);

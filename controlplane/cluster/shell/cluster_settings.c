@@ -41,7 +41,7 @@ static bool ports_from(const struct config *c, struct cluster_config *s, char *e
                                : "cluster-port: port + 10000 is above 65535; choose a lower port, "
                                  "or set cluster-port");
     if (cport == c->port || cport == c->tls_port)
-        return refuse(err, "cluster-port: clients and the bus need a port each");
+        return refuse(err, "cluster-port must differ from port and tls-port");
     s->tls = c->tls_cluster;
     s->tls_replication = c->tls_replication;
     s->port = (uint16_t)c->port;
@@ -62,7 +62,7 @@ static bool names_from(const struct config *c, struct cluster_config *s, char *e
         copy_address(s->ip6, sizeof(s->ip6), c->ip6);
     if (ip[0] != '\0' && (!bus_address_parse(slice_from(ip, strlen(ip)), address) ||
                           !copy_text(s->announce_ip, sizeof(s->announce_ip), ip)))
-        return refuse(err, "cluster-announce-ip is not an address that a node can have");
+        return refuse(err, "cluster-announce-ip is not a valid node address");
     if (!copy_text(s->announce_hostname, sizeof(s->announce_hostname), hostname))
         return refuse(err, "Hostnames must be less than 256 characters");
     if (!bus_hostname_valid(slice_from(hostname, strlen(hostname))))

@@ -120,8 +120,8 @@ static void yield_begin(struct cluster_shell *s, uint64_t offset)
     if (serves_empty() || cluster_shell_is_replica(s) || s->host.key_count(s->host.arg) > 0 ||
         !cluster_yield_begin(&s->handover.yield, clock_now_us(), &start))
         return;
-    log_warning("This primary has no data, and its replicas may have it: it is silent until one of "
-                "them has taken its place");
+    log_warning("This primary has no data, but its replicas may: it refuses clients and does not "
+                "answer on the cluster bus until a replica has replaced it");
     s->host.refuse(s->host.arg, true);
     struct cluster_pong *old = cluster_pong_publish(s->host.shared, NULL);
     if (old != NULL)
@@ -140,10 +140,11 @@ static void yield_end(struct cluster_shell *s)
 static void yield_tick(struct cluster_shell *s, uint64_t now_us)
 {
     if (serves_empty()) {
-        log_warning("This primary serves without data: empty-primary-restart is serve");
+        log_warning("This primary now serves clients with an empty dataset: empty-primary-restart "
+                    "is serve");
         yield_end(s);
     } else if (cluster_yield_nothing_lost(&s->handover.yield)) {
-        log_notice("No replica has data either: this primary serves");
+        log_notice("No replica has data either: this primary now serves clients");
         yield_end(s);
     } else {
         cluster_handover_tick(&s->handover, s->cluster, repl_shell_links(s->replication), now_us);
@@ -401,7 +402,7 @@ static void on_saved(void *arg, uint64_t ticket, bool ok, const char *error)
 {
     struct cluster_shell *s = arg;
     if (!ok)
-        log_warning("The cluster's state cannot be saved: %s", error);
+        log_warning("Cannot save the cluster state: %s", error);
     struct cluster_event event = {.kind = CLUSTER_EVENT_PERSISTED,
                                   .persisted = {.ticket = ticket, .ok = ok}};
     step(s, &event);
@@ -593,11 +594,10 @@ static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, b
     free(text);
     *ok = conf != NULL;
     if (!*ok)
-        snprintf(
-            err, CLUSTER_SHELL_ERROR_SIZE,
-            "cluster-config-file '%s' is damaged: %s. It is left as it is, since it holds this "
-            "node's name and votes: mend that line, or restore the file from a copy",
-            path, why);
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
+                 "cluster-config-file '%s' is damaged: %s. The file holds this node's id and votes "
+                 "and was not changed: correct that line, or restore the file from a backup",
+                 path, why);
     return conf;
 }
 
@@ -624,7 +624,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
     if (saved != NULL)
         nodes_conf_free(saved);
     if (s->cluster == NULL)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file does not name this node");
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file has no entry for this node");
     return s->cluster != NULL;
 }
 
@@ -664,7 +664,8 @@ static bool shell_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
         return false;
     s->writer = nodes_writer_start(s->file, s->control, on_saved, s);
     if (s->writer == NULL)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "no thread can be made for cluster-config-file");
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
+                 "can't start the thread that writes cluster-config-file");
     return s->writer != NULL;
 }
 

@@ -265,7 +265,7 @@ static const struct {
 } log_words[] = {
     {"Failover election won", "wins"},
     {"Failover attempt expired", "expires"},
-    {"The master is back", "ends: the master is back"},
+    {"Failover election cancelled", "ends: the master is back"},
     {"Manual failover timed out", "times out"},
     {"Taking over the master", "takes over"},
     {"Migrating to orphaned master ", "migrates to %c"},

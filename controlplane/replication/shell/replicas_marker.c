@@ -73,8 +73,8 @@ static void job_take(struct replicas_marker *m, uint64_t now_us)
     else
         m->retry_us = now_us + MARKER_RETRY_US;
     if (job->error != 0 && !m->failed)
-        log_warning("%s can't be %s: %s", m->path, job->wanted ? "written" : "removed",
-                    strerror(job->error));
+        log_warning("The marker file %s (see empty-primary-restart) can't be %s: %s", m->path,
+                    job->wanted ? "written" : "removed", strerror(job->error));
     m->failed = job->error != 0;
     free(job);
 }

@@ -10,7 +10,7 @@ void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool
 {
     struct repl_following *f = &s->following;
     bool copied = same && f->copied, restored = same && f->restored;
-    log_notice("Following the primary %s:%u", ip, port);
+    log_notice("Replicating from the primary %s:%u", ip, port);
     repl_replica_want(s, ip, port);
     f->copied = copied;
     f->restored = restored;

@@ -58,16 +58,16 @@ static void act(struct repl_shell *s, enum failover_action action)
     s->view.failover = f->state;
     repl_shell_publish(s);
     if (action == FAILOVER_PAUSE) {
-        log_notice("FAILOVER requested: writes stand still until a replica has them all.");
+        log_notice("FAILOVER requested: writes are paused until a replica has caught up.");
         repl_writes_stop(s);
         return;
     }
     if (action == FAILOVER_FOLLOW) {
-        log_notice("Failover target %s:%u takes over.", f->host, f->port);
+        log_notice("Failover target %s:%u is taking over.", f->host, f->port);
         repl_replica_follow(s, f->host, f->port);
         return;
     }
-    log_notice(action == FAILOVER_DONE ? "Failover completed." : "Failover given up.");
+    log_notice(action == FAILOVER_DONE ? "Failover completed." : "Failover aborted.");
     if (action == FAILOVER_LEAD)
         repl_replica_follow(s, "", 0);
     repl_writes_go_on(s);

@@ -65,7 +65,7 @@ static void on_synced(struct mail *mail, void *control)
     repl_primary_drop_all(s);
     if (link->end_asked)
         return;
-    log_notice("The primary's data is loaded; its stream is applied from offset %llu on",
+    log_notice("Full resync complete: applying the replication stream from offset %llu",
                (unsigned long long)link->offset);
     repl_replica_step(s, &event);
 }
@@ -154,7 +154,7 @@ static void on_ended(struct stream *stream, enum stream_end why)
         [STREAM_END_DIED] = "the primary's process has died",
         [STREAM_END_TIMEOUT] = "Connection timed out",
         [STREAM_END_REFUSED] = "Connection refused",
-        [STREAM_END_ABORTED] = "given up",
+        [STREAM_END_ABORTED] = "connection aborted",
         [STREAM_END_UNREACHABLE] = "No route to host",
     };
     struct repl_shell *s = stream->user;
@@ -199,7 +199,7 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
         return;
     /* Without this event the next attempt would wait for repl-timeout. */
     struct replica_event event = {.kind = REPLICA_EVENT_DOWN,
-                                  .why = "out of memory, or too many links"};
+                                  .why = "out of memory, or too many control connections"};
     repl_replica_step(s, &event);
 }
 
@@ -207,7 +207,7 @@ static void lookup_failed(struct repl_shell *s, const char *reason)
 {
     char why[REPL_HOST_SIZE + 128];
     struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = why};
-    snprintf(why, sizeof(why), "no address for %s: %s", s->following.host, reason);
+    snprintf(why, sizeof(why), "cannot resolve %s: %s", s->following.host, reason);
     repl_replica_step(s, &event);
 }
 
@@ -225,7 +225,8 @@ static void link_open_now(struct repl_shell *s)
     }
     f->lookup = name_lookup_begin(slice_str(f->host), config_family(c), LOOKUPS_MAX);
     if (f->lookup == NULL)
-        lookup_failed(s, "it cannot be looked up");
+        lookup_failed(s, "cannot start the lookup (invalid name, too many pending lookups, or out "
+                         "of memory or threads)");
 }
 
 void repl_link_round(struct repl_shell *s)
@@ -284,7 +285,9 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     memcpy(link->replid, a->replid, sizeof(link->replid));
     if (!link_hand_over(f->stream, s->host.take, link)) {
         /* It answers what it was not asked yet. */
-        struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = "answers come too early"};
+        struct replica_event event = {
+            .kind = REPLICA_EVENT_DOWN,
+            .why = "the primary replied before the handshake was completely sent"};
         free(link);
         repl_link_close(f);
         repl_replica_step(s, &event);

@@ -62,7 +62,7 @@ static void act_full(struct repl_shell *s, struct replica_seat *seat,
         chain_reader_copy(&seat->payload, &news->payload);
     seat->from = a->offset;
     seat->file = a->file;
-    log_notice("Full resynchronization of replica %s:%u begins, at offset %llu.", seat->card.host,
+    log_notice("Starting a full resync of replica %s:%u at offset %llu.", seat->card.host,
                seat->card.port, (unsigned long long)a->offset);
     answer(s, seat, REPLICA_FULL);
 }
@@ -78,7 +78,7 @@ static void act_complete(struct repl_shell *s, struct replica_seat *seat)
 static void act_snapshot(struct repl_shell *s, bool file)
 {
     repl_shell_publish(s);
-    log_notice("Starting a snapshot for replicas, %s.", file ? "by way of a file" : "diskless");
+    log_notice("Starting a snapshot for replicas, %s.", file ? "disk-based" : "diskless");
     s->host.snapshot(s->host.arg, s->ids.replid, file);
 }
 

@@ -101,7 +101,7 @@ void repl_shell_role(struct repl_shell *s, struct role_news *news)
             repl_ids_renew(&s->ids, &s->rng);
         struct replica_event event = {.kind = REPLICA_EVENT_LEAD};
         repl_replica_step(s, &event);
-        log_notice("This node is a primary now");
+        log_notice("This node is now a primary");
     }
     free(news);
     if (s->stopped)
@@ -161,7 +161,7 @@ void repl_shell_spoilt(struct repl_shell *s)
     f->known = false;
     if (f->host[0] == '\0' || !f->settled)
         return;
-    log_notice("The data set has lost its place in the primary's stream: all data is asked for");
+    log_notice("The dataset no longer matches the replication offset: requesting a full resync");
     struct replica_event event = {.kind = REPLICA_EVENT_FOLLOW};
     repl_replica_step(s, &event);
 }

@@ -84,10 +84,9 @@ void repl_shell_no_file(struct repl_shell *s)
     y->on = true;
     s->host.refuse(s->host.arg, true);
     metric_inc(replication_alarms);
-    log_warning(
-        "This primary has no data, and its replicas may have it: it serves nobody. Make one "
-        "of them the primary, and this node its replica (REPLICAOF); or, if there is nothing "
-        "to be saved, CONFIG SET empty-primary-restart serve");
+    log_warning("This primary has no data, but its replicas may: it refuses clients. Promote a "
+                "replica and make this node its replica (REPLICAOF), or discard the data with "
+                "CONFIG SET empty-primary-restart serve");
 }
 
 static bool is_newer(const char *path, const char *other)
@@ -124,7 +123,8 @@ void repl_yield_round(struct repl_shell *s, uint64_t now_us)
     if (config_get()->cluster_enabled)
         return;
     if (y->on && config_get()->empty_primary_restart == SERVE) {
-        log_warning("This primary serves, without data");
+        log_warning("This primary now serves clients with an empty dataset: empty-primary-restart "
+                    "is serve");
         repl_yield_end(s);
     }
     if (y->on || s->following.loading)

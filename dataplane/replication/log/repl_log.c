@@ -240,7 +240,8 @@ static bool give_up(struct repl_log *l, uint64_t bytes)
         return false;
     chain_replace(l, chain, offset);
     metric_inc(replication_log_lost);
-    log_warning("No memory for the replication log: it begins anew, and replicas synchronise anew");
+    log_warning("Out of memory for the replication log: the backlog was discarded, and replicas "
+                "need a full resync");
     return true;
 }
 

@@ -144,15 +144,15 @@ static bool holds_up(const struct replica_link *link)
 const char *replica_limits_broken(struct replica_link *link)
 {
     if (over_limit(link))
-        return "it is too far behind (client-output-buffer-limit replica)";
+        return "its output buffer exceeds client-output-buffer-limit replica";
     if (timed_out(link))
-        return "it has not answered for repl-timeout";
+        return "no response within repl-timeout";
     if (log_is_lost(link))
-        return "the replication log has begun anew";
+        return "the replication log was reset, so it needs a full resync";
     if (holds_up(link))
-        return "others wait for it to take its snapshot";
+        return "it reads the snapshot too slowly and delays other replicas (snapshot-memory-limit)";
     if (writes_wait(link))
-        return "it takes nothing of its snapshot, and writes wait for that";
+        return "it has stopped reading the snapshot, which blocks writes (snapshot-memory-limit)";
     return NULL;
 }
 

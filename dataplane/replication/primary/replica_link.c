@@ -193,8 +193,8 @@ static bool cut_ignorant(struct replica_link *link)
 {
     if (likely_true(link->field_ttl || link->payload_only || !meets_times(link)))
         return false;
-    link_cut(link, "fields of hashes expire here, and it has not said (REPLCONF capa) that it "
-                   "knows them, as Redis 8 does");
+    link_cut(link, "the dataset has hash fields with a TTL, and the replica has not announced "
+                   "support for them with REPLCONF capa, as Redis 8 does");
     return true;
 }
 
@@ -308,7 +308,7 @@ static void seat_run(struct replica_seat *seat, struct seat_mail *mail, void *wo
     else if (mail == &seat->complete)
         on_complete(link);
     else
-        link_cut(link, "it is to synchronise anew");
+        link_cut(link, "it must resynchronize");
 }
 
 /* ---- what the replica says ---- */

@@ -52,8 +52,7 @@ static bool file_write(int fd, struct slice bytes)
         if (written < 0 && errno == EINTR)
             continue;
         if (written <= 0) {
-            log_warning("The file for a full synchronisation cannot be written: %s",
-                        strerror(errno));
+            log_warning("Cannot write the temporary file for a full resync: %s", strerror(errno));
             return false;
         }
         bytes = slice_from(bytes.data + written, bytes.len - (size_t)written);

@@ -255,7 +255,7 @@ bool follower_stop(struct worker *w)
 {
     struct follower *f = w->follower;
     if (f)
-        follower_fail(f, FOLLOWER_GOES_ON, "the node ends");
+        follower_fail(f, FOLLOWER_GOES_ON, "this node is shutting down");
     return f && f->load;
 }
 

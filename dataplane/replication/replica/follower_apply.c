@@ -103,20 +103,20 @@ static bool has_succeeded(struct follower *f, const struct command *command)
         return true;
     metric_inc(primary_commands_refused);
     if (reply_oom_count != f->oom_count) { /* a part of it may be done: it cannot come again */
-        follower_fail(f, FOLLOWER_LOST, "out of memory in the primary's command '%s'",
+        follower_fail(f, FOLLOWER_LOST, "out of memory while applying the command '%s'",
                       command->full_name);
         return false;
     }
     if (!may_differ(f)) {
         /* Others of a transaction were executed: it cannot come again. */
         follower_fail(f, command->flags & CMD_EXEC ? FOLLOWER_SPOILT : FOLLOWER_STUCK,
-                      "the primary's command '%s' fails here, and the data would differ",
+                      "the command '%s' failed on this node, so the data would diverge",
                       command->full_name);
         return false;
     }
     if (f->worker->now_us - f->refused_us >= REFUSED_AGAIN_US) {
         f->refused_us = f->worker->now_us;
-        log_warning("The primary's command '%s' has failed here: the data differs",
+        log_warning("The primary's command '%s' failed on this node: the data has diverged",
                     command->full_name);
     }
     return true;
@@ -153,8 +153,7 @@ static bool has_memory_for(struct follower *f, const struct command *command)
     if (likely_true(!(f->worker->write_limits & WRITES_NO_MEMORY)) || !command ||
         !(command->flags & CMD_DENYOOM))
         return true;
-    follower_fail(f, FOLLOWER_GOES_ON, "no memory for the primary's command '%s'",
-                  command->full_name);
+    follower_fail(f, FOLLOWER_GOES_ON, "no memory to apply the command '%s'", command->full_name);
     return false;
 }
 
@@ -187,7 +186,7 @@ static bool execute(struct follower *f, const struct follower_command *item)
         return false;
     bool no_memory = s->flags & SESSION_CLOSING || reply_oom_count != f->oom_count;
     if (likely_false(no_memory && s->flags & SESSION_MULTI)) {
-        follower_fail(f, FOLLOWER_GOES_ON, "no memory for the primary's transaction");
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory to apply a transaction");
         return false;
     }
     foreign_count(f, &item->hint);
@@ -198,7 +197,7 @@ static bool execute(struct follower *f, const struct follower_command *item)
     }
     if (likely_false(s->reply.failed && s->flags & SESSION_MULTI)) {
         metric_inc(primary_commands_refused); /* and all of the transaction with it */
-        follower_fail(f, FOLLOWER_STUCK, "'%s' is refused in a transaction",
+        follower_fail(f, FOLLOWER_STUCK, "the command '%s' was rejected inside a transaction",
                       LOG_BYTES(item->hint.argv[0]));
         return false;
     }
@@ -227,7 +226,7 @@ static bool is_astray(const struct follower *f, struct slice rest)
 
 static void place_lost(struct follower *f, const char *why)
 {
-    follower_fail(f, FOLLOWER_LOST, "the stream holds what is no command: %s", why);
+    follower_fail(f, FOLLOWER_LOST, "protocol error in the command stream: %s", why);
 }
 
 /* False: there is no whole command left, or the burst is full. */
@@ -319,7 +318,8 @@ static bool session_goes_on(struct follower *f)
 {
     struct session *s = f->session;
     if (!s || s->flags & SESSION_CLOSING) {
-        follower_fail(f, FOLLOWER_GOES_ON, "its client was closed");
+        follower_fail(f, FOLLOWER_GOES_ON,
+                      "the internal client that applies the commands was closed");
         return false;
     }
     if (s->flags & (SESSION_PARKED | SESSION_PAUSED) || f->function.argv)

@@ -21,10 +21,10 @@ static void function_run(void *arg, uint64_t log_end)
     if (!functions_apply_node(f->worker->node->persistence, argv, f->function_argc)) {
         f->running_end = 0;
         if (errno == ENOMEM)
-            follower_fail(f, FOLLOWER_GOES_ON, "no memory for a library of functions");
+            follower_fail(f, FOLLOWER_GOES_ON, "no memory for a function library");
         else
             follower_fail(f, FOLLOWER_STUCK,
-                          "the primary sends FUNCTION %s, which this node does not know",
+                          "cannot apply FUNCTION %s: unknown subcommand or invalid arguments",
                           f->function_argc > 1 ? LOG_BYTES(argv[1]) : "");
     }
     kept_args_free(&f->function);
@@ -33,7 +33,7 @@ static void function_run(void *arg, uint64_t log_end)
 static enum inspected function_wait(struct follower *f, const struct follower_command *c)
 {
     if (!kept_args_copy(c->hint.argv, c->hint.argc, &f->function)) {
-        follower_fail(f, FOLLOWER_GOES_ON, "no memory for a library of functions");
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory for a function library");
         return INSPECTED_STOP;
     }
     f->function_argc = c->hint.argc;
@@ -57,7 +57,7 @@ static enum inspected select_inspect(struct follower *f, const struct follower_c
     int64_t database;
     if (c->hint.argc != 2 || !parse_i64(c->hint.argv[1], &database) || database < 0 ||
         database >= REPL_SAME_DATABASE) {
-        follower_fail(f, FOLLOWER_STUCK, "the primary selects database %s, which cannot be",
+        follower_fail(f, FOLLOWER_STUCK, "invalid database in SELECT %s",
                       c->hint.argc > 1 ? LOG_BYTES(c->hint.argv[1]) : "?");
         return INSPECTED_STOP;
     }
@@ -98,8 +98,8 @@ static enum inspected foreign_inspect(struct follower *f, const struct follower_
     if (!writes)
         return INSPECTED_DONE;
     follower_fail(f, FOLLOWER_STUCK,
-                  "the primary uses database %u, which is not here: set 'databases' higher; in a "
-                  "cluster there is only database 0",
+                  "the command stream writes to database %u, which this node does not have: "
+                  "increase 'databases' (a cluster has only database 0)",
                   f->foreign_database);
     return INSPECTED_STOP;
 }
@@ -149,8 +149,7 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
         return f->foreign && sub->keys[0].begin != 0 ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (sub != NULL || is_container_without_data(container) || is_import_state(c))
         return INSPECTED_DONE;
-    follower_fail(f, FOLLOWER_STUCK,
-                  "the primary sends '%s %s', a subcommand that this node does not know",
+    follower_fail(f, FOLLOWER_STUCK, "unknown subcommand '%s %s' in the command stream",
                   container->name, LOG_BYTES(c->hint.argv[1]));
     return INSPECTED_STOP;
 }
@@ -178,8 +177,7 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
         return f->foreign ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (argv[0].len > 0 && argv[0].data[0] == '#')
         return INSPECTED_DONE; /* a time in an append-only file (aof-timestamp-enabled) */
-    follower_fail(f, FOLLOWER_STUCK,
-                  "the primary sends '%s', a command that this node does not know",
+    follower_fail(f, FOLLOWER_STUCK, "unknown command '%s' in the command stream",
                   LOG_BYTES(argv[0]));
     return INSPECTED_STOP;
 }

@@ -133,15 +133,15 @@ static bool load_start(struct follower *f, int fd)
     return l->thread != NULL;
 }
 
-/* It was found good, and ours has gone for it. */
+/* Loading failed after the payload had been validated and the old dataset dropped. */
 static void lost(struct follower *f, const char *why)
 {
-    log_warning("The primary's data set cannot be loaded %s. This node has no data until the next "
-                "synchronisation",
-                why);
+    log_warning(
+        "Cannot load the primary's dataset: %s. This node has no data until the next full resync",
+        why);
     load_state_set(&f->worker->node->load, LOAD_NONE);
     f->load->stage = STAGE_HEAD;
-    follower_fail(f, FOLLOWER_LOST, "its data set cannot be loaded");
+    follower_fail(f, FOLLOWER_LOST, "cannot load the primary's dataset: %s", why);
 }
 
 /* In a write barrier. */
@@ -151,20 +151,23 @@ static void on_dropped(void *arg, uint64_t log_end)
     load_state_set(&f->worker->node->load, LOAD_ALL);
     f->link->emptied = true;
     if (lseek(f->load->file, 0, SEEK_SET) != 0 || !load_start(f, f->load->file))
-        lost(f, "from its file: no thread is to be had");
+        lost(f, "cannot start the loader thread (out of memory or threads)");
 }
 
 /* Why it may not take the place of ours. */
 static bool is_refused(struct follower *f, const struct load_result *result, bool complete)
 {
     if (!result->good)
-        follower_fail(f, FOLLOWER_LOST, "its data set is refused %s", result->error);
+        follower_fail(f, FOLLOWER_LOST, "the primary's dataset was rejected: %s", result->error);
     else if (!complete || result->behind > 0)
-        follower_fail(f, FOLLOWER_LOST, "its data set ends before the payload does");
+        follower_fail(f, FOLLOWER_LOST,
+                      "the full resync payload has extra bytes after the end of the RDB data");
     else if (is_suspicious(f, result))
-        follower_fail(f, FOLLOWER_STUCK, "its data set has %llu keys, ours has %llu",
-                      (unsigned long long)result->info.keys,
-                      (unsigned long long)ks_count(f->worker->ks->shared));
+        follower_fail(
+            f, FOLLOWER_STUCK,
+            "the primary may have lost its data: its dataset has %llu keys, this replica has %llu",
+            (unsigned long long)result->info.keys,
+            (unsigned long long)ks_count(f->worker->ks->shared));
     return f->phase == FOLLOWER_ENDS;
 }
 
@@ -234,10 +237,11 @@ static void on_stored(void *arg, struct payload_store *store)
         return;
     l->stage = STAGE_CHECK;
     if (l->file < 0)
-        follower_fail(f, FOLLOWER_GOES_ON, "its data set cannot be stored in dir: %s",
+        follower_fail(f, FOLLOWER_GOES_ON, "cannot store the primary's dataset in dir: %s",
                       strerror(error));
     else if (!load_start(f, l->file))
-        follower_fail(f, FOLLOWER_GOES_ON, "no thread can be made to load its data set");
+        follower_fail(f, FOLLOWER_GOES_ON,
+                      "cannot start the loader thread (out of memory or threads)");
 }
 
 /* ---- bytes ---- */
@@ -301,12 +305,12 @@ static void take_fail(struct follower *f, enum payload_result result)
 {
     const struct payload *p = &f->load->payload;
     if (result == PAYLOAD_BAD)
-        follower_fail(f, FOLLOWER_LOST, "what it sends is no data set");
+        follower_fail(f, FOLLOWER_LOST, "invalid full resync payload from the primary");
     else if (result == PAYLOAD_REFUSED)
-        follower_fail(f, FOLLOWER_GOES_ON, "it sends no data set: %s",
+        follower_fail(f, FOLLOWER_GOES_ON, "the primary sent an error instead of its dataset: %s",
                       LOG_BYTES(slice_from(p->head, p->head_len)));
     else
-        follower_fail(f, FOLLOWER_GOES_ON, "there is no memory for its data set");
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory to receive the primary's dataset");
 }
 
 /* False: the link ends. */
@@ -342,7 +346,8 @@ static bool receive(struct follower *f)
         return true;
     if (l->payload.begun && l->stage == STAGE_HEAD) {
         if (!thread_start(f)) {
-            follower_fail(f, FOLLOWER_GOES_ON, "no thread can be made to load its data set");
+            follower_fail(f, FOLLOWER_GOES_ON,
+                          "cannot start the loader thread (out of memory or threads)");
             return true;
         }
         l->stage = STAGE_BYTES;

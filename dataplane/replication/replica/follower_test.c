@@ -310,7 +310,7 @@ static void test_renamed_commands_keep_their_names(void **state)
     TEST_SAYS(client, "GET a\r\nGET s\r\n", "$1\r\nb\r\n$1\r\nx\r\n");
     end();
     stops("*3\r\n$3\r\nPUT\r\n$1\r\na\r\n$1\r\nb\r\n",
-          "the primary sends 'PUT', a command that this node does not know");
+          "unknown command 'PUT' in the command stream");
 }
 
 /* Clients may not say so here, but could to Redis 7.0. */
@@ -325,15 +325,14 @@ static void test_a_number_without_a_counterpart(void **state)
 static void test_what_is_not_known_stops(void **state)
 {
     stops("*2\r\n$6\r\nFOOSET\r\n$1\r\na\r\n" SET_A_B,
-          "the primary sends 'FOOSET', a command that this node does not know");
+          "unknown command 'FOOSET' in the command stream");
     stops("*3\r\n$7\r\nCLUSTER\r\n$8\r\nDROPSLOT\r\n$1\r\n1\r\n" SET_A_B,
-          "the primary sends 'cluster DROPSLOT', a subcommand that this node does not know");
+          "unknown subcommand 'cluster DROPSLOT' in the command stream");
     stops("*2\r\n$6\r\nSCRIPT\r\n$5\r\nEVICT\r\n" SET_A_B,
-          "the primary sends 'script EVICT', a subcommand that this node does not know");
-    stops("*2\r\n$6\r\nSELECT\r\n$5\r\n65535\r\n" SET_A_B,
-          "the primary selects database 65535, which cannot be");
+          "unknown subcommand 'script EVICT' in the command stream");
+    stops("*2\r\n$6\r\nSELECT\r\n$5\r\n65535\r\n" SET_A_B, "invalid database in SELECT 65535");
     stops("*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nSET\r\n$1\r\na\r\n*1\r\n$4\r\nEXEC\r\n",
-          "'SET' is refused in a transaction");
+          "the command 'SET' was rejected inside a transaction");
 }
 
 /* Valkey 9 sends SYNCSLOTS while it imports slots; the keys come as ordinary commands. */
@@ -389,9 +388,8 @@ static void test_what_changes_no_key_stops_nothing(void **state)
     say(SET_A_B);
     assert_int_equal(gone, 1);
     assert_true(link.stuck);
-    assert_string_equal(link.why,
-                        "the primary uses database 99, which is not here: set 'databases' higher; "
-                        "in a cluster there is only database 0");
+    assert_string_equal(link.why, "the command stream writes to database 99, which this node does "
+                                  "not have: increase 'databases' (a cluster has only database 0)");
     end();
     assert_int_equal(repl_log_database(test_node_shared(node)->repl_log), 99);
     begin("*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n" SET_A_B);
@@ -407,7 +405,7 @@ static void test_subcommands_that_write(void **state)
     TEST_SAYS(client, "EXISTS s\r\n", ":1\r\n");
     end();
     stops("*4\r\n$6\r\nXGROUP\r\n$5\r\nNEWER\r\n$1\r\ns\r\n$1\r\ng\r\n",
-          "the primary sends 'xgroup NEWER', a subcommand that this node does not know");
+          "unknown subcommand 'xgroup NEWER' in the command stream");
 }
 
 static void test_what_is_about_clients_is_passed_over(void **state)
@@ -442,16 +440,16 @@ static void test_what_fails_here_stops(void **state)
 {
     static char many[8192] = "*602\r\n$4\r\nSADD\r\n$1\r\na\r\n";
     stops("*5\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nc\r\n$4\r\nIFOO\r\n$1\r\nb\r\n" SET_A_B,
-          "the primary's command 'set' fails here, and the data would differ");
+          "the command 'set' failed on this node, so the data would diverge");
     assert_false(link.lost);
-    stops(SADD_A_C, "the primary's command 'sadd' fails here, and the data would differ");
+    stops(SADD_A_C, "the command 'sadd' failed on this node, so the data would diverge");
     /* … nor when it runs in pieces. */
     for (int i = 0; i < 600; i++)
         strcat(many, "$1\r\nc\r\n");
-    stops(many, "the primary's command 'sadd' fails here, and the data would differ");
+    stops(many, "the command 'sadd' failed on this node, so the data would diverge");
     /* Half of a transaction was executed: what we have is no place to go on from. */
     stops("*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n" SADD_A_C "*1\r\n$4\r\nEXEC\r\n",
-          "the primary's command 'exec' fails here, and the data would differ");
+          "the command 'exec' failed on this node, so the data would diverge");
     assert_true(link.lost);
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
@@ -484,8 +482,9 @@ static void payload_fails(const char *text, bool lost, const char *why)
 static void test_a_payload_that_does_not_begin(void **state)
 {
     payload_fails("\n-ERR BGSAVE failed, replication can't continue\r\n", false,
-                  "it sends no data set: -ERR BGSAVE failed, replication can't continue");
-    payload_fails("+OK\r\n", true, "what it sends is no data set");
+                  "the primary sent an error instead of its dataset: -ERR BGSAVE failed, "
+                  "replication can't continue");
+    payload_fails("+OK\r\n", true, "invalid full resync payload from the primary");
 }
 
 /* Nothing of it is executed, what stands before it is, and it is not asked for again. */
@@ -507,10 +506,10 @@ static void loses_its_place(const char *text, const char *why)
 static void test_a_stream_that_has_lost_its_place(void **state)
 {
     loses_its_place("*1\r\n$-5\r\nMULTI\r\n",
-                    "the stream holds what is no command: invalid bulk length");
-    loses_its_place("SET text 1\r\n" SET_A_B, "the stream holds what is no command: expected '*'");
-    loses_its_place("$4\r\ntext\r\n", "the stream holds what is no command: expected '*'");
-    loses_its_place("#TS:1700000000\r\n", "the stream holds what is no command: expected '*'");
+                    "protocol error in the command stream: invalid bulk length");
+    loses_its_place("SET text 1\r\n" SET_A_B, "protocol error in the command stream: expected '*'");
+    loses_its_place("$4\r\ntext\r\n", "protocol error in the command stream: expected '*'");
+    loses_its_place("#TS:1700000000\r\n", "protocol error in the command stream: expected '*'");
 }
 
 /* As Redis writes it with aof-timestamp-enabled. */
