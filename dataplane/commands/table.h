@@ -1,6 +1,6 @@
-/* The table of all commands, made of the rooms' .def files; exec/dispatch/lookup.c finds them in
- * it. */
+/* The command table, assembled from the .def files of the subdirectories. Commands are looked up by
+ * exec/dispatch/lookup.c. */
 #pragma once
 
-/* Makes the table known; once, before the lcores start. */
+/* Registers the table. Call it once, before the lcores start. */
 void commands_init(void);

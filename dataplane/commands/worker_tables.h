@@ -1,10 +1,9 @@
-/* All rooms' parts of a worker (session/worker.h), made and freed in the order in which they need
- * each other. */
+/* Creates and frees the per-module parts of a worker (session/worker.h) in dependency order. */
 #pragma once
 #include <stdbool.h>
 #include "worker.h"
 
-/* The worker's other fields are set, and commands_init() was called. False: out of memory. One
- * thread at a time. */
+/* The worker's other fields must be set and commands_init() must have been called. Returns false
+ * when out of memory. Not thread-safe. */
 bool worker_tables_new(struct worker *w);
 void worker_tables_free(struct worker *w);

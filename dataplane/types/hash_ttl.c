@@ -6,14 +6,14 @@ struct zset *hash_ttl(const struct hash *h)
     return (struct zset *)(uintptr_t)h->times_at; // NOLINT(performance-no-int-to-ptr)
 }
 
-static void times_keep(struct hash *h, const struct zset *times)
+static void times_set(struct hash *h, const struct zset *times)
 {
     h->times_at = (uintptr_t)times & ((UINT64_C(1) << 56) - 1);
 }
 
 bool hash_ttl_copy(struct hash *to, const struct hash *from, const struct pace *pace)
 {
-    times_keep(to, zset_copy(hash_ttl(from), pace));
+    times_set(to, zset_copy(hash_ttl(from), pace));
     return hash_has_times(to);
 }
 
@@ -38,7 +38,7 @@ int64_t hash_time_first(const struct hash *h)
 static void times_drop(struct hash *h)
 {
     zset_free(hash_ttl(h));
-    times_keep(h, NULL);
+    times_set(h, NULL);
 }
 
 void hash_ttl_forget(struct hash *h)
@@ -56,7 +56,7 @@ static void time_remove(struct hash *h, struct slice field)
 
 void hash_delete_first(struct hash *h, uint64_t count)
 {
-    struct hash body = {.body = h->body, .encoding = h->encoding}; /* the times stay as they are */
+    struct hash body = {.body = h->body, .encoding = h->encoding}; /* a view without the TTLs */
     struct zset *times = hash_ttl(h);
     struct zset_iter it;
     struct zset_item item;
@@ -86,7 +86,7 @@ bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
         zset_free(times);
         times = NULL;
     }
-    times_keep(h, times);
+    times_set(h, times);
     return done;
 }
 

@@ -1,8 +1,8 @@
 #include "rdb_hash.h"
 #include <stdlib.h>
 
-/* What a field costs of the reader's budget beside its bytes; more while it is searched for in
- * listpacks. */
+/* Cost of a field against the reader's budget, in addition to its bytes. A listpack adds
+ * FIELD_COST_COMPACT per existing field, because an insertion searches it linearly. */
 #define FIELD_COST 192
 #define FIELD_COST_COMPACT 8
 
@@ -23,7 +23,7 @@ static enum rdb_result read_time(struct rdb_reader *r, uint64_t *value)
     return result;
 }
 
-/* What is read later than the latest time there is comes as that. */
+/* Adds a field. An expiry time above HASH_TIME_MAX is clamped. */
 static enum rdb_result field_add(struct rdb_decoder *d, struct rdb_reader *r, struct slice field,
                                  struct slice value, int64_t when_ms)
 {
@@ -51,7 +51,7 @@ static enum rdb_result invalid_empty(struct rdb_decoder *d)
     return RDB_INVALID;
 }
 
-/* The earliest time, which others are counted from; once. */
+/* Reads the earliest expiry time, the base of the relative times, unless it is already known. */
 static enum rdb_result read_base(struct rdb_decoder *d, struct rdb_reader *r)
 {
     if (d->timed.has_base)
@@ -63,7 +63,7 @@ static enum rdb_result read_base(struct rdb_decoder *d, struct rdb_reader *r)
     return result;
 }
 
-/* ---- a count, then fields ---- */
+/* ---- formats with a field count ---- */
 
 static enum rdb_result read_count(struct rdb_decoder *d, struct rdb_reader *r)
 {
@@ -82,7 +82,7 @@ static enum rdb_result read_count(struct rdb_decoder *d, struct rdb_reader *r)
     return RDB_DONE;
 }
 
-/* Into d->field and d->timed.value. */
+/* Reads a field into d->field and its value into d->timed.value. */
 static enum rdb_result read_pair(struct rdb_decoder *d, struct rdb_reader *r)
 {
     enum rdb_result result = RDB_DONE;
@@ -171,7 +171,7 @@ enum rdb_result rdb_hash_read_valkey(struct rdb_decoder *d, struct rdb_reader *r
     return read_fields(d, r, read_field_valkey);
 }
 
-/* ---- a listpack ---- */
+/* ---- listpack formats ---- */
 
 static enum rdb_result walk_field(struct rdb_decoder *d, struct rdb_reader *r, bool *end)
 {

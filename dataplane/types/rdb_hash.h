@@ -1,12 +1,14 @@
-/* Hashes whose fields have times as RDB values: what rdb_encode.c and rdb_decode.c need of them.
+/* RDB formats of hashes with field TTLs, for rdb_encode.c and rdb_decode.c.
  *
- *   Redis 7.4   the earliest time (8 bytes, LE); count; then for each field its time (a length: 0:
- *               none, else 1 more than what it is later than the earliest), the field, the value
- *   compact     the earliest time; a listpack of field, value, time (0: none)
- *   early       both without the earliest time, and times as they are
- *   Valkey 9    count; then for each field it, the value, the time (8 bytes, LE; -1: none)
+ * - counted (Redis 7.4): the earliest expiry time (8 bytes, little endian) and the field count;
+ *   then for each field its expiry, name and value. The expiry is encoded as a length: 0 for no
+ *   TTL, otherwise the offset from the earliest time plus 1.
+ * - compact: the earliest expiry time, then a listpack of (name, value, expiry time; 0 for no TTL).
+ * - early: either of these without the earliest time, and with absolute times.
+ * - Valkey 9: the field count; then for each field its name, value and expiry time (8 bytes, little
+ *   endian; -1 for no TTL).
  *
- * The first one is what is written, for hashes of any size. */
+ * The node always writes the counted format, whatever the size of the hash. */
 #pragma once
 #include "rdb_value.h"
 
@@ -16,5 +18,6 @@ enum rdb_result rdb_hash_read_counted_early(struct rdb_decoder *d, struct rdb_re
 enum rdb_result rdb_hash_read_compact_early(struct rdb_decoder *d, struct rdb_reader *r);
 enum rdb_result rdb_hash_read_valkey(struct rdb_decoder *d, struct rdb_reader *r);
 
-/* Writes what precedes the next field, which is in e->pair then; false: nothing is left. */
+/* Writes the bytes that precede the next field and stores that field in e->pair. Returns false if
+ * no field is left. */
 bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w);

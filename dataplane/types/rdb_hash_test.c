@@ -1,4 +1,4 @@
-/* Hashes whose fields have times, in the forms that others give them. */
+/* Hashes with field TTLs, in the RDB formats of Redis and Valkey. */
 #include "rdb_format.h"
 #include "test_rdb.h"
 
@@ -7,11 +7,11 @@
 
 struct form {
     unsigned type;
-    struct slice bytes; /* with a type byte that does not matter */
+    struct slice bytes; /* starts with a placeholder type byte */
 };
 
-/* a: 1, FIRST_MS + 6; bb: xyz, FIRST_MS; c: 3, no time. The first two and the last are what Redis
- * 7.4.1 and Valkey 9.1 write. */
+/* Fields: a = 1, expires at FIRST_MS + 6; bb = xyz, expires at FIRST_MS; c = 3, no TTL. Redis 7.4.1
+ * writes the first two formats, Valkey 9.1 the last. */
 static const struct form forms[] = {
     {RDB_HASH_LISTPACK_TTL, CONSTANT("?" FIRST "\x30\x30\x00\x00\x00\x09\x00\x82"
                                      "bb\x03\x83xyz\x04\xf4" FIRST "\x09\x81"
@@ -66,19 +66,19 @@ static void refuses(unsigned type, struct slice bytes, bool empty)
     }
 }
 
-static void test_lies_are_refused(void **state)
+static void test_corrupt_input_is_rejected(void **state)
 {
     for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++)
         for (size_t len = 1; len < forms[i].bytes.len; len++)
             refuses(forms[i].type, slice_from(forms[i].bytes.data, len), false);
     refuses(RDB_HASH_TTL, LITERAL("?" FIRST "\x00"), true);
-    /* One field twice. */
+    /* A duplicate field. */
     refuses(RDB_HASH_TTL,
             LITERAL("?" FIRST "\x02\x01\x01"
                     "a\x01x\x00\x01"
                     "a\x01x"),
             false);
-    /* The earliest time is none, or the sum of two is. */
+    /* The base time is invalid, or base plus offset overflows. */
     refuses(RDB_HASH_TTL,
             LITERAL("?\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00\x01"
                     "a\x01x"),
@@ -91,7 +91,7 @@ static void test_lies_are_refused(void **state)
             LITERAL("?\x01\x01"
                     "a\x01x\xfe\xff\xff\xff\xff\xff\xff\xff"),
             false);
-    /* A listpack with a time that is no number, and one without the last time. */
+    /* A listpack with a non-numeric expiry time, and one that lacks the last expiry time. */
     refuses(RDB_HASH_LISTPACK_TTL,
             LITERAL("?" FIRST "\x10\x10\x00\x00\x00\x03\x00\x81"
                     "a\x02\x81x\x02\x81y\x02\xff"),
@@ -102,8 +102,8 @@ static void test_lies_are_refused(void **state)
             false);
 }
 
-/* Valkey knows later times than there are here. */
-static void test_times_have_an_end(void **state)
+/* Valkey allows later expiry times than this node does. */
+static void test_times_are_clamped(void **state)
 {
     struct decoded d;
     assert_int_equal(decode_as(&d, RDB_VALKEY_HASH_TTL,
@@ -137,8 +137,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_forms_of_others),
-        cmocka_unit_test(test_lies_are_refused),
-        cmocka_unit_test(test_times_have_an_end),
+        cmocka_unit_test(test_corrupt_input_is_rejected),
+        cmocka_unit_test(test_times_are_clamped),
         cmocka_unit_test(test_only_hashes_with_times_need_a_newer_version),
     };
     return cmocka_run_group_tests_name("rdb_hash", tests, NULL, NULL);

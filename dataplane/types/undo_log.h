@@ -1,14 +1,14 @@
-/* What takes the changes of a large aggregate back, without a copy of it: while the value is
- * watched, the functions that change it leave a step for each of its elements that they change.
- * Steps are taken back from the last to the first.
+/* Undo log: rolls back the changes to a large aggregate without copying it. While a value is
+ * watched, the functions that modify it record one step per changed element. A rollback undoes the
+ * steps in reverse order.
  *
- * That is for changes of elements (hash_set(), zset_remove(), quicklist_push() …): whoever replaces
- * or frees a whole value leaves none. So a command that is to change elements (KEY_RW) does that
- * also where it could drop the value, if undo_logs_any(). Fields' times to live, and groups of
- * streams, have no steps.
+ * Only changes of elements are logged (hash_set(), zset_remove(), quicklist_push(), ...). Replacing
+ * or freeing a whole value records nothing. If undo_logs_any() is true, a command that modifies
+ * elements (KEY_RW) must therefore do so element by element, even where it could drop the whole
+ * value. Hash field TTLs and stream consumer groups are not logged.
  *
- * Owner: one thread; a value that is watched is its own. The steps lie in memory that the owner of
- * the log gives back with all that lies there (common/scratch.h). */
+ * Owner: one thread, which also owns the watched value. Steps are allocated from scratch memory
+ * (common/scratch.h), which the owner of the log frees as a whole. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -22,16 +22,16 @@ struct type_limits;
 
 struct undo_step {
     struct undo_step *before;
-    /* Takes it back. */
+    /* Reverts this step. */
     void (*undo)(void *object, const struct undo_step *step, const struct type_limits *limits);
-    int64_t number; /* these are for undo() */
+    int64_t number; /* this and the following fields are arguments for undo() */
     double score;
     struct slice name, value;
 };
 
 struct undo_log {
-    struct undo_log *next; /* of the thread's */
-    void *object;          /* NULL: nothing is watched */
+    struct undo_log *next; /* in the thread's list undo_logs */
+    void *object;          /* the watched value, or NULL */
     struct undo_step *last;
     size_t bytes;
     struct scratch *scratch;
@@ -39,22 +39,22 @@ struct undo_log {
 
 extern _Thread_local struct undo_log *undo_logs;
 
-/* Some value is watched. */
+/* Returns true if this thread watches any value. */
 static inline bool undo_logs_any(void)
 {
     return likely_false(undo_logs != NULL);
 }
 
-/* From here on object is watched, … */
+/* Starts logging the changes to object. */
 void undo_log_watch(struct undo_log *l, void *object);
-/* … and no more. */
+/* Stops logging. The recorded steps are kept. */
 void undo_log_unwatch(struct undo_log *l);
-/* All steps, on the value as it is after the last of them. */
+/* Undoes all steps. object must be in the state after the last step, and no longer watched. */
 void undo_log_rollback(struct undo_log *l, void *object, const struct type_limits *limits,
                        const struct pace *pace);
 
-/* ---- for the types, only if undo_logs_any() ---- */
-/* NULL: it is not watched. */
+/* ---- for the data types; call only if undo_logs_any() ---- */
+/* Returns the log of object, or NULL if it is not watched. */
 struct undo_log *undo_log_of(const void *object);
-/* Before the change; name and value are copied. */
+/* Records a step; call it before the change. Copies name and value. */
 void undo_log_add(struct undo_log *l, const struct undo_step *step);

@@ -4,13 +4,13 @@
 #include "hash.h"
 #include "set_options.h"
 
-static bool refuse(struct call *c, const char *error)
+static bool reject(struct call *c, const char *error)
 {
     reply_error(c->reply, error);
     return false;
 }
 
-static bool refuse_unknown(struct call *c, struct slice word)
+static bool reject_unknown(struct call *c, struct slice word)
 {
     reply_errorf(c->reply, "ERR unknown argument: %.*s", (int)word.len, (const char *)word.data);
     return false;
@@ -25,25 +25,25 @@ bool field_args_only(struct call *c, struct field_args *f)
 {
     int64_t count;
     if (!slice_equal_word(c->argv[2], "fields"))
-        return refuse(c, "ERR Mandatory argument FIELDS is missing or not at the right position");
+        return reject(c, "ERR Mandatory argument FIELDS is missing or not at the right position");
     if (!parse_count(c->argv[3], &count))
-        return refuse(c, "ERR Number of fields must be a positive integer");
+        return reject(c, "ERR Number of fields must be a positive integer");
     if (count != c->argc - 4)
-        return refuse(c, "ERR The `numfields` parameter must match the number of arguments");
+        return reject(c, "ERR The `numfields` parameter must match the number of arguments");
     *f = (struct field_args){.first = 4, .count = (uint32_t)count, .width = 1};
     return true;
 }
 
-/* argv[*i] is FIELDS; *i moves behind them. */
+/* Parses the FIELDS clause that starts at argv[*i] and advances *i past it. */
 static bool parse_fields(struct call *c, uint32_t *i, struct field_args *f, const char *bad_count)
 {
     int64_t count;
     if (f->count > 0)
-        return refuse(c, "ERR FIELDS keyword specified multiple times");
+        return reject(c, "ERR FIELDS keyword specified multiple times");
     if (!parse_count(c->argv[*i + 1], &count))
-        return refuse(c, bad_count);
+        return reject(c, bad_count);
     if (count > (c->argc - *i - 2) / f->width)
-        return refuse(c, "ERR wrong number of arguments");
+        return reject(c, "ERR wrong number of arguments");
     f->first = *i + 2;
     f->count = (uint32_t)count;
     *i = f->first + f->count * f->width;
@@ -57,7 +57,7 @@ bool field_time_parse(struct call *c, struct slice text, bool seconds, bool abso
     if (!arg_i64(c, text, &time))
         return false;
     if (time < 0)
-        return refuse(c, "ERR invalid expire time, must be >= 0");
+        return reject(c, "ERR invalid expire time, must be >= 0");
     if (!expire_time_resolve(time, seconds, absolute ? 0 : c->ks->now_ms, when_ms) ||
         *when_ms > HASH_TIME_MAX) {
         reply_bad_expire(c);
@@ -76,7 +76,7 @@ bool field_args_expire(struct call *c, struct field_options *o)
     for (uint32_t i = 3; i < c->argc;) {
         if (slice_equal_word(c->argv[i], "fields")) {
             if (i + 2 >= c->argc)
-                return refuse(c, "ERR FIELDS requires at least numfields and one field argument");
+                return reject(c, "ERR FIELDS requires at least numfields and one field argument");
             if (!parse_fields(c, &i, &o->fields,
                               "ERR Parameter `numFields` should be greater than 0"))
                 return false;
@@ -86,19 +86,20 @@ bool field_args_expire(struct call *c, struct field_options *o)
         while (w < count_of(words) && !slice_equal_word(c->argv[i], words[w].word))
             w++;
         if (w == count_of(words))
-            return refuse_unknown(c, c->argv[i]);
+            return reject_unknown(c, c->argv[i]);
         o->conditions |= words[w].flag;
         i++;
     }
     if (o->fields.count == 0)
-        return refuse(c, "ERR missing FIELDS argument");
+        return reject(c, "ERR missing FIELDS argument");
     bool several = o->conditions & (o->conditions - 1);
-    return !several || refuse(c, "ERR Multiple condition flags specified");
+    return !several || reject(c, "ERR Multiple condition flags specified");
 }
 
-/* EX, PX, EXAT, PXAT at argv[*i]. False, *done: it is none of them. */
-static bool parse_time(struct call *c, uint32_t *i, struct field_options *o, const char *second,
-                       bool *other)
+/* Parses EX, PX, EXAT or PXAT at argv[*i]. Sets *other if the argument is none of these. Returns
+ * false after an error reply. */
+static bool parse_time(struct call *c, uint32_t *i, struct field_options *o,
+                       const char *conflict_error, bool *other)
 {
     static const struct {
         const char *word;
@@ -112,17 +113,18 @@ static bool parse_time(struct call *c, uint32_t *i, struct field_options *o, con
     if (*other)
         return true;
     if (o->expire != FIELD_EXPIRE_NONE)
-        return refuse(c, second);
+        return reject(c, conflict_error);
     if (*i + 1 == c->argc)
-        return refuse(c, "ERR missing expire time");
+        return reject(c, "ERR missing expire time");
     o->expire = FIELD_EXPIRE_AT;
     *i += 2;
     return field_time_parse(c, c->argv[*i - 1], words[w].seconds, words[w].absolute, &o->when_ms);
 }
 
-/* keep: the word for FIELD_EXPIRE_KEEP; second: the error for more than one of them. */
+/* keep is the keyword for FIELD_EXPIRE_KEEP. conflict_error is the reply to more than one expiry
+ * option. */
 static bool parse_options(struct call *c, struct field_options *o, const char *keep,
-                          const char *second)
+                          const char *conflict_error)
 {
     bool sets = o->fields.width == 2, other = false;
     for (uint32_t i = 2; i < c->argc;) {
@@ -130,29 +132,29 @@ static bool parse_options(struct call *c, struct field_options *o, const char *k
         bool is_xx = sets && slice_equal_word(word, "fxx");
         if (slice_equal_word(word, "fields")) {
             if (i + 1 == c->argc)
-                return refuse(c, "ERR wrong number of arguments");
+                return reject(c, "ERR wrong number of arguments");
             if (!parse_fields(c, &i, &o->fields, "ERR invalid number of fields"))
                 return false;
-        } else if (!parse_time(c, &i, o, second, &other)) {
+        } else if (!parse_time(c, &i, o, conflict_error, &other)) {
             return false;
         } else if (!other) {
             continue;
         } else if (slice_equal_word(word, keep)) {
             if (o->expire != FIELD_EXPIRE_NONE)
-                return refuse(c, second);
+                return reject(c, conflict_error);
             o->expire = FIELD_EXPIRE_KEEP;
             i++;
         } else if (is_xx || (sets && slice_equal_word(word, "fnx"))) {
             if (o->conditions)
-                return refuse(c, "ERR Only one of FXX or FNX arguments can be specified");
+                return reject(c, "ERR Only one of FXX or FNX arguments can be specified");
             o->conditions = is_xx ? EXPIRE_XX : EXPIRE_NX;
             i++;
         } else {
-            return refuse_unknown(c, word);
+            return reject_unknown(c, word);
         }
     }
     if (o->fields.count == 0)
-        return refuse(c, "ERR missing FIELDS argument");
+        return reject(c, "ERR missing FIELDS argument");
     return true;
 }
 

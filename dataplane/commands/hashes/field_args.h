@@ -1,8 +1,9 @@
-/* Arguments of the commands on fields with a time to live, in the words of Redis 8. */
+/* Argument parsing for the hash field TTL commands. The error texts are those of Redis 8. */
 #pragma once
 #include "command.h"
 
-/* FIELDS numfields, then so many fields, each with a value where width is 2. */
+/* The FIELDS clause: count fields from argv[first] on. If width is 2, a value follows each
+ * field. */
 struct field_args {
     uint32_t first, count, width;
 };
@@ -14,23 +15,23 @@ static inline struct slice field_at(const struct call *c, const struct field_arg
 enum field_expire {
     FIELD_EXPIRE_NONE,
     FIELD_EXPIRE_AT,   /* EX, PX, EXAT, PXAT */
-    FIELD_EXPIRE_KEEP, /* PERSIST of HGETEX, KEEPTTL of HSETEX: the other one than without */
+    FIELD_EXPIRE_KEEP, /* PERSIST (HGETEX) or KEEPTTL (HSETEX): inverts the command's default */
 };
 struct field_options {
     struct field_args fields;
     enum field_expire expire;
     int64_t when_ms;
-    unsigned conditions; /* of expire_time.h; for HSETEX NX and XX: FNX and FXX */
+    unsigned conditions; /* EXPIRE_* of expire_time.h; FNX and FXX map to NX and XX */
 };
 
-/* All of these: false: an error was replied. */
-/* The rest of the arguments is FIELDS (HTTL, HPERSIST, HGETDEL). */
+/* All functions below return false after an error reply. */
+/* For commands whose only argument after the key is the FIELDS clause (HTTL, HPERSIST, HGETDEL). */
 bool field_args_only(struct call *c, struct field_args *f);
-/* HEXPIRE and the like, from argv[3] on. */
+/* For HEXPIRE and its variants, from argv[3] on. */
 bool field_args_expire(struct call *c, struct field_options *o);
-/* HGETEX and HSETEX. */
+/* For HGETEX and HSETEX. */
 bool field_args_getex(struct call *c, struct field_options *o);
 bool field_args_setex(struct call *c, struct field_options *o);
-/* Unix time in ms of one that is given in seconds or ms, from now on or absolute. */
+/* Converts a relative or absolute time, in seconds or milliseconds, to Unix time in ms. */
 bool field_time_parse(struct call *c, struct slice text, bool seconds, bool absolute,
                       int64_t *when_ms);

@@ -1,4 +1,4 @@
-/* HEXPIRE, HTTL, HPERSIST and their relatives: fields with a time to live. */
+/* Hash field TTLs: HEXPIRE, HTTL, HPERSIST and their variants. */
 #include "field_ttl.h"
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "propagate.h"
 #include "reserve.h"
 
-/* ---- what became of each field ---- */
+/* ---- per-field results ---- */
 
 bool field_results_init(struct call *c, struct field_results *r, uint32_t count)
 {
@@ -23,7 +23,7 @@ void field_results_free(struct field_results *r)
         free(r->at);
 }
 
-/* How many have come out so. */
+/* Returns the number of fields with the given result. */
 static uint32_t results_count(const struct field_results *r, uint32_t count, int8_t result)
 {
     uint32_t found = 0;
@@ -33,23 +33,23 @@ static uint32_t results_count(const struct field_results *r, uint32_t count, int
 }
 
 void fields_propagate(struct call *c, const struct field_args *f, const struct field_results *r,
-                      const struct field_propagation *say)
+                      const struct field_propagation *propagation)
 {
     char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
-    uint32_t named = results_count(r, f->count, say->result), argc = 0;
+    uint32_t named = results_count(r, f->count, propagation->result), argc = 0;
     if (!repl_is_on(c->worker) || named == 0)
         return;
     struct slice *argv = must_malloc((named + 5) * sizeof(*argv));
-    argv[argc++] = slice_str(say->command);
+    argv[argc++] = slice_str(propagation->command);
     argv[argc++] = c->argv[1];
-    if (say->when_ms != EXPIRY_NONE)
-        argv[argc++] = call_number(time, say->when_ms);
-    if (say->counted) {
+    if (propagation->when_ms != EXPIRY_NONE)
+        argv[argc++] = call_number(time, propagation->when_ms);
+    if (propagation->counted) {
         argv[argc++] = SAY("FIELDS");
         argv[argc++] = call_number(number, named);
     }
     for (uint32_t i = 0; i < f->count; i++)
-        if (r->at[i] == say->result)
+        if (r->at[i] == propagation->result)
             argv[argc++] = field_at(c, f, i);
     repl_command(c->worker, argv, argc);
     free(argv);
@@ -62,7 +62,7 @@ bool field_is_expired(const struct call *c, int64_t when_ms)
     return when_ms <= c->ks->now_ms && ks_is_own(c->ks);
 }
 
-/* False: no memory. */
+/* Returns false when out of memory. */
 static bool expire_field(struct call *c, struct hash *h, struct slice field,
                          const struct field_options *o, int8_t *result)
 {
@@ -197,7 +197,7 @@ void cmd_hpersist(struct call *c)
 
 /* ---- HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME ---- */
 
-static void fields_left(struct call *c, bool seconds, int64_t from_ms)
+static void reply_ttls(struct call *c, bool seconds, int64_t from_ms)
 {
     struct aggregate a;
     struct field_args f;
@@ -219,20 +219,20 @@ static void fields_left(struct call *c, bool seconds, int64_t from_ms)
 
 void cmd_httl(struct call *c)
 {
-    fields_left(c, true, ks_time_ms(c->ks));
+    reply_ttls(c, true, ks_time_ms(c->ks));
 }
 
 void cmd_hpttl(struct call *c)
 {
-    fields_left(c, false, ks_time_ms(c->ks));
+    reply_ttls(c, false, ks_time_ms(c->ks));
 }
 
 void cmd_hexpiretime(struct call *c)
 {
-    fields_left(c, true, 0);
+    reply_ttls(c, true, 0);
 }
 
 void cmd_hpexpiretime(struct call *c)
 {
-    fields_left(c, false, 0);
+    reply_ttls(c, false, 0);
 }

@@ -1,12 +1,12 @@
-/* Fields with a time to live: replies and words of Redis 7.4 and 8. The clock of the tests stands
- * at 1700000000000 ms. */
+/* Hash field TTLs, with the replies and error texts of Redis 7.4 and 8. The test clock starts at
+ * 1700000000000 ms. */
 #include "one_client.h"
 #include "exec_worker.h"
 #include "field_expiry.h"
 #include "repl_feed.h"
 #include "test_log.h"
 
-static void times_are_set_and_told(void **state)
+static void ttls_are_set_and_returned(void **state)
 {
     SAYS("hset h a 1 b 2 c 3", ":3\r\n");
     SAYS("hexpire h 100 FIELDS 3 a x b", "*3\r\n:1\r\n:-2\r\n:1\r\n");
@@ -38,7 +38,7 @@ static void conditions_are_those_of_expire(void **state)
     SAYS("httl h FIELDS 2 a b", "*2\r\n:150\r\n:200\r\n");
 }
 
-static void a_time_that_is_over_deletes(void **state)
+static void a_past_time_deletes(void **state)
 {
     SAYS("hset h a 1 b 2 c 3", ":3\r\n");
     SAYS("hexpire h 0 FIELDS 3 a a x", "*3\r\n:2\r\n:-2\r\n:-2\r\n");
@@ -50,7 +50,7 @@ static void a_time_that_is_over_deletes(void **state)
     SAYS("exists h", ":0\r\n");
 }
 
-static void other_changes_keep_or_take_the_time(void **state)
+static void other_writes_keep_or_clear_the_ttl(void **state)
 {
     SAYS("hset h a 1", ":1\r\n");
     SAYS("hexpire h 100 FIELDS 1 a", "*1\r\n:1\r\n");
@@ -66,7 +66,7 @@ static void other_changes_keep_or_take_the_time(void **state)
     SAYS("object encoding h", "$8\r\nlistpack\r\n");
 }
 
-static void fields_are_got_and_changed_at_once(void **state)
+static void hgetex_hsetex_and_hgetdel(void **state)
 {
     SAYS("hsetex h EX 100 FIELDS 2 a 1 b 2", ":1\r\n");
     SAYS("hsetex h FNX FIELDS 2 b 5 c 5", ":0\r\n");
@@ -88,7 +88,7 @@ static void fields_are_got_and_changed_at_once(void **state)
     SAYS("hgetex h FIELDS 1 a", "*1\r\n$-1\r\n");
 }
 
-static void errors_have_the_words_of_redis(void **state)
+static void errors_match_redis(void **state)
 {
     SAYS("set s x", "+OK\r\n");
     SAYS("hset h a 1", ":1\r\n");
@@ -122,7 +122,7 @@ static void errors_have_the_words_of_redis(void **state)
     SAYS("hsetex s FIELDS 1 a 1", WRONG_TYPE);
 }
 
-/* Nobody has deleted it yet, and nobody sees it. */
+/* An expired field is invisible even before it is deleted. */
 static void a_field_is_gone_when_its_time_has_passed(void **state)
 {
     SAYS("hset h a 1 b 2 c 3", ":3\r\n");
@@ -150,7 +150,7 @@ static void a_field_is_gone_when_its_time_has_passed(void **state)
     SAYS("hgetall h", "*6\r\n$1\r\nc\r\n$1\r\n3\r\n$1\r\na\r\n$1\r\n5\r\n$1\r\nb\r\n$1\r\n1\r\n");
 }
 
-/* With its own time to live, which a new one under its name has not. */
+/* The key's own TTL is removed with it: a new hash of the same name does not inherit it. */
 static void a_hash_is_gone_with_its_last_field(void **state)
 {
     SAYS("hset h a 1", ":1\r\n");
@@ -170,9 +170,9 @@ static void a_hash_is_gone_with_its_last_field(void **state)
     assert_int_equal(field_expiry_cycle(test_worker(node, 0), 100), 0);
 }
 
-/* Many fields in some hashes, of which some have long to live: in bounded pieces, nothing is
- * forgotten. */
-static void all_are_deleted_in_pieces(void **state)
+/* Several hashes have many fields with different TTLs. Each expiry cycle is bounded, and no field
+ * is missed. */
+static void active_expiry_is_incremental(void **state)
 {
     char text[128];
     for (unsigned key = 0; key < 20; key++)
@@ -187,13 +187,13 @@ static void all_are_deleted_in_pieces(void **state)
     const unsigned left[] = {66, 33, 0};
     for (unsigned step = 0; step < 3; step++) {
         test_node_advance(node, step ? 100 : 2);
-        uint32_t deleted = 0, pieces = 0;
-        for (uint32_t n; (n = field_expiry_cycle(w, 50)) > 0; pieces++) {
+        uint32_t deleted = 0, cycles = 0;
+        for (uint32_t n; (n = field_expiry_cycle(w, 50)) > 0; cycles++) {
             assert_true(n <= 64);
             deleted += n;
         }
         assert_int_equal(deleted, 20 * (step ? 33 : 34));
-        assert_true(pieces > 10);
+        assert_true(cycles > 10);
         test_send(client, text, (size_t)snprintf(text, sizeof(text), "hlen h7\r\n"));
         snprintf(text, sizeof(text), ":%u\r\n", left[step]);
         assert_string_equal(test_replies(client, NULL), text);
@@ -201,8 +201,8 @@ static void all_are_deleted_in_pieces(void **state)
     SAYS("dbsize", ":0\r\n");
 }
 
-/* Not one visit for each walk through all that is in the slot beside it. */
-static void a_large_hash_is_rid_of_them_at_once(void **state)
+/* Active expiry stays on a large hash, instead of visiting it once per scan of its slot. */
+static void active_expiry_drains_a_large_hash(void **state)
 {
     char text[128];
     for (unsigned i = 0; i < 3000; i++) {
@@ -213,8 +213,8 @@ static void a_large_hash_is_rid_of_them_at_once(void **state)
     }
     test_node_advance(node, 2);
     struct worker *w = test_worker(node, 0);
-    uint32_t deleted = 0, pieces = 0;
-    while (deleted == 0 && pieces++ < 100)
+    uint32_t deleted = 0, cycles = 0;
+    while (deleted == 0 && cycles++ < 100)
         deleted = field_expiry_cycle(w, 192);
     for (uint32_t n = deleted; n > 0; deleted += n)
         n = field_expiry_cycle(w, 192);
@@ -222,8 +222,8 @@ static void a_large_hash_is_rid_of_them_at_once(void **state)
     SAYS("exists {h}", ":0\r\n");
 }
 
-/* However long they had to live. */
-static void none_are_expected_some_time_after_the_last(void **state)
+/* The flag is cleared regardless of how long the removed TTLs were. */
+static void ttl_flag_clears_after_the_last_ttl(void **state)
 {
     struct worker *w = test_worker(node, 0);
     assert_false(ks_may_have_times(w->ks->shared));
@@ -239,8 +239,8 @@ static void none_are_expected_some_time_after_the_last(void **state)
     assert_false(ks_may_have_times(w->ks->shared));
 }
 
-/* It deletes none on its own, but knows when its primary has. */
-static void none_are_expected_on_a_replica_either(void **state)
+/* A replica does not expire fields itself, but notices when its primary has deleted them. */
+static void ttl_flag_clears_on_a_replica(void **state)
 {
     struct worker *w = test_worker(node, 0);
     SAYS("hsetex h px 100 fields 1 a 1", ":1\r\n");
@@ -250,7 +250,7 @@ static void none_are_expected_on_a_replica_either(void **state)
     assert_int_equal(field_expiry_cycle(w, 100), 0);
     assert_true(ks_may_have_times(w->ks->shared));
     ks_follow(w->ks->shared, false);
-    SAYS("hdel h a", ":0\r\n"); /* as its primary says */
+    SAYS("hdel h a", ":0\r\n"); /* simulates the primary's HDEL */
     ks_follow(w->ks->shared, true);
     test_node_advance(node, 700000);
     assert_int_equal(field_expiry_cycle(w, 100), 0);
@@ -258,7 +258,7 @@ static void none_are_expected_on_a_replica_either(void **state)
     ks_follow(w->ks->shared, false);
 }
 
-/* Nor does it stay where more hashes share a bucket than are looked at in one step. */
+/* The scan also advances when a bucket has more hashes than one step examines. */
 static void a_replica_gets_past_a_crowded_bucket(void **state)
 {
     struct worker *w = test_worker(node, 0);
@@ -277,11 +277,11 @@ static void a_replica_gets_past_a_crowded_bucket(void **state)
     test_node_advance(node, 2);
     assert_int_equal(field_expiry_cycle(w, 1000), 0);
     test_node_advance(node, 200);
-    assert_true(ks_due_next(w->ks, &walk)); /* the cycle has left the slot for later */
+    assert_true(ks_due_next(w->ks, &walk)); /* the cycle has rescheduled the slot */
     ks_follow(w->ks->shared, false);
 }
 
-static void replicas_do_what_redis_74_knows(void **state)
+static void propagation_suits_redis_74(void **state)
 {
     struct test_log *log = test_log_new(node);
 #define LOGS(text, want)                               \
@@ -336,7 +336,7 @@ static void events_are_those_of_redis(void **state)
     assert_string_equal(test_replies(listener, NULL), EVENT("hexpired", "8") EVENT("del", "3"));
 }
 
-static void says_keyspace(const char *lines)
+static void assert_keyspace(const char *lines)
 {
     char text[256];
     TEST_SEND(client, "INFO keyspace\r\n");
@@ -349,39 +349,39 @@ static void says_keyspace(const char *lines)
 #define DB(number, keys, expires, more) \
     "db" number ":keys=" keys ",expires=" expires ",avg_ttl=0" more "\r\n"
 
-/* How many hashes have such fields, where there are any: what Redis 7.0 does not say is not said to
- * its clients without need. */
-static void info_counts_hashes_that_have_them(void **state)
+/* subexpiry counts the hashes with field TTLs. Redis 7.0 has no such field, so it is omitted when
+ * the count is 0. */
+static void info_counts_hashes_with_ttls(void **state)
 {
     SAYS("mset s 1 t 2", "+OK\r\n");
     SAYS("hset h a 1 b 2", ":2\r\n");
-    says_keyspace(DB("0", "3", "0", ""));
+    assert_keyspace(DB("0", "3", "0", ""));
     SAYS("hexpire h 100 FIELDS 2 a b", "*2\r\n:1\r\n:1\r\n");
-    says_keyspace(DB("0", "3", "0", ",subexpiry=1"));
+    assert_keyspace(DB("0", "3", "0", ",subexpiry=1"));
     SAYS("copy h h2", ":1\r\n");
     SAYS("copy h h3", ":1\r\n");
     SAYS("copy h h4 db 1", ":1\r\n");
     SAYS("move h3 1", ":1\r\n");
     SAYS("rename h2 h5", "+OK\r\n");
-    says_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
+    assert_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
     SAYS("hpersist h FIELDS 1 a", "*1\r\n:1\r\n");
     SAYS("hdel h5 a", ":1\r\n");
-    says_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
+    assert_keyspace(DB("0", "4", "0", ",subexpiry=2") DB("1", "2", "0", ",subexpiry=2"));
     SAYS("hset h b 3", ":0\r\n");
-    SAYS("rename s h5", "+OK\r\n"); /* in the place of one that has */
-    says_keyspace(DB("0", "3", "0", "") DB("1", "2", "0", ",subexpiry=2"));
+    SAYS("rename s h5", "+OK\r\n"); /* overwrites a hash with field TTLs */
+    assert_keyspace(DB("0", "3", "0", "") DB("1", "2", "0", ",subexpiry=2"));
     SAYS("swapdb 0 1", "+OK\r\n");
-    says_keyspace(DB("0", "2", "0", ",subexpiry=2") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "2", "0", ",subexpiry=2") DB("1", "3", "0", ""));
     SAYS("del h3", ":1\r\n");
     SAYS("persist h4", ":0\r\n");
     SAYS("set h5 v", "+OK\r\n");
-    says_keyspace(DB("0", "2", "0", ",subexpiry=1") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "2", "0", ",subexpiry=1") DB("1", "3", "0", ""));
     SAYS("flushdb", "+OK\r\n");
     SAYS("hset h a 1", ":1\r\n");
-    says_keyspace(DB("0", "1", "0", "") DB("1", "3", "0", ""));
+    assert_keyspace(DB("0", "1", "0", "") DB("1", "3", "0", ""));
     SAYS("hexpire h 100 FIELDS 1 a", "*1\r\n:1\r\n");
     TEST_SAYS(client, "FLUSHALL\r\nSET s 1\r\n", "+OK\r\n+OK\r\n");
-    says_keyspace(DB("0", "1", "0", ""));
+    assert_keyspace(DB("0", "1", "0", ""));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -389,22 +389,22 @@ static void info_counts_hashes_that_have_them(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(times_are_set_and_told),
+        TEST(ttls_are_set_and_returned),
         TEST(conditions_are_those_of_expire),
-        TEST(a_time_that_is_over_deletes),
-        TEST(other_changes_keep_or_take_the_time),
-        TEST(fields_are_got_and_changed_at_once),
-        TEST(errors_have_the_words_of_redis),
+        TEST(a_past_time_deletes),
+        TEST(other_writes_keep_or_clear_the_ttl),
+        TEST(hgetex_hsetex_and_hgetdel),
+        TEST(errors_match_redis),
         TEST(a_field_is_gone_when_its_time_has_passed),
         TEST(a_hash_is_gone_with_its_last_field),
-        TEST(all_are_deleted_in_pieces),
-        TEST(a_large_hash_is_rid_of_them_at_once),
-        TEST(none_are_expected_some_time_after_the_last),
-        TEST(none_are_expected_on_a_replica_either),
+        TEST(active_expiry_is_incremental),
+        TEST(active_expiry_drains_a_large_hash),
+        TEST(ttl_flag_clears_after_the_last_ttl),
+        TEST(ttl_flag_clears_on_a_replica),
         TEST(a_replica_gets_past_a_crowded_bucket),
-        TEST(replicas_do_what_redis_74_knows),
+        TEST(propagation_suits_redis_74),
         TEST(events_are_those_of_redis),
-        TEST(info_counts_hashes_that_have_them),
+        TEST(info_counts_hashes_with_ttls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

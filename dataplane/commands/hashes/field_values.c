@@ -1,4 +1,5 @@
-/* HGETEX, HSETEX, HGETDEL: fields with their values, and what becomes of them at once. */
+/* HGETEX, HSETEX and HGETDEL: read or write hash fields, and atomically change their TTLs or delete
+ * them. */
 #include <stdlib.h>
 #include "expire_time.h"
 #include "families.h"
@@ -25,7 +26,7 @@ static void reply_values(struct call *c, const struct hash *h, const struct fiel
     }
 }
 
-/* Those that are there are marked FIELD_DELETED. */
+/* Deletes the fields that exist and marks them FIELD_DELETED. Returns true if any existed. */
 static bool fields_delete(struct call *c, struct aggregate *a, const struct field_args *f,
                           struct field_results *r, bool with_reply)
 {
@@ -41,7 +42,8 @@ static bool fields_delete(struct call *c, struct aggregate *a, const struct fiel
     return any;
 }
 
-static void say_hdel(struct call *c, const struct field_args *f, const struct field_results *r)
+static void propagate_hdel(struct call *c, const struct field_args *f,
+                           const struct field_results *r)
 {
     fields_propagate(c, f, r,
                      &(struct field_propagation){"HDEL", FIELD_DELETED, .when_ms = EXPIRY_NONE});
@@ -54,7 +56,7 @@ static void get_and_delete(struct call *c, struct aggregate *a, const struct fie
     bool deleted = fields_delete(c, a, f, r, true);
     if (a->object)
         aggregate_close_event(c, a, deleted, NOTIFY_HASH, "hdel");
-    say_hdel(c, f, r);
+    propagate_hdel(c, f, r);
 }
 
 void cmd_hgetdel(struct call *c)
@@ -99,7 +101,7 @@ void cmd_hgetex(struct call *c)
 
 /* ---- HSETEX ---- */
 
-/* FNX: none of the fields is there; FXX: all are. */
+/* FNX requires that none of the fields exists, FXX that all of them exist. */
 static bool conditions_hold(struct call *c, const struct hash *h, const struct field_options *o)
 {
     struct slice value;
@@ -111,7 +113,7 @@ static bool conditions_hold(struct call *c, const struct hash *h, const struct f
     return true;
 }
 
-/* False: no memory; some are set then. */
+/* Returns false when out of memory. Some of the fields may have been set by then. */
 static bool fields_set(struct call *c, struct hash *h, const struct field_options *o)
 {
     struct type_limits limits = call_type_limits(c);
@@ -129,9 +131,10 @@ static bool fields_set(struct call *c, struct hash *h, const struct field_option
     return true;
 }
 
-/* HSET, and the times that it takes away, or that are new: what Redis 7.4 knows. */
-static void say_fields(struct call *c, const struct hash *h, const struct field_options *o,
-                       const struct field_results *r)
+/* Propagates HSETEX with commands that Redis 7.4 supports: HSET, then HPEXPIREAT for the new TTLs,
+ * or for the kept ones, which HSET clears. */
+static void propagate_fields(struct call *c, const struct hash *h, const struct field_options *o,
+                             const struct field_results *r)
 {
     const struct field_args *f = &o->fields;
     uint32_t argc = 2 + 2 * f->count;
@@ -151,22 +154,22 @@ static void say_fields(struct call *c, const struct hash *h, const struct field_
         hash_propagate_ttl(c, h, field_at(c, f, i));
 }
 
-/* Their time is over already: as if they had been set and deleted. */
-static void set_none(struct call *c, struct aggregate *a, const struct field_args *f,
-                     struct field_results *r)
+/* Handles an expiry time in the past as if the fields had been set and then deleted. */
+static void set_expired(struct call *c, struct aggregate *a, const struct field_args *f,
+                        struct field_results *r)
 {
     bool deleted = fields_delete(c, a, f, r, false);
     call_notify(c, NOTIFY_HASH, "hset", a->key);
     aggregate_close_event(c, a, deleted, NOTIFY_HASH, "hdel");
-    say_hdel(c, f, r);
+    propagate_hdel(c, f, r);
 }
 
-/* False: an error was replied. */
+/* Returns false after an error reply. */
 static bool set_and_expire(struct call *c, struct aggregate *a, const struct field_options *o,
                            struct field_results *r)
 {
     if (o->expire == FIELD_EXPIRE_AT && field_is_expired(c, o->when_ms)) {
-        set_none(c, a, &o->fields, r);
+        set_expired(c, a, &o->fields, r);
         return true;
     }
     memset(r->at, FIELD_SET, o->fields.count);
@@ -177,7 +180,7 @@ static bool set_and_expire(struct call *c, struct aggregate *a, const struct fie
     if (any && o->expire == FIELD_EXPIRE_AT)
         call_notify(c, NOTIFY_HASH, "hexpire", a->key);
     if (any)
-        say_fields(c, a->object, o, r);
+        propagate_fields(c, a->object, o, r);
     if (!done)
         reply_error(c->reply, REPLY_OOM);
     return done;

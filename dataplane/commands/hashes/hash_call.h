@@ -1,26 +1,28 @@
-/* How handlers get at the hash under their key, and what they see of it: not the fields whose time
- * has passed (hash.h). One that changes it has those deleted first, so that it need not care. */
+/* Access to the hash stored under a command's key. Expired fields are invisible to readers
+ * (hash.h). For writers they are deleted first, so a handler that modifies the hash never
+ * encounters them. */
 #pragma once
 #include "aggregate.h"
 #include "field_expiry.h"
 #include "hash.h"
 
-/* As aggregate_find(), to read. */
+/* Like aggregate_find(), for reading. */
 static inline bool hash_find(struct call *c, struct aggregate *a)
 {
     return aggregate_find(c, &c->keys[0], OBJ_HASH, a);
 }
 
-/* The slow half. */
+/* Slow path of hash_enter() and hash_open(). */
 bool hash_delete_expired(struct call *c, struct aggregate *a);
 
-/* Behind hash_find(), before a change; a->object may be NULL afterwards. False: return. */
+/* Deletes expired fields. Call it after hash_find() and before a modification; a->object may be
+ * NULL afterwards. If it returns false, the handler must return. */
 static inline bool hash_enter(struct call *c, struct aggregate *a)
 {
     return likely_true(!a->object || !hash_has_times(a->object)) || hash_delete_expired(c, a);
 }
 
-/* As aggregate_open(). */
+/* Like aggregate_open(), but deletes expired fields first. */
 static inline bool hash_open(struct call *c, struct aggregate *a)
 {
     if (!aggregate_open(c, &c->keys[0], OBJ_HASH, a))
@@ -30,5 +32,5 @@ static inline bool hash_open(struct call *c, struct aggregate *a)
     return hash_delete_expired(c, a) && (a->object || aggregate_open(c, &c->keys[0], OBJ_HASH, a));
 }
 
-/* Replicas hear of a field's time, which HSET has taken away there. */
+/* Propagates a field's TTL after a propagated HSET, which clears it on replicas. */
 void hash_propagate_ttl(struct call *c, const struct hash *h, struct slice field);

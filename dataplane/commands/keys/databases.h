@@ -1,9 +1,11 @@
-/* For the command table: what commands that are about other databases than the client's need. */
+/* Hooks that the command table references, for commands that affect whole databases or a database
+ * other than the selected one. */
 #pragma once
 #include "command.h"
 
-/* FLUSHDB: readers without a lock must not see a part of it. server/databases.c */
+/* Claims of FLUSHDB and CLUSTER FLUSHSLOT: lock-free readers must not see a partial flush. Defined
+ * in server/databases.c. */
 extern const struct command_claims flushdb_claims, flushslot_claims;
-/* MOVE and COPY. generic.c */
+/* For MOVE and COPY. Defined in generic.c. */
 void move_other_database(struct call *c);
 void copy_other_database(struct call *c);

@@ -1,6 +1,6 @@
-/* What this room keeps of an lcore (worker->keys).
+/* Per-lcore state of this module (worker->keys).
  *
- * Owner: the lcore, but where a field says otherwise. */
+ * Owner: the lcore, unless a field's comment states otherwise. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -12,14 +12,14 @@ struct migrate_names;
 struct migrate_target;
 
 struct keys_worker {
-    struct migrate_link *migrate_links;   /* migrate_link.h: the idle ones, the newest first */
-    _Atomic(uint32_t) migrate_links_idle; /* how many; w: the lcore, r: any */
-    struct migrate_names *migrate_names;  /* migrate_names.h; NULL: none was named yet */
+    struct migrate_link *migrate_links;   /* idle links, newest first (migrate_link.h) */
+    _Atomic(uint32_t) migrate_links_idle; /* their count; w: the lcore, r: any thread */
+    struct migrate_names *migrate_names;  /* DNS cache (migrate_names.h); NULL until first use */
     /* migrate_budget.h: the targets of running commands, and the bytes queued for all of them. */
     struct migrate_target *migrate_targets;
     size_t migrate_queued_bytes;
 };
 
-/* False: out of memory. */
+/* Returns false when out of memory. */
 bool keys_worker_new(struct worker *w);
 void keys_worker_free(struct worker *w);

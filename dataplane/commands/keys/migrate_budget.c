@@ -9,7 +9,7 @@ struct migrate_target {
     uint16_t port;
     unsigned share_count;
     size_t queued_bytes;
-    struct migrate_share *encoder; /* has the turn */
+    struct migrate_share *encoder; /* the share whose turn it is, or NULL */
     struct migrate_share *waiting, **waiting_end;
     uint64_t progress_us, timed_out_us;
 };
@@ -127,7 +127,7 @@ void migrate_share_progress(struct migrate_share *s, size_t queued_bytes)
 void migrate_share_timed_out(struct migrate_share *s)
 {
     struct migrate_target *t = s->target;
-    /* A command that only waited says nothing new about the target. */
+    /* A timeout in the queue is no evidence that the target has stalled. */
     if (migrate_share_waits(s))
         return;
     t->timed_out_us = s->job->worker->now_us;

@@ -70,7 +70,7 @@ static void test_a_slow_target_serves_all_migrations(void **state)
     }
 }
 
-/* More than may wait for the peer: goes on as that reads. */
+/* The values exceed the send queue limit, so the transfer continues as the target reads. */
 static void test_large_values(void **state)
 {
     char command[64];
@@ -95,7 +95,7 @@ static void test_large_values(void **state)
     SAYS("DBSIZE", ":0\r\n");
 }
 
-/* Encoding may take longer than the peer is given to answer. */
+/* Encoding a value may take longer than the timeout, which applies only to the target. */
 static void test_time_that_encoding_takes(void **state)
 {
     SAYS("SETRANGE big 64000000 x", ":64000001\r\n");

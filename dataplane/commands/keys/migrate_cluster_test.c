@@ -27,7 +27,7 @@ static struct cluster_view *cluster_begin(struct cluster_shared *shared)
     return view;
 }
 
-/* The grace period before the first value passes in its own time. */
+/* Waits in real time for the RCU grace period that precedes the first value. */
 static void wait_for_target(unsigned count)
 {
     for (unsigned i = 0; targets.count < count && i < 100000; i++) {
@@ -38,7 +38,7 @@ static void wait_for_target(unsigned count)
     assert_int_equal(targets.count, count);
 }
 
-/* So does the one after the deletion. */
+/* Waits in real time for the RCU grace period that follows the deletion. */
 static void wait_for_reply(const char *want)
 {
     char got[64] = "";
@@ -51,7 +51,7 @@ static void wait_for_reply(const char *want)
     assert_string_equal(got, want);
 }
 
-static void test_who_waited_is_sent_after_the_key(void **state)
+static void test_waiting_clients_get_ask(void **state)
 {
     struct cluster_shared shared = {0};
     SAYS("SET a hello", OK);
@@ -78,7 +78,7 @@ static void test_who_waited_is_sent_after_the_key(void **state)
     free(view);
 }
 
-/* The script has all keys, and takes long. */
+/* MIGRATE waits for a long script that has claimed all keys. */
 static void test_a_script_has_the_key(void **state)
 {
     static const char script[] =
@@ -103,8 +103,8 @@ static void test_a_script_has_the_key(void **state)
     free(view);
 }
 
-/* An lcore that has found the key here (redirect_check()), and comes to its handler only when the
- * key is gone: GET of it, and SET, which locks. */
+/* Simulates an lcore that passes redirect_check() while the key is still here, but reaches the
+ * handler only after the key has moved. It runs GET (lock-free) and SET (locking). */
 struct late_reader {
     pthread_t thread;
     sem_t checked, go;
@@ -160,8 +160,9 @@ static void late_reader_start(struct late_reader *r, struct session *s, struct k
     sem_wait(&r->checked);
 }
 
-/* MIGRATE ends when nobody thinks any more that the key is here; until then its claim is met. */
-static void test_who_has_found_the_key_here(void **state)
+/* MIGRATE completes only when no lcore can still assume that the key is here. Until then, its claim
+ * blocks such commands. */
+static void test_commands_past_the_redirect_check(void **state)
 {
     struct cluster_shared shared = {0};
     struct late_reader r;
@@ -198,9 +199,9 @@ static void test_who_has_found_the_key_here(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_who_waited_is_sent_after_the_key),
+        TEST(test_waiting_clients_get_ask),
         TEST(test_a_script_has_the_key),
-        TEST(test_who_has_found_the_key_here),
+        TEST(test_commands_past_the_redirect_check),
     };
     return cmocka_run_group_tests_name("migrate_cluster", tests, NULL, NULL);
 }

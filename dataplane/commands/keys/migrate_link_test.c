@@ -3,8 +3,8 @@
 #include "migrate_link.h"
 #include "migrate_names.h"
 
-/* The resolver has a thread of its own, and the command looks for its answer each millisecond. */
-static void look(unsigned answers)
+/* The resolver runs in its own thread, and the command polls for the answer every millisecond. */
+static void poll_resolver(unsigned answers)
 {
     while (atomic_load(&test_resolver.answered) < answers)
         usleep(1000);
@@ -13,14 +13,14 @@ static void look(unsigned answers)
     test_node_run(node);
 }
 
-static void look_until_opened(unsigned count)
+static void poll_until_opened(unsigned count)
 {
     while (targets.count < count)
-        look(0);
+        poll_resolver(0);
 }
 
-/* Those under way, whose peers say nothing. */
-static void give_up(void)
+/* Times out the running migrations, whose targets never respond. */
+static void time_out_all(void)
 {
     test_node_advance(node, 60001);
     test_node_run(node);
@@ -36,12 +36,12 @@ static void test_a_name(void **state)
 {
     SAYS("MSET a hello b hello c hello", OK);
     SEND("MIGRATE db.test 7001 a 0 60000");
-    look_until_opened(1);
+    poll_until_opened(1);
     assert_opened_to(7);
     accept_it(0);
     answer(0, "+OK\r\n+OK\r\n");
     assert_replied(OK);
-    /* One answer is enough for some commands, not for ever. */
+    /* A cached answer serves several commands, but expires. */
     SEND("MIGRATE db.test 7001 b 0 60000");
     answer(0, "+OK\r\n");
     assert_replied(OK);
@@ -49,7 +49,7 @@ static void test_a_name(void **state)
     atomic_store(&test_resolver.moved, 1);
     test_node_advance(node, 1001);
     SEND("MIGRATE db.test 7001 c 0 60000");
-    look_until_opened(2);
+    poll_until_opened(2);
     assert_opened_to(8);
     accept_it(1);
     answer(1, "+OK\r\n+OK\r\n");
@@ -64,12 +64,12 @@ static void test_a_name_without_an_address(void **state)
     assert_int_equal(atomic_load(&test_resolver.asked), 0);
     SEND("MIGRATE none.test 7001 k 0 60000");
     while (test_is_waiting(client))
-        look(1);
+        poll_resolver(1);
     assert_replied("-IOERR error or timeout connecting to the client\r\n");
     SAYS("EXISTS k", ":1\r\n");
 }
 
-/* Others are served, and the command ends in time. */
+/* Other clients are served meanwhile, and the command times out on schedule. */
 static void test_a_resolver_that_hangs(void **state)
 {
     SAYS("MSET a hello b hello", OK);
@@ -80,16 +80,16 @@ static void test_a_resolver_that_hangs(void **state)
     assert_client_waits();
     TEST_SAYS(other, "GET a\r\n", "$5\r\nhello\r\n");
     TEST_SEND(other, "MIGRATE db.test 7001 b 0 60000\r\n");
-    look_until_opened(1);
+    poll_until_opened(1);
     assert_replied("-IOERR error or timeout connecting to the client\r\n");
     SAYS("SET a other", OK);
     pthread_mutex_unlock(&test_resolver.slow);
     SEND("MIGRATE slow.test 7002 a 0 60000");
-    look_until_opened(2);
-    give_up();
+    poll_until_opened(2);
+    time_out_all();
 }
 
-/* More hosts than there is room for, all of them at once. */
+/* More concurrent host names than the cache has entries. */
 static void test_many_names(void **state)
 {
     struct test_client *clients[MIGRATE_NAMES_MAX + 2];
@@ -100,9 +100,9 @@ static void test_many_names(void **state)
                            "SET k%u v\r\nMIGRATE host-%u %u k%u 0 60000\r\n", i, i, 7000 + i, i);
         test_send(clients[i], command, (size_t)len);
     }
-    look_until_opened(count_of(clients));
+    poll_until_opened(count_of(clients));
     assert_int_equal(atomic_load(&test_resolver.asked), count_of(clients));
-    give_up();
+    time_out_all();
 }
 
 static void test_a_link_is_kept(void **state)
@@ -159,7 +159,7 @@ static void test_a_stale_link_is_replaced(void **state)
     answer(1, "+OK\r\n+OK\r\n");
     assert_replied(OK);
     SAYS("DBSIZE", ":0\r\n");
-    /* One that ends while nobody uses it is forgotten, and so is one that talks unasked. */
+    /* An idle link is dropped when the target closes it or sends unsolicited data. */
     test_stream_eof(target(1));
     SAYS("SET c hello", OK);
     SEND("MIGRATE 10.0.0.2 7001 c 0 1000");
@@ -187,13 +187,13 @@ static void test_errors_of_the_link(void **state)
     SEND("INFO commandstats");
     assert_non_null(strstr(test_replies(client, NULL), ",failed_calls=3\r\n"));
     targets.unreachable = false;
-    /* Nothing is read by the peer: it is still being written. */
+    /* The target reads nothing, so the timeout is a write error. */
     SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
     accept_it(2);
     test_node_advance(node, 1001);
     test_node_run(node);
     assert_replied("-IOERR error or timeout writing to target instance\r\n");
-    /* One is taken, then silence. */
+    /* The target acknowledges the first key and then stops responding. */
     SEND("MIGRATE 10.0.0.2 7001 \"\" 0 1000 KEYS a b");
     accept_it(3);
     free(test_stream_take(target(3), NULL));
@@ -204,7 +204,7 @@ static void test_errors_of_the_link(void **state)
     SAYS("MGET a b", "*2\r\n" NIL "$5\r\nhello\r\n");
 }
 
-static void test_nonsense_is_no_reply(void **state)
+static void test_malformed_replies(void **state)
 {
     SAYS("SET a hello", OK);
     SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
@@ -232,7 +232,7 @@ int main(void)
         TEST(test_few_links_are_kept),
         TEST(test_a_stale_link_is_replaced),
         TEST(test_errors_of_the_link),
-        TEST(test_nonsense_is_no_reply),
+        TEST(test_malformed_replies),
     };
     return cmocka_run_group_tests_name("migrate_link", tests, NULL, NULL);
 }

@@ -4,14 +4,14 @@
 #include "keys_worker.h"
 #include "name_lookup.h"
 
-#define LOOKUPS_MAX 16 /* of all lcores */
-#define SEEN_US 10000  /* who waits asks more often */
+#define LOOKUPS_MAX 16        /* concurrent lookups across all lcores */
+#define ANSWER_GRACE_US 10000 /* longer than the polling interval of a waiting command */
 
 struct migrate_host {
     uint8_t name[HOST_NAME_MAX_LEN];
-    size_t len; /* 0: the place is free */
+    size_t len; /* 0 if the entry is unused */
     struct name_lookup *lookup;
-    uint64_t pending_us; /* there was no answer yet: it is newer than that */
+    uint64_t pending_us; /* last time the lookup was pending; the answer is newer */
 };
 
 struct migrate_names {
@@ -33,21 +33,21 @@ static bool is_pending(const struct migrate_host *h)
     return h->lookup && !name_lookup_answer(h->lookup);
 }
 
-/* NULL: every place has a lookup under way, or an answer that those who wait for it have not seen
- * yet. */
-static struct migrate_host *place_find(struct migrate_names *names, uint64_t now_us)
+/* Returns the oldest entry that can be reused. Returns NULL if every entry has a lookup in flight,
+ * or an answer that a waiting command may not have read yet. */
+static struct migrate_host *entry_find_reusable(struct migrate_names *names, uint64_t now_us)
 {
     struct migrate_host *oldest = NULL;
     for (unsigned i = 0; i < MIGRATE_NAMES_MAX; i++) {
         struct migrate_host *h = &names->hosts[i];
-        if (!is_pending(h) && now_us - h->pending_us >= SEEN_US &&
+        if (!is_pending(h) && now_us - h->pending_us >= ANSWER_GRACE_US &&
             (!oldest || h->pending_us < oldest->pending_us))
             oldest = h;
     }
     return oldest;
 }
 
-static void host_ask(struct worker *w, struct migrate_host *h, struct slice name)
+static void host_lookup_start(struct worker *w, struct migrate_host *h, struct slice name)
 {
     name_lookup_end(h->lookup);
     h->lookup = name_lookup_begin(name, config_family(w->config), LOOKUPS_MAX);
@@ -67,8 +67,8 @@ enum migrate_name migrate_name_find(struct worker *w, struct slice host, uint8_t
         return MIGRATE_NAME_PENDING;
     }
     if (!h || w->now_us - h->pending_us >= MIGRATE_NAME_LIFE_US) {
-        if (h || (h = place_find(*names, w->now_us)))
-            host_ask(w, h, host);
+        if (h || (h = entry_find_reusable(*names, w->now_us)))
+            host_lookup_start(w, h, host);
         return MIGRATE_NAME_PENDING;
     }
     const struct name_answer *answer = name_lookup_answer(h->lookup);

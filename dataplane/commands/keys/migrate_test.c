@@ -19,7 +19,7 @@ static void test_one_key(void **state)
     SAYS("EXISTS k", ":0\r\n");
 }
 
-/* Replicas hear that the keys are gone, not where they went. */
+/* MIGRATE is propagated as DEL. */
 static void test_propagated(void **state)
 {
     struct test_log *log = test_log_new(node);
@@ -40,7 +40,7 @@ static void test_nothing_to_do(void **state)
     assert_int_equal(targets.count, 0);
 }
 
-static void test_what_is_wrong_with_the_command(void **state)
+static void test_invalid_arguments(void **state)
 {
     SAYS("SET k hello", OK);
     SAYS("MIGRATE 10.0.0.2 7001 k 0 x", "-ERR value is not an integer or out of range\r\n");
@@ -100,7 +100,7 @@ static void test_the_target_refuses(void **state)
     assert_replied("-ERR Target instance replied with error: BUSYKEY Target key name already "
                    "exists.\r\n");
     SAYS("MGET a b c", "*3\r\n" NIL "$5\r\nhello\r\n" NIL);
-    /* The link is used again, but who knows in which database it is. */
+    /* The link is reused, but after an error its selected database is unknown. */
     SEND("MIGRATE 10.0.0.2 7001 b 0 1000");
     assert_int_equal(targets.count, 1);
     assert_sent(0, SELECT_0 "*4\r\n$7\r\nRESTORE\r\n$1\r\nb\r\n$1\r\n0\r\n$17\r\n", HELLO_LEN,
@@ -110,7 +110,7 @@ static void test_the_target_refuses(void **state)
     SAYS("EXISTS b", ":1\r\n");
 }
 
-/* Whoever wants to change the key waits; readers do not. */
+/* Writers of a key in transfer wait; readers do not. */
 static void test_others_meanwhile(void **state)
 {
     SAYS("SET k hello", OK);
@@ -131,12 +131,12 @@ static void test_others_meanwhile(void **state)
     SAYS("LLEN l", ":1\r\n");
 }
 
-/* SWAPDB comes before it: its database has no such key any more. */
-static void test_databases_change_places_meanwhile(void **state)
+/* SWAPDB runs first, so the key is no longer in MIGRATE's database. */
+static void test_concurrent_swapdb(void **state)
 {
     static const char swap[] = "SWAPDB 0 1\r\n", migrate[] = "MIGRATE 10.0.0.2 7001 k 0 1000\r\n";
     SAYS("SET k hello", OK);
-    test_stream_push(other->stream, swap, strlen(swap)); /* in one round of the loop */
+    test_stream_push(other->stream, swap, strlen(swap)); /* in the same loop iteration */
     test_stream_push(client->stream, migrate, strlen(migrate));
     test_node_run(node);
     assert_string_equal(test_replies(other, NULL), OK);
@@ -165,11 +165,9 @@ static void test_clients_vanish(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_one_key),          TEST(test_propagated),
-        TEST(test_nothing_to_do),    TEST(test_what_is_wrong_with_the_command),
-        TEST(test_all_options),      TEST(test_the_target_refuses),
-        TEST(test_others_meanwhile), TEST(test_databases_change_places_meanwhile),
-        TEST(test_clients_vanish),
+        TEST(test_one_key),           TEST(test_propagated),        TEST(test_nothing_to_do),
+        TEST(test_invalid_arguments), TEST(test_all_options),       TEST(test_the_target_refuses),
+        TEST(test_others_meanwhile),  TEST(test_concurrent_swapdb), TEST(test_clients_vanish),
     };
     return cmocka_run_group_tests_name("migrate", tests, NULL, NULL);
 }

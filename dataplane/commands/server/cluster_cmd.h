@@ -1,8 +1,8 @@
-/* What the files of CLUSTER share. */
+/* Helpers shared by the CLUSTER subcommands. */
 #pragma once
 #include "command.h"
 
-/* False: the node has no cluster; that was replied. */
+/* Returns false, after an error reply, if cluster mode is disabled. */
 bool cluster_is_enabled(struct call *c);
 /* Returns false, after an error reply, if the subcommand has too many arguments. */
 bool cluster_arguments_fit(struct call *c);

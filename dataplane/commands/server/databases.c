@@ -26,10 +26,11 @@ static bool flush_parse(struct call *c)
     return false;
 }
 
-/* Who had locked a slot before this command got its claim may only now write there: that comes
- * first, here and in what replicas are told. So does who waited for what they have pushed, and has
- * come behind this claim: it is given back then, and the command is called again. False: return. */
-static bool writers_end(struct call *c)
+/* Waits for writers that locked a slot before this command's claim was granted. Their writes must
+ * precede the flush, in the keyspace and in the replication stream. The same applies to blocked
+ * clients that those writes serve: if one of them is queued after this claim, the claim is released
+ * and the command restarts. If this returns false, the handler must return. */
+static bool drain_writers(struct call *c)
 {
     if (!call_each_lcore(c, NULL))
         return false;
@@ -40,7 +41,7 @@ static bool writers_end(struct call *c)
 
 void cmd_flushall(struct call *c)
 {
-    if (!flush_parse(c) || !writers_end(c))
+    if (!flush_parse(c) || !drain_writers(c))
         return;
     ks_flush_all(c->ks);
     tracking_flush(c->worker);
@@ -48,19 +49,19 @@ void cmd_flushall(struct call *c)
     reply_ok(c->reply);
 }
 
-/* Then all can go at once. (That the others are empty does not do: somebody may be about to write
- * there.) */
-static bool is_the_only_one(const struct call *c)
+/* With a single database, FLUSHDB can flush the whole keyspace in one step. It is not enough that
+ * the other databases are empty: a client may be about to write to one of them. */
+static bool has_single_database(const struct call *c)
 {
     return ks_databases(c->ks->shared) == 1;
 }
 
 void cmd_flushdb(struct call *c)
 {
-    if (!flush_parse(c) || !writers_end(c))
+    if (!flush_parse(c) || !drain_writers(c))
         return;
     call_says_always(c);
-    if (is_the_only_one(c)) {
+    if (has_single_database(c)) {
         ks_flush_all(c->ks);
     } else {
         struct ks_database in = c->ks->databases[c->database];
@@ -88,7 +89,7 @@ static bool flushdb_note(struct call *c, struct claim *claim)
 {
     struct ks_database in = c->ks->databases[c->database];
     bool noted = true;
-    if (is_the_only_one(c))
+    if (has_single_database(c))
         return true;
     for (uint32_t slot = in.first; slot <= (uint32_t)in.first + in.mask && noted; slot++)
         if (ks_slot_count(c->ks->shared, (uint16_t)slot) > 0)
@@ -118,8 +119,8 @@ static bool hash_slot_parse(struct slice word, uint16_t *hash_slot)
     return true;
 }
 
-/* The keyspace's slot with a database's keys of that hash slot. Outside a cluster it has the keys
- * of other hash slots too. */
+/* Returns the keyspace slot that stores a database's keys of hash_slot. Outside cluster mode, that
+ * slot also stores keys of other hash slots. */
 static uint16_t slot_in(struct ks_database in, uint16_t hash_slot)
 {
     return (uint16_t)(in.first + (hash_slot & in.mask));
@@ -158,7 +159,7 @@ static void hash_slot_flush(struct call *c, struct ks_database in, uint16_t hash
     } while (cursor != 0 || batch.overflowed);
 }
 
-/* A node outside a cluster obeys it too, from a cluster node that it replicates or from an AOF. */
+/* A standalone node also executes it when it comes from a cluster primary or from an AOF. */
 void cmd_cluster_flushslot(struct call *c)
 {
     uint16_t hash_slot;
@@ -173,7 +174,7 @@ void cmd_cluster_flushslot(struct call *c)
         reply_error(c->reply, REPLY_SYNTAX);
         return;
     }
-    if (!writers_end(c))
+    if (!drain_writers(c))
         return;
     for (unsigned database = 0; database < ks_databases(c->ks->shared); database++)
         hash_slot_flush(c, c->ks->databases[database], hash_slot, lazy);
@@ -227,11 +228,11 @@ void cmd_swapdb(struct call *c)
         if (!call_exclusive_begin(c))
             return;
         ks_swap(c->ks->shared, s.a, s.b);
-        /* Behind it no lcore knows a slot any more that a key had before. */
-        bool told = call_each_lcore(c, c->worker->databases_moved);
-        tracking_flush(c->worker); /* the same names have other values */
+        /* After this, no lcore holds a slot number that was computed before the swap. */
+        bool visited = call_each_lcore(c, c->worker->databases_moved);
+        tracking_flush(c->worker); /* the same key names now have different values */
         call_exclusive_end(c);
-        if (!told)
+        if (!visited)
             return;
     }
     reply_ok(c->reply);

@@ -22,7 +22,7 @@ static void each_has_its_own_keys(void **state)
     SAYS("select 0", "+OK\r\n");
     SAYS("get k", "$4\r\nzero\r\n");
     SAYS("keys *", "*1\r\n$1\r\nk\r\n");
-    /* What stands behind SELECT in one burst goes where it leads. */
+    /* Commands that follow SELECT in the same burst use the new database. */
     TEST_SAYS(client, "SELECT 1\r\nGET k\r\nSELECT 0\r\nGET k\r\n",
               "+OK\r\n$3\r\none\r\n+OK\r\n$4\r\nzero\r\n");
     SAYS("reset", "+RESET\r\n");
@@ -40,7 +40,7 @@ static void keys_move_and_are_copied(void **state)
     SAYS("move s 3", ":1\r\n");
     SAYS("exists l s", ":0\r\n");
     SAYS("set s again", "+OK\r\n");
-    SAYS("move s 3", ":0\r\n"); /* there is one */
+    SAYS("move s 3", ":0\r\n"); /* the destination key exists */
     SAYS("copy s s", "-ERR source and destination objects are the same\r\n");
     SAYS("copy s s db 16", RANGE);
     SAYS("copy s s db 4", ":1\r\n");
@@ -87,7 +87,7 @@ static void transactions_go_through_several(void **state)
     SAYS("get k", "$1\r\n3\r\n");
     SAYS("select 0", "+OK\r\n");
     SAYS("get k", "$1\r\n0\r\n");
-    /* A key of that name elsewhere is not the one that is watched. */
+    /* A key of the same name in another database does not affect WATCH. */
     SAYS("watch k", "+OK\r\n");
     TEST_SAYS(other, "SELECT 2\r\nSET k x\r\n", "+OK\r\n+OK\r\n");
     SAYS("multi", "+OK\r\n");
@@ -100,7 +100,7 @@ static void transactions_go_through_several(void **state)
     SAYS("exec", "*-1\r\n");
 }
 
-static void two_change_places(void **state)
+static void swapdb_exchanges_databases(void **state)
 {
     struct test_client *waits = test_connect(node, 0), *watches = test_connect(node, 0);
     SAYS("swapdb x 1", "-ERR invalid first DB index\r\n");
@@ -110,7 +110,7 @@ static void two_change_places(void **state)
     SAYS("select 1", "+OK\r\n");
     SAYS("rpush list a", ":1\r\n");
     TEST_SAYS(watches, "WATCH k\r\nMULTI\r\nPING\r\n", "+OK\r\n+OK\r\n+QUEUED\r\n");
-    TEST_SEND(waits, "BLPOP list 0\r\n"); /* in 0, where it is not yet */
+    TEST_SEND(waits, "BLPOP list 0\r\n"); /* in database 0, which does not have the list yet */
     test_node_run(node);
     assert_true(test_is_waiting(waits));
     SAYS("swapdb 0 1", "+OK\r\n");
@@ -131,15 +131,15 @@ static void two_change_places(void **state)
     SAYS("get a", "$1\r\n1\r\n");
 }
 
-/* One that comes while SWAPDB is about to run goes where its database is behind that. */
-static void who_comes_meanwhile_goes_by_the_number(void **state)
+/* A command that arrives while SWAPDB is pending uses the database as it is after the swap. */
+static void queued_commands_see_the_swap(void **state)
 {
     struct test_client *other = test_connect(node, 0), *long_one = test_connect(node, 0);
     struct test_log *log = test_log_new(node);
     SAYS("set k zero", "+OK\r\n");
     static const char swap[] = "SWAPDB 0 1\r\n", set[] = "SET k new\r\n",
                       exec[] = "MULTI\r\nSET l new\r\nAPPEND k er\r\nEXEC\r\n";
-    test_stream_push(client->stream, swap, strlen(swap)); /* in one round of the loop */
+    test_stream_push(client->stream, swap, strlen(swap)); /* in the same loop iteration */
     test_stream_push(other->stream, set, strlen(set));
     test_stream_push(long_one->stream, exec, strlen(exec));
     test_node_run(node);
@@ -155,8 +155,8 @@ static void who_comes_meanwhile_goes_by_the_number(void **state)
     test_log_free(log);
 }
 
-/* One with more keys than can be claimed one by one, too. */
-static void long_ones_go_by_the_number(void **state)
+/* The same applies to a command with too many keys to claim individually. */
+static void long_commands_see_the_swap(void **state)
 {
     struct test_client *other = test_connect(node, 0);
     static const char swap[] = "SWAPDB 0 1\r\n";
@@ -175,12 +175,12 @@ static void long_ones_go_by_the_number(void **state)
     SAYS("mget k1 k399", "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
 }
 
-static void who_watches_goes_by_the_number(void **state)
+static void watch_follows_the_database_number(void **state)
 {
     struct test_client *watches = test_connect(node, 0);
     SAYS("set other 1", "+OK\r\n");
     TEST_SAYS(watches, "WATCH k\r\n", "+OK\r\n");
-    SAYS("swapdb 0 1", "+OK\r\n"); /* k is in neither: nothing has changed */
+    SAYS("swapdb 0 1", "+OK\r\n"); /* k is in neither database, so WATCH is unaffected */
     TEST_SAYS(watches, "MULTI\r\nPING\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n");
     TEST_SAYS(watches, "WATCH k\r\n", "+OK\r\n");
     SAYS("swapdb 0 1", "+OK\r\n");
@@ -188,7 +188,7 @@ static void who_watches_goes_by_the_number(void **state)
     TEST_SAYS(watches, "MULTI\r\nPING\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*-1\r\n");
 }
 
-static void who_waits_hears_of_its_own(void **state)
+static void blocking_is_per_database(void **state)
 {
     struct test_client *waits = test_connect(node, 0);
     TEST_SEND(waits, "SELECT 1\r\nBLPOP q 0\r\n");
@@ -202,7 +202,7 @@ static void who_waits_hears_of_its_own(void **state)
     assert_string_equal(test_replies(waits, NULL), "*2\r\n$1\r\nq\r\n$3\r\none\r\n");
 }
 
-static void replicas_hear_which(void **state)
+static void select_is_propagated(void **state)
 {
     struct test_log *log = test_log_new(node);
     SAYS("set k 0", "+OK\r\n");
@@ -224,14 +224,14 @@ static void replicas_hear_which(void **state)
 
 static void info_and_events_name_them(void **state)
 {
-    struct test_client *hears = test_connect(node, 0);
+    struct test_client *subscriber = test_connect(node, 0);
     test_node_config(node, "notify-keyspace-events", "KEA");
-    TEST_SEND(hears, "PSUBSCRIBE __key*__:*\r\n");
-    (void)test_replies(hears, NULL);
+    TEST_SEND(subscriber, "PSUBSCRIBE __key*__:*\r\n");
+    (void)test_replies(subscriber, NULL);
     SAYS("select 12", "+OK\r\n");
     SAYS("set k v ex 100", "+OK\r\n");
     test_node_run(node);
-    assert_non_null(strstr(test_replies(hears, NULL), "__keyspace@12__:k\r\n$3\r\nset"));
+    assert_non_null(strstr(test_replies(subscriber, NULL), "__keyspace@12__:k\r\n$3\r\nset"));
     TEST_SEND(client, "INFO keyspace\r\n");
     assert_non_null(strstr(test_replies(client, NULL), "db12:keys=1,expires=1,avg_ttl="));
     TEST_SEND(client, "CLIENT INFO\r\n");
@@ -317,12 +317,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(keys_move_and_are_copied, setup, teardown),
         cmocka_unit_test_setup_teardown(one_is_flushed_or_all, setup, teardown),
         cmocka_unit_test_setup_teardown(transactions_go_through_several, setup, teardown),
-        cmocka_unit_test_setup_teardown(two_change_places, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_comes_meanwhile_goes_by_the_number, setup, teardown),
-        cmocka_unit_test_setup_teardown(long_ones_go_by_the_number, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_watches_goes_by_the_number, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_waits_hears_of_its_own, setup, teardown),
-        cmocka_unit_test_setup_teardown(replicas_hear_which, setup, teardown),
+        cmocka_unit_test_setup_teardown(swapdb_exchanges_databases, setup, teardown),
+        cmocka_unit_test_setup_teardown(queued_commands_see_the_swap, setup, teardown),
+        cmocka_unit_test_setup_teardown(long_commands_see_the_swap, setup, teardown),
+        cmocka_unit_test_setup_teardown(watch_follows_the_database_number, setup, teardown),
+        cmocka_unit_test_setup_teardown(blocking_is_per_database, setup, teardown),
+        cmocka_unit_test_setup_teardown(select_is_propagated, setup, teardown),
         cmocka_unit_test_setup_teardown(info_and_events_name_them, setup, teardown),
         cmocka_unit_test_setup_teardown(flushslot_checks_its_arguments, setup_cluster,
                                         teardown_cluster),

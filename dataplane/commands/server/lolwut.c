@@ -1,4 +1,4 @@
-/* LOLWUT: wires that cross each other, another way each time. */
+/* LOLWUT: a random drawing of crossing wires. */
 #include "aggregate.h"
 #include "families.h"
 #include "numbers.h"
@@ -8,7 +8,7 @@
 #define WIRES_MAX 64
 #define ROWS_MAX 64
 
-/* Neighbours stay apart, or change places. */
+/* Draws one row, in which adjacent wires either run straight or cross. */
 static void draw_row(struct text *t, struct rng *rng, int64_t wires)
 {
     for (int64_t i = 0; i < wires; i++) {
@@ -19,13 +19,13 @@ static void draw_row(struct text *t, struct rng *rng, int64_t wires)
     text_append(t, "\n", 1);
 }
 
-/* [VERSION n] [wires [rows]]. False: an error was replied. */
+/* Parses [VERSION n] [wires [rows]]. Returns false after an error reply. */
 static bool parse(struct call *c, int64_t *wires, int64_t *rows)
 {
     uint32_t at = c->argc > 2 && slice_equal_word(c->argv[1], "version") ? 2 : 1;
     int64_t version;
     if (at == 2 && !arg_i64(c, c->argv[at++], &version))
-        return false; /* there is one drawing for all versions */
+        return false; /* the version is validated but otherwise ignored */
     if ((at < c->argc && !arg_i64(c, c->argv[at], wires)) ||
         (at + 1 < c->argc && !arg_i64(c, c->argv[at + 1], rows)))
         return false;

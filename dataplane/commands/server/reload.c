@@ -26,17 +26,17 @@ enum reload_stage {
     RELOAD_SAVING,
     RELOAD_LOAD,
     RELOAD_LOADING,
-    RELOAD_TELLING, /* the control thread */
+    RELOAD_NOTIFYING, /* waiting for the control thread */
     RELOAD_DONE,
 };
 
-/* A callback is always due but before the begin and at the end: without its client it ends there.
- */
+/* State of one DEBUG RELOAD. In the stages HOLDING, SAVING, LOADING and NOTIFYING a callback is
+ * pending. If the client disconnects then, abandoned is set and that callback frees the state. */
 struct reload {
     struct job job;
     enum reload_stage stage;
     bool saves, ok, abandoned;
-    bool holds; /* writes wait: those between saving and loading would be lost */
+    bool holds; /* writes are paused: any between the save and the load would be lost */
     int fd;
     struct load *load;
 };
@@ -53,21 +53,22 @@ static void reload_end(struct reload *r)
     free(r);
 }
 
-static void reload_go_on(struct reload *r, enum reload_stage stage)
+static void reload_advance(struct reload *r, enum reload_stage stage)
 {
     r->stage = stage;
     if (r->abandoned)
         reload_end(r);
 }
 
-/* Each lcore has seen that writes wait. */
-static void on_still(void *arg, uint64_t log_end)
+/* Called when every lcore has seen that writes are paused. */
+static void on_writes_paused(void *arg, uint64_t log_end)
 {
     struct reload *r = arg;
-    reload_go_on(r, r->saves ? RELOAD_SAVE : RELOAD_LOAD);
+    reload_advance(r, r->saves ? RELOAD_SAVE : RELOAD_LOAD);
 }
 
-/* A replica's stream goes on, and is looked at afterwards. */
+/* Pauses writes on a primary. A replica keeps applying its replication stream, and its offset is
+ * checked after the load. */
 static void hold_begin(struct reload *r)
 {
     struct node *node = r->job.worker->node;
@@ -76,49 +77,50 @@ static void hold_begin(struct reload *r)
         return;
     }
     if (atomic_fetch_or_explicit(&node->holds, HOLD_RELOAD, memory_order_acq_rel) & HOLD_RELOAD)
-        return; /* for another client, whose end is waited for */
+        return; /* another client's reload is running: retry when it has finished */
     r->holds = true;
     r->stage = RELOAD_HOLDING;
-    write_barrier(r->job.worker, on_still, r);
+    write_barrier(r->job.worker, on_writes_paused, r);
 }
 
 static void on_saved(void *arg, bool ok)
 {
-    reload_go_on(arg, ok ? RELOAD_LOAD : RELOAD_DONE);
+    reload_advance(arg, ok ? RELOAD_LOAD : RELOAD_DONE);
 }
 
-/* ---- a replica, whose stream has gone on ---- */
+/* ---- replicas, whose stream may have advanced ---- */
 
-/* The file is from where the stream is now. */
-static bool is_in_place(struct node *node, const struct rdb_load_info *info, uint64_t log_end)
+/* Returns true if the file's replication ID and offset match the current end of the stream. */
+static bool matches_stream(struct node *node, const struct rdb_load_info *info, uint64_t log_end)
 {
     const struct repl_view *view = repl_view_get(&node->repl);
     return view && info->repl_offset == (int64_t)log_end &&
            strcmp(info->repl_id, view->replid) == 0;
 }
 
-static void on_told(struct mail *mail, void *receiver)
+static void on_resync_requested(struct mail *mail, void *receiver)
 {
     struct admin_request *request = container_from(mail, struct admin_request, mail);
     struct reload *r;
     memcpy(&r, request->words[0].data, sizeof(r));
     admin_request_free(request);
-    reload_go_on(r, RELOAD_DONE);
+    reload_advance(r, RELOAD_DONE);
 }
 
-/* Before the client hears that it is done: the link is not up then. */
-static void tell_spoilt(struct reload *r)
+/* Requests a full resync from the control thread. The client's reply waits for the confirmation, so
+ * the replication link is already down when the client receives it. */
+static void request_resync(struct reload *r)
 {
     const struct slice self = slice_from(&r, sizeof(r));
     struct admin_request *request;
     MUST(request = admin_request_new(ADMIN_REPLICA_SPOILT, &self, 1));
     request->reply_to = &r->job.worker->mailbox;
-    request->reply = on_told;
-    r->stage = RELOAD_TELLING;
+    request->reply = on_resync_requested;
+    r->stage = RELOAD_NOTIFYING;
     admin_request_post(r->job.worker->node->control, request);
 }
 
-/* ---- through the file ---- */
+/* ---- saving and loading ---- */
 
 static void on_placed(void *arg, uint64_t log_end)
 {
@@ -126,14 +128,14 @@ static void on_placed(void *arg, uint64_t log_end)
     struct node *node = r->job.worker->node;
     rdb_saves_loaded(r->job.worker);
     struct aof *aof = node->persistence->aof;
-    if (aof_is_on(aof)) /* it may be another data set, which no command has led to */
+    if (aof_is_on(aof)) /* rewrite the AOF: its commands may not produce the loaded data set */
         atomic_store_explicit(&aof->scheduled, true, memory_order_relaxed);
     r->ok = true;
     if (atomic_load_explicit(&node->follows, memory_order_relaxed) &&
-        !is_in_place(node, &load_result(r->load)->info, log_end))
-        tell_spoilt(r);
+        !matches_stream(node, &load_result(r->load)->info, log_end))
+        request_resync(r);
     else
-        reload_go_on(r, RELOAD_DONE);
+        reload_advance(r, RELOAD_DONE);
 }
 
 static void on_loaded(void *arg, struct load *load)
@@ -144,7 +146,7 @@ static void on_loaded(void *arg, struct load *load)
         return;
     }
     log_warning("DEBUG RELOAD: cannot load the RDB file: %s", load_result(load)->error);
-    reload_go_on(r, RELOAD_DONE);
+    reload_advance(r, RELOAD_DONE);
 }
 
 static void load_begin(struct reload *r)
@@ -197,7 +199,7 @@ static void reload_free(struct job *j)
 {
     struct reload *r = container_from(j, struct reload, job);
     if (r->stage == RELOAD_HOLDING || r->stage == RELOAD_SAVING || r->stage == RELOAD_LOADING ||
-        r->stage == RELOAD_TELLING)
+        r->stage == RELOAD_NOTIFYING)
         r->abandoned = true;
     else
         reload_end(r);
@@ -210,7 +212,7 @@ void debug_reload(struct call *c)
         reply_error(c->reply, "ERR DEBUG RELOAD only supports the NOSAVE option here.");
         return;
     }
-    if (!call_may_block(c)) { /* EXEC's claim would be in the way of the snapshot */
+    if (!call_may_block(c)) { /* EXEC's claim would block the snapshot */
         reply_error(c->reply, "ERR DEBUG RELOAD is not allowed inside MULTI");
         return;
     }

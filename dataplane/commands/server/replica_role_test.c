@@ -1,9 +1,9 @@
-/* What clients see of a node that is a replica, or was one. */
+/* Client-visible behaviour of a node that is, or was, a replica. */
 #include "keyhash.h"
 #include "one_replica.h"
 #include "slot_drop.h"
 
-/* A piece per round. */
+/* Drops the slot's keys, one time slice per loop iteration. */
 static void slot_drops(unsigned slot)
 {
     struct worker *w = test_worker(node, 0);
@@ -14,8 +14,8 @@ static void slot_drops(unsigned slot)
     }
 }
 
-/* A slot that went to another node is emptied in pieces; from a copy nothing is deleted. */
-static void test_copy_keeps_its_slots(void **state)
+/* A primary incrementally deletes the keys of a slot that has moved. A replica deletes nothing. */
+static void test_replica_keeps_moved_slots(void **state)
 {
     _Atomic(bool) *follows = &test_node_shared(node)->follows;
     struct key key = key_of(slice_str("a"));
@@ -28,7 +28,7 @@ static void test_copy_keeps_its_slots(void **state)
     TEST_SAYS(client, "GET a\r\n", "$-1\r\n");
 }
 
-/* The control thread's clock may be a moment ahead of an lcore's. */
+/* The control thread's clock may be slightly ahead of an lcore's. */
 static void test_info_of_a_link_just_lost(void **state)
 {
     const struct repl_view view = {.role = REPL_ROLE_REPLICA,
@@ -46,7 +46,7 @@ static bool answers_with(const char *request, const char *part)
     return strstr(test_replies(client, NULL), part) != NULL;
 }
 
-static void test_what_clients_are_told(void **state)
+static void test_role_in_replies(void **state)
 {
     static const struct repl_view view = {
         .role = REPL_ROLE_REPLICA, .link = REPL_LINK_CONNECT, .synced = true};
@@ -58,7 +58,7 @@ static void test_what_clients_are_told(void **state)
     assert_true(answers_with("ROLE\r\n", "$7\r\nconnect\r\n:-1\r\n"));
     assert_true(answers_with("INFO replication\r\n", "slave_repl_offset:0\r\n"));
     role_show(&without_data);
-    assert_true(answers_with("INFO replication\r\n", "slave_repl_offset:1\r\n")); /* as Redis */
+    assert_true(answers_with("INFO replication\r\n", "slave_repl_offset:1\r\n")); /* as in Redis */
     role_show(NULL);
     assert_true(answers_with("INFO clients\r\n", "connected_clients:2\r\n"));
     ask("PSYNC ? -1\r\n");
@@ -66,8 +66,8 @@ static void test_what_clients_are_told(void **state)
     assert_true(answers_with("INFO clients\r\n", "connected_clients:1\r\n"));
 }
 
-/* EXEC is refused for what was queued while the data was no old copy yet. */
-static void test_transactions_do_not_read_old_data(void **state)
+/* EXEC is rejected even if its commands were queued before the data became stale. */
+static void test_transactions_do_not_read_stale_data(void **state)
 {
     static const struct repl_view lost = {.role = REPL_ROLE_REPLICA, .link = REPL_LINK_CONNECT};
     _Atomic(bool) *follows = &test_node_shared(node)->follows;
@@ -83,8 +83,8 @@ static void test_transactions_do_not_read_old_data(void **state)
     role_show(NULL);
 }
 
-/* A primary that loads its append-only file anew follows that: nobody else writes, whatever
- * replicas may do, and who waits for a key is not sent away. */
+/* While a primary reloads its AOF, it follows the file like a replication stream. Clients cannot
+ * write, regardless of replica-read-only, and blocked clients stay blocked. */
 static void test_a_primary_that_follows_its_file(void **state)
 {
     static const struct repl_view leads = {.role = REPL_ROLE_PRIMARY};
@@ -107,10 +107,10 @@ static void test_a_primary_that_follows_its_file(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_copy_keeps_its_slots),
+        TEST(test_replica_keeps_moved_slots),
         TEST(test_info_of_a_link_just_lost),
-        TEST(test_what_clients_are_told),
-        TEST(test_transactions_do_not_read_old_data),
+        TEST(test_role_in_replies),
+        TEST(test_transactions_do_not_read_stale_data),
         TEST(test_a_primary_that_follows_its_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,23 +12,23 @@
 #include "reserve.h"
 #include "session.h"
 
-#define OFFSET_UNKNOWN UINT64_MAX /* its last write is not in the log yet */
+#define OFFSET_UNKNOWN UINT64_MAX /* the client's last write is not in the log yet */
 
-#define DISK_LOOK_US 5000
+#define AOF_POLL_US 5000
 
 struct replica_wait {
     struct replica_wait *next;
     struct session *session;
-    uint64_t offset, deadline_us; /* 0: none */
-    int64_t wanted;               /* replicas */
-    bool stored;                  /* WAITAOF: on their disks, … */
-    bool here;                    /* … and on ours */
-    bool asked;                   /* replicas were, for this offset */
+    uint64_t offset, deadline_us; /* deadline_us is 0 without a timeout */
+    int64_t wanted;               /* number of replicas */
+    bool stored;                  /* WAITAOF: the replicas must have synced their AOFs */
+    bool local;                   /* WAITAOF: the local AOF must be synced too */
+    bool ack_requested;           /* GETACK has been requested for this offset */
 };
 
 static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
-static int64_t replicas_have(struct worker *w, const struct replica_wait *wait)
+static int64_t acked_replicas(struct worker *w, const struct replica_wait *wait)
 {
     if (wait->offset == OFFSET_UNKNOWN)
         return 0;
@@ -36,7 +36,7 @@ static int64_t replicas_have(struct worker *w, const struct replica_wait *wait)
                         : repl_replicas_acked(&w->node->repl, wait->offset);
 }
 
-static bool disk_has(const struct worker *w, const struct replica_wait *wait)
+static bool local_aof_synced(const struct worker *w, const struct replica_wait *wait)
 {
     const struct node *node = w->node;
     return wait->offset != OFFSET_UNKNOWN && aof_is_on(node->persistence->aof) &&
@@ -45,19 +45,19 @@ static bool disk_has(const struct worker *w, const struct replica_wait *wait)
 
 static bool is_fulfilled(struct worker *w, const struct replica_wait *wait)
 {
-    return replicas_have(w, wait) >= wait->wanted && (!wait->here || disk_has(w, wait));
+    return acked_replicas(w, wait) >= wait->wanted && (!wait->local || local_aof_synced(w, wait));
 }
 
 static void reply_state(struct worker *w, const struct replica_wait *wait, struct reply *r)
 {
     if (wait->stored) {
         reply_array(r, 2);
-        reply_i64(r, disk_has(w, wait));
+        reply_i64(r, local_aof_synced(w, wait));
     }
-    reply_i64(r, replicas_have(w, wait));
+    reply_i64(r, acked_replicas(w, wait));
 }
 
-/* ---- the list ---- */
+/* ---- the list of waiting clients ---- */
 
 static void lcore_waits(struct worker *w, bool waits)
 {
@@ -99,7 +99,7 @@ static void wait_end(struct replica_wait *wait, const char *error)
     session_flush(s);
 }
 
-/* ---- each round ---- */
+/* ---- each loop iteration ---- */
 
 #define REPLY_AOF_IS_OFF \
     "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
@@ -112,8 +112,9 @@ static bool wait_over(struct replica_wait *wait)
     return is_fulfilled(w, wait) || (wait->deadline_us && wait->deadline_us <= w->now_us);
 }
 
-/* On a replica acknowledgements count another stream, and its log is its primary's alone. The view
- * says so before the barrier behind which it is one. */
+/* Fails all waits and closes their connections. On a replica, acknowledgements refer to a different
+ * stream, and only the primary's data may enter the log, so no GETACK. The view shows the new role
+ * before the write barrier at which the role changes. */
 static void role_lost(struct worker *w)
 {
     while (w->server->replica_waits) {
@@ -128,20 +129,21 @@ void replica_waits_run(struct worker *w)
     struct replica_wait *next;
     if (repl_is_replica(&w->node->repl))
         role_lost(w);
-    bool ask = false;
+    bool request_ack = false;
     for (struct replica_wait *wait = w->server->replica_waits; wait; wait = next) {
         next = wait->next;
-        if (wait->here && !w->config->appendonly) {
+        if (wait->local && !w->config->appendonly) {
             wait_end(wait, REPLY_AOF_IS_OFF);
         } else if (wait_over(wait)) {
             wait_end(wait, NULL);
-        } else if (!wait->asked && wait->offset != OFFSET_UNKNOWN) {
-            wait->asked = ask = true;
+        } else if (!wait->ack_requested && wait->offset != OFFSET_UNKNOWN) {
+            wait->ack_requested = request_ack = true;
         }
     }
-    const struct repl_view *view = ask ? repl_view_get(&w->node->repl) : NULL;
-    bool hands_over = view && view->failover != REPL_FAILOVER_NONE; /* the log stands still */
-    if (ask && !hands_over && repl_replicas_count(&w->node->repl) > 0)
+    const struct repl_view *view = request_ack ? repl_view_get(&w->node->repl) : NULL;
+    /* no appends during a failover */
+    bool in_failover = view && view->failover != REPL_FAILOVER_NONE;
+    if (request_ack && !in_failover && repl_replicas_count(&w->node->repl) > 0)
         repl_log_append(w->node->repl_log, slice_str(getack_command), REPL_SAME_DATABASE);
 }
 
@@ -153,8 +155,8 @@ uint64_t replica_waits_next_us(const struct worker *w)
             return 0;
         if (wait->deadline_us && wait->deadline_us < next_us)
             next_us = wait->deadline_us;
-        if (wait->here && w->now_us + DISK_LOOK_US < next_us)
-            next_us = w->now_us + DISK_LOOK_US;
+        if (wait->local && w->now_us + AOF_POLL_US < next_us)
+            next_us = w->now_us + AOF_POLL_US;
     }
     return next_us;
 }
@@ -169,11 +171,11 @@ bool replica_wait_unblock(struct session *s, bool error)
 
 /* ---- WAIT, WAITAOF ---- */
 
-static void wait_begin(struct call *c, const struct replica_wait *what, int64_t timeout_ms)
+static void wait_begin(struct call *c, const struct replica_wait *params, int64_t timeout_ms)
 {
     struct worker *w = c->worker;
     struct replica_wait *wait = must_malloc(sizeof(*wait));
-    *wait = *what;
+    *wait = *params;
     wait->session = c->session;
     wait->next = w->server->replica_waits;
     if (timeout_ms > 0 && timeout_ms < INT64_MAX / 1000)
@@ -207,13 +209,13 @@ void cmd_wait(struct call *c)
         wait_or_reply(c, &wait, timeout_ms);
 }
 
-/* False: an error was replied. */
+/* Returns false after an error reply. */
 static bool waitaof_parse(struct call *c, struct replica_wait *wait, int64_t *timeout_ms)
 {
-    int64_t here;
-    if (!arg_i64(c, c->argv[1], &here))
+    int64_t local;
+    if (!arg_i64(c, c->argv[1], &local))
         return false;
-    if (here < 0 || here > 1) {
+    if (local < 0 || local > 1) {
         reply_error(c->reply, "ERR value is out of range, value must between 0 and 1");
         return false;
     }
@@ -221,7 +223,7 @@ static bool waitaof_parse(struct call *c, struct replica_wait *wait, int64_t *ti
         reply_error(c->reply, "ERR value is out of range, must be positive");
         return false;
     }
-    *wait = (struct replica_wait){.wanted = wait->wanted, .stored = true, .here = here == 1};
+    *wait = (struct replica_wait){.wanted = wait->wanted, .stored = true, .local = local == 1};
     return call_timeout_ms(c, c->argv[3], timeout_ms);
 }
 
@@ -235,7 +237,7 @@ void cmd_waitaof(struct call *c)
         reply_error(c->reply,
                     "ERR WAITAOF cannot be used with replica instances. Please also note that "
                     "writes to replicas are just local and are not propagated.");
-    else if (wait.here && !c->worker->config->appendonly)
+    else if (wait.local && !c->worker->config->appendonly)
         reply_error(c->reply, REPLY_AOF_IS_OFF);
     else
         wait_or_reply(c, &wait, timeout_ms);

@@ -1,10 +1,10 @@
-/* WAIT and WAITAOF: clients that wait until replicas have acknowledged what they have written, or
- * until append-only files have it, here and on replicas.
+/* WAIT and WAITAOF: block a client until replicas have acknowledged its writes, or until the writes
+ * are in the local and the replicas' append-only files.
  *
- * Owner: the lcore of the client. Whoever receives an acknowledgement wakes the lcores that have
- * such clients (repl_shared.waiting_lcores); these look again in their next round, and every 5 ms
- * while one waits for our own file. Replicas are asked to acknowledge at once, one time per round
- * at most. Bound: one wait per client. */
+ * Owner: the client's lcore. The lcore that receives an acknowledgement wakes all lcores with
+ * waiting clients (repl_shared.waiting_lcores), which recheck them in their next loop iteration.
+ * Waits for the local AOF are also polled every 5 ms. REPLCONF GETACK requests an immediate
+ * acknowledgement, at most once per loop iteration. Bound: one wait per client. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -16,9 +16,10 @@ static inline bool replica_waits_any(const struct worker *w)
 {
     return w->server->replica_waits != NULL;
 }
-/* Each round with any, behind what was added to the log. */
+/* Completes the waits that are satisfied or have timed out. Call it in every loop iteration in
+ * which replica_waits_any() is true, after the iteration's writes were appended to the log. */
 void replica_waits_run(struct worker *w);
-/* When the next one's time comes, in terms of worker->now_us; UINT64_MAX: never. */
+/* Returns the time (as worker->now_us) at which the waits must next be checked, or UINT64_MAX. */
 uint64_t replica_waits_next_us(const struct worker *w);
-/* CLIENT UNBLOCK. False: it waits for something else. */
+/* For CLIENT UNBLOCK. Returns false if the client is not blocked in WAIT or WAITAOF. */
 bool replica_wait_unblock(struct session *s, bool error);

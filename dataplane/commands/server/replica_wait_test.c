@@ -1,4 +1,4 @@
-/* WAIT, and WAITAOF as far as replicas are concerned; persistence/aof_test.c has the rest. */
+/* WAIT, and the replica side of WAITAOF. persistence/aof_test.c covers the local AOF. */
 #include "one_replica.h"
 
 static void test_wait(void **state)
@@ -23,7 +23,7 @@ static void test_wait(void **state)
     TEST_SAYS(client, "MULTI\r\nWAIT 5 0\r\nEXEC\r\n", OK "+QUEUED\r\n*1\r\n:1\r\n");
 }
 
-static void test_wait_believes_no_promises(void **state)
+static void test_wait_ignores_future_offsets(void **state)
 {
     ask("PSYNC ? -1\r\n");
     answer(REPLICA_CONTINUE, repl_log_end(log_of()));
@@ -49,7 +49,8 @@ static void test_wait_ends(void **state)
     assert_true(test_is_closed(client));
 }
 
-/* Acknowledgements count another stream then, and nothing but that may enter the log. */
+/* On a replica, acknowledgements refer to a different stream, and only that stream may enter the
+ * log. */
 static void test_wait_ends_with_the_role(void **state)
 {
     static const struct repl_view view = {.role = REPL_ROLE_REPLICA};
@@ -62,7 +63,7 @@ static void test_wait_ends_with_the_role(void **state)
                         "-UNBLOCKED force unblock from blocking operation, instance state changed "
                         "(master -> replica?)\r\n");
     run();
-    assert_true(test_is_closed(client)); /* so that it looks for the primary */
+    assert_true(test_is_closed(client)); /* so that it reconnects to the primary */
     assert_int_equal(repl_log_end(log_of()), end);
     role_show(NULL);
 }
@@ -105,7 +106,7 @@ static void test_waitaof(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_wait),      TEST(test_wait_believes_no_promises),
+        TEST(test_wait),      TEST(test_wait_ignores_future_offsets),
         TEST(test_wait_ends), TEST(test_wait_ends_with_the_role),
         TEST(test_waitaof),
     };

@@ -1,4 +1,4 @@
-/* What replicas say, and what they are answered. */
+/* The commands that replicas send to a primary, and the primary's replies. */
 #include "field_expiry.h"
 #include "one_replica.h"
 
@@ -38,7 +38,8 @@ static void test_partial(void **state)
     assert_string_equal(test_replies(replica, NULL), "*3\r\n$3\r\nSET\r\n$1\r\nc\r\n$1\r\n3\r\n");
 }
 
-/* While there are any: one that could not do what the stream says gets nothing of it. */
+/* While fields with TTLs exist, a replica that does not support them is disconnected before it
+ * receives a command that it cannot apply. */
 static void test_fields_that_expire_need_a_replica_that_knows_them(void **state)
 {
     ask("REPLCONF capa eof capa psync2\r\nPSYNC " REPLID " 1\r\n");
@@ -69,7 +70,7 @@ static void test_fields_that_expire_need_a_replica_that_knows_them(void **state)
                                                      "FIELDS\r\n$1\r\n1\r\n$1\r\na\r\n");
 }
 
-/* A field that expires, and is gone again, as are all that did; replicas have had no turn. */
+/* Creates the only field with a TTL and expires it, without running the replica's lcore. */
 static void field_comes_and_goes(void)
 {
     static const char words[] =
@@ -85,7 +86,8 @@ static void field_comes_and_goes(void)
         ;
 }
 
-/* What the log has of such fields stays unknown to it when they are gone. */
+/* After the last field with a TTL is gone, the log still contains commands that such a replica must
+ * not receive. */
 static void test_the_log_remembers_fields_that_expired(void **state)
 {
     char text[128];
@@ -103,7 +105,7 @@ static void test_the_log_remembers_fields_that_expired(void **state)
              (unsigned long long)before + 1);
     ask(text);
     assert_int_equal(asked, 2);
-    assert_string_equal(seat->id, REPL_ID_NONE); /* it gets all data */
+    assert_string_equal(seat->id, REPL_ID_NONE); /* full resync */
 
     replica = test_connect(node, 0);
     snprintf(text, sizeof(text), "REPLCONF capa field-ttl\r\nPSYNC " REPLID " %llu\r\n",
@@ -115,10 +117,10 @@ static void test_the_log_remembers_fields_that_expired(void **state)
     snprintf(text, sizeof(text), "PSYNC " REPLID " %llu\r\n",
              (unsigned long long)repl_log_end(log_of()) + 1);
     ask(text);
-    assert_string_equal(seat->id, REPLID); /* what follows, it knows */
+    assert_string_equal(seat->id, REPLID); /* it supports the rest of the log */
 }
 
-/* Not a byte but the log's goes to it, whatever it says. */
+/* A replica receives only the replication stream, whatever commands it sends. */
 static void test_no_replies(void **state)
 {
     ask("PSYNC " REPLID " 1\r\n");
@@ -131,9 +133,9 @@ static void test_no_replies(void **state)
     TEST_SAYS(client, "GET a\r\n", "$-1\r\n");
 }
 
-/* What was said to it before comes first; then it gets the log, not messages, MONITOR's lines, or
- * which keys are old. */
-static void test_a_client_of_many_trades(void **state)
+/* Earlier replies are sent first. After PSYNC the client receives only the stream: no Pub/Sub
+ * messages, MONITOR lines or invalidations. */
+static void test_psync_ends_other_client_modes(void **state)
 {
     uint64_t offset = repl_log_end(log_of());
     ask("HELLO 3\r\nCLIENT TRACKING on BCAST\r\nSUBSCRIBE news\r\nMONITOR\r\n");
@@ -167,7 +169,7 @@ static void test_refused(void **state)
 static void test_gone_before_the_answer(void **state)
 {
     ask("PSYNC ? -1\r\n");
-    seat_mail_post_lcore(&seat->answer); /* on its way */
+    seat_mail_post_lcore(&seat->answer); /* the answer is in flight */
     seat->answered = REPLICA_CONTINUE;
     assert_true(repl_log_open(log_of(), &seat->log, repl_log_end(log_of())));
     test_stream_reset(replica->stream);
@@ -191,7 +193,7 @@ int main(void)
         TEST(test_fields_that_expire_need_a_replica_that_knows_them),
         TEST(test_the_log_remembers_fields_that_expired),
         TEST(test_no_replies),
-        TEST(test_a_client_of_many_trades),
+        TEST(test_psync_ends_other_client_modes),
         TEST(test_refused),
         TEST(test_gone_before_the_answer),
         TEST(test_newlines_while_it_waits),

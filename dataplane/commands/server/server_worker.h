@@ -1,4 +1,4 @@
-/* What this room keeps of an lcore (worker->server).
+/* Per-lcore state of this module (worker->server).
  *
  * Owner: the lcore. */
 #pragma once
@@ -11,6 +11,7 @@ struct server_worker {
     struct replica_wait *replica_waits; /* replica_wait.h */
 };
 
-/* False: out of memory. No session is left when it is freed. */
+/* server_worker_new() returns false when out of memory. All sessions must be freed before
+ * server_worker_free(). */
 bool server_worker_new(struct worker *w);
 void server_worker_free(struct worker *w);

@@ -1,4 +1,4 @@
-/* CLUSTER SLOT-STATS: slots that this node, or the primary that it copies, serves. */
+/* CLUSTER SLOT-STATS: statistics of the slots that this node, or its primary, serves. */
 #include <stdlib.h>
 #include "aggregate.h"
 #include "clock.h"
@@ -12,20 +12,20 @@ enum metric { METRIC_KEYS, METRIC_CPU, METRIC_IN, METRIC_OUT, METRICS };
 static const char *const metric_names[METRICS] = {"key-count", "cpu-usec", "network-bytes-in",
                                                   "network-bytes-out"};
 
-struct slot_line {
+struct slot_row {
     uint64_t values[METRICS];
     uint16_t slot;
 };
 
 struct slot_query {
     unsigned first, last;
-    unsigned metrics; /* the others are not counted */
+    unsigned metrics; /* number of metrics that are collected */
     enum metric order;
     bool ordered, ascending;
     size_t limit;
 };
 
-/* ---- its words ---- */
+/* ---- arguments ---- */
 
 static bool parse_slot(struct call *c, struct slice word, unsigned *slot)
 {
@@ -103,7 +103,7 @@ static bool parse(struct call *c, struct slot_query *q)
     return false;
 }
 
-/* ---- its lines ---- */
+/* ---- result rows ---- */
 
 static bool is_served(const struct call *c, unsigned slot)
 {
@@ -112,30 +112,30 @@ static bool is_served(const struct call *c, unsigned slot)
     return view && us != CLUSTER_VIEW_NONE && (view->slots[slot] & CLUSTER_VIEW_OWNER) == us;
 }
 
-static void line_fill(const struct call *c, const struct slot_query *q, unsigned slot,
-                      struct slot_line *line)
+static void row_fill(const struct call *c, const struct slot_query *q, unsigned slot,
+                     struct slot_row *row)
 {
-    *line = (struct slot_line){.slot = (uint16_t)slot};
-    line->values[METRIC_KEYS] = ks_slot_count(c->ks->shared, line->slot);
+    *row = (struct slot_row){.slot = (uint16_t)slot};
+    row->values[METRIC_KEYS] = ks_slot_count(c->ks->shared, row->slot);
     if (q->metrics == 1)
         return;
-    struct slot_costs costs = slot_stats_sum(c->worker->node, line->slot);
-    line->values[METRIC_CPU] = (uint64_t)((double)costs.cycles * 1e6 / (double)clock_tsc_hz());
-    line->values[METRIC_IN] = costs.bytes_in;
-    line->values[METRIC_OUT] = costs.bytes_out;
+    struct slot_costs costs = slot_stats_sum(c->worker->node, row->slot);
+    row->values[METRIC_CPU] = (uint64_t)((double)costs.cycles * 1e6 / (double)clock_tsc_hz());
+    row->values[METRIC_IN] = costs.bytes_in;
+    row->values[METRIC_OUT] = costs.bytes_out;
 }
 
-static bool comes_first(const struct slot_query *q, const struct slot_line *a,
-                        const struct slot_line *b)
+static bool comes_first(const struct slot_query *q, const struct slot_row *a,
+                        const struct slot_row *b)
 {
     uint64_t of_a = a->values[q->order], of_b = b->values[q->order];
     return of_a == of_b || (of_a < of_b) == q->ascending;
 }
 
-/* Merges runs of doubled length, so that slots with equal values stay in their order. The result is
- * in one of both. */
-static struct slot_line *lines_sort(struct call *c, const struct slot_query *q,
-                                    struct slot_line *from, struct slot_line *to, size_t count)
+/* Bottom-up merge sort, which is stable: slots with equal values stay in slot order. Returns the
+ * buffer, from or to, that holds the result. */
+static struct slot_row *rows_sort(struct call *c, const struct slot_query *q, struct slot_row *from,
+                                  struct slot_row *to, size_t count)
 {
     for (size_t run = 1; run < count; run *= 2) {
         for (size_t at = 0; at < count; at += 2 * run) {
@@ -148,21 +148,21 @@ static struct slot_line *lines_sort(struct call *c, const struct slot_query *q,
                 call_pace(c, 1);
             }
         }
-        struct slot_line *swap = from;
+        struct slot_row *swap = from;
         from = to;
         to = swap;
     }
     return from;
 }
 
-static void line_reply(struct call *c, const struct slot_query *q, const struct slot_line *line)
+static void row_reply(struct call *c, const struct slot_query *q, const struct slot_row *row)
 {
     reply_array(c->reply, 2);
-    reply_i64(c->reply, line->slot);
+    reply_i64(c->reply, row->slot);
     reply_map(c->reply, q->metrics);
     for (unsigned i = 0; i < q->metrics; i++) {
         reply_bulk_str(c->reply, metric_names[i]);
-        reply_i64(c->reply, (int64_t)line->values[i]);
+        reply_i64(c->reply, (int64_t)row->values[i]);
     }
 }
 
@@ -175,23 +175,23 @@ void cmd_cluster_slot_stats(struct call *c)
     size_t slots = q.last - q.first + 1, count = 0;
     if (call_is_long(c, slots * cost))
         return;
-    struct slot_line *room = malloc(2 * slots * sizeof(*room)), *lines = room;
-    if (!room) {
+    struct slot_row *buffer = malloc(2 * slots * sizeof(*buffer)), *rows = buffer;
+    if (!buffer) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
     for (unsigned slot = q.first; slot <= q.last; slot++) {
         if (is_served(c, slot))
-            line_fill(c, &q, slot, &room[count++]);
+            row_fill(c, &q, slot, &buffer[count++]);
         call_pace(c, cost);
     }
     if (q.ordered)
-        lines = lines_sort(c, &q, room, room + slots, count);
+        rows = rows_sort(c, &q, buffer, buffer + slots, count);
     count = count < q.limit ? count : q.limit;
     reply_array(c->reply, count);
     for (size_t i = 0; i < count; i++) {
-        line_reply(c, &q, &lines[i]);
+        row_reply(c, &q, &rows[i]);
         call_pace(c, 2);
     }
-    free(room);
+    free(buffer);
 }

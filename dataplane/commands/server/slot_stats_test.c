@@ -42,7 +42,7 @@ static void test_keys(void **state)
          "*2\r\n" KEYS("0", "0") KEYS("1", "0"));
 }
 
-/* A replica tells of its primary's slots. */
+/* A replica reports its primary's slots. */
 static void test_replica(void **state)
 {
     view->primary = false;
@@ -50,7 +50,7 @@ static void test_replica(void **state)
     SAYS("CLUSTER SLOT-STATS SLOTSRANGE 8191 8192", "*1\r\n" KEYS("8192", "0"));
 }
 
-/* Slot 7629 has them; the time is anything. */
+/* Asserts the network byte counts of slot 7629. The CPU time may have any value. */
 static void costs(const char *in, const char *out)
 {
     char want[200];
@@ -65,7 +65,7 @@ static void costs(const char *in, const char *out)
 static void set_enabled(const char *value)
 {
     test_node_config(node, "cluster-slot-stats-enabled", value);
-    test_node_advance(node, 1000); /* lcores see it some times a second */
+    test_node_advance(node, 1000); /* lcores apply the setting in their periodic task */
     test_node_run(node);
 }
 
@@ -97,7 +97,7 @@ static void test_costs(void **state)
 #define TWICE "-ERR Multiple filters of the same type are disallowed.\r\n"
 #define NO_SLOT "-ERR Invalid or out of range slot\r\n"
 
-static void test_bad_words(void **state)
+static void test_bad_arguments(void **state)
 {
     SAYS("CLUSTER SLOT-STATS SLOTSRANGE 102 99",
          "-ERR Start slot number 102 is greater than end slot number 99\r\n");
@@ -128,7 +128,7 @@ int main(void)
         TEST(test_keys),
         TEST(test_replica),
         TEST(test_costs),
-        TEST(test_bad_words),
+        TEST(test_bad_arguments),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* SLOWLOG: what the slow log holds (slowlog.h). */
+/* The SLOWLOG subcommands. The log itself is in slowlog.h. */
 #include "exec_worker.h"
 #include "families.h"
 #include "numbers.h"

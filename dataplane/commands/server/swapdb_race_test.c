@@ -1,6 +1,6 @@
-/* A thread per lcore, each with a client that swaps databases, reads, writes and watches there, and
- * one that waits for elements: what belongs together is seen together, no increment or element is
- * lost. For the thread sanitizer too. */
+/* One thread per lcore. Each has a client that swaps databases, reads, writes and watches keys, and
+ * a client blocked in BLPOP. Transactions must be atomic, and no increment or element may be lost.
+ * Also runs under ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,7 +35,7 @@ static void push(struct test_client *c, const char *text)
     test_stream_push(c->stream, text, strlen(text));
 }
 
-/* The one that waits has got one more, and goes on. */
+/* If the blocked client has received an element, counts it and blocks the client again. */
 static void waiter_turn(struct racer *r)
 {
     char *got = test_stream_take(r->waits->stream, NULL);
@@ -47,7 +47,7 @@ static void waiter_turn(struct racer *r)
     free(got);
 }
 
-/* Loops until all is answered; the reply is the caller's. */
+/* Sends text and runs the lcore until all replies have arrived. The caller frees the result. */
 static char *ask(struct racer *r, const char *text)
 {
     char *all = calloc(1, 1);
@@ -58,17 +58,17 @@ static char *ask(struct racer *r, const char *text)
         size_t more;
         test_lcore_run(r->node, r->lcore);
         waiter_turn(r);
-        char *piece = test_stream_take(r->asks->stream, &more);
+        char *chunk = test_stream_take(r->asks->stream, &more);
         all = realloc(all, len + more + 1);
         CHECK(all);
-        memcpy(all + len, piece, more + 1);
+        memcpy(all + len, chunk, more + 1);
         len += more;
-        free(piece);
+        free(chunk);
     }
     return all;
 }
 
-/* a and b are the same in each database, at any time. */
+/* Runs one random command. Invariant: in each database, a and b are always equal. */
 static void turn(struct racer *r, struct rng *rng)
 {
     static const char *const words[] = {

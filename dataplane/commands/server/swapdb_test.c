@@ -1,5 +1,5 @@
-/* SWAPDB and FLUSHDB with clients of another lcore at work: the loops of the two take turns, one
- * piece at a time. */
+/* SWAPDB and FLUSHDB with concurrent clients on another lcore. The two loops alternate, one time
+ * slice each. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -41,7 +41,7 @@ static void push(struct test_client *c, const char *text)
     test_stream_push(c->stream, text, strlen(text));
 }
 
-/* More than one piece of work. */
+/* Queues more commands than fit in one time slice. */
 static void push_some(struct test_client *c, const char *prefix)
 {
     char text[64];
@@ -51,9 +51,9 @@ static void push_some(struct test_client *c, const char *prefix)
     }
 }
 
-/* Runs what changes has been sent, and asks between any two of its pieces: the answer is before,
- * then after, and nothing else. */
-static void seen_at_once(const char *question, const char *before, const char *after)
+/* Runs the commands queued on changes, and sends question between all time slices. The reply must
+ * switch from before to after exactly once, with no intermediate state. */
+static void assert_atomic(const char *question, const char *before, const char *after)
 {
     bool changed = false, done = false;
     for (unsigned i = 0; !done; i++) {
@@ -62,7 +62,7 @@ static void seen_at_once(const char *question, const char *before, const char *a
         push(reads, question);
         test_lcore_run(node, 1);
         const char *seen = test_replies(reads, NULL);
-        if (*seen == 0) { /* it waits */
+        if (*seen == 0) { /* the reader is blocked */
             test_node_run(node);
             seen = test_replies(reads, NULL);
             assert_string_equal(seen, after);
@@ -79,7 +79,7 @@ static void a_transaction_is_seen_as_a_whole(void **state)
     push(changes, "MULTI\r\nSWAPDB 0 1\r\nSET a new\r\n");
     push_some(changes, "k");
     push(changes, "SET b new\r\nEXEC\r\n");
-    seen_at_once("MGET a b\r\n", "*2\r\n$3\r\nold\r\n$-1\r\n", "*2\r\n$3\r\nnew\r\n$3\r\nnew\r\n");
+    assert_atomic("MGET a b\r\n", "*2\r\n$3\r\nold\r\n$-1\r\n", "*2\r\n$3\r\nnew\r\n$3\r\nnew\r\n");
 }
 
 static void there_and_back_is_never_seen(void **state)
@@ -88,11 +88,11 @@ static void there_and_back_is_never_seen(void **state)
     push(changes, "MULTI\r\nSWAPDB 0 1\r\n");
     push_some(changes, "k");
     push(changes, "SWAPDB 1 0\r\nEXEC\r\n");
-    seen_at_once("GET a\r\n", "$3\r\nold\r\n", "$3\r\nold\r\n");
+    assert_atomic("GET a\r\n", "$3\r\nold\r\n", "$3\r\nold\r\n");
 }
 
-/* Not each time that one of them has moved. */
-static void who_waits_is_looked_at_once(void **state)
+/* Blocked clients are rechecked once in total, not each time one of them is moved. */
+static void blocked_clients_are_rechecked_once(void **state)
 {
     enum { WAITERS = 400 };
     struct test_client *waits[WAITERS];
@@ -109,7 +109,8 @@ static void who_waits_is_looked_at_once(void **state)
         assert_non_null(strstr(test_replies(waits[i], NULL), "6-0"));
 }
 
-/* A burst of commands is hashed before its first one runs: SWAPDB must not end in between. */
+/* The keys of a burst are hashed before its first command runs. SWAPDB must not complete in
+ * between. */
 static void a_key_hashed_before_is_no_longer_used(void **state)
 {
     struct session *s = reads->stream->stream.user;
@@ -125,14 +126,14 @@ static void a_key_hashed_before_is_no_longer_used(void **state)
     for (unsigned i = 0; i < 100; i++)
         test_lcore_run(node, 0);
     command_execute(s, get, 2, &hint);
-    assert_true(s->flags & SESSION_PAUSED); /* it comes again */
+    assert_true(s->flags & SESSION_PAUSED); /* the command will be retried */
     test_node_run(node);
     assert_string_equal(test_replies(changes, NULL), "+OK\r\n");
     assert_string_equal(test_replies(reads, NULL), "$3\r\nnew\r\n");
 }
 
-/* Not until the cron has come to it, as behind CLIENT PAUSE. */
-static void who_waits_for_it_goes_on_at_once(void **state)
+/* Clients resume immediately, not at the next cron run as after CLIENT PAUSE. */
+static void clients_resume_immediately(void **state)
 {
     enum { OTHERS = 1000 };
     for (unsigned i = 0; i < OTHERS; i++)
@@ -152,8 +153,8 @@ static void who_waits_for_it_goes_on_at_once(void **state)
     assert_string_equal(test_replies(last, NULL), "+PONG\r\n");
 }
 
-/* Who has locked a slot of another database, which is empty, and is about to write there: FLUSHDB
- * waits for him, and takes nothing of his. */
+/* A writer has locked a slot of another, empty database and is about to write. FLUSHDB waits for it
+ * and does not delete its key. */
 static void flushdb_leaves_a_writer_elsewhere_alone(void **state)
 {
     struct ks *ks = test_worker(node, 1)->ks;
@@ -171,18 +172,18 @@ static void flushdb_leaves_a_writer_elsewhere_alone(void **state)
     TEST_SAYS(reads, "EXISTS a\r\nSELECT 1\r\nGET k\r\n", ":0\r\n+OK\r\n$1\r\nv\r\n");
 }
 
-static void flushdb_in_a_transaction_is_seen_at_once(void **state)
+static void flushdb_in_a_transaction_is_atomic(void **state)
 {
     TEST_SAYS(changes, "MSET a 1 b 2 c 3 d 4\r\n", "+OK\r\n");
     push_some(changes, "k");
     test_node_run(node);
     (void)test_replies(changes, NULL);
     push(changes, "MULTI\r\nFLUSHDB\r\nPING\r\nEXEC\r\n");
-    seen_at_once("MGET a b c d\r\n", "*4\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n3\r\n$1\r\n4\r\n",
-                 "*4\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n");
+    assert_atomic("MGET a b c d\r\n", "*4\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n3\r\n$1\r\n4\r\n",
+                  "*4\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n");
 }
 
-/* It has its claim, and another job the next turn. */
+/* Leaves SWAPDB with its claim granted, but with another job scheduled before it. */
 static void swap_is_about_to_run(void)
 {
     test_node_config(node, "enable-debug-command", "yes");
@@ -198,8 +199,9 @@ static void on_granted(void *arg)
     *(bool *)arg = true;
 }
 
-/* Somebody works on k of database 1, which is 0 by then: reads gets its answer behind that. */
-static void waits_for_who_works_on_it(const char *answer)
+/* Claims k in database 1, which has become database 0 when the claim is granted. The client reads
+ * must receive answer only after that claim is released. */
+static void assert_waits_for_claim(const char *answer)
 {
     struct ks *ks = test_worker(node, 0)->ks;
     struct key key = key_in(ks->databases[1], slice_str("k"));
@@ -217,9 +219,9 @@ static void waits_for_who_works_on_it(const char *answer)
     assert_non_null(strstr(test_replies(reads, NULL), answer));
 }
 
-/* A key is ready just as SWAPDB begins, and lcore 1 has not seen that yet: the client that waits
- * for it gets a claim behind SWAPDB's. */
-static void who_is_served_behind_it_claims_anew(void **state)
+/* A key becomes ready just as SWAPDB starts, before lcore 1 has noticed the swap. The claim of the
+ * blocked client is queued after that of SWAPDB. */
+static void a_served_client_claims_again(void **state)
 {
     struct ks *ks = test_worker(node, 1)->ks;
     struct key key = key_of(slice_str("k"));
@@ -234,16 +236,16 @@ static void who_is_served_behind_it_claims_anew(void **state)
     blocking_serve(test_worker(node, 1));
     test_node_shared(node)->holds ^= HOLD_ALL;
     ks_unlock(ks, key.slot);
-    waits_for_who_works_on_it("*2\r\n$1\r\nk\r\n$3\r\nnew\r\n");
+    assert_waits_for_claim("*2\r\n$1\r\nk\r\n$3\r\nnew\r\n");
 }
 
-static void a_key_that_is_no_argument_is_claimed_anew(void **state)
+static void an_undeclared_key_is_claimed_again(void **state)
 {
     TEST_SAYS(changes, "SET k old\r\nSELECT 1\r\nRPUSH k new\r\n", "+OK\r\n+OK\r\n:1\r\n");
     swap_is_about_to_run();
     push(reads, "DEBUG OBJECT k\r\n");
     test_lcore_run(node, 1);
-    waits_for_who_works_on_it("encoding:quicklist");
+    assert_waits_for_claim("encoding:quicklist");
 }
 
 int main(void)
@@ -251,13 +253,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_transaction_is_seen_as_a_whole, setup, teardown),
         cmocka_unit_test_setup_teardown(there_and_back_is_never_seen, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_waits_is_looked_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(blocked_clients_are_rechecked_once, setup, teardown),
         cmocka_unit_test_setup_teardown(a_key_hashed_before_is_no_longer_used, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_waits_for_it_goes_on_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(clients_resume_immediately, setup, teardown),
         cmocka_unit_test_setup_teardown(flushdb_leaves_a_writer_elsewhere_alone, setup, teardown),
-        cmocka_unit_test_setup_teardown(flushdb_in_a_transaction_is_seen_at_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_is_served_behind_it_claims_anew, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_key_that_is_no_argument_is_claimed_anew, setup, teardown),
+        cmocka_unit_test_setup_teardown(flushdb_in_a_transaction_is_atomic, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_served_client_claims_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_undeclared_key_is_claimed_again, setup, teardown),
     };
     return cmocka_run_group_tests_name("swapdb", tests, NULL, NULL);
 }

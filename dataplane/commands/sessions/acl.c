@@ -1,4 +1,4 @@
-/* ACL: users are looked at here, and changed on the control thread. */
+/* The ACL subcommands. Queries run on the lcore; changes to users run on the control thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include "acl_log.h"
@@ -12,27 +12,28 @@
 #define GENPASS_BITS 256
 #define GENPASS_BITS_MAX 4096
 #define LOG_ENTRIES 10
-#define WORDS_MAX 1024
+#define ARGS_MAX 1024
 #define BYTES_MAX 65536
 
 /* ---- changing users ---- */
 
-/* The control thread has other things to do, too. */
-static bool is_short(struct call *c)
+/* Limits the size of a request so that it cannot stall the control thread. Returns false after an
+ * error reply. */
+static bool request_fits(struct call *c)
 {
     size_t bytes = 0;
-    for (uint32_t i = 2; i < c->argc && c->argc <= WORDS_MAX; i++)
+    for (uint32_t i = 2; i < c->argc && c->argc <= ARGS_MAX; i++)
         bytes += c->argv[i].len;
-    if (c->argc <= WORDS_MAX && bytes <= BYTES_MAX)
+    if (c->argc <= ARGS_MAX && bytes <= BYTES_MAX)
         return true;
     reply_errorf(c->reply, "ERR ACL command too large: the limit is %d arguments and %d bytes",
-                 WORDS_MAX, BYTES_MAX);
+                 ARGS_MAX, BYTES_MAX);
     return false;
 }
 
 void cmd_acl_setuser(struct call *c)
 {
-    if (!is_short(c))
+    if (!request_fits(c))
         return;
     if (c->argv[2].len == 0 || rules_has_space(c->argv[2]))
         reply_error(c->reply, "ERR Usernames can't contain spaces or null characters");
@@ -48,11 +49,11 @@ void cmd_acl_deluser(struct call *c)
             return;
         }
     }
-    if (is_short(c))
+    if (request_fits(c))
         admin_ask(c, ADMIN_USERS_DELETE, c->argv + 2, c->argc - 2);
 }
 
-static void ask_about_file(struct call *c, enum admin_kind kind)
+static void request_acl_file(struct call *c, enum admin_kind kind)
 {
     if (c->worker->config->aclfile[0] == '\0')
         reply_error(c->reply,
@@ -66,15 +67,15 @@ static void ask_about_file(struct call *c, enum admin_kind kind)
 
 void cmd_acl_load(struct call *c)
 {
-    ask_about_file(c, ADMIN_USERS_LOAD);
+    request_acl_file(c, ADMIN_USERS_LOAD);
 }
 
 void cmd_acl_save(struct call *c)
 {
-    ask_about_file(c, ADMIN_USERS_SAVE);
+    request_acl_file(c, ADMIN_USERS_SAVE);
 }
 
-/* ---- looking at them ---- */
+/* ---- listing users ---- */
 
 void cmd_acl_whoami(struct call *c)
 {
@@ -105,7 +106,7 @@ void cmd_acl_list(struct call *c)
     }
 }
 
-/* Takes text over. */
+/* Frees text. */
 static void reply_text(struct reply *r, const char *name, char *text)
 {
     reply_bulk_str(r, name);
@@ -159,7 +160,7 @@ void cmd_acl_getuser(struct call *c)
     }
 }
 
-/* ---- what they may do ---- */
+/* ---- permissions ---- */
 
 void cmd_acl_cat(struct call *c)
 {
@@ -252,7 +253,7 @@ void cmd_acl_log(struct call *c)
     acl_log_reply(c, count > 0 ? (uint64_t)count : 0);
 }
 
-/* ---- the rest ---- */
+/* ---- GENPASS, HELP ---- */
 
 void cmd_acl_genpass(struct call *c)
 {

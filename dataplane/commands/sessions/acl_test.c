@@ -1,4 +1,4 @@
-/* Users as clients meet them; tests/conformance/users.py compares what they may do with Redis. */
+/* ACL behaviour as clients see it. tests/conformance/users.py compares permissions with Redis. */
 #include "one_client.h"
 #include "session.h"
 #include "users.h"
@@ -10,7 +10,7 @@
     "-NOPERM this user has no permissions to access one of the channels used as arguments\r\n"
 #define WRONG "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
 
-/* Another client, who says who it is. */
+/* Returns a new, authenticated client. */
 static struct test_client *log_in(const char *name_and_password)
 {
     struct test_client *c = test_connect(node, 0);
@@ -41,7 +41,7 @@ static void test_auth(void **state)
     SAYS("ACL SETUSER \"a b\" on", "-ERR Usernames can't contain spaces or null characters\r\n");
 }
 
-/* Another lcore's change comes between the password and the login. */
+/* Another lcore changes the users between the password check and the login. */
 static void test_log_in_during_change(void **state)
 {
     SAYS("ACL SETUSER ann on >a", OK);
@@ -59,7 +59,7 @@ static void test_log_in_during_change(void **state)
 static void test_default_password(void **state)
 {
     SAYS("ACL SETUSER default >secret", OK);
-    SAYS("PING", "+PONG\r\n"); /* it was here before */
+    SAYS("PING", "+PONG\r\n"); /* connected before the password was set */
     struct test_client *other = test_connect(node, 0);
     TEST_SAYS(other, "PING\r\n", "-NOAUTH Authentication required.\r\n");
     TEST_SAYS(other, "AUTH wrong\r\n", WRONG);
@@ -83,7 +83,7 @@ static void test_keys(void **state)
     TEST_SAYS(ann, "GET r:1\r\n", NIL);
     TEST_SAYS(ann, "SET w:1 v\r\n", OK);
     TEST_SAYS(ann, "GET w:1\r\n", KEYS_DENIED);
-    TEST_SAYS(ann, "SET w:1 v GET\r\n", KEYS_DENIED); /* reads it, too */
+    TEST_SAYS(ann, "SET w:1 v GET\r\n", KEYS_DENIED); /* GET also needs read permission */
     TEST_SAYS(ann, "BITFIELD r:1 GET u8 0\r\n", "*1\r\n:0\r\n");
     TEST_SAYS(ann, "BITFIELD r:1 SET u8 0 1\r\n", KEYS_DENIED);
     TEST_SAYS(ann, "MGET a:1 r:1 b\r\n", KEYS_DENIED);
@@ -99,14 +99,14 @@ static void test_keys(void **state)
     TEST_SAYS(ann, "SORT a:l BY r:*\r\n", "*0\r\n");
 }
 
-/* So many that they are looked at in pieces. */
+/* Enough keys that the permission check runs in time slices. */
 static void test_many_keys(void **state)
 {
     static char text[16 * 2000];
     struct test_client *ann;
     SAYS("ACL SETUSER ann on nopass ~a:* +del +multi +exec", OK);
     ann = log_in("ann x");
-    for (int bad = -1; bad <= 1500; bad += 1501) { /* none, then the last */
+    for (int bad = -1; bad <= 1500; bad += 1501) { /* no denied key, then the last key denied */
         size_t len = (size_t)sprintf(text, "DEL");
         for (int i = 0; i <= 1500; i++)
             len += (size_t)sprintf(text + len, " %c:%d", i == bad ? 'b' : 'a', i);
@@ -132,7 +132,7 @@ static void test_many_keys(void **state)
     assert_string_equal(test_replies(ann, NULL), DENIED("del"));
 }
 
-/* Two selectors, neither of which is enough for what needs both. */
+/* A command must be permitted by a single selector; selectors are not combined. */
 static void test_selectors(void **state)
 {
     SAYS("ACL SETUSER ann on nopass ~a +get (~b +set +get)", OK);
@@ -222,7 +222,7 @@ static void test_errors_hide_passwords(void **state)
          "-ERR Error in ACL SETUSER modifier 'what': Syntax error\r\n");
     SAYS("ACL SETUSER ann on (+get ~a",
          "-ERR Unmatched parenthesis in acl selector starting at '(+get'.\r\n");
-    SAYS("ACL GETUSER ann", NIL); /* none of it */
+    SAYS("ACL GETUSER ann", NIL); /* the failed commands created no user */
 }
 
 static void test_log(void **state)
@@ -247,7 +247,7 @@ static void test_log(void **state)
     SAYS("ACL LOG", "*0\r\n");
 }
 
-static void test_looks(void **state)
+static void test_listing(void **state)
 {
     SAYS("ACL USERS", "*1\r\n$7\r\ndefault\r\n");
     SAYS("ACL LIST", "*1\r\n$34\r\nuser default on nopass ~* &* +@all\r\n");
@@ -310,7 +310,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_gone_while_connected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_hide_passwords, setup, teardown),
         cmocka_unit_test_setup_teardown(test_log, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_looks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_listing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_dryrun, setup, teardown),
         cmocka_unit_test_setup_teardown(test_commands_that_only_redis_has, setup, teardown),
     };

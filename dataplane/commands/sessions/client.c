@@ -1,4 +1,4 @@
-/* CLIENT: what concerns the connection itself, and PAUSE. */
+/* The CLIENT subcommands that affect the calling connection, and CLIENT PAUSE. */
 #include <stdlib.h>
 #include "blocking.h"
 #include "check.h"
@@ -71,7 +71,7 @@ void cmd_client_no_evict(struct call *c)
     reply_ok(c->reply);
 }
 
-/* TOUCH is meant to, whoever sends it (commands/keys/generic.c). */
+/* TOUCH still updates the access time, even with NO-TOUCH (commands/keys/generic.c). */
 void cmd_client_no_touch(struct call *c)
 {
     bool on = slice_equal_word(c->argv[2], "on");
@@ -83,7 +83,7 @@ void cmd_client_no_touch(struct call *c)
         c->session->flags |= SESSION_NO_TOUCH;
     else
         c->session->flags &= ~(uint32_t)SESSION_NO_TOUCH;
-    c->ks->keeps_clocks = on; /* for what follows it in EXEC */
+    c->ks->keeps_clocks = on; /* for the remaining commands of a transaction */
     reply_ok(c->reply);
 }
 
@@ -92,7 +92,7 @@ void cmd_client_reply(struct call *c)
     struct session *s = c->session;
     if (slice_equal_word(c->argv[2], "on")) {
         s->flags &= ~(uint32_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT);
-        if (!call_is_nested(c)) /* EXEC's reply comes as a whole, or not at all */
+        if (!call_is_nested(c)) /* EXEC's reply is sent or suppressed as a whole */
             session_reply_mode_apply(s);
         reply_ok(c->reply);
     } else if (slice_equal_word(c->argv[2], "off")) {
@@ -108,7 +108,7 @@ void cmd_client_reply(struct call *c)
 
 /* ---- PAUSE ---- */
 
-/* A pause that is in force is only prolonged or made stricter. */
+/* An active pause can only be extended or made stricter. */
 static void pause_until(struct worker *w, uint64_t until_us, bool all)
 {
     struct node *node = w->node;
@@ -121,8 +121,8 @@ static void pause_until(struct worker *w, uint64_t until_us, bool all)
     atomic_store_explicit(&node->pause_until_us, until_us, memory_order_release);
 }
 
-/* Its answer waits until no lcore is in the middle of commands any more that it had let run before:
- * whoever has it sees no further write. */
+/* The reply to CLIENT PAUSE is delayed until every lcore has finished the commands that it admitted
+ * before the pause. A client that has received the reply therefore sees no further writes. */
 struct pause_wait {
     uint64_t session_id;
 };

@@ -1,10 +1,10 @@
-/* What clients say of themselves, and CLIENT NO-TOUCH. Errors are those of Redis 8.8 and
- * Valkey 9.1. */
+/* Client attributes (name, library) and CLIENT NO-TOUCH. Errors are those of Redis 8.8 and Valkey
+ * 9.1. */
 #include "client_names.h"
 #include "one_client.h"
 #include "session.h"
 
-/* The client's line of CLIENT INFO has it. */
+/* Asserts that the client's CLIENT INFO contains want. */
 static void shows(struct test_client *c, const char *want)
 {
     TEST_SEND(c, "CLIENT INFO\r\n");
@@ -41,7 +41,7 @@ static size_t memory(const struct test_client *c)
     return session_mem_bytes(c->stream->stream.user);
 }
 
-/* Others of the same library have said it already. */
+/* Clients of the same library share one copy of its name and version. */
 static void test_library_takes_no_memory(void **state)
 {
     struct test_client *others[3];
@@ -62,7 +62,7 @@ static void test_library_takes_no_memory(void **state)
     shows(others[2], " lib-name=ioredis lib-ver=5\n");
 }
 
-/* Whoever thinks of new ones all the time pays for them himself. */
+/* Names that do not fit in the shared table are stored per client. */
 static void test_many_libraries(void **state)
 {
     for (int i = 0; i < 3 * CLIENT_NAMES_SHARED; i++) {
@@ -108,14 +108,14 @@ static void test_no_touch(void **state)
     SAYS("EXEC", "*5\r\n" ONE("v") ":5\r\n" OK ONE("v") ":0\r\n");
     shows(client, " flags=N ");
     SAYS("CLIENT NO-TOUCH maybe", "-ERR syntax error\r\n");
-    /* It ends for this client, and begins for nobody else. */
+    /* RESET ends NO-TOUCH, and the setting never affects other clients. */
     SAYS("CLIENT NO-TOUCH ON", OK);
     SAYS("RESET", "+RESET\r\n");
     test_node_advance(node, 5000);
     TEST_SAYS(other, "GET k\r\nOBJECT IDLETIME k\r\n", ONE("v") ":0\r\n");
 }
 
-/* Allocations of at least so many bytes get nothing. */
+/* Allocations of at least this size fail. */
 static size_t too_large = SIZE_MAX;
 
 void *__real_malloc(size_t size);
@@ -125,7 +125,7 @@ void *__wrap_malloc(size_t size)
     return size < too_large ? __real_malloc(size) : NULL;
 }
 
-/* One that finds no memory: the client keeps what it has said before. */
+/* When out of memory, the client keeps its previous attributes. */
 static void test_no_memory(void **state)
 {
     enum { LENGTH = 4000 };

@@ -24,7 +24,7 @@ void client_filter_free(struct client_filter *f)
     }
 }
 
-/* ---- its words ---- */
+/* ---- parsing ---- */
 
 static int shown(struct slice word)
 {
@@ -48,8 +48,8 @@ static bool type_parse(struct call *c, struct slice word, int64_t *type)
     return false;
 }
 
-/* Whole, since names have no bound; it may have NULs, which no client's words have. False: no
- * memory, which was replied. */
+/* Copies the complete value, because client names have no length limit. A value that contains NUL
+ * bytes matches no client. Returns false after an OOM reply. */
 static bool text_set(struct call *c, struct client_term *t, struct slice from)
 {
     free(t->text);
@@ -79,7 +79,7 @@ static bool user_parse(struct call *c, struct slice name, struct client_term *t)
     return text_set(c, t, name);
 }
 
-/* Each letter is kept once: they are compared with every client's. */
+/* Removes duplicate letters, because the list is compared with the flags of every client. */
 static bool flags_parse(struct call *c, struct slice letters, struct client_term *t, bool negated)
 {
     static const char known[] = "AbBcCdeiIMNOPrRStTuUx";
@@ -98,7 +98,6 @@ static bool flags_parse(struct call *c, struct slice letters, struct client_term
     return text_set(c, t, slice_from(once, count));
 }
 
-/* Seconds. */
 static bool time_parse(struct call *c, const char *what, struct slice word, int64_t *seconds)
 {
     if (!parse_i64(word, seconds))
@@ -146,7 +145,7 @@ static bool ids_parse(struct call *c, uint32_t *at, struct client_term *t, bool 
     return false;
 }
 
-/* The word's values from argv[*at] on; *at moves to the last. */
+/* Parses the filter's values from argv[*at] on, and moves *at to the last one. */
 static bool term_parse(struct call *c, enum client_filter_by by, uint32_t *at,
                        struct client_term *t, bool negated)
 {
@@ -209,7 +208,7 @@ bool client_filter_parse(struct call *c, uint32_t first, struct client_filter *f
     return true;
 }
 
-/* ---- who fits ---- */
+/* ---- matching ---- */
 
 static int64_t type_of(const struct session *s)
 {
@@ -219,7 +218,7 @@ static int64_t type_of(const struct session *s)
     return s->flags & SESSION_PRIMARY ? TYPE_PRIMARY : types[session_class(s)];
 }
 
-static bool id_fits(const struct client_term *t, uint64_t id)
+static bool id_matches(const struct client_term *t, uint64_t id)
 {
     for (uint32_t i = 0; i < t->id_count; i++) {
         if (t->ids[i] == id)
@@ -228,7 +227,7 @@ static bool id_fits(const struct client_term *t, uint64_t id)
     return false;
 }
 
-static bool address_fits(const struct session *s, struct slice want, bool local, bool with_port)
+static bool address_matches(const struct session *s, struct slice want, bool local, bool with_port)
 {
     char text[STREAM_NAME_SIZE] = "";
     (local ? s->stream->ops->name_local : s->stream->ops->name_peer)(s->stream, text);
@@ -237,21 +236,21 @@ static bool address_fits(const struct session *s, struct slice want, bool local,
     return slice_equal(slice_from(text, len), want);
 }
 
-static bool flags_fit(const struct session *s, const char *letters)
+static bool flags_match(const struct session *s, const char *letters)
 {
     char flags[SESSION_FLAGS_TEXT_SIZE];
     session_flags_text(s, flags);
     return strspn(letters, flags) == strlen(letters);
 }
 
-static bool word_fits(const struct session *s, enum client_attr which, struct slice want)
+static bool attr_matches(const struct session *s, enum client_attr which, struct slice want)
 {
     const char *word = client_attr(s, which);
     return *word && slice_equal(slice_str(word), want);
 }
 
-static bool term_fits(enum client_filter_by by, const struct client_term *t,
-                      const struct session *s)
+static bool term_matches(enum client_filter_by by, const struct client_term *t,
+                         const struct session *s)
 {
     int64_t now_s = (int64_t)(s->worker->now_us / 1000000);
     struct slice text = slice_from(t->text, t->text_len);
@@ -259,22 +258,22 @@ static bool term_fits(enum client_filter_by by, const struct client_term *t,
     case FILTER_TYPE:
         return t->number == type_of(s);
     case FILTER_ID:
-        return id_fits(t, s->id);
+        return id_matches(t, s->id);
     case FILTER_USER:
         return slice_equal(session_user_name(s), text);
     case FILTER_ADDR:
     case FILTER_LADDR:
-        return address_fits(s, text, by == FILTER_LADDR, true);
+        return address_matches(s, text, by == FILTER_LADDR, true);
     case FILTER_IP:
-        return address_fits(s, text, false, false);
+        return address_matches(s, text, false, false);
     case FILTER_NAME:
-        return word_fits(s, CLIENT_NAME, text);
+        return attr_matches(s, CLIENT_NAME, text);
     case FILTER_LIB_NAME:
-        return word_fits(s, CLIENT_LIB_NAME, text);
+        return attr_matches(s, CLIENT_LIB_NAME, text);
     case FILTER_LIB_VER:
-        return word_fits(s, CLIENT_LIB_VERSION, text);
+        return attr_matches(s, CLIENT_LIB_VERSION, text);
     case FILTER_FLAGS:
-        return flags_fit(s, t->text);
+        return flags_match(s, t->text);
     case FILTER_DB:
         return t->number == s->database;
     case FILTER_IDLE:
@@ -293,7 +292,7 @@ bool client_filter_matches(const struct client_filter *f, const struct session *
         return false;
     for (int i = 0; i < 2 * FILTERS; i++) {
         const struct client_term *t = &f->terms[i / 2][i % 2];
-        if (t->given && term_fits((enum client_filter_by)(i / 2), t, s) == (i % 2 == 1))
+        if (t->given && term_matches((enum client_filter_by)(i / 2), t, s) == (i % 2 == 1))
             return false;
     }
     return true;

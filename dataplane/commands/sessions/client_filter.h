@@ -1,8 +1,9 @@
-/* Which clients CLIENT LIST and CLIENT KILL mean: those that every given word fits. */
+/* Filters of CLIENT LIST and CLIENT KILL. A client is selected if it matches all given filters. */
 #pragma once
 #include "command.h"
 
-/* Each word is parsed at once, and an id compared with every client. */
+/* Bounds the work: arguments are parsed without yielding, and each ID is compared with every
+ * client. */
 #define CLIENT_FILTER_ARGS_MAX 1024
 
 enum client_filter_by {
@@ -17,30 +18,29 @@ enum client_filter_by {
     FILTER_IP,
     FILTER_FLAGS,
     FILTER_DB,
-    FILTER_IDLE,   /* for so many seconds at least */
-    FILTER_MAXAGE, /* the same since it connected */
+    FILTER_IDLE,   /* idle for at least this many seconds */
+    FILTER_MAXAGE, /* connected for at least this many seconds */
     FILTERS
 };
 
 struct client_term {
     bool given;
     int64_t number;
-    char *text; /* allocated */
+    char *text; /* owned by the term */
     size_t text_len;
-    uint64_t *ids; /* allocated */
+    uint64_t *ids; /* owned by the term */
     uint32_t id_count;
 };
 
 struct client_filter {
-    struct client_term terms[FILTERS][2]; /* [1]: NOT-…, it must not fit */
-    uint64_t skip;                        /* id that is left out; 0: none */
+    struct client_term terms[FILTERS][2]; /* [1] is the NOT- form, which must not match */
+    uint64_t skip;                        /* ID of a client to exclude, or 0 */
 };
 
-/* The words from argv[first] on. False: an error was replied. The filter is to be freed in any
- * case.
- */
+/* Parses the filters from argv[first] on. Returns false after an error reply. The caller must free
+ * the filter in either case. */
 bool client_filter_parse(struct call *c, uint32_t first, struct client_filter *f);
-/* CLIENT KILL address. The same. */
+/* Builds the filter of CLIENT KILL <address>. Errors and ownership are as above. */
 bool client_filter_address(struct call *c, struct client_filter *f, struct slice address);
 bool client_filter_matches(const struct client_filter *f, const struct session *s);
 void client_filter_free(struct client_filter *f);

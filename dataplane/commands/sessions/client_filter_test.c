@@ -1,4 +1,4 @@
-/* Words of CLIENT LIST and CLIENT KILL. Replies are those of Valkey 9.1. */
+/* Filters of CLIENT LIST and CLIENT KILL. Replies are those of Valkey 9.1. */
 #include "one_client.h"
 
 static struct test_client *other;
@@ -15,12 +15,12 @@ static int setup_clients(void **state)
     return 0;
 }
 
-/* The names of those who are listed, in their order. */
-static void lists(const char *words, const char *want)
+/* Asserts the names, in order, of the clients that CLIENT LIST returns for the filters. */
+static void lists(const char *filters, const char *want)
 {
     char names[64] = "";
     test_send(client, "CLIENT LIST ", 12);
-    test_send(client, words, strlen(words));
+    test_send(client, filters, strlen(filters));
     test_send(client, "\r\n", 2);
     const char *got = test_replies(client, NULL);
     assert_int_equal(got[0], '$');
@@ -30,12 +30,12 @@ static void lists(const char *words, const char *want)
         strcat(names, " ");
     }
     if (strcmp(names, want) != 0)
-        fail_msg("%s: %s, not %s", words, names, want);
+        fail_msg("%s: %s, not %s", filters, names, want);
 }
 
 #define MANY_N "NNNNNNNNNNNNNNNNNNNN"
 
-static void test_words(void **state)
+static void test_filters(void **state)
 {
     lists("NAME two", "two ");
     lists("name \"\"", "");
@@ -74,7 +74,7 @@ static void test_times(void **state)
 
 static void test_kill(void **state)
 {
-    SAYS("CLIENT KILL NAME one", ":0\r\n"); /* itself */
+    SAYS("CLIENT KILL NAME one", ":0\r\n"); /* the caller is skipped */
     SAYS("CLIENT KILL ID 1 2 NOT-LIB-NAME lib", ":0\r\n");
     SAYS("CLIENT KILL LIB-NAME lib DB 3", ":1\r\n");
     assert_true(test_is_closed(other));
@@ -96,7 +96,7 @@ static void test_repeated_ids(void **state)
 #define TEN "0123456789"
 #define LONG TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
 
-/* Two long names that begin alike, and one with more behind a NUL, are not the same. */
+/* Names are compared in full: a long common prefix does not match, nor does a trailing NUL. */
 static void test_whole_names(void **state)
 {
     TEST_SAYS(other, "CLIENT SETNAME " LONG "\r\n", OK);
@@ -107,7 +107,7 @@ static void test_whole_names(void **state)
     assert_true(test_is_closed(other));
 }
 
-static void test_bad_words(void **state)
+static void test_bad_arguments(void **state)
 {
     SAYS("CLIENT LIST IDLE x", "-ERR idle is not an integer or out of range\r\n");
     SAYS("CLIENT LIST IDLE 0", "-ERR idle should be greater than 0\r\n");
@@ -131,8 +131,8 @@ static void test_bad_words(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_words),       TEST(test_times),     TEST(test_kill),
-        TEST(test_whole_names), TEST(test_bad_words), TEST(test_repeated_ids),
+        TEST(test_filters),     TEST(test_times),         TEST(test_kill),
+        TEST(test_whole_names), TEST(test_bad_arguments), TEST(test_repeated_ids),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* CLIENT INFO, LIST and KILL: every lcore is asked for its own clients. */
+/* CLIENT INFO, LIST and KILL. LIST and KILL visit every lcore, which scans its own clients. */
 #include <stdlib.h>
 #include "call_gather.h"
 #include "check.h"
@@ -8,7 +8,7 @@
 #include "session.h"
 #include "subscribe.h"
 
-/* False: an error was replied. */
+/* Returns false after an error reply. */
 static bool args_fit(struct call *c)
 {
     if (c->argc <= CLIENT_FILTER_ARGS_MAX)
@@ -22,9 +22,9 @@ static bool args_fit(struct call *c)
 struct list_gather {
     struct gather gather;
     struct client_filter filter;
-    char *text; /* a line per client */
+    char *text; /* one line per client */
     size_t len, size;
-    bool no_memory; /* a line is missing */
+    bool no_memory; /* a line was dropped for lack of memory */
 };
 
 static void list_each(struct gather *g, struct session *s)
@@ -92,7 +92,7 @@ void cmd_client_info(struct call *c)
 {
     char *text = session_describe(c->session);
     size_t len = strlen(text);
-    text[len] = '\n'; /* the line's end takes the place of its NUL */
+    text[len] = '\n'; /* the newline replaces the terminating NUL */
     reply_verbatim(c->reply, slice_from(text, len + 1));
     free(text);
 }
@@ -106,8 +106,8 @@ struct kill_gather {
     bool old_form, killed_self;
 };
 
-/* Of each client at once, so that a PUBLISH behind the command does not count it; others follow in
- * the next rounds. */
+/* Subscriptions per killed client that are dropped immediately, so that a PUBLISH after CLIENT KILL
+ * does not count the client. The rest are dropped in later loop iterations. */
 #define KILL_SUBSCRIPTIONS 16
 
 static void kill_each(struct gather *g, struct session *s)
@@ -117,11 +117,11 @@ static void kill_each(struct gather *g, struct session *s)
         return;
     k->killed++;
     if (s->worker == g->home && s->id == g->session_id) {
-        k->killed_self = true; /* after its reply */
+        k->killed_self = true; /* closed after its reply */
         return;
     }
     uint32_t budget = KILL_SUBSCRIPTIONS;
-    session_close(s, true); /* in order: a lost RST would leave the other side waiting for ever */
+    session_close(s, true); /* graceful close: a lost RST would leave the peer waiting forever */
     (void)subscriptions_drop_some(s, &budget);
 }
 

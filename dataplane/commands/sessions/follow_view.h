@@ -1,14 +1,14 @@
-/* What an lcore's clients are told when slots have gone to other nodes. Owner: the lcore. */
+/* Notifies clients when slots have moved to other nodes. Each lcore calls these functions several
+ * times per second. Owner: the lcore. */
 #pragma once
 #include "worker.h"
 
-/* Some times a second: subscribers of sharded channels whose slot this node's shard does not serve
- * any more get sunsubscribe. Walks all of the lcore's sharded channels, once per new view. */
+/* Sends sunsubscribe to the subscribers of shard channels whose slot this shard no longer serves.
+ * Scans all shard channels of the lcore, once per new cluster view. */
 void pubsub_follow_view(struct worker *w);
-/* As often: clients that track keys of such a slot hear no more of them from here, so they are told
- * once that those are old. The first lcore does it for all, in bounded pieces. */
+/* Invalidates the tracked keys of those slots, because this node will not see their future changes.
+ * The first lcore does this for all lcores, incrementally. */
 void tracking_follow_view(struct worker *w);
-/* As often: clients that said CLIENT MAINT_NOTIFICATIONS ON get SMIGRATED for each failed primary
- * whose slots another node has now. Only the first lcore does something, for all of them, in
- * bounded pieces. */
+/* Sends SMIGRATED to clients with CLIENT MAINT_NOTIFICATIONS ON, for each failed primary whose
+ * slots another node has taken over. The first lcore does this for all lcores, incrementally. */
 void maint_notifications_follow_view(struct worker *w);

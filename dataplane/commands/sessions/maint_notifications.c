@@ -1,11 +1,11 @@
-/* CLIENT MAINT_NOTIFICATIONS, as Redis Enterprise has it: clients are told when slots have gone to
- * another node. Here that is so after a failover, when nobody else would tell them: the node that
- * they ask does not answer any more, and some look for its successor seldom. Of the messages that
- * belong to it there is only SMIGRATED:
+/* CLIENT MAINT_NOTIFICATIONS, as in Redis Enterprise: notifies clients when slots have moved to
+ * another node. This node sends the notification after a failover, when clients get no redirect:
+ * the failed node does not respond, and some clients rarely refresh their slot map. SMIGRATED is
+ * the only message of the protocol that is implemented:
  *
  *   >3 SMIGRATED <number> [[<from> <to> <slots>]]    10.0.0.3:6379 10.0.0.4:6379 0-99,200
  *
- * All nodes send it with the same number, by which clients know it again: the successor's epoch. */
+ * All nodes use the successor's config epoch as the number, so clients can discard duplicates. */
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
@@ -17,11 +17,12 @@
 #include "reserve.h"
 #include "session.h"
 
-#define SLOTS_TEXT_MAX 4096 /* longer: clients find out by themselves */
+#define SLOTS_TEXT_MAX 4096 /* a longer slot list is not sent */
 #define RANGE_TEXT_MAX 16
 
-/* ON and OFF, and what else clients say with it, which concerns messages that we never send.
- * Elsewhere the command is as unknown as to Redis: clients go on without it. */
+/* Accepts ON and OFF. MOVING-ENDPOINT-TYPE is ignored: it applies to messages that this node never
+ * sends. Outside cluster mode or with RESP2, the subcommand is unknown, as in Redis, and clients
+ * continue without it. */
 void cmd_client_maint_notifications(struct call *c)
 {
     struct session *s = c->session;
@@ -41,13 +42,14 @@ void cmd_client_maint_notifications(struct call *c)
     reply_ok(c->reply);
 }
 
-/* One on its way through the lcores. */
-struct news {
+/* A notification in transit through the lcores. */
+struct notification {
     struct gather gather;
-    struct slice text[CLUSTER_ASKERS]; /* by enum cluster_family of the client */
+    struct slice text[CLUSTER_ASKERS]; /* indexed by the client's enum cluster_family */
 };
 
-/* "0-99,200"; false: too long. */
+/* Formats the owner's slots as in "0-99,200". Returns false if there are none or the text is too
+ * long. */
 static bool slots_text(const struct cluster_view *view, uint16_t owner, char text[SLOTS_TEXT_MAX])
 {
     size_t len = 0;
@@ -65,27 +67,27 @@ static bool slots_text(const struct cluster_view *view, uint16_t owner, char tex
     return len > 0;
 }
 
-static void news_each(struct gather *g, struct session *s)
+static void notification_send(struct gather *g, struct session *s)
 {
-    struct news *news = container_from(g, struct news, gather);
+    struct notification *notification = container_from(g, struct notification, gather);
     if (!(s->flags & SESSION_HEARS_MOVES) || !s->stream || s->reply.protocol < 3)
         return;
-    const struct slice *text = &news->text[client_family(s)];
+    const struct slice *text = &notification->text[client_family(s)];
     outbuf_append(&s->stream->out, text->data, text->len);
     session_flush(s);
 }
 
-static void news_free(struct gather *g)
+static void notification_free(struct gather *g)
 {
-    struct news *news = container_from(g, struct news, gather);
-    for (size_t i = 0; i < count_of(news->text); i++)
-        free((void *)(uintptr_t)news->text[i].data);
-    free(news);
+    struct notification *notification = container_from(g, struct notification, gather);
+    for (size_t i = 0; i < count_of(notification->text); i++)
+        free((void *)(uintptr_t)notification->text[i].data);
+    free(notification);
 }
 
-static struct slice news_text(const struct cluster_view_node *from,
-                              const struct cluster_view_node *to, const char *slots,
-                              enum cluster_family family)
+static struct slice notification_text(const struct cluster_view_node *from,
+                                      const struct cluster_view_node *to, const char *slots,
+                                      enum cluster_family family)
 {
     struct outbuf out;
     outbuf_init(&out);
@@ -102,19 +104,19 @@ static struct slice news_text(const struct cluster_view_node *from,
     return slice_from(bytes, outbuf_take(&out, bytes, out.len));
 }
 
-static void tell(struct worker *w, const struct cluster_view *view,
-                 const struct cluster_view_node *from)
+static void notify_clients(struct worker *w, const struct cluster_view *view,
+                           const struct cluster_view_node *from)
 {
     char slots[SLOTS_TEXT_MAX];
     if (from->successor == CLUSTER_VIEW_NONE || !slots_text(view, from->successor, slots))
         return;
-    struct news *news = must_calloc(1, sizeof(*news));
-    for (size_t i = 0; i < count_of(news->text); i++)
-        news->text[i] =
-            news_text(from, &view->nodes[from->successor], slots, (enum cluster_family)i);
-    news->gather.each = news_each;
-    news->gather.gathered = news_free;
-    gather_start_unasked(&news->gather, w);
+    struct notification *notification = must_calloc(1, sizeof(*notification));
+    for (size_t i = 0; i < count_of(notification->text); i++)
+        notification->text[i] =
+            notification_text(from, &view->nodes[from->successor], slots, (enum cluster_family)i);
+    notification->gather.each = notification_send;
+    notification->gather.gathered = notification_free;
+    gather_start_unasked(&notification->gather, w);
 }
 
 void maint_notifications_follow_view(struct worker *w)
@@ -125,6 +127,6 @@ void maint_notifications_follow_view(struct worker *w)
         return;
     for (uint32_t i = 0; i < view->node_count; i++)
         if (view->nodes[i].succession > w->succession)
-            tell(w, view, &view->nodes[i]);
+            notify_clients(w, view, &view->nodes[i]);
     w->succession = view->successions;
 }

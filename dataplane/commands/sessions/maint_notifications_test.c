@@ -1,4 +1,4 @@
-/* CLIENT MAINT_NOTIFICATIONS, with views made by hand. */
+/* CLIENT MAINT_NOTIFICATIONS, with synthetic cluster views. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 enum { FAILED = 2, SUCCESSOR = 3, NODES = 4 };
 
 #define ON "HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type internal-ip\r\n"
-#define NEWS(to, slots) \
+#define SMIGRATED(to, slots) \
     ">3\r\n$9\r\nSMIGRATED\r\n:7\r\n*1\r\n*3\r\n$13\r\n10.0.0.2:6379\r\n$" to "\r\n$" slots "\r\n"
 #define TO "13\r\n10.0.0.3:6379"
 #define UNKNOWN "-ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.\r\n"
@@ -66,7 +66,7 @@ static void succeed(void)
     view->successions = ++view->nodes[FAILED].succession;
 }
 
-static void says_on(struct test_client *c)
+static void enable_notifications(struct test_client *c)
 {
     size_t len;
     TEST_SEND(c, ON);
@@ -75,26 +75,26 @@ static void says_on(struct test_client *c)
     assert_string_equal(replies + len - 5, "+OK\r\n");
 }
 
-static void all_that_asked_are_told_once(void **state)
+static void subscribers_are_notified_once(void **state)
 {
     struct test_client *other = test_connect(node, 1);
-    says_on(near);
-    says_on(far);
+    enable_notifications(near);
+    enable_notifications(far);
     follow();
     assert_string_equal(test_replies(near, NULL), "");
     succeed();
     follow();
     follow();
-    assert_string_equal(test_replies(near, NULL), NEWS(TO, "8\r\n0-99,200"));
-    assert_string_equal(test_replies(far, NULL), NEWS(TO, "8\r\n0-99,200"));
+    assert_string_equal(test_replies(near, NULL), SMIGRATED(TO, "8\r\n0-99,200"));
+    assert_string_equal(test_replies(far, NULL), SMIGRATED(TO, "8\r\n0-99,200"));
     assert_string_equal(test_replies(other, NULL), "");
     TEST_SAYS(far, "PING\r\n", "+PONG\r\n");
 }
 
-static void who_does_not_want_it_any_more_is_not_told(void **state)
+static void off_and_reset_stop_notifications(void **state)
 {
-    says_on(near);
-    says_on(far);
+    enable_notifications(near);
+    enable_notifications(far);
     TEST_SAYS(near, "CLIENT MAINT_NOTIFICATIONS OFF\r\n", "+OK\r\n");
     TEST_SAYS(far, "RESET\r\n", "+RESET\r\n");
     succeed();
@@ -103,20 +103,20 @@ static void who_does_not_want_it_any_more_is_not_told(void **state)
     assert_string_equal(test_replies(far, NULL), "");
 }
 
-/* By the client's address, as for MOVED. */
-static void each_hears_the_addresses_that_it_knows(void **state)
+/* The addresses depend on the client's address, as for MOVED. */
+static void addresses_depend_on_the_client(void **state)
 {
     view->nodes[SUCCESSOR].redirect_ip4 = slice_str("8.0.0.3:1");
-    says_on(near);
+    enable_notifications(near);
     succeed();
     follow();
-    assert_string_equal(test_replies(near, NULL), NEWS("9\r\n8.0.0.3:1", "8\r\n0-99,200"));
+    assert_string_equal(test_replies(near, NULL), SMIGRATED("9\r\n8.0.0.3:1", "8\r\n0-99,200"));
 }
 
-/* A message would be too long for what it is worth. */
-static void slots_in_too_many_pieces_are_not_told(void **state)
+/* The message would be too long to be useful. */
+static void fragmented_slots_are_not_sent(void **state)
 {
-    says_on(near);
+    enable_notifications(near);
     succeed();
     for (unsigned slot = 0; slot < SLOTS; slot += 2)
         view->slots[slot] = SUCCESSOR;
@@ -124,10 +124,10 @@ static void slots_in_too_many_pieces_are_not_told(void **state)
     assert_string_equal(test_replies(near, NULL), "");
 }
 
-static void others_do_not_know_the_command(void **state)
+static void unknown_without_cluster_or_resp3(void **state)
 {
     TEST_SAYS(near, "CLIENT MAINT_NOTIFICATIONS ON\r\n", UNKNOWN);
-    says_on(near);
+    enable_notifications(near);
     TEST_SAYS(near, "CLIENT MAINT_NOTIFICATIONS x\r\nCLIENT MAINT_NOTIFICATIONS ON x\r\n",
               "-ERR syntax error\r\n-ERR syntax error\r\n");
     TEST_SAYS(near, "CLIENT MAINT_NOTIFICATIONS ON x y\r\n", "-ERR syntax error\r\n");
@@ -139,7 +139,7 @@ static void clients_that_go_meanwhile(void **state)
 {
     struct test_client *many[200];
     for (size_t i = 0; i < 200; i++)
-        says_on(many[i] = test_connect(node, 0));
+        enable_notifications(many[i] = test_connect(node, 0));
     succeed();
     view->version++;
     maint_notifications_follow_view(test_worker(node, 0));
@@ -147,17 +147,17 @@ static void clients_that_go_meanwhile(void **state)
         test_send(many[i], "QUIT\r\n", 6);
     test_node_run(node);
     for (size_t i = 1; i < 200; i += 2)
-        assert_string_equal(test_replies(many[i], NULL), NEWS(TO, "8\r\n0-99,200"));
+        assert_string_equal(test_replies(many[i], NULL), SMIGRATED(TO, "8\r\n0-99,200"));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(all_that_asked_are_told_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_does_not_want_it_any_more_is_not_told, setup, teardown),
-        cmocka_unit_test_setup_teardown(each_hears_the_addresses_that_it_knows, setup, teardown),
-        cmocka_unit_test_setup_teardown(slots_in_too_many_pieces_are_not_told, setup, teardown),
-        cmocka_unit_test_setup_teardown(others_do_not_know_the_command, setup, teardown),
+        cmocka_unit_test_setup_teardown(subscribers_are_notified_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(off_and_reset_stop_notifications, setup, teardown),
+        cmocka_unit_test_setup_teardown(addresses_depend_on_the_client, setup, teardown),
+        cmocka_unit_test_setup_teardown(fragmented_slots_are_not_sent, setup, teardown),
+        cmocka_unit_test_setup_teardown(unknown_without_cluster_or_resp3, setup, teardown),
         cmocka_unit_test_setup_teardown(clients_that_go_meanwhile, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* CLIENT TRACKING and what belongs to it: session/tracking/tracking.h does the work. */
+/* CLIENT TRACKING and related subcommands. The mechanism is in session/tracking/tracking.h. */
 #include "tracking.h"
 #include <stdlib.h>
 #include "call_gather.h"
@@ -11,45 +11,46 @@
 
 /* ---- TRACKING ---- */
 
-/* One call. Where messages go to another client, or prefixes are new, all lcores are visited before
- * it takes effect: to find that client, and so that no change goes on that knows nothing of the
- * prefixes. */
-struct asking {
+/* One CLIENT TRACKING call. With REDIRECT or new prefixes, all lcores are visited before it takes
+ * effect: to find the redirect target, and to ensure that no write that started without knowing the
+ * prefixes is still in progress. */
+struct tracking_request {
     struct gather gather;
     struct tracking_state state;
     bool on;
-    bool found;          /* the client that messages are to go to */
-    const char *error;   /* in an argument behind its id; NULL: none */
-    struct worker *held; /* the prefixes are, there */
-    bool any_key;        /* no prefix was named */
+    bool found;          /* the redirect target exists */
+    const char *error;   /* argument error, or NULL; an unknown target is reported first */
+    struct worker *held; /* the lcore on which the prefixes are held, or NULL */
+    bool any_key;        /* no prefix was given */
     uint32_t prefix_count;
-    struct slice prefixes[]; /* with their bytes behind */
+    struct slice prefixes[]; /* followed by their bytes */
 };
 
-/* What is kept of a prefix: of one that is too long, enough to see that. */
+/* Returns the number of bytes to copy of a prefix. An oversized prefix is truncated to one byte
+ * over the limit, which is enough to reject it later. */
 static size_t kept_len(struct slice prefix)
 {
     return prefix.len <= TRACKING_PREFIX_BYTES_MAX ? prefix.len : TRACKING_PREFIX_BYTES_MAX + 1;
 }
 
-static struct asking *asking_new(const struct call *c)
+static struct tracking_request *request_new(const struct call *c)
 {
     size_t bytes = 0;
     for (uint32_t i = 3; i < c->argc; i++)
         bytes += sizeof(struct slice) + kept_len(c->argv[i]);
-    struct asking *a = must_calloc(1, sizeof(*a) + bytes);
+    struct tracking_request *a = must_calloc(1, sizeof(*a) + bytes);
     return a;
 }
 
-static void asking_free(struct gather *g)
+static void request_free(struct gather *g)
 {
-    struct asking *a = container_from(g, struct asking, gather);
+    struct tracking_request *a = container_from(g, struct tracking_request, gather);
     for (uint32_t i = 0; a->held && i < a->prefix_count; i++)
         tracking_prefix_release(a->held, a->prefixes[i]);
     free(a);
 }
 
-static bool option_parse(struct asking *a, struct slice word)
+static bool option_parse(struct tracking_request *a, struct slice word)
 {
     static const struct {
         const char *name;
@@ -67,8 +68,8 @@ static bool option_parse(struct asking *a, struct slice word)
     return false;
 }
 
-/* NULL: fine. */
-static const char *redirect_parse(struct asking *a, struct slice id)
+/* Returns the error text, or NULL on success. */
+static const char *redirect_parse(struct tracking_request *a, struct slice id)
 {
     int64_t number;
     if (a->state.redirect)
@@ -81,8 +82,8 @@ static const char *redirect_parse(struct asking *a, struct slice id)
     return NULL;
 }
 
-/* What is wrong with the arguments, in Redis' order; NULL: nothing. */
-static const char *arguments_parse(const struct call *c, struct asking *a)
+/* Returns the first error, in the order in which Redis checks, or NULL on success. */
+static const char *arguments_parse(const struct call *c, struct tracking_request *a)
 {
     for (uint32_t i = 3; i < c->argc; i++) {
         bool more = i + 1 < c->argc;
@@ -100,8 +101,8 @@ static const char *arguments_parse(const struct call *c, struct asking *a)
     return a->on || slice_equal_word(c->argv[2], "off") ? NULL : REPLY_SYNTAX;
 }
 
-/* The call's arguments do not outlive it. */
-static void prefixes_keep(struct asking *a)
+/* Copies the prefixes into the request, which outlives the call's arguments. */
+static void prefixes_keep(struct tracking_request *a)
 {
     uint8_t *at = (uint8_t *)&a->prefixes[a->prefix_count];
     for (uint32_t i = 0; i < a->prefix_count; i++) {
@@ -113,9 +114,9 @@ static void prefixes_keep(struct asking *a)
     }
 }
 
-/* ---- whether it fits ---- */
+/* ---- validation ---- */
 
-static const char *mode_refusal(const struct asking *a, const struct tracking_state *now)
+static const char *mode_refusal(const struct tracking_request *a, const struct tracking_state *now)
 {
     const uint8_t opts = TRACKING_OPTIN | TRACKING_OPTOUT, mode = a->state.mode;
     if (!(mode & TRACKING_BCAST) && a->prefix_count > 0)
@@ -141,11 +142,11 @@ static bool overlap(struct slice a, struct slice b)
 
 struct overlaps {
     struct slice with;
-    struct slice found; /* data NULL: none */
+    struct slice found; /* data is NULL if no prefix overlaps */
     uint32_t count;
 };
 
-static void overlaps_look(void *arg, struct slice prefix)
+static void overlaps_check(void *arg, struct slice prefix)
 {
     struct overlaps *o = arg;
     o->count++;
@@ -155,16 +156,16 @@ static void overlaps_look(void *arg, struct slice prefix)
 
 #define SHOWN_MAX 128
 
-/* False: an error was replied. */
-static bool prefix_fits(struct reply *r, const struct session *s, const struct asking *a,
+/* Returns false after an error reply. */
+static bool prefix_fits(struct reply *r, const struct session *s, const struct tracking_request *a,
                         uint32_t i)
 {
     struct overlaps o = {.with = a->prefixes[i]};
     const char *with = "an existing";
-    tracking_prefixes(s, overlaps_look, &o);
+    tracking_prefixes(s, overlaps_check, &o);
     for (uint32_t j = i + 1; !o.found.data && j < a->prefix_count; j++) {
         with = "another provided";
-        overlaps_look(&o, a->prefixes[j]);
+        overlaps_check(&o, a->prefixes[j]);
     }
     if (!o.found.data)
         return true;
@@ -178,12 +179,12 @@ static bool prefix_fits(struct reply *r, const struct session *s, const struct a
     return false;
 }
 
-static bool prefixes_fit(struct reply *r, const struct session *s, const struct asking *a)
+static bool prefixes_fit(struct reply *r, const struct session *s, const struct tracking_request *a)
 {
     struct overlaps all = {.count = a->prefix_count};
     if (a->any_key)
         return true;
-    tracking_prefixes(s, overlaps_look, &all);
+    tracking_prefixes(s, overlaps_check, &all);
     if (a->prefix_count > 0 && all.count > TRACKING_PREFIXES_MAX) {
         reply_errorf(r, "ERR a client can have at most %d prefixes", TRACKING_PREFIXES_MAX);
         return false;
@@ -199,18 +200,18 @@ static bool prefixes_fit(struct reply *r, const struct session *s, const struct 
     return true;
 }
 
-/* ---- doing it ---- */
+/* ---- execution ---- */
 
-static void turn_on(struct session *s, const struct asking *a)
+static void turn_on(struct session *s, const struct tracking_request *a)
 {
     tracking_begin(s, &a->state);
     for (uint32_t i = 0; i < a->prefix_count; i++)
         tracking_prefix_add(s, a->prefixes[i]);
 }
 
-static void asking_reply(struct gather *g, struct session *s)
+static void request_reply(struct gather *g, struct session *s)
 {
-    struct asking *a = container_from(g, struct asking, gather);
+    struct tracking_request *a = container_from(g, struct tracking_request, gather);
     const char *refused = a->on ? mode_refusal(a, tracking_of(s)) : NULL;
     if (a->state.redirect && !a->found) {
         reply_error(g->to, "ERR The client ID you want redirect to does not exist");
@@ -225,17 +226,17 @@ static void asking_reply(struct gather *g, struct session *s)
     }
 }
 
-static void asking_each(struct gather *g, struct session *s)
+static void request_find_target(struct gather *g, struct session *s)
 {
-    struct asking *a = container_from(g, struct asking, gather);
+    struct tracking_request *a = container_from(g, struct tracking_request, gather);
     if (s->id != a->state.redirect)
         return;
     a->found = true;
     a->state.redirect_to = s->worker;
 }
 
-/* From here on, for the lcores' visit. */
-static void prefixes_hold(struct worker *w, struct asking *a)
+/* Registers the prefixes now, so that they are in effect while the lcores are visited. */
+static void prefixes_hold(struct worker *w, struct tracking_request *a)
 {
     a->any_key = a->prefix_count == 0;
     if (a->any_key)
@@ -247,8 +248,9 @@ static void prefixes_hold(struct worker *w, struct asking *a)
 
 void cmd_client_tracking(struct call *c)
 {
-    struct asking *a = asking_new(c);
-    a->gather = (struct gather){.each = asking_each, .reply = asking_reply, .free = asking_free};
+    struct tracking_request *a = request_new(c);
+    a->gather =
+        (struct gather){.each = request_find_target, .reply = request_reply, .free = request_free};
     a->error = arguments_parse(c, a);
     prefixes_keep(a);
     bool broadcasts = a->on && !a->error && a->state.mode & TRACKING_BCAST &&
@@ -259,13 +261,13 @@ void cmd_client_tracking(struct call *c)
         call_gather(c, &a->gather);
     } else {
         a->gather.to = c->reply;
-        asking_reply(&a->gather, c->session);
-        asking_free(&a->gather);
+        request_reply(&a->gather, c->session);
+        request_free(&a->gather);
     }
     c->tracks = tracked_kind(c->session);
 }
 
-/* ---- the others ---- */
+/* ---- CACHING, GETREDIR, TRACKINGINFO ---- */
 
 void cmd_client_caching(struct call *c)
 {

@@ -1,6 +1,6 @@
-/* A thread per lcore, each with a client that keeps what it reads (CLIENT TRACKING) and one that
- * changes the same keys in every way. When all is quiet, what is kept is what the keys hold. For
- * the thread sanitizer too. */
+/* One thread per lcore. Each has a client that caches what it reads (CLIENT TRACKING) and a client
+ * that modifies the same keys with various commands. Once the node is idle, every cached value must
+ * equal the stored value. Also runs under ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 #include "rng.h"
 #include "test_race.h"
 
-/* Keys are busy for a while each, so that the last change of many of them races with reads. */
+/* Each key is in use only briefly, so that the last write to many keys races with reads. */
 enum {
     LCORES = 3,
     ROUNDS = 6000,
@@ -30,7 +30,7 @@ struct racer {
     unsigned lcore;
     struct test_client *keeper, *writer;
     long kept[KEYS];
-    unsigned asked; /* the key whose value is to come; KEYS: none */
+    unsigned asked; /* the key of the outstanding GET, or KEYS */
 };
 
 static void forget_all(struct racer *r)
@@ -39,17 +39,17 @@ static void forget_all(struct racer *r)
         r->kept[i] = NOT_KEPT;
 }
 
-#define OLD ">2\r\n$10\r\ninvalidate\r\n"
+#define INVALIDATE ">2\r\n$10\r\ninvalidate\r\n"
 
-/* What came on the keeper's connection, in its order: values, and words that keys are old. */
-static void hear(struct racer *r)
+/* Processes the values and invalidations that the caching client has received, in order. */
+static void receive(struct racer *r)
 {
     char *text = test_stream_take(r->keeper->stream, NULL);
     for (char *at = text; *at;) {
         unsigned key;
         int used = 0;
         long value = ABSENT;
-        if (strncmp(at, OLD, sizeof(OLD) - 1) != 0) {
+        if (strncmp(at, INVALIDATE, sizeof(INVALIDATE) - 1) != 0) {
             if (*at == '_')
                 used = 3;
             else
@@ -57,11 +57,11 @@ static void hear(struct racer *r)
             CHECK(r->asked < KEYS);
             r->kept[r->asked] = value;
             r->asked = KEYS;
-        } else if (at[sizeof(OLD) - 1] == '_') {
-            used = sizeof(OLD) - 1 + 3;
+        } else if (at[sizeof(INVALIDATE) - 1] == '_') {
+            used = sizeof(INVALIDATE) - 1 + 3;
             forget_all(r);
         } else {
-            CHECK(sscanf(at, OLD "*1\r\n$%*u\r\nk%u\r\n%n", &key, &used) == 1 && used > 0);
+            CHECK(sscanf(at, INVALIDATE "*1\r\n$%*u\r\nk%u\r\n%n", &key, &used) == 1 && used > 0);
             r->kept[key] = NOT_KEPT;
         }
         at += used;
@@ -95,7 +95,7 @@ static void keep(struct racer *r, unsigned key)
     test_push(r->keeper, text);
 }
 
-/* However few CPUs there are, all are at about the same keys. */
+/* Keeps all threads on roughly the same keys, even with few CPUs. */
 static void wait_for_others(struct racer *r, unsigned round)
 {
     atomic_store(&rounds[r->lcore], round);
@@ -114,7 +114,7 @@ static void racer_run(void *arg)
         keep(r, round / ROUNDS_PER_KEY + (unsigned)rng_below(&rng, BUSY));
         change(r, round / ROUNDS_PER_KEY + (unsigned)rng_below(&rng, BUSY), &rng);
         test_lcore_run(r->node, r->lcore);
-        hear(r);
+        receive(r);
         wait_for_others(r, round);
     }
 }
@@ -122,7 +122,7 @@ static void racer_run(void *arg)
 static void check(struct racer *r, struct test_client *asker)
 {
     unsigned kept = 0;
-    hear(r);
+    receive(r);
     for (unsigned key = 0; key < KEYS; key++) {
         char text[32];
         long value = ABSENT;
@@ -138,7 +138,7 @@ static void check(struct racer *r, struct test_client *asker)
     assert_true(kept > 0);
 }
 
-static void what_is_kept_is_true(void **state)
+static void cached_values_are_current(void **state)
 {
     struct test_node *node = test_node_new(LCORES);
     static struct racer racers[LCORES];
@@ -160,6 +160,6 @@ static void what_is_kept_is_true(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_kept_is_true)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(cached_values_are_current)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

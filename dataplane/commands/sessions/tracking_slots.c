@@ -1,11 +1,11 @@
-/* Slots that have gone to other nodes, for client-side caching: whoever has kept one of their keys,
- * or that there is none, would never hear again that it has changed. (Keys that MIGRATE took along
- * have been told of.) */
+/* Invalidates tracked keys of slots that have moved to other nodes. A client that has cached such a
+ * key, or its absence, would otherwise never receive an invalidation for it. Keys that MIGRATE
+ * moved have already been invalidated. */
 #include "cluster_view.h"
 #include "follow_view.h"
 #include "tracking.h"
 
-/* This node's shard does not serve it. */
+/* Returns true if this node's shard does not serve the slot. */
 static bool is_elsewhere(const struct worker *w, uint16_t slot)
 {
     const struct cluster_view *view = cluster_view_get(w->node->cluster);

@@ -1,5 +1,5 @@
-/* Client-side caching: who is told of which change, in which order. What the commands answer is
- * compared with Redis by tests/conformance. */
+/* Client-side caching: which clients receive which invalidations, and in what order.
+ * tests/conformance compares the command replies with Redis. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -40,7 +40,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     test_node_disconnect(node);
-    test_node_run(node); /* frees what they had read */
+    test_node_run(node); /* frees the clients' tracked keys */
     struct tracking_totals left = tracking_totals(test_node_shared(node));
     assert_int_equal(left.clients, 0);
     assert_int_equal(left.keys, 0);
@@ -77,9 +77,9 @@ static void test_reads_are_remembered_once(void **state)
 #define ENTRY(key, id) \
     "%1\r\n$1\r\n" key "\r\n*1\r\n*2\r\n$3\r\n" id "\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
 
-/* It keeps what it was served, as if it had asked then: by whoever has added that, or, where its
- * other key is in another slot, by its own lcore. */
-static void test_what_was_waited_for(void **state)
+/* A blocked read is tracked from the time it is served. The writer's lcore serves it or, if it also
+ * waits for a key in another slot, its own lcore. */
+static void test_blocked_reads_are_tracked(void **state)
 {
     static const char *const reads[] = {"XREAD BLOCK 0 STREAMS x $\r\n",
                                         "XREAD BLOCK 0 STREAMS x y $ $\r\n"};
@@ -99,7 +99,7 @@ static void test_what_was_waited_for(void **state)
     assert_totals(0, 0, 0);
 }
 
-/* Behind the reply, which may have the value that was there before. */
+/* The invalidation follows the reply, which may contain the old value. */
 static void test_own_changes(void **state)
 {
     TEST_SAYS(near, "CLIENT TRACKING on\r\n", "+OK\r\n");
@@ -112,8 +112,9 @@ static void test_own_changes(void **state)
     TEST_SAYS(near, "", OLD("k"));
 }
 
-/* A transaction so long that it runs in pieces: others hear meanwhile, its client afterwards. */
-static void test_own_changes_in_pieces(void **state)
+/* The transaction runs in time slices. Other clients receive invalidations meanwhile, its own
+ * client only afterwards. */
+static void test_own_changes_in_time_slices(void **state)
 {
     enum { COMMANDS = 2000 };
     test_node_job_budget(node, 0);
@@ -129,7 +130,7 @@ static void test_own_changes_in_pieces(void **state)
     assert_string_equal(replies + strlen(replies) - (sizeof(tail) - 1), tail);
 }
 
-/* It has copied the values that it compares before one of them changes. */
+/* LCS has already copied both values when one of them is deleted. */
 static void test_change_during_a_read(void **state)
 {
     enum { LENGTH = 4000 };
@@ -158,15 +159,16 @@ static void test_noloop(void **state)
     TEST_SAYS(far, "GET k\r\n", "$1\r\n1\r\n");
     TEST_SAYS(near, "SET k 2\r\n", "+OK\r\n");
     TEST_SAYS(far, "", OLD("k"));
-    /* It may have kept what it has written. */
+    /* The client may have cached the value that it wrote. */
     TEST_SAYS(other, "SET k 3\r\nSET k 4\r\n", "+OK\r\n+OK\r\n");
     TEST_SAYS(near, "", OLD("k"));
     TEST_SAYS(near, "SET k 5\r\n", "+OK\r\n");
     assert_totals(2, 0, 0);
 }
 
-/* What time takes, or somebody who waited, in the middle of its command, is not its own change. */
-static void test_noloop_hears_of_others(void **state)
+/* NOLOOP does not suppress changes that expiry or an unblocked client makes during the client's own
+ * command. */
+static void test_noloop_reports_other_changes(void **state)
 {
     TEST_SAYS(near, "CLIENT TRACKING on NOLOOP\r\n", "+OK\r\n");
     TEST_SAYS(other, "SET k 1 PX 20\r\n", "+OK\r\n");
@@ -225,7 +227,7 @@ static void test_broadcast(void **state)
     TEST_SAYS(far, "", OLD("a"));
 }
 
-/* The shared table knows only the beginning of a long one. */
+/* The shared table stores only the start of a long prefix. */
 static void test_long_prefixes(void **state)
 {
     char text[400], long_a[101], long_b[101];
@@ -288,24 +290,24 @@ static void test_reset(void **state)
     assert_totals(0, 0, 0);
 }
 
-/* Over the limit keys are dropped, and whoever has them is told. */
+/* Keys over the limit are evicted from the table, and their clients receive invalidations. */
 static void test_table_is_bounded(void **state)
 {
     enum { KEYS = 300, MOST = 100 };
     test_node_config(node, "tracking-table-max-keys", "100");
     TEST_SAYS(near, "CLIENT TRACKING on\r\n", "+OK\r\n");
-    unsigned told = 0;
+    unsigned invalidations = 0;
     for (unsigned i = 0; i < KEYS; i++) {
         char text[32];
         test_send(near, text, (size_t)snprintf(text, sizeof(text), "GET k:%u\r\n", i));
         for (const char *at = test_replies(near, NULL); (at = strstr(at, "invalidate")); at++)
-            told++;
+            invalidations++;
     }
-    assert_int_equal(told, KEYS - MOST);
+    assert_int_equal(invalidations, KEYS - MOST);
     assert_totals(1, MOST, MOST);
 }
 
-/* So do their names: each of these counts for four. */
+/* Long key names count against the limit: each of these counts as four keys. */
 static void test_long_names_are_bounded(void **state)
 {
     enum { KEYS = 50, MOST = 20, LENGTH = 4096 };
@@ -338,15 +340,16 @@ static void test_lowered_limit_applies_without_a_read(void **state)
     test_node_config(node, "tracking-table-max-keys", "10");
     test_node_run(node);
     test_node_run(node);
-    unsigned told = 0;
+    unsigned invalidations = 0;
     for (const char *at = test_replies(near, NULL); (at = strstr(at, "invalidate")); at++)
-        told++;
-    assert_int_equal(told, KEYS - MOST);
+        invalidations++;
+    assert_int_equal(invalidations, KEYS - MOST);
     assert_totals(1, MOST, MOST);
 }
 
-/* A client in the middle of a long command hears so much afterwards, and no more. */
-static void test_much_to_hear_later(void **state)
+/* Invalidations for a client in a long command are buffered up to a limit. Beyond it, the client
+ * receives one flush message. */
+static void test_deferred_invalidations_are_bounded(void **state)
 {
     enum { KEYS = 5000 };
     test_node_config(node, "enable-debug-command", "yes");
@@ -374,8 +377,9 @@ static void test_eviction(void **state)
     TEST_SAYS(near, "", OLD("k"));
 }
 
-/* So many changes are on their way to an lcore that it is only told to forget everything. What its
- * clients read right behind that, while it still frees what they had, they hear of as ever. */
+/* Too many invalidations are in flight to an lcore, so it receives a flush instead. Keys that its
+ * clients read immediately afterwards, while the old entries are still being freed, are tracked
+ * normally. */
 static void test_too_many_changes(void **state)
 {
     enum { KEYS = 2000, MUCH = 1 << 30 };
@@ -398,8 +402,8 @@ static void test_too_many_changes(void **state)
     TEST_SAYS(near, "", OLD("k"));
 }
 
-/* Who has kept a key of a slot that goes would hear no more of it from here. The slot still has
- * keys read by an lcore that has not seen yet that it is gone. */
+/* Keys of a slot that moves away are invalidated, including those read by an lcore that has not yet
+ * seen the move. */
 static void test_slots_that_leave(void **state)
 {
     enum { OTHER = 2, NODES = 3 };
@@ -428,7 +432,7 @@ static void test_slots_that_leave(void **state)
     free(view);
 }
 
-/* Thousands hear of one key, a few per round. */
+/* Thousands of clients track one key. A few are notified per loop iteration. */
 static void test_hot_key(void **state)
 {
     enum { CLIENTS = 3000 };
@@ -449,12 +453,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_reads_are_remembered_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_what_was_waited_for, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_blocked_reads_are_tracked, setup, teardown),
         cmocka_unit_test_setup_teardown(test_own_changes, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_own_changes_in_pieces, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_own_changes_in_time_slices, setup, teardown),
         cmocka_unit_test_setup_teardown(test_change_during_a_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_noloop, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_noloop_hears_of_others, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_noloop_reports_other_changes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_optin_and_optout, setup, teardown),
         cmocka_unit_test_setup_teardown(test_flush, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broadcast, setup, teardown),
@@ -465,7 +469,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_lowered_limit_applies_without_a_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_too_many_changes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_long_names_are_bounded, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_much_to_hear_later, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_deferred_invalidations_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_eviction, setup, teardown),
         cmocka_unit_test_setup_teardown(test_slots_that_leave, setup, teardown),
         cmocka_unit_test_setup_teardown(test_hot_key, setup, teardown),

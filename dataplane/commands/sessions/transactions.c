@@ -35,7 +35,7 @@ void cmd_watch(struct call *c)
         reply_error(c->reply, "ERR WATCH inside MULTI is not allowed");
         return;
     }
-    /* EXEC fails already: no use in watching more. */
+    /* Stop once the transaction is dirty: EXEC will fail anyway. */
     for (uint32_t i = 0; i < c->key_count && !transaction_is_dirty(c->session); i++) {
         transaction_watch(c->session, &c->keys[i]);
         call_pace(c, 4);

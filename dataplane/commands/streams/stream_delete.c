@@ -1,26 +1,26 @@
-/* XDELEX and XACKDEL: entries are deleted together with what consumer groups know of them, or only
- * if no group needs them any more. */
+/* XDELEX and XACKDEL: delete stream entries, optionally together with their references in consumer
+ * groups, or only if no group still needs them. */
 #include "families.h"
 #include "notify.h"
 #include "propagate.h"
 #include "stream_args.h"
 
 enum references {
-    REFERENCES_STAY,  /* KEEPREF: as XDEL */
-    REFERENCES_GO,    /* DELREF: nowhere pending any more */
-    REFERENCES_COUNT, /* ACKED: not while it is pending somewhere, or not read yet */
+    REFERENCES_KEEP,   /* KEEPREF: like XDEL */
+    REFERENCES_DELETE, /* DELREF: also remove it from all pending entry lists */
+    REFERENCES_ACKED,  /* ACKED: keep it while it is pending or unread in any group */
 };
 
-enum forgotten { FORGOTTEN = 1, STILL_NEEDED = 2, NOT_THERE = -1 };
+enum delete_result { DELETED = 1, STILL_NEEDED = 2, NOT_FOUND = -1 };
 
-struct forget {
+struct delete_request {
     enum references references;
-    uint32_t ids_at, ids_end; /* arguments */
+    uint32_t ids_at, ids_end; /* indexes into argv */
     bool changed, deleted, no_memory;
 };
 
-/* IDS numids id … at argv[at]. False: an error was replied. */
-static bool parse_ids(struct call *c, struct forget *f, uint32_t at)
+/* Parses "IDS numids id ..." at argv[at]. Returns false after an error reply. */
+static bool parse_ids(struct call *c, struct delete_request *f, uint32_t at)
 {
     int64_t count;
     if (!parse_i64(c->argv[at + 1], &count) || count < 1) {
@@ -36,12 +36,12 @@ static bool parse_ids(struct call *c, struct forget *f, uint32_t at)
     return true;
 }
 
-/* The options from argv[first] on, in any order. */
-static bool parse(struct call *c, uint32_t first, struct forget *f)
+/* Parses the options from argv[first] on, in any order. Returns false after an error reply. */
+static bool parse(struct call *c, uint32_t first, struct delete_request *f)
 {
     static const char *const words[] = {"keepref", "delref", "acked"};
     bool given = false;
-    *f = (struct forget){.references = REFERENCES_STAY};
+    *f = (struct delete_request){.references = REFERENCES_KEEP};
     for (uint32_t at = first; at < c->argc; at = at < f->ids_end ? f->ids_end : at + 1) {
         unsigned word = 0;
         while (word < count_of(words) && !slice_equal_word(c->argv[at], words[word]))
@@ -62,7 +62,7 @@ static bool parse(struct call *c, uint32_t first, struct forget *f)
     return f->ids_at != 0;
 }
 
-static bool ids_are_valid(struct call *c, const struct forget *f)
+static bool ids_are_valid(struct call *c, const struct delete_request *f)
 {
     struct xstream_id id;
     for (uint32_t i = f->ids_at; i < f->ids_end; i++) {
@@ -75,7 +75,7 @@ static bool ids_are_valid(struct call *c, const struct forget *f)
 
 #define SAY_ID(id) stream_id_text((char[STREAM_ID_TEXT_SIZE]){0}, id)
 
-static bool acknowledge(struct call *c, struct forget *f, const struct aggregate *a,
+static bool acknowledge(struct call *c, struct delete_request *f, const struct aggregate *a,
                         struct xstream_group *g, struct xstream_id id)
 {
     if (!xstream_nack_delete(a->object, g, id))
@@ -95,29 +95,30 @@ static bool is_needed(struct call *c, const struct xstream *s, struct xstream_id
     return false;
 }
 
-static enum forgotten delete_one(struct call *c, struct forget *f, const struct aggregate *a,
-                                 struct xstream_id id)
+static enum delete_result delete_one(struct call *c, struct delete_request *f,
+                                     const struct aggregate *a, struct xstream_id id)
 {
     struct xstream *s = a->object;
     struct pace pace = call_pacer(c);
-    if (f->references == REFERENCES_COUNT && is_needed(c, s, id))
+    if (f->references == REFERENCES_ACKED && is_needed(c, s, id))
         return STILL_NEEDED;
     struct ordered_pos at = ordered_map_first(&s->groups);
-    for (; f->references == REFERENCES_GO && at.leaf; at = ordered_next(at)) {
+    for (; f->references == REFERENCES_DELETE && at.leaf; at = ordered_next(at)) {
         acknowledge(c, f, a, ordered_row(at)->value, id);
         call_pace(c, 1);
     }
     enum xstream_result result = xstream_delete(s, id, &pace);
     f->no_memory |= result == XSTREAM_NO_MEMORY;
     if (result != XSTREAM_OK)
-        return NOT_THERE;
+        return NOT_FOUND;
     call_says(c, SAY("XDEL"), a->key->name, SAY_ID(id));
     f->changed = f->deleted = true;
-    return FORGOTTEN;
+    return DELETED;
 }
 
-/* Of group, NULL: of none. */
-static void forget_all(struct call *c, struct forget *f, struct aggregate *a,
+/* Deletes the given IDs and replies. With a group (XACKDEL), each ID is first acknowledged in
+ * it. */
+static void delete_all(struct call *c, struct delete_request *f, struct aggregate *a,
                        struct xstream_group *group)
 {
     struct reply_deferred replies;
@@ -125,11 +126,11 @@ static void forget_all(struct call *c, struct forget *f, struct aggregate *a,
     for (uint32_t i = f->ids_at; i < f->ids_end && !f->no_memory; i++) {
         struct xstream_id id = XSTREAM_ID_ZERO;
         stream_id_parse(c->argv[i], 0, &id);
-        enum forgotten result = NOT_THERE;
+        enum delete_result result = NOT_FOUND;
         if (!group)
             result = delete_one(c, f, a, id);
-        else if (acknowledge(c, f, a, group, id)) /* whether the entry is still there or not */
-            result = delete_one(c, f, a, id) == STILL_NEEDED ? STILL_NEEDED : FORGOTTEN;
+        else if (acknowledge(c, f, a, group, id)) /* even if the entry is already deleted */
+            result = delete_one(c, f, a, id) == STILL_NEEDED ? STILL_NEEDED : DELETED;
         reply_i64(c->reply, result);
         call_pace(c, 4);
     }
@@ -144,40 +145,40 @@ static void forget_all(struct call *c, struct forget *f, struct aggregate *a,
         call_notify(c, NOTIFY_STREAM, "xdel", &c->keys[0]);
 }
 
-static void reply_none(struct call *c, const struct forget *f)
+static void reply_none(struct call *c, const struct delete_request *f)
 {
     reply_array(c->reply, f->ids_end - f->ids_at);
     for (uint32_t i = f->ids_at; i < f->ids_end && call_pace(c, 1); i++)
-        reply_i64(c->reply, NOT_THERE);
+        reply_i64(c->reply, NOT_FOUND);
 }
 
-static uint64_t cost(const struct forget *f, const struct xstream *s)
+static uint64_t cost(const struct delete_request *f, const struct xstream *s)
 {
     uint64_t ids = f->ids_end - f->ids_at;
     return stream_lookups_cost(s, ids) + ids * s->groups.count;
 }
 
-static void forget(struct call *c, uint32_t first, bool of_group)
+static void delete_entries(struct call *c, uint32_t first, bool with_group)
 {
-    struct forget f;
+    struct delete_request f;
     struct aggregate a;
     struct xstream_group *g = NULL;
     if (!aggregate_find(c, &c->keys[0], OBJ_STREAM, &a) || !parse(c, first, &f))
         return;
-    if (a.object && of_group)
+    if (a.object && with_group)
         g = xstream_group_find(a.object, c->argv[2]);
-    if (!a.object || (of_group && !g))
+    if (!a.object || (with_group && !g))
         reply_none(c, &f);
     else if (ids_are_valid(c, &f) && !call_is_long(c, cost(&f, a.object)))
-        forget_all(c, &f, &a, g);
+        delete_all(c, &f, &a, g);
 }
 
 void cmd_xdelex(struct call *c)
 {
-    forget(c, 2, false);
+    delete_entries(c, 2, false);
 }
 
 void cmd_xackdel(struct call *c)
 {
-    forget(c, 3, true);
+    delete_entries(c, 3, true);
 }

@@ -3,11 +3,11 @@
 
 #define ROWS(n, rows) "*" n "\r\n" rows
 #define NONE "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n"
-/* What XPENDING says of one entry of consumer c. */
+/* The XPENDING reply for one entry of consumer c. */
 #define ONE_PENDING(id) \
     "*4\r\n:1\r\n$3\r\n" id "\r\n$3\r\n" id "\r\n*1\r\n*2\r\n$1\r\nc\r\n$1\r\n1\r\n"
 
-/* Groups g and h have read 1-0 … 3-0, and nobody 4-0. */
+/* Groups g and h have read 1-0 to 3-0. No group has read 4-0. */
 static int setup_groups(void **state)
 {
     setup(state);
@@ -67,7 +67,7 @@ static void test_nothing_there(void **state)
 
 #define SYNTAX "-ERR syntax error\r\n"
 
-static void test_bad_words(void **state)
+static void test_bad_arguments(void **state)
 {
     SAYS("XDELEX s IDS 2 4-0",
          "-ERR The `numids` parameter must match the number of arguments\r\n");
@@ -86,8 +86,8 @@ static void test_bad_words(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_keepref),       TEST(test_delref),    TEST(test_acked),
-        TEST(test_nothing_there), TEST(test_bad_words),
+        TEST(test_keepref),       TEST(test_delref),        TEST(test_acked),
+        TEST(test_nothing_there), TEST(test_bad_arguments),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

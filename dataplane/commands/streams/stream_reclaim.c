@@ -7,8 +7,8 @@ static int64_t idle_of(const struct call *c, const struct xstream_nack *nack)
     return idle < 0 ? 0 : idle;
 }
 
-/* Nothing that is pending was delivered before g->oldest_ms. */
-static bool may_be_any(const struct call *c, const struct xstream_group *g, int64_t idle_ms)
+/* Returns false if no entry can be idle enough: none was delivered before g->oldest_ms. */
+static bool may_have_idle(const struct call *c, const struct xstream_group *g, int64_t idle_ms)
 {
     return g->pending.count > 0 && c->ks->now_ms - g->oldest_ms >= idle_ms;
 }
@@ -16,7 +16,7 @@ static bool may_be_any(const struct call *c, const struct xstream_group *g, int6
 uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const struct xstream_group *g,
                              int64_t idle_ms)
 {
-    return may_be_any(c, g, idle_ms) ? stream_lookups_cost(s, g->pending.count) : 0;
+    return may_have_idle(c, g, idle_ms) ? stream_lookups_cost(s, g->pending.count) : 0;
 }
 
 bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream_group *g,
@@ -24,7 +24,7 @@ bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream
 {
     struct pace pace = call_pacer(c);
     int64_t oldest_ms = c->ks->now_ms;
-    if (!may_be_any(c, g, idle_ms))
+    if (!may_have_idle(c, g, idle_ms))
         return false;
     for (struct ordered_pos at = ordered_map_first(&g->pending); at.leaf; at = ordered_next(at)) {
         const struct xstream_nack *nack = ordered_row(at)->value;
@@ -33,19 +33,19 @@ bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream
         if (nack->delivered_ms >= oldest_ms && idle_ms > 0)
             continue;
         if (!xstream_contains(s, id, &pace))
-            continue; /* it will never be claimed */
+            continue; /* deleted entries are never claimed */
         if (idle_of(c, nack) >= idle_ms) {
             *first = id;
             return true;
         }
         oldest_ms = nack->delivered_ms;
     }
-    if (!call_is_of_script(c)) /* what it has done may be undone */
+    if (!call_is_of_script(c)) /* a script may be rolled back */
         g->oldest_ms = oldest_ms;
     return false;
 }
 
-/* False: it is gone, or memory is short. */
+/* Returns false if the entry has been deleted, or when out of memory. */
 static bool reclaim_one(struct call *c, struct xstream *s, struct xstream_id id,
                         struct xstream_nack *nack, struct xstream_consumer *consumer)
 {

@@ -1,17 +1,19 @@
-/* XREADGROUP … CLAIM: entries that were delivered long ago, and that nobody has acknowledged since,
- * come ahead of new ones. They come in the order of their ids. */
+/* XREADGROUP ... CLAIM: pending entries that have been idle long enough are delivered before new
+ * entries, in ID order. */
 #pragma once
 #include "stream_args.h"
 
-/* Whether one may be claimed: pending for idle_ms, and still in the stream; *first is its id. Looks
- * at what is pending only if one may have become old enough since it looked last. */
+/* Returns true if an entry has been pending for idle_ms and is still in the stream, and stores the
+ * lowest such ID in *first. Scans the pending entries only if one may have become idle enough since
+ * the last scan. */
 bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream_group *g,
                          int64_t idle_ms, struct xstream_id *first);
-/* For call_is_long(), before that. */
+/* Returns the cost of stream_reclaim_find(), to be passed to call_is_long() beforehand. */
 uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const struct xstream_group *g,
                              int64_t idle_ms);
-/* From first on, at most max of them (0: all): they become pending for consumer, and are replied
- * with how long they were idle and how often they had been delivered. How many. */
+/* stream_reclaim() claims up to max entries (0: no limit) for consumer, starting at first. It
+ * replies with each entry, its idle time and its previous delivery count, and returns the number of
+ * entries claimed. */
 struct stream_reclaim {
     struct xstream_id first;
     int64_t idle_ms;

@@ -1,4 +1,4 @@
-/* XREADGROUP … CLAIM. Replies are those of Redis 8.8, but for the order: here it is that of ids. */
+/* XREADGROUP ... CLAIM. Replies are those of Redis 8.8, except that entries are in ID order. */
 #include "one_client.h"
 
 /* One stream's entries. */
@@ -37,7 +37,7 @@ static void test_claims_then_reads(void **state)
     SAYS("XREADGROUP GROUP g d CLAIM 100 STREAMS s 0", STREAM("s", "1") ENTRY("1", "1"));
 }
 
-/* New ones are acknowledged at once, others stay pending. */
+/* New entries are acknowledged immediately; claimed entries stay pending. */
 static void test_noack(void **state)
 {
     SAYS("XREADGROUP GROUP g c CLAIM 0 NOACK STREAMS s >",
@@ -56,7 +56,7 @@ static void test_deleted_ones_stay(void **state)
     SAYS("XREADGROUP GROUP g c CLAIM 0 STREAMS s >", "*-1\r\n");
 }
 
-/* What XCLAIM says was delivered long ago may be claimed at once. */
+/* An entry whose delivery time XCLAIM has backdated can be claimed immediately. */
 static void test_after_xclaim(void **state)
 {
     SAYS("XREADGROUP GROUP g b STREAMS s >", STREAM("s", "1") ENTRY("3", "3"));
@@ -94,7 +94,7 @@ static void test_waits_until_they_are_old(void **state)
     assert_string_equal(test_replies(client, NULL), STREAM("s", "1") CLAIMED("9", "0", "0"));
 }
 
-static void test_bad_words(void **state)
+static void test_bad_arguments(void **state)
 {
     SAYS("XREADGROUP GROUP g c CLAIM -1 STREAMS s >",
          "-ERR min-idle-time must be a positive integer\r\n");
@@ -112,7 +112,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_claims_then_reads),        TEST(test_noack),
         TEST(test_deleted_ones_stay),        TEST(test_after_xclaim),
-        TEST(test_waits_until_they_are_old), TEST(test_bad_words),
+        TEST(test_waits_until_they_are_old), TEST(test_bad_arguments),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Several strings stored at one instant: MSET, MSETNX, MSETEX. */
+/* MSET, MSETNX and MSETEX: store several strings atomically. */
 #include <stdlib.h>
 #include "families.h"
 #include "notify.h"
@@ -7,10 +7,10 @@
 #include "string_value.h"
 
 struct mset_request {
-    const struct slice *pairs; /* keys and values in turn */
+    const struct slice *pairs; /* alternating keys and values */
     unsigned flags;            /* SET_NX, SET_XX, SET_KEEPTTL, SET_TIMES */
     int64_t expiry_ms;
-    struct entry **e; /* what is stored, in the order of the keys */
+    struct entry **e; /* the new entries, in key order */
 };
 
 static struct slice mset_value(const struct mset_request *q, uint32_t i)
@@ -27,7 +27,8 @@ static void discard_all(struct call *c, struct entry **e, uint32_t count)
     }
 }
 
-/* Entries for all pairs, before any lock; false: replied -OOM. */
+/* Allocates the entries for all pairs before any lock is taken. Returns false after an OOM
+ * reply. */
 static bool mset_prepare(struct call *c, struct mset_request *q)
 {
     for (uint32_t i = 0; i < c->key_count; i++)
@@ -45,18 +46,18 @@ static bool mset_prepare(struct call *c, struct mset_request *q)
     return true;
 }
 
-/* Whether any of the keys is there, or (there false) any is not. */
-static bool mset_any(struct call *c, bool there)
+/* Returns true if any key exists (exists is true) or if any key is missing (exists is false). */
+static bool mset_any(struct call *c, bool exists)
 {
     for (uint32_t i = 0; i < c->key_count; i++) {
-        if ((ks_find(c->ks, &c->keys[i], KS_READ_NO_STATS) != NULL) == there)
+        if ((ks_find(c->ks, &c->keys[i], KS_READ_NO_STATS) != NULL) == exists)
             return true;
         call_pace(c, 1);
     }
     return false;
 }
 
-/* KEEPTTL. False: out of memory, and nothing is changed yet. */
+/* Implements KEEPTTL. Returns false when out of memory; the keyspace is unchanged then. */
 static bool mset_keep_expiries(struct call *c, struct mset_request *q)
 {
     for (uint32_t i = 0; i < c->key_count; i++) {
@@ -68,8 +69,8 @@ static bool mset_keep_expiries(struct call *c, struct mset_request *q)
     return true;
 }
 
-/* Older replicas do not know MSETEX. */
-static void say_one(struct call *c, const struct mset_request *q, uint32_t i)
+/* Propagates one pair as SET, because older replicas do not support MSETEX. */
+static void propagate_pair(struct call *c, const struct mset_request *q, uint32_t i)
 {
     struct slice name = c->keys[i].name, value = mset_value(q, i);
     if (q->flags & SET_TIMES)
@@ -80,7 +81,7 @@ static void say_one(struct call *c, const struct mset_request *q, uint32_t i)
         call_says(c, SAY("SET"), name, value);
 }
 
-enum mset_result { MSET_STORED, MSET_NOT_STORED, MSET_FAILED /* replied, or put off */ };
+enum mset_result { MSET_STORED, MSET_NOT_STORED, MSET_FAILED /* error reply, or deferred */ };
 
 static enum mset_result mset_store_held(struct call *c, struct mset_request *q)
 {
@@ -97,7 +98,7 @@ static enum mset_result mset_store_held(struct call *c, struct mset_request *q)
         if (q->flags & SET_TIMES)
             call_notify(c, NOTIFY_GENERIC, "expire", &c->keys[i]);
         if (c->command->handler == cmd_msetex)
-            say_one(c, q, i);
+            propagate_pair(c, q, i);
         call_pace(c, 2);
     }
     return MSET_STORED;
@@ -114,9 +115,9 @@ static enum mset_result mset_store(struct call *c, struct mset_request *q)
 
 static enum mset_result mset_run(struct call *c, struct mset_request q)
 {
-    struct entry *room[CALL_ENTRIES_INLINE];
+    struct entry *inline_entries[CALL_ENTRIES_INLINE];
     enum mset_result result = MSET_FAILED;
-    q.e = room;
+    q.e = inline_entries;
     if (c->key_count > CALL_ENTRIES_INLINE && !(q.e = malloc(c->key_count * sizeof(*q.e)))) {
         reply_error(c->reply, REPLY_OOM);
         return MSET_FAILED;
@@ -126,7 +127,7 @@ static enum mset_result mset_run(struct call *c, struct mset_request q)
         if (result != MSET_STORED)
             discard_all(c, q.e, c->key_count);
     }
-    if (q.e != room)
+    if (q.e != inline_entries)
         free(q.e);
     return result;
 }
@@ -153,7 +154,7 @@ void cmd_msetnx(struct call *c)
         reply_i64(c->reply, result == MSET_STORED);
 }
 
-/* False: an error was replied. */
+/* Returns false after an error reply. */
 static bool msetex_parse(struct call *c, struct mset_request *q)
 {
     struct set_options options;

@@ -1,5 +1,5 @@
-/* DELEX and DELIFEQ, which delete a string if it is what its client takes it for; DIGEST, which
- * tells what to compare a large one by. */
+/* DELEX and DELIFEQ, which delete a string only if it meets a condition, and DIGEST, which returns
+ * a hash of the value for comparing large strings. */
 #include "families.h"
 #include "notify.h"
 #include "propagate.h"

@@ -104,7 +104,7 @@ static void test_deleting(void **state)
     SAYS("DBSIZE", ":0\r\n");
 }
 
-/* A value of several chunks; long enough to be looked at in pieces, in EXEC, too. */
+/* A value of several chunks, long enough to be compared in time slices, also inside EXEC. */
 static void test_large(void **state)
 {
     enum { LEN = 2000000 };
@@ -172,7 +172,7 @@ static void test_bad_msetex(void **state)
 static void test_in_scripts(void **state)
 {
     SAYS("SET k a", OK);
-    for (int i = 0; i < 3; i++) /* one that is known runs in another way */
+    for (int i = 0; i < 3; i++) /* a script that has run before takes a different path */
         SAYS("EVAL \"return redis.call('set', KEYS[1], 'a', 'IFEQ', ARGV[1], 'GET')\" 1 k a",
              ONE("a"));
     SAYS("EVAL \"return redis.call('delifeq', KEYS[1], 'b')\" 1 k", ":0\r\n");
@@ -181,8 +181,8 @@ static void test_in_scripts(void **state)
     SAYS("TTL k", ":5\r\n");
 }
 
-/* Whoever compares learns about the value. */
-static void test_rights(void **state)
+/* A comparison reveals information about the value, so it needs read permission. */
+static void test_permissions(void **state)
 {
     SAYS("ACL SETUSER w on nopass +@all %W~*", OK);
     SAYS("ACL DRYRUN w SET k v", OK);
@@ -212,7 +212,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_msetex, setup, teardown),
         cmocka_unit_test_setup_teardown(test_bad_msetex, setup, teardown),
         cmocka_unit_test_setup_teardown(test_in_scripts, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_rights, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_permissions, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

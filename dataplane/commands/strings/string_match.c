@@ -13,11 +13,11 @@ static bool is_long(struct call *c, size_t len)
 static bool same_bytes(struct call *c, const struct entry *e, struct slice wanted)
 {
     for (size_t at = 0; at < wanted.len;) {
-        struct slice piece = string_peek(e, at);
-        if (memcmp(piece.data, wanted.data + at, piece.len) != 0)
+        struct slice chunk = string_peek(e, at);
+        if (memcmp(chunk.data, wanted.data + at, chunk.len) != 0)
             return false;
-        at += piece.len;
-        call_pace(c, work_cost(piece.len));
+        at += chunk.len;
+        call_pace(c, work_cost(chunk.len));
     }
     return true;
 }
@@ -33,10 +33,10 @@ bool string_digest(struct call *c, const struct entry *e, char text[STRING_DIGES
         XXH3_INITSTATE(&state);
         XXH3_64bits_reset(&state);
         for (size_t at = 0; at < len;) {
-            struct slice piece = string_peek(e, at);
-            XXH3_64bits_update(&state, piece.data, piece.len);
-            at += piece.len;
-            call_pace(c, work_cost(piece.len));
+            struct slice chunk = string_peek(e, at);
+            XXH3_64bits_update(&state, chunk.data, chunk.len);
+            at += chunk.len;
+            call_pace(c, work_cost(chunk.len));
         }
         digest = XXH3_64bits_digest(&state);
     } else {
@@ -46,7 +46,7 @@ bool string_digest(struct call *c, const struct entry *e, char text[STRING_DIGES
     return true;
 }
 
-/* False: it cannot be one, which was replied. */
+/* Returns false after an error reply if wanted does not have the length of a digest. */
 static bool check_digest(struct call *c, struct slice wanted)
 {
     if (wanted.len == STRING_DIGEST_LEN)

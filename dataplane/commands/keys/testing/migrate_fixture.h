@@ -16,7 +16,7 @@
 
 #define TARGETS_MAX 80
 
-/* The other nodes: what was opened to them, in order. */
+/* The connections that the node has opened to targets, in order. */
 static struct {
     struct test_stream *streams[TARGETS_MAX];
     unsigned count;
@@ -102,7 +102,7 @@ static inline void assert_replied(const char *want)
     assert_string_equal(test_replies(client, NULL), want);
 }
 
-/* What arrived at a target begins with head, has so many bytes of payload, and ends with tail. */
+/* Asserts that target i received head, then payload_len bytes, then tail. */
 static inline void assert_sent(unsigned i, const char *head, size_t payload_len, const char *tail)
 {
     size_t len;
@@ -114,6 +114,6 @@ static inline void assert_sent(unsigned i, const char *head, size_t payload_len,
     test_node_run(node);
 }
 
-#define HELLO_LEN (1 + 1 + 5 + 10) /* of the payload of "hello" */
+#define HELLO_LEN (1 + 1 + 5 + 10) /* length of the DUMP payload of "hello" */
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
