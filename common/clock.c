@@ -120,8 +120,8 @@ static void tsc_give_up(struct instant good)
     uint64_t then_us = tsc_us(good.tsc) + APART_US;
     atomic_store_explicit(&ahead_us, then_us - good.ns / 1000, memory_order_relaxed);
     atomic_store_explicit(&from_tsc, false, memory_order_release);
-    log_warning("The processor's time stamp counter does not keep time (was the machine "
-                "suspended?): the system's clock is read instead, which takes longer");
+    log_warning("The TSC has drifted from the system clock (was the machine suspended?). Falling "
+                "back to the system clock, which is slower to read");
 }
 
 void clock_check(void)
@@ -165,8 +165,8 @@ int64_t clock_wall_refresh_ms(void)
                                                    memory_order_acquire))
             continue;
         if (back_ms > 0)
-            log_warning("The system's clock was set back by %.1f seconds: keys with a time to live "
-                        "stay that much longer",
+            log_warning("The system clock was set back by %.1f seconds: keys with a TTL will "
+                        "expire that much later",
                         (double)back_ms / 1e3);
         return now_ms;
     }

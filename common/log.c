@@ -93,7 +93,7 @@ void log_follow(void)
         return;
     int fd = file_open(log_state.path);
     if (fd < 0 && !log_state.follow_failed)
-        log_warning("The log was moved, and a new one can't be opened: %s", strerror(errno));
+        log_warning("Cannot reopen the log file after it was moved or deleted: %s", strerror(errno));
     log_state.follow_failed = fd < 0;
     if (fd < 0)
         return;
@@ -179,7 +179,7 @@ static bool dropped_report(void)
         return true;
     struct log_entry entry;
     entry_format(&entry, LOG_LEVEL_WARNING,
-                 "%llu log lines were lost: the log was not taken in time",
+                 "%llu log lines were lost: the log output could not keep up",
                  (unsigned long long)(dropped - log_state.dropped_reported));
     if (sink_write(&entry) != SINK_TAKEN)
         return false;

@@ -61,7 +61,7 @@ static void look(struct name_lookup *l)
     for (struct addrinfo *a = found; a && l->answer.count < NAME_ADDRESSES_MAX; a = a->ai_next)
         address_add(&l->answer, a->ai_addr);
     freeaddrinfo(found);
-    l->answer.why = "it has no address";
+    l->answer.why = "the name has no IP address";
 }
 
 static void *thread_main(void *arg)

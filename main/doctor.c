@@ -13,14 +13,20 @@
 const char doctor_usage[] =
     "Usage: slotwire doctor [FILE] [--directive value ...]\n"
     "\n"
-    "Says what this machine lacks for a node at full speed, each thing with the command that "
-    "helps,\n"
-    "to be typed as root. FILE and directives are the node's configuration, as it takes them "
-    "itself.\n"
-    "Without them, all network cards are listed, and the first that is free is looked at, with "
-    "one\n"
-    "lcore. Nothing is changed, and no rights are needed.\n"
-    "Exit code: 0 nothing is lacking, 1 something is, 2 wrong usage or configuration.\n";
+    "Check this host for problems that prevent a node from starting or reduce its\n"
+    "performance, and print a fix for each. Run the suggested commands as root.\n"
+    "The check itself changes nothing and does not need root.\n"
+    "\n"
+    "FILE and the directives are the node's configuration, as for starting the node.\n"
+    "Without them, the first unused NIC is checked for a node with one lcore, and\n"
+    "all NICs are listed if there are several.\n"
+    "\n"
+    "Each finding has a mark:\n"
+    "  STOP  the node will not start\n"
+    "  user  the node will not start as the current user\n"
+    "  slow  the node will start, with lower performance\n"
+    "\n"
+    "Exit status: 0 no findings, 1 findings, 2 invalid usage or configuration.\n";
 
 /* Everything that the command looks at. */
 struct visit {

@@ -168,25 +168,25 @@ def server(m: Machine) -> None:
     m.lacks(config, ("STOP driver binding: the device is bound to i40e", bind))
     m.lacks(None, ("STOP driver binding", bind))
     m.interface(card, "lan0", 25000, "512 4096 25000")
-    m.lacks(config, ("default route leads over lan0", bind))
-    m.lacks(None, ("its only network card, lan0", "slotwire doctor"))
+    m.lacks(config, ("default route uses lan0", bind))
+    m.lacks(None, ("no NIC is free for the node: lan0", "slotwire doctor"))
     # Over a bridge that it carries on a VLAN, and over IPv6 alone.
     table = "Iface\tDestination\tGateway\n"
     with m.without("/proc/net/route", table + "br0\t00000000\t0101010A\n"):
         m.lacks(None, ("STOP driver binding", bind))
         m.write("/sys/class/net/lan0/upper_lan0.7/x", "")
         m.write("/sys/class/net/lan0.7/upper_br0/x", "")
-        m.lacks(None, ("its only network card, lan0", "slotwire doctor"))
+        m.lacks(None, ("no NIC is free for the node: lan0", "slotwire doctor"))
         m.remove("/sys/class/net/lan0/upper_lan0.7")
     zeros = "0" * 32
     m.write("/proc/net/ipv6_route", f"fe80{zeros[4:]} 40 {zeros} 00 {zeros} 00000100 00000001 00000000 00000001 lan1\n"
             f"{zeros} 00 {zeros} 00 fe80{zeros[4:]} 00000400 00000001 00000000 00000003     lan0\n")
     with m.without("/proc/net/route", table):
-        m.lacks(None, ("its only network card, lan0", "slotwire doctor"))
+        m.lacks(None, ("no NIC is free for the node: lan0", "slotwire doctor"))
     with m.without("/proc/net/route", table + "lan1\t00000000\t0101010A\n"):
         m.lacks(None, ("STOP driver binding", bind))
     m.write(f"{card}/sriov_totalvfs", "64\n")
-    m.lacks(None, ("its only network card, lan0", "sriov_numvfs"))
+    m.lacks(None, ("no NIC is free for the node: lan0", "sriov_numvfs"))
     m.remove(f"{card}/net")
     m.remove(f"{card}/driver")
     m.lacks(config, ("is bound to no driver", bind))
@@ -199,18 +199,18 @@ def server(m: Machine) -> None:
     m.lacks(config, (f"shares its IOMMU group with {MATE}", f"driverctl set-override {MATE} vfio-pci"))
     mate = f"/sys/bus/pci/devices/{MATE}"
     m.interface(mate, "lan0", 25000, "512 4096 25000")
-    m.lacks(config, (f"shares its IOMMU group with {MATE}, which the kernel needs", f"apt install pciutils; lspci -s {MATE}"))
+    m.lacks(config, (f"shares its IOMMU group with {MATE}, which the host needs", f"apt install pciutils; lspci -s {MATE}"))
     m.remove(f"{mate}/net")
     m.write(f"{mate}/class", "0x010601\n")
-    m.lacks(config, (f"shares its IOMMU group with {MATE}, which the kernel needs", f"apt install pciutils; lspci -s {MATE}"))
+    m.lacks(config, (f"shares its IOMMU group with {MATE}, which the host needs", f"apt install pciutils; lspci -s {MATE}"))
     m.write(f"{mate}/class", "0x020000\n")
     m.remove(f"{card}/iommu_group/devices/{MATE}")
     m.interface(mate, "lan2", 25000, "512 4096 25000")
     m.interface(m.card("0000:04:00.0", 0x8086, 0x158B, "i40e"), "lan0", 25000, "512 4096 25000")
     m.lacks(None)
     listed = m.ask(None)[1].splitlines()
-    for line, wanted in [(1, "the machine's own"), (3, "ready for a node"),
-                         (5, f"the device is bound to i40e: driverctl set-override {MATE} vfio-pci")]:
+    for line, wanted in [(1, "in use by the host"), (3, "ready for a node"),
+                         (5, f"the device is bound to i40e, so DPDK cannot use it (fix: driverctl set-override {MATE} vfio-pci)")]:
         m.expect(wanted in listed[line], f"no {wanted} in {listed}")
     m.remove("/sys/bus/pci/devices/0000:04:00.0")
     m.remove(f"{mate}/net")
@@ -228,32 +228,32 @@ def server(m: Machine) -> None:
     with m.without("/sys/class/iommu"):
         m.lacks(config, ("there is no IOMMU", "intel_iommu=on"))
     with m.without(f"{card}/current_link_width", "4\n"):
-        m.lacks(config, ("4 lanes of 8.0 GT/s, 31 Gb/s in all, and is made for 8 of 8.0",
+        m.lacks(config, ("x4, 8.0 GT/s (31 Gb/s), but the NIC supports x8, 8.0 GT/s",
                          f"grep . /sys/bus/pci/devices/{CARD}/*_link_*"))
     with m.without(f"{card}/current_link_speed", "2.5 GT/s PCIe\n"):
-        m.lacks(config, ("8 lanes of 2.5 GT/s, 16 Gb/s in all", "_link_"))
+        m.lacks(config, ("x8, 2.5 GT/s (16 Gb/s)", "_link_"))
 
     m.hugepages(1, 100, 60)
-    m.lacks(config, ("NUMA node 1 has 100 hugepages of 2048 kB, 60 of them free, and slotwire takes 119 there",
+    m.lacks(config, ("NUMA node 1 has 100 hugepages of 2048 kB, 60 of them free, but slotwire needs 119 there",
                      "echo 159 > /sys/devices/system/node/node1/hugepages/hugepages-2048kB/nr_hugepages"))
     m.hugepages(1, 120, 120)
     m.hugepages(0, 0, 0)
     m.lacks(config)
-    m.lacks(config + "hugepages no\n", ("does without hugepages", "hugepages auto"))
+    m.lacks(config + "hugepages no\n", ("disables hugepages", "hugepages auto"))
 
     with m.without("/sys/devices/system/cpu/isolated", "\n"):
-        m.lacks(config, ("other programs run on the lcores' CPUs (10-13)", "isolcpus=12-15 "))
-    m.lacks(config.replace("lcores 10-13", "lcores 9-12"), ("other programs run on the lcores' CPUs (9)", "lcores 10-13"))
+        m.lacks(config, ("other programs can run on the lcores' CPUs (10-13)", "isolcpus=12-15 "))
+    m.lacks(config.replace("lcores 10-13", "lcores 9-12"), ("other programs can run on the lcores' CPUs (9)", "lcores 10-13"))
     with m.without("/sys/devices/system/cpu/cpu12/cpufreq/scaling_governor", "powersave\n"):
-        m.lacks(config, ('CPUs 12 are governed by "powersave"', "echo performance"))
+        m.lacks(config, ('CPUs 12 use the "powersave" governor', "echo performance"))
     m.hugepages(0, 500, 500)
     m.lacks(config.replace("lcores 10-13", "lcores 2-3"),
             ("other programs", "lcores 12-13"),
-            ("the card is on NUMA node 1, and lcores run on CPUs of another one (2-3)", "lcores 12-13"))
+            ("the NIC is on NUMA node 1, but lcores run on another NUMA node (CPUs 2-3)", "lcores 12-13"))
 
     # As many as wanted, next to the card.
     m.lacks(config.replace("lcores 10-13", "lcores 3"), ("lcores' CPUs (8-9,14)", "lcores 11-13"))
-    m.lacks(config.replace(CARD, MATE), (f"there is no device {MATE}; the machine has {CARD}", "slotwire doctor"))
+    m.lacks(config.replace(CARD, MATE), (f"there is no device {MATE}; available NICs: {CARD}", "slotwire doctor"))
 
 
 def two_nodes(m: Machine) -> None:
@@ -269,23 +269,23 @@ def second_threads(m: Machine) -> None:
         m.write(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list", f"{cpu % 4},{cpu % 4 + 4}\n")
     config = "nic tap:sw0\nlcores "
     m.lacks(config + "2\n", ("lcores' CPUs (0-1)", "isolcpus=2-3,6-7 nohz_full=2-3,6-7 "))
-    m.lacks(config + "2\n", ("lcores' CPUs (0-1)", "# and lcores 2-3"))
+    m.lacks(config + "2\n", ("lcores' CPUs (0-1)", '# then set "lcores 2-3"'))
     with m.without("/sys/devices/system/cpu/isolated", "2-3\n"):
-        m.lacks(config + "2-3\n", ("second threads of the lcores' cores (CPUs 6-7)", "isolcpus=2-3,6-7 "))
+        m.lacks(config + "2-3\n", ("lcores' SMT siblings (CPUs 6-7)", "isolcpus=2-3,6-7 "))
     with m.without("/sys/devices/system/cpu/isolated", "2-3,6-7\n"):
         m.lacks(config + "2-3\n")
         m.lacks(config + "2-3,6-7\n")
-        m.lacks(config + "1-2\n", ("lcores' CPUs (1)", "lcores 2-3   # in the configuration"))
+        m.lacks(config + "1-2\n", ("lcores' CPUs (1)", 'set "lcores 2-3" in the configuration'))
     # A whole core is left to the system, with fewer lcores where it must be.
     for used, others in ("4-7", "1-3"), ("0-3", "4-7"):
         with m.without("/sys/devices/system/cpu/isolated", used + "\n"):
-            m.lacks(config + used + "\n", (f"second threads of the lcores' cores (CPUs {others})", "isolcpus=1-3,5-7 "))
-            m.lacks(config + used + "\n", ("second threads", "# and lcores 1-3"))
+            m.lacks(config + used + "\n", (f"lcores' SMT siblings (CPUs {others})", "isolcpus=1-3,5-7 "))
+            m.lacks(config + used + "\n", ("SMT siblings", '# then set "lcores 1-3"'))
     m.lacks(config + "7\n", ("lcores' CPUs (0-6)", "isolcpus=1-3,5-7 "))
     # The kernel heeds the first isolcpus alone.
-    m.lacks(config + "2\n", ("lcores' CPUs (0-1)", "      mkdir -p /etc/default/grub.d; "))
+    m.lacks(config + "2\n", ("lcores' CPUs (0-1)", "     Fix: mkdir -p /etc/default/grub.d; "))
     with m.without("/sys/devices/system/cpu/isolated", "2-3\n"):
-        m.lacks(config + "2-3\n", ("second threads", "first take the old isolcpus, nohz_full and rcu_nocbs out of "))
+        m.lacks(config + "2-3\n", ("SMT siblings", "first remove the existing isolcpus, nohz_full and rcu_nocbs from "))
     # With the machine's first CPU on the same core there is nothing to be done.
     m.computer(1, 2, "1", "0")
     for cpu in range(2):
@@ -302,7 +302,7 @@ def second_node_apart(m: Machine) -> None:
     m.write(f"{card}/numa_node", "1\n")
     config = f"nic pci:{CARD}\nlcores 4-7\n"
     m.hugepages(0, 0, 0)
-    few = ("NUMA node 0 has 0 hugepages of 2048 kB, 0 of them free, and slotwire takes 4 there",
+    few = ("NUMA node 0 has 0 hugepages of 2048 kB, 0 of them free, but slotwire needs 4 there",
            "echo 4 > /sys/devices/system/node/node0/hugepages/")
     m.lacks(config, ("slow hugepages: " + few[0], few[1]))
     m.lacks(config + "hugepages yes\n", ("STOP hugepages: " + few[0], few[1]))
@@ -317,7 +317,7 @@ def cards(m: Machine) -> None:
     config = f"nic pci:{CARD}\nlcores 3-3\n"
 
     m.card(CARD, 0x8086, 0x159B, "vfio-pci")
-    m.lacks(config, ("needs firmware that is not there: /lib/firmware/intel/ice/ddp/ice.pkg",
+    m.lacks(config, ("firmware is missing: /lib/firmware/intel/ice/ddp/ice.pkg",
                      "apt install firmware-misc-nonfree"))
     m.write("/lib/firmware/updates/intel/ice/ddp/ice.pkg", "")
     m.lacks(config)
@@ -326,15 +326,15 @@ def cards(m: Machine) -> None:
     m.write("/lib/firmware/bnx2x/bnx2x-e2-7.13.11.0.fw", "")
     m.lacks(config)
     m.card(CARD, 0x10EC, 0x8168, "r8169")
-    m.lacks(config, ("no driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
-    m.lacks(None, ("no driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
+    m.lacks(config, ("no DPDK driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
+    m.lacks(None, ("no DPDK driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
     m.interface(m.card("0000:04:00.0", 0x8086, 0x158B, "i40e"), "lan0", 25000, "512 4096 25000")
-    m.lacks(None, ("no driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
+    m.lacks(None, ("no DPDK driver for the device (10ec:8168)", "nic af_xdp:INTERFACE"))
     m.write("/sys/bus/pci/devices/0000:04:00.0/class", "0x010802\n")
     m.bind("0000:04:00.0", "nvme")
     m.write("/sys/bus/pci/devices/0000:04:00.0/vendor", "0x144d\n")
     m.lacks("nic pci:0000:04:00.0\nlcores 3-3\n",
-            (f"0000:04:00.0 is no network card; the machine has {CARD}", "slotwire doctor"))
+            (f"0000:04:00.0 is not a NIC; available NICs: {CARD}", "slotwire doctor"))
     m.remove("/sys/bus/pci/devices/0000:04:00.0")
 
     card = m.card(CARD, 0x15B3, 0x1015, "mlx5_core")
@@ -348,39 +348,39 @@ def cards(m: Machine) -> None:
     m.remove(f"{card}/iommu_group")
     m.remove(f"/sys/bus/pci/devices/{MATE}")
     m.interface(card, "lan1", 10000, "1024 8192 25000")
-    m.lacks(config, ("lan1 runs at 10000 Mb/s and could do 25000", "apt install ethtool; ethtool lan1"))
+    m.lacks(config, ("lan1 runs at 10000 Mb/s but supports 25000", "apt install ethtool; ethtool lan1"))
     m.write("/sys/class/net/lan1/carrier", "0\n")
-    m.lacks(config, ("lan1 has no link: look at the cable", "apt install ethtool; ethtool lan1"))
+    m.lacks(config, ("lan1 has no link; check the cable", "apt install ethtool; ethtool lan1"))
     m.write("/sys/class/net/lan1/carrier", "1\n")
     m.interface(card, "lan1", 25000, "1024 8192 25000")
     m.bind(CARD, "vfio-pci")
-    m.lacks(config, ("belongs with the kernel's own driver", f"driverctl unset-override {CARD}"))
+    m.lacks(config, ("must use its regular kernel driver", f"driverctl unset-override {CARD}"))
     m.bind(CARD, "mlx5_core")
 
     config = "nic af_xdp:lan1\nlcores 3-3\n"
     m.lacks(config)
     with m.without("/proc/sys/kernel/osrelease", "5.10.0-28-amd64\n"):
-        m.lacks(config, ("Linux 5.10 cannot poll af_xdp's sockets", "apt install linux-image-amd64"))
+        m.lacks(config, ("Linux 5.10 cannot busy-poll AF_XDP sockets", "apt install linux-image-amd64"))
     m.interface(card, "lan1", 25000, "512 8192 25000")
-    m.lacks(config, ("lan1 has room for 512 received frames and could have 8192", "ethtool -G lan1 rx 8192"))
+    m.lacks(config, ("RX ring of lan1 has 512 of a possible 8192 descriptors", "ethtool -G lan1 rx 8192"))
     m.interface(card, "lan1", 25000, "1024 8192 25000 8")
-    m.lacks(config, ("only 1 of the 8 queues of lan1 reach the node", "ethtool -L lan1 combined 1"))
+    m.lacks(config, ("the node reads only 1 of the 8 RX queues of lan1", "ethtool -L lan1 combined 1"))
     m.interface(card, "lan1", 25000, "1024 8192 25000 1")
     m.lacks(config)
     with m.without("/proc/self/status", "CapEff:\t0000000000002000\n"):
-        m.lacks(config, ("packet buffers lock 43008 kB of memory, and 8192 are allowed", "ulimit -l 43008"))
-        m.lacks(config + "hugepages no\n", ("does without hugepages", "hugepages auto"),
-                ("packet buffers lock 66560 kB of memory", "ulimit -l 66560"))
+        m.lacks(config, ("packet buffers need 43008 kB of locked memory, but this user's limit is 8192 kB", "ulimit -l 43008"))
+        m.lacks(config + "hugepages no\n", ("disables hugepages", "hugepages auto"),
+                ("packet buffers need 66560 kB of locked memory", "ulimit -l 66560"))
     config = "nic af_packet:lan1\nlcores 3-3\n"
     m.lacks(config)
     with m.without("/proc/self/status", "CapEff:\t0000000000002000\n"):
         m.lacks(config)
         with m.without("/proc/self/limits", "Max locked memory         65536        65536      bytes\n"):
-            m.lacks(config, ("lock 2048 kB of memory, and 64 are allowed", "ulimit -l 2048"))
+            m.lacks(config, ("need 2048 kB of locked memory, but this user's limit is 64 kB", "ulimit -l 2048"))
     # A carrier that cannot be read, as of every interface that is down.
     with m.without("/sys/class/net/lan1/carrier"), m.without("/sys/class/net/lan1/speed"):
         m.write("/sys/class/net/lan1/flags", "0x1002\n")
-        m.lacks(config, ("lan1 is down, so that nothing reaches the node", "ip link set lan1 up"))
+        m.lacks(config, ("lan1 is down, so no packets reach the node", "ip link set lan1 up"))
         m.lacks(config.replace("af_packet:lan1", "pci:" + CARD))
         m.write("/sys/class/net/lan1/flags", "0x1003\n")
         m.lacks(config)
@@ -398,17 +398,17 @@ def virtual_machines(m: Machine) -> None:
     config = f"nic pci:{CARD}\nlcores 1-1\n"
     for vendor, model, driver in [(0x1AF4, 0x1041, "virtio-pci"), (0x1D0F, 0xEC20, "ena"), (0x1AE0, 0x0042, "gvnic")]:
         card = m.card(CARD, vendor, model, driver)
-        bound = f"is bound to {driver}, and there is no IOMMU"
+        bound = f"is bound to {driver}, so DPDK cannot use it; there is no IOMMU"
         bind = f"driverctl set-override {CARD} "
         m.write(f"{card}/config", "\0" * 64)
-        m.lacks(config, (bound + ", nor an interrupt line (INTx) for uio_pci_generic",
+        m.lacks(config, (bound + ", and no INTx interrupt for uio_pci_generic",
                          f"dpdk-kmods-dkms linux-headers-$(uname -r); {bind}igb_uio"))
         m.write(f"{card}/config", "\0" * 0x3D + "\1\0\0")
         m.lacks(config, (bound, bind + "uio_pci_generic"))
         m.expect("INTx" not in m.ask(config)[1], "it has an interrupt line")
         m.bind(CARD, "uio_pci_generic")
         m.lacks(config)
-        fine = next(line for line in m.ask(config)[1].splitlines() if line.startswith("Fine: "))
+        fine = next(line for line in m.ask(config)[1].splitlines() if line.startswith("OK: "))
         m.expect("IOMMU" not in fine, f"there is none: {fine}")
         m.bind(CARD, driver)
         m.write("/boot/config-6.1.0-13-amd64", "CONFIG_VFIO=m\nCONFIG_VFIO_NOIOMMU=y\nCONFIG_VFIO_PCI=m\n")
@@ -421,11 +421,11 @@ def virtual_machines(m: Machine) -> None:
         m.bind(CARD, "vfio-pci")
         m.write(f"{card}/iommu_group/name", "vfio-noiommu\n")
         m.lacks(config)
-        m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration does without", "hugepages auto"))
+        m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration disables", "hugepages auto"))
         m.hugepages(0, 47, 47)
-        m.lacks(config, ("STOP hugepages: NUMA node 0 has 47 hugepages of 2048 kB, 47 of them free, and slotwire takes 48 "
+        m.lacks(config, ("STOP hugepages: NUMA node 0 has 47 hugepages of 2048 kB, 47 of them free, but slotwire needs 48 "
                          "there. Without an IOMMU", "echo 48 > /sys/devices/system/node/node0/hugepages/hugepages-2048kB"))
-        m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration does without", "hugepages auto"),
+        m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration disables", "hugepages auto"),
                 ("STOP hugepages: NUMA node 0 has 47", "echo 48"))
         m.hugepages(0, 48, 48)
         m.remove(f"{card}/iommu_group")
@@ -434,7 +434,7 @@ def virtual_machines(m: Machine) -> None:
     m.hugepages(0, 500, 500)
     card = m.card(CARD, 0x1AF4, 0x1041, "virtio-pci")
     m.interface(f"{card}/virtio2", "lan1", -1, "256 256 0")
-    m.lacks("nic af_packet:lan1\nlcores 1-1\n", ("rings for 256 frames", "rx_queue_size=1024"))
+    m.lacks("nic af_packet:lan1\nlcores 1-1\n", ("RX ring of lan1 to 256 descriptors", "rx_queue_size=1024"))
     m.remove(f"/sys/bus/pci/devices/{CARD}")
 
     # Hyper-V has it on a bus of its own.
@@ -449,17 +449,17 @@ def virtual_machines(m: Machine) -> None:
     with m.without("/proc/sys/kernel/osrelease", "4.16.0\n"):
         m.lacks(None, ("one queue", "linux-image-amd64"))
     other = uuid.replace("2ba9", "2baa")
-    m.lacks(f"nic vmbus:{other}\nlcores 1-1\n", (f"no device {other}; the machine has {uuid} (lan1)", "slotwire doctor"))
+    m.lacks(f"nic vmbus:{other}\nlcores 1-1\n", (f"no device {other}; available NICs: {uuid} (lan1)", "slotwire doctor"))
     m.remove(at)
-    m.lacks(f"nic vmbus:{other}\nlcores 1-1\n", (f"no device {other}, nor any network card", "nic tap:sw0"))
-    m.lacks(None, ("there is no network card", "nic tap:sw0"))
+    m.lacks(f"nic vmbus:{other}\nlcores 1-1\n", (f"no device {other}, and the host has no NIC", "nic tap:sw0"))
+    m.lacks(None, ("the host has no NIC", "nic tap:sw0"))
 
     config = "nic tap:sw0\nlcores 1-1\n"
     with m.without("/proc/stat", "cpu  1000 0 1000 7700 0 0 0 300 0 0\n"):
-        m.lacks(config, ("given 3.0 % of this machine's CPU time to others", "virsh vcpupin"))
+        m.lacks(config, ("taken 3.0% of this virtual machine's CPU time", "virsh vcpupin"))
     with m.without("/sys/devices/system/cpu/isolated", "\n"):
         m.lacks(config, ("lcores' CPUs (1)", "isolcpus=1-1 nohz_full=1-1 rcu_nocbs=1-1"))
-    m.lacks("nic tap:sw0\nlcores 2\n", ("2 lcores on 2 CPUs leave none", "lcores 1"))
+    m.lacks("nic tap:sw0\nlcores 2\n", ("2 lcores on 2 CPUs leave no CPU", "lcores 1"))
 
 
 def wanted_hugepages(m: Machine) -> None:
@@ -467,7 +467,7 @@ def wanted_hugepages(m: Machine) -> None:
     m.computer(1, 4, "3", "0-2")
     m.write("/run/x", "")
     pages = "echo 48 > /sys/devices/system/node/node0/hugepages/hugepages-2048kB/nr_hugepages"
-    few = "hugepages: NUMA node 0 has 47 hugepages of 2048 kB, 47 of them free, and slotwire takes 48 there"
+    few = "hugepages: NUMA node 0 has 47 hugepages of 2048 kB, 47 of them free, but slotwire needs 48 there"
     for nic in "tap:sw0", "vhost:/run/sw.sock", "af_packet:lan1":
         m.write("/sys/class/net/lan1/carrier", "1\n")
         config = f"nic {nic}\nlcores 3-3\n"
@@ -476,7 +476,7 @@ def wanted_hugepages(m: Machine) -> None:
         m.hugepages(0, 47, 47)
         m.lacks(config, ("slow " + few, pages))
         m.lacks(config + "hugepages yes\n", ("STOP " + few, pages))
-        m.lacks(config + "hugepages no\n", ("slow hugepages: the configuration does without", "hugepages auto"),
+        m.lacks(config + "hugepages no\n", ("slow hugepages: the configuration disables", "hugepages auto"),
                 ("slow " + few, pages))
     config = "nic tap:sw0\nlcores 3-3\ncapture-secondary yes\n"
     mounted = ("STOP hugepages: capture-secondary yes needs hugetlbfs", "mount -t hugetlbfs none /dev/hugepages")
@@ -485,7 +485,7 @@ def wanted_hugepages(m: Machine) -> None:
     m.lacks(config, mounted)
     m.write("/proc/mounts", "proc /proc proc rw 0 0\nhugetlbfs /dev/hugepages hugetlbfs rw,pagesize=2M 0 0\n")
     m.lacks(config)
-    m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration does without", "hugepages auto"))
+    m.lacks(config + "hugepages no\n", ("STOP hugepages: the configuration disables", "hugepages auto"))
     m.remove("/sys/kernel/mm/hugepages")
     m.lacks("nic tap:sw0\nlcores 3-3\nhugepages yes\n", ("STOP hugepages: this kernel has no", "linux-image-amd64"))
 
@@ -494,7 +494,7 @@ def sockets(m: Machine) -> None:
     """Of ports that go over one: the folder, who has it, who should."""
     m.computer(1, 4, "3", "0-2")
     m.write("/run/file", "")
-    stop = "STOP socket of the port: "
+    stop = "STOP port socket: "
 
     def lacks(nic: str, *findings: tuple[str, str]) -> None:
         m.lacks(f"nic {nic}\nlcores 3-3\ndir /run\n", *findings)
@@ -502,11 +502,11 @@ def sockets(m: Machine) -> None:
     for makes in "vhost:", "virtio-user:/run/", "memif:/run/":
         option = "" if makes == "vhost:" else ",server"
         lacks(f"{makes}s{option}")
-        lacks(f"{makes}file{option}", (stop + "exists and is no socket", "choose another path"))
-    lacks("vhost:/none/at/all", (stop + "the folder of this socket does not exist", "mkdir -p /none/at"))
+        lacks(f"{makes}file{option}", (stop + "the path exists and is not a socket", "choose another path"))
+    lacks("vhost:/none/at/all", (stop + "the socket's directory does not exist", "mkdir -p /none/at"))
     lacks("vhost:/run/s,client")
-    lacks("memif:/run/s", (stop + "there is no such socket", "start its server side first, or add ,server"))
-    lacks("virtio-user:/run/s", (stop + "there is no such socket", "start its vhost side first, or add ,server"))
+    lacks("memif:/run/s", (stop + "the socket does not exist", "start the server side first, or append \",server\""))
+    lacks("virtio-user:/run/s", (stop + "the socket does not exist", "start the vhost side first, or append \",server\""))
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as peer:
         peer.bind(str(m.path("/run/s")))
         peer.listen()
@@ -518,7 +518,7 @@ def sockets(m: Machine) -> None:
             m.expect(False, "the doctor has connected")
         except BlockingIOError:
             pass
-    lacks("memif:/run/s", (stop + "nobody listens", "start its server side first"))
+    lacks("memif:/run/s", (stop + "no process listens", "start the server side first"))
     lacks("memif:/run/s,server")
     m.expect(m.path("/run/s").exists(), "the doctor has changed something")
 
@@ -531,12 +531,12 @@ def plain_user(m: Machine) -> None:
     m.path("/run").chmod(0o555)
     m.plain_user = True
     config = "nic vhost:/run/s\nlcores 3-3\n"
-    closed = "socket of the port: this user has no permission to make a socket in this folder"
-    m.lacks(config, ("user " + closed, "choose a path in a folder of the node's user"))
-    m.expect("only when this user runs it" in m.ask(config)[1], "the last line says otherwise")
+    closed = "port socket: this user has no permission to create a socket in that directory"
+    m.lacks(config, ("user " + closed, "choose a directory that the node's user can write to"))
+    m.expect("only when the current user runs the node" in m.ask(config)[1], "the last line says otherwise")
     m.lacks(config + "hugepages no\n", ("user " + closed, "choose"), ("slow hugepages", "hugepages auto"))
-    m.lacks("nic vhost:/run/file/s\nlcores 3-3\n", ("STOP socket of the port: the folder", "mkdir -p"))
-    locked = "locked memory: the port's packet buffers lock 43008 kB of memory, and 8192 are allowed for this user"
+    m.lacks("nic vhost:/run/file/s\nlcores 3-3\n", ("STOP port socket: the socket's directory", "mkdir -p"))
+    locked = "locked memory: the port's packet buffers need 43008 kB of locked memory, but this user's limit is 8192 kB"
     config = "nic af_xdp:lan1\nlcores 3-3\n"
     with m.without("/proc/self/status", "CapEff:\t0000000000000000\n"):
         m.lacks(config, ("user " + locked, "ulimit -l 43008"))
@@ -549,7 +549,7 @@ def plain_user(m: Machine) -> None:
 def unusual(m: Machine) -> None:
     """What cannot be read is not guessed; a wrong port is told."""
     code, text = m.ask("nic tap:sw0\n")
-    m.expect(code == 1 and "Not to be seen, or not needed: " in text, f"code {code}: {text}")
+    m.expect(code == 1 and "Not checked (no data, or not applicable): " in text, f"code {code}: {text}")
     code, text = m.ask("nic tap:sw0\nip 10.0.0.1/24\nip 10.0.0.2/24\n")
     told = f"WARNING: {m.path('/node.conf')}, line 3: ip 10.0.0.2/24 overrides ip 10.0.0.1/24 in line 2; "
     m.expect(code == 1 and text.startswith(told), f"code {code}: {text}")

@@ -144,9 +144,9 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
     err[0] = '\0';
     if (config->port == 0 && config->tls_port == 0 && config->unixsocket[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE,
-                 "port 0 needs a tls-port or a unixsocket: nobody could connect");
+                 "port 0 needs a tls-port or a unixsocket, or no client can connect");
     else if (config->port != 0 && config->port == config->tls_port)
-        snprintf(err, CONFIG_ERROR_SIZE, "port and tls-port are the same");
+        snprintf(err, CONFIG_ERROR_SIZE, "port and tls-port must be different");
     else if (config->gateway[0] != '\0' && config->ip[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE, "gateway needs ip");
     else if (config->gateway6[0] != '\0' && config->ip6[0] == '\0')
@@ -158,13 +158,13 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(err, CONFIG_ERROR_SIZE, "replicaof directive not allowed in cluster mode");
     else if (config->aclfile[0] != '\0' && config->users[0] != '\0')
         snprintf(err, CONFIG_ERROR_SIZE,
-                 "users are either in aclfile or in lines of user, not in both");
+                 "aclfile and user directives cannot be combined: define users in one place");
     else if (strchr(config->db_filename, '/') != NULL)
         snprintf(err, CONFIG_ERROR_SIZE, "dbfilename can't be a path, just a filename");
     else if (!is_file_name(config->appendfilename) || !is_file_name(config->appenddirname))
         snprintf(err, CONFIG_ERROR_SIZE,
-                 "appendfilename and appenddirname take letters, digits, '.', '-' and '_', 128 at "
-                 "most");
+                 "appendfilename and appenddirname must consist of 1 to 128 letters, digits, '.', "
+                 "'-' or '_'");
     return err[0] == '\0' && floating_ip_fits(config, err);
 }
 

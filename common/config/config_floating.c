@@ -91,14 +91,17 @@ static bool take_word(struct list *l, const char *word, bool booting, char err[C
     struct host h;
     if (strchr(name, '/') != NULL)
         return refuse(err,
-                      "'%.64s' has a prefix: floating-ip takes bare addresses, the node's "
-                      "networks are those of ip and ip6",
+                      "'%.64s' has a prefix length; floating-ip takes addresses without one, "
+                      "because ip and ip6 define the subnets",
                       word);
     if (!host_parse(name, &h))
         return refuse(err, "'%.64s' is not an address; expected for example 10.77.0.9 or fd77::9",
                       word);
     if (!can_float(&h))
-        return refuse(err, "'%.64s' is not an address that can move from host to host", word);
+        return refuse(err,
+                      "'%.64s' cannot be a floating IP: it is a multicast, loopback, link-local or "
+                      "reserved address",
+                      word);
     int at = list_find(l, &h);
     if (sign == '-') {
         if (at >= 0)
@@ -106,9 +109,9 @@ static bool take_word(struct list *l, const char *word, bool booting, char err[C
         return true;
     }
     if (at >= 0 && sign != '+')
-        return refuse(err, "'%.64s' stands there twice", word);
+        return refuse(err, "'%.64s' is listed twice", word);
     if (at < 0 && l->count == FLOATING_IP_MAX)
-        return refuse(err, "floating-ip takes %d addresses at most", FLOATING_IP_MAX);
+        return refuse(err, "floating-ip takes at most %d addresses", FLOATING_IP_MAX);
     if (at < 0)
         at = l->count++;
     l->host[at] = h;
@@ -138,7 +141,7 @@ bool floating_ip_set(struct config *config, const struct slice *words, int word_
     for (int i = 0; i < word_count; i++) {
         if (words[i].len >= sizeof(text) - len - 1 ||
             (words[i].len > 0 && memchr(words[i].data, '\0', words[i].len)))
-            return refuse(err, "floating-ip takes %d addresses at most", FLOATING_IP_MAX);
+            return refuse(err, "floating-ip takes at most %d addresses", FLOATING_IP_MAX);
         len += (size_t)snprintf(text + len, sizeof(text) - len, "%.*s ", (int)words[i].len,
                                 (const char *)words[i].data);
     }
@@ -152,7 +155,8 @@ bool floating_ip_set(struct config *config, const struct slice *words, int word_
             l = list_of(config);
         }
         if (has_sign != changes)
-            return refuse(err, "floating-ip takes a whole list, or changes: +ADDRESS and -ADDRESS");
+            return refuse(err, "floating-ip takes either a complete list or changes (+ADDRESS, "
+                               "-ADDRESS), not both");
         if (!take_word(&l, word, booting, err))
             return false;
     }
@@ -213,16 +217,16 @@ static bool host_fits(const struct config *config, const struct host *h,
     struct host other;
     host_text(h, text);
     if (own[0] == '\0')
-        return refuse(err, "floating-ip %s needs %s, an address that stays", text, directive);
+        return refuse(err, "floating-ip %s needs %s, the node's permanent address", text,
+                      directive);
     if (host_parse(gateway, &other) && same(&other, h))
         return refuse(err, "floating-ip %s is the gateway's address", text);
     if (!network_parse(own, &n))
         return true;
     if (same(&n.own, h))
-        return refuse(err, "floating-ip %s is the node's own address, which stays", text);
+        return refuse(err, "floating-ip %s is the node's own address", text);
     if (is_everybodys(&n, h))
-        return refuse(err, "floating-ip %s is the network's or its broadcast address, no host's",
-                      text);
+        return refuse(err, "floating-ip %s is the subnet's network or broadcast address", text);
     return true;
 }
 

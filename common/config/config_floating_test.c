@@ -53,8 +53,8 @@ static void changes_leave_the_others_alone(void **state)
     expect("-10.77.0.9 +10.77.0.11", "fd77::9 10.77.0.10 10.77.0.11");
     expect("-10.77.0.9", "fd77::9 10.77.0.10 10.77.0.11");
     expect("-fd77::9 -10.77.0.10 -10.77.0.11", "");
-    expect_refused("10.77.0.9 +10.77.0.10", "a whole list, or changes");
-    expect_refused("-10.77.0.9 10.77.0.10", "a whole list, or changes");
+    expect_refused("10.77.0.9 +10.77.0.10", "a complete list or changes");
+    expect_refused("-10.77.0.9 10.77.0.10", "a complete list or changes");
 }
 
 static void set_live(const char *value)
@@ -91,7 +91,7 @@ static void what_no_host_can_move_is_refused(void **state)
     for (unsigned i = 0; i < count_of(not_addresses); i++)
         expect_refused(not_addresses[i], "is not an address;");
     for (unsigned i = 0; i < count_of(not_hosts); i++)
-        expect_refused(not_hosts[i], "can move from host to host");
+        expect_refused(not_hosts[i], "cannot be a floating IP");
     expect_refused("10.77.0.9/24", "has a prefix");
     expect_refused("10.77.0.9 fd77::9 10.77.0.9", "twice");
     expect_refused("10.77.0.1", "the node's own address");
@@ -117,10 +117,10 @@ static void there_is_a_bound(void **state)
     for (int i = 0; i < FLOATING_IP_MAX; i++)
         snprintf(text + strlen(text), sizeof(text) - strlen(text), "10.77.0.%d ", 10 + i);
     assert_true(set("floating-ip", text));
-    expect_refused("+10.77.0.9", "16 addresses at most");
+    expect_refused("+10.77.0.9", "at most 16 addresses");
     for (int i = 0; i < 1000; i++)
         snprintf(text + strlen(text), sizeof(text) - strlen(text), "10.77.0.9 ");
-    expect_refused(text, "16 addresses at most");
+    expect_refused(text, "at most 16 addresses");
     for (int i = 0; i < FLOATING_IP_MAX; i++) {
         snprintf(one, sizeof(one), "-10.77.0.%d", 10 + i);
         assert_true(set("floating-ip", one));

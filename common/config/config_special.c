@@ -193,7 +193,8 @@ bool config_rename_add(struct config *config, struct slice from, struct slice to
     for (size_t i = 0; sound && i < to.len; i++)
         sound = to.data[i] > ' ';
     if (!sound) {
-        snprintf(err, CONFIG_ERROR_SIZE, "names of commands have no blanks, and %d bytes at most",
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "a command name must not contain whitespace or exceed %d bytes",
                  CONFIG_RENAME_MAX);
         return false;
     }
@@ -227,7 +228,8 @@ bool config_user_add(struct config *config, const struct slice *words, int word_
                                       !memchr(words[i].data, '\0', words[i].len));
     }
     if (!sound) {
-        snprintf(err, CONFIG_ERROR_SIZE, "user takes a name and rules, without line feeds");
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "user takes a name and rules, which must not contain newlines or NUL bytes");
         return false;
     }
     config->users = must_realloc(config->users, len + more);

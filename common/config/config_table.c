@@ -73,7 +73,7 @@ const char *config_option_help(int index)
     return option_row(index)->help;
 }
 
-#define MORE_ADDRESSES "further addresses, and those that move, are set by floating-ip"
+#define MORE_ADDRESSES "use floating-ip for additional addresses"
 
 const char *config_option_more(int index)
 {
@@ -82,15 +82,15 @@ const char *config_option_more(int index)
     } rows[] = {
         {"ip", MORE_ADDRESSES},
         {"ip6", MORE_ADDRESSES},
-        {"floating-ip", "one line takes several, and +ADDRESS adds one"},
-        {"bind", "one line takes several"},
-        {"cluster-bus-allow", "one line takes several"},
-        {"gateway", "a node has one"},
-        {"gateway6", "a node has one"},
-        {"nic", "a node has one port"},
-        {"vlan", "a node is in one VLAN"},
-        {"unixsocket", "a node has one"},
-        {"tls-ca-cert-file", "the file may have several certificates"},
+        {"floating-ip", "list all addresses on one line, or add one with +ADDRESS"},
+        {"bind", "list all addresses on one line"},
+        {"cluster-bus-allow", "list all addresses on one line"},
+        {"gateway", "only one value is supported"},
+        {"gateway6", "only one value is supported"},
+        {"nic", "only one NIC port is supported"},
+        {"vlan", "only one VLAN is supported"},
+        {"unixsocket", "only one value is supported"},
+        {"tls-ca-cert-file", "put all CA certificates in one file"},
     };
     for (size_t i = 0; i < count_of(rows); i++) {
         if (strcmp(option_resolve(index)->name, rows[i].name) == 0)

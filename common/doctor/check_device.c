@@ -12,14 +12,14 @@ static void tell_others(const struct doctor_device *d, struct doctor_finding *fo
 {
     bool others = d->others[0] != '\0';
     if (d->present)
-        snprintf(found->what, sizeof(found->what), "%s is no network card%s%s", d->address,
-                 others ? "; the machine has " : "", d->others);
+        snprintf(found->what, sizeof(found->what), "%s is not a NIC%s%s", d->address,
+                 others ? "; available NICs: " : "", d->others);
     else
         snprintf(found->what, sizeof(found->what), "there is no device %s%s%s", d->address,
-                 others ? "; the machine has " : ", nor any network card", d->others);
+                 others ? "; available NICs: " : ", and the host has no NIC", d->others);
     snprintf(found->remedy, sizeof(found->remedy),
-             others ? "slotwire doctor   # says what a node could have"
-                    : "nic tap:sw0   # in the configuration: a port that needs none");
+             others ? "slotwire doctor   # shows which NICs the node can use"
+                    : "set \"nic tap:sw0\" in the configuration; a TAP port needs no NIC");
 }
 
 static void judge_card(const struct doctor_device *d, struct doctor_findings *findings)
@@ -33,9 +33,9 @@ static void judge_card(const struct doctor_device *d, struct doctor_findings *fi
         return;
     }
     snprintf(found->what, sizeof(found->what),
-             "this version has no driver for the device (%04x:%04x)", d->vendor, d->model);
+             "this build has no DPDK driver for the device (%04x:%04x)", d->vendor, d->model);
     snprintf(found->remedy, sizeof(found->remedy),
-             "nic af_xdp:%s   # in the configuration: it goes through the kernel",
+             "set \"nic af_xdp:%s\" in the configuration to use the kernel driver",
              d->interface[0] == '\0' ? "INTERFACE" : d->interface);
 }
 
@@ -78,7 +78,7 @@ static void judge_uio(const struct doctor_device *d, const struct doctor_machine
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_DRIVER, false);
     snprintf(found->what, sizeof(found->what),
-             "the device is bound to %s, which has no interrupts for its queues: idle lcores look "
+             "the device is bound to %s, which has no RX queue interrupts, so idle lcores poll "
              "every 500 us",
              d->kernel_driver);
     tell_binding(d, m, found);
@@ -97,19 +97,21 @@ static void judge_binding(const struct doctor_device *d, const struct doctor_mac
     const char *has = d->kernel_driver[0] == '\0' ? "no driver" : d->kernel_driver;
     if (d->driver.shares) {
         snprintf(found->what, sizeof(found->what),
-                 "the device is bound to %s, and belongs with the kernel's own driver", has);
+                 "the device is bound to %s, but this NIC model must use its regular kernel driver",
+                 has);
         snprintf(found->remedy, sizeof(found->remedy), "%sdriverctl unset-override %s",
                  install_driverctl(m), d->address);
         return;
     }
     const char *lacks = "";
     if (!d->vmbus && !vfio_works(m) && !d->pin)
-        lacks = ", and there is no IOMMU, nor an interrupt line (INTx) for uio_pci_generic";
+        lacks = "; there is no IOMMU, and no INTx interrupt for uio_pci_generic";
     else if (!d->vmbus && !m->iommu && !m->iommu_waived)
-        lacks = ", and there is no IOMMU";
-    snprintf(found->what, sizeof(found->what), "the device is bound to %s%s%s%s%s", has, lacks,
-             d->routed ? ". Mind that the machine's default route leads over " : "",
-             d->routed ? d->interface : "", d->routed ? ": logins may end" : "");
+        lacks = "; there is no IOMMU";
+    snprintf(found->what, sizeof(found->what),
+             "the device is bound to %s, so DPDK cannot use it%s%s%s%s", has, lacks,
+             d->routed ? ". Caution: the default route uses " : "", d->routed ? d->interface : "",
+             d->routed ? ", so rebinding may drop SSH sessions" : "");
     tell_binding(d, m, found);
 }
 
@@ -121,14 +123,16 @@ static void judge_group(const struct doctor_device *d, const struct doctor_machi
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_IOMMU, true);
     snprintf(found->what, sizeof(found->what),
-             "the device shares its IOMMU group with %s, which the kernel %s", d->group_mate,
-             d->mate_spare ? "still has" : "needs: the card has to go into another slot");
+             "the device shares its IOMMU group with %s, which %s", d->group_mate,
+             d->mate_spare ? "is still bound to a kernel driver"
+                           : "the host needs; move the NIC to another PCIe slot");
     if (d->mate_spare)
         snprintf(found->remedy, sizeof(found->remedy), "%sdriverctl set-override %s vfio-pci",
                  install_driverctl(m), d->group_mate);
     else
         snprintf(found->remedy, sizeof(found->remedy),
-                 "apt install pciutils; lspci -s %s   # says what that is", d->group_mate);
+                 "apt install pciutils; lspci -s %s   # identifies the other device",
+                 d->group_mate);
 }
 
 /* Virtual machines seldom have one, and get it from their host. */
@@ -141,8 +145,8 @@ static void judge_iommu(const struct doctor_machine *m, struct doctor_findings *
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_IOMMU, false);
     snprintf(found->what, sizeof(found->what),
-             "there is no IOMMU: the card reaches all memory, and needs hugepages. Switch %s on in "
-             "the machine's firmware settings",
+             "there is no IOMMU, so the NIC can access all memory and requires hugepages. Enable "
+             "%s in the BIOS or UEFI settings first",
              m->intel ? "VT-d" : "the IOMMU");
     snprintf(found->remedy, sizeof(found->remedy),
              DOCTOR_GRUB "%siommu=pt" DOCTOR_GRUB_END("iommu"), m->intel ? "intel_iommu=on " : "");
@@ -155,11 +159,11 @@ static void judge_firmware(const struct doctor_device *d, struct doctor_findings
     if (path == NULL)
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_FIRMWARE, true);
-    snprintf(found->what, sizeof(found->what), "the device needs firmware that is not there: %s",
-             path);
+    snprintf(found->what, sizeof(found->what), "the device's firmware is missing: %s", path);
     if (d->firmware.package != NULL) {
         snprintf(found->remedy, sizeof(found->remedy),
-                 "apt install %s   # of Debian's component non-free-firmware", d->firmware.package);
+                 "apt install %s   # from Debian's non-free-firmware component",
+                 d->firmware.package);
         return;
     }
     const char *file = path + strlen("/lib/firmware/");
@@ -189,15 +193,16 @@ void doctor_check_small_pages(const struct doctor_device *device,
     size_t wanted = (bytes + page - 1) / page;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_HUGEPAGES, true);
     snprintf(found->what, sizeof(found->what),
-             "without an IOMMU the device works with hugepages only, and %s",
-             unused < wanted ? "too few are free" : "the node was told to do without");
+             "without an IOMMU the device requires hugepages, but %s",
+             unused < wanted ? "too few are free" : "the configuration disables them");
     if (unused < wanted)
         snprintf(found->remedy, sizeof(found->remedy),
                  "echo %zu > /sys/kernel/mm/hugepages/hugepages-%zukB/nr_hugepages   # and set "
-                 "hugepages auto",
+                 "\"hugepages auto\"",
                  used + wanted, page >> 10);
     else
-        snprintf(found->remedy, sizeof(found->remedy), "set hugepages auto");
+        snprintf(found->remedy, sizeof(found->remedy),
+                 "set \"hugepages auto\" in the configuration");
 }
 
 void doctor_check_device(const struct doctor_device *device, const struct doctor_machine *machine,

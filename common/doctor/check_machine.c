@@ -12,11 +12,12 @@ static bool linux_before(const struct doctor_machine *m, int major, int minor)
 static void tell_no_hugepages(const struct doctor_machine *m, struct doctor_finding *found)
 {
     snprintf(found->what, sizeof(found->what),
-             m->page_bytes == 0 ? "this kernel has no hugepages"
-                                : "the configuration does without hugepages");
+             m->page_bytes == 0 ? "this kernel has no hugepage support"
+                                : "the configuration disables hugepages");
     snprintf(found->remedy, sizeof(found->remedy),
-             m->page_bytes == 0 ? "apt install linux-image-amd64   # Debian's own has them"
-                                : "hugepages auto   # in the configuration");
+             m->page_bytes == 0
+                 ? "apt install linux-image-amd64   # Debian's kernel supports hugepages"
+                 : "set \"hugepages auto\" in the configuration");
 }
 
 static void tell_no_hugetlbfs(struct doctor_finding *found)
@@ -36,10 +37,10 @@ static void tell_few_hugepages(const struct doctor_machine *m, int node, size_t 
     if (m->numa)
         snprintf(folder, sizeof(folder), "/sys/devices/system/node/node%d", node);
     snprintf(found->what, sizeof(found->what),
-             "NUMA node %d has %zu hugepages of %zu kB, %zu of them free, and slotwire takes %zu "
+             "NUMA node %d has %zu hugepages of %zu kB, %zu of them free, but slotwire needs %zu "
              "there%s",
              node, on->pages, m->page_bytes >> 10, on->pages_free, wanted,
-             card ? ". Without an IOMMU the card works with no other memory" : "");
+             card ? ". Without an IOMMU the NIC requires hugepages" : "");
     snprintf(found->remedy, sizeof(found->remedy),
              "echo %zu > %s/hugepages/hugepages-%zukB/nr_hugepages",
              on->pages + wanted - on->pages_free, folder, m->page_bytes >> 10);
@@ -173,12 +174,11 @@ static void tell_isolation(const struct doctor_machine *m, const struct proposal
     bool again = doctor_cpus_count(&m->isolated) > 0;
     lcores_write(&proposal->apart, all);
     snprintf(found->remedy, sizeof(found->remedy),
-             "%s" DOCTOR_GRUB
-             "isolcpus=%s nohz_full=%s rcu_nocbs=%s" DOCTOR_GRUB_END("cpus") "   # and lcores %s",
-             again
-                 ? "first take the old isolcpus, nohz_full and rcu_nocbs out of /etc/default/grub "
-                   "and /etc/default/grub.d; then "
-                 : "",
+             "%s" DOCTOR_GRUB "isolcpus=%s nohz_full=%s rcu_nocbs=%s" DOCTOR_GRUB_END(
+                 "cpus") "   # then set \"lcores %s\"",
+             again ? "first remove the existing isolcpus, nohz_full and rcu_nocbs from "
+                     "/etc/default/grub and /etc/default/grub.d, then run: "
+                   : "",
              all, all, all, lcores_write(&proposal->lcores, ours));
 }
 
@@ -198,7 +198,7 @@ static void judge_twins(const struct doctor_machine *m, const struct doctor_devi
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
     snprintf(found->what, sizeof(found->what),
-             "other programs run on the second threads of the lcores' cores (CPUs %s)",
+             "other programs can run on the lcores' SMT siblings (CPUs %s), which are not isolated",
              doctor_cpus_write(&twins, text));
     tell_isolation(m, &proposal, found);
 }
@@ -219,11 +219,12 @@ static void judge_isolation(const struct doctor_machine *m, const struct doctor_
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
     if (online <= (unsigned)needs->lcore_count) {
         snprintf(found->what, sizeof(found->what),
-                 "%d lcores on %u CPUs leave none to the rest of the system", needs->lcore_count,
+                 "%d lcores on %u CPUs leave no CPU for the rest of the system", needs->lcore_count,
                  online);
         snprintf(found->remedy, sizeof(found->remedy),
-                 online > 1 ? "lcores %u   # in the configuration"
-                            : "virsh setvcpus DOMAIN 2 --config   # on the host",
+                 online > 1
+                     ? "set \"lcores %u\" in the configuration"
+                     : "virsh setvcpus DOMAIN 2 --config   # on the hypervisor, to add a vCPU",
                  online - 1);
         return;
     }
@@ -231,11 +232,12 @@ static void judge_isolation(const struct doctor_machine *m, const struct doctor_
     if (!propose_apart(m, device, needs->lcore_count, &proposal))
         proposal.lcores = proposal.apart = cpus_propose(m, device, needs->lcore_count);
     struct doctor_cpus rest = doctor_cpus_minus(&proposal.apart, &m->isolated);
-    snprintf(found->what, sizeof(found->what), "other programs run on the lcores' CPUs (%s), too",
+    snprintf(found->what, sizeof(found->what),
+             "other programs can run on the lcores' CPUs (%s), which are not isolated",
              doctor_cpus_write(&shared, now));
     if (doctor_cpus_count(&rest) == 0)
         snprintf(found->remedy, sizeof(found->remedy),
-                 "lcores %s   # in the configuration: these are set apart",
+                 "set \"lcores %s\" in the configuration to use isolated CPUs",
                  lcores_write(&proposal.lcores, text));
     else
         tell_isolation(m, &proposal, found);
@@ -250,7 +252,8 @@ static void judge_governor(const struct doctor_machine *m, struct doctor_finding
     if (doctor_cpus_count(&m->throttled) == 0)
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_GOVERNOR, false);
-    snprintf(found->what, sizeof(found->what), "CPUs %s are governed by \"%s\": they start slow",
+    snprintf(found->what, sizeof(found->what),
+             "CPUs %s use the \"%s\" governor, which lowers their frequency when the load is low",
              doctor_cpus_write(&m->throttled, text), m->governor);
     snprintf(found->remedy, sizeof(found->remedy),
              "echo performance | tee /sys/devices/system/cpu/cpu*/cpufreq/scaling_governor");
@@ -271,9 +274,9 @@ static void judge_numa(const struct doctor_machine *m, const struct doctor_devic
     struct doctor_cpus chosen = cpus_propose(m, device, needs->lcore_count);
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NUMA, false);
     snprintf(found->what, sizeof(found->what),
-             "the card is on NUMA node %d, and lcores run on CPUs of another one (%s)",
+             "the NIC is on NUMA node %d, but lcores run on another NUMA node (CPUs %s)",
              device->numa_node, doctor_cpus_write(&away, far));
-    snprintf(found->remedy, sizeof(found->remedy), "lcores %s   # in the configuration",
+    snprintf(found->remedy, sizeof(found->remedy), "set \"lcores %s\" in the configuration",
              lcores_write(&chosen, text));
 }
 
@@ -286,11 +289,11 @@ static void judge_steal(const struct doctor_machine *m, struct doctor_findings *
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_STEAL, false);
     snprintf(found->what, sizeof(found->what),
-             "the host has given %d.%d %% of this machine's CPU time to others since its start",
+             "the hypervisor has taken %d.%d%% of this virtual machine's CPU time since boot",
              m->stolen_permille / 10, m->stolen_permille % 10);
     snprintf(found->remedy, sizeof(found->remedy),
-             "virsh vcpupin DOMAIN VCPU CPU   # on the host; in a cloud, an instance with CPUs of "
-             "its own");
+             "virsh vcpupin DOMAIN VCPU CPU   # on the hypervisor; in a cloud, use an instance "
+             "with dedicated CPUs");
 }
 
 static void judge_kernel(const struct doctor_machine *m, const struct doctor_device *device,
@@ -301,9 +304,9 @@ static void judge_kernel(const struct doctor_machine *m, const struct doctor_dev
     doctor_mark_checked(findings, DOCTOR_KERNEL);
     const char *lacks = NULL;
     if (needs->af_xdp && linux_before(m, 5, 11))
-        lacks = "cannot poll af_xdp's sockets without interrupts (5.11 can)";
+        lacks = "cannot busy-poll AF_XDP sockets; that requires Linux 5.11";
     else if (device != NULL && device->vmbus && linux_before(m, 4, 17))
-        lacks = "gives DPDK one queue of a device on VMBus (4.17 gives all)";
+        lacks = "gives DPDK only one queue of a VMBus device; multiple queues require Linux 4.17";
     if (lacks == NULL)
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_KERNEL, false);
@@ -323,11 +326,11 @@ static void judge_lock(const struct doctor_machine *m, const struct doctor_needs
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LOCK, true);
     found->of_user = true;
     snprintf(found->what, sizeof(found->what),
-             "the port's %s lock %zu kB of memory, and %zu are allowed for this user",
+             "the port's %s need %zu kB of locked memory, but this user's limit is %zu kB",
              needs->af_xdp ? "packet buffers" : "rings", needs->lock_bytes >> 10,
              m->lock_bytes >> 10);
     snprintf(found->remedy, sizeof(found->remedy),
-             "ulimit -l %zu   # in a service of systemd: LimitMEMLOCK=%zu", needs->lock_bytes >> 10,
+             "ulimit -l %zu   # in a systemd unit: LimitMEMLOCK=%zu", needs->lock_bytes >> 10,
              needs->lock_bytes);
 }
 

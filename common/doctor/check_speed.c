@@ -9,13 +9,13 @@ static void tell_no_link(const struct doctor_device *d, struct doctor_finding *f
 {
     bool card = d->address[0] != '\0';
     snprintf(found->what, sizeof(found->what), "%s has no link%s", d->interface,
-             card ? ": look at the cable and the switch's port" : "");
+             card ? "; check the cable and the switch port" : "");
     if (card)
         snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s",
                  d->interface);
     else
         snprintf(found->remedy, sizeof(found->remedy),
-                 "ip link set PEER up   # the other end of a veth pair");
+                 "ip link set PEER up   # PEER is the other end of the veth pair");
 }
 
 static void judge_link(const struct doctor_device *d, struct doctor_findings *findings)
@@ -32,7 +32,7 @@ static void judge_link(const struct doctor_device *d, struct doctor_findings *fi
         return;
     }
     snprintf(found->what, sizeof(found->what),
-             "%s runs at %d Mb/s and could do %u: look at the cable and the switch's port",
+             "%s runs at %d Mb/s but supports %u Mb/s; check the cable and the switch port",
              d->interface, d->speed_mb, d->link.speed_max_mb);
     snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s", d->interface);
 }
@@ -44,7 +44,7 @@ static void judge_down(const struct doctor_device *d, const struct doctor_needs 
     if (needs->port != DOCTOR_PORT_INTERFACE || !d->down)
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LINK, false);
-    snprintf(found->what, sizeof(found->what), "%s is down, so that nothing reaches the node",
+    snprintf(found->what, sizeof(found->what), "%s is down, so no packets reach the node",
              d->interface);
     snprintf(found->remedy, sizeof(found->remedy), "ip link set %s up", d->interface);
 }
@@ -68,11 +68,12 @@ static void judge_pcie(const struct doctor_device *d, struct doctor_findings *fi
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_PCIE, false);
     snprintf(found->what, sizeof(found->what),
-             "the card has %d lanes of %d.%d GT/s, %d Gb/s in all, and is made for %d of %d.%d: "
-             "another slot may have them",
+             "the PCIe link runs at x%d, %d.%d GT/s (%d Gb/s), but the NIC supports x%d, %d.%d "
+             "GT/s; try another PCIe slot",
              p->lanes, p->speed / 10, p->speed % 10, slot_mb / 1000, p->lanes_max,
              p->speed_max / 10, p->speed_max % 10);
-    snprintf(found->remedy, sizeof(found->remedy), "grep . /sys/bus/pci/devices/%s/*_link_*",
+    snprintf(found->remedy, sizeof(found->remedy),
+             "grep . /sys/bus/pci/devices/%s/*_link_*   # shows the current and maximum link",
              d->address);
 }
 
@@ -88,16 +89,17 @@ static void judge_rings(const struct doctor_device *d, const struct doctor_needs
     doctor_mark_checked(findings, DOCTOR_RINGS);
     if (host && link->rx_ring_max < RING_WANTED) {
         struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_RINGS, false);
-        snprintf(found->what, sizeof(found->what),
-                 "the host gives %s rings for %u frames: bursts get lost", d->interface,
-                 link->rx_ring_max);
+        snprintf(
+            found->what, sizeof(found->what),
+            "the hypervisor limits the RX ring of %s to %u descriptors, so bursts can be dropped",
+            d->interface, link->rx_ring_max);
         snprintf(found->remedy, sizeof(found->remedy),
-                 "-device virtio-net-pci,rx_queue_size=1024,...   # of qemu on the host; libvirt: "
-                 "<driver rx_queue_size='1024'/>");
+                 "-device virtio-net-pci,rx_queue_size=1024,...   # qemu option on the hypervisor; "
+                 "in libvirt: <driver rx_queue_size='1024'/>");
     } else if (kernel && link->rx_ring < RING_WANTED && link->rx_ring < link->rx_ring_max) {
         struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_RINGS, false);
         snprintf(found->what, sizeof(found->what),
-                 "%s has room for %u received frames and could have %u: bursts get lost",
+                 "the RX ring of %s has %u of a possible %u descriptors, so bursts can be dropped",
                  d->interface, link->rx_ring, link->rx_ring_max);
         snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool -G %s rx %u",
                  d->interface, link->rx_ring_max);
@@ -116,13 +118,13 @@ static void judge_queues(const struct doctor_device *d, const struct doctor_need
     const int lcores = needs->lcore_count;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_QUEUES, false);
     snprintf(found->what, sizeof(found->what),
-             "only %d of the %u queues of %s reach the node, one for each lcore", lcores,
-             d->link.rx_queues, d->interface);
-    snprintf(
-        found->remedy, sizeof(found->remedy),
-        "apt install ethtool; ethtool -L %s combined %d   # of a veth pair: ethtool -L PEER tx "
-        "%d; ethtool -L %s rx %d",
-        d->interface, lcores, lcores, d->interface, lcores);
+             "the node reads only %d of the %u RX queues of %s (one per lcore); packets on the "
+             "other queues go to the kernel",
+             lcores, d->link.rx_queues, d->interface);
+    snprintf(found->remedy, sizeof(found->remedy),
+             "apt install ethtool; ethtool -L %s combined %d   # for a veth pair: ethtool -L PEER "
+             "tx %d; ethtool -L %s rx %d",
+             d->interface, lcores, lcores, d->interface, lcores);
 }
 
 void doctor_check_speed(const struct doctor_device *device, const struct doctor_needs *needs,

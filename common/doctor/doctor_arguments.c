@@ -56,9 +56,9 @@ bool doctor_arguments_known(const struct doctor_program *program,
         size_t len = strcspn(at, "=,");
         if (!program_has(program, at, len)) {
             keys_write(driver->arguments, keys, sizeof(keys));
-            snprintf(why, size, "no driver of this version knows the argument %.*s%s%s%s%s",
-                     (int)len, at, keys[0] == '\0' ? "" : "; ", keys[0] == '\0' ? "" : driver->name,
-                     keys[0] == '\0' ? "" : " has ", keys);
+            snprintf(why, size, "unknown DPDK driver argument %.*s%s%s%s%s", (int)len, at,
+                     keys[0] == '\0' ? "" : "; ", keys[0] == '\0' ? "" : driver->name,
+                     keys[0] == '\0' ? "" : " accepts: ", keys);
             return false;
         }
         at += doctor_argument_len(at);

@@ -41,20 +41,18 @@ static void test_known(void **state)
 static void test_unknown(void **state)
 {
     assert_string_equal(said(0x8086, 5515, "vf_msg_cfg=1,foo=1"),
-                        "no driver of this version knows the argument foo; net_i40e has "
-                        "enable_floating_veb floating_veb_list queue-num multi-driver");
+                        "unknown DPDK driver argument foo; net_i40e accepts: enable_floating_veb "
+                        "floating_veb_list queue-num multi-driver");
     /* The beginning of a word is not the word. */
-    assert_string_equal(said(0x1af4, 4161, "vf_msg=1"),
-                        "no driver of this version knows the argument vf_msg");
+    assert_string_equal(said(0x1af4, 4161, "vf_msg=1"), "unknown DPDK driver argument vf_msg");
     assert_string_equal(said(0x1af4, 4161, "speed=[0,2],sped=1"),
-                        "no driver of this version knows the argument sped");
+                        "unknown DPDK driver argument sped");
     /* The device is not here. */
-    assert_string_equal(said(1, 1, "speed=1,sped=1"),
-                        "no driver of this version knows the argument sped");
+    assert_string_equal(said(1, 1, "speed=1,sped=1"), "unknown DPDK driver argument sped");
     char longest[300];
     memset(longest, 'a', sizeof(longest));
     memcpy(longest + sizeof(longest) - 3, "=1", 3);
-    assert_non_null(strstr(said(1, 1, longest), "knows the argument aaa"));
+    assert_non_null(strstr(said(1, 1, longest), "driver argument aaa"));
 }
 
 /* One that cannot be read, and one that stands in the place of ours: a packed one unpacks itself,

@@ -6,7 +6,7 @@ const char *doctor_topic_name(enum doctor_topic topic)
 {
     static const char *const names[DOCTOR_TOPICS] = {
         [DOCTOR_CONFIGURATION] = "configuration",
-        [DOCTOR_NIC] = "network card",
+        [DOCTOR_NIC] = "NIC",
         [DOCTOR_DRIVER] = "driver binding",
         [DOCTOR_IOMMU] = "IOMMU",
         [DOCTOR_FIRMWARE] = "firmware",
@@ -15,13 +15,13 @@ const char *doctor_topic_name(enum doctor_topic topic)
         [DOCTOR_RINGS] = "ring sizes",
         [DOCTOR_QUEUES] = "receive queues",
         [DOCTOR_HUGEPAGES] = "hugepages",
-        [DOCTOR_CPUS] = "isolated CPUs",
+        [DOCTOR_CPUS] = "CPU isolation",
         [DOCTOR_GOVERNOR] = "frequency governor",
         [DOCTOR_NUMA] = "NUMA nodes",
         [DOCTOR_STEAL] = "steal time",
         [DOCTOR_KERNEL] = "kernel",
         [DOCTOR_LOCK] = "locked memory",
-        [DOCTOR_SOCKET] = "socket of the port",
+        [DOCTOR_SOCKET] = "port socket",
     };
     return names[topic];
 }
@@ -61,16 +61,16 @@ static void tell_busy(const struct doctor_device *device, struct doctor_findings
 {
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
     snprintf(found->what, sizeof(found->what),
-             "the machine's own traffic needs its only network card, %s (%s): the node wants one "
-             "of its own",
+             "no NIC is free for the node: %s (%s) carries the host's default route",
              device->interface, device->address);
     if (device->functions_max > 0)
         snprintf(found->remedy, sizeof(found->remedy),
-                 "echo 1 > /sys/class/net/%s/device/sriov_numvfs   # a virtual function for it",
+                 "echo 1 > /sys/class/net/%s/device/sriov_numvfs   # creates an SR-IOV virtual "
+                 "function for the node",
                  device->interface);
     else
         snprintf(found->remedy, sizeof(found->remedy),
-                 "slotwire doctor   # again, once a second one is there");
+                 "add another NIC, then run slotwire doctor again");
 }
 
 /* Without a configuration: the first device that the node could open now; else the first that it
@@ -94,9 +94,9 @@ static const struct doctor_device *device_choose(const struct doctor_machine *ma
         tell_busy(&devices->device[0], findings);
     } else if (best == NULL) {
         struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
-        snprintf(found->what, sizeof(found->what), "there is no network card");
+        snprintf(found->what, sizeof(found->what), "the host has no NIC");
         snprintf(found->remedy, sizeof(found->remedy),
-                 "nic tap:sw0   # in the configuration: a port that needs none");
+                 "set \"nic tap:sw0\" in the configuration; a TAP port needs no NIC");
     }
     return best;
 }
@@ -112,7 +112,7 @@ static void judge_configuration(const struct doctor_needs *needs, struct doctor_
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CONFIGURATION, true);
     snprintf(found->what, sizeof(found->what), "%s", needs->refused);
     snprintf(found->remedy, sizeof(found->remedy),
-             "slotwire --test-config FILE   # once that is mended, as the user that runs the node");
+             "correct the configuration, then run slotwire --test-config FILE as the node's user");
 }
 
 static void judge_interface(const struct doctor_device *device, struct doctor_findings *findings)
@@ -122,7 +122,7 @@ static void judge_interface(const struct doctor_device *device, struct doctor_fi
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
     snprintf(found->what, sizeof(found->what), "there is no interface %s", device->interface);
-    snprintf(found->remedy, sizeof(found->remedy), "ip link   # lists those that there are");
+    snprintf(found->remedy, sizeof(found->remedy), "ip link   # lists the available interfaces");
 }
 
 const struct doctor_device *doctor_check(const struct doctor_machine *machine,

@@ -11,7 +11,7 @@ static void device_print(const struct doctor_device *d, FILE *out)
     if (d->kernel_driver[0] != '\0')
         fprintf(out, ", bound to %s", d->kernel_driver);
     if (d->driver.name[0] != '\0')
-        fprintf(out, ", %s of DPDK", d->driver.name);
+        fprintf(out, ", DPDK driver %s", d->driver.name);
     if (d->numa_node >= 0)
         fprintf(out, ", NUMA node %d", d->numa_node);
 }
@@ -27,7 +27,7 @@ void doctor_report_nics(const struct doctor_devices *devices, const struct docto
         doctor_format_fatal(&findings, why, sizeof(why));
         device_print(d, out);
         fprintf(out, "\n      %s\n",
-                d->routed        ? "the machine's own: its default route leads there"
+                d->routed        ? "in use by the host: carries the default route"
                 : why[0] == '\0' ? "ready for a node"
                                  : why);
     }
@@ -44,7 +44,7 @@ static bool topic_found(const struct doctor_findings *findings, int topic)
 
 static void topics_print(const struct doctor_findings *findings, bool seen, FILE *out)
 {
-    const char *before = seen ? "Fine: " : "Not to be seen, or not needed: ";
+    const char *before = seen ? "OK: " : "Not checked (no data, or not applicable): ";
     for (int topic = 0; topic < DOCTOR_TOPICS; topic++) {
         if (((findings->seen >> topic & 1) != 0) != seen || topic_found(findings, topic))
             continue;
@@ -63,11 +63,12 @@ static const char *mark_of(const struct doctor_finding *f)
 static const char *conclusion(const struct doctor_findings *findings)
 {
     if (doctor_has_fatal(findings))
-        return "With what is marked STOP the node does not start.";
+        return "The node will not start until the STOP findings are fixed.";
     for (int i = 0; i < findings->count; i++)
         if (findings->all[i].of_user)
-            return "What is marked user stops the node only when this user runs it.";
-    return "What is marked slow does not keep the node from starting.";
+            return "Findings marked \"user\" prevent startup only when the current user runs the "
+                   "node.";
+    return "The node can start. Findings marked \"slow\" reduce its performance.";
 }
 
 void doctor_report(const struct doctor_findings *findings, const struct doctor_device *device,
@@ -79,7 +80,7 @@ void doctor_report(const struct doctor_findings *findings, const struct doctor_d
     }
     for (int i = 0; i < findings->count; i++) {
         const struct doctor_finding *f = &findings->all[i];
-        fprintf(out, "%s %s: %s\n      %s\n", mark_of(f), doctor_topic_name(f->topic), f->what,
+        fprintf(out, "%s %s: %s\n     Fix: %s\n", mark_of(f), doctor_topic_name(f->topic), f->what,
                 f->remedy);
     }
     if (findings->count > 0)
@@ -87,7 +88,7 @@ void doctor_report(const struct doctor_findings *findings, const struct doctor_d
     topics_print(findings, true, out);
     topics_print(findings, false, out);
     if (findings->count == 0)
-        fputs("Nothing is lacking.\n", out);
+        fputs("No problems found.\n", out);
     else
         fprintf(out, "%s\n", conclusion(findings));
 }
@@ -99,8 +100,8 @@ void doctor_format_fatal(const struct doctor_findings *findings, char *text, siz
         const struct doctor_finding *f = &findings->all[i];
         if (!f->fatal)
             continue;
-        size_t more = (size_t)snprintf(text + len, size - len, "%s%s: %s",
-                                       len == 0 ? "" : "; then ", f->what, f->remedy);
+        size_t more = (size_t)snprintf(text + len, size - len, "%s%s (fix: %s)",
+                                       len == 0 ? "" : "; ", f->what, f->remedy);
         if (more >= size - len)
             break;
         len += more;

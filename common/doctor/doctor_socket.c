@@ -91,22 +91,25 @@ static const struct {
     enum { NOTHING, FOLDER, PATH, PEER } of;
     const char *behind;
 } faults[] = {
-    [DOCTOR_SOCKET_NO_DIR] = {"the folder of this socket does not exist", "mkdir -p ", FOLDER, ""},
+    [DOCTOR_SOCKET_NO_DIR] = {"the socket's directory does not exist", "mkdir -p ", FOLDER, ""},
     [DOCTOR_SOCKET_DIR_DENIED] =
-        {"this user has no permission to make a socket in this folder",
-         "choose a path in a folder of the node's user, or run the node as root", NOTHING, ""},
-    [DOCTOR_SOCKET_NOT_A_SOCKET] = {"exists and is no socket", "choose another path", NOTHING, ""},
-    [DOCTOR_SOCKET_USED] = {"another process listens on this socket",
-                            "choose another path, or end who has it: ss -xlp | grep ", PATH, ""},
+        {"this user has no permission to create a socket in that directory",
+         "choose a directory that the node's user can write to, or run the node as root", NOTHING,
+         ""},
+    [DOCTOR_SOCKET_NOT_A_SOCKET] = {"the path exists and is not a socket", "choose another path",
+                                    NOTHING, ""},
+    [DOCTOR_SOCKET_USED] =
+        {"another process listens on this socket",
+         "choose another path, or stop that process; find it with ss -xlp | grep ", PATH, ""},
     [DOCTOR_SOCKET_FOREIGN] = {"this socket belongs to another user",
                                "choose another path, or run the node as root", NOTHING, ""},
-    [DOCTOR_SOCKET_STUCK] = {"a dead process left this socket, and this user cannot remove it",
+    [DOCTOR_SOCKET_STUCK] = {"the socket is stale, and this user has no permission to remove it",
                              "rm ", PATH, ""},
-    [DOCTOR_SOCKET_MISSING] = {"there is no such socket", "start its ", PEER,
-                               " side first, or add ,server to make it here"},
-    [DOCTOR_SOCKET_DENIED] = {"this user has no permission to reach this socket",
-                              "run the node as root, or as the user that has ", PATH, ""},
-    [DOCTOR_SOCKET_DEAD] = {"nobody listens on this socket", "start its ", PEER, " side first"},
+    [DOCTOR_SOCKET_MISSING] = {"the socket does not exist", "start the ", PEER,
+                               " side first, or append \",server\" to the nic directive"},
+    [DOCTOR_SOCKET_DENIED] = {"this user has no permission to connect to the socket",
+                              "run the node as root, or as the owner of ", PATH, ""},
+    [DOCTOR_SOCKET_DEAD] = {"no process listens on this socket", "start the ", PEER, " side first"},
 };
 
 static bool is_of_user(enum doctor_socket_state state)

@@ -79,7 +79,7 @@ static bool protocols_parse(const char *text, uint64_t *off, char err[CONFIG_ERR
             i++;
         if (i == count_of(protocols)) {
             snprintf(err, CONFIG_ERROR_SIZE,
-                     "tls-protocols: '%.*s' is none of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3",
+                     "tls-protocols: '%.*s' is not one of TLSv1, TLSv1.1, TLSv1.2 or TLSv1.3",
                      len < 64 ? (int)len : 64, text);
             return false;
         }
@@ -96,9 +96,9 @@ static bool ciphers_set(SSL_CTX *ctx, const struct config *config, char err[CONF
     const char *ciphers = config->tls_ciphers, *suites = config->tls_ciphersuites;
     const char *fault = NULL;
     if (ciphers[0] && SSL_CTX_set_cipher_list(ctx, ciphers) != 1)
-        fault = "tls-ciphers: OpenSSL knows no cipher of that list";
+        fault = "tls-ciphers: OpenSSL supports none of the listed ciphers";
     else if (suites[0] && SSL_CTX_set_ciphersuites(ctx, suites) != 1)
-        fault = "tls-ciphersuites: OpenSSL does not know all of them";
+        fault = "tls-ciphersuites: the list contains an unsupported cipher suite";
     if (fault == NULL)
         return true;
     snprintf(err, CONFIG_ERROR_SIZE, "%s", fault);
@@ -189,14 +189,14 @@ bool tls_is_used(const struct config *config)
 static const char *missing(const struct config *config)
 {
     if (config->tls_cert_file[0] == '\0')
-        return "tls-cert-file is missing";
+        return "TLS is enabled, but tls-cert-file is not set";
     if (config->tls_key_file[0] == '\0')
-        return "tls-key-file is missing";
+        return "TLS is enabled, but tls-key-file is not set";
     bool judges =
         config->tls_auth_clients != TLS_AUTH_NO || config->tls_cluster || config->tls_replication;
     if (judges && config->tls_ca_cert_file[0] == '\0' && config->tls_ca_cert_dir[0] == '\0')
-        return "tls-ca-cert-file or tls-ca-cert-dir is needed to verify others; clients alone need "
-               "no certificate with tls-auth-clients no";
+        return "tls-ca-cert-file or tls-ca-cert-dir is required to verify peers, unless "
+               "tls-auth-clients, tls-cluster and tls-replication are all set to no";
     return NULL;
 }
 

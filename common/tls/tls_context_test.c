@@ -155,38 +155,41 @@ static void test_both_sides_follow_the_directives(void **state)
 
 static void test_refusals_name_the_cause(void **state)
 {
-    REFUSED("tls-cert-file is missing", "tls-cert-file", "");
-    REFUSED("tls-key-file is missing", "tls-key-file", "");
-    REFUSED("tls-ca-cert-file or tls-ca-cert-dir is needed to verify others; clients alone need no "
-            "certificate with tls-auth-clients no",
+    REFUSED("TLS is enabled, but tls-cert-file is not set", "tls-cert-file", "");
+    REFUSED("TLS is enabled, but tls-key-file is not set", "tls-key-file", "");
+    REFUSED("tls-ca-cert-file or tls-ca-cert-dir is required to verify peers, unless "
+            "tls-auth-clients, tls-cluster and tls-replication are all set to no",
             "tls-ca-cert-file", "");
-    REFUSED("tls-ca-cert-file or tls-ca-cert-dir is needed to verify others; clients alone need no "
-            "certificate with tls-auth-clients no",
+    REFUSED("tls-ca-cert-file or tls-ca-cert-dir is required to verify peers, unless "
+            "tls-auth-clients, tls-cluster and tls-replication are all set to no",
             "tls-ca-cert-file", "", "tls-auth-clients", "no", "tls-cluster", "yes");
     REFUSED("tls-cert-file '@/none': No such file or directory", "tls-cert-file", path("none"));
     REFUSED("tls-cert-file '@' is not a file", "tls-cert-file", folder.path);
-    REFUSED("tls-cert-file '@/a.key' holds no certificate in PEM format", "tls-cert-file",
+    REFUSED("tls-cert-file '@/a.key' contains no certificate in PEM format", "tls-cert-file",
             path("a.key"));
-    REFUSED("tls-key-file '@/a.crt' holds no private key in PEM format", "tls-key-file",
+    REFUSED("tls-key-file '@/a.crt' contains no private key in PEM format", "tls-key-file",
             path("a.crt"));
-    REFUSED("tls-key-file '@/old.key' is not the key of tls-cert-file", "tls-key-file",
-            path("old.key"));
-    REFUSED("tls-key-file '@/b.key': tls-key-file-pass is missing, it is encrypted",
+    REFUSED("tls-key-file '@/old.key' does not match the certificate in tls-cert-file",
+            "tls-key-file", path("old.key"));
+    REFUSED("tls-key-file '@/b.key' is encrypted, and tls-key-file-pass is not set",
             "tls-cert-file", path("b.crt"), "tls-key-file", path("b.key"));
-    REFUSED("tls-key-file '@/b.key': tls-key-file-pass does not open it", "tls-cert-file",
-            path("b.crt"), "tls-key-file", path("b.key"), "tls-key-file-pass", "open barley");
-    REFUSED("tls-client-key-file '@/b.key': tls-client-key-file-pass does not open it",
+    REFUSED("tls-key-file '@/b.key' is encrypted, and tls-key-file-pass does not decrypt it",
+            "tls-cert-file", path("b.crt"), "tls-key-file", path("b.key"), "tls-key-file-pass",
+            "open barley");
+    REFUSED("tls-client-key-file '@/b.key' is encrypted, and tls-client-key-file-pass does not "
+            "decrypt it",
             "tls-client-cert-file", path("b.crt"), "tls-client-key-file", path("b.key"),
             "tls-client-key-file-pass", "open barley");
-    REFUSED("tls-ca-cert-file '@/a.key' holds no certificate in PEM format", "tls-ca-cert-file",
+    REFUSED("tls-ca-cert-file '@/a.key' contains no certificate in PEM format", "tls-ca-cert-file",
             path("a.key"));
-    REFUSED("tls-ca-cert-dir '@/ca.crt' is not a folder", "tls-ca-cert-dir", path("ca.crt"));
-    REFUSED("tls-dh-params-file '@/a.crt' holds no DH parameters that may be used",
+    REFUSED("tls-ca-cert-dir '@/ca.crt' is not a directory", "tls-ca-cert-dir", path("ca.crt"));
+    REFUSED("tls-dh-params-file '@/a.crt' contains no usable DH parameters in PEM format",
             "tls-dh-params-file", path("a.crt"));
-    REFUSED("tls-protocols: 'SSLv3' is none of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3",
+    REFUSED("tls-protocols: 'SSLv3' is not one of TLSv1, TLSv1.1, TLSv1.2 or TLSv1.3",
             "tls-protocols", "TLSv1.3 SSLv3");
-    REFUSED("tls-ciphers: OpenSSL knows no cipher of that list", "tls-ciphers", "ROT13");
-    REFUSED("tls-ciphersuites: OpenSSL does not know all of them", "tls-ciphersuites", "ROT13");
+    REFUSED("tls-ciphers: OpenSSL supports none of the listed ciphers", "tls-ciphers", "ROT13");
+    REFUSED("tls-ciphersuites: the list contains an unsupported cipher suite", "tls-ciphersuites",
+            "ROT13");
 }
 
 static void dh_params_write(const char *file_path)

@@ -28,7 +28,8 @@ static bool file_is_there(const char *directive, const char *path, bool folder, 
     if (stat(path, &file) != 0)
         return refuse(err, "%s '%.128s': %s", directive, path, strerror(errno));
     if (folder ? !S_ISDIR(file.st_mode) : !S_ISREG(file.st_mode))
-        return refuse(err, "%s '%.128s' is not a %s", directive, path, folder ? "folder" : "file");
+        return refuse(err, "%s '%.128s' is not a %s", directive, path,
+                      folder ? "directory" : "file");
     if (access(path, folder ? R_OK | X_OK : R_OK) != 0)
         return refuse(err, "%s '%.128s': %s", directive, path, strerror(errno));
     return true;
@@ -62,13 +63,13 @@ static bool key_load(SSL_CTX *ctx, const struct tls_identity *identity,
     if (loaded ||
         (ERR_GET_LIB(why) == ERR_LIB_X509 && (ERR_GET_REASON(why) == X509_R_KEY_VALUES_MISMATCH ||
                                               ERR_GET_REASON(why) == X509_R_KEY_TYPE_MISMATCH)))
-        return refuse(err, "%s '%.90s' is not the key of %s", identity->key_directive,
-                      identity->key_file, identity->cert_directive);
+        return refuse(err, "%s '%.90s' does not match the certificate in %s",
+                      identity->key_directive, identity->key_file, identity->cert_directive);
     if (pass->wanted)
-        return refuse(err, "%s '%.90s': %s %s", identity->key_directive, identity->key_file,
-                      identity->pass_directive,
-                      identity->pass[0] ? "does not open it" : "is missing, it is encrypted");
-    return refuse(err, "%s '%.128s' holds no private key in PEM format", identity->key_directive,
+        return refuse(err, "%s '%.90s' is encrypted, and %s %s", identity->key_directive,
+                      identity->key_file, identity->pass_directive,
+                      identity->pass[0] ? "does not decrypt it" : "is not set");
+    return refuse(err, "%s '%.128s' contains no private key in PEM format", identity->key_directive,
                   identity->key_file);
 }
 
@@ -81,8 +82,8 @@ static bool cert_load(SSL_CTX *ctx, const struct tls_identity *identity, char *e
     if (ERR_GET_LIB(why) == ERR_LIB_SSL)
         return refuse(err, "%s '%.128s': %s", identity->cert_directive, identity->cert_file,
                       ERR_reason_error_string(why));
-    return refuse(err, "%s '%.128s' holds no certificate in PEM format", identity->cert_directive,
-                  identity->cert_file);
+    return refuse(err, "%s '%.128s' contains no certificate in PEM format",
+                  identity->cert_directive, identity->cert_file);
 }
 
 bool tls_identity_load(SSL_CTX *ctx, const struct tls_identity *identity,
@@ -105,9 +106,9 @@ void tls_identity_warn(const SSL_CTX *ctx, const char *directive)
 {
     const X509 *cert = SSL_CTX_get0_certificate(ctx);
     if (X509_cmp_current_time(X509_get0_notAfter(cert)) < 0)
-        log_warning("The certificate of %s has expired: others will refuse it", directive);
+        log_warning("The certificate of %s has expired: peers will reject it", directive);
     else if (X509_cmp_current_time(X509_get0_notBefore(cert)) > 0)
-        log_warning("The certificate of %s is not valid yet: others will refuse it", directive);
+        log_warning("The certificate of %s is not valid yet: peers will reject it", directive);
 }
 
 /* ---- CAs and their revocation lists ---- */
@@ -160,9 +161,9 @@ X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE]
     X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_set_verify_cb(store, verify_with_optional_crls);
     if (file[0] && X509_STORE_load_file(store, file) != 1)
-        refuse(err, "tls-ca-cert-file '%.128s' holds no certificate in PEM format", file);
+        refuse(err, "tls-ca-cert-file '%.128s' contains no certificate in PEM format", file);
     else if (folder[0] && X509_STORE_load_path(store, folder) != 1)
-        refuse(err, "tls-ca-cert-dir '%.128s' cannot be used", folder);
+        refuse(err, "tls-ca-cert-dir '%.128s' was rejected by OpenSSL", folder);
     else {
         expired_crls_warn(store);
         return store;
@@ -192,5 +193,6 @@ bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SI
     if (params != NULL && SSL_CTX_set0_tmp_dh_pkey(ctx, params) == 1)
         return true;
     EVP_PKEY_free(params);
-    return refuse(err, "tls-dh-params-file '%.128s' holds no DH parameters that may be used", path);
+    return refuse(err, "tls-dh-params-file '%.128s' contains no usable DH parameters in PEM format",
+                  path);
 }

@@ -196,7 +196,7 @@ static void fail(struct tls_stream *s, const char *why)
 static void step_begin(struct tls_stream *s)
 {
     if (s->handshake->steps++ == TLS_STEPS_MAX) {
-        fail(s, "it comes in too many pieces");
+        fail(s, "the peer split the handshake into too many parts");
         return;
     }
     tls_state_set(s, TLS_HELPED);
@@ -214,7 +214,7 @@ static void answered(struct tls_stream *s)
     if (all->count > TLS_ANSWERED_MAX) {
         struct tls_stream *oldest = all->first;
         tls_enter(oldest);
-        fail(oldest, "too many others have begun theirs");
+        fail(oldest, "too many unfinished handshakes, and this one is the oldest");
         tls_leave(oldest);
     }
     if (s->state == TLS_ANSWERED)
@@ -274,7 +274,7 @@ static void refuse_plain(struct tls_stream *s)
     static const char text[] = "-ERR this port is for TLS: redis-cli --tls\r\n";
     metric_inc(tls_plain_text);
     outbuf_append(&s->below->out, text, sizeof(text) - 1);
-    tls_fail_because(s, "handshake", "it sends plain text to the port for TLS");
+    tls_fail_because(s, "handshake", "the peer sent plain text to a TLS port");
 }
 
 /* False: it was ended. */
@@ -288,7 +288,7 @@ static bool first_bytes_check(struct tls_stream *s)
     if (s->is_server && (isprint(h->in[0]) || isspace(h->in[0])))
         refuse_plain(s);
     else
-        fail(s, "what it sends is not TLS");
+        fail(s, "the peer sent data that is not a TLS handshake");
     return false;
 }
 
@@ -301,7 +301,7 @@ static bool records_measure(struct tls_stream *s)
         size_t len = (size_t)(header[3] << 8 | header[4]);
         if (len > TLS_CIPHERED_MAX) {
             metric_inc(tls_records_refused);
-            fail(s, "a record is too long");
+            fail(s, "a record exceeds the maximum length");
             return false;
         }
         if (h->in_len - h->in_whole < TLS_HEADER_BYTES + len)
@@ -335,5 +335,5 @@ void tls_handshake_continue(struct tls_stream *s)
     else if (s->below_eof && h->steps == 0 && h->in_len == 0)
         tls_fail(s, STREAM_END_CLOSED); /* it has only looked whether somebody listens */
     else if (s->below_eof)
-        fail(s, "it has left");
+        fail(s, "the peer closed the connection");
 }

@@ -8,7 +8,7 @@ void tls_error_text(char *text, size_t size)
 {
     unsigned long error = ERR_peek_last_error();
     const char *why = error ? ERR_reason_error_string(error) : NULL;
-    snprintf(text, size, "%s", why ? why : "the peer has gone");
+    snprintf(text, size, "%s", why ? why : "the peer closed the connection");
     ERR_clear_error();
 }
 
@@ -63,7 +63,7 @@ bool tls_count_empty_record(struct tls_stream *s)
     if (s->empty_records <= TLS_EMPTY_RECORDS_MAX && s->answers <= TLS_EMPTY_RECORDS_MAX)
         return true;
     metric_inc(tls_records_refused);
-    tls_fail_because(s, "connection", "too many records without data");
+    tls_fail_because(s, "connection", "too many records without application data");
     return false;
 }
 

@@ -95,7 +95,7 @@ static bool collect(struct tls_stream *s)
         if (part->len == header && part->data[0] != TLS_RECORD_DATA)
             return refuse(s, TLS_ALERT_UNEXPECTED, "a record is not encrypted");
         if (part->len == header && body_len(part->data) > TLS_SEALED_MAX)
-            return refuse(s, TLS_ALERT_TOO_LONG, "a record is too long");
+            return refuse(s, TLS_ALERT_TOO_LONG, "a record exceeds the maximum length");
         if (part->len >= header && part->len == header + body_len(part->data))
             return true;
     }
@@ -108,19 +108,19 @@ static bool collect(struct tls_stream *s)
 static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
 {
     static const uint8_t begin[] = {KEY_UPDATE, 0, 0, 1};
-    _Static_assert(sizeof(s->header) == KEY_UPDATE_BYTES, "it is collected there");
+    _Static_assert(sizeof(s->header) == KEY_UPDATE_BYTES, "a KeyUpdate is reassembled in header");
     if (len == 0 || len > sizeof(s->header) - s->header_len)
-        return refuse(s, TLS_ALERT_UNEXPECTED, "a message that belongs to a handshake");
+        return refuse(s, TLS_ALERT_UNEXPECTED, "unexpected handshake message");
     memcpy(s->header + s->header_len, piece, len);
     s->header_len = (uint8_t)(s->header_len + len);
     if (s->header_len < sizeof(s->header))
         return tls_count_empty_record(s);
     s->header_len = 0;
     if (memcmp(s->header, begin, sizeof(begin)) != 0)
-        return refuse(s, TLS_ALERT_UNEXPECTED, "a message that belongs to a handshake");
+        return refuse(s, TLS_ALERT_UNEXPECTED, "unexpected handshake message");
     uint8_t asks = s->header[sizeof(begin)];
     if (asks > 1)
-        return refuse(s, TLS_ALERT_PARAMETER, "an update of keys that says nothing known");
+        return refuse(s, TLS_ALERT_PARAMETER, "invalid request_update value in a KeyUpdate");
     if (!tls_seal_next_peer(s->seal))
         return tls_fail_for_memory(s);
     s->owes_update |= asks;
@@ -130,7 +130,7 @@ static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
 static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
 {
     if (len != 2)
-        return refuse(s, TLS_ALERT_UNEXPECTED, "an alert that is none");
+        return refuse(s, TLS_ALERT_UNEXPECTED, "malformed alert");
     if (message[1] == ALERT_USER_CANCELED)
         return tls_count_empty_record(s);
     if (message[1] == TLS_ALERT_CLOSE) {
@@ -147,16 +147,17 @@ static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
 static bool other_take(struct tls_stream *s, int type, const uint8_t *message, size_t len)
 {
     if (type < 0)
-        return refuse(s, TLS_ALERT_BAD_RECORD_MAC, "a record is damaged");
+        return refuse(s, TLS_ALERT_BAD_RECORD_MAC,
+                      "a record failed authentication (bad record MAC)");
     if (type != TLS_RECORD_HANDSHAKE && s->header_len > 0)
-        return refuse(s, TLS_ALERT_UNEXPECTED, "a message is interrupted");
+        return refuse(s, TLS_ALERT_UNEXPECTED, "another record interrupted a fragmented KeyUpdate");
     if (type == TLS_RECORD_DATA)
         return tls_count_empty_record(s);
     if (type == TLS_RECORD_HANDSHAKE)
         return update_take(s, message, len);
     if (type == TLS_RECORD_ALERT)
         return alert_take(s, message, len);
-    return refuse(s, TLS_ALERT_UNEXPECTED, "a record of an unknown kind");
+    return refuse(s, TLS_ALERT_UNEXPECTED, "unknown record type");
 }
 
 bool tls_sealed_receive(struct tls_stream *s)

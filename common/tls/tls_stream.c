@@ -163,7 +163,7 @@ void tls_fail_because(struct tls_stream *s, const char *what, const char *why)
     }
     if (t->logged++ < TLS_LOG_LINES_MAX) {
         s->below->ops->name_peer(s->below, peer);
-        log_notice("TLS %s with %s ended: %s", what, peer, why);
+        log_notice("TLS %s with %s failed: %s", what, peer, why);
     }
     tls_fail(s, STREAM_END_ABORTED);
 }
@@ -478,7 +478,8 @@ static void expire(struct tls *t, enum tls_state state, uint64_t limit_us, const
 
 void tls_tick(struct tls *t)
 {
-    expire(t, TLS_HELLO, TLS_HANDSHAKE_US, "the client has not begun it in time");
-    expire(t, TLS_ANSWERED, TLS_HANDSHAKE_US, "the peer has not finished it in time");
+    expire(t, TLS_HELLO, TLS_HANDSHAKE_US, "timed out waiting for the ClientHello");
+    expire(t, TLS_ANSWERED, TLS_HANDSHAKE_US,
+           "timed out waiting for the peer's next handshake message");
     expire(t, TLS_CLOSING, TLS_CLOSING_US, NULL);
 }

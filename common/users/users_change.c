@@ -56,13 +56,15 @@ bool users_change(struct slice name, const struct slice *words, uint32_t count, 
         return false;
     }
     if (strlen(rules->text) > RULES_BYTES_MAX) {
-        snprintf(err, USERS_ERROR_SIZE, "a user has rules of %d bytes at most", RULES_BYTES_MAX);
+        snprintf(err, USERS_ERROR_SIZE, "The user's ACL rules exceed the limit of %d bytes",
+                 RULES_BYTES_MAX);
         rules_free(rules);
         return false;
     }
     struct users *draft = users_draft();
     if (!users_set(&draft, name, rules)) {
-        snprintf(err, USERS_ERROR_SIZE, "there are %d users, which is all that can be", USERS_MAX);
+        snprintf(err, USERS_ERROR_SIZE, "Cannot create the user: the limit of %d users is reached",
+                 USERS_MAX);
         users_discard(draft);
         return false;
     }

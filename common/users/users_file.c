@@ -92,7 +92,7 @@ static void user_read(struct reading *r, struct users_file *file, const struct s
     struct rules_place place;
     char fault_text[USERS_ERROR_SIZE];
     if (rules_has_space(words[0])) {
-        complain(r, "the name contains invalid characters.");
+        complain(r, "the username contains invalid characters.");
         return;
     }
     struct rules *rules = rules_edit(NULL, r->open_channels);
@@ -145,7 +145,7 @@ bool users_file_read(struct slice text, const char *place, bool open_channels,
         if (count >= 2 && slice_equal(words[0], slice_str("user")))
             user_read(&r, file, words + 1, count - 1);
         else if (count > 0)
-            complain(&r, "a line begins with user and a name.");
+            complain(&r, "the line must start with 'user' followed by the username.");
         free(words);
         len += end != NULL;
         text = slice_from(text.data + len, text.len - len);

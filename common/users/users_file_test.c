@@ -46,8 +46,8 @@ static void test_damaged(void **state)
     static const struct {
         const char *text, *err;
     } rows[] = {
-        {"ann on", "users.acl:1: a line begins with user and a name."},
-        {"user", "users.acl:1: a line begins with user and a name."},
+        {"ann on", "users.acl:1: the line must start with 'user' followed by the username."},
+        {"user", "users.acl:1: the line must start with 'user' followed by the username."},
         {"user a on\nuser b on\nuser a off", "users.acl:3: Duplicate user 'a'."},
         {"user a on\nuser b +what -@what",
          "users.acl:2: Error in ACL SETUSER modifier '+what': Unknown command or category name in "
