@@ -70,9 +70,9 @@ static void test_permissions(void **state)
     assert_true(nobody_is_told("af_xdp:swv0", "run as root or with CAP_NET_RAW"));
     snprintf(nic, sizeof(nic), "vhost:%s/v", folder);
     assert_true(
-        nobody_is_told(nic, "no permission to make a socket in this folder: choose a path"));
+        nobody_is_told(nic, "no permission to create a socket in that directory (fix: choose a"));
     snprintf(nic, sizeof(nic), "virtio-user:%s/v", folder);
-    assert_true(nobody_is_told(nic, "no permission to reach this socket"));
+    assert_true(nobody_is_told(nic, "no permission to connect to the socket"));
     assert_int_equal(chmod(folder, 0777), 0);
     snprintf(nic, sizeof(nic), "vhost:%s/v", folder);
     assert_true(nobody_is_told(nic, NULL));
@@ -120,7 +120,8 @@ static void test_socket_of_another_user(void **state)
     assert_int_equal(chmod(folder, 0777), 0);
     assert_int_equal(chmod(path, 0755), 0);
     assert_false(nobody_waits(nic));
-    assert_true(nobody_is_told(nic, "this socket belongs to another user: choose another path"));
+    assert_true(
+        nobody_is_told(nic, "this socket belongs to another user (fix: choose another path"));
     snprintf(nic, sizeof(nic), "vhost:%s/below", path);
     assert_false(nobody_waits(nic));
     assert_int_equal(unlink(path), 0);
@@ -136,10 +137,10 @@ static void test_memif_without_server(void **state)
     assert_non_null(mkdtemp(folder));
     snprintf(path, sizeof(path), "%s/m.sock", folder);
     snprintf(nic, sizeof(nic), "memif:%s", path);
-    assert_true(is_told(nic, "there is no such socket: start its server side first"));
+    assert_true(is_told(nic, "the socket does not exist (fix: start the server side first"));
     test_run("python3 -c 'import socket as s; s.socket(s.AF_UNIX, s.SOCK_SEQPACKET).bind(\"%s\")'",
              path);
-    assert_true(is_told(nic, "nobody listens on this socket"));
+    assert_true(is_told(nic, "no process listens on this socket"));
     assert_int_equal(unlink(path), 0);
     assert_int_equal(rmdir(folder), 0);
 }

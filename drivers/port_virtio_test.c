@@ -350,13 +350,13 @@ static void test_errors(void **state)
 {
     char err[PORT_ERROR_SIZE];
     assert_null(port_try("virtio-user", "", 1500, err));
-    assert_non_null(strstr(err, "there is no such socket: start its vhost side first"));
+    assert_non_null(strstr(err, "the socket does not exist (fix: start the vhost side first"));
     FILE *file = fopen(path, "w");
     fclose(file);
     assert_null(port_try("virtio-user", "", 1500, err));
-    assert_non_null(strstr(err, "is no socket"));
+    assert_non_null(strstr(err, "is not a socket"));
     assert_null(port_try("vhost", "", 1500, err));
-    assert_non_null(strstr(err, "exists and is no socket"));
+    assert_non_null(strstr(err, "exists and is not a socket"));
     unlink(path);
     struct port *vhost = port_new("vhost", 1500);
     assert_null(port_try("vhost", "", 1500, err));
@@ -364,7 +364,7 @@ static void test_errors(void **state)
     port_close(vhost);
 
     assert_null(port_try("vhost", "/none/v.sock", 1500, err));
-    assert_non_null(strstr(err, "the folder of this socket does not exist"));
+    assert_non_null(strstr(err, "the socket's directory does not exist"));
 }
 
 static int setup(void **state)

@@ -67,7 +67,7 @@ placed "gateway 'x' is not an address" "gateway x"
 placed "ip '10.77.0.0/24' is not an address that a host can have" "ip 10.77.0.0/24"
 placed "ip6 'ff02::1/64' is not an address that a host can have" "ip6 ff02::1/64"
 placed "gateway6 needs ip6" "gateway6 fe80::1"
-further="; further addresses, and those that move, are set by floating-ip"
+further="; use floating-ip for additional addresses"
 line "$further" "ip 10.77.0.1/24 10.77.0.2/24"
 line "$further" "nic tap:sw0\nip 10.77.0.1/24,10.77.0.2/24"
 placed "floating-ip 10.77.0.1 is the node's own address" "floating-ip 10.77.0.1"
@@ -85,9 +85,9 @@ users "a.conf, line 4: user:2: Error in ACL SETUSER modifier '+nothing': Unknown
 users "user:1: Error in ACL SETUSER modifier '(redacted)': The password hash must" "user bob #hush"
 users "user:2: Duplicate user 'bob'" "user bob on\nuser bob off"
 users "opening file 'no.acl': No such file or directory" "aclfile no.acl"
-users "users are either in aclfile or in lines of user" "aclfile no.acl\nuser bob on"
+users "aclfile and user directives cannot be combined" "aclfile no.acl\nuser bob on"
 printf 'user bob on\nbob off\n' > users.acl
-users "users.acl:2: a line begins with user and a name" "aclfile users.acl"
+users "users.acl:2: the line must start with 'user' followed by the username" "aclfile users.acl"
 
 { printf 'logfile '; head -c 1048576 /dev/zero | tr '\0' a; } > a.conf
 refused "the line is longer than 320 KB" a.conf
@@ -113,10 +113,10 @@ refused "must be tap:NAME" --nic foo: --ip 10.77.0.1/24
 refused "not an address that a host can have" --nic tap:sw0 --ip 10.77.0.0/24
 refused "not an address that a host can have" --nic tap:sw0 --ip 127.0.0.1/8
 refused "is not an address" --nic tap:sw0 --ip 10.77.0.1
-refused "nic pci:0000:ff:1f.7: no driver of this version knows the argument foo" --nic pci:0000:ff:1f.7,foo=1 --ip 10.77.0.1/24
+refused "nic pci:0000:ff:1f.7: unknown DPDK driver argument foo" --nic pci:0000:ff:1f.7,foo=1 --ip 10.77.0.1/24
 refused "must be a rate" "${whole[@]}" --nic-fault loss=200%
 refused "not a unicast MAC" "${whole[@]}" --mac ff:ff:ff:ff:ff:ff
-refused "tls-cert-file is missing" "${whole[@]}" --tls-cluster yes
+refused "tls-cert-file is not set" "${whole[@]}" --tls-cluster yes
 refused "rename-command FOO: No such command in rename-command" "${whole[@]}" --rename-command FOO bar
 refused "rename-command get: Target command name already exists" --test-config "${whole[@]}" --rename-command get SET
 refused "wrong number of arguments" --port
@@ -129,7 +129,7 @@ printf 'port 7000\nnic tap:sw0\nip 10.77.0.1/24\n' > a.conf
 "$node" --test-config - < a.conf > /dev/null || { echo "FAILED: standard input"; failed=1; }
 printf 'nic tap:sw0\nip 10.77.0.1/24\nip 10.77.0.2/24\n' > b.conf
 "$node" --test-config b.conf |
-  grep -q 'b.conf, line 3: ip 10.77.0.2/24 takes the place of ip 10.77.0.1/24 in line 2; further addresses' ||
+  grep -q 'b.conf, line 3: ip 10.77.0.2/24 takes the place of ip 10.77.0.1/24 in line 2; use floating-ip' ||
   { echo "FAILED: two lines of ip"; failed=1; }
 # slotwire doctor begins with all that is told there.
 told=("$dir"/b.conf --gateway 10.78.0.1 --protected-mode no --io-threads 4 --pidfile /no/such/folder/pid)
@@ -180,8 +180,8 @@ doctor_refuses missing.conf
 doctor_refuses --nic tap:sw0
 doctor_refuses --what
 doctor_says "Usage: slotwire doctor [FILE] [--directive" --help
-doctor_says "Fine: configuration, " a.conf
-doctor_says "Fine: configuration, " "${whole[@]}" --lcores 1
+doctor_says "OK: configuration, " a.conf
+doctor_says "OK: configuration, " "${whole[@]}" --lcores 1
 doctor_says "STOP configuration: can't open logfile '/no/such/folder/log'" a.conf --logfile /no/such/folder/log
 # What stops the node for want of memory stops it there, too.
 huge=(--nic memif:"$dir"/m.sock --ip 10.77.0.1/24 --lcores 62 --packet-buffers 1000000 --hugepages yes)

@@ -232,8 +232,8 @@ static void test_fixed_only_while_booting(void **state)
     assert_string_equal(err, "can't set immutable config");
     assert_int_equal(config->tcp_backlog, 511);
     assert_false(set(config, "ip6", "fd77::9/64", false, err));
-    assert_string_equal(err, "can't set immutable config; further addresses, and those that move, "
-                             "are set by floating-ip");
+    assert_string_equal(err, "can't set immutable config; use floating-ip for additional "
+                             "addresses");
     assert_true(set(config, "tcp-backlog", "7", true, err));
     assert_true(set(config, "timeout", "5", false, err));
     assert_false(set(config, "no-such-directive", "5", true, err));

@@ -100,8 +100,8 @@ static void test_refusals(void **state)
     expect_refused("Daemonize|yes", FAILED("Daemonize", "can't set immutable config"));
     expect_refused("daemonize|yes|dir|x", FAILED("daemonize", "can't set immutable config"));
     expect_refused("ip|10.77.0.9/24",
-                   FAILED("ip", "can't set immutable config; further addresses, and those that "
-                                "move, are set by floating-ip"));
+                   FAILED("ip", "can't set immutable config; use floating-ip for additional "
+                                "addresses"));
     expect_refused("timeout|1|timeout|2|daemonize|yes", FAILED("timeout", "duplicate parameter"));
     expect_refused("MAXMEMORY|0|maxmemory|2", FAILED("maxmemory", "duplicate parameter"));
     expect_refused("maxmemory|x", FAILED("maxmemory", "argument must be a memory value"));
@@ -112,7 +112,8 @@ static void test_refusals(void **state)
                    FAILED("client-output-buffer-limit",
                           "Wrong number of arguments in buffer limit configuration."));
     expect_refused("dir|/tmp", FAILED("dir", "can't set protected config"));
-    expect_refused("port|6380|tls-port|6380", FAILED("port", "port and tls-port are the same"));
+    expect_refused("port|6380|tls-port|6380",
+                   FAILED("port", "port and tls-port must be different"));
     /* Those of Redis that this node lacks. */
     expect_refused("socket-mark-id|7",
                    FAILED("socket-mark-id", "socket-mark-id is not available: packets do not pass "
@@ -236,7 +237,8 @@ static void test_certificates_change_as_a_whole(void **state)
     assert_true(set(words, false, err));
     expect_refused(
         "tls-replication|yes",
-        FAILED("tls-replication", "Unable to update TLS configuration: tls-key-file is missing"));
+        FAILED("tls-replication", "Unable to update TLS configuration: TLS is enabled, but "
+                                  "tls-key-file is not set"));
     assert_string_equal(name_shown(), "");
     snprintf(words, sizeof(words), "tls-key-file|%s|tls-ca-cert-file|%s|tls-replication|yes",
              test_path(&folder, "a.key"), test_path(&folder, "a.crt"));

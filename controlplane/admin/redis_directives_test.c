@@ -170,7 +170,7 @@ static void expect_told(const char *text, int argc, char *const *args, const cha
     config_free(config);
 }
 
-#define MORE "; further addresses, and those that move, are set by floating-ip\n"
+#define MORE "; use floating-ip for additional addresses\n"
 
 static void test_who_means_both_is_told(void **state)
 {
@@ -179,10 +179,10 @@ static void test_who_means_both_is_told(void **state)
                 "1" MORE);
     expect_told("floating-ip 10.0.0.8\nfloating-ip 10.0.0.9\n", 0, NULL,
                 "WARNING: %s, line 2: floating-ip 10.0.0.9 takes the place of floating-ip 10.0.0.8 "
-                "in line 1; one line takes several, and +ADDRESS adds one\n");
+                "in line 1; list all addresses on one line, or add one with +ADDRESS\n");
     expect_told("vlan 5\nVLAN 6", 0, NULL,
-                "WARNING: %s, line 2: vlan 6 takes the place of vlan 5 in line 1; a node is in one "
-                "VLAN\n");
+                "WARNING: %s, line 2: vlan 6 takes the place of vlan 5 in line 1; only one VLAN "
+                "is supported\n");
     char *args[] = {"--ip6", "fd00::1/64", "--ip6", "fd00::2/64"};
     expect_told("", 4, args,
                 "WARNING: command line: ip6 fd00::2/64 takes the place of ip6 fd00::1/64" MORE);

@@ -211,7 +211,7 @@ def mac_of(address):
 
 def refusals():
     for value, why in [("10.77.0.1", "own address"), ("10.77.0.100/24", "prefix"), ("10.77.0.255", "broadcast"),
-                       ("10.77.0.9 10.77.0.9", "twice"), ("224.0.0.18", "host to host"), ("x", "not an address")]:
+                       ("10.77.0.9 10.77.0.9", "twice"), ("224.0.0.18", "cannot be a floating IP"), ("x", "not an address")]:
         code, text = admin("1", "CONFIG", "SET", "floating-ip", value)
         if code == 0 or why not in text:
             raise Failed("floating-ip %s: %s" % (value, text))

@@ -96,7 +96,7 @@ def suspend(node):
     expect("CLUSTER ADDSLOTSRANGE", client.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383"), b"OK")
     within(10, "the cluster is up", lambda: client.call("SET", "k", "v") == b"OK")
     node.odd(slept=HOUR)
-    within(10, "the log says so", lambda: node.says("time stamp counter does not keep time"))
+    within(10, "the log says so", lambda: node.says("TSC has drifted from the system clock"))
     within(10, "writes are taken again", lambda: client.call("SET", "k", "w") == b"OK")
     up = int(client.call("INFO", "server").split(b"uptime_in_seconds:")[1].split()[0])
     if not HOUR <= up < HOUR + 100:

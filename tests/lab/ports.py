@@ -58,7 +58,7 @@ def main():
     closed(7000)
     served(6380, True)
     refused = stays[0].call("CONFIG", "SET", "tls-port", 0)
-    expect("no port at all: %r" % refused, isinstance(refused, Error) and b"nobody could connect" in refused, True)
+    expect("no port at all: %r" % refused, isinstance(refused, Error) and b"no client can connect" in refused, True)
     print("ok   ports change, also with each other", flush=True)
 
     for i in range(200):

@@ -75,7 +75,7 @@ def renewed(ours, stock):
     files = ["CONFIG", "SET", "tls-cert-file", tls.path("client.crt"), "tls-key-file", tls.path("client.key")]
     refused = ours[0].call(*files[:4])
     expect("a certificate without its key: %r" % refused,
-           isinstance(refused, Error) and b"is not the key of tls-cert-file" in refused, True)
+           isinstance(refused, Error) and b"does not match the certificate in tls-cert-file" in refused, True)
     expect("both", ours[0].call(*files), b"OK")
     same_data(ours[0], ours[1], stock.client)
     expect("connections", info(ours[0], "stats")["total_connections_received"], cut)
@@ -92,7 +92,7 @@ def bad_primaries(ours):
 
     def told(port, why):
         with open(log, encoding="utf-8") as lines:
-            return any("TLS handshake with %s:%d ended" % (HERE, port) in line and why in line for line in lines)
+            return any("TLS handshake with %s:%d failed" % (HERE, port) in line and why in line for line in lines)
 
     # A port without TLS says nothing, or something that is no TLS.
     for name, port, why in (("stranger", PLAIN + 101, "unable to get local issuer certificate"),
