@@ -1,13 +1,13 @@
 #include "collector.h"
 #include "script_pace.h"
 
-/* As Lua sets it. */
+/* Lua's default. */
 enum { STEP_MULTIPLIER = 200 };
-/* Steps between two calls of script_pace(), and what they cost if they are due. */
-enum { AT_ONCE = 8, COST_STEPS = 1000 };
+/* Collector steps between two calls of script_pace(), and their cost if they are all due. */
+enum { STEPS_PER_SLICE = 8, COST_STEPS = 1000 };
 
-/* Any allocation takes a step if one is due: here one of the usual size, even if memory is short
- * and others are to take larger ones (script_state.c). */
+/* Triggers a collector step, if one is due, by pushing a string. The step has the default size even
+ * if script_state.c has raised the multiplier because memory is short. */
 static void step_if_due(lua_State *L)
 {
     int multiplier = lua_gc(L, LUA_GCSETSTEPMUL, STEP_MULTIPLIER);
@@ -20,13 +20,13 @@ void collector_follow(lua_State *L, size_t allocated_bytes)
 {
     for (size_t kilobytes = allocated_bytes / 1024; kilobytes > 0; kilobytes--) {
         step_if_due(L);
-        if (kilobytes % AT_ONCE == 0)
+        if (kilobytes % STEPS_PER_SLICE == 0)
             script_pace(L, COST_STEPS);
     }
 }
 
-/* Pushes a table of the registry that does not keep what is in it. */
-static void push_watched(lua_State *L)
+/* Pushes a table with weak values, which is kept in the registry. */
+static void push_weak_table(lua_State *L)
 {
     static char key;
     lua_pushlightuserdata(L, &key);
@@ -46,12 +46,12 @@ static void push_watched(lua_State *L)
 
 bool collector_step(struct collector *c, lua_State *L)
 {
-    lua_gc(L, LUA_GCRESTART, 0); /* one is due */
+    lua_gc(L, LUA_GCRESTART, 0); /* makes a step due */
     step_if_due(L);
-    push_watched(L);
+    push_weak_table(L);
     lua_pushlightuserdata(L, c);
     lua_rawget(L, -2);
-    bool marked = lua_isnil(L, -1); /* all that is in use, so what we had put there is gone */
+    bool marked = lua_isnil(L, -1); /* the sentinel is gone, so a mark phase has ended */
     lua_pop(L, 1);
     if (marked) {
         lua_pushlightuserdata(L, c);
@@ -60,7 +60,8 @@ bool collector_step(struct collector *c, lua_State *L)
         c->passes++;
     }
     lua_pop(L, 1);
-    /* At the first step there was nothing yet. A cycle that had begun may have taken garbage for
-     * used, which the second one finds, and has freed when the third one has marked. */
+    /* The first pass only plants the sentinel. The cycle in progress may have marked objects that
+     * are garbage by now. The second cycle finds them, and has swept them when the third has
+     * finished marking. */
     return c->passes > 3;
 }

@@ -1,22 +1,24 @@
-/* Lua's garbage collection in steps of some microseconds.
+/* Runs Lua's garbage collector incrementally, in steps of a few microseconds.
  *
- * Lua 5.1 takes one of them at an allocation, however large, and none when there is no memory. What
- * is due by then lua_gc() does at once, which may be a whole cycle.
+ * Lua 5.1 takes at most one step per allocation, however large the allocation is, and does not
+ * collect when an allocation fails. lua_gc() does all outstanding work in one call, which can be a
+ * whole cycle.
  *
- * Owner: the lcore of the state. May raise an error for want of memory. */
+ * Owner: the lcore of the state. Both functions may raise a Lua memory error. */
 #pragma once
 #include <lua.h>
 #include <stdbool.h>
 #include <stddef.h>
 
-/* After an allocation of so many bytes: does what is due for them. Paces itself (script_pace.h). */
+/* Does the collection work that is due after an allocation of allocated_bytes. May yield
+ * (script_pace.h). */
 void collector_follow(lua_State *L, size_t allocated_bytes);
 
-/* Frees all that is garbage when it begins. Others may run between two steps; it may be left at any
- * time. */
+/* A full collection, which frees everything that is garbage when it starts. Zero it to start. Other
+ * scripts may run between two steps, and the caller may abandon it at any time. */
 struct collector {
     int passes;
 };
 
-/* Takes a step. True: that was the last one. */
+/* Takes one step. Returns true when the collection is complete. */
 bool collector_step(struct collector *c, lua_State *L);

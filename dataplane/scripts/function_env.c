@@ -7,7 +7,7 @@
 #include "sandbox.h"
 #include "script_run.h"
 
-/* Key of the registry. */
+/* Its address is the registry key. */
 static char environment;
 
 static bool is_one_of(const char *const *names, const char *name)
@@ -17,15 +17,16 @@ static bool is_one_of(const char *const *names, const char *name)
     return *names != NULL;
 }
 
-/* The table behind the proxy on top of the stack takes its place. */
-static void see_through(lua_State *L)
+/* Replaces the proxy on top of the stack with the real table. */
+static void unwrap_proxy(lua_State *L)
 {
     luaL_getmetafield(L, -1, "__index");
     lua_replace(L, -2);
 }
 
-/* Of the table at from, with names as keys, into the one on top of the stack: all but those. */
-static void copy_but(lua_State *L, int from, const char *const *names)
+/* Copies the fields of the table at index from, except those in names, to the table on top of the
+ * stack. All keys must be strings. */
+static void copy_except(lua_State *L, int from, const char *const *names)
 {
     lua_pushnil(L);
     while (lua_next(L, from) != 0) {
@@ -38,18 +39,18 @@ static void copy_but(lua_State *L, int from, const char *const *names)
     }
 }
 
-/* "redis" of those that run. Leaves the table that it has copied below. */
+/* Pushes the real "redis" table of EVAL scripts, then the copy that running functions see. */
 static void push_redis(lua_State *L)
 {
     static const char *const eval[] = {"breakpoint", "debug", "replicate_commands", NULL};
     lua_getglobal(L, "redis");
-    see_through(L);
+    unwrap_proxy(L);
     lua_newtable(L);
-    copy_but(L, lua_gettop(L) - 1, eval);
+    copy_except(L, lua_gettop(L) - 1, eval);
     sandbox_protect(L);
 }
 
-/* "redis" of those that are loaded. from: the one of scripts. */
+/* Pushes the "redis" table that a loading library sees. from is the index of EVAL's table. */
 static void push_redis_to_load(lua_State *L, int from)
 {
     static const char *const names[] = {
@@ -66,7 +67,8 @@ static void push_redis_to_load(lua_State *L, int from)
     sandbox_protect(L);
 }
 
-/* __index. Upvalues: the globals of functions that run, and of libraries that are loaded. */
+/* The environment's __index. Upvalues: the globals of running functions, and of loading
+ * libraries. */
 static int look_up(lua_State *L)
 {
     const struct script_run *run = script_state_of(L)->running;
@@ -80,10 +82,10 @@ static void make(lua_State *L)
     static const char *const own[] = {"KEYS", "ARGV", "redis", "_G", "__redis__err__handler", NULL};
     int base = lua_gettop(L);
     lua_pushvalue(L, LUA_GLOBALSINDEX);
-    see_through(L);
-    push_redis(L);   /* base + 2: the table that it was made of; base + 3 */
+    unwrap_proxy(L);
+    push_redis(L);   /* base + 2: EVAL's "redis"; base + 3: the copy */
     lua_newtable(L); /* base + 4 */
-    copy_but(L, base + 1, own);
+    copy_except(L, base + 1, own);
     lua_pushvalue(L, base + 3);
     lua_setfield(L, -2, "redis");
     sandbox_refuse_unknown(L);

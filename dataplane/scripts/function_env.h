@@ -1,11 +1,11 @@
-/* The globals of libraries of functions. A library that is being loaded sees nothing but a table
- * "redis" with register_function() and what is harmless; its functions see what other scripts see,
- * but for KEYS, ARGV and what is for EVAL alone. None can change any of it.
+/* The global environment of function libraries. While a library is loading, it sees only a "redis"
+ * table with register_function(), log() and constants. When its functions run, they see the globals
+ * of EVAL scripts, except KEYS, ARGV and the EVAL-only functions. Both views are read-only.
  *
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>
 
-/* Pushes the environment, which is made when it is first needed, of what scripts have by then. May
- * raise a Lua error for want of memory. */
+/* Pushes the environment. The first call builds it from the current globals of EVAL scripts. May
+ * raise a Lua memory error. */
 void function_env_push(lua_State *L);

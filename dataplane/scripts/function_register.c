@@ -8,7 +8,7 @@
 #include "script_libraries.h"
 #include "script_run.h"
 
-/* Where the arguments of either form come to stand. */
+/* Stack indexes to which both calling conventions move their arguments. */
 enum { ARGUMENT = 1, NAME, DESCRIPTION, CALLBACK };
 
 static int fail(lua_State *L, const char *text)
@@ -32,7 +32,7 @@ static uint32_t flag_named(struct slice name)
     return f->flag;
 }
 
-/* Of the list on top of the stack. */
+/* Parses the list of flags on top of the stack. */
 static uint32_t read_flags(lua_State *L)
 {
     uint32_t flags = 0;
@@ -50,10 +50,10 @@ static uint32_t read_flags(lua_State *L)
     return flags;
 }
 
-/* The value on top of the stack goes to its place. */
-static void take(lua_State *L, int place, bool right, const char *error)
+/* Copies the value on top of the stack to index place. Raises error unless valid is set. */
+static void take(lua_State *L, int place, bool valid, const char *error)
 {
-    if (!right)
+    if (!valid)
         fail(L, error);
     lua_pushvalue(L, -1);
     lua_replace(L, place);
@@ -63,7 +63,7 @@ static void read_pair(lua_State *L, uint32_t *flags)
 {
     if (!lua_isstring(L, -2))
         fail(L, "named argument key given to redis.register_function is not a string");
-    lua_pushvalue(L, -2); /* a number would become text, and its place in the table be lost */
+    lua_pushvalue(L, -2); /* a copy: converting a numeric key in place would break lua_next() */
     struct slice key = text_at(L, -1);
     lua_insert(L, -2);
     if (slice_equal_word(key, "function_name")) {
@@ -133,15 +133,15 @@ int function_register(lua_State *L)
     if (script_library_function(run->loading, name))
         return fail(L, "Function already exists in the library");
     lua_pushvalue(L, CALLBACK);
-    struct script_function_spec said = {
+    struct script_function_spec spec = {
         .name = name,
         .described = !lua_isnil(L, DESCRIPTION),
         .description = text_at(L, DESCRIPTION),
         .flags = flags,
         .function = registry_add(L),
     };
-    if (!script_library_add(run->loading, &said)) {
-        registry_remove(L, said.function);
+    if (!script_library_add(run->loading, &spec)) {
+        registry_remove(L, spec.function);
         return fail(L, "not enough memory");
     }
     return 0;

@@ -1,4 +1,4 @@
-/* redis.register_function(), by which a library that is being loaded names its functions.
+/* redis.register_function(), which a library calls while it is loading.
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>

@@ -1,4 +1,4 @@
-/* What redis.call() gives back: RESP as Lua values. */
+/* Converts the RESP reply of redis.call() to Lua values. */
 #include <lauxlib.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 #include "lua_values.h"
 #include "script_pace.h"
 
-/* The node's own replies, so that nothing about their form can be wrong. */
+/* Reads a reply that the node wrote itself, so the syntax is not validated. */
 struct reading {
     lua_State *L;
     const char *at;
@@ -25,7 +25,7 @@ static void push_line(struct reading *r)
     lua_pushlstring(r->L, (const char *)line.data, line.len);
 }
 
-/* {name = the value on top}, in its place. */
+/* Replaces the value on top of the stack with {name = value}. */
 static void wrap(lua_State *L, const char *name)
 {
     lua_createtable(L, 0, 1);
@@ -59,7 +59,7 @@ void lua_push_error(lua_State *L, const char *text)
     wrap(L, "err");
 }
 
-/* A line that is a number. */
+/* Reads a line that holds an integer. */
 static int64_t read_number(struct reading *r)
 {
     bool negative = *r->at == '-';
@@ -99,12 +99,12 @@ static void push_array(struct reading *r)
     }
 }
 
-/* {map = {key = value …}}, {set = {element = true …}} */
+/* Pushes {map = {key = value, …}} or {set = {element = true, …}}. */
 static void push_keyed(struct reading *r, bool map)
 {
     int64_t count = read_number(r);
     luaL_checkstack(r->L, 8, "reached lua stack limit");
-    lua_newtable(r->L); /* grown as Redis' is, it has the same order */
+    lua_newtable(r->L); /* not presized, so that it iterates in the same order as in Redis */
     for (int64_t i = 0; i < count; i++) {
         push_value(r);
         if (map)
@@ -112,7 +112,7 @@ static void push_keyed(struct reading *r, bool map)
         else
             lua_pushboolean(r->L, true);
         if (lua_isnil(r->L, -2))
-            lua_pop(r->L, 2); /* no key of a table */
+            lua_pop(r->L, 2); /* nil cannot be a key */
         else
             lua_rawset(r->L, -3);
         script_pace(r->L, 16);
@@ -187,15 +187,15 @@ bool lua_push_reply(lua_State *L, struct outbuf *out)
     outbuf_cursor_reset(out, &start);
     struct slice whole = outbuf_peek(out, &start);
     struct reading r = {.L = L, .at = (const char *)whole.data};
-    bool in_pieces = whole.len < out->len;
-    if (in_pieces) {
+    bool fragmented = whole.len < out->len;
+    if (fragmented) {
         char *copy = lua_newuserdata(L, out->len);
         outbuf_copy(out, &start, (uint8_t *)copy, out->len);
         r.at = copy;
     }
     bool failed = *r.at == '-';
     push_value(&r);
-    if (in_pieces)
+    if (fragmented)
         lua_remove(L, -2);
     outbuf_reuse(out);
     return failed;

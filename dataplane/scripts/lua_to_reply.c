@@ -1,24 +1,24 @@
-/* What a script returns, as its client's reply. */
+/* Converts a script's return value to a RESP reply. */
 #include <lauxlib.h>
 #include <string.h>
 #include "lua_values.h"
 #include "script_pace.h"
 
-/* What an element counts beside its string: at least the bytes that it takes without, and less than
- * it takes in Lua's memory. So only results that have values more than once reach the limit. */
+/* Charged per element, in addition to its string. This is at least the element's RESP overhead and
+ * less than its size in Lua, so only a result that repeats values can reach the limit. */
 enum { ELEMENT_BYTES = 24 };
-/* Copied, or taken back, in one go. */
-enum { PIECE_BYTES = 32768, STEP_BYTES = 64 };
+/* Bytes copied or discarded between yield points, and bytes per step of script_pace(). */
+enum { CHUNK_BYTES = 32768, STEP_BYTES = 64 };
 
 static void reply_value(lua_State *L, struct lua_result *to);
 
-/* Takes back what has been written: a large one bit by bit. */
+/* Discards the partial reply, in chunks, and raises the error. */
 static void refuse(lua_State *L, struct lua_result *to, const char *text)
 {
     while (to->reply->out->len > to->from) {
         size_t bytes = to->reply->out->len - to->from;
-        outbuf_truncate(to->reply->out, bytes < PIECE_BYTES ? bytes : PIECE_BYTES);
-        script_pace(L, PIECE_BYTES / STEP_BYTES);
+        outbuf_truncate(to->reply->out, bytes < CHUNK_BYTES ? bytes : CHUNK_BYTES);
+        script_pace(L, CHUNK_BYTES / STEP_BYTES);
     }
     lua_push_error(L, text);
     lua_error(L);
@@ -36,14 +36,14 @@ static void reply_string(lua_State *L, struct lua_result *to)
     size_t len;
     const uint8_t *text = (const uint8_t *)lua_tolstring(L, -1, &len);
     count(L, to, len);
-    if (len <= PIECE_BYTES) {
+    if (len <= CHUNK_BYTES) {
         reply_bulk(to->reply, slice_from(text, len));
         return;
     }
     reply_bulk_begin(to->reply, len);
-    for (; len > PIECE_BYTES; text += PIECE_BYTES, len -= PIECE_BYTES) {
-        reply_raw(to->reply, slice_from(text, PIECE_BYTES));
-        script_pace(L, PIECE_BYTES / STEP_BYTES);
+    for (; len > CHUNK_BYTES; text += CHUNK_BYTES, len -= CHUNK_BYTES) {
+        reply_raw(to->reply, slice_from(text, CHUNK_BYTES));
+        script_pace(L, CHUNK_BYTES / STEP_BYTES);
     }
     reply_raw(to->reply, slice_from(text, len));
     reply_bulk_end(to->reply);
@@ -78,7 +78,7 @@ static void reply_array_of(lua_State *L, struct lua_result *to)
     }
 }
 
-/* The table {map = …} or {set = …}'s inner one is on top. */
+/* Replies with the inner table of {map = …} or {set = …}, which is on top of the stack. */
 static void reply_keyed(lua_State *L, struct lua_result *to, bool map)
 {
     uint64_t elements = 0;
@@ -90,7 +90,8 @@ static void reply_keyed(lua_State *L, struct lua_result *to, bool map)
         reply_map(to->reply, elements);
     else
         reply_set(to->reply, elements);
-    /* Another run may change a library's table meanwhile: the reply has as many as it says. */
+    /* Another run may change a library's table while this one yields. The reply keeps the announced
+     * length: it is padded with nulls or truncated. */
     bool more = true;
     for (lua_pushnil(L); elements > 0; elements--) {
         more = more && lua_next(L, -2);
@@ -112,7 +113,8 @@ static void reply_keyed(lua_State *L, struct lua_result *to, bool map)
         lua_pop(L, 1);
 }
 
-/* The table {format = …, string = …} is on top. */
+/* Replies with the table {format = …, string = …} on top of the stack. Returns false if a field is
+ * missing. */
 static bool reply_verbatim_of(lua_State *L, struct lua_result *to)
 {
     size_t len;
@@ -130,7 +132,7 @@ static bool reply_verbatim_of(lua_State *L, struct lua_result *to)
     return known;
 }
 
-/* len bytes of a line; line breaks become blanks. */
+/* Writes len bytes of text, with line breaks replaced by spaces. */
 static void reply_on_a_line(struct reply *r, const char *text, size_t len)
 {
     while (len > 0) {
@@ -160,7 +162,7 @@ static void reply_big_number(lua_State *L, struct lua_result *to)
     reply_raw(r, slice_str("\r\n"));
 }
 
-/* Up to a zero byte, as errors are. */
+/* The text ends at the first NUL, like that of an error. */
 static void reply_status_of(lua_State *L, struct lua_result *to)
 {
     const char *text = lua_tostring(L, -1);
@@ -182,10 +184,11 @@ void lua_reply_error(lua_State *L, int table, struct reply *r, const char *text)
     lua_pop(L, 1);
 }
 
-/* Some names say what a table stands for; else it is an array up to its first hole. */
+/* Special fields such as err, ok or map select the reply type. Any other table is an array that
+ * ends at its first nil. */
 static void reply_table(lua_State *L, struct lua_result *to)
 {
-    bool told = true;
+    bool replied = true;
     if (has_field(L, "err", LUA_TSTRING)) {
         count(L, to, lua_objlen(L, -1));
         lua_reply_error(L, lua_gettop(L) - 1, to->reply, lua_tostring(L, -1));
@@ -196,20 +199,20 @@ static void reply_table(lua_State *L, struct lua_result *to)
     } else if (has_field(L, "big_number", LUA_TSTRING)) {
         reply_big_number(L, to);
     } else if (has_field(L, "verbatim_string", LUA_TTABLE)) {
-        told = reply_verbatim_of(L, to);
-        if (!told)
+        replied = reply_verbatim_of(L, to);
+        if (!replied)
             lua_pop(L, 1);
     } else {
-        told = false;
+        replied = false;
     }
-    if (!told && has_field(L, "map", LUA_TTABLE)) {
+    if (!replied && has_field(L, "map", LUA_TTABLE)) {
         reply_keyed(L, to, true);
-        told = true;
-    } else if (!told && has_field(L, "set", LUA_TTABLE)) {
+        replied = true;
+    } else if (!replied && has_field(L, "set", LUA_TTABLE)) {
         reply_keyed(L, to, false);
-        told = true;
+        replied = true;
     }
-    if (told)
+    if (replied)
         lua_pop(L, 1);
     else
         reply_array_of(L, to);
@@ -217,7 +220,7 @@ static void reply_table(lua_State *L, struct lua_result *to)
 
 static void reply_value(lua_State *L, struct lua_result *to)
 {
-    if (!lua_checkstack(L, 8)) /* for an error, too */
+    if (!lua_checkstack(L, 8)) /* includes space for raising an error */
         refuse(L, to, "reached lua stack limit");
     switch (lua_type(L, -1)) {
     case LUA_TSTRING:
@@ -259,13 +262,13 @@ void lua_result_move(struct lua_result *from, struct reply *reply)
     size_t left = old->len - from->from, start = out->len;
     outbuf_seek(old, &at, from->from);
     while (left > 0) {
-        size_t room;
-        uint8_t *bytes = outbuf_reserve(out, left, &room);
+        size_t reserved;
+        uint8_t *bytes = outbuf_reserve(out, left, &reserved);
         if (!bytes)
-            break; /* out has failed, and its client is closed */
-        outbuf_copy(old, &at, bytes, room);
-        outbuf_commit(out, room);
-        left -= room;
+            break; /* out has failed, and its client will be closed */
+        outbuf_copy(old, &at, bytes, reserved);
+        outbuf_commit(out, reserved);
+        left -= reserved;
     }
     outbuf_truncate(old, old->len - from->from);
     reply->failed |= from->reply->failed;

@@ -1,34 +1,35 @@
-/* Replies as Lua values, and Lua values as replies, by Redis 7.0's rules.
+/* Converts RESP replies to Lua values and back, by the rules of Redis 7.0.
  *
- * Owner: the lcore of the state. Both pace (script_pace.h), and raise Lua errors: for want of
- * memory, or of room on Lua's stack, which bounds how deep values nest. */
+ * Owner: the lcore of the state. Both directions may yield (script_pace.h). They raise a Lua error
+ * if memory or the Lua stack is exhausted; the stack size limits the nesting depth. */
 #pragma once
 #include <lua.h>
 #include "outbuf.h"
 #include "reply.h"
 
-/* Pushes the one reply that out holds, and empties it. True: it is an error, a table {err = …}. */
+/* Pushes the single reply in out and empties out. Returns true if it is an error, a table {err =
+ * …}. */
 bool lua_push_reply(lua_State *L, struct outbuf *out);
 
 #define LUA_RESULT_BYTES_MAX ((size_t)512 << 20)
 
-/* What a script returns, on its way to its client. */
+/* The reply that is being written for a script's return value. */
 struct lua_result {
-    struct reply *reply; /* NULL: nothing yet */
-    size_t from;         /* where it begins there */
-    size_t bytes;        /* counted against the limit */
-    unsigned protocol;   /* that the script has asked for: how true and false are told */
+    struct reply *reply; /* NULL until the script has returned */
+    size_t from;         /* offset in reply->out at which the result starts */
+    size_t bytes;        /* counted against LUA_RESULT_BYTES_MAX */
+    unsigned protocol;   /* set by redis.setresp(); selects the encoding of booleans */
 };
 
-/* Replies the value on top of the stack, and pops it. One that is too large, or nests deeper than
- * Lua's stack has room for, is an error, and nothing of it has been replied. */
+/* Replies with the value on top of the stack and pops it. If the value is too large or too deeply
+ * nested for the Lua stack, discards the partial reply and raises an error. */
 void lua_reply_result(lua_State *L, struct lua_result *to);
-/* It goes on in another reply, with what has been written. */
+/* Moves the partial result to another reply, where writing continues. */
 void lua_result_move(struct lua_result *result, struct reply *reply);
 
-/* The error text of the table at that index of the stack; when a command has failed with it, it has
- * been counted. */
+/* Replies with the error text, which belongs to the table at that stack index. An error that came
+ * from a command is already in the error statistics and is not counted again. */
 void lua_reply_error(lua_State *L, int table, struct reply *r, const char *text);
 
-/* {err = "CODE text"}, of a text that begins with "-CODE", or has no code. */
+/* Pushes {err = "CODE text"}. text starts with "-CODE "; otherwise the code is ERR. */
 void lua_push_error(lua_State *L, const char *text);

@@ -6,7 +6,8 @@
 #include "script_state.h"
 #include "script_yield.h"
 
-/* In the error, which has a metatable if a script has made it so. Takes the value from the top. */
+/* Pops a value into a field of the error table at index 1, bypassing any metatable that the script
+ * has set. */
 static void set_raw(lua_State *L, const char *name)
 {
     lua_pushstring(L, name);
@@ -45,15 +46,16 @@ int caught_error(lua_State *L)
     return 1;
 }
 
-/* An end that the run has been told of is nothing that a script may catch. */
-static void pass_end_on(lua_State *L)
+/* Raises the error again if the run must abort: a script may not catch that. */
+static void rethrow_abort(lua_State *L)
 {
     struct script_run *run = script_state_of(L)->running;
     if (run)
         script_run_check(run, L);
 }
 
-/* Since Redis 7.0 errors of commands are tables; who catches them gets their text, as before. */
+/* Since Redis 7.0, command errors are tables. pcall() still returns their text, for
+ * compatibility. */
 static int base_pcall(lua_State *L)
 {
     luaL_checkany(L, 1);
@@ -62,9 +64,9 @@ static int base_pcall(lua_State *L)
         lua_insert(L, 1);
         return lua_gettop(L);
     }
-    pass_end_on(L);
+    rethrow_abort(L);
     if (lua_istable(L, -1)) {
-        lua_getfield(L, -1, "err"); /* what is no text is returned, too, as in Redis */
+        lua_getfield(L, -1, "err"); /* if not a string, it is an extra result, as in Redis */
         if (lua_isstring(L, -1))
             lua_replace(L, -2);
     }
@@ -73,8 +75,8 @@ static int base_pcall(lua_State *L)
     return lua_gettop(L);
 }
 
-/* Upvalue: the script's handler. It is not asked about the run's end: that may be told inside a
- * hook, where no other one could interrupt it. */
+/* Calls the script's xpcall() handler, the upvalue, unless the run must abort. An abort may be
+ * raised inside a hook, where hooks are disabled and nothing could interrupt the handler. */
 static int handle_error(lua_State *L)
 {
     const struct script_run *run = script_state_of(L)->running;
@@ -93,7 +95,7 @@ static int base_xpcall(lua_State *L)
     lua_pushcclosure(L, handle_error, 1);
     lua_insert(L, 1);
     int error = lua_pcall(L, 0, LUA_MULTRET, 1);
-    pass_end_on(L);
+    rethrow_abort(L);
     lua_pushboolean(L, error == 0);
     lua_replace(L, 1);
     return lua_gettop(L);
@@ -111,14 +113,14 @@ static void resume_prepare(lua_State *L, lua_State *coroutine, int first)
     script_state_of(L)->resumer = L;
 }
 
-/* Upvalues: the coroutine, where Lua's function expects it, and that function. */
+/* Upvalues: the coroutine, at the index that Lua's wrapper expects, and that wrapper. */
 static int wrapped_resume(lua_State *L)
 {
     resume_prepare(L, lua_tothread(L, lua_upvalueindex(1)), 1);
     return lua_tocfunction(L, lua_upvalueindex(2))(L);
 }
 
-/* Upvalue: Lua's own. */
+/* Upvalue: the original coroutine.wrap(). */
 static int coroutine_wrap(lua_State *L)
 {
     lua_tocfunction(L, lua_upvalueindex(1))(L);
@@ -128,7 +130,7 @@ static int coroutine_wrap(lua_State *L)
     return 1;
 }
 
-/* Upvalue: Lua's own. */
+/* Upvalue: the original coroutine.resume(). */
 static int coroutine_resume(lua_State *L)
 {
     luaL_argcheck(L, lua_tothread(L, 1), 1, "coroutine expected");
@@ -136,11 +138,11 @@ static int coroutine_resume(lua_State *L)
     lua_pushvalue(L, lua_upvalueindex(1));
     lua_insert(L, 1);
     lua_call(L, lua_gettop(L) - 1, LUA_MULTRET);
-    pass_end_on(L);
+    rethrow_abort(L);
     return lua_gettop(L);
 }
 
-/* The script itself is none, though it runs on a thread of its own. */
+/* Returns nil for the script itself, although it runs on its own Lua thread. */
 static int coroutine_running(lua_State *L)
 {
     struct script_run *run = script_state_of(L)->running;

@@ -44,7 +44,7 @@ static int api_pcall(lua_State *L)
     return 1;
 }
 
-/* ---- the others ---- */
+/* ---- other functions ---- */
 
 static int api_error_reply(lua_State *L)
 {
@@ -69,7 +69,7 @@ static int api_status_reply(lua_State *L)
     return 1;
 }
 
-/* A piece of script_digest_paced(). */
+/* The cost of one chunk of script_digest_paced(). */
 #define DIGEST_STEPS 6000
 
 static void pace_digest(void *L)
@@ -101,7 +101,7 @@ static int api_setresp(lua_State *L)
     return 0;
 }
 
-/* Replicas and the append-only file read the same log, so what is for one of them is for both. */
+/* Replicas and the AOF read the same log, so a write that is propagated to either reaches both. */
 static int api_set_repl(lua_State *L)
 {
     struct script_run *run = run_of(L, "redis.set_repl");

@@ -1,7 +1,7 @@
-/* The table "redis" of scripts.
+/* The "redis" table that scripts see.
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>
 
-/* Into a state with a sandbox. May raise a Lua error for want of memory. */
+/* Installs the table. Call it after sandbox_open(). May raise a Lua memory error. */
 void redis_api_open(lua_State *L);

@@ -1,4 +1,4 @@
-/* What the node keeps in Lua's registry, out of the garbage collection's reach.
+/* Stores values in the Lua registry, which protects them from garbage collection.
  *
  * Lua 5.1 loses values if an allocation fails while they move to a table's array part. References
  * are therefore negative numbers, which stay in the hash part.
@@ -16,5 +16,5 @@ void registry_set(lua_State *L, const void *key);
 void registry_remove(lua_State *L, int reference);
 void registry_clear(lua_State *L, const void *key);
 
-/* Pushes the value; nil: there is none. */
+/* Pushes the value, or nil if there is none. */
 void registry_get(lua_State *L, const void *key);

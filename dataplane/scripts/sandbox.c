@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include "protected_calls.h"
 
-/* Keys of the registry: proxy → real table, the reverse, and the table behind the globals. */
+/* Registry keys: the map from proxy to real table, its reverse, and the real globals table. */
 static char real_of, proxy_of, globals;
 
 static const char read_only[] = SANDBOX_READ_ONLY;
@@ -33,7 +33,8 @@ static void keep(lua_State *L, char *name)
     lua_rawset(L, LUA_REGISTRYINDEX);
 }
 
-/* Pushes what map has for the value at index. False: it has nothing, and nothing is pushed. */
+/* Pushes the map's entry for the value at index. Returns false, and pushes nothing, if there is
+ * none. */
 static bool push_mapped(lua_State *L, char *map, int index)
 {
     lua_pushvalue(L, index);
@@ -66,7 +67,7 @@ void sandbox_unwrap_proxy(lua_State *L, int argument)
 bool sandbox_is_protected(lua_State *L, int argument)
 {
     if (!lua_getmetatable(L, argument))
-        return false; /* most tables, at little cost */
+        return false; /* fast path: most tables have no metatable */
     lua_pop(L, 1);
     if (!lua_istable(L, argument) || !push_mapped(L, &real_of, argument))
         return false;
@@ -78,7 +79,7 @@ void sandbox_refuse_protected(lua_State *L, int argument)
 {
     if (!sandbox_is_protected(L, argument))
         return;
-    lua_pushstring(L, read_only); /* without a line, as in Redis */
+    lua_pushstring(L, read_only); /* without a line number, as in Redis */
     lua_error(L);
 }
 
@@ -120,12 +121,13 @@ void sandbox_set_global(lua_State *L, const char *name)
 
 /* ---- functions that assign no globals ---- */
 
-/* In an instruction's low bits, by Lua 5.1's lopcodes.h. */
+/* The opcode is in the low bits of an instruction (lopcodes.h of Lua 5.1). */
 #define OPCODE_MASK 0x3f
 #define OPCODE_SETGLOBAL 7
 
-/* Sizes of what lua_dump() has written last, a byte each. Right before the instructions of each
- * function, inner ones too, it writes four numbers of a byte and their count, an int. */
+/* code_search.sizes holds the sizes of the latest lua_dump() writes, one byte each. Directly before
+ * the instructions of each function, nested ones included, lua_dump() writes four single bytes and
+ * then the instruction count, an int. */
 #define SIZES_MASK 0xffffffffff
 #define SIZES_BEFORE_CODE 0x0101010104
 
@@ -155,7 +157,7 @@ void sandbox_optimize_globals(lua_State *L)
     lua_setfenv(L, -2);
 }
 
-/* ---- functions that pass by metatables ---- */
+/* ---- functions that bypass metatables ---- */
 
 static int sandbox_next(lua_State *L)
 {
@@ -207,7 +209,7 @@ static int sandbox_setmetatable(lua_State *L)
     return 1;
 }
 
-/* Never what stands behind a proxy, nor the metatable that makes it one. */
+/* Never exposes a real table or the metatable that implements a proxy. */
 static int sandbox_getmetatable(lua_State *L)
 {
     luaL_checkany(L, 1);
@@ -223,9 +225,9 @@ static int sandbox_getmetatable(lua_State *L)
     return 1;
 }
 
-/* ---- what there is ---- */
+/* ---- setup ---- */
 
-/* open pushes the library's table. */
+/* Calls open, which pushes a library's table, and stores the table as a global. */
 static void open_global(lua_State *L, const char *name, lua_CFunction open)
 {
     lua_pushcfunction(L, open);
@@ -271,11 +273,11 @@ void sandbox_refuse_unknown(lua_State *L)
     lua_setfield(L, -2, "__index");
     lua_pushvalue(L, -1);
     lua_setmetatable(L, -3);
-    sandbox_protect(L); /* for getmetatable() */
+    sandbox_protect(L); /* registers a proxy for getmetatable() to return */
     lua_pop(L, 1);
 }
 
-/* "text":upper() goes by the metatable of strings, which scripts may look at. */
+/* Protects the string metatable, which "text":upper() uses and scripts can obtain. */
 static void protect_strings(lua_State *L)
 {
     lua_pushliteral(L, "");

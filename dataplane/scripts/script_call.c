@@ -26,11 +26,13 @@
 #include "undo_log.h"
 
 #define ARGS_INLINE 32
-/* Some 50 us, if they are numbers, which cost that many steps (script_pace.h). */
-#define ARGS_AT_ONCE 128
+/* Arguments converted between yield points: about 50 us if they are numbers, which cost
+ * STEPS_PER_ARG each (script_pace.h). */
+#define ARGS_PER_SLICE 128
 #define STEPS_PER_ARG 40
 
-/* An error has been counted as the command's. What that has got makes room. */
+/* Replaces the arguments on the Lua stack with the command's reply. Returns true if it is an error,
+ * which is marked as already counted in the error statistics. */
 static bool push_reply(struct script_run *run, lua_State *L)
 {
     lua_settop(L, 0);
@@ -60,7 +62,7 @@ static struct command_stats *stats_of(struct script_run *run, const struct comma
     return &run->call->worker->exec->command_stats[command->id];
 }
 
-/* The command does not run; NULL: there is none. */
+/* Fails a command without running it. command is NULL if it is unknown. */
 static bool reject(struct script_run *run, lua_State *L, const struct command *command,
                    const char *text)
 {
@@ -71,7 +73,8 @@ static bool reject(struct script_run *run, lua_State *L, const struct command *c
 
 /* ---- arguments ---- */
 
-/* Numbers become text in their place on the stack, with all their digits. */
+/* Reads the argument at that stack index, converting a number to a string in place, with full
+ * precision. Returns false if it is neither a string nor a number. */
 static bool argument(lua_State *L, int at, struct slice *out)
 {
     size_t len;
@@ -90,9 +93,9 @@ static bool argument(lua_State *L, int at, struct slice *out)
     return true;
 }
 
-/* ---- whether it may run ---- */
+/* ---- admission ---- */
 
-/* By the rules of the user whose script it is; NULL: he may. */
+/* Checks the ACL of the user who runs the script. Returns the error, or NULL if permitted. */
 static const char *refusal_of_user(const struct script_run *run, const struct command *command,
                                    const struct slice *argv, uint32_t argc)
 {
@@ -105,7 +108,7 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
                               "mentioned in the command",
     };
     struct call call = call_within(run->call, command, argv, argc, run->database);
-    call.paced = false; /* the script's own steps are short */
+    call.paced = false; /* the check must not yield; the script has its own yield points */
     uint32_t at;
     enum permit permit = call_permit(&call, &at);
     if (likely_true(permit == PERMIT_GIVEN))
@@ -114,7 +117,7 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
     return texts[permit];
 }
 
-/* What stands against it, in Redis' words; NULL: nothing. */
+/* Returns Redis's error if a script may not call this command, or NULL. */
 static const char *refusal(const struct script_run *run, const struct command *command,
                            const struct slice *argv, uint32_t argc)
 {
@@ -137,9 +140,9 @@ static const char *refusal(const struct script_run *run, const struct command *c
     return NULL;
 }
 
-/* One that says something of itself has to say, too, that its keys are in several slots. The others
- * may do it, as before Redis 7.0. */
-static bool leaves_slot(struct script_run *run, const struct call *call)
+/* Returns true if the call uses a second hash slot without permission. A script with a shebang, or
+ * a function, needs allow-cross-slot-keys; other scripts may cross slots, as before Redis 7.0. */
+static bool crosses_slots(struct script_run *run, const struct call *call)
 {
     if (run->script->flags & (SCRIPT_PLAIN | SCRIPT_CROSS_SLOT) || call->key_count == 0)
         return false;
@@ -155,14 +158,15 @@ static bool has_written(const struct script_run *run)
     return atomic_load_explicit(&run->running.fate, memory_order_relaxed) == SCRIPT_HAS_WRITTEN;
 }
 
-static void ask_for_whole(struct script_run *run, lua_State *L)
+static void restart_with_whole_keyspace(struct script_run *run, lua_State *L)
 {
     run->end = SCRIPT_NEEDS_WHOLE;
     script_run_check(run, L);
 }
 
-/* Slots begin to move, or the cluster goes down, while a script runs: not for what it has declared.
- * Its keys cannot leave before its end, and it does all that it does or nothing. */
+/* Returns true if all keys of the call are in the script's declared slot, and that slot was stable
+ * when the script started. Such a call proceeds even if a migration has started or the cluster has
+ * gone down since: the script's keys cannot move before it ends, and it must stay atomic. */
 static bool is_settled(const struct script_run *run, const struct call *call)
 {
     if (!run->settled || call->key_count == 0)
@@ -174,25 +178,26 @@ static bool is_settled(const struct script_run *run, const struct call *call)
     return true;
 }
 
-/* A slot without keys may go to another node before the script has changed anything. Then it comes
- * after that: it begins anew, and is redirected as a whole. */
-static bool is_overtaken(const struct script_run *run, const struct call *call)
+/* Returns true if the slot has moved to another node, as an empty slot can, and the script has not
+ * written yet and is not inside EXEC. The script is then restarted and redirected as a whole. */
+static bool slot_has_moved(const struct script_run *run, const struct call *call)
 {
     return !has_written(run) && !call_is_nested(run->call) &&
            !redirect_owns(call, call->keys[0].slot, false);
 }
 
-/* In a cluster: whether all its keys are here. */
+/* In cluster mode, returns an error unless this node serves all keys of the call; otherwise
+ * NULL. */
 static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct call *call)
 {
     char text[REDIRECT_TEXT_SIZE];
     if (likely_true(call->worker->node->cluster == NULL) || call_is_applied(call))
         return NULL;
     bool settled = is_settled(run, call);
-    if (settled && is_overtaken(run, call))
-        ask_for_whole(run, L);
+    if (settled && slot_has_moved(run, call))
+        restart_with_whole_keyspace(run, L);
     if (settled || redirect_check(call, text))
-        return leaves_slot(run, call)
+        return crosses_slots(run, call)
                    ? "ERR Script attempted to access keys that do not hash to the same slot"
                    : NULL;
     return strncmp(text, "CLUSTERDOWN", 11) == 0
@@ -208,8 +213,8 @@ static bool is_declared(const struct call *c, const struct key *key)
     return false;
 }
 
-/* Those that are declared are hashed already; the first of them is what most scripts work on. Where
- * it stood may belong to another database since, by SELECT or SWAPDB. */
+/* Builds the key for name. Most scripts work on their first declared key, whose hash and slot are
+ * reused, unless SELECT or SWAPDB has put that slot outside the current database. */
 static struct key key_named(const struct script_run *run, const struct call *call,
                             struct slice name)
 {
@@ -221,26 +226,28 @@ static struct key key_named(const struct script_run *run, const struct call *cal
     return call_key(call, name);
 }
 
-/* A snapshot must have its old value first, which is large. */
-static bool is_to_be_saved(const struct call *call, const struct key *key)
+/* Saves the key's old value for a running snapshot. Returns true if the value is too large to save
+ * under locks. */
+static bool snapshot_needs_time_slices(const struct call *call, const struct key *key)
 {
     return call->command->flags & CMD_WRITE && ks_holds(call->ks, key->slot) &&
            !ks_cut_keep(call->ks, key);
 }
 
-/* Known before it runs; else its handler says so (call_is_long()). */
+/* Returns true if the command is known in advance to be slow. Otherwise its handler may still
+ * report that, with call_is_long(). */
 static bool is_long(struct call *call)
 {
     if (call->argc > WORK_ELEMENTS_MAX ||
         (call->key_count == 0 && !(call->command->flags & CMD_FAST)))
         return true;
     for (uint32_t i = 0; likely_false(ks_cut_lives(call->ks)) && i < call->key_count; i++)
-        if (is_to_be_saved(call, &call->keys[i]))
+        if (snapshot_needs_time_slices(call, &call->keys[i]))
             return true;
     return false;
 }
 
-static bool may_look(const struct ks *ks, const struct key *key, bool writes)
+static bool holds_key(const struct ks *ks, const struct key *key, bool writes)
 {
     return ks_holds(ks, key->slot) || ks_claim_covers(ks, key, writes);
 }
@@ -252,8 +259,8 @@ static bool changes_keys(const struct call *call)
     return flags & CMD_WRITE || ((flags & caches) == caches && call->key_count == 1);
 }
 
-/* All its keys are the run's to look at, or to change; their old values are kept. Else what is
- * missing: the whole keyspace, or memory. */
+/* Checks that the run holds every key of the call, and saves the old values of those that the call
+ * may change. Returns SCRIPT_NOT_KEPT if the run needs the whole keyspace. */
 static enum script_kept claim_keys(struct script_run *run, struct call *call)
 {
     struct ks *ks = call->ks;
@@ -266,16 +273,16 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
     if (writes && some)
         command_keys_written(call->command, call->argv, call->argc, written, call->key_count);
     run->reached |= any;
-    if ((any || run->shown.len > SCRIPT_SHOWN_BYTES_MAX) && !whole)
+    if ((any || run->monitor_lines.len > SCRIPT_SHOWN_BYTES_MAX) && !whole)
         return SCRIPT_NOT_KEPT;
     for (uint32_t i = 0; i < call->key_count; i++) {
         const struct key *key = &call->keys[i];
         bool declared = is_declared(run->call, key);
         enum script_kept kept = SCRIPT_KEPT;
         run->reached |= !declared;
-        if (!whole && (!declared || !may_look(ks, key, writes)))
+        if (!whole && (!declared || !holds_key(ks, key, writes)))
             return SCRIPT_NOT_KEPT;
-        if (whole) /* who had locked the slot before is done, too */
+        if (whole) /* also waits for an earlier holder of the slot's lock */
             kept = ks_claim_open_slot(ks, key->slot) ? SCRIPT_KEPT : SCRIPT_NO_MEMORY;
         else if (writes && (!some || written[i]))
             kept = script_undo_keep(run, call, key);
@@ -290,12 +297,12 @@ static void claim_keys_or_end(struct script_run *run, lua_State *L, struct call 
     enum script_kept kept = claim_keys(run, call);
     script_run_resumed(run, L);
     if (kept == SCRIPT_NOT_KEPT)
-        ask_for_whole(run, L);
+        restart_with_whole_keyspace(run, L);
     if (kept == SCRIPT_NO_MEMORY)
         luaL_error(L, "not enough memory");
 }
 
-/* ---- running ---- */
+/* ---- execution ---- */
 
 static bool select_database(struct script_run *run, lua_State *L, const struct command *command,
                             const struct slice *argv)
@@ -326,12 +333,12 @@ static bool select_database(struct script_run *run, lua_State *L, const struct c
 }
 
 static void keys_find(struct script_run *run, lua_State *L, struct call *call,
-                      struct key room[COMMAND_KEYS_INLINE])
+                      struct key storage[COMMAND_KEYS_INLINE])
 {
     struct key *allocated;
     if (likely_true(call->command->flags & CMD_ONE_KEY)) {
-        room[0] = key_named(run, call, call->argv[call->command->keys[0].begin]);
-        call->keys = room;
+        storage[0] = key_named(run, call, call->argv[call->command->keys[0].begin]);
+        call->keys = storage;
         call->key_count = 1;
         return;
     }
@@ -342,7 +349,7 @@ static void keys_find(struct script_run *run, lua_State *L, struct call *call,
     int count = command_keys(call->command, call->argv, call->argc, NULL, 0);
     struct key *kept =
         count > COMMAND_KEYS_INLINE ? lua_newuserdata(L, (size_t)count * sizeof(*kept)) : NULL;
-    command_keys_find(call, room, &allocated);
+    command_keys_find(call, storage, &allocated);
     if (!kept)
         return;
     memcpy(kept, allocated, call->key_count * sizeof(*kept));
@@ -350,14 +357,14 @@ static void keys_find(struct script_run *run, lua_State *L, struct call *call,
     call->keys = kept;
 }
 
-/* It is charged with its own time, a script that runs at once with all of it; work.c counts that of
- * others. */
+/* Runs the command, and charges it with its own time only. Under locks, w->tsc is restored so that
+ * the script is charged with the total; work.c accounts for time-sliced scripts. */
 static void run_command(struct script_run *run, struct call *call)
 {
     struct worker *w = call->worker;
     uint64_t start_tsc = w->tsc;
     bool muted = run->muted && repl_is_on(call->worker);
-    if (likely_false(run->out.len > 0)) /* left by an error */
+    if (likely_false(run->out.len > 0)) /* left over from a Lua error */
         outbuf_reuse(&run->out);
     if (muted)
         repl_mute(call->worker, true);
@@ -369,8 +376,8 @@ static void run_command(struct script_run *run, struct call *call)
         repl_mute(call->worker, false);
 }
 
-/* In one go only what is short; the rest in pieces. */
-static void go_on_in_pieces(struct script_run *run, lua_State *L, struct call *call)
+/* Switches the run, and the command that it is about to execute, from locks to time slices. */
+static void switch_to_time_slices(struct script_run *run, lua_State *L, struct call *call)
 {
     script_undo_called(run);
     script_run_long(run, L);
@@ -384,19 +391,19 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
                     const struct slice *argv, uint32_t argc)
 {
     struct call call = call_within(run->call, command, argv, argc, run->database);
-    struct key room[COMMAND_KEYS_INLINE];
+    struct key storage[COMMAND_KEYS_INLINE];
     call.reply = &run->reply;
     call.nested = NESTED_IN_SCRIPT;
-    keys_find(run, L, &call, room);
-    script_run_resumed(run, L); /* many keys take several turns, and the call may be refused next */
+    keys_find(run, L, &call, storage);
+    script_run_resumed(run, L); /* hashing many keys may have yielded */
     const char *refused =
         has_written(run) ? NULL : admit_within(&call, run->script->flags & SCRIPT_ALLOW_OOM);
     if (refused)
         return reject(run, L, command, refused);
     if (!run->call->paced && is_long(&call))
-        go_on_in_pieces(run, L, &call);
+        switch_to_time_slices(run, L, &call);
     claim_keys_or_end(run, L, &call);
-    /* Of a slot that moves it looks at the keys. */
+    /* After the keys are held: for a migrating slot, this check reads them. */
     refused = refusal_of_keys(run, L, &call);
     if (refused)
         return reject(run, L, command, refused);
@@ -407,7 +414,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     run->reply.failed = false;
     run_command(run, &call);
     if (likely_false(call.verdict == CALL_LONG)) {
-        go_on_in_pieces(run, L, &call);
+        switch_to_time_slices(run, L, &call);
         claim_keys_or_end(run, L, &call);
         run_command(run, &call);
     }
@@ -419,24 +426,25 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     return push_reply(run, L);
 }
 
-/* Reads the count values on L's stack into room, or into a block that it pushes. Returns NULL, with
- * an error pushed, if they are no arguments of a command. */
-static inline struct slice *arguments_read(lua_State *L, int count, struct slice room[ARGS_INLINE])
+/* Reads the count values on L's stack into storage, or into a userdata that it pushes. Returns
+ * NULL, with an error pushed, if they are not valid command arguments. */
+static inline struct slice *arguments_read(lua_State *L, int count,
+                                           struct slice storage[ARGS_INLINE])
 {
-    struct slice *argv = room;
+    struct slice *argv = storage;
     if (count == 0) {
         lua_push_error(L, "Please specify at least one argument for this redis lib call");
         return NULL;
     }
-    if (count > ARGS_INLINE) /* Lua gives each function room for some more values */
+    if (count > ARGS_INLINE) /* Lua guarantees a C function some free stack slots */
         argv = lua_newuserdata(L, (size_t)count * sizeof(*argv));
     for (int i = 0; i < count; i++) {
         if (!argument(L, i + 1, &argv[i])) {
             lua_push_error(L, "Lua redis lib command arguments must be strings or integers");
             return NULL;
         }
-        if (likely_false(i % ARGS_AT_ONCE == ARGS_AT_ONCE - 1))
-            script_pace(L, ARGS_AT_ONCE * STEPS_PER_ARG);
+        if (likely_false(i % ARGS_PER_SLICE == ARGS_PER_SLICE - 1))
+            script_pace(L, ARGS_PER_SLICE * STEPS_PER_ARG);
     }
     return argv;
 }
@@ -473,7 +481,7 @@ static bool is_permitted(const struct script_run *run, const struct command *com
 bool script_acl_check(struct script_run *run, lua_State *L)
 {
     int count = lua_gettop(L);
-    struct slice room[ARGS_INLINE], *argv = arguments_read(L, count, room);
+    struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
     if (!argv)
         return true;
     const struct command *command = command_find(run, argv, count);
@@ -488,7 +496,7 @@ bool script_acl_check(struct script_run *run, lua_State *L)
 bool script_call(struct script_run *run, lua_State *L)
 {
     int count = lua_gettop(L);
-    struct slice room[ARGS_INLINE], *argv = arguments_read(L, count, room);
+    struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
     if (!argv)
         return true; /* counts as an error of the script, not of a command */
     const struct command *command = command_find(run, argv, count);

@@ -17,12 +17,12 @@
 
 struct script_libraries {
     struct script_library *first;
-    bool brief; /* what takes long to load is left out */
+    bool brief; /* skip libraries that are slow to load (LOAD_STEPS_BRIEF) */
     struct chain_table functions;
-    uint64_t generation; /* of the node's, that they are */
+    uint64_t generation; /* the node's functions_generation() that this list matches */
 };
 
-/* ---- looking ---- */
+/* ---- lookup ---- */
 
 static uint64_t name_hash(struct slice name)
 {
@@ -81,11 +81,11 @@ const struct script_function *script_library_function(const struct script_librar
     return f;
 }
 
-bool script_library_add(struct script_library *library, const struct script_function_spec *said)
+bool script_library_add(struct script_library *library, const struct script_function_spec *spec)
 {
     static const char no_sha[SCRIPT_SHA_LEN + 1];
-    struct script_function *f = malloc(sizeof(*f) + said->description.len);
-    struct script *script = script_new(said->name, no_sha, said->flags | SCRIPT_FUNCTION, 0);
+    struct script_function *f = malloc(sizeof(*f) + spec->description.len);
+    struct script *script = script_new(spec->name, no_sha, spec->flags | SCRIPT_FUNCTION, 0);
     if (!f || !script) {
         free(f);
         free(script);
@@ -93,15 +93,15 @@ bool script_library_add(struct script_library *library, const struct script_func
         return false;
     }
     *f = (struct script_function){
-        .compiled = {.node.hash = name_hash(said->name),
+        .compiled = {.node.hash = name_hash(spec->name),
                      .script = script,
-                     .function = said->function},
+                     .function = spec->function},
         .library = library,
-        .described = said->described,
-        .description_len = said->description.len,
+        .described = spec->described,
+        .description_len = spec->description.len,
     };
     if (f->description_len > 0)
-        memcpy(f->description, said->description.data, f->description_len);
+        memcpy(f->description, spec->description.data, f->description_len);
     struct script_function **end = &library->functions;
     while (*end)
         end = &(*end)->next;
@@ -123,9 +123,10 @@ void script_library_free(struct script_library *library)
     free(library);
 }
 
-/* ---- loading one ---- */
+/* ---- loading a library ---- */
 
-/* Registering functions takes no time; this is half a second, or some ms. */
+/* Instruction limits for a library's top-level code, which should only register functions: about
+ * half a second, or a few milliseconds in brief mode. */
 #define LOAD_STEPS_MAX 50000000
 #define LOAD_STEPS_BRIEF 500000
 #define LOAD_INSTRUCTIONS 1000
@@ -165,8 +166,8 @@ static int load_protected(lua_State *L)
     return 0;
 }
 
-/* What was raised stands on top of L's stack: text, which has no code, or a table. */
-static void error_tell(lua_State *L, const struct loading *loading, char *error)
+/* Formats the error on top of L's stack, which is a string without an error code or a table. */
+static void error_format(lua_State *L, const struct loading *loading, char *error)
 {
     const char *code = "";
     if (lua_istable(L, -1))
@@ -196,7 +197,7 @@ static bool run_code(struct call *c, struct script_library *library, struct slic
     bool failed = lua_cpcall(run.thread, load_protected, &loading) != 0;
     lua_sethook(run.thread, NULL, 0, 0);
     if (failed)
-        error_tell(run.thread, &loading, error);
+        error_format(run.thread, &loading, error);
     script_running_remove(c->worker->node, &run.running);
     script_run_end(&run);
     return !failed;
@@ -253,7 +254,7 @@ struct script_library *script_library_compile(struct call *c, struct function_li
     return NULL;
 }
 
-/* ---- the state's ---- */
+/* ---- the state's libraries ---- */
 
 static void library_drop(struct script_libraries *all, struct script_library **at)
 {
@@ -261,30 +262,30 @@ static void library_drop(struct script_libraries *all, struct script_library **a
     for (struct script_function *f = library->functions; f; f = f->next)
         chain_table_remove(&all->functions, &f->compiled.node);
     *at = library->next;
-    /* It may have held what no collection could free. */
+    /* The library may have held memory that raised the collection threshold, so reset it. */
     library->state->collect_at_bytes = library->state->limit_bytes / 2;
     script_library_free(library);
 }
 
-static void tell_functions(const struct script_library *library)
+static void publish_function_info(const struct script_library *library)
 {
     struct function_said *first = NULL, **end = &first;
     for (const struct script_function *f = library->functions; f; f = f->next) {
         const struct script *script = f->compiled.script;
-        struct function_said *said = malloc(sizeof(*said) + script->len + 1);
-        if (!said) { /* the next lcore that compiles the library tries again */
+        struct function_said *info = malloc(sizeof(*info) + script->len + 1);
+        if (!info) { /* the next lcore that compiles the library tries again */
             function_said_free(first);
             return;
         }
-        *said = (struct function_said){.flags = script->flags};
-        memcpy(said->name, script->text, script->len + 1);
-        *end = said;
-        end = &said->next;
+        *info = (struct function_said){.flags = script->flags};
+        memcpy(info->name, script->text, script->len + 1);
+        *end = info;
+        end = &info->next;
     }
     function_library_set_info(library->source, first);
 }
 
-/* Takes the library over. Returns false if out of memory; the library is freed then. */
+/* Takes ownership of the library. Returns false, and frees the library, if out of memory. */
 static bool library_add(struct script_libraries *all, struct script_library *library)
 {
     for (struct script_function *f = library->functions; f; f = f->next)
@@ -292,7 +293,7 @@ static bool library_add(struct script_libraries *all, struct script_library *lib
             script_library_free(library); /* only a table's first node can fail */
             return false;
         }
-    tell_functions(library);
+    publish_function_info(library);
     struct script_library **end = &all->first;
     while (*end)
         end = &(*end)->next;
@@ -318,8 +319,8 @@ static bool names_one_of(const struct script_library *first, const struct script
     return first != NULL;
 }
 
-/* In one of the list's libraries up to f's own, before f. */
-static bool is_there_before(const struct script_library *first, const struct script_function *f)
+/* Returns true if a function with the same name precedes f in the list of libraries. */
+static bool is_duplicate(const struct script_library *first, const struct script_function *f)
 {
     for (;; first = first->next)
         for (const struct script_function *other = first->functions; other; other = other->next)
@@ -329,26 +330,27 @@ static bool is_there_before(const struct script_library *first, const struct scr
                 return true;
 }
 
-const struct script_function *script_libraries_clash(struct call *c,
-                                                     const struct script_library *first, bool alone)
+const struct script_function *
+script_libraries_clash(struct call *c, const struct script_library *first, bool replace_all)
 {
     const struct script_state *state = c->worker->scripts;
     for (const struct script_library *l = first; l; l = l->next)
         for (const struct script_function *f = l->functions; f; f = f->next) {
             const struct script_function *old =
-                alone ? NULL : script_function_find(state, function_name(f));
-            if ((old && !names_one_of(first, old->library)) || is_there_before(first, f))
+                replace_all ? NULL : script_function_find(state, function_name(f));
+            if ((old && !names_one_of(first, old->library)) || is_duplicate(first, f))
                 return f;
             call_pace(c, 1);
         }
     return NULL;
 }
 
-void script_libraries_adopt(struct script_state *state, struct script_library *first, bool alone)
+void script_libraries_adopt(struct script_state *state, struct script_library *first,
+                            bool replace_all)
 {
     struct script_libraries *all = state->libraries;
     for (struct script_library **at = &all->first; *at;)
-        if (alone || names_one_of(first, *at))
+        if (replace_all || names_one_of(first, *at))
             library_drop(all, at);
         else
             at = &(*at)->next;
@@ -359,7 +361,7 @@ void script_libraries_adopt(struct script_state *state, struct script_library *f
     }
 }
 
-/* ---- following the node ---- */
+/* ---- catching up with the node ---- */
 
 bool script_libraries_are_current(const struct call *c)
 {
@@ -384,7 +386,7 @@ static bool is_compiled(const struct script_libraries *all, const struct functio
     return l != NULL;
 }
 
-static void tell(struct function_library *source, const char *error)
+static void log_unusable(struct function_library *source, const char *error)
 {
     struct slice name = function_library_name(source);
     if (!atomic_exchange_explicit(&source->told, true, memory_order_relaxed))
@@ -393,8 +395,10 @@ static void tell(struct function_library *source, const char *error)
                     (int)(name.len < 128 ? name.len : 128), (const char *)name.data, error);
 }
 
-/* Returns false if the heap is exhausted: that passes, so the library is not marked as unusable. */
-static bool library_come(struct call *c, struct function_library *source)
+/* Compiles and adds a library of the node; one that fails to compile is added without functions.
+ * Returns false if the heap is exhausted: that is temporary, so the library is not marked
+ * unusable. */
+static bool library_import(struct call *c, struct function_library *source)
 {
     char error[SCRIPT_LIBRARY_ERROR_SIZE];
     struct script_state *state = c->worker->scripts;
@@ -411,11 +415,11 @@ static bool library_come(struct call *c, struct function_library *source)
     }
     if (!library) {
         if (!state->libraries->brief)
-            tell(source, error);
+            log_unusable(source, error);
         library = library_new(state, source);
     }
     if (library && is_compiled(state->libraries, source)) {
-        script_library_free(library); /* another call has come first, while this one paced */
+        script_library_free(library); /* another call added it while this one had yielded */
         return true;
     }
     return library && library_add(state->libraries, library);
@@ -440,7 +444,7 @@ bool script_libraries_follow(struct call *c)
                 library_drop(all, at);
         bool good = true;
         for (uint32_t i = 0; good && i < used.count; i++)
-            good = is_compiled(all, used.libraries[i]) || library_come(c, used.libraries[i]);
+            good = is_compiled(all, used.libraries[i]) || library_import(c, used.libraries[i]);
         if (good)
             all->generation = used.generation;
         functions_unuse(&used);
@@ -451,10 +455,10 @@ bool script_libraries_follow(struct call *c)
     return true;
 }
 
-/* ---- on any thread ---- */
+/* ---- inspection, on any thread ---- */
 
-/* What runs code, and nothing else, asks of an lcore and of the node. */
-struct aside {
+/* Stand-ins for the node and an lcore, sufficient for running a library's top-level code. */
+struct inspector {
     struct node node;
     struct worker worker;
     struct script_libraries libraries;
@@ -470,25 +474,26 @@ static struct function_library *next_new(struct function_library *library)
 void script_libraries_inspect(struct function_library *first, bool brief)
 {
     first = next_new(first);
-    struct aside *aside = first ? aligned_alloc(_Alignof(struct aside), sizeof(*aside)) : NULL;
-    if (!aside)
+    struct inspector *inspector =
+        first ? aligned_alloc(_Alignof(struct inspector), sizeof(*inspector)) : NULL;
+    if (!inspector)
         return;
-    memset(aside, 0, sizeof(*aside));
-    struct worker *w = &aside->worker;
+    memset(inspector, 0, sizeof(*inspector));
+    struct worker *w = &inspector->worker;
     struct call call = {.worker = w};
-    w->node = &aside->node;
+    w->node = &inspector->node;
     w->node->scripts = script_store_new();
     w->scripts = script_state_new();
     if (w->scripts && w->node->scripts) {
-        aside->libraries.brief = brief;
-        w->scripts->libraries = &aside->libraries;
+        inspector->libraries.brief = brief;
+        w->scripts->libraries = &inspector->libraries;
         for (; first; first = next_new(first->next))
-            (void)library_come(&call, first);
-        while (aside->libraries.first)
-            library_drop(&aside->libraries, &aside->libraries.first);
+            (void)library_import(&call, first);
+        while (inspector->libraries.first)
+            library_drop(&inspector->libraries, &inspector->libraries.first);
         w->scripts->libraries = NULL;
     }
     script_state_free(w->scripts);
     script_store_free(w->node->scripts);
-    free(aside);
+    free(inspector);
 }

@@ -1,9 +1,9 @@
-/* Libraries of functions as one lcore has them compiled.
+/* One lcore's compiled copies of the function libraries.
  *
- * The node keeps their code (persistence/functions.h); each lcore compiles it when it first needs a
- * function, and again when the node has others. To compile one is to run its code, which registers
- * its functions and may do nothing else (function_env.h). What came from a file or a primary and
- * does not compile has no functions here, and the log says so once.
+ * The node stores the source code (persistence/functions.h). Each lcore compiles it when it first
+ * needs a function, and catches up whenever the node's libraries have changed. Compiling a library
+ * runs its top-level code, which can do little but register functions (function_env.h). A library
+ * from a file or a primary that fails to compile is kept without functions, and logged once.
  *
  * Owner: the lcore of the state. */
 #pragma once
@@ -14,8 +14,8 @@
 struct script_library;
 
 struct script_function {
-    struct compiled_script compiled; /* node.hash: of the name, whatever its case */
-    struct script_function *next;    /* of its library */
+    struct compiled_script compiled; /* node.hash: case-insensitive hash of the name */
+    struct script_function *next;    /* in the same library */
     const struct script_library *library;
     bool described;
     size_t description_len;
@@ -25,51 +25,57 @@ struct script_function {
 struct script_library {
     struct script_library *next;
     struct script_state *state;
-    struct function_library *source;   /* held */
-    struct script_function *functions; /* as they were registered */
+    struct function_library *source;   /* holds a reference */
+    struct script_function *functions; /* in registration order */
     uint32_t count;
-    uint64_t steps; /* that it has taken to load */
+    uint64_t steps; /* Lua instructions executed while loading */
 };
 
-/* The state has what the node has. False for state NULL. */
+/* Returns true if the lcore has compiled the node's current libraries; false also if it has no Lua
+ * state yet. */
 bool script_libraries_are_current(const struct call *c);
-/* Makes it so, in pieces where the call runs in pieces. False: out of memory. */
+/* Brings the lcore's libraries up to date with the node's. Yields if the call is time-sliced.
+ * Returns false if out of memory. */
 bool script_libraries_follow(struct call *c);
-/* Of the state; NULL: unknown. */
+/* Lookups by name, which return NULL if there is no match. Only function names ignore case. */
 struct script_function *script_function_find(const struct script_state *state, struct slice name);
 struct script_library *script_library_find(const struct script_state *state, struct slice name);
 const struct script_library *script_libraries_first(const struct script_state *state);
 uint32_t script_functions_count(const struct script_state *state);
 
-/* ---- for FUNCTION LOAD and RESTORE, with the whole keyspace held ---- */
+/* ---- for FUNCTION LOAD and RESTORE, which hold the whole keyspace ---- */
 #define SCRIPT_LIBRARY_ERROR_SIZE 512
-/* Not yet one of the state's. NULL: error says why, without a code. is_new: nobody has it yet, and
- * FUNCTION KILL may end it. */
+/* Compiles a library without adding it to the state. On failure, returns NULL and writes the
+ * reason, without an error code, to error. is_new: the node has not accepted the library yet, so
+ * FUNCTION KILL may abort the load. */
 struct script_library *script_library_compile(struct call *c, struct function_library *source,
                                               char error[SCRIPT_LIBRARY_ERROR_SIZE], bool is_new);
 void script_library_free(struct script_library *library);
-/* The first function of the list first that others have already: of that list, or of the state's
- * libraries, but for those in whose place they come; alone: in the place of all. NULL: none. */
+/* Returns the first function in the list `first` whose name is already taken, or NULL. It checks
+ * the list itself and those of the state's libraries that the list does not replace. replace_all:
+ * the list replaces all of them, not only those with the same name. */
 const struct script_function *
-script_libraries_clash(struct call *c, const struct script_library *first, bool alone);
-/* They are the state's, in those places. */
-void script_libraries_adopt(struct script_state *state, struct script_library *first, bool alone);
+script_libraries_clash(struct call *c, const struct script_library *first, bool replace_all);
+/* Transfers the list to the state, and frees the libraries that it replaces. */
+void script_libraries_adopt(struct script_state *state, struct script_library *first,
+                            bool replace_all);
 
 /* ---- for redis.register_function() ---- */
 struct script_function_spec {
     struct slice name, description;
     bool described;
     uint32_t flags; /* enum script_flags */
-    int function;   /* in the registry; the library's when it was added */
+    int function;   /* registry reference; the library owns it once the function is added */
 };
-/* Of that very name. */
+/* Finds a function of the library by its exact, case-sensitive name. Returns NULL if there is
+ * none. */
 const struct script_function *script_library_function(const struct script_library *library,
                                                       struct slice name);
-/* False: out of memory. */
-bool script_library_add(struct script_library *library, const struct script_function_spec *said);
+/* Adds a function to the library. Returns false if out of memory. */
+bool script_library_add(struct script_library *library, const struct script_function_spec *spec);
 
-/* functions_inspect of persistence/functions.h. */
+/* Implements functions_inspect (persistence/functions.h). Any thread: it uses a temporary state. */
 void script_libraries_inspect(struct function_library *first, bool brief);
 
-/* For script_state.c. */
+/* Frees the state's libraries; for script_state_free(). */
 void script_libraries_free(struct script_state *state);

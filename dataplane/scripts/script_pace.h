@@ -1,14 +1,15 @@
-/* Long work in C on behalf of a script, which Lua's hooks do not see: patterns, sorting, JSON.
+/* Yield points for C code that works for a script, where Lua's hooks do not run: pattern matching,
+ * sorting, JSON.
  *
- * Such a function calls script_pace() in its loops, where it could raise an error and where nothing
- * of it lies in memory that only it knows to free. Others may run meanwhile, on a stack of their
- * own, and scripts among them in the same state: keep no pointer that a garbage collection or
- * another thread of the state could move. It raises an error when the script is to end.
+ * Such code calls script_pace() in its loops. The call raises a Lua error if the script must abort,
+ * so the caller must not hold memory that only it would free. The call may also yield to other
+ * commands, including scripts that use the same Lua state: do not keep a pointer across it that
+ * garbage collection or another Lua thread could invalidate.
  *
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>
 #include <stdint.h>
 
-/* A step costs some 10 ns: a character compared, an element moved. */
+/* Accounts for work done. A step is about 10 ns: one character compared or one element moved. */
 void script_pace(lua_State *L, uint32_t steps);

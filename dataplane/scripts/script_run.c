@@ -17,7 +17,7 @@
 
 /* ---- one run ---- */
 
-/* What it begins with: gone when others may run. */
+/* The inputs of a run. Invalid once the run has yielded. */
 struct arguments {
     struct call *call;
     struct script_state *state;
@@ -25,7 +25,7 @@ struct arguments {
     const struct slice *argv;
     uint32_t key_count, argc;
     bool read_only;
-    struct fiber *fiber; /* that it runs on; NULL: on work's */
+    struct fiber *fiber; /* the run's own fiber; NULL if it uses the work's */
     struct script_run *run;
 };
 
@@ -39,8 +39,9 @@ static void push_list(lua_State *L, const struct slice *items, uint32_t count)
     }
 }
 
-/* Of the error at index, which a script may have made: its metatable is not asked, as nothing
- * could interrupt that. NULL: no text. */
+/* Pushes a field of the error table at index and returns it, or NULL if it is not a string. The
+ * lookup is raw: the script may have set a metatable, and no hook could interrupt its metamethods
+ * here. */
 static const char *push_text(lua_State *L, int index, const char *name)
 {
     lua_pushstring(L, name);
@@ -48,7 +49,7 @@ static const char *push_text(lua_State *L, int index, const char *name)
     return lua_tostring(L, -1);
 }
 
-/* Protected; 1: the error, 2: the run. */
+/* Replies with a script's error. Runs protected; arguments: the error, the run. */
 static int reply_failure(lua_State *L)
 {
     struct script_run *run = lua_touserdata(L, 2);
@@ -70,7 +71,7 @@ static int reply_failure(lua_State *L)
     return 0;
 }
 
-/* Upvalues of run_protected(), so that a run need not look them up. */
+/* Upvalues of run_protected(), which save a lookup per run. */
 #define KEYS_NAME lua_upvalueindex(1)
 #define ARGV_NAME lua_upvalueindex(2)
 #define GLOBALS lua_upvalueindex(3)
@@ -86,8 +87,8 @@ static void global_list_set(lua_State *L, int field, const struct slice *items, 
     lua_rawset(L, GLOBALS);
 }
 
-/* Pushes what is called, and with how many arguments: functions of libraries get as arguments what
- * other scripts have in their globals. */
+/* Pushes the function to call and its arguments, and returns their number. A library function
+ * receives the keys and arguments as two tables; an EVAL script finds them in its globals. */
 static int push_function(lua_State *L, const struct arguments *a)
 {
     if (script_run_has_globals(a->run)) {
@@ -104,7 +105,8 @@ static int push_function(lua_State *L, const struct arguments *a)
     return 2;
 }
 
-/* On the run's thread, protected: all that may raise an error. */
+/* Runs the script and writes its reply. Everything that may raise an error is in here, protected,
+ * on the run's Lua thread. */
 static int run_protected(lua_State *L)
 {
     struct arguments *a = lua_touserdata(L, 1);
@@ -121,13 +123,13 @@ static int run_protected(lua_State *L)
     return 0;
 }
 
-/* ---- threads ---- */
+/* ---- Lua threads ---- */
 
-/* What lies on each one's stack for good. */
+/* Stack indexes of the functions that stay at the bottom of each thread's stack. */
 enum { HANDLER = 1, RUN, FAILURE, BOTTOM = FAILURE };
 
-/* Protected; 1: where the new thread is stored. Everything is allocated on L, because an error on
- * the new thread would not be caught. */
+/* Creates a Lua thread. Runs protected; the argument points to where the thread is stored.
+ * Everything is allocated on L, because an error on the new thread would not be caught. */
 static int thread_new(lua_State *L)
 {
     lua_State *thread = lua_newthread(L);
@@ -147,7 +149,7 @@ static int thread_new(lua_State *L)
     return 0;
 }
 
-/* One thread usually stands ready. Returns NULL if out of memory. */
+/* Returns the cached thread or a new one, or NULL if out of memory. */
 static lua_State *thread_take(struct script_state *state)
 {
     lua_State *thread = state->thread;
@@ -161,8 +163,9 @@ static lua_State *thread_take(struct script_state *state)
     return thread;
 }
 
-/* One that has called functions has their globals, and one of a large script a large stack. */
-static void thread_give(struct script_state *state, const struct script_run *run)
+/* Caches the thread for the next run, or drops it. A thread is not reused after a library function,
+ * which changes its globals, or after a failed allocation, because its stack may be large. */
+static void thread_release(struct script_state *state, const struct script_run *run)
 {
     if (state->thread || !script_run_has_globals(run) || state->refused) {
         registry_clear(state->L, run->thread);
@@ -190,13 +193,13 @@ bool script_run_begin(struct script_run *run)
     return true;
 }
 
-/* For INFO; small changes wait for others. */
-#define TOLD_BYTES 65536
+/* Changes in Lua memory are reported to INFO once they add up to this size. */
+#define REPORT_BYTES 65536
 
-static void tell_memory(struct script_state *state, struct script_store *store)
+static void report_memory(struct script_state *state, struct script_store *store)
 {
     int64_t more = (int64_t)(state->used_bytes - state->reported_bytes);
-    if (more < TOLD_BYTES && more > -TOLD_BYTES)
+    if (more < REPORT_BYTES && more > -REPORT_BYTES)
         return;
     script_store_vm(store, more);
     state->reported_bytes = state->used_bytes;
@@ -205,19 +208,19 @@ static void tell_memory(struct script_state *state, struct script_store *store)
 void script_run_end(struct script_run *run)
 {
     struct script_state *state = run->state;
-    thread_give(state, run);
+    thread_release(state, run);
     if (state->running == run)
         state->running = NULL;
     script_state_collect(state, run->call);
-    tell_memory(state, run->call->worker->node->scripts);
+    report_memory(state, run->call->worker->node->scripts);
 }
 
-static void tell_shown(struct script_run *run)
+static void publish_monitor_lines(struct script_run *run)
 {
-    if (!run->has_shown)
+    if (!run->call_published)
         monitor_line_publish(run->call);
-    run->has_shown = true;
-    monitor_lines_publish(run->call->worker, &run->shown);
+    run->call_published = true;
+    monitor_lines_publish(run->call->worker, &run->monitor_lines);
 }
 
 void script_show_unstarted(const struct call *c)
@@ -228,16 +231,16 @@ void script_show_unstarted(const struct call *c)
 
 void script_run_show(struct script_run *run, const struct call *called)
 {
-    monitor_line_defer(called, &run->shown);
-    if (run->shown.len > SCRIPT_SHOWN_BYTES_MAX && !called->worker->exec->deferred)
-        tell_shown(run);
+    monitor_line_defer(called, &run->monitor_lines);
+    if (run->monitor_lines.len > SCRIPT_SHOWN_BYTES_MAX && !called->worker->exec->deferred)
+        publish_monitor_lines(run);
 }
 
-/* What it calls replies to a buffer whose memory the next script uses, too. */
+/* Borrows the state's cached buffer for the replies of redis.call(). */
 static void replies_begin(struct script_run *run)
 {
     run->out = run->state->out;
-    run->out.may_fail = true; /* script_call.c */
+    run->out.may_fail = true; /* see push_reply() in script_call.c */
     run->out.failed = false;
     outbuf_init(&run->state->out);
     run->reply =
@@ -256,11 +259,11 @@ static void note_keys(const struct script_run *run)
     struct script *script = run->script;
     _Atomic(bool) *known = run->reached ? &script->reaches : &script->clean;
     if ((run->reached || run->end == SCRIPT_CONTINUES) &&
-        !atomic_load_explicit(known, memory_order_relaxed)) /* others read it all the time */
+        !atomic_load_explicit(known, memory_order_relaxed)) /* keeps the cache line shared */
         atomic_store_explicit(known, true, memory_order_relaxed);
 }
 
-static void tell_failure(struct script_run *run)
+static void report_failure(struct script_run *run)
 {
     lua_State *L = run->thread;
     lua_pushvalue(L, FAILURE);
@@ -291,7 +294,7 @@ static void run_script(struct script_run *run, struct arguments *a)
     struct call *c = run->call;
     script_running_remove(c->worker->node, &run->running);
     if (run->end == SCRIPT_NEEDS_WHOLE && script_running_is_killed(&run->running))
-        run->end = SCRIPT_KILLED; /* whoever did that has been told so */
+        run->end = SCRIPT_KILLED; /* SCRIPT KILL has already replied OK, so do not restart */
     if (run->result.reply && (error || run->end == SCRIPT_NEEDS_WHOLE))
         outbuf_truncate(c->reply->out, c->reply->out->len - run->result.from);
     replies_end(run);
@@ -302,12 +305,12 @@ static void run_script(struct script_run *run, struct arguments *a)
     } else {
         script_undo_commit(run);
         if (error)
-            tell_failure(run);
+            report_failure(run);
     }
     if (monitor_is_on(c->worker) && run->end != SCRIPT_NEEDS_WHOLE)
-        tell_shown(run);
-    if (likely_false(run->shown.data != NULL))
-        free(run->shown.data);
+        publish_monitor_lines(run);
+    if (likely_false(run->monitor_lines.data != NULL))
+        free(run->monitor_lines.data);
     note_keys(run);
     script_run_end(run);
     if (run->held)
@@ -338,8 +341,8 @@ static struct script_run run_new(const struct arguments *a)
     };
 }
 
-/* On a stack of its own. */
-static void stack_main(void *arg)
+/* Entry point of the fiber of a run that starts under locks. */
+static void fiber_main(void *arg)
 {
     struct script_run run = run_new(arg);
     run.stack.arg = &run;
@@ -349,7 +352,7 @@ static void stack_main(void *arg)
         work_taken_end(run.call);
 }
 
-static void run_at_once(struct arguments *a)
+static void run_under_locks(struct arguments *a)
 {
     struct call *c = a->call;
     bool none_out;
@@ -358,7 +361,7 @@ static void run_at_once(struct arguments *a)
         c->verdict = CALL_LONG;
         return;
     }
-    fiber_start(a->fiber, stack_main, a);
+    fiber_start(a->fiber, fiber_main, a);
     if (fiber_resume(a->fiber))
         job_fiber_give(c->worker, a->fiber);
     else
@@ -376,7 +379,7 @@ void script_run(struct call *c, struct script_state *state, struct compiled_scri
                           .argc = argc,
                           .read_only = read_only};
     if (!c->paced) {
-        run_at_once(&a);
+        run_under_locks(&a);
         return;
     }
     struct script_run run = run_new(&a);

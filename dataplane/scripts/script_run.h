@@ -1,11 +1,13 @@
-/* One run of a script: from the client's EVAL to its reply.
+/* One run of a script or function, from EVAL or FCALL to the reply.
  *
- * The first time it runs in pieces under a claim of the whole keyspace (exec/jobs/work.h). One that
- * has touched only what it had declared runs at once from then on, under the locks of its keys, on
- * a stack of its own; when that takes long, the locks become a claim, and it goes on in pieces.
- * What others see of it is all or nothing. A script that touches an undeclared key after all is
- * undone, and begins anew with the whole keyspace (script_undo.h): so nobody ever waits for one
- * claim while he holds another.
+ * A script's first run is time-sliced, under a claim on the whole keyspace (exec/jobs/work.h). If
+ * it accessed only its declared keys, later runs start immediately, on a fiber, under the slot
+ * locks of those keys. If such a run takes long, its locks are converted to a claim on the keys,
+ * and it continues in time slices. In every case, other clients see its changes atomically.
+ *
+ * A run that holds only its keys and accesses an undeclared one is rolled back (script_undo.h) and
+ * restarted with the whole keyspace. A run therefore never waits for a claim while it holds
+ * another, so scripts cannot deadlock.
  *
  * Owner: the lcore of the client. */
 #pragma once
@@ -24,55 +26,62 @@ struct script_undo;
 enum script_end {
     SCRIPT_CONTINUES,
     SCRIPT_KILLED,
-    SCRIPT_NODE_ENDS,   /* and it is undone */
-    SCRIPT_NEEDS_WHOLE, /* the keyspace, or to wait for a claim, and begins anew */
+    SCRIPT_NODE_ENDS,   /* aborted by shutdown; see script_undo_rollback() */
+    SCRIPT_NEEDS_WHOLE, /* roll back and restart under a claim; see script_run.waits */
 };
 
 struct script_run {
-    struct call *call;       /* EVAL's, FCALL's */
-    struct call_stack stack; /* when it began under locks; .fiber NULL: it runs on work's */
-    bool may_move;           /* it needs nothing of the call's arguments any more */
+    struct call *call; /* the EVAL or FCALL; replaced when the locks become a claim */
+    /* For a run that started under locks. Otherwise .fiber is NULL: it uses the work's fiber. */
+    struct call_stack stack;
+    bool may_move; /* may yield: the original call's arguments are no longer needed */
     struct script_state *state;
-    struct script *script; /* NULL: a library is being loaded */
-    bool held;             /* it, once others may run before the end */
+    struct script *script; /* NULL while compiling a script or loading a library */
+    bool held;             /* holds a reference to script: script_run_hold() */
     struct script_library *loading;
     lua_State *thread;
     uint16_t database;
-    uint16_t slot; /* in a cluster: that all its keys are in … */
-    bool has_slot; /* … which the first of them has said */
-    bool settled;  /* that slot was this node's, and did not move, when the script began */
+    uint16_t slot; /* cluster mode: the slot that all its keys must be in */
+    bool has_slot; /* slot has been set, from the first key */
+    /* At the start, this node served the first declared key's slot, which was not migrating. */
+    bool settled;
     struct script_running running;
-    bool muted; /* redis.set_repl(): what it changes is not propagated */
-    bool read_only, reached /* an undeclared key */;
-    bool waits;     /* begins anew with a claim of its keys; else with one of the whole keyspace */
-    uint8_t end;    /* enum script_end */
-    uint32_t steps; /* that nobody was told of yet; under locks: all */
-    struct reply reply; /* of the command that it calls */
+    bool muted; /* redis.set_repl() has turned propagation off */
+    bool read_only;
+    bool reached;       /* accessed an undeclared key */
+    bool waits;         /* the restart claims only its keys, not the whole keyspace */
+    uint8_t end;        /* enum script_end */
+    uint32_t steps;     /* not yet passed to call_pace(); under locks, the total so far */
+    struct reply reply; /* receives the reply of each redis.call() */
     struct outbuf out;
     struct lua_result result;
     struct script_undo *undo;
-    struct scratch undo_scratch; /* what that lies in */
+    struct scratch undo_scratch; /* memory of the undo records */
     struct deferred_messages deferred;
-    struct text shown; /* to MONITOR, at the end: it may be undone, and begin anew */
-    bool has_shown;    /* its own line */
+    struct text monitor_lines; /* MONITOR lines, deferred because the run may be restarted */
+    bool call_published;       /* MONITOR has received the EVAL or FCALL line itself */
 };
 
-/* The handler's body: argv has key_count keys, then arguments. It has replied, or call's verdict
- * says that it needs the whole keyspace. */
+/* Runs a script for a command handler. argv holds key_count keys, followed by the arguments. On
+ * return, either the reply is written, or c->verdict is CALL_WHOLE or CALL_LONG (restart under a
+ * claim) or CALL_CONTINUES (the run is suspended on its fiber). */
 void script_run(struct call *c, struct script_state *state, struct compiled_script *script,
                 const struct slice *argv, uint32_t argc, uint32_t key_count, bool read_only);
 
-/* Shows MONITOR a call that was answered without script_run(). A deferred call is not shown yet. */
+/* Sends MONITOR a call that was answered without script_run(). Does nothing for a deferred call. */
 void script_show_unstarted(const struct call *c);
 
-/* For what runs Lua by itself: between the two run->thread is its own, for lua_cpcall().
- * script_run_begin() returns false if out of memory; there is nothing to end then. */
+/* For callers that run Lua code themselves: between these two calls, run->thread is theirs to use
+ * with lua_cpcall(). script_run_begin() returns false if out of memory; do not call
+ * script_run_end() then. Both may yield to collect garbage if the call is time-sliced. */
 bool script_run_begin(struct script_run *run);
 void script_run_end(struct script_run *run);
 
-/* Others may run before its end: SCRIPT FLUSH, too. */
+/* Takes a reference to the script until the run ends. Call it before the run can yield: SCRIPT
+ * FLUSH or an eviction could free the script meanwhile. */
 void script_run_hold(struct script_run *run);
-/* MONITOR is to show what it has called. Of a run that may be undone the lines wait for its end;
- * one with more of them needs the whole keyspace. */
+/* script_run_show() records a redis.call() for MONITOR. While the run can be rolled back, the lines
+ * are deferred until it ends. A run that exceeds this limit restarts with the whole keyspace, and
+ * then sends its lines whenever they reach the limit. */
 #define SCRIPT_SHOWN_BYTES_MAX (1u << 20)
 void script_run_show(struct script_run *run, const struct call *called);

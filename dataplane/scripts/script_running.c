@@ -2,7 +2,7 @@
 #include <pthread.h>
 #include "exec_worker.h"
 
-/* Short and rare: one for all nodes of the process. */
+/* Taken rarely and briefly, so all nodes of a process (in tests) share one mutex. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void count_busy(struct node *node, const struct script_running *r, int more)
@@ -54,8 +54,8 @@ bool script_running_any(struct node *node)
     return any;
 }
 
-bool script_running_show(struct node *node, void (*see)(void *arg, const struct script_running *r),
-                         void *arg)
+bool script_running_show(struct node *node,
+                         void (*visit)(void *arg, const struct script_running *r), void *arg)
 {
     const struct script_running *oldest = NULL;
     pthread_mutex_lock(&lock);
@@ -63,12 +63,13 @@ bool script_running_show(struct node *node, void (*see)(void *arg, const struct 
         if (r->function && r->name && (!oldest || r->start_us < oldest->start_us))
             oldest = r;
     if (oldest)
-        see(arg, oldest);
+        visit(arg, oldest);
     pthread_mutex_unlock(&lock);
     return oldest != NULL;
 }
 
-/* Relaxed: nothing else is told by it. */
+/* Moves the script from SCRIPT_OPEN to fate, and returns the state that won. Relaxed ordering
+ * suffices because the state publishes no other data. */
 static enum script_kill_state decide(struct script_running *r, enum script_kill_state fate)
 {
     uint8_t was = SCRIPT_OPEN;

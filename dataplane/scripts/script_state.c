@@ -14,45 +14,45 @@
 
 #define LIMIT_BYTES ((size_t)256 << 20)
 
-/* What takes some 100 us to fill. */
+/* Filling an allocation of this size takes about 100 us, so the script yields afterwards. */
 #define LONG_BYTES ((size_t)1 << 20)
 
-/* While less than that is in use, a cycle of the collector begins only behind as much garbage: to
- * find out what is in use takes the same time, however little that has left. */
-#define LITTLE_BYTES ((size_t)512 << 10)
-#define PAUSE_USUAL 200 /* percent of what was in use after the last cycle */
-#define PAUSE_LITTLE 1000
+/* Below this heap size, the collector pauses longer between cycles: marking the live objects costs
+ * the same, however little garbage there is. */
+#define SMALL_HEAP_BYTES ((size_t)512 << 10)
+#define PAUSE_DEFAULT 200 /* percent of the memory in use after the last cycle */
+#define PAUSE_SMALL_HEAP 1000
 
-/* Lua 5.1 takes a step of its collector at an allocation, however large, and does not collect when
- * there is no memory. So a step does the more, the less is left: from a quarter of the limit on
- * five times what is usual, and twice that with each sixteenth. */
-static void hurry_anew(struct script_state *state)
+/* Tunes the collector to the heap size. Lua 5.1 takes at most one step per allocation, however
+ * large, and does not collect when an allocation fails. So steps grow as the limit approaches: to
+ * five times the default at a quarter of the limit, doubling with each further sixteenth. */
+static void collector_retune(struct script_state *state)
 {
     size_t sixteenth = state->limit_bytes / 16, quarter = 4 * sixteenth;
     if (!state->L)
         return;
-    if (state->used_bytes < LITTLE_BYTES) {
+    if (state->used_bytes < SMALL_HEAP_BYTES) {
         state->level_from = 0;
-        state->level_until = LITTLE_BYTES;
+        state->level_until = SMALL_HEAP_BYTES;
     } else if (state->used_bytes < quarter) {
-        state->level_from = LITTLE_BYTES;
+        state->level_from = SMALL_HEAP_BYTES;
         state->level_until = quarter;
     } else {
         state->level_from = state->used_bytes / sixteenth * sixteenth;
         state->level_until = state->level_from + sixteenth;
     }
-    int hurry = (int)(state->level_from / sixteenth) - 3;
-    if (hurry > 12) /* what passes by the limit may be beyond it */
-        hurry = 12;
-    lua_gc(state->L, LUA_GCSETPAUSE, state->level_from == 0 ? PAUSE_LITTLE : PAUSE_USUAL);
-    lua_gc(state->L, LUA_GCSETSTEPMUL, hurry <= 0 ? 200 : 500 << hurry);
+    int level = (int)(state->level_from / sixteenth) - 3;
+    if (level > 12) /* used_bytes can exceed the limit while state->unlimited is set */
+        level = 12;
+    lua_gc(state->L, LUA_GCSETPAUSE, state->level_from == 0 ? PAUSE_SMALL_HEAP : PAUSE_DEFAULT);
+    lua_gc(state->L, LUA_GCSETSTEPMUL, level <= 0 ? 200 : 500 << level);
 }
 
-static void hurry(struct script_state *state)
+static void collector_tune(struct script_state *state)
 {
     if (likely_false(state->used_bytes < state->level_from ||
                      state->used_bytes >= state->level_until))
-        hurry_anew(state);
+        collector_retune(state);
 }
 
 static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
@@ -61,7 +61,7 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
     if (bytes == 0) {
         small_blocks_free(&state->small, old, old_bytes);
         state->used_bytes -= old_bytes;
-        hurry(state); /* the last thing that a cycle does is to free */
+        collector_tune(state); /* a cycle ends with frees; the next pause must match the new size */
         return NULL;
     }
     if (bytes > old_bytes && !state->unlimited &&
@@ -81,13 +81,13 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
         state->used_bytes += bytes - old_bytes;
     if (likely_false(bytes >= LONG_BYTES))
         script_yield_soon(state->running);
-    hurry(state);
+    collector_tune(state);
     return memory;
 }
 
-/* An error that no call catches. Lua raises one on a suspended coroutine if it cannot allocate
- * while it passes arguments to it; that error belongs to the thread that resumes. Any other is a
- * bug. */
+/* Handles an error outside any protected call. Lua raises one on a suspended coroutine if it cannot
+ * allocate while it passes arguments to it; that error belongs to the resuming thread. Any other is
+ * a bug. */
 static int panic(lua_State *L)
 {
     lua_State *resumer = script_state_of(L)->resumer;
@@ -107,13 +107,14 @@ struct script_state *script_state_of(lua_State *L)
     return state;
 }
 
-/* Steps of the collector between which others may run: some 100 us. */
+/* Collector steps between yield points: about 100 us. */
 #define COLLECT_STEPS 32
 
-/* Keys of the registry. */
+/* Their addresses are registry keys. */
 static char collect_key, handler_error_key;
 
-/* Protected; 1: the collector, or NULL for a whole cycle in one go. Returns whether it is done. */
+/* Takes up to COLLECT_STEPS steps, and returns whether the collection is complete. Runs protected;
+ * the argument is the collector, or NULL for a full cycle without yielding. */
 static int collect_protected(lua_State *L)
 {
     struct collector *collector = lua_touserdata(L, 1);
@@ -154,10 +155,10 @@ struct script_state *script_state_new(void)
     return NULL;
 }
 
-/* ---- what is compiled ---- */
+/* ---- compiled scripts ---- */
 
-/* Of forgotten scripts that are freed each time: some microseconds. */
-#define FORGOTTEN_AT_ONCE 32
+/* Invalidated scripts freed per call: a few microseconds. */
+#define FORGOTTEN_PER_CALL 32
 
 static void compiled_drop(struct script_state *state, struct compiled_script *c)
 {
@@ -166,7 +167,7 @@ static void compiled_drop(struct script_state *state, struct compiled_script *c)
     free(c);
 }
 
-/* At most so many of those that were forgotten. */
+/* Frees up to count invalidated scripts. */
 static void forgotten_drop(struct script_state *state, uint32_t count)
 {
     for (; count > 0 && state->forgotten.count > 0; count--) {
@@ -220,10 +221,10 @@ void script_state_collect(struct script_state *state, struct call *c)
 {
     if (state->used_bytes < state->collect_at_bytes && !state->refused)
         return;
-    /* They can be compiled again. */
+    /* Compiled scripts can be recompiled from the store. */
     compiled_forget(state);
     for (; state->forgotten.count > 0; call_pace(c, WORK_SLICE))
-        forgotten_drop(state, FORGOTTEN_AT_ONCE);
+        forgotten_drop(state, FORGOTTEN_PER_CALL);
     struct collector collector = {0};
     for (bool done = false; !done; call_pace(c, WORK_SLICE)) {
         /* The incremental collector needs a little memory; a whole cycle does not. */
@@ -270,7 +271,7 @@ void script_state_follow(struct script_state *state, struct script_store *store)
 {
     uint64_t generation = script_store_generation(store);
     if (likely_false(state->forgotten.count > 0))
-        forgotten_drop(state, FORGOTTEN_AT_ONCE);
+        forgotten_drop(state, FORGOTTEN_PER_CALL);
     if (likely_false(state->evictions != script_store_evictions(store)))
         evictions_follow(state, store);
     if (likely_true(generation == state->generation))

@@ -1,8 +1,8 @@
-/* Lua on one lcore: the state that all its scripts share, each on a thread of its own, with what
- * they have compiled.
+/* One lcore's Lua state and compiled scripts. All scripts of the lcore share the state; each run
+ * has its own Lua thread.
  *
- * Owner: the lcore. Memory: of Lua at most limit_bytes, beyond which a script gets "not enough
- * memory"; made when the first script runs. */
+ * Owner: the lcore, which creates the state when it first needs it. Lua may allocate up to
+ * limit_bytes; beyond that, a script fails with "not enough memory". */
 #pragma once
 #include <lua.h>
 #include <stdbool.h>
@@ -22,55 +22,57 @@ struct script_run;
 
 struct script_state {
     lua_State *L;
-    lua_State *thread;           /* for the next script; NULL: it is in use */
-    struct outbuf out;           /* for what the next script calls: empty, with memory */
-    struct scratch undo_scratch; /* for what the next one changes (script_undo.h): the same */
-    struct script_run *running;  /* whose KEYS and ARGV the globals are; NULL: nobody's */
+    lua_State *thread;           /* cached for the next run; NULL if taken */
+    struct outbuf out;           /* empty reply buffer, cached for the next run's redis.call() */
+    struct scratch undo_scratch; /* cached likewise, for undo records (script_undo.h) */
+    struct script_run *running;  /* the active run, whose KEYS and ARGV are installed; or NULL */
     struct chain_table compiled;
-    /* Of them; by the digest's first letter, and by the length of the text. */
+    /* Lookup caches for compiled, indexed by the digest's first character and by the text's
+     * length. */
     struct compiled_script *recent_sha[SCRIPTS_RECENT], *recent_text[SCRIPTS_RECENT];
-    struct chain_table forgotten; /* compiled before SCRIPT FLUSH, and freed bit by bit */
+    struct chain_table forgotten; /* invalidated scripts, freed incrementally */
     uint32_t forgotten_at;
-    uint64_t generation;                /* of the store, that they belong to */
-    uint64_t evictions;                 /* of the store, that have been applied to them */
-    struct script_libraries *libraries; /* script_libraries.h; NULL: none was asked for */
+    uint64_t generation;                /* the store generation that compiled belongs to */
+    uint64_t evictions;                 /* number of the store's evictions applied to compiled */
+    struct script_libraries *libraries; /* script_libraries.h; NULL until first needed */
     struct small_blocks small;
     size_t used_bytes, limit_bytes;
     size_t collect_at_bytes;
-    size_t level_from, level_until; /* of used_bytes: the collector works as it does until then */
-    bool refused;                   /* more memory, since garbage was collected */
-    size_t reported_bytes;          /* of used_bytes, to the store */
-    bool unlimited;         /* the node's own bookkeeping runs: limit_bytes does not apply */
+    /* The range of used_bytes in which the current collector settings apply. */
+    size_t level_from, level_until;
+    bool refused;           /* an allocation has failed since the last full collection */
+    size_t reported_bytes;  /* used_bytes as last reported to the store */
+    bool unlimited;         /* limit_bytes is suspended for the node's own bookkeeping */
     uint32_t heap_failures; /* allocations that failed below the limit */
     int last_reference;     /* registry.h */
-    lua_State *resumer;     /* the thread that last resumed a coroutine */
+    lua_State *resumer;     /* the Lua thread that last resumed a coroutine */
 };
 
-/* A script that this lcore can call: the function behind a reference into Lua's registry. */
+/* A script that this lcore has compiled. function is its registry reference. */
 struct compiled_script {
     struct chain_node node;
     struct script *script;
     int function;
 };
 
-/* NULL: out of memory. */
+/* Returns NULL if out of memory. */
 struct script_state *script_state_new(void);
 void script_state_free(struct script_state *state);
-/* Where memory runs short, what is used no more is given back, in pieces where the call runs in
- * pieces: the next script is to have it. */
+/* If memory is short or an allocation has failed, drops the compiled scripts and runs a full
+ * collection, so that the next script can use the memory. Yields if the call is time-sliced. */
 void script_state_collect(struct script_state *state, struct call *c);
-/* Of any thread of the state. */
+/* Returns the state that a Lua thread belongs to. */
 struct script_state *script_state_of(lua_State *L);
 
-/* Forgets the scripts that the store has flushed or evicted. Call it before a script is looked up;
- * it invalidates the results of earlier lookups. */
+/* Drops the scripts that the store has flushed or evicted. Call it before a script is looked up; it
+ * invalidates the results of earlier lookups. */
 void script_state_follow(struct script_state *state, struct script_store *store);
-/* By its digest in lower case; NULL: not compiled here. */
+/* Finds a script by its lower-case digest. Returns NULL if this lcore has not compiled it. */
 struct compiled_script *script_compiled(const struct script_state *state, const char *sha);
-/* The same for a client's digest, and for a script's text. */
+/* The same lookup by a client-supplied digest in any case, and by source text. */
 struct compiled_script *script_compiled_sha(struct script_state *state, struct slice sha);
 struct compiled_script *script_compiled_text(struct script_state *state, struct slice text);
-/* Takes over the caller's hold of script and the function's reference (registry.h), also if it
- * fails. Replaces an entry with the same digest. Returns NULL if out of memory. */
+/* Takes over the caller's reference to script and the function's registry reference (registry.h),
+ * even on failure. Replaces an entry with the same digest. Returns NULL if out of memory. */
 struct compiled_script *script_compiled_add(struct script_state *state, struct script *script,
                                             int function);

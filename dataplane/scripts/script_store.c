@@ -1,4 +1,4 @@
-#define OPENSSL_API_COMPAT 0x10100000L /* SHA1_Update() keeps its state on our stack */
+#define OPENSSL_API_COMPAT 0x10100000L /* for SHA1_Update(), whose state is on the stack */
 #include "script_store.h"
 #include <openssl/sha.h>
 #include <pthread.h>
@@ -8,7 +8,7 @@
 #include "handler.h"
 #include "metrics.h"
 
-/* An lcore applies at most so many evictions one by one, in some 100 us. */
+/* Evictions that the store remembers. An lcore applies this many in about 100 us. */
 #define EVICTIONS_KEPT 256
 
 /* The scripts that are not pinned. */
@@ -20,7 +20,7 @@ struct eviction_queue {
 struct script_store {
     pthread_mutex_t lock;
     struct chain_table table;
-    _Atomic(uint64_t) generation, evictions, count, bytes; /* w: under the lock */
+    _Atomic(uint64_t) generation, evictions, count, bytes; /* written under the lock */
     _Atomic(uint64_t) vm_bytes;
     struct eviction_queue queue;
     char evicted[EVICTIONS_KEPT][SCRIPT_SHA_LEN]; /* a ring, by the eviction's number */
@@ -54,8 +54,8 @@ void script_store_free(struct script_store *store)
     free(store);
 }
 
-/* Between two calls of pace(): some 60 us. */
-#define DIGEST_PIECE_BYTES 65536
+/* Bytes hashed between two calls of pace(): about 60 us. */
+#define DIGEST_CHUNK_BYTES 65536
 
 void script_digest_paced(struct slice text, char sha[SCRIPT_SHA_LEN + 1], void (*pace)(void *arg),
                          void *arg)
@@ -64,9 +64,9 @@ void script_digest_paced(struct slice text, char sha[SCRIPT_SHA_LEN + 1], void (
     uint8_t hash[SHA_DIGEST_LENGTH];
     SHA_CTX digest;
     SHA1_Init(&digest);
-    for (; text.len > DIGEST_PIECE_BYTES; pace(arg)) {
-        SHA1_Update(&digest, text.data, DIGEST_PIECE_BYTES);
-        text = slice_from(text.data + DIGEST_PIECE_BYTES, text.len - DIGEST_PIECE_BYTES);
+    for (; text.len > DIGEST_CHUNK_BYTES; pace(arg)) {
+        SHA1_Update(&digest, text.data, DIGEST_CHUNK_BYTES);
+        text = slice_from(text.data + DIGEST_CHUNK_BYTES, text.len - DIGEST_CHUNK_BYTES);
     }
     SHA1_Update(&digest, text.data, text.len);
     SHA1_Final(hash, &digest);
@@ -77,17 +77,17 @@ void script_digest_paced(struct slice text, char sha[SCRIPT_SHA_LEN + 1], void (
     sha[SCRIPT_SHA_LEN] = '\0';
 }
 
-static void go_on(void *arg)
+static void pace_nothing(void *arg)
 {
     (void)arg;
 }
 
 void script_digest(struct slice text, char sha[SCRIPT_SHA_LEN + 1])
 {
-    script_digest_paced(text, sha, go_on, NULL);
+    script_digest_paced(text, sha, pace_nothing, NULL);
 }
 
-/* The digest is as good as any hash. */
+/* The digest is already well distributed, so its first characters suffice. */
 static uint64_t sha_hash(const char *sha)
 {
     uint64_t hash;
@@ -184,11 +184,11 @@ static void evict(struct script_store *store, struct script *script)
 
 /* Evicts scripts until one more of that size fits. Returns them, linked by .older, for the caller
  * to release outside the lock. */
-static struct script *make_room(struct script_store *store, uint64_t bytes)
+static struct script *evict_for(struct script_store *store, uint64_t bytes)
 {
     struct eviction_queue *q = &store->queue;
     struct script *evicted = NULL;
-    uint64_t chances = q->count; /* other lcores may keep calling them all */
+    uint64_t chances = q->count; /* bounded: other lcores may keep calling every script */
     while (q->oldest &&
            (q->count >= SCRIPT_EVAL_COUNT_MAX || q->bytes + bytes > SCRIPT_EVAL_BYTES_MAX)) {
         struct script *script = q->oldest;
@@ -221,7 +221,7 @@ struct script *script_add(struct script_store *store, struct script *script, boo
         stored = script;
         script_hold(stored); /* for the store */
         size_add(store, 1, (int64_t)script_bytes(stored));
-        evicted = pin ? NULL : make_room(store, script_bytes(stored));
+        evicted = pin ? NULL : evict_for(store, script_bytes(stored));
         queue_push(&store->queue, stored);
     }
     if (stored && pin)

@@ -1,13 +1,13 @@
-/* The node's scripts by their SHA-1, as EVAL and SCRIPT LOAD left them: text and what is known of
- * it. Each lcore compiles what it runs (script_state.h).
+/* The node's script cache: source text and metadata by SHA-1 digest, filled by EVAL and SCRIPT
+ * LOAD. Each lcore compiles the scripts that it runs (script_state.h).
  *
- * Any thread; a lock is held for some hundred nanoseconds. SCRIPT FLUSH begins a new generation:
- * lcores compare it before they trust what they have compiled.
+ * Any thread; a mutex is held for a few hundred nanoseconds. SCRIPT FLUSH starts a new generation,
+ * and lcores check the generation before they use a compiled script.
  *
  * Scripts that only EVAL has cached are evicted beyond SCRIPT_EVAL_COUNT_MAX or
  * SCRIPT_EVAL_BYTES_MAX: the oldest first, with a second chance for those that were called again.
  * Pinned scripts stay. Evictions are numbered, and each lcore applies them to its compiled scripts
- * before its next lookup. A running script holds its own reference. */
+ * before its next lookup. A run that can yield holds its own reference. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -25,8 +25,8 @@ enum script_flags {
     SCRIPT_ALLOW_STALE = 1 << 2,
     SCRIPT_NO_CLUSTER = 1 << 3,
     SCRIPT_CROSS_SLOT = 1 << 4,
-    SCRIPT_PLAIN = 1 << 5,    /* says nothing of itself ("#!lua"): the rules before Redis 7.0 */
-    SCRIPT_FUNCTION = 1 << 6, /* of a library, whose text is the function's name */
+    SCRIPT_PLAIN = 1 << 5,    /* no "#!lua" line: the rules before Redis 7.0 apply */
+    SCRIPT_FUNCTION = 1 << 6, /* a library function; text is its name */
 };
 
 struct script {
@@ -34,17 +34,19 @@ struct script {
     struct script *older, *newer; /* eviction queue; under the store's lock, as is pinned */
     bool pinned;
     _Atomic(bool) called;    /* since it last entered that queue */
-    _Atomic(uint32_t) users; /* the store, lcores that have it compiled */
+    _Atomic(uint32_t) users; /* reference count: the store, compiled copies, runs */
     char sha[SCRIPT_SHA_LEN + 1];
     uint32_t flags; /* enum script_flags */
-    /* It has run, and touched only keys that it had declared; or others, too. */
+    /* clean: a run has finished and accessed only declared keys. reaches: a run has accessed an
+     * undeclared key, which overrides clean. Neither is ever cleared. Both are relaxed hints: a run
+     * checks each access anyway. */
     _Atomic(bool) clean, reaches;
-    uint32_t body_at; /* behind "#!lua …" */
+    uint32_t body_at; /* offset of the code, after the "#!lua …" line */
     size_t len;
-    char text[]; /* ends with a NUL that len does not count */
+    char text[]; /* NUL-terminated; len excludes the NUL */
 };
 
-/* For errors. */
+/* Returns the function name or the digest, for error messages. */
 static inline const char *script_name(const struct script *script)
 {
     return script->flags & SCRIPT_FUNCTION ? script->text : script->sha;
@@ -53,7 +55,8 @@ static inline const char *script_name(const struct script *script)
 /* Gives the script a second chance at eviction. Any thread, without the lock. */
 static inline void script_touch(struct script *script)
 {
-    if (!atomic_load_explicit(&script->called, memory_order_relaxed)) /* keeps the line shared */
+    /* keeps the cache line shared */
+    if (!atomic_load_explicit(&script->called, memory_order_relaxed))
         atomic_store_explicit(&script->called, true, memory_order_relaxed);
 }
 
@@ -62,40 +65,43 @@ struct script_store;
 struct script_store *script_store_new(void);
 void script_store_free(struct script_store *store);
 
-/* sha: 40 hexadecimal digits of any case. NULL: unknown. The result is the caller's to release. */
+/* Finds a script by its 40-digit hexadecimal digest, in any case. Returns a reference that the
+ * caller must release, or NULL if the script is unknown. */
 struct script *script_find(struct script_store *store, struct slice sha);
-/* One user: the caller. NULL: out of memory. */
+/* Creates a script with one reference, the caller's. Returns NULL if out of memory. */
 struct script *script_new(struct slice text, const char sha[SCRIPT_SHA_LEN + 1], uint32_t flags,
                           uint32_t body_at);
-/* Adds a script from script_new(), and takes over the caller's hold. Returns the stored script with
- * that digest, which the caller must release: it may be an earlier one. NULL: out of memory. */
+/* Adds a script from script_new() and takes over the caller's reference. Returns a reference to the
+ * stored script with that digest, which may be an earlier one, or NULL if out of memory. */
 struct script *script_add(struct script_store *store, struct script *script, bool pin);
 /* Exempts the script with that digest from eviction. Returns false if the store has none. */
 bool script_pin(struct script_store *store, const char *sha);
-/* One more user. */
+/* Take and drop a reference. Dropping the last one frees the script. */
 void script_hold(struct script *script);
 void script_release(struct script *script);
-/* SCRIPT FLUSH, in pieces where the call runs in pieces; NULL: for the end of the node. */
+/* Implements SCRIPT FLUSH. Yields while freeing if the call is time-sliced. c is NULL at
+ * shutdown. */
 void script_store_flush(struct script_store *store, struct call *c);
 uint64_t script_store_generation(const struct script_store *store);
 /* The number of scripts evicted so far. */
 uint64_t script_store_evictions(const struct script_store *store);
-/* Copies the digest of the eviction with that number, counted from 0. Returns false if it is too
- * long ago. */
+/* Copies the digest of the eviction with that number, counted from 0. Returns false if the store no
+ * longer remembers it. */
 bool script_store_evicted(struct script_store *store, uint64_t number, char sha[SCRIPT_SHA_LEN]);
 
 struct script_store_size {
     uint64_t count, bytes;
-    uint64_t vm_bytes; /* of all lcores' Lua, as they have told */
+    uint64_t vm_bytes; /* Lua memory of all lcores, as they last reported it */
 };
-/* An lcore's Lua has taken so much more, or has given it back. */
+/* Adds the change in an lcore's Lua memory, which may be negative, to vm_bytes. */
 void script_store_vm(struct script_store *store, int64_t bytes);
 struct script_store_size script_store_size(const struct script_store *store);
 
-/* A client's digest as it is kept. False: it is none. */
+/* Converts a client-supplied digest to lower case. Returns false if its length is wrong. */
 bool script_sha_lower(struct slice sha, char lower[SCRIPT_SHA_LEN]);
-/* Forty lower-case digits and a NUL. */
+/* Writes the SHA-1 of text as 40 lower-case digits and a NUL. */
 void script_digest(struct slice text, char sha[SCRIPT_SHA_LEN + 1]);
-/* The same in pieces, with pace(arg) between them, which may leave for good. */
+/* The same in chunks, calling pace(arg) between them. pace() may raise a Lua error: nothing needs
+ * cleaning up. */
 void script_digest_paced(struct slice text, char sha[SCRIPT_SHA_LEN + 1], void (*pace)(void *arg),
                          void *arg);

@@ -11,33 +11,34 @@
 #include "script_run.h"
 #include "undo_log.h"
 
-/* Aggregates up to so many bytes are copied: it costs less than a log of their elements, … */
+/* Aggregates up to this size are copied, which is cheaper than an undo log. */
 #define COPY_BYTES_MAX 4096
-/* … or some 10 us, where there can be none. */
+/* Where no undo log is possible, aggregates up to this size are copied, in about 10 us. */
 #define COPY_WHOLE_BYTES_MAX 32768
-/* Of the log of one key; a run that changes more needs the whole keyspace. */
+/* Limit of one key's undo log. A run that exceeds it restarts with the whole keyspace. */
 #define LOG_BYTES_MAX (64u << 20)
 
-/* What has become of one key. */
+/* The undo record of one key. */
 struct script_undo {
     struct script_undo *next;
-    struct key key;    /* name follows */
-    struct entry *old; /* NULL: there was none, or it has a log */
-    /* old is the keyspace's, and was in that state (entry_state()). Writes replace strings, and
-     * what they replace lives until this lcore is quiescent: so no copy is needed until others run.
-     * An aggregate changes in place: object is a copy of it. */
-    bool lent;
+    struct key key;    /* key.name points to name[] */
+    struct entry *old; /* NULL if the key did not exist, or if logged is set */
+    /* If borrowed is set, old belongs to the keyspace, and state is its entry_state() at
+     * that time. A write replaces a string's entry, and the old entry stays valid until this lcore
+     * is quiescent, so no copy is needed until the run yields. An aggregate changes in place, so
+     * object is a copy of it. */
+    bool borrowed;
     uint32_t state;
     void *object;
-    bool logged; /* only then: */
-    bool gone;   /* the script has emptied it; what came later is new */
+    bool logged; /* uses an undo log; the next four fields are valid only then */
+    bool gone;   /* the script emptied the value; a later value is a new object */
     enum obj_type type;
     int64_t expiry_ms;
     struct undo_log log;
     uint8_t name[];
 };
 
-static struct script_undo *kept_of(const struct script_run *run, const struct key *key)
+static struct script_undo *undo_find(const struct script_run *run, const struct key *key)
 {
     struct script_undo *u = run->undo;
     while (u && (u->key.hash != key->hash || u->key.slot != key->slot))
@@ -47,7 +48,7 @@ static struct script_undo *kept_of(const struct script_run *run, const struct ke
 
 static bool has_changed(void *arg, const struct key *key)
 {
-    return kept_of(arg, key);
+    return undo_find(arg, key);
 }
 
 void script_undo_begin(struct script_run *run)
@@ -68,7 +69,8 @@ static bool is_named(const struct call *c, const char *const *names)
     return *names;
 }
 
-/* EXPIRE with a time that has passed deletes the key. */
+/* Returns true if the command only sets or clears the TTL. EXPIRE with a time in the past deletes
+ * the key instead. */
 static bool sets_expiry(const struct call *c)
 {
     static const char *const names[] = {"expire", "pexpire", NULL}, *const persist[] = {"persist",
@@ -77,8 +79,8 @@ static bool sets_expiry(const struct call *c)
     return is_named(c, persist) || (is_named(c, names) && parse_i64(c->argv[2], &time) && time > 0);
 }
 
-/* It changes elements one by one, in ways that the log knows. */
-static bool leaves_steps(const struct call *c)
+/* Returns true if the undo log can record all changes of the command, element by element. */
+static bool is_loggable(const struct call *c)
 {
     static const char *const streams[] = {"xadd", "xdel", "xtrim", NULL};
     static const char *const pop[] = {"spop", NULL};
@@ -90,12 +92,12 @@ static bool leaves_steps(const struct call *c)
     for (unsigned i = 0; i < KEY_SPECS_MAX; i++)
         if (c->command->keys[i].flags & KEY_OW)
             return false;
-    return c->argc == 2 || !is_named(c, pop); /* SPOP with a count may exchange the whole set */
+    return c->argc == 2 || !is_named(c, pop); /* SPOP with a count may replace the whole set */
 }
 
-/* The log copies what a command removes, and cannot fail in the middle of it. Returns false if the
- * process may not have the memory for a command that removes every element. A probe costs two
- * system calls, so its result is kept for a while. */
+/* The log copies the elements that a command removes, and must not run out of memory halfway.
+ * Returns false if the process might lack the memory for a command that removes every element. A
+ * probe costs two system calls, so its result is cached briefly. */
 static bool log_fits(const struct call *c, const struct entry *e)
 {
     enum { STEP_BYTES_PER_BYTE = 32, UNCHECKED_BYTES = 4 << 20, PROBE_LASTS_US = 10000 };
@@ -117,7 +119,7 @@ static enum script_kept watch(struct script_undo *u, const struct call *c, struc
     u->gone |= !e;
     if (u->gone)
         return SCRIPT_KEPT;
-    if (!leaves_steps(c) || u->log.bytes > LOG_BYTES_MAX || !log_fits(c, e))
+    if (!is_loggable(c) || u->log.bytes > LOG_BYTES_MAX || !log_fits(c, e))
         return SCRIPT_NOT_KEPT;
     undo_log_watch(&u->log, entry_object(e));
     return SCRIPT_KEPT;
@@ -125,8 +127,8 @@ static enum script_kept watch(struct script_undo *u, const struct call *c, struc
 
 static bool can_log(const struct entry *e, const struct call *c)
 {
-    bool has_times = entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
-    return !has_times && leaves_steps(c) && log_fits(c, e);
+    bool has_field_ttls = entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
+    return !has_field_ttls && is_loggable(c) && log_fits(c, e);
 }
 
 void script_undo_called(struct script_run *run)
@@ -136,7 +138,7 @@ void script_undo_called(struct script_run *run)
             undo_log_unwatch(&u->log);
 }
 
-/* ---- keeping ---- */
+/* ---- saving old values ---- */
 
 static struct script_undo *undo_new(struct script_run *run, const struct key *key)
 {
@@ -149,38 +151,39 @@ static struct script_undo *undo_new(struct script_run *run, const struct key *ke
     u->key = *key;
     u->key.name.data = u->name;
     u->old = u->object = NULL;
-    u->lent = u->logged = false;
+    u->borrowed = u->logged = false;
     if (key->name.len > 0)
         memcpy(u->name, key->name.data, key->name.len);
     run->undo = u;
     return u;
 }
 
-static void own(struct ks *ks, struct script_undo *u)
+static void copy_if_borrowed(struct ks *ks, struct script_undo *u)
 {
-    if (u->lent)
+    if (u->borrowed)
         u->old = ks_entry_again(ks, u->old, u->state, u->object);
-    u->lent = false;
+    u->borrowed = false;
 }
 
 void script_undo_own(struct script_run *run)
 {
     for (struct script_undo *u = run->undo; u; u = u->next)
-        own(run->call->ks, u);
+        copy_if_borrowed(run->call->ks, u);
 }
 
-/* e may be NULL; object: a copy of an aggregate's. */
+/* Saves the entry e, which is NULL for a missing key. object is the copy of an aggregate, or
+ * NULL. */
 static void keep_entry(struct script_run *run, const struct key *key, struct entry *e, void *object)
 {
     struct script_undo *u = undo_new(run, key);
     if (!e)
         return;
     u->old = e;
-    u->lent = true;
+    u->borrowed = true;
     u->state = entry_state(e);
     u->object = object;
     if (run->call->paced)
-        own(run->call->ks, u);
+        copy_if_borrowed(run->call->ks, u);
 }
 
 static enum script_kept keep_copy(struct script_run *run, const struct key *key, struct entry *e)
@@ -207,7 +210,7 @@ static void keep_log(struct script_run *run, const struct key *key, struct entry
 enum script_kept script_undo_keep(struct script_run *run, const struct call *call,
                                   const struct key *key)
 {
-    struct script_undo *u = kept_of(run, key);
+    struct script_undo *u = undo_find(run, key);
     if (u && !u->logged)
         return SCRIPT_KEPT;
     struct entry *e = ks_find(run->call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
@@ -225,9 +228,9 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
     return bytes > COPY_WHOLE_BYTES_MAX ? SCRIPT_NOT_KEPT : keep_copy(run, key, e);
 }
 
-/* ---- the end ---- */
+/* ---- rollback and commit ---- */
 
-static void steps_take_back(struct call *c, struct script_undo *u, void *object)
+static void replay_undo_log(struct call *c, struct script_undo *u, void *object)
 {
     const struct type_limits limits = call_type_limits(c);
     const struct pace pace = call_pacer(c);
@@ -236,27 +239,27 @@ static void steps_take_back(struct call *c, struct script_undo *u, void *object)
     undo_log_rollback(&u->log, object, &limits, &pace);
 }
 
-/* The script has emptied the value, which deleted the key. */
+/* Recreates, from the undo log, an aggregate that the script emptied and thereby deleted. */
 static void rebuild(struct call *c, struct script_undo *u)
 {
     void *object;
     struct entry *e;
     MUST(object = aggregate_object_new(u->type));
-    steps_take_back(c, u, object);
+    replay_undo_log(c, u, object);
     enum obj_encoding encoding = object_encoding(u->type, object);
     MUST(e = ks_entry_object(c->ks, &u->key, u->type, encoding, object, EXPIRY_NONE));
     ks_put(c->ks, &u->key, e);
 }
 
-static void take_back(struct call *c, struct script_undo *u)
+static void restore_from_log(struct call *c, struct script_undo *u)
 {
     struct aggregate a;
     undo_log_unwatch(&u->log);
     if (u->gone)
         ks_delete(c->ks, &u->key);
-    CHECK(aggregate_find(c, &u->key, u->type, &a)); /* only its elements were changed */
+    CHECK(aggregate_find(c, &u->key, u->type, &a)); /* the type cannot have changed */
     if (a.object) {
-        steps_take_back(c, u, a.object);
+        replay_undo_log(c, u, a.object);
         aggregate_close(c, &a, true);
     } else {
         rebuild(c, u);
@@ -264,43 +267,43 @@ static void take_back(struct call *c, struct script_undo *u)
     MUST(ks_set_expiry(c->ks, &u->key, u->expiry_ms));
 }
 
-static void put_back(struct call *c, struct script_undo *u)
+static void restore(struct call *c, struct script_undo *u)
 {
-    own(c->ks, u);
+    copy_if_borrowed(c->ks, u);
     if (u->logged)
-        take_back(c, u);
+        restore_from_log(c, u);
     else if (u->old)
         ks_put_back(c->ks, &u->key, u->old);
     else
         ks_delete(c->ks, &u->key);
 }
 
-/* The next run gets what the notes lay in. */
-static void room_give(struct script_run *run)
+/* Releases the undo records, and caches their memory for the next run. */
+static void scratch_release(struct script_run *run)
 {
-    struct scratch *room = &run->undo_scratch, *next = &run->state->undo_scratch;
-    while (scratch_reuse(room))
+    struct scratch *scratch = &run->undo_scratch, *next = &run->state->undo_scratch;
+    while (scratch_reuse(scratch))
         call_pace(run->call, 1);
     if (next->last)
-        scratch_free(room);
+        scratch_free(scratch);
     else
-        *next = *room;
+        *next = *scratch;
 }
 
 void script_undo_rollback(struct script_run *run)
 {
     struct call *c = run->call;
     while (run->undo) {
-        put_back(c, run->undo);
+        restore(c, run->undo);
         ks_watch_settle(c->ks, &run->undo->key, false);
         run->undo = run->undo->next;
         call_pace(c, 4);
     }
-    room_give(run);
+    scratch_release(run);
     if (repl_is_on(c->worker) && run->end == SCRIPT_NODE_ENDS)
         repl_abandon(c->worker);
     else if (repl_is_on(c->worker) && c->worker->exec->deferred)
-        repl_forget(c->worker); /* a run with the whole keyspace has restored nothing */
+        repl_forget(c->worker); /* skipped with the whole keyspace, where nothing was restored */
     defer_messages(c->worker, NULL);
     deferred_messages_drop(&run->deferred);
 }
@@ -311,7 +314,7 @@ static void drop(struct call *c, struct script_undo *u)
         undo_log_unwatch(&u->log);
     if (u->object)
         call_object_free(c, entry_type(u->old), u->object);
-    if (u->old && !u->lent)
+    if (u->old && !u->borrowed)
         ks_entry_discard(c->ks, u->old);
 }
 
@@ -322,7 +325,7 @@ void script_undo_commit(struct script_run *run)
             ks_watch_settle(run->call->ks, &run->undo->key, true);
             drop(run->call, run->undo);
         }
-        room_give(run);
+        scratch_release(run);
     }
     defer_messages(run->call->worker, NULL);
     deferred_messages_publish(run->call->worker, &run->deferred);

@@ -1,32 +1,37 @@
-/* Taking back what a script has written so far (docs/internals/adr/0012). The first time that it is
- * about to change a key, its old value is kept: the entry of a string, a copy of a small aggregate,
- * of a large one a log of the elements that change (types/undo_log.h). What it says to others waits
- * for its end (exec/effects/deferred_messages.h).
+/* Rolls back the writes of a script (ADR 12). Before the script first changes a key, the old value
+ * is saved: a string's entry, a copy of a small aggregate, or an undo log of the changed elements
+ * of a large one (types/undo_log.h). Keyspace notifications and published messages are deferred
+ * until the run ends (exec/effects/deferred_messages.h).
  *
- * Owner: the lcore of the run, under its locks or its claim. */
+ * Owner: the lcore of the run, which holds the locks or the claim on the keys throughout. */
 #pragma once
 #include "command.h"
 
 struct script_run;
 
-/* Before the run says or changes anything. One with the whole keyspace cannot be undone. */
+/* Call it before the run changes or publishes anything. Does nothing for a run that holds the whole
+ * keyspace, which cannot be rolled back. */
 void script_undo_begin(struct script_run *run);
 
 enum script_kept {
     SCRIPT_KEPT,
-    SCRIPT_NOT_KEPT, /* it would take long: the run needs the whole keyspace */
+    SCRIPT_NOT_KEPT, /* saving would take too long: restart with the whole keyspace */
     SCRIPT_NO_MEMORY,
 };
-/* Before call, which the script has made, changes key. */
+/* Saves the old value of key. Call it before each command of the script (call) that may change the
+ * key. */
 enum script_kept script_undo_keep(struct script_run *run, const struct call *call,
                                   const struct key *key);
-/* That call has returned. */
+/* Stops recording to the undo logs. Call it when that command has returned. */
 void script_undo_called(struct script_run *run);
-/* Before a run that holds locks lets others run: from here on it needs no old entry any more that
- * the keyspace frees. */
+/* Copies the old entries that the run has only borrowed. Call it before a run under locks yields:
+ * the lcore may then become quiescent, which lets the keyspace free replaced entries. */
 void script_undo_own(struct script_run *run);
 
-/* All keys have their old values again; nobody has seen others, and nobody hears of it. */
+/* Restores all saved values, and discards the run's replication records and deferred messages. No
+ * other client has seen the changes. At shutdown, a run with the whole keyspace has nothing to
+ * restore, but its changes are kept out of the replication log. */
 void script_undo_rollback(struct script_run *run);
-/* The new values stay. */
+/* Keeps the new values: frees the saved ones, notifies WATCH and publishes the deferred
+ * messages. */
 void script_undo_commit(struct script_run *run);

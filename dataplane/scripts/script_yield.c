@@ -12,9 +12,9 @@
 #include "script_run.h"
 #include "script_undo.h"
 
-/* Instructions between two looks at whether others want a turn. */
+/* Lua instructions between two calls of the count hook. */
 #define INSTRUCTIONS 1000
-/* Steps of script_pace(), or instructions, that cost as much as an element (handler.h). */
+/* Steps of script_pace(), or Lua instructions, that cost as much as one element (handler.h). */
 #define STEPS_PER_ELEMENT 4
 
 void script_run_check(struct script_run *run, lua_State *L)
@@ -45,8 +45,8 @@ void script_run_resumed(struct script_run *run, lua_State *L)
     lua_pop(L, 1);
 }
 
-/* What may run under locks, some 50 us. */
-#define STEPS_AT_ONCE 16000
+/* Steps that a script may take under locks: about 50 us. */
+#define STEPS_UNDER_LOCKS 16000
 
 void script_run_long(struct script_run *run, lua_State *L)
 {
@@ -65,8 +65,9 @@ void script_run_long(struct script_run *run, lua_State *L)
     script_run_check(run, L);
 }
 
-/* Only now can others hear of it. */
-static void note_long(struct script_run *run)
+/* Updates a time-sliced run: lists it, so that other threads can see and kill it; marks it busy
+ * after busy-reply-threshold; and sets run->end if it was killed or the node is shutting down. */
+static void track_long_run(struct script_run *run)
 {
     struct worker *w = run->call->worker;
     struct script_running *r = &run->running;
@@ -99,7 +100,7 @@ void script_pace(lua_State *L, uint32_t steps)
         return;
     run->steps += steps;
     if (likely_true(!run->call->paced)) {
-        if (run->steps > STEPS_AT_ONCE)
+        if (run->steps > STEPS_UNDER_LOCKS)
             script_run_long(run, L);
         return;
     }
@@ -110,7 +111,7 @@ void script_pace(lua_State *L, uint32_t steps)
     if (run->may_move)
         call_pace(run->call, cost);
     script_run_resumed(run, L);
-    note_long(run);
+    track_long_run(run);
     script_run_check(run, L);
 }
 
@@ -129,7 +130,7 @@ static void hook_soon(lua_State *L, lua_Debug *at)
 {
     (void)at;
     script_yield_begin(L);
-    script_pace(L, STEPS_AT_ONCE + 1);
+    script_pace(L, STEPS_UNDER_LOCKS + 1);
 }
 
 void script_yield_soon(const struct script_run *run)

@@ -1,6 +1,8 @@
-/* How a script that takes long lets others have their turn: it began under locks, and goes on in
- * pieces under a claim (exec/jobs/work.h). Lua's count hook and script_pace() are where a piece
- * ends.
+/* Makes a long script yield to other clients. A run that started under locks continues in time
+ * slices under a claim (exec/jobs/work.h). The yield points are Lua's count hook and script_pace().
+ *
+ * In this directory, "yield" means that the fiber gives up the lcore. It is unrelated to Lua
+ * coroutines, and invisible to the script.
  *
  * Owner: the lcore of the run. */
 #pragma once
@@ -9,20 +11,25 @@
 
 struct script_run;
 
-/* The registry has a record for each thread that runs scripts, under the thread's address. It keeps
- * the thread alive, and the run's KEYS and ARGV while other scripts use the globals. */
+/* The registry has a record for each Lua thread that runs scripts, keyed by the thread's address.
+ * It keeps the thread alive, and saves the run's KEYS and ARGV while other scripts use the
+ * globals. */
 enum { THREAD_ITSELF = 1, THREAD_KEYS, THREAD_ARGV, THREAD_FIELDS = THREAD_ARGV };
 
-/* From now on instructions of L count; until lua_sethook(L, NULL, 0, 0). */
+/* Installs the count hook on L. Remove it with lua_sethook(L, NULL, 0, 0). */
 void script_yield_begin(lua_State *L);
-/* An instruction of it takes long, as those do that make long strings: others have their turn right
- * behind it. Coroutines go on as they are. run may be NULL. */
+/* Makes the run yield right after the current instruction, which is a slow one, such as building a
+ * long string. Does not affect coroutines. run may be NULL. */
 void script_yield_soon(const struct script_run *run);
-/* Raises what no pcall() catches when the run is to end. */
+/* If run->end is set, raises an error that the script cannot catch. */
 void script_run_check(struct script_run *run, lua_State *L);
-/* Others may have run since: its globals are there again. */
+/* Makes run the active run again and restores its KEYS and ARGV. Call it after anything that may
+ * have yielded. */
 void script_run_resumed(struct script_run *run, lua_State *L);
-/* It is about to do what takes long: under locks no more. */
+/* Call it before slow work: converts the run's locks to a claim, and yields. If that is impossible
+ * (call_may_continue()), raises an error that restarts the run under a claim on its keys. Does
+ * nothing if the run is already time-sliced or may not yield yet. */
 void script_run_long(struct script_run *run, lua_State *L);
-/* The globals KEYS and ARGV are those of the script that runs; functions of libraries have none. */
+/* Returns true if the run uses the globals KEYS and ARGV. Library functions get them as
+ * arguments. */
 bool script_run_has_globals(const struct script_run *run);

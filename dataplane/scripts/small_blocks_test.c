@@ -15,8 +15,8 @@ static void *take(struct small_blocks *b, size_t bytes)
     return memory;
 }
 
-/* Sanitizers see every block of the heap, so none is kept from them. */
-static void one_that_is_free_is_next(void **state)
+/* Sanitizer builds cache no blocks. */
+static void a_freed_block_is_reused(void **state)
 {
     struct small_blocks b = {0};
     void *first = take(&b, 20);
@@ -32,7 +32,7 @@ static void one_that_is_free_is_next(void **state)
     small_blocks_clear(&b);
 }
 
-static void what_is_large_or_too_much_goes_back(void **state)
+static void large_and_excess_blocks_return_to_the_heap(void **state)
 {
     enum { COUNT = 10000 };
     static void *blocks[COUNT];
@@ -52,8 +52,8 @@ static void what_is_large_or_too_much_goes_back(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_that_is_free_is_next),
-        cmocka_unit_test(what_is_large_or_too_much_goes_back),
+        cmocka_unit_test(a_freed_block_is_reused),
+        cmocka_unit_test(large_and_excess_blocks_return_to_the_heap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -77,7 +77,7 @@ static struct interned *intern_long(struct thread_head *thread, const char *byte
         string = __real_luaS_newlstr(thread, bytes, len); /* may raise a memory error */
         move_to_chain(shared, string, hash);
     }
-    /* Garbage that the collector has not yet freed is in use again. */
+    /* Revives a dead string that the collector has not swept yet. */
     bool is_garbage = string->color & WHITE_BITS & ~shared->live_white;
     if (is_garbage)
         string->color ^= WHITE_BITS;

@@ -1,5 +1,5 @@
 /* Long strings that differ in a few bytes: the cost of interning them, counted in comparisons, and
- * their life under the collector. */
+ * their lifetime under garbage collection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ __attribute__((used)) int __wrap_memcmp(const void *a, const void *b, size_t len
     return __real_memcmp(a, b, len);
 }
 
-/* Overwrites freed blocks, so that a string that was freed too early shows. */
+/* Zeroes freed blocks, to expose a string that was freed too early. */
 static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
 {
     (void)arg;
@@ -60,7 +60,8 @@ static void test_similar_values_take_linear_work(void **state)
         assert_true(lua_rawequal(L, -1, -2));
         lua_pop(L, 2);
     }
-    assert_in_range(comparisons, VALUES, 8 * VALUES); /* fewer: they are not being counted */
+    /* The lower bound proves that the wrapper is counting. */
+    assert_in_range(comparisons, VALUES, 8 * VALUES);
     lua_close(L);
 }
 
@@ -84,7 +85,7 @@ static void test_garbage_is_revived(void **state)
     }
     lua_settop(L, 0);
     lua_gc(L, LUA_GCCOLLECT, 0);
-    assert_in_range(lua_gc(L, LUA_GCCOUNT, 0), 0, 20); /* KB: none of them is left */
+    assert_in_range(lua_gc(L, LUA_GCCOUNT, 0), 0, 20); /* in KB: all strings were freed */
     lua_close(L);
 }
 

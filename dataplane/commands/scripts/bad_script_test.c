@@ -1,4 +1,4 @@
-/* Scripts that do what they should not: others on the lcore go on, and so does the node. */
+/* Misbehaving scripts must neither block the lcore's other clients nor crash the node. */
 #include "one_client.h"
 #include "script_store.h"
 
@@ -12,8 +12,8 @@ static const char *eval(struct test_client *c, const char *script)
     return test_replies(c, NULL);
 }
 
-/* The replies of redis-server 7.0.15; errors without what follows in most of them: where it was. */
-/* Scripts, and what redis-server 7.0 says to them. */
+/* Scripts and the replies of redis-server 7.0.15. A reply without CRLF omits the suffix with the
+ * script's digest and line. */
 static const char *const cases[][2] = {
     {"local t={} t[1]=t return cjson.encode(t)",
      "-ERR user_script:1: Cannot serialise, excessive nesting (1001)"},
@@ -111,7 +111,7 @@ static const char *const cases[][2] = {
 
 static void errors_are_those_of_redis(void **state)
 {
-    for (size_t i = 0; i < 2 * (sizeof(cases) / sizeof(cases[0])); i++) { /* each one twice */
+    for (size_t i = 0; i < 2 * (sizeof(cases) / sizeof(cases[0])); i++) { /* each script twice */
         const char *script = cases[i / 2][0], *want = cases[i / 2][1];
         char sha[SCRIPT_SHA_LEN + 1], whole[512];
         script_digest(slice_str(script), sha);
@@ -121,7 +121,7 @@ static void errors_are_those_of_redis(void **state)
     assert_string_equal(eval(client, "return 1"), ":1\r\n");
 }
 
-/* Errors that have no text, or a metatable: redis-server ends at some of them. */
+/* Errors without a text, or with a metatable. Some of them crash redis-server. */
 static void errors_may_be_anything(void **state)
 {
     static const char *const scripts[] = {
@@ -138,8 +138,8 @@ static void errors_may_be_anything(void **state)
     assert_string_equal(eval(client, endless), "-X y\r\n");
 }
 
-/* Others have their turn, and SCRIPT KILL ends it, whatever it catches. */
-static void all_can_be_ended(void **state)
+/* Other clients are served, and SCRIPT KILL aborts the script whatever errors it catches. */
+static void every_script_can_be_killed(void **state)
 {
     static const char *const scripts[] = {
         "while true do end",
@@ -176,8 +176,8 @@ static void all_can_be_ended(void **state)
     }
 }
 
-/* How often others have had a turn until the script's end. */
-static unsigned turns(const char *script)
+/* Runs a script and returns how often it yielded. */
+static unsigned yields(const char *script)
 {
     char head[64];
     unsigned count = 0;
@@ -195,27 +195,28 @@ static unsigned turns(const char *script)
     return count;
 }
 
-/* What Lua's hooks do not see is done in pieces, too. */
-static void others_have_their_turn(void **state)
+/* Work that Lua's hooks do not see is time-sliced too. */
+static void long_work_yields(void **state)
 {
     test_node_job_budget(node, 0);
-    assert_in_range(turns("local t = {} for i = 1, 7000 do t[i] = i end "
-                          "pcall(redis.call, 'NONE', unpack(t)) return 1"),
+    assert_in_range(yields("local t = {} for i = 1, 7000 do t[i] = i end "
+                           "pcall(redis.call, 'NONE', unpack(t)) return 1"),
                     20, UINT32_MAX);
-    /* Few instructions, and much memory: 1 to 32 MB. */
-    assert_in_range(turns("local s = 'x' for i = 1, 25 do s = s .. s end return 1"), 5, UINT32_MAX);
+    /* Few instructions, but large allocations: 1 to 32 MB. */
+    assert_in_range(yields("local s = 'x' for i = 1, 25 do s = s .. s end return 1"), 5,
+                    UINT32_MAX);
     static const char block[] = "do local a end ";
     enum { BLOCKS = 20000, BYTES = sizeof(block) - 1 };
     static char text[BLOCKS * BYTES + 16];
     for (unsigned i = 0; i < BLOCKS; i++)
         memcpy(text + i * BYTES, block, BYTES);
     strcpy(text + BLOCKS * BYTES, "return 1");
-    assert_in_range(turns(text), 100, UINT32_MAX);
+    assert_in_range(yields(text), 100, UINT32_MAX);
 }
 
-/* What it returns comes as a whole, or is refused as a whole, also when it began under the locks of
- * its keys: the second time. */
-static void results_have_an_end(void **state)
+/* A result is either sent completely or rejected, also in the second run, which starts under
+ * locks. */
+static void results_are_bounded(void **state)
 {
     static const char *const results[][2] = {
         {"local t = string.rep('x', 1e6) for i = 1, 60 do t = {t, t} end return t",
@@ -233,8 +234,8 @@ static void results_have_an_end(void **state)
     free(reply);
 }
 
-/* Its client is gone: it runs to its end, as in Redis. */
-static void nobody_waits_for_it(void **state)
+/* A script runs to completion after its client disconnects, as in Redis. */
+static void a_script_outlives_its_client(void **state)
 {
     static const char text[] = "eval \"for i = 1, 1e6 do end redis.call('set', 'k', 'v')\" 0\r\n";
     struct test_client *gone = test_connect(node, 0);
@@ -251,8 +252,9 @@ static void nobody_waits_for_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(errors_are_those_of_redis), TEST(errors_may_be_anything), TEST(all_can_be_ended),
-        TEST(others_have_their_turn),    TEST(nobody_waits_for_it),    TEST(results_have_an_end),
+        TEST(errors_are_those_of_redis),    TEST(errors_may_be_anything),
+        TEST(every_script_can_be_killed),   TEST(long_work_yields),
+        TEST(a_script_outlives_its_client), TEST(results_are_bounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* EVAL and its like, and SCRIPT. */
+/* The EVAL family and SCRIPT. */
 #include "eval.h"
 #include "admit.h"
 #include "claim.h"
@@ -11,9 +11,9 @@
 #include "script_libraries.h"
 #include "script_run.h"
 
-/* ---- what they work under ---- */
+/* ---- claims ---- */
 
-/* NULL: not here. */
+/* Returns the script or function that c calls, or NULL if this lcore has not compiled it. */
 static const struct compiled_script *compiled_of(const struct call *c)
 {
     struct script_state *state = c->worker->scripts;
@@ -26,12 +26,13 @@ static const struct compiled_script *compiled_of(const struct call *c)
                                             : script_compiled_text(state, c->argv[1]);
 }
 
-/* One that is known to touch only what it declares has that alone; each other one everything. */
+/* Returns true if the script is known to access only its declared keys, and so needs only those.
+ * Any other script needs the whole keyspace. */
 static bool is_known_clean(struct call *c)
 {
     if (!c->worker->scripts || c->argc < 3)
         return false;
-    if (c->argv[1].len > WORK_BYTES_MAX) /* to recognise it would take long */
+    if (c->argv[1].len > WORK_BYTES_MAX) /* hashing or comparing it would take too long */
         return false;
     const struct compiled_script *s = compiled_of(c);
     return s && atomic_load_explicit(&s->script->clean, memory_order_relaxed) &&
@@ -43,12 +44,12 @@ bool eval_keys_suffice(struct call *c)
     return is_known_clean(c);
 }
 
-static struct claim *make(struct call *c, bool *whole)
+static struct claim *claim_make(struct call *c, bool *whole)
 {
-    struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
+    struct key storage[COMMAND_KEYS_INLINE], *allocated = NULL;
     *whole = !is_known_clean(c);
     if (!*whole) {
-        command_keys_find(c, room, &allocated);
+        command_keys_find(c, storage, &allocated);
         *whole = c->key_count > KS_LOCK_MANY_MAX;
     }
     struct claim *claim = claim_new(*whole ? 1 : c->key_count);
@@ -68,10 +69,10 @@ static bool note_slots(struct call *c, struct claim *claim)
 {
     (void)c;
     (void)claim;
-    return true; /* each when it is about to be changed: script_call.c */
+    return true; /* script_call.c opens slots on demand */
 }
 
-const struct command_claims eval_claims = {make, note_slots};
+const struct command_claims eval_claims = {claim_make, note_slots};
 
 /* ---- EVAL, EVALSHA, EVAL_RO, EVALSHA_RO ---- */
 

@@ -34,7 +34,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* EVAL script 1 key: the reply. */
+/* Sends EVAL script 1 key, and returns the reply. */
 static const char *eval(struct test_client *c, const char *script, const char *key)
 {
     char text[4096];
@@ -45,12 +45,12 @@ static const char *eval(struct test_client *c, const char *script, const char *k
     return test_replies(c, NULL);
 }
 
-#define EVAL_SAYS(client, script, key, want) assert_string_equal(eval(client, script, key), want)
-/* The first run is one of the whole keyspace, the second one of its keys. */
-#define TWICE(client, script, key, want)      \
-    do {                                      \
-        EVAL_SAYS(client, script, key, want); \
-        EVAL_SAYS(client, script, key, want); \
+#define EVAL_REPLIES(client, script, key, want) assert_string_equal(eval(client, script, key), want)
+/* The first run claims the whole keyspace; the second locks only its keys. */
+#define TWICE(client, script, key, want)         \
+    do {                                         \
+        EVAL_REPLIES(client, script, key, want); \
+        EVAL_REPLIES(client, script, key, want); \
     } while (0)
 
 static void test_values(void **state)
@@ -63,22 +63,22 @@ static void test_values(void **state)
     TWICE(f->other, "return redis.call('STRLEN', KEYS[1])", "k", ":1\r\n");
 }
 
-static void test_undeclared_key_begins_anew(void **state)
+static void test_undeclared_key_restarts_the_script(void **state)
 {
     struct fixture *f = *state;
     const char *script = "redis.call('INCR', KEYS[1]) "
                          "if redis.call('GET', KEYS[1]) == '3' then redis.call('INCR', 'u') end "
                          "return redis.call('GET', KEYS[1])";
-    EVAL_SAYS(f->c, script, "n", "$1\r\n1\r\n");
-    EVAL_SAYS(f->c, script, "n", "$1\r\n2\r\n");
-    /* Known to keep to its keys by now, it has changed one when it touches another. */
-    EVAL_SAYS(f->c, script, "n", "$1\r\n3\r\n");
+    EVAL_REPLIES(f->c, script, "n", "$1\r\n1\r\n");
+    EVAL_REPLIES(f->c, script, "n", "$1\r\n2\r\n");
+    /* The script is now known as clean. It changes its key and then accesses an undeclared one. */
+    EVAL_REPLIES(f->c, script, "n", "$1\r\n3\r\n");
     TEST_SAYS(f->other, "GET n\r\nGET u\r\n", "$1\r\n3\r\n$1\r\n1\r\n");
-    EVAL_SAYS(f->c, script, "n", "$1\r\n4\r\n");
+    EVAL_REPLIES(f->c, script, "n", "$1\r\n4\r\n");
 }
 
-/* One that has the whole keyspace at once parks nobody: what stands behind it is answered in the
- * same loop. */
+/* A script that gets the whole keyspace immediately does not park its client: the pipelined
+ * commands after it are answered in the same loop iteration. */
 #define COUNTS "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('INCR', 'u')\" 1 n\r\n"
 static void test_undeclared_keys_cost_no_loop(void **state)
 {
@@ -94,7 +94,7 @@ static void test_undeclared_keys_cost_no_loop(void **state)
     assert_string_equal(test_replies(f->other, NULL), ":6\r\n:7\r\n:8\r\n");
 }
 
-/* As many arguments as unpack() gives, and as many values in the reply. */
+/* The most arguments that unpack() can return, and as many values in the reply. */
 static void test_many_arguments(void **state)
 {
     struct fixture *f = *state;
@@ -102,8 +102,8 @@ static void test_many_arguments(void **state)
                        "return redis.call('RPUSH', KEYS[1], unpack(t))";
     const char *get = "local t = {} for i = 1, 7999 do t[i] = KEYS[1] end "
                       "return #redis.call('MGET', unpack(t))";
-    EVAL_SAYS(f->c, push, "many", ":7999\r\n");
-    EVAL_SAYS(f->c, push, "many", ":15998\r\n");
+    EVAL_REPLIES(f->c, push, "many", ":7999\r\n");
+    EVAL_REPLIES(f->c, push, "many", ":15998\r\n");
     TWICE(f->c, get, "k", ":7999\r\n");
 }
 
@@ -112,15 +112,15 @@ static void test_undone_values_of_all_types(void **state)
     struct fixture *f = *state;
     const char *script =
         "redis.call('RPUSH', KEYS[1], 'x') if redis.call('LLEN', KEYS[1]) > 2 then "
-        "redis.call('DEL', KEYS[1]) redis.call('SET', 'beside', redis.call('EXISTS', KEYS[1])) end "
+        "redis.call('DEL', KEYS[1]) redis.call('SET', 'others', redis.call('EXISTS', KEYS[1])) end "
         "return redis.call('LLEN', KEYS[1])";
-    EVAL_SAYS(f->c, script, "l", ":1\r\n");
-    EVAL_SAYS(f->c, script, "l", ":2\r\n");
-    EVAL_SAYS(f->c, script, "l", ":0\r\n");
-    TEST_SAYS(f->c, "GET beside\r\nEXISTS l\r\n", "$1\r\n0\r\n:0\r\n");
+    EVAL_REPLIES(f->c, script, "l", ":1\r\n");
+    EVAL_REPLIES(f->c, script, "l", ":2\r\n");
+    EVAL_REPLIES(f->c, script, "l", ":0\r\n");
+    TEST_SAYS(f->c, "GET others\r\nEXISTS l\r\n", "$1\r\n0\r\n:0\r\n");
 }
 
-static void test_long_script_goes_on_in_pieces(void **state)
+static void test_long_script_is_time_sliced(void **state)
 {
     struct fixture *f = *state;
     const char *script = "redis.call('SET', KEYS[1], 'begun') local i = 0 "
@@ -140,12 +140,12 @@ static void test_errors_end_a_script(void **state)
     TEST_SAYS(f->c, "LLEN e\r\n", ":1\r\n");
     TWICE(f->c, "return redis.pcall('INCR', KEYS[1]).err", "e",
           "$65\r\nWRONGTYPE Operation against a key holding the wrong kind of value\r\n");
-    EVAL_SAYS(f->c, "return {select('#', pcall(error, {})), tostring(coroutine.running())}", "e",
-              "*2\r\n:3\r\n$3\r\nnil\r\n");
+    EVAL_REPLIES(f->c, "return {select('#', pcall(error, {})), tostring(coroutine.running())}", "e",
+                 "*2\r\n:3\r\n$3\r\nnil\r\n");
 }
 
-/* Wherever in a script the assignment is, and whatever comes before it. */
-static void test_globals_stay(void **state)
+/* Assigning a global fails wherever it appears in a script, and whatever precedes it. */
+static void test_globals_are_read_only(void **state)
 {
     static const char *const scripts[] = {
         "redis = 1",
@@ -163,29 +163,29 @@ static void test_globals_stay(void **state)
     struct fixture *f = *state;
     for (size_t i = 0; i < count_of(scripts); i++) {
         assert_non_null(strstr(eval(f->c, scripts[i], "k"), "Attempt to modify a readonly table"));
-        EVAL_SAYS(f->c, "return tostring(redis.sha1hex('')):sub(1, 4)", "k", "$4\r\nda39\r\n");
+        EVAL_REPLIES(f->c, "return tostring(redis.sha1hex('')):sub(1, 4)", "k", "$4\r\nda39\r\n");
     }
 }
 
-static void test_tables_that_stand_for_types(void **state)
+static void test_tables_select_reply_types(void **state)
 {
     struct fixture *f = *state;
-    EVAL_SAYS(f->c, "return {verbatim_string = {format = 'mkd', string = 'a'}}", "k",
-              "$1\r\na\r\n");
-    EVAL_SAYS(f->c, "return {verbatim_string = {format = 'mkd'}, map = {a = 1}}", "k",
-              "*2\r\n$1\r\na\r\n:1\r\n");
-    EVAL_SAYS(f->c, "return {{big_number = '1\\r2'}, {ok = 'a\\nb\\0c'}}", "k",
-              "*2\r\n$3\r\n1 2\r\n+a b\r\n");
+    EVAL_REPLIES(f->c, "return {verbatim_string = {format = 'mkd', string = 'a'}}", "k",
+                 "$1\r\na\r\n");
+    EVAL_REPLIES(f->c, "return {verbatim_string = {format = 'mkd'}, map = {a = 1}}", "k",
+                 "*2\r\n$1\r\na\r\n:1\r\n");
+    EVAL_REPLIES(f->c, "return {{big_number = '1\\r2'}, {ok = 'a\\nb\\0c'}}", "k",
+                 "*2\r\n$3\r\n1 2\r\n+a b\r\n");
     TEST_SEND(f->other, "HELLO 3\r\n");
     test_replies(f->other, NULL);
-    EVAL_SAYS(f->other, "return {verbatim_string = {format = 'm', string = 'a'}}", "k",
-              "=5\r\nm  :a\r\n");
-    EVAL_SAYS(f->other, "return {{big_number = '1\\r2'}, true}", "k", "*2\r\n(1 2\r\n:1\r\n");
-    EVAL_SAYS(f->other, "redis.setresp(3) return {true, {set = {a = 1}}}", "k",
-              "*2\r\n#t\r\n~1\r\n$1\r\na\r\n");
+    EVAL_REPLIES(f->other, "return {verbatim_string = {format = 'm', string = 'a'}}", "k",
+                 "=5\r\nm  :a\r\n");
+    EVAL_REPLIES(f->other, "return {{big_number = '1\\r2'}, true}", "k", "*2\r\n(1 2\r\n:1\r\n");
+    EVAL_REPLIES(f->other, "redis.setresp(3) return {true, {set = {a = 1}}}", "k",
+                 "*2\r\n#t\r\n~1\r\n$1\r\na\r\n");
 }
 
-/* A declared key is another one behind SELECT and SWAPDB. */
+/* After SELECT or SWAPDB, the name of a declared key refers to a different key. */
 static void test_databases_within(void **state)
 {
     struct fixture *f = *state;
@@ -200,19 +200,20 @@ static void test_databases_within(void **state)
 static void test_texts_of_errors(void **state)
 {
     struct fixture *f = *state;
-    EVAL_SAYS(f->c, "return {redis.error_reply('\\nMY\\n'), redis.error_reply('-MY  x')}", "k",
-              "*2\r\n-ERR MY\r\n-MY  x\r\n");
-    EVAL_SAYS(f->c, "return redis.pcall('SELECT', 2147483648)", "k",
-              "-ERR value is out of range, value must between -2147483648 and 2147483647\r\n");
-    EVAL_SAYS(f->c, "return redis.pcall('SELECT', -1)", "k", "-ERR DB index is out of range\r\n");
-    EVAL_SAYS(f->c, "return redis.pcall('xread', 'BLOCK', 0, 'STREAMS', KEYS[1], 0)", "k",
-              "-ERR xread command is not allowed with BLOCK option from scripts\r\n");
-    EVAL_SAYS(f->c, "return __redis__err__handler(true).err", "k", "$8\r\nERR true\r\n");
+    EVAL_REPLIES(f->c, "return {redis.error_reply('\\nMY\\n'), redis.error_reply('-MY  x')}", "k",
+                 "*2\r\n-ERR MY\r\n-MY  x\r\n");
+    EVAL_REPLIES(f->c, "return redis.pcall('SELECT', 2147483648)", "k",
+                 "-ERR value is out of range, value must between -2147483648 and 2147483647\r\n");
+    EVAL_REPLIES(f->c, "return redis.pcall('SELECT', -1)", "k",
+                 "-ERR DB index is out of range\r\n");
+    EVAL_REPLIES(f->c, "return redis.pcall('xread', 'BLOCK', 0, 'STREAMS', KEYS[1], 0)", "k",
+                 "-ERR xread command is not allowed with BLOCK option from scripts\r\n");
+    EVAL_REPLIES(f->c, "return __redis__err__handler(true).err", "k", "$8\r\nERR true\r\n");
     assert_non_null(strstr(eval(f->c, "error('-MY x', 0)", "k"), "-ERR -MY x script: "));
     TEST_SAYS(f->c, "EVALSHA short x\r\n", "-NOSCRIPT No matching script. Please use EVAL.\r\n");
 }
 
-/* An error of a command counts once, however far a script hands it on. */
+/* A command's error is counted once, even if the script raises or returns it. */
 static void test_errors_are_counted(void **state)
 {
     struct fixture *f = *state;
@@ -231,45 +232,47 @@ static void test_errors_are_counted(void **state)
     assert_non_null(strstr(strstr(info, "cmdstat_eval:"), "rejected_calls=0,failed_calls=5\r\n"));
 }
 
-static void test_first_line(void **state)
+static void test_shebang(void **state)
 {
     struct fixture *f = *state;
     TWICE(f->c, "#!lua\t\"flags=no-writes\" \nreturn 1", "k", ":1\r\n");
-    EVAL_SAYS(f->c, "#!lua flags='no-writes\nreturn 1", "k",
-              "-ERR Invalid engine in script shebang\r\n");
-    EVAL_SAYS(f->c, "#!lua flags=no-writes,\nreturn 1", "k",
-              "-ERR Unexpected flag in script shebang: \r\n");
-    EVAL_SAYS(f->c, "#!lua flags=no-writes\nreturn redis.pcall('DEL', KEYS[1])", "k",
-              "-ERR Write commands are not allowed from read-only scripts.\r\n");
+    EVAL_REPLIES(f->c, "#!lua flags='no-writes\nreturn 1", "k",
+                 "-ERR Invalid engine in script shebang\r\n");
+    EVAL_REPLIES(f->c, "#!lua flags=no-writes,\nreturn 1", "k",
+                 "-ERR Unexpected flag in script shebang: \r\n");
+    EVAL_REPLIES(f->c, "#!lua flags=no-writes\nreturn redis.pcall('DEL', KEYS[1])", "k",
+                 "-ERR Write commands are not allowed from read-only scripts.\r\n");
 }
 
-/* Without waiting for the end of what runs. */
-static void say(struct fixture *f, struct test_client *c, const char *text)
+/* Sends text without waiting for the command to finish. */
+static void start(struct fixture *f, struct test_client *c, const char *text)
 {
     test_stream_push(c->stream, text, strlen(text));
     for (unsigned i = 0; i < 200; i++)
         test_lcore_run(f->node, i % LCORES);
 }
 
-/* What it calls may let others have their turn, too; one that touches nothing runs beside any. */
-static void test_arguments_are_its_own(void **state)
+/* A script keeps its KEYS and ARGV when a command that it calls yields. The second script has no
+ * keys, so it can run concurrently. */
+static void test_arguments_survive_a_yield(void **state)
 {
     struct fixture *f = *state;
-    struct test_client *beside = test_connect(f->node, 0);
+    struct test_client *concurrent = test_connect(f->node, 0);
     test_node_job_budget(f->node, 0);
-    EVAL_SAYS(f->c, "for i = 1, 20000 do redis.call('RPUSH', KEYS[1], i) end return 1", "list",
-              ":1\r\n");
+    EVAL_REPLIES(f->c, "for i = 1, 20000 do redis.call('RPUSH', KEYS[1], i) end return 1", "list",
+                 ":1\r\n");
     for (int i = 0; i < 2; i++)
-        TEST_SAYS(beside, "EVAL \"return {#KEYS, ARGV[1]}\" 0 a\r\n", "*2\r\n:0\r\n$1\r\na\r\n");
+        TEST_SAYS(concurrent, "EVAL \"return {#KEYS, ARGV[1]}\" 0 a\r\n",
+                  "*2\r\n:0\r\n$1\r\na\r\n");
     const char *script =
         "EVAL \"redis.call('LRANGE', KEYS[1], 0, -1) return {KEYS[1], ARGV[1]}\" 1 list b\r\n";
     test_stream_push(f->c->stream, script, strlen(script));
     for (int i = 0; i < 5; i++)
         test_lcore_run(f->node, 0);
     const char *other = "EVAL \"return {#KEYS, ARGV[1]}\" 0 a\r\n";
-    test_stream_push(beside->stream, other, strlen(other));
+    test_stream_push(concurrent->stream, other, strlen(other));
     test_lcore_run(f->node, 0);
-    assert_string_equal(test_replies(beside, NULL), "*2\r\n:0\r\n$1\r\na\r\n");
+    assert_string_equal(test_replies(concurrent, NULL), "*2\r\n:0\r\n$1\r\na\r\n");
     assert_true(test_is_waiting(f->c));
     test_node_run(f->node);
     assert_string_equal(test_replies(f->c, NULL), "*2\r\n$4\r\nlist\r\n$1\r\nb\r\n");
@@ -279,9 +282,9 @@ static void test_script_kill(void **state)
 {
     struct fixture *f = *state;
     TEST_SAYS(f->other, "SCRIPT KILL\r\n", "-NOTBUSY No scripts in execution right now.\r\n");
-    say(f, f->c, "EVAL \"while true do pcall(function() while true do end end) end\" 1 k\r\n");
+    start(f, f->c, "EVAL \"while true do pcall(function() while true do end end) end\" 1 k\r\n");
     assert_true(test_is_waiting(f->c));
-    say(f, f->other, "SET k v\r\n");
+    start(f, f->other, "SET k v\r\n");
     assert_true(test_is_waiting(f->other)); /* the first run may touch any key */
     TEST_SAYS(f->third, "SCRIPT KILL\r\n", "+OK\r\n");
     assert_non_null(
@@ -293,36 +296,36 @@ static void test_busy(void **state)
 {
     struct fixture *f = *state;
     test_node_config(f->node, "busy-reply-threshold", "10");
-    say(f, f->c, "EVAL \"redis.call('SET', KEYS[1], 1) for i = 1, 3e8 do end\" 1 k\r\n");
-    say(f, f->other, "GET k\r\n");
+    start(f, f->c, "EVAL \"redis.call('SET', KEYS[1], 1) for i = 1, 3e8 do end\" 1 k\r\n");
+    start(f, f->other, "GET k\r\n");
     assert_string_equal(test_replies(f->other, NULL), "");
     test_node_advance(f->node, 20);
     for (unsigned i = 0; i < 20000 && test_is_waiting(f->other); i++)
         test_lcore_run(f->node, i % LCORES);
     assert_non_null(strstr(test_replies(f->other, NULL), "-BUSY Redis is busy running a script."));
-    say(f, f->other, "SCRIPT KILL\r\n");
+    start(f, f->other, "SCRIPT KILL\r\n");
     assert_non_null(strstr(test_replies(f->other, NULL), "-UNKILLABLE Sorry the script already"));
 }
 
-/* Nor does the next one lack what it has left behind. */
-static void test_memory_has_an_end(void **state)
+/* A script fails at the memory limit, and its garbage does not starve the next one. */
+static void test_memory_is_limited(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 2; i++) {
         const char *reply = eval(f->c, "local t = {} while true do t[#t + 1] = {} end", "k");
         assert_non_null(strstr(reply, "not enough memory"));
-        EVAL_SAYS(f->c, "return #string.rep('x', 3e7)", "k", ":30000000\r\n");
+        EVAL_REPLIES(f->c, "return #string.rep('x', 3e7)", "k", ":30000000\r\n");
     }
 }
 
-/* Lua's own operators do not let anybody know of what they leave behind. */
+/* Lua's operators create large garbage without calling collector_follow(). */
 static void test_long_strings_grow(void **state)
 {
     struct fixture *f = *state;
-    EVAL_SAYS(f->c,
-              "local kept = {} for i = 1, 100000 do kept[i] = {i} end "
-              "local s = string.rep('x', 1e6) for i = 1, 1000 do s = s .. 'x' end return #s",
-              "k", ":1001000\r\n");
+    EVAL_REPLIES(f->c,
+                 "local kept = {} for i = 1, 100000 do kept[i] = {i} end "
+                 "local s = string.rep('x', 1e6) for i = 1, 1000 do s = s .. 'x' end return #s",
+                 "k", ":1001000\r\n");
 }
 
 static void test_flush(void **state)
@@ -337,7 +340,7 @@ static void test_flush(void **state)
               "-NOSCRIPT No matching script. Please use EVAL.\r\n");
 }
 
-/* It waits for the other lcores, in the middle of the script. */
+/* FLUSHALL and FLUSHDB wait for the other lcores in the middle of the script. */
 static void test_all_keys_are_flushed(void **state)
 {
     struct fixture *f = *state;
@@ -370,23 +373,26 @@ static unsigned long_commands(struct fixture *f)
     return (unsigned)strtoul(at + 15, NULL, 10);
 }
 
-/* How long a command takes depends on what it looks at, not on all that is there. */
+/* Whether a command counts as long depends on the elements that it accesses, not on the size of the
+ * value. */
 static void test_large_values_are_not_long_work(void **state)
 {
     struct fixture *f = *state;
-    EVAL_SAYS(f->c, "for i = 1, 2000 do redis.call('RPUSH', KEYS[1], i) end", "queue", "$-1\r\n");
+    EVAL_REPLIES(f->c, "for i = 1, 2000 do redis.call('RPUSH', KEYS[1], i) end", "queue",
+                 "$-1\r\n");
     const char *first = "return redis.call('LMOVE', KEYS[1], KEYS[1], 'LEFT', 'RIGHT')";
     const char *all = "return #redis.call('LRANGE', KEYS[1], 0, -1)";
-    EVAL_SAYS(f->c, first, "queue", "$1\r\n1\r\n");
-    EVAL_SAYS(f->c, all, "queue", ":2000\r\n");
+    EVAL_REPLIES(f->c, first, "queue", "$1\r\n1\r\n");
+    EVAL_REPLIES(f->c, all, "queue", ":2000\r\n");
     unsigned before = long_commands(f);
-    EVAL_SAYS(f->c, first, "queue", "$1\r\n2\r\n");
+    EVAL_REPLIES(f->c, first, "queue", "$1\r\n2\r\n");
     assert_int_equal(long_commands(f), before);
-    EVAL_SAYS(f->c, all, "queue", ":2000\r\n");
+    EVAL_REPLIES(f->c, all, "queue", ":2000\r\n");
     assert_int_equal(long_commands(f), before + 1);
 }
 
-/* What a script changes while it says so stays here; keys that expire under it do not. */
+/* redis.set_repl() suppresses the propagation of the script's writes, but not of keys that expire
+ * meanwhile. */
 static void test_set_repl(void **state)
 {
     struct fixture *f = *state;
@@ -401,7 +407,7 @@ static void test_set_repl(void **state)
     } cases[] = {
         {"REPL_ALL", "MULTI\nSET r 1\nSADD rs 1\nINCR r\nDEL gone\nDECR r\nEXEC\n"},
         {"REPL_NONE", "MULTI\nSET r 1\nDEL gone\nDECR r\nEXEC\n"},
-        {"REPL_AOF", "MULTI\nSET r 1\nDEL gone\nDECR r\nEXEC\n"}, /* there is no such file */
+        {"REPL_AOF", "MULTI\nSET r 1\nDEL gone\nDECR r\nEXEC\n"}, /* the AOF is off */
         {"REPL_REPLICA", "MULTI\nSET r 1\nSADD rs 1\nINCR r\nDEL gone\nDECR r\nEXEC\n"},
         {"REPL_SLAVE", "MULTI\nSET r 1\nSADD rs 1\nINCR r\nDEL gone\nDECR r\nEXEC\n"},
     };
@@ -411,16 +417,17 @@ static void test_set_repl(void **state)
         test_node_advance(f->node, 10);
         test_log_take(log);
         snprintf(text, sizeof(text), script, cases[i].flag);
-        EVAL_SAYS(f->c, text, "r", ":1\r\n");
+        EVAL_REPLIES(f->c, text, "r", ":1\r\n");
         assert_string_equal(test_log_take(log), cases[i].want);
         TEST_SAYS(f->c, "GET r\r\n", "$1\r\n1\r\n");
     }
-    EVAL_SAYS(f->c, "return redis.pcall('SET', KEYS[1], 1) and pcall(redis.set_repl, 4) and 1 or 0",
-              "r", ":0\r\n");
+    EVAL_REPLIES(f->c,
+                 "return redis.pcall('SET', KEYS[1], 1) and pcall(redis.set_repl, 4) and 1 or 0",
+                 "r", ":0\r\n");
     test_log_free(log);
 }
 
-/* What a script does to its KEYS and ARGV is gone with it. */
+/* Changes to KEYS and ARGV do not outlive the run. */
 static void test_arguments_are_new(void **state)
 {
     static const char *const changes[] = {
@@ -444,22 +451,22 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_values, setup, teardown),
         cmocka_unit_test_setup_teardown(test_arguments_are_new, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_undeclared_key_begins_anew, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_undeclared_key_restarts_the_script, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undeclared_keys_cost_no_loop, setup, teardown),
         cmocka_unit_test_setup_teardown(test_many_arguments, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undone_values_of_all_types, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_long_script_goes_on_in_pieces, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_long_script_is_time_sliced, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_end_a_script, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_globals_stay, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_tables_that_stand_for_types, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_globals_are_read_only, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_tables_select_reply_types, setup, teardown),
         cmocka_unit_test_setup_teardown(test_databases_within, setup, teardown),
         cmocka_unit_test_setup_teardown(test_texts_of_errors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_are_counted, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_first_line, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_arguments_are_its_own, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_shebang, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_arguments_survive_a_yield, setup, teardown),
         cmocka_unit_test_setup_teardown(test_script_kill, setup, teardown),
         cmocka_unit_test_setup_teardown(test_busy, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_memory_has_an_end, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_memory_is_limited, setup, teardown),
         cmocka_unit_test_setup_teardown(test_long_strings_grow, setup, teardown),
         cmocka_unit_test_setup_teardown(test_flush, setup, teardown),
         cmocka_unit_test_setup_teardown(test_all_keys_are_flushed, setup, teardown),

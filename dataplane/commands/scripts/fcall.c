@@ -7,7 +7,8 @@
 #include "script_libraries.h"
 #include "script_run.h"
 
-/* NULL: an error was replied, or the call is put off. */
+/* Finds the function. Returns NULL after replying with an error, or after deferring the call
+ * because the libraries must be compiled first. */
 static struct script_function *find(struct call *c)
 {
     struct script_state *state = call_script_state(c);
@@ -27,7 +28,7 @@ static struct script_function *find(struct call *c)
     return function;
 }
 
-/* Returns false if an error was replied. */
+/* Parses numkeys. Returns false after replying with an error. */
 static bool key_count_read(struct call *c, int64_t *count)
 {
     if (!parse_i64(c->argv[2], count))

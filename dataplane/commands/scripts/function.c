@@ -1,4 +1,4 @@
-/* FUNCTION on the libraries that are here; function_load.c brings them. */
+/* FUNCTION subcommands for existing libraries. LOAD and RESTORE are in function_load.c. */
 #include "function.h"
 #include "call_glob.h"
 #include "claim.h"
@@ -35,7 +35,7 @@ static bool list_note(struct call *c, struct claim *claim)
 const struct command_claims function_list_claims = {list_claim, list_note};
 
 struct list_options {
-    struct slice pattern; /* no data: all */
+    struct slice pattern; /* data is NULL for all libraries */
     bool with_code;
 };
 
@@ -192,7 +192,7 @@ static void apply(struct call *c)
 {
     (void)functions_apply_node(c->worker->node->persistence, c->argv, c->argc);
     if (c->worker->scripts)
-        (void)script_libraries_follow(c); /* gives their memory back */
+        (void)script_libraries_follow(c); /* frees the deleted libraries */
     call_says_always(c);
     reply_ok(c->reply);
 }

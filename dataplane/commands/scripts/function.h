@@ -1,6 +1,7 @@
-/* For the command table. */
+/* Command table hooks for FUNCTION. */
 #pragma once
 #include "command.h"
 
-/* FUNCTION LIST: nobody may exchange the libraries meanwhile. */
+/* FUNCTION LIST claims the whole keyspace, so that the libraries cannot be replaced while it
+ * yields. */
 extern const struct command_claims function_list_claims;

@@ -1,4 +1,4 @@
-/* FUNCTION LOAD and FUNCTION RESTORE: libraries that clients bring, all of them or none. */
+/* FUNCTION LOAD and FUNCTION RESTORE. Each installs all of the client's libraries or none. */
 #include <errno.h>
 #include "dump_payload.h"
 #include "families.h"
@@ -9,45 +9,45 @@
 #include "script_cache.h"
 #include "script_libraries.h"
 
-static int shown(struct slice s)
+static int printed_len(struct slice s)
 {
     return (int)(s.len < 128 ? s.len : 128);
 }
 
-/* ---- all or none ---- */
+/* ---- installing libraries ---- */
 
-/* Libraries of the list sources, compiled. */
-struct coming {
+/* The libraries to install: their sources, and the list of those compiled so far. */
+struct incoming {
     struct function_library *sources;
     struct script_library *first, **end;
-    bool alone /* in the place of all */, replace /* those of the same name */;
+    bool replace_all /* FLUSH */, replace /* REPLACE: only those of the same name */;
 };
 
-static void coming_free(struct coming *coming)
+static void incoming_free(struct incoming *incoming)
 {
-    while (coming->first) {
-        struct script_library *next = coming->first->next;
-        script_library_free(coming->first);
-        coming->first = next;
+    while (incoming->first) {
+        struct script_library *next = incoming->first->next;
+        script_library_free(incoming->first);
+        incoming->first = next;
     }
-    function_libraries_free(coming->sources);
+    function_libraries_free(incoming->sources);
 }
 
-static bool comes_already(const struct coming *coming, struct slice name)
+static bool is_duplicate(const struct incoming *incoming, struct slice name)
 {
-    const struct script_library *l = coming->first;
+    const struct script_library *l = incoming->first;
     while (l && !slice_equal(function_library_name(l->source), name))
         l = l->next;
     return l != NULL;
 }
 
-static bool compile(struct call *c, struct coming *coming)
+static bool compile(struct call *c, struct incoming *incoming)
 {
     char error[SCRIPT_LIBRARY_ERROR_SIZE];
-    for (struct function_library *f = coming->sources; f; f = f->next) {
+    for (struct function_library *f = incoming->sources; f; f = f->next) {
         struct slice name = function_library_name(f);
-        if (comes_already(coming, name)) {
-            reply_errorf(c->reply, "ERR Library '%.*s' already exists", shown(name),
+        if (is_duplicate(incoming, name)) {
+            reply_errorf(c->reply, "ERR Library '%.*s' already exists", printed_len(name),
                          (const char *)name.data);
             return false;
         }
@@ -56,41 +56,45 @@ static bool compile(struct call *c, struct coming *coming)
             reply_errorf(c->reply, "ERR %s", error);
             return false;
         }
-        *coming->end = library;
-        coming->end = &library->next;
+        *incoming->end = library;
+        incoming->end = &library->next;
     }
     return true;
 }
 
-/* Whether they can stand beside those that are here. */
-static bool fits(struct call *c, const struct coming *coming)
+/* Checks for name conflicts with existing libraries and functions. Returns false after replying
+ * with an error. */
+static bool fits(struct call *c, const struct incoming *incoming)
 {
     const struct script_state *state = c->worker->scripts;
-    for (const struct script_library *l = coming->first; l && !coming->alone; l = l->next) {
+    for (const struct script_library *l = incoming->first; l && !incoming->replace_all;
+         l = l->next) {
         struct slice name = function_library_name(l->source);
-        if (!coming->replace && script_library_find(state, name)) {
-            reply_errorf(c->reply, "ERR Library %.*s already exists", shown(name),
+        if (!incoming->replace && script_library_find(state, name)) {
+            reply_errorf(c->reply, "ERR Library %.*s already exists", printed_len(name),
                          (const char *)name.data);
             return false;
         }
     }
-    const struct script_function *clash = script_libraries_clash(c, coming->first, coming->alone);
+    const struct script_function *clash =
+        script_libraries_clash(c, incoming->first, incoming->replace_all);
     if (clash)
         reply_errorf(c->reply, "ERR Function %s already exists", clash->compiled.script->text);
     return !clash;
 }
 
-/* False: an error was replied. */
-static bool place(struct call *c, struct coming *coming)
+/* Compiles and installs the libraries, and takes ownership of them. Returns false after replying
+ * with an error. */
+static bool install(struct call *c, struct incoming *incoming)
 {
-    coming->end = &coming->first;
-    if (!compile(c, coming) || !fits(c, coming)) {
-        coming_free(coming);
+    incoming->end = &incoming->first;
+    if (!compile(c, incoming) || !fits(c, incoming)) {
+        incoming_free(incoming);
         return false;
     }
-    functions_put(c->worker->node->persistence, coming->sources, coming->alone);
-    script_libraries_adopt(c->worker->scripts, coming->first, coming->alone);
-    (void)script_libraries_follow(c); /* it has them all */
+    functions_put(c->worker->node->persistence, incoming->sources, incoming->replace_all);
+    script_libraries_adopt(c->worker->scripts, incoming->first, incoming->replace_all);
+    (void)script_libraries_follow(c); /* normally only updates the generation */
     call_says_always(c);
     return true;
 }
@@ -103,7 +107,7 @@ static bool load_options(struct call *c, bool *replace)
     for (uint32_t i = 2; i + 1 < c->argc; i++) {
         struct slice word = c->argv[i];
         if (!slice_equal_word(word, "replace")) {
-            reply_errorf(c->reply, "ERR Unknown option given: %.*s", shown(word),
+            reply_errorf(c->reply, "ERR Unknown option given: %.*s", printed_len(word),
                          (const char *)word.data);
             return false;
         }
@@ -112,45 +116,47 @@ static bool load_options(struct call *c, bool *replace)
     return true;
 }
 
-/* Before its code runs. Here the name stands in quotes. */
+/* Checks the library's name before its code runs. Unlike RESTORE, LOAD quotes the name in the
+ * error, as Redis does. */
 static bool is_new(struct call *c, struct slice name)
 {
     if (!script_library_find(c->worker->scripts, name))
         return true;
-    reply_errorf(c->reply, "ERR Library '%.*s' already exists", shown(name),
+    reply_errorf(c->reply, "ERR Library '%.*s' already exists", printed_len(name),
                  (const char *)name.data);
     return false;
 }
 
 void cmd_function_load(struct call *c)
 {
-    struct coming coming = {0};
-    if (!load_options(c, &coming.replace) || !call_libraries_follow(c))
+    struct incoming incoming = {0};
+    if (!load_options(c, &incoming.replace) || !call_libraries_follow(c))
         return;
-    coming.sources = function_library_new(c->argv[c->argc - 1]);
-    if (!coming.sources) {
+    incoming.sources = function_library_new(c->argv[c->argc - 1]);
+    if (!incoming.sources) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    const struct function_header *header = &coming.sources->header;
+    const struct function_header *header = &incoming.sources->header;
     bool named = !header->error[0] && function_name_valid(header->name);
-    if (named && !coming.replace && !is_new(c, header->name))
-        coming_free(&coming);
-    else if (place(c, &coming))
-        reply_bulk(c->reply, function_library_name(coming.sources));
+    if (named && !incoming.replace && !is_new(c, header->name))
+        incoming_free(&incoming);
+    else if (install(c, &incoming))
+        reply_bulk(c->reply, function_library_name(incoming.sources));
 }
 
 /* ---- RESTORE ---- */
 
-static bool policy_read(struct call *c, struct coming *coming)
+static bool policy_read(struct call *c, struct incoming *incoming)
 {
     if (c->argc > 4) {
         command_reply_unknown_sub(c);
         return false;
     }
-    coming->alone = c->argc == 4 && slice_equal_word(c->argv[3], "flush");
-    coming->replace = c->argc == 4 && slice_equal_word(c->argv[3], "replace");
-    if (c->argc == 3 || coming->alone || coming->replace || slice_equal_word(c->argv[3], "append"))
+    incoming->replace_all = c->argc == 4 && slice_equal_word(c->argv[3], "flush");
+    incoming->replace = c->argc == 4 && slice_equal_word(c->argv[3], "replace");
+    if (c->argc == 3 || incoming->replace_all || incoming->replace ||
+        slice_equal_word(c->argv[3], "append"))
         return true;
     reply_error(c->reply, "ERR Wrong restore policy given, value should be either FLUSH, "
                           "APPEND or REPLACE.");
@@ -168,15 +174,15 @@ static bool payload_valid(struct call *c)
 
 void cmd_function_restore(struct call *c)
 {
-    struct coming coming = {0};
-    if (!policy_read(c, &coming))
+    struct incoming incoming = {0};
+    if (!policy_read(c, &incoming))
         return;
     if (!payload_valid(c)) {
         reply_error(c->reply, "ERR DUMP payload version or checksum are wrong");
         return;
     }
-    if (!functions_read(c->argv[2], &coming.sources))
+    if (!functions_read(c->argv[2], &incoming.sources))
         reply_error(c->reply, errno == ENOMEM ? REPLY_OOM : "ERR given type is not a function");
-    else if (call_libraries_follow(c) && place(c, &coming))
+    else if (call_libraries_follow(c) && install(c, &incoming))
         reply_ok(c->reply);
 }

@@ -1,5 +1,6 @@
-/* Lcores call functions while all of them load the library anew: each call finds its function, and
- * counts once, whether it has declared its key or not. For the thread sanitizer too. */
+/* Several lcores call functions while they all reload the library. Every call must find its
+ * function and increment once, whether or not it declares its key. Also meant for
+ * ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +16,7 @@
 #define LCORES 3
 #define ROUNDS 100
 
-/* f changes a key that it is given, g one that it knows. The number makes each library another. */
+/* f increments a declared key, g an undeclared one. The number makes each library distinct. */
 #define LOAD                                                                               \
     "FUNCTION LOAD REPLACE \"#!lua name=lib\\nlocal version = %u "                         \
     "redis.register_function('f', function(keys) return redis.call('INCR', keys[1]) end) " \

@@ -1,8 +1,8 @@
-/* Libraries of functions. Replies are those of redis-server 7.0.15. */
+/* Function libraries. The expected replies are those of redis-server 7.0.15. */
 #include "functions.h"
 #include "one_client.h"
 
-/* As redis-server dumps no library, and one. */
+/* FUNCTION DUMP payloads from redis-server, with no library and with one. */
 #define NONE "\"\\x0a\\x00]\\x9b\\\\@\\x0f\\x7f\\xa2\\xda\""
 #define LIB                                                           \
     "\"\\xf5@D#!lua name=lib\\x0a"                                    \
@@ -15,7 +15,7 @@
     "*1\r\n*6\r\n$4\r\nname\r\n$1\r\nf\r\n$11\r\ndescription\r\n" NIL "$5\r\nflags\r\n*0\r\n"
 #define CODE "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 
-/* What redis-cli --cluster add-node sends. */
+/* redis-cli --cluster add-node sends this empty payload. */
 static void no_library_is_restored(void **state)
 {
     SAYS("function list", "*0\r\n");
@@ -41,9 +41,9 @@ static void a_library_is_restored(void **state)
     SAYS("function list", "*0\r\n");
 }
 
-/* What redis-cli --cluster add-node asks of a member, for the new one. The bytes are those that
- * redis-server gives. */
-static void libraries_are_handed_on(void **state)
+/* redis-cli --cluster add-node copies the libraries with FUNCTION DUMP. The expected bytes are
+ * those of redis-server. */
+static void dump_matches_redis(void **state)
 {
     static const char none[] = "$10\r\n\x0a\x00]\x9b\\@\x0f\x7f\xa2\xda\r\n";
     static const char one[] = "$81\r\n\xf5@D" CODE "\x0a\x00\xaf\xecJ\xc1\x0d\xc9\x0c\xa3\r\n";
@@ -57,7 +57,7 @@ static void libraries_are_handed_on(void **state)
     assert_int_equal(len, sizeof(one) - 1);
 }
 
-static void wrong_words_are_refused(void **state)
+static void bad_arguments_are_rejected(void **state)
 {
     static const char wrong[] = "-ERR DUMP payload version or checksum are wrong\r\n";
     SAYS("function restore x", wrong);
@@ -99,7 +99,7 @@ static void a_function_is_called(void **state)
     SAYS("fcall f 1 k v", "-ERR Function not found\r\n");
 }
 
-/* What it was loaded with stays its own. */
+/* A library's local variables persist between calls, also when another library is loaded. */
 static void a_library_has_a_state(void **state)
 {
     SAYS(LOAD("local n = 0 redis.register_function('f', function() n = n + 1 return n end)"),
@@ -126,8 +126,8 @@ static void flags_are_kept(void **state)
          "@user_function:2.\r\n");
 }
 
-/* While it is loaded a library sees only what registers functions, and they see no EVAL's. */
-static void what_a_library_sees(void **state)
+/* A loading library sees only the registration API, and its functions do not see EVAL's globals. */
+static void library_environment_is_restricted(void **state)
 {
     static const char *const errors[][2] = {
         {"x = 1", "ERR user_function:2: Attempt to modify a readonly table"},
@@ -162,7 +162,7 @@ static void what_a_library_sees(void **state)
     SAYS("fcall f 0", "$3\r\nnil\r\n");
 }
 
-static void what_cannot_be_loaded(void **state)
+static void invalid_libraries_are_rejected(void **state)
 {
     SAYS(LOAD("redis.register_function('f', function() end)"), LOADED);
     SAYS("function load x", "-ERR Missing library metadata\r\n");
@@ -180,8 +180,8 @@ static void what_cannot_be_loaded(void **state)
     SAYS("fcall f 0", NIL);
 }
 
-/* Another lcore compiles for itself, and anew when the node has others. */
-static void each_lcore_has_them(void **state)
+/* Each lcore compiles the libraries itself, and again after they change. */
+static void each_lcore_compiles_the_libraries(void **state)
 {
     test_node_free(node);
     node = test_node_new(2);
@@ -194,7 +194,7 @@ static void each_lcore_has_them(void **state)
     TEST_SAYS(a, "fcall f 0\r\n", "-ERR Function not found\r\n");
 }
 
-/* The function's call comes first, then what it has called. */
+/* MONITOR shows the FCALL first, then the commands that the function called. */
 static void monitor_shows_all(void **state)
 {
     struct test_client *monitor = test_connect(node, 0);
@@ -250,7 +250,7 @@ static void the_name_may_be_quoted(void **state)
     SAYS("function load \"#!lua name=lib\\nredis.register_function('g', function() end)\"",
          "-ERR Library 'lib' already exists\r\n");
     SAYS("function delete lib", OK);
-    /* As from a primary. */
+    /* As if replicated from a primary. */
     const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"), slice_str(QUOTED)};
     assert_true(functions_apply_node(test_node_shared(node)->persistence, load, 3));
     SAYS("fcall f 0", ":1\r\n");
@@ -269,7 +269,7 @@ static void the_name_may_be_quoted(void **state)
     SAYS("function delete lib", OK);
 }
 
-/* Without waiting for its end. */
+/* Sends text without waiting for the command to finish. */
 static void begin(struct test_client *c, const char *text)
 {
     test_stream_push(c->stream, text, strlen(text));
@@ -277,7 +277,7 @@ static void begin(struct test_client *c, const char *text)
         test_lcore_run(node, i % 2);
 }
 
-static void a_function_is_ended(void **state)
+static void a_function_is_killed(void **state)
 {
     test_node_free(node);
     node = test_node_new(2);
@@ -297,7 +297,7 @@ static void a_function_is_ended(void **state)
     assert_non_null(strstr(test_replies(a, NULL), "-ERR Script killed by user"));
 }
 
-/* Who is kept waiting is told what would end it, and it may not be ended once it has written. */
+/* The BUSY error names FUNCTION KILL, and a function that has written cannot be killed. */
 static void a_function_is_busy(void **state)
 {
     struct test_client *other = test_connect(node, 0);
@@ -336,7 +336,7 @@ static void a_function_is_busy(void **state)
     TEST_SAYS(other, "get k\r\n", ONE("1"));
 }
 
-/* Its reply still has as many elements as it says: those that have gone are null. */
+/* The reply keeps its announced length: deleted elements become nulls. */
 static void a_result_changes_while_it_is_replied(void **state)
 {
     struct test_client *other = test_connect(node, 0);
@@ -346,7 +346,7 @@ static void a_result_changes_while_it_is_replied(void **state)
               "redis.register_function('fill', function(keys, args) "
               "for i = 1, 1e5 do t[i] = args[1] and i end end)"),
          LOADED);
-    /* Once they are known not to need the whole keyspace they run beside each other. */
+    /* Once both functions are known as clean, they run concurrently. */
     for (int i = 0; i < 2; i++) {
         SAYS("fcall fill 0 1", NIL);
         TEST_SEND(client, "fcall all 0\r\n");
@@ -365,8 +365,8 @@ static void a_result_changes_while_it_is_replied(void **state)
     assert_int_equal(lines, 200001);
 }
 
-/* What a library has filled its memory with goes with it. */
-static void a_library_may_hoard(void **state)
+/* Deleting a library frees the memory that it has accumulated. */
+static void deleting_a_library_frees_its_memory(void **state)
 {
     static const char text[] = "eval \"return #string.rep('x', 3e7)\" 0\r\n";
     SAYS(LOAD("local t = {} redis.register_function('f', function() "
@@ -379,8 +379,9 @@ static void a_library_may_hoard(void **state)
     TEST_SAYS(client, text, ":30000000\r\n");
 }
 
-/* From a file or a primary, and no lcore has run its code. */
-static void what_comes_is_known_at_once(void **state)
+/* The functions and flags of a library from a file or a primary are known before any lcore has
+ * compiled it. */
+static void replicated_functions_are_known_immediately(void **state)
 {
     struct node *shared = test_node_shared(node);
     const struct slice load[] = {
@@ -401,8 +402,8 @@ static void what_comes_is_known_at_once(void **state)
     assert_non_null(strstr(test_replies(client, NULL), "number_of_functions:0\r\n"));
 }
 
-/* Files and primaries may bring what this node cannot run. */
-static void what_does_not_compile_is_kept(void **state)
+/* A file or a primary may supply a library that this node cannot compile. */
+static void a_library_that_fails_to_compile_is_kept(void **state)
 {
     const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"),
                                  slice_str("#!lua name=a\nx")};
@@ -420,23 +421,23 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(no_library_is_restored),
         TEST(a_library_is_restored),
-        TEST(libraries_are_handed_on),
-        TEST(wrong_words_are_refused),
+        TEST(dump_matches_redis),
+        TEST(bad_arguments_are_rejected),
         TEST(a_function_is_called),
         TEST(a_library_has_a_state),
         TEST(flags_are_kept),
-        TEST(what_a_library_sees),
-        TEST(what_cannot_be_loaded),
-        TEST(each_lcore_has_them),
+        TEST(library_environment_is_restricted),
+        TEST(invalid_libraries_are_rejected),
+        TEST(each_lcore_compiles_the_libraries),
         TEST(monitor_shows_all),
         TEST(monitor_shows_calls_that_fail_to_start),
         TEST(the_name_may_be_quoted),
         TEST(a_result_changes_while_it_is_replied),
-        TEST(a_library_may_hoard),
+        TEST(deleting_a_library_frees_its_memory),
         TEST(a_function_is_busy),
-        TEST(a_function_is_ended),
-        TEST(what_comes_is_known_at_once),
-        TEST(what_does_not_compile_is_kept),
+        TEST(a_function_is_killed),
+        TEST(replicated_functions_are_known_immediately),
+        TEST(a_library_that_fails_to_compile_is_kept),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,9 +9,10 @@
 #include "script_store.h"
 #include "session.h"
 
-/* ---- what it says of itself ---- */
+/* ---- declared flags ---- */
 
-/* NULL: the store may know it; under its lock, which is everybody's. */
+/* Finds the script on this lcore, which avoids the store's node-wide lock. Returns NULL if the
+ * caller must query the store. */
 static const struct compiled_script *compiled_here(const struct call *c, struct slice sha)
 {
     struct script_state *state = c->worker->scripts;
@@ -19,8 +20,8 @@ static const struct compiled_script *compiled_here(const struct call *c, struct 
     return current ? script_compiled_sha(state, sha) : NULL;
 }
 
-/* SCRIPT_PLAIN: nothing, or it is unknown. */
-static uint32_t flags_said(const struct call *c)
+/* Returns the flags that the script declares; SCRIPT_PLAIN if it has no shebang or is unknown. */
+static uint32_t declared_flags(const struct call *c)
 {
     struct slice name = c->argv[1];
     if (c->command->role == ROLE_FCALL) {
@@ -48,18 +49,18 @@ static uint32_t flags_said(const struct call *c)
 
 uint32_t script_flags_now(const struct call *c)
 {
-    uint32_t flags = c->command->flags, said = flags_said(c);
-    if (said & SCRIPT_PLAIN)
+    uint32_t flags = c->command->flags, declared = declared_flags(c);
+    if (declared & SCRIPT_PLAIN)
         return flags;
     flags &= ~(uint32_t)(CMD_STALE | CMD_DENYOOM | CMD_WRITE | CMD_MAY_REPLICATE);
-    if (!(said & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
+    if (!(declared & (SCRIPT_ALLOW_OOM | SCRIPT_NO_WRITES)))
         flags |= CMD_DENYOOM;
-    if (!(said & SCRIPT_NO_WRITES))
+    if (!(declared & SCRIPT_NO_WRITES))
         flags |= CMD_WRITE;
-    return said & SCRIPT_ALLOW_STALE ? flags | CMD_STALE : flags;
+    return declared & SCRIPT_ALLOW_STALE ? flags | CMD_STALE : flags;
 }
 
-/* ---- about to begin: in Redis' order and words; NULL: nothing stands against it ---- */
+/* ---- checks before a run, with Redis's order and error texts; NULL means admitted ---- */
 
 static const char *refusal_to_write(const struct call *c, bool read_only)
 {
@@ -101,7 +102,7 @@ static const char *refusal(const struct call *c, uint32_t flags, bool read_only)
 bool call_script_admit(struct call *c, uint32_t flags, bool read_only)
 {
     const char *text = NULL;
-    /* Now that it is compiled for sure. */
+    /* Dispatch may not have known the function's flags; by now its library is compiled. */
     if (flags & SCRIPT_FUNCTION && !call_is_nested(c))
         text = admit_within(c, false);
     if (!text && !call_is_applied(c))

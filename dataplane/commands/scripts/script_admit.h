@@ -1,9 +1,11 @@
-/* Whether a script may run now, by what it says of itself. Before it has its turn the general rules
- * (admit.h) look at script_flags_now(); here are those for one that is about to begin, also inside
- * EXEC. Owner: the lcore of the call. */
+/* Decides from a script's flags whether it may run now. Dispatch has already applied the general
+ * rules (admit.h) to script_flags_now(). These checks run just before the script starts, also
+ * inside EXEC.
+ *
+ * Owner: the lcore of the call. */
 #pragma once
 #include "command.h"
 
-/* flags: enum script_flags; read_only: called by a command that only reads. False: an error was
- * replied. */
+/* flags is an enum script_flags mask; read_only is set for the _RO commands. Returns false after
+ * replying with an error. */
 bool call_script_admit(struct call *c, uint32_t flags, bool read_only);

@@ -37,10 +37,10 @@ struct chunk {
     int function;
 };
 
-/* Bytes of a script whose code is looked at in one go, some 10 us. */
-#define EASED_BYTES_MAX 8192
+/* Largest script for sandbox_optimize_globals(), which cannot yield: about 10 us. */
+#define OPTIMIZE_BYTES_MAX 8192
 
-/* Behind "#!lua …" begins the line feed, so that lines keep their numbers. */
+/* The body starts with the newline that ends "#!lua …", which preserves line numbers. */
 static int load_chunk(lua_State *L)
 {
     struct chunk *chunk = lua_touserdata(L, 1);
@@ -48,22 +48,23 @@ static int load_chunk(lua_State *L)
     if (lib_base_load(L, script->text + script->body_at, script->len - script->body_at,
                       "@user_script") != 0)
         return lua_error(L);
-    if (script->len <= EASED_BYTES_MAX)
+    if (script->len <= OPTIMIZE_BYTES_MAX)
         sandbox_optimize_globals(L);
     chunk->function = registry_add(L);
     return 0;
 }
 
-/* Of what was raised, which is a table if SCRIPT KILL has ended it. */
+/* Returns the text of the error on top of the stack. After SCRIPT KILL, the error is a table. */
 static const char *error_text(lua_State *L)
 {
     if (lua_istable(L, -1))
-        lua_getfield(L, -1, "err"); /* no step of the collector, which could raise an error */
+        lua_getfield(L, -1, "err"); /* takes no collector step, which could raise an error */
     return lua_tostring(L, -1);
 }
 
-/* On a thread of its own: others may run, and compile, meanwhile. *function: its reference in the
- * registry. Returns false if an error was replied. */
+/* Compiles the script and stores its registry reference in *function. It uses its own Lua thread,
+ * because it may yield to other scripts and compilations. Returns false after replying with an
+ * error. */
 static bool compile(struct call *c, struct script_state *state, const struct script *script,
                     int *function)
 {
@@ -75,7 +76,7 @@ static bool compile(struct call *c, struct script_state *state, const struct scr
     }
     bool good = lua_cpcall(run.thread, load_chunk, &chunk) == 0;
     script_running_remove(c->worker->node, &run.running);
-    /* It may have been too late for this to end the compiler; the script is not to run for that. */
+    /* A kill that came too late to stop the compiler must still prevent the run. */
     bool killed = script_running_is_killed(&run.running);
     if (killed)
         reply_error(c->reply, "ERR Script killed by user with SCRIPT KILL...");
@@ -89,8 +90,9 @@ static bool compile(struct call *c, struct script_state *state, const struct scr
     return good && !killed;
 }
 
-/* stored comes from the store after the compiler has finished, so the lcore has not yet seen its
- * eviction. If it is NULL, missing is replied. Takes over the hold of stored and the function. */
+/* Adds the function to the lcore's compiled scripts. Fetch stored from the store after compiling,
+ * so that the lcore cannot have missed its eviction. If stored is NULL, replies with the error
+ * missing. Takes over the references to stored and the function. */
 static struct compiled_script *keep(struct call *c, struct script *stored, int function,
                                     const char *missing)
 {
@@ -106,7 +108,7 @@ static struct compiled_script *keep(struct call *c, struct script *stored, int f
     return compiled;
 }
 
-/* ---- looking ---- */
+/* ---- lookup ---- */
 
 struct compiled_script *call_script_by_sha(struct call *c, struct slice sha)
 {
@@ -137,7 +139,7 @@ static void pace_digest(void *c)
     call_pace(c, WORK_SLICE);
 }
 
-/* What cannot be compiled is not kept. */
+/* A script that fails to compile is not cached. */
 struct compiled_script *call_script_by_text(struct call *c, struct slice text, bool pin)
 {
     char sha[SCRIPT_SHA_LEN + 1], error[256];

@@ -1,6 +1,6 @@
-/* Scripts count on several lcores, while others end them, forget them, load functions anew and
- * change the configuration: each one that says so has counted, and no other. For the thread
- * sanitizer too. */
+/* Scripts increment a counter on several lcores while other clients kill them, flush the cache,
+ * reload functions and change the configuration. Exactly the scripts that reply with success must
+ * have incremented it. Also meant for ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,9 +21,9 @@
 
 #define LCORES 3
 #define ROUNDS 200
-#define LOOP_US 100 /* on its clock */
+#define LOOP_US 100 /* simulated time per loop iteration */
 
-/* Long enough to be ended, before it counts and after. */
+/* Runs long enough for a kill to arrive before or after the increment. */
 #define BODY                                                                      \
     "for i = 1, 30000 do end redis.call('INCR', KEYS[1]) for i = 1, 9000 do end " \
     "return redis.call('EXISTS', KEYS[1])"
@@ -31,7 +31,7 @@
 #define KNOWN "redis.call('INCR', KEYS[1]) return 1"
 #define KNOWN_SHA "457d9670d3389153872a900a82dfc423413e060f"
 
-/* %u: makes it another one. */
+/* %u makes the script a new one. */
 static const char *const counting[] = {
     "EVAL \"-- %u\\n" BODY "\" 1 count\r\n",
     "EVAL \"-- %u\\nredis.call('INCR', 'count') return 1\" 0\r\n",
@@ -56,12 +56,13 @@ struct racer {
     unsigned lcore;
     struct rng rng;
     struct test_client *client, *other;
-    bool asks; /* other waits for its reply */
+    bool pending; /* the client `other` is waiting for a reply */
     unsigned counted, killed;
     atomic_uint *finished, *number;
 };
 
-static void say(struct racer *r, struct test_client *c, const char *const *texts, size_t count)
+static void send_random(struct racer *r, struct test_client *c, const char *const *texts,
+                        size_t count)
 {
     char text[512];
     unsigned number = atomic_fetch_add(r->number, 1) / 16;
@@ -72,7 +73,7 @@ static void say(struct racer *r, struct test_client *c, const char *const *texts
     test_stream_push(c->stream, text, (size_t)len);
 }
 
-/* Of one command: free it. NULL: there is none yet. */
+/* Returns one command's reply, which the caller frees, or NULL if there is none yet. */
 static char *take(struct test_client *c)
 {
     size_t len;
@@ -107,14 +108,14 @@ static void run_once(struct racer *r)
 static void disturb(struct racer *r)
 {
     char *reply;
-    if (!r->asks && rng_below(&r->rng, 4) == 0) {
-        say(r, r->other, disturbing, count_of(disturbing));
-        r->asks = true;
+    if (!r->pending && rng_below(&r->rng, 4) == 0) {
+        send_random(r, r->other, disturbing, count_of(disturbing));
+        r->pending = true;
     }
     run_once(r);
-    if (r->asks && (reply = take(r->other))) {
+    if (r->pending && (reply = take(r->other))) {
         free(reply);
-        r->asks = false;
+        r->pending = false;
     }
 }
 
@@ -125,7 +126,7 @@ static void *racer_run(void *arg)
     metrics_attach((int)r->lcore);
     for (unsigned round = 0; round < ROUNDS; round++) {
         char *reply;
-        say(r, r->client, counting, count_of(counting));
+        send_random(r, r->client, counting, count_of(counting));
         while (!(reply = take(r->client)))
             disturb(r);
         note(r, reply);
@@ -135,7 +136,7 @@ static void *racer_run(void *arg)
     atomic_fetch_add(r->finished, 1);
     while (atomic_load(r->finished) < LCORES || test_lcore_run(r->node, r->lcore))
         run_once(r);
-    /* What others let in may come by mail until all have nothing left. */
+    /* Other lcores may still grant claims by mail, so keep running until all are idle. */
     atomic_fetch_add(r->finished, 1);
     while (atomic_load(r->finished) < 2 * LCORES)
         run_once(r);
@@ -143,7 +144,7 @@ static void *racer_run(void *arg)
     return NULL;
 }
 
-/* As the control thread does it, until all have finished. */
+/* Publishes configurations, like the control thread, until all lcores have finished. */
 static void change_configuration(atomic_uint *finished)
 {
     char error[CONFIG_ERROR_SIZE];
@@ -157,7 +158,7 @@ static void change_configuration(atomic_uint *finished)
     }
 }
 
-static void what_counts_says_so(void **state)
+static void only_successful_scripts_increment(void **state)
 {
     struct test_node *node = test_node_new(LCORES);
     struct racer racers[LCORES] = {0};
@@ -172,7 +173,7 @@ static void what_counts_says_so(void **state)
         racers[i].client = test_connect(node, i);
         racers[i].other = test_connect(node, i);
     }
-    say(&racers[0], racers[0].client, &disturbing[count_of(disturbing) - 1], 1);
+    send_random(&racers[0], racers[0].client, &disturbing[count_of(disturbing) - 1], 1);
     test_node_run(node);
     assert_string_equal(test_replies(racers[0].client, NULL), "$3\r\nlib\r\n");
     qsbr_offline();
@@ -187,7 +188,7 @@ static void what_counts_says_so(void **state)
     qsbr_online();
     test_node_config(node, "busy-reply-threshold", "5000");
     test_node_run(node);
-    printf("%u counted, %u were ended\n", counted, killed);
+    printf("%u counted, %u killed\n", counted, killed);
     snprintf(want, sizeof(want), "$%d\r\n%u\r\n", snprintf(NULL, 0, "%u", counted), counted);
     test_replies(racers[0].client, NULL);
     TEST_SAYS(racers[0].client, "GET count\r\n", want);
@@ -195,39 +196,40 @@ static void what_counts_says_so(void **state)
     test_node_free(node);
 }
 
-/* ---- SCRIPT KILL, as soon as there is something to end ---- */
+/* ---- SCRIPT KILL as early as possible ---- */
 
 #define KILL "SCRIPT KILL\r\n"
-#define ENDED 300
+#define KILLS 300
 #define ROUNDS_TO_END 100000
 
-/* Turns: odd ones are the script's, in even ones it is ended. */
+/* finished holds the turn: the runner makes it odd when it starts a script, and this thread makes
+ * it even when the kill has succeeded. */
 static void *killer_run(void *arg)
 {
     struct racer *r = arg;
     qsbr_register();
     metrics_attach((int)r->lcore);
-    for (unsigned turn = 1; turn < 2 * ENDED; turn += 2) {
+    for (unsigned turn = 1; turn < 2 * KILLS; turn += 2) {
         while (atomic_load(r->finished) != turn)
             run_once(r);
-        for (bool ended = false; !ended;) {
+        for (bool killed = false; !killed;) {
             char *reply;
             test_stream_push(r->other->stream, KILL, sizeof(KILL) - 1);
             while (!(reply = take(r->other)))
                 run_once(r);
-            ended = strcmp(reply, "+OK\r\n") == 0;
+            killed = strcmp(reply, "+OK\r\n") == 0;
             free(reply);
         }
         atomic_store(r->finished, turn + 1);
     }
-    while (atomic_load(r->finished) <= 2 * ENDED)
+    while (atomic_load(r->finished) <= 2 * KILLS)
         run_once(r);
     qsbr_unregister();
     return NULL;
 }
 
-/* Each one is new, and may be ended while it is compiled. */
-static void run_to_its_end(struct racer *r, unsigned turn)
+/* Each script is new, so the kill may arrive while it is being compiled. */
+static void run_until_killed(struct racer *r, unsigned turn)
 {
     char text[64], *reply;
     int len = snprintf(text, sizeof(text), "EVAL \"-- %u\\nwhile true do end\" 0\r\n", turn);
@@ -242,7 +244,7 @@ static void run_to_its_end(struct racer *r, unsigned turn)
         run_once(r);
 }
 
-static void none_outlives_its_end(void **state)
+static void no_script_survives_its_kill(void **state)
 {
     struct test_node *node = test_node_new(2);
     atomic_uint turn = 0;
@@ -252,9 +254,9 @@ static void none_outlives_its_end(void **state)
     runner.client = test_connect(node, 0);
     killer.other = test_connect(node, 1);
     assert_int_equal(pthread_create(&killer.thread, NULL, killer_run, &killer), 0);
-    for (unsigned i = 1; i < 2 * ENDED; i += 2)
-        run_to_its_end(&runner, i);
-    atomic_store(&turn, 2 * ENDED + 1);
+    for (unsigned i = 1; i < 2 * KILLS; i += 2)
+        run_until_killed(&runner, i);
+    atomic_store(&turn, 2 * KILLS + 1);
     qsbr_offline();
     pthread_join(killer.thread, NULL);
     qsbr_online();
@@ -264,8 +266,8 @@ static void none_outlives_its_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_counts_says_so),
-        cmocka_unit_test(none_outlives_its_end),
+        cmocka_unit_test(only_successful_scripts_increment),
+        cmocka_unit_test(no_script_survives_its_kill),
     };
     return cmocka_run_group_tests_name("script_end_race", tests, NULL, NULL);
 }

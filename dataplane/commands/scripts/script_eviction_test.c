@@ -4,14 +4,14 @@
 
 #define NO_SCRIPT "-NOSCRIPT No matching script. Please use EVAL.\r\n"
 
-/* Scripts of that size fill the byte bound with some 250. */
+/* About 250 scripts of this size reach the byte limit. */
 enum { LARGE = 64 << 10, LARGE_OVERFLOW = SCRIPT_EVAL_BYTES_MAX / LARGE + 10 };
 
 static struct test_client *other;
 
 static int setup_two(void **state)
 {
-    (void)setup; /* that one has a single lcore */
+    (void)setup; /* the shared setup() creates only one lcore */
     node = test_node_new(2);
     client = test_connect(node, 0);
     other = test_connect(node, 1);
@@ -138,7 +138,7 @@ static void test_a_running_script_survives_its_eviction(void **state)
         test_lcore_run(node, 0);
     assert_true(test_is_waiting(runner));
     assert_int_equal(compiled_on(0), 1);
-    /* A script of the whole bound's size, as if another lcore had added it. */
+    /* Add a script as large as the whole byte limit, as another lcore could. */
     struct slice text = slice_from(calloc(1, SCRIPT_EVAL_BYTES_MAX), SCRIPT_EVAL_BYTES_MAX);
     script_digest(text, sha);
     script_release(script_add(w->node->scripts, script_new(text, sha, 0, 0), false));

@@ -6,13 +6,13 @@
 #include "script_store.h"
 #include "words.h"
 
-static bool says(struct slice word, const char *text)
+static bool word_equals(struct slice word, const char *text)
 {
     return word.len == strlen(text) && memcmp(word.data, text, word.len) == 0;
 }
 
-/* Up to the mark, which is passed over. */
-static struct slice cut(struct slice *text, char mark)
+/* Returns the text before the first mark, and advances *text past the mark. */
+static struct slice next_field(struct slice *text, char mark)
 {
     const uint8_t *end = text->len ? memchr(text->data, mark, text->len) : NULL;
     size_t len = end ? (size_t)(end - text->data) : text->len;
@@ -32,10 +32,10 @@ static bool flags_parse(struct slice list, uint32_t *into, char *error, size_t s
 {
     for (bool more = list.len > 0; more;) {
         more = memchr(list.data, ',', list.len) != NULL;
-        struct slice word = cut(&list, ',');
+        struct slice word = next_field(&list, ',');
         uint32_t found = 0;
         for (const struct script_flag *f = script_flags; f->name; f++)
-            if (says(word, f->name))
+            if (word_equals(word, f->name))
                 found = f->flag;
         if (!found)
             return fail(error, size, "Unexpected flag in script shebang", word);
@@ -51,7 +51,7 @@ static bool options_parse(struct words *words, uint32_t *flags, char *error, siz
         snprintf(error, size, "Invalid engine in script shebang");
         return false;
     }
-    if (!says(word, "#!lua"))
+    if (!word_equals(word, "#!lua"))
         return fail(error, size, "Unexpected engine in script shebang", word);
     while (words_next(words, &word) == WORDS_ONE) {
         if (word.len < 6 || memcmp(word.data, "flags=", 6) != 0)
@@ -62,7 +62,7 @@ static bool options_parse(struct words *words, uint32_t *flags, char *error, siz
     return true;
 }
 
-/* An open quote anywhere spoils the whole line. */
+/* Returns false if the line has an unbalanced quote, which invalidates all of it. */
 static bool is_balanced(struct words words)
 {
     struct slice word;
@@ -85,10 +85,10 @@ bool script_header_parse(struct slice text, struct script_header *header, char *
     }
     header->body_at = (uint32_t)(end - text.data);
     header->flags = 0;
-    uint8_t room[256];
+    uint8_t storage[256];
     struct words words = {.line = slice_from(text.data, header->body_at),
-                          .unquoted =
-                              header->body_at <= sizeof(room) ? room : malloc(header->body_at),
+                          .unquoted = header->body_at <= sizeof(storage) ? storage
+                                                                         : malloc(header->body_at),
                           .unquoted_size = header->body_at};
     if (!words.unquoted) {
         snprintf(error, error_size, "not enough memory");
@@ -97,7 +97,7 @@ bool script_header_parse(struct slice text, struct script_header *header, char *
     if (!is_balanced(words))
         words.line.len = 0;
     bool good = options_parse(&words, &header->flags, error, error_size);
-    if (words.unquoted != room)
+    if (words.unquoted != storage)
         free(words.unquoted);
     return good;
 }

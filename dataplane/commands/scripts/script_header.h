@@ -1,4 +1,4 @@
-/* "#!lua flags=no-writes,allow-stale": what a script says of itself in its first line. */
+/* Parses a script's shebang line, such as "#!lua flags=no-writes,allow-stale". */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -6,9 +6,9 @@
 
 struct script_header {
     uint32_t flags;   /* enum script_flags */
-    uint32_t body_at; /* of the line feed that ends it; 0: there is none */
+    uint32_t body_at; /* offset of the newline that ends the shebang; 0 without a shebang */
 };
 
-/* False: error says why, without a code. */
+/* Returns false if the line is invalid, and writes the reason, without an error code, to error. */
 bool script_header_parse(struct slice text, struct script_header *header, char *error,
                          size_t error_size);

@@ -1,10 +1,10 @@
-/* A script has its caller's permissions, and leaves nothing behind for other scripts. */
+/* A script has its caller's permissions, and leaves no state for other scripts. */
 #include "one_client.h"
 
 #define READ_ONLY "Attempt to modify a readonly table"
 
-__attribute__((format(printf, 2, 3))) static const char *ask(struct test_client *c,
-                                                             const char *format, ...)
+__attribute__((format(printf, 2, 3))) static const char *request(struct test_client *c,
+                                                                 const char *format, ...)
 {
     char text[1024];
     va_list args;
@@ -19,17 +19,17 @@ __attribute__((format(printf, 2, 3))) static const char *ask(struct test_client 
 
 static const char *by_eval(struct test_client *c, const char *code)
 {
-    return ask(c, "EVAL \"%s\" 0", code);
+    return request(c, "EVAL \"%s\" 0", code);
 }
 
 static const char *by_function(struct test_client *c, const char *code)
 {
-    assert_string_equal(ask(client,
-                            "FUNCTION LOAD REPLACE \"#!lua name=l\\n"
-                            "redis.register_function('f', function() %s end)\"",
-                            code),
+    assert_string_equal(request(client,
+                                "FUNCTION LOAD REPLACE \"#!lua name=l\\n"
+                                "redis.register_function('f', function() %s end)\"",
+                                code),
                         ONE("l"));
-    return ask(c, "FCALL f 0");
+    return request(c, "FCALL f 0");
 }
 
 static const char *(*const ways[])(struct test_client *, const char *) = {by_eval, by_function};
@@ -50,7 +50,7 @@ static struct test_client *limited_client(void)
     return c;
 }
 
-/* The answers of redis-server 7.0.15. */
+/* The expected replies are those of redis-server 7.0.15. */
 static void test_acl_check_cmd(void **state)
 {
     static const char *const cases[][2] = {
@@ -140,8 +140,8 @@ static void test_the_error_handler_takes_any_arguments(void **state)
     assert_string_equal(by_eval(client, "return __redis__err__handler()"), "-ERR nil\r\n");
 }
 
-/* A command with many keys lets other scripts run while its keys are hashed. If it is refused then,
- * its script must still continue with its own arguments and as its own user. */
+/* A command with many keys yields to other scripts while its keys are hashed. If it is then
+ * rejected, its script must still continue with its own arguments and user. */
 static void test_a_refused_call_continues_as_itself(void **state)
 {
     static const char slow[] =

@@ -10,7 +10,7 @@ static int64_t allowed = -1; /* allocations that still succeed; negative: all */
 static bool failing, has_failed;
 
 enum { MANY_KEYS = 101 };
-static void *keys_block; /* the last block for so many keys, until it is freed */
+static void *keys_block; /* the latest block for MANY_KEYS keys, until it is freed */
 static unsigned keys_blocks;
 
 void __real_free(void *memory);
@@ -43,7 +43,7 @@ __attribute__((used)) void *__wrap_realloc(void *old, size_t bytes)
     return failing ? NULL : __real_realloc(old, bytes);
 }
 
-/* Lets the heap fail inside the node's own allocator for Lua. */
+/* Makes the heap fail inside the node's Lua allocator. */
 static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
 {
     struct script_state *scripts = arg;
@@ -67,7 +67,7 @@ static int setup_lua(void **state)
     return 0;
 }
 
-static const char *say(const char *command)
+static const char *request(const char *command)
 {
     test_send(client, command, strlen(command));
     TEST_SEND(client, "\r\n");
@@ -81,11 +81,11 @@ static void sweep(void (*prepare)(void), const char *command, const char *want)
         prepare();
         has_failed = false;
         allowed = n;
-        const char *reply = say(command);
+        const char *reply = request(command);
         allowed = -1;
         if (*reply != '-')
             assert_string_equal(reply, want);
-        assert_string_equal(say(command), want);
+        assert_string_equal(request(command), want);
     }
     assert_true(n > 5);
 }

@@ -1,6 +1,6 @@
-/* Scripts on several lcores move units between accounts: some say which, others find out when they
- * have taken from one already, so that two may want what the other one has. Nobody waits for ever,
- * and the sum is the same at any instant. For the thread sanitizer too. */
+/* Scripts on several lcores transfer units between accounts. Some declare both accounts; others
+ * access an undeclared one after debiting the first, which could deadlock. All must finish, and the
+ * total must be constant at every instant. Also meant for ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,9 +18,8 @@
 #define ROUNDS 200
 #define ACCOUNTS 4
 
-/* Each number makes a script of its own, of which nobody knows yet what it touches. The last
- * argument: how long it takes, to go on in pieces or not. Two accounts are fields of large hashes.
- */
+/* Each number makes a new script, not yet known as clean. The last argument sets the run time, and
+ * so whether the script is time-sliced. Two of the accounts are fields of large hashes. */
 #define MOVE                                                                                   \
     "EVAL \"-- %u\\nlocal function add(key, by) if redis.call('TYPE', key).ok == 'hash' "      \
     "then redis.call('HINCRBY', key, 'n', by) else redis.call('INCRBY', key, by) end end "     \
@@ -32,13 +31,13 @@ struct racer {
     struct test_client *client;
 };
 
-static void move(struct racer *r, struct rng *rng, unsigned script, bool says)
+static void move(struct racer *r, struct rng *rng, unsigned script, bool declares_both)
 {
     char text[512], keys[32];
     unsigned from = (unsigned)rng_below(rng, ACCOUNTS);
     unsigned to = (from + 1 + (unsigned)rng_below(rng, ACCOUNTS - 1)) % ACCOUNTS;
     unsigned steps = rng_below(rng, 4) ? 10 : 40000;
-    snprintf(keys, sizeof(keys), says ? "2 a%u a%u" : "1 a%u a%u", from, to);
+    snprintf(keys, sizeof(keys), declares_both ? "2 a%u a%u" : "1 a%u a%u", from, to);
     snprintf(text, sizeof(text), MOVE, script, keys, steps);
     test_push(r->client, text);
     char *reply = test_await(r->client);
@@ -48,7 +47,7 @@ static void move(struct racer *r, struct rng *rng, unsigned script, bool says)
     free(reply);
 }
 
-static void look(struct racer *r)
+static void check_total(struct racer *r)
 {
     test_push(r->client, "MULTI\r\nMGET a0 a1\r\nHGET a2 n\r\nHGET a3 n\r\nEXEC\r\n");
     char *reply = test_await(r->client);
@@ -71,13 +70,13 @@ static void racer_run(void *arg)
     for (unsigned round = 0; round < ROUNDS; round++) {
         for (unsigned i = 0; i < 4; i++)
             move(r, &rng, round / 2, true);
-        look(r);
+        check_total(r);
         if (round % 2)
             move(r, &rng, round / 2, false);
     }
 }
 
-static void the_sum_stays(void **state)
+static void the_total_is_constant(void **state)
 {
     struct test_node *node = test_node_new(LCORES);
     struct racer racers[LCORES] = {0};
@@ -93,13 +92,13 @@ static void the_sum_stays(void **state)
               "2 a2 a3\r\n",
               "$-1\r\n");
     test_race(node, LCORES, racer_run, racers, sizeof(racers[0]));
-    look(&racers[0]);
+    check_total(&racers[0]);
     ks_claims_validate(test_worker(node, 0)->ks->shared);
     test_node_free(node);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_sum_stays)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_total_is_constant)};
     return cmocka_run_group_tests_name("script_race", tests, NULL, NULL);
 }

@@ -1,12 +1,13 @@
-/* Time and scripts: it stands still while one runs, and a replica deletes nothing by itself. */
+/* Scripts and expiry: the clock is frozen during a run, and a replica does not delete expired keys
+ * itself. */
 #include "keyspace.h"
 #include "one_client.h"
 #include "test_log.h"
 
 #define MUCH "for i = 1, 3e7 do end "
 
-/* Without waiting for the end of what runs. */
-static void say(const char *text)
+/* Sends text without waiting for the command to finish. */
+static void start(const char *text)
 {
     test_stream_push(client->stream, text, strlen(text));
     for (unsigned i = 0; i < 20; i++)
@@ -14,13 +15,13 @@ static void say(const char *text)
     assert_true(test_is_waiting(client));
 }
 
-/* As a new script, and as one that is known to keep to its keys. */
+/* Tested in the first run, and again when the script is known as clean. */
 static void a_key_does_not_expire_half_way(void **state)
 {
     for (int i = 0; i < 2; i++) {
         SAYS("set k v px 50", OK);
-        say("eval \"local a = redis.call('get', KEYS[1]) " MUCH
-            "return {a, redis.call('get', KEYS[1]), redis.call('pttl', KEYS[1])}\" 1 k\r\n");
+        start("eval \"local a = redis.call('get', KEYS[1]) " MUCH
+              "return {a, redis.call('get', KEYS[1]), redis.call('pttl', KEYS[1])}\" 1 k\r\n");
         test_node_advance(node, 100);
         while (test_is_waiting(client))
             test_lcore_run(node, 0);
@@ -29,8 +30,8 @@ static void a_key_does_not_expire_half_way(void **state)
     }
 }
 
-/* What expired before it began is deleted before what it does. */
-static void replicas_hear_of_expired_keys(void **state)
+/* The DEL of a key that expired before the script is propagated before the script's writes. */
+static void expired_keys_are_propagated(void **state)
 {
     struct test_log *log = test_log_new(node);
     SAYS("set k v px 50", OK);
@@ -56,7 +57,7 @@ static void a_replica_deletes_nothing(void **state)
     SAYS("dbsize", ":1\r\n");
 }
 
-/* In all calls so far. */
+/* Returns the command's total time in INFO commandstats. */
 static uint64_t usec_of(const char *command)
 {
     char field[64];
@@ -66,7 +67,7 @@ static uint64_t usec_of(const char *command)
     return at ? strtoull(strstr(at, "usec=") + 5, NULL, 10) : 0;
 }
 
-/* Another process may take the CPU in the middle of GET, but not each time. */
+/* Retries, because the process may be descheduled during GET. */
 static void commands_take_their_own_time(void **state)
 {
     bool own = false;
@@ -87,7 +88,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_key_does_not_expire_half_way, setup, teardown),
-        cmocka_unit_test_setup_teardown(replicas_hear_of_expired_keys, setup, teardown),
+        cmocka_unit_test_setup_teardown(expired_keys_are_propagated, setup, teardown),
         cmocka_unit_test_setup_teardown(a_replica_deletes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(commands_take_their_own_time, setup, teardown),
     };

@@ -1,5 +1,5 @@
-/* A script that reaches for an undeclared key after it has written: what it did before leaves
- * nothing behind, and nobody hears of it twice. */
+/* Scripts that access an undeclared key after writing. The rollback must leave no trace, and no
+ * side effect may be delivered twice. */
 #include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -51,8 +51,8 @@ static void run(struct fixture *f, const char *script, const char *arguments)
     assert_string_equal(test_replies(f->c, NULL), "$4\r\ndone\r\n");
 }
 
-/* The script keeps to a key first, so that it is known to; then it changes k, and reaches further.
- */
+/* Runs the script once with declared keys only, so that it is known as clean. The second run
+ * changes k and then accesses an undeclared key. */
 static void run_undone(struct fixture *f, const char *script)
 {
     run(f, script, "before");
@@ -68,17 +68,17 @@ static unsigned count(const char *text, const char *what)
     return found;
 }
 
-static void events_are_told_once(void **state)
+static void events_are_published_once(void **state)
 {
     struct fixture *f = *state;
     test_node_config(f->node, "notify-keyspace-events", "KEAn");
     TEST_SEND(f->listener, "PSUBSCRIBE __keyevent@0__:*\r\n");
     run_undone(f, "redis.call('RPUSH', KEYS[1], 1) redis.call('DEL', KEYS[1])");
-    const char *heard = test_replies(f->listener, NULL);
-    assert_int_equal(count(heard, ":new\r\n"), 1);
-    assert_int_equal(count(heard, ":rpush\r\n"), 1);
-    assert_int_equal(count(heard, ":del\r\n"), 1);
-    assert_int_equal(count(heard, "$1\r\nk\r\n"), 3);
+    const char *received = test_replies(f->listener, NULL);
+    assert_int_equal(count(received, ":new\r\n"), 1);
+    assert_int_equal(count(received, ":rpush\r\n"), 1);
+    assert_int_equal(count(received, ":del\r\n"), 1);
+    assert_int_equal(count(received, "$1\r\nk\r\n"), 3);
 }
 
 static void messages_are_published_once(void **state)
@@ -87,13 +87,13 @@ static void messages_are_published_once(void **state)
     TEST_SEND(f->listener, "SUBSCRIBE news\r\nSSUBSCRIBE shard\r\n");
     run_undone(f, "redis.call('SET', KEYS[1], redis.call('PUBLISH', 'news', 'a'))"
                   "redis.call('SPUBLISH', 'shard', 'b')");
-    const char *heard = test_replies(f->listener, NULL);
-    assert_int_equal(count(heard, "$1\r\na\r\n"), 1);
-    assert_int_equal(count(heard, "$1\r\nb\r\n"), 1);
+    const char *received = test_replies(f->listener, NULL);
+    assert_int_equal(count(received, "$1\r\na\r\n"), 1);
+    assert_int_equal(count(received, "$1\r\nb\r\n"), 1);
     TEST_SAYS(f->c, "GET k\r\n", "$1\r\n1\r\n");
 }
 
-/* Of one that is not undone they come when it has ended, in their order. */
+/* A run that commits delivers its messages at its end, in order. */
 static void messages_come_in_order(void **state)
 {
     struct fixture *f = *state;
@@ -105,14 +105,14 @@ static void messages_come_in_order(void **state)
                   "EVAL \"redis.call('SET', KEYS[1], 1) redis.call('PUBLISH', 'c', 'm') "
                   "redis.call('DEL', KEYS[1]) return 1\" 1 k\r\n",
                   ":1\r\n");
-        const char *heard = test_replies(f->listener, NULL);
-        const char *set = strstr(heard, ":set\r\n"), *del = strstr(heard, ":del\r\n");
-        const char *message = strstr(heard, "$1\r\nm\r\n");
+        const char *received = test_replies(f->listener, NULL);
+        const char *set = strstr(received, ":set\r\n"), *del = strstr(received, ":del\r\n");
+        const char *message = strstr(received, "$1\r\nm\r\n");
         assert_true(set && set < message && message < del);
     }
 }
 
-static void who_waits_is_served_once(void **state)
+static void a_blocked_client_is_served_once(void **state)
 {
     struct fixture *f = *state;
     TEST_SAYS(f->other, "BLPOP k 0\r\n", "");
@@ -121,11 +121,11 @@ static void who_waits_is_served_once(void **state)
     TEST_SAYS(f->c, "EXISTS k\r\n", ":0\r\n");
 }
 
-static void nobody_is_served_by_what_was_undone(void **state)
+static void undone_writes_serve_no_blocked_client(void **state)
 {
     struct fixture *f = *state;
     TEST_SAYS(f->other, "BLPOP k 0\r\n", "");
-    /* With the whole keyspace it finds the undeclared key, and takes the element back. */
+    /* The restarted run pops the element that it pushes, so BLPOP must stay blocked. */
     TEST_SAYS(f->c, "SET undeclared 1\r\n", "+OK\r\n");
     run_undone(f, "redis.call('RPUSH', KEYS[1], 1) redis.call('LPOP', KEYS[1])");
     assert_string_equal(test_replies(f->other, NULL), "");
@@ -133,8 +133,8 @@ static void nobody_is_served_by_what_was_undone(void **state)
     assert_string_equal(test_replies(f->other, NULL), "*2\r\n$1\r\nk\r\n$1\r\n2\r\n");
 }
 
-/* PFCOUNT changes the key, too: it keeps its result there. */
-static void who_watches_hears_of_what_stays(void **state)
+/* PFCOUNT also changes the key: it caches its result in the value. */
+static void watch_sees_committed_changes(void **state)
 {
     static const char *const changes[] = {
         "redis.call('PFCOUNT', KEYS[1])",
@@ -165,7 +165,8 @@ static void monitor_shows_it_once(void **state)
     "EVAL \"redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) " \
     "if ARGV[1] then redis.call('GET', ARGV[1]) end return 1\""
 
-/* Replicas must hear of a key that expired in a run that was undone: nobody deletes it again. */
+/* The DEL of a key that expired during a rolled-back run must reach replicas: the restarted run
+ * does not delete it again. */
 static void expired_keys_are_gone_for_replicas(void **state)
 {
     struct fixture *f = *state;
@@ -183,7 +184,8 @@ static void expired_keys_are_gone_for_replicas(void **state)
     test_log_free(log);
 }
 
-/* The second call of each starts under its key's lock, reaches further and is undone. */
+/* The second call of each script starts under its key's lock, accesses an undeclared key and is
+ * rolled back. */
 static void read_only_scripts_are_undone_with_the_log_on(void **state)
 {
 #define READS "redis.call('HGETALL', KEYS[1]) redis.call('EXISTS', ARGV[1]) return 1"
@@ -209,7 +211,7 @@ static void read_only_scripts_are_undone_with_the_log_on(void **state)
     test_log_free(log);
 }
 
-/* A lost record would make every replica synchronise again. */
+/* A lost record would force a full resync of every replica. */
 static void set_repl_in_a_read_only_script_loses_no_record(void **state)
 {
     struct fixture *f = *state;
@@ -233,7 +235,7 @@ static void a_cached_count_reaches_replicas(void **state)
     test_log_free(log);
 }
 
-/* The undo brings expired fields back, so replicas must not have deleted them yet. */
+/* The rollback restores expired fields, so replicas must not have deleted them yet. */
 static void expired_fields_are_deleted_once(void **state)
 {
     struct fixture *f = *state;
@@ -247,11 +249,10 @@ static void expired_fields_are_deleted_once(void **state)
     test_log_free(log);
 }
 
-/* ---- values of all types, as they are after a run that was undone ---- */
+/* ---- values of all types after a rollback ---- */
 
-/* Each word list up to ';' is a command on the key; '@' is the key, and 'long' lets others run.
- * Called again it does nothing: so what is left is what was there before the run that was undone.
- */
+/* The arguments are commands separated by ';'. '@' is the key, and 'long' makes the run yield. The
+ * restarted run does nothing, so the value must equal the one before the rolled-back run. */
 #define FUNCTION_TEXT                                                      \
     "#!lua name=lib\n-- %u\nlocal again = false "                          \
     "redis.register_function('f', function(keys, args) "                   \
@@ -263,13 +264,13 @@ static void expired_fields_are_deleted_once(void **state)
     "words[#words + 1] = word == '@' and keys[1] or word end end "         \
     "redis.call('EXISTS', 'undeclared') return 'done' end)"
 
-static const char *ask(struct fixture *f, const char *text)
+static const char *request(struct fixture *f, const char *text)
 {
     test_send(f->c, text, strlen(text));
     return test_replies(f->c, NULL);
 }
 
-static void load_anew(struct fixture *f)
+static void reload(struct fixture *f)
 {
     static unsigned version;
     char function[1024], text[1200];
@@ -277,16 +278,16 @@ static void load_anew(struct fixture *f)
     snprintf(text, sizeof(text),
              "*4\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$7\r\nREPLACE\r\n$%zu\r\n%s\r\n",
              strlen(function), function);
-    assert_string_equal(ask(f, text), "$3\r\nlib\r\n");
+    assert_string_equal(request(f, text), "$3\r\nlib\r\n");
     TEST_SAYS(f->c, "FCALL f 1 k\r\n", "$5\r\nclean\r\n");
 }
 
-/* All that can be told of the value. */
-static char *picture(struct fixture *f, bool stream)
+/* Returns everything observable about the value, as a string that the caller frees. */
+static char *describe(struct fixture *f, bool stream)
 {
-    char *all =
-        strdup(ask(f, "DEBUG DIGEST-VALUE k\r\nPEXPIRETIME k\r\nTYPE k\r\nOBJECT ENCODING k\r\n"));
-    const char *more = stream ? ask(f, "XINFO STREAM k FULL COUNT 0\r\n") : "";
+    char *all = strdup(
+        request(f, "DEBUG DIGEST-VALUE k\r\nPEXPIRETIME k\r\nTYPE k\r\nOBJECT ENCODING k\r\n"));
+    const char *more = stream ? request(f, "XINFO STREAM k FULL COUNT 0\r\n") : "";
     all = realloc(all, strlen(all) + strlen(more) + 1);
     return strcat(all, more);
 }
@@ -318,15 +319,15 @@ static void validate(struct fixture *f)
 static void fill(struct fixture *f, const char *command)
 {
     char text[128];
-    ask(f, "DEL k\r\n");
+    request(f, "DEL k\r\n");
     for (unsigned i = 0; i < ELEMENTS; i++) {
         snprintf(text, sizeof(text), command, i, i);
         strcat(text, "\r\n");
-        assert_int_not_equal(ask(f, text)[0], '-');
+        assert_int_not_equal(request(f, text)[0], '-');
     }
 }
 
-/* Commands have one number, of an element that may be there. */
+/* Each command may have one %d, which is replaced by the number of an element that may exist. */
 static void undo_all(struct fixture *f, const char *make, const char *const *commands)
 {
     char text[4096];
@@ -339,10 +340,10 @@ static void undo_all(struct fixture *f, const char *make, const char *const *com
     test_node_config(f->node, "enable-debug-command", "yes");
     fill(f, make);
     for (unsigned round = 0; round < 60; round++) {
-        char *before = picture(f, stream);
-        load_anew(f);
+        char *before = describe(f, stream);
+        reload(f);
         size_t len = (size_t)snprintf(text, sizeof(text), "FCALL f 1 k");
-        /* Each by itself first. */
+        /* First each command alone, then random sequences. */
         for (uint64_t i = round < count ? 1 : 1 + rng_below(&rng, 30); i > 0; i--) {
             const char *command = commands[round < count ? round : rng_below(&rng, count)];
             text[len++] = ' ';
@@ -351,10 +352,10 @@ static void undo_all(struct fixture *f, const char *make, const char *const *com
             len += (size_t)snprintf(text + len, sizeof(text) - len, " ;");
         }
         snprintf(text + len, sizeof(text) - len, "\r\n");
-        const char *reply = ask(f, text);
+        const char *reply = request(f, text);
         if (strcmp(reply, "$6\r\nundone\r\n") != 0)
             fail_msg("%s%s", text, reply);
-        char *after = picture(f, stream);
+        char *after = describe(f, stream);
         if (strcmp(before, after) != 0)
             fail_msg("%s%s\n%s", text, before, after);
         validate(f);
@@ -409,13 +410,14 @@ static void small_values_have_their_elements_again(void **state)
     undo_all(*state, "SADD k 0", set);
 }
 
-/* What a run has replaced under its locks is freed when others have run, long before it ends. */
+/* An entry that a run replaced under locks may be reclaimed once the run yields, long before it
+ * ends. */
 static void old_values_are_kept_while_others_run(void **state)
 {
     static const char call[] = "FCALL f 1 k SET @ new ; long ;\r\n";
     struct fixture *f = *state;
     struct ks *ks = test_worker(f->node, 0)->ks;
-    load_anew(f);
+    reload(f);
     TEST_SAYS(f->c, "SET k old\r\n", "+OK\r\n");
     test_node_job_budget(f->node, 0);
     test_stream_push(f->c->stream, call, sizeof(call) - 1);
@@ -504,7 +506,7 @@ static void streams_have_their_entries_again(void **state)
     undo_all(*state, "XADD k %u-1 field value-%u", commands);
 }
 
-/* How often STRLEN has been called. */
+/* Returns the number of STRLEN calls so far. */
 static unsigned strlens(struct fixture *f)
 {
     TEST_SEND(f->other, "INFO commandstats\r\n");
@@ -512,17 +514,17 @@ static unsigned strlens(struct fixture *f)
     return at ? (unsigned)strtoul(at + strlen("cmdstat_strlen:calls="), NULL, 10) : 0;
 }
 
-/* Of a large value that goes as a whole no old one is kept: the run that finds out is followed by
- * one with the whole keyspace, and by no other. */
-static void large_values_that_go_cost_one_more_run(void **state)
+/* A large value that is removed as a whole is not saved for undo. The script restarts exactly once,
+ * with the whole keyspace. */
+static void removing_a_large_value_restarts_once(void **state)
 {
     struct fixture *f = *state;
-    static const char *const goes[] = {"'DEL', KEYS[1]", "'RENAME', KEYS[1], KEYS[2]"};
+    static const char *const removals[] = {"'DEL', KEYS[1]", "'RENAME', KEYS[1], KEYS[2]"};
     for (unsigned i = 0; i < 2; i++) {
         char text[512];
         snprintf(text, sizeof(text),
                  "EVAL \"redis.call('STRLEN', KEYS[3]) redis.call(%s) return 1\" 3 k l s\r\n",
-                 goes[i]);
+                 removals[i]);
         for (unsigned bytes = 1; bytes <= 40000; bytes += 39999) {
             char make[128];
             snprintf(make, sizeof(make),
@@ -540,12 +542,12 @@ static void large_values_that_go_cost_one_more_run(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(events_are_told_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(events_are_published_once, setup, teardown),
         cmocka_unit_test_setup_teardown(messages_are_published_once, setup, teardown),
         cmocka_unit_test_setup_teardown(messages_come_in_order, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_waits_is_served_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(nobody_is_served_by_what_was_undone, setup, teardown),
-        cmocka_unit_test_setup_teardown(who_watches_hears_of_what_stays, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_blocked_client_is_served_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(undone_writes_serve_no_blocked_client, setup, teardown),
+        cmocka_unit_test_setup_teardown(watch_sees_committed_changes, setup, teardown),
         cmocka_unit_test_setup_teardown(monitor_shows_it_once, setup, teardown),
         cmocka_unit_test_setup_teardown(expired_keys_are_gone_for_replicas, setup, teardown),
         cmocka_unit_test_setup_teardown(set_repl_in_a_read_only_script_loses_no_record, setup,
@@ -564,7 +566,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(sorted_sets_have_their_members_again, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_have_their_elements_again, setup, teardown),
         cmocka_unit_test_setup_teardown(streams_have_their_entries_again, setup, teardown),
-        cmocka_unit_test_setup_teardown(large_values_that_go_cost_one_more_run, setup, teardown),
+        cmocka_unit_test_setup_teardown(removing_a_large_value_restarts_once, setup, teardown),
     };
     return cmocka_run_group_tests_name("script_undo", tests, NULL, NULL);
 }

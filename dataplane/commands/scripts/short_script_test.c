@@ -1,5 +1,5 @@
-/* The first run of a script claims the whole keyspace; later runs only lock its keys. The client,
- * the replication log and the statistics must see the same either way. */
+/* The first run of a script claims the whole keyspace; later runs only lock its keys. The reply,
+ * the replication log and the statistics must be the same either way. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -35,7 +35,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static const char *say(struct fixture *f, const char *text)
+static const char *request(struct fixture *f, const char *text)
 {
     test_send(f->c, text, strlen(text));
     return test_replies(f->c, NULL);
@@ -49,7 +49,7 @@ static const char *say(struct fixture *f, const char *text)
 
 #define NEGATE "return redis.call('INCRBY', KEYS[1], tonumber(ARGV[1]) * -1)"
 
-/* k is there before: a value, or "-" for none, or "list" for a list. */
+/* before is the initial value of k: a string, "-" for none, or "list" for a list. */
 static const struct {
     const char *script, *before, *argv;
 } cases[] = {
@@ -83,20 +83,20 @@ static const struct {
 static void prepare(struct fixture *f, const char *before)
 {
     char text[64];
-    say(f, "DEL k\r\n");
+    request(f, "DEL k\r\n");
     snprintf(text, sizeof(text), "SET k %s\r\n", before);
     if (strcmp(before, "list") == 0)
-        say(f, "RPUSH k a b\r\n");
+        request(f, "RPUSH k a b\r\n");
     else if (strcmp(before, "-") != 0)
-        say(f, text);
+        request(f, text);
     command_stats_reset(test_worker(f->node, 0)->node);
     test_log_take(f->log);
 }
 
-/* Its numbers of calls and failures; durations differ. */
+/* Appends the call and failure counts to seen. Durations are left out, because they vary. */
 static void add_statistics(struct fixture *f, char *seen, size_t size)
 {
-    const char *at = say(f, "INFO commandstats\r\n");
+    const char *at = request(f, "INFO commandstats\r\n");
     while ((at = strstr(at, "cmdstat_"))) {
         const char *calls = strstr(at, "calls="), *failed = strstr(at, "rejected_calls=");
         size_t len = strlen(seen);
@@ -105,7 +105,7 @@ static void add_statistics(struct fixture *f, char *seen, size_t size)
         at++;
     }
     size_t len = strlen(seen);
-    snprintf(seen + len, size - len, "%s", say(f, "INFO errorstats\r\n"));
+    snprintf(seen + len, size - len, "%s", request(f, "INFO errorstats\r\n"));
 }
 
 /* Runs a case and writes its reply, log, statistics and resulting value to seen. */
@@ -114,18 +114,18 @@ static void run(struct fixture *f, unsigned at, char *seen, size_t size)
     char text[1024];
     snprintf(text, sizeof(text), "EVAL \"%s\" 1 k %s\r\n", cases[at].script, cases[at].argv);
     prepare(f, cases[at].before);
-    snprintf(seen, size, "%s", say(f, text));
+    snprintf(seen, size, "%s", request(f, text));
     size_t len = strlen(seen);
     snprintf(seen + len, size - len, "log: %s\n", test_log_take(f->log));
     add_statistics(f, seen, size);
     len = strlen(seen);
-    snprintf(seen + len, size - len, "%s", say(f, "DUMP k\r\n"));
+    snprintf(seen + len, size - len, "%s", request(f, "DUMP k\r\n"));
 }
 
 static void test_each_run_gives_the_same(void **state)
 {
     struct fixture *f = *state;
-    say(f, "SET k selects-the-database-in-the-log\r\n");
+    request(f, "SET k selects-the-database-in-the-log\r\n");
     for (unsigned i = 0; i < count_of(cases); i++) {
         char first[8192], second[8192];
         TEST_SAYS(f->c, "SCRIPT FLUSH\r\n", "+OK\r\n");
@@ -140,7 +140,7 @@ static void test_negative_zero_is_no_integer(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 3; i++)
-        assert_non_null(strstr(say(f, "EVAL \"" NEGATE "\" 1 k 0\r\n"),
+        assert_non_null(strstr(request(f, "EVAL \"" NEGATE "\" 1 k 0\r\n"),
                                "-ERR value is not an integer or out of range"));
 }
 
@@ -148,9 +148,9 @@ static void test_arguments_do_not_reach_the_next_script(void **state)
 {
     struct fixture *f = *state;
     for (int i = 0; i < 3; i++) {
-        say(f, "EVAL \"ARGV[2]='old' ARGV[4]='old' ARGV[5]='old'\" 0\r\n");
+        request(f, "EVAL \"ARGV[2]='old' ARGV[4]='old' ARGV[5]='old'\" 0\r\n");
         TEST_SAYS(f->c, "EVAL \"return ARGV\" 0 b\r\n", "*1\r\n$1\r\nb\r\n");
-        say(f, "EVAL \"KEYS[2]='old' KEYS[4]='old' KEYS[5]='old'\" 0\r\n");
+        request(f, "EVAL \"KEYS[2]='old' KEYS[4]='old' KEYS[5]='old'\" 0\r\n");
         TEST_SAYS(f->c, "EVAL \"return KEYS\" 1 b\r\n", "*1\r\n$1\r\nb\r\n");
     }
 }

@@ -1,26 +1,25 @@
-/* JSON as text, for lib_cjson.h, which says what holds for both directions.
+/* The JSON encoder and decoder of cjson. lib_cjson.h describes their limits.
  *
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>
 #include <stddef.h>
 
-/* invalid numbers: infinite ones and NaN; in texts also hexadecimal ones and those with a leading
- * zero */
+/* How to treat invalid numbers: infinity and NaN, and in input also hexadecimal numbers and leading
+ * zeros. */
 enum json_invalid { JSON_REFUSE, JSON_ALLOW, JSON_AS_NULL };
 
 struct json_settings {
-    int sparse_convert; /* arrays with too many holes become objects; 0: an error */
-    int sparse_ratio;   /* too many: less than one element in so many; 0: never too many */
-    int sparse_safe;    /* … and an index above this */
+    int sparse_convert; /* encode excessively sparse arrays as objects; 0: raise an error */
+    int sparse_ratio;   /* sparse: highest index > elements * ratio; 0: never */
+    int sparse_safe;    /* and highest index > sparse_safe */
     int encode_max_depth, decode_max_depth;
     int encode_invalid, decode_invalid; /* enum json_invalid */
-    int precision;                      /* digits of a number */
-    int keep_buffer;                    /* without effect: memory is the state's */
+    int precision;                      /* significant digits */
+    int keep_buffer;                    /* accepted, but has no effect */
 };
 
-/* Takes the value on top of the stack, pushes its text. */
+/* Replaces the value on top of the stack with its JSON text. */
 void json_encode(lua_State *L, const struct json_settings *settings);
-/* Pushes the value that the text means. A zero byte stands behind the text, which the caller keeps
- * on the stack. */
+/* Pushes the decoded value. text must be NUL-terminated, and the caller keeps it on the stack. */
 void json_decode(lua_State *L, const struct json_settings *settings, const char *text);

@@ -21,7 +21,7 @@ enum token {
     BAD,
 };
 
-/* As errors call them. */
+/* The names that lua-cjson uses in error messages. */
 static const char *const token_names[] = {
     "T_OBJ_BEGIN", "T_OBJ_END", "T_ARR_BEGIN", "T_ARR_END", "T_STRING", "T_NUMBER",
     "T_BOOLEAN",   "T_NULL",    "T_COLON",     "T_COMMA",   "T_END",
@@ -34,14 +34,15 @@ struct decoder {
 
     enum token token;
     const char *token_at;
-    const char *what_is_bad; /* for BAD */
-    double number;           /* for NUMBER and BOOLEAN */
-    const char *string;      /* for STRING: in text, or in unescaped */
+    const char *error;  /* for BAD */
+    double number;      /* for NUMBER and BOOLEAN */
+    const char *string; /* for STRING: points into text or unescaped */
     size_t length;
     struct script_buffer unescaped;
 
-    /* Arrays and objects that are being read, each an int: the index of the next element, or 0 for
-     * an object. They lie on the Lua stack, objects with the key of the next value. */
+    /* A stack with one int per open array or object: the index of the next element, or 0 for an
+     * object. The tables are on the Lua stack, each object followed by the key of its next
+     * value. */
     struct script_buffer levels;
     int depth;
 };
@@ -52,10 +53,10 @@ static void set_bad(struct decoder *d, const char *what)
 {
     d->token = BAD;
     d->token_at = d->at;
-    d->what_is_bad = what;
+    d->error = what;
 }
 
-/* Four hexadecimal digits, or -1. */
+/* Returns the value of four hexadecimal digits, or -1. */
 static int read_hex(const char *digits)
 {
     int value = 0;
@@ -80,7 +81,7 @@ static void add_utf8(struct script_buffer *out, uint32_t code)
         script_buffer_add_byte(out, (char)(0x80 | (code >> 6 * more & 0x3f)));
 }
 
-/* At a \u, maybe the first of a pair. */
+/* Decodes a \u escape or a surrogate pair. Returns false if it is invalid. */
 static bool read_unicode(struct decoder *d)
 {
     int code = read_hex(d->at + 2);
@@ -100,10 +101,10 @@ static bool read_unicode(struct decoder *d)
     return true;
 }
 
-/* At a backslash. Sets the token if it is a bad one. */
+/* Decodes the escape at a backslash. Sets the token to BAD and returns false if it is invalid. */
 static bool read_escape(struct decoder *d)
 {
-    static const char escapes[] = "\"\"\\\\//b\bt\tn\nf\fr\r"; /* the letter, its character */
+    static const char escapes[] = "\"\"\\\\//b\bt\tn\nf\fr\r"; /* pairs: letter, character */
     char letter = d->at[1];
     if (letter == 'u') {
         if (!read_unicode(d))
@@ -120,17 +121,17 @@ static bool read_escape(struct decoder *d)
     return set_bad(d, "invalid escape code"), false;
 }
 
-/* Behind the opening quote. What has no escapes stays where it is. */
+/* Reads a string, starting after the opening quote. A string without escapes is not copied. */
 static void read_string(struct decoder *d)
 {
     const char *plain = d->at;
     bool escaped = false;
     d->unescaped.length = 0;
     for (;;) {
-        const char *piece = d->at;
-        while (*d->at != '"' && *d->at != '\\' && *d->at && d->at - piece < 1000)
+        const char *chunk = d->at;
+        while (*d->at != '"' && *d->at != '\\' && *d->at && d->at - chunk < 1000)
             d->at++;
-        script_pace(d->L, 1 + (uint32_t)(d->at - piece) / 8);
+        script_pace(d->L, 1 + (uint32_t)(d->at - chunk) / 8);
         if (*d->at == '"')
             break;
         if (!*d->at) {
@@ -156,7 +157,7 @@ static void read_string(struct decoder *d)
     d->at++;
 }
 
-/* Numbers that strtod() takes, but JSON does not have. */
+/* Returns true for numbers that strtod() accepts but JSON does not. */
 static bool is_invalid_number(const char *at)
 {
     if (*at == '+')
@@ -235,7 +236,7 @@ static void next_token(struct decoder *d)
 static void expected(struct decoder *d, const char *what)
 {
     luaL_error(d->L, "Expected %s but found %s at character %d", what,
-               d->token == BAD ? d->what_is_bad : token_names[d->token],
+               d->token == BAD ? d->error : token_names[d->token],
                (int)(d->token_at - d->text) + 1);
 }
 
@@ -244,7 +245,7 @@ static int *top_level(struct decoder *d)
     return (int *)(d->levels.bytes + d->levels.length - sizeof(int));
 }
 
-/* The token is to be a key. Reads on until that of its value. */
+/* Pushes the current token as an object key, and advances to the first token of its value. */
 static void read_key(struct decoder *d)
 {
     if (d->token != STRING)
@@ -256,7 +257,8 @@ static void read_key(struct decoder *d)
     next_token(d);
 }
 
-/* False: it has elements, and the token is that of the first one. */
+/* Pushes a new table. Returns true if it is empty; otherwise the current token starts its first
+ * value. */
 static bool open_table(struct decoder *d)
 {
     bool object = d->token == OBJECT_BEGIN;
@@ -277,7 +279,8 @@ static bool open_table(struct decoder *d)
     return false;
 }
 
-/* Pushes the value that the token begins. False: only the beginning, as open_table(). */
+/* Pushes the value that starts at the current token. Returns false if it is a table whose elements
+ * are still to be read. */
 static bool push_value(struct decoder *d)
 {
     switch (d->token) {
@@ -302,8 +305,8 @@ static bool push_value(struct decoder *d)
     }
 }
 
-/* Puts the value on top of the stack where it belongs, and ends tables that end here. False: it
- * belongs nowhere, so it is the whole. Otherwise the token is that of the next value. */
+/* Stores the value on top of the stack in its parent, and closes the tables that end here. Returns
+ * false if the top-level value is complete; otherwise the current token starts the next value. */
 static bool store_value(struct decoder *d)
 {
     while (d->levels.length > 0) {

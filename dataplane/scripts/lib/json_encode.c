@@ -9,10 +9,10 @@
 
 enum { ELEMENT_STEPS = 3 };
 
-/* A table whose elements are being written. On the Lua stack lie the table, the key if it is an
- * object, and the last value. */
+/* A table that is being encoded. The Lua stack holds the table, the current key if it is an object,
+ * and the last value. */
 struct level {
-    int next, length; /* of an array; length 0: an object */
+    int next, length; /* of an array; length is 0 for an object */
     bool begun;
 };
 
@@ -42,7 +42,7 @@ static bool is_escaped(unsigned char c)
 
 static void add_escaped(struct encoder *e, unsigned char c)
 {
-    static const char shorts[] = "\"\"\\\\//\bb\tt\nn\ff\rr"; /* the character, its letter */
+    static const char shorts[] = "\"\"\\\\//\bb\tt\nn\ff\rr"; /* pairs: character, letter */
     char *to = script_buffer_end(&e->out, 7);
     for (const char *s = shorts; *s; s += 2) {
         if (*s == (char)c) {
@@ -82,7 +82,7 @@ static void add_number(struct encoder *e, int index)
         add_text(e, "null");
         return;
     }
-    if (isnan(n)) { /* whatever its sign */
+    if (isnan(n)) { /* printf() could write "-nan" */
         add_text(e, "nan");
         return;
     }
@@ -92,7 +92,7 @@ static void add_number(struct encoder *e, int index)
 
 /* ---- tables ---- */
 
-/* Of the table on top of the stack: the highest index if it is an array, else 0. */
+/* Returns the highest index of the table on top of the stack, or 0 if it is not an array. */
 static int array_length(struct encoder *e)
 {
     const struct json_settings *s = e->settings;
@@ -106,7 +106,7 @@ static int array_length(struct encoder *e)
             return 0;
         }
         if (key > highest)
-            highest = number_to_int(key); /* negative for those that are too high */
+            highest = number_to_int(key); /* negative if the key exceeds INT_MAX */
         count++;
         script_pace(e->L, ELEMENT_STEPS);
     }
@@ -119,7 +119,7 @@ static int array_length(struct encoder *e)
     return highest > 0 ? highest : 0;
 }
 
-/* Its elements are next. Where its last value is expected there is nil until then. */
+/* Starts encoding the table on top of the stack. Pushes nil as a placeholder for the last value. */
 static void open_table(struct encoder *e)
 {
     if (++e->depth > e->settings->encode_max_depth || !lua_checkstack(e->L, 3))
@@ -133,7 +133,7 @@ static void open_table(struct encoder *e)
         lua_pushnil(e->L);
 }
 
-/* Text, but for tables, which are opened. */
+/* Encodes the value on top of the stack. A table is only opened. */
 static void add_value(struct encoder *e)
 {
     lua_State *L = e->L;
@@ -175,7 +175,8 @@ static void add_key(struct encoder *e)
     script_buffer_add_byte(&e->out, ':');
 }
 
-/* Puts the next element of the table in the place of its last value. False: there is none. */
+/* Replaces the last value with the table's next element. At the end, closes the table and returns
+ * false. */
 static bool next_element(struct encoder *e, struct level *level)
 {
     lua_pop(e->L, 1);

@@ -8,8 +8,8 @@
 
 /* ---- compiling ---- */
 
-/* Compiled in one go, and what a byte of it costs. */
-enum { PIECE_BYTES = 1024, STEPS_PER_BYTE = 5 };
+/* Source bytes compiled between yield points, and the cost of each. */
+enum { CHUNK_BYTES = 1024, STEPS_PER_BYTE = 5 };
 
 struct text {
     const char *at;
@@ -19,12 +19,12 @@ struct text {
 static const char *next_of_text(lua_State *L, void *arg, size_t *length)
 {
     struct text *text = arg;
-    const char *piece = text->at;
-    *length = text->length < PIECE_BYTES ? text->length : PIECE_BYTES;
+    const char *chunk = text->at;
+    *length = text->length < CHUNK_BYTES ? text->length : CHUNK_BYTES;
     text->at += *length;
     text->length -= *length;
     script_pace(L, (uint32_t)*length * STEPS_PER_BYTE);
-    return piece;
+    return chunk;
 }
 
 static int refuse_bytecode(lua_State *L, const char *name)
@@ -61,14 +61,15 @@ static int base_loadstring(lua_State *L)
     return function_or_error(L, lib_base_load(L, text, length, name));
 }
 
-struct pieces {
+struct load_state {
     bool begun, binary;
 };
 
-/* What the function at index 1 returns, kept at index 3 while it is read. */
+/* The reader for load(): calls the function at index 1, and anchors the chunk that it returns at
+ * index 3. */
 static const char *next_of_function(lua_State *L, void *arg, size_t *length)
 {
-    struct pieces *p = arg;
+    struct load_state *p = arg;
     luaL_checkstack(L, 2, "too many nested functions");
     lua_pushvalue(L, 1);
     lua_call(L, 0, 1);
@@ -80,30 +81,30 @@ static const char *next_of_function(lua_State *L, void *arg, size_t *length)
     if (!lua_isstring(L, -1))
         luaL_error(L, "reader function must return a string");
     lua_replace(L, 3);
-    const char *piece = lua_tolstring(L, 3, length);
-    if (!p->begun && *length > 0 && piece[0] == LUA_SIGNATURE[0]) {
+    const char *chunk = lua_tolstring(L, 3, length);
+    if (!p->begun && *length > 0 && chunk[0] == LUA_SIGNATURE[0]) {
         p->binary = true;
         *length = 0;
         return NULL;
     }
     p->begun = true;
-    return piece;
+    return chunk;
 }
 
 static int base_load(lua_State *L)
 {
-    struct pieces p = {0};
+    struct load_state p = {0};
     const char *name = luaL_optstring(L, 2, "=(load)");
     luaL_checktype(L, 1, LUA_TFUNCTION);
     lua_settop(L, 3);
-    lua_pushstring(L, name); /* kept, as in lib_base_load() */
+    lua_pushstring(L, name); /* anchors the name, as in lib_base_load() */
     int error = lua_load(L, next_of_function, &p, name);
     return function_or_error(L, p.binary ? refuse_bytecode(L, "(load)") : error);
 }
 
 /* ---- unpack ---- */
 
-/* Lua 5.1's own counts in 32 bits, and writes beyond its stack when that is too little. */
+/* Replaces Lua 5.1's unpack(), whose 32-bit count can overflow and overrun the stack. */
 static int base_unpack(lua_State *L)
 {
     luaL_checktype(L, 1, LUA_TTABLE);
@@ -122,11 +123,11 @@ static int base_unpack(lua_State *L)
 
 /* ---- tonumber ---- */
 
-/* So many digits fit exactly. */
+/* A double holds this many decimal digits exactly. */
 #define DIGITS_MAX 15
 
-/* Arguments of clients are most often short whole numbers, for which strtod() takes long. Lua's own
- * function does the others. */
+/* Fast path for short integers, the most common arguments, for which strtod() is slow. Lua's
+ * original function handles the rest. */
 static int base_tonumber(lua_State *L)
 {
     size_t length = 0;
@@ -144,10 +145,10 @@ static int base_tonumber(lua_State *L)
 
 /* ---- garbage collection ---- */
 
-/* What a step of the collector costs. */
+/* The cost of one collector step, for script_pace(). */
 enum { STEP_STEPS = 100 };
 
-/* True: all that was garbage has been freed, in so many steps at most. */
+/* Takes up to that many collector steps. Returns true if a full collection completed. */
 static bool collect(lua_State *L, int64_t steps)
 {
     struct collector c = {0};
@@ -159,7 +160,7 @@ static bool collect(lua_State *L, int64_t steps)
     return false;
 }
 
-/* The state's other scripts need the collection as it is set: what would stop or change it has no
+/* All scripts of the state share the collector, so the options that would stop or tune it have no
  * effect. */
 static int base_collectgarbage(lua_State *L)
 {

@@ -1,14 +1,14 @@
-/* Functions without a library that compile text or can take long: load, loadstring, unpack,
- * collectgarbage and tonumber. Results and errors are those of Redis. Bytecode is refused.
+/* Replacements for the base functions that compile code or can be slow: load, loadstring, unpack,
+ * collectgarbage and tonumber. Results and errors match Redis. Bytecode is rejected.
  *
  * Owner: the lcore of the state. */
 #pragma once
 #include <lua.h>
 #include <stddef.h>
 
-/* Puts them into the table of globals on top of the stack. */
+/* Installs the functions in the globals table on top of the stack. */
 void lib_base_open(lua_State *L);
 
-/* As luaL_loadbuffer(), for any text of a script: paces itself, and keeps the name from the garbage
- * collection, which Lua 5.1 does not. */
+/* Like luaL_loadbuffer(), but safe for any script text: it may yield (script_pace.h), rejects
+ * bytecode, and protects the chunk name from garbage collection, which Lua 5.1 does not. */
 int lib_base_load(lua_State *L, const char *text, size_t length, const char *name);

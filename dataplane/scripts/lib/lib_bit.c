@@ -3,10 +3,10 @@
 #include <stdint.h>
 #include <string.h>
 
-/* The lowest 32 bits of an argument; fractions are rounded to even. */
+/* Returns the low 32 bits of an argument. Fractions are rounded to nearest, ties to even. */
 static uint32_t bits(lua_State *L, int argument)
 {
-    /* So high a number has no room for a fraction: its integer stands in the lowest bits. */
+    /* The sum is too large to have a fraction, so the integer ends up in the low mantissa bits. */
     double shifted = lua_tonumber(L, argument) + 0x1.8p52;
     uint64_t image;
     memcpy(&image, &shifted, sizeof image);
@@ -31,7 +31,7 @@ static int bit_bnot(lua_State *L)
     return push(L, ~bits(L, 1));
 }
 
-/* The last argument is looked at before the second, as errors tell. */
+/* After the first, arguments are checked in reverse order, so that errors match Redis. */
 static int bit_band(lua_State *L)
 {
     uint32_t value = bits(L, 1);
@@ -96,7 +96,7 @@ static int bit_bswap(lua_State *L)
     return push(L, __builtin_bswap32(bits(L, 1)));
 }
 
-/* The second argument says how many digits; below zero, in capitals. */
+/* The second argument is the number of digits; a negative number selects upper case. */
 static int bit_tohex(lua_State *L)
 {
     uint32_t value = bits(L, 1);

@@ -1,4 +1,4 @@
-/* bit: operations on 32 bits, as in Redis.
+/* The bit library: 32-bit operations, as in Redis.
  *
  * Owner: the lcore of the state. */
 #pragma once

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Upvalue of all functions. */
+/* The settings are the upvalue of every function in the library. */
 static struct json_settings *settings(lua_State *L)
 {
     return lua_touserdata(L, lua_upvalueindex(1));
@@ -29,7 +29,7 @@ static int cjson_decode(lua_State *L)
     return 1;
 }
 
-/* ---- settings: each function sets what is given, and returns what holds ---- */
+/* ---- settings: each function applies its arguments and returns the current values ---- */
 
 static struct json_settings *check_count(lua_State *L, int most)
 {
@@ -42,7 +42,7 @@ static void set_integer(lua_State *L, int argument, int *setting, int least, int
 {
     if (!lua_isnil(L, argument)) {
         int value = (int)luaL_checkinteger(L, argument);
-        if (value < least || value > most) { /* the first argument is blamed, whichever it is */
+        if (value < least || value > most) { /* the error always names argument 1, as in Redis */
             const char *range =
                 lua_pushfstring(L, "expected integer between %d and %d", least, most);
             luaL_argerror(L, 1, range);
@@ -52,7 +52,8 @@ static void set_integer(lua_State *L, int argument, int *setting, int least, int
     lua_pushinteger(L, *setting);
 }
 
-/* names: of 0, 1 …; the first two may also be given as booleans, and are returned so. */
+/* names lists the options for 0, 1 and so on. The first two are also accepted, and are returned, as
+ * booleans. */
 static void set_choice(lua_State *L, int argument, int *setting, const char *const names[])
 {
     if (lua_isboolean(L, argument))
@@ -113,7 +114,7 @@ static int cjson_decode_invalid_numbers(lua_State *L)
     return 1;
 }
 
-/* cjson.new(): the library again, with settings of its own. */
+/* Also serves as cjson.new(), which creates a copy of the library with its own settings. */
 int lib_cjson_open(lua_State *L)
 {
     static const luaL_Reg functions[] = {

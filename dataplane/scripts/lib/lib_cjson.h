@@ -1,8 +1,9 @@
-/* cjson: values as JSON and back, as lua-cjson 2.1.0 in Redis does it, with its settings.
+/* The cjson library: JSON encoding and decoding, compatible with lua-cjson 2.1.0 in Redis,
+ * including its settings.
  *
- * Neither direction recurses in C: depth is bounded by encode_max_depth and decode_max_depth (1000
- * if no script changes them), and by the Lua stack in any case (8000 values).
- * Settings belong to the table of functions, so they hold for all scripts of a state.
+ * Neither direction recurses in C. Depth is limited by encode_max_depth and decode_max_depth (1000
+ * by default), and always by the Lua stack (8000 values). The settings belong to the library table,
+ * so they apply to all scripts of a state.
  *
  * Owner: the lcore of the state. */
 #pragma once

@@ -7,11 +7,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What is packed nests that deep. What is unpacked, as deep as Lua's stack has room for: each table
- * takes a place there. */
+/* Maximum nesting when packing and when unpacking. Each open table takes a Lua stack slot, so the
+ * stack limit bounds the latter. */
 enum { NESTING_MAX = 16, LEVELS_MAX = LUAI_MAXCSTACK, ELEMENT_STEPS = 3 };
 
-/* First bytes. Those of small values and lengths have them inside. */
+/* MessagePack type bytes. The FIX types embed a small value or length. */
 enum {
     FIX_MAP = 0x80,
     FIX_ARRAY = 0x90,
@@ -35,7 +35,7 @@ enum {
 
 /* ---- pack ---- */
 
-/* The type and the lowest bytes of value, highest first. */
+/* Writes the type byte, then the low size bytes of value in big-endian order. */
 static void add_typed(struct script_buffer *out, int type, uint64_t value, int size)
 {
     char *to = script_buffer_end(out, 9);
@@ -74,7 +74,8 @@ static void add_number(struct script_buffer *out, double n)
     }
 }
 
-/* Of an array or a map: fix is the type of less than 16 elements, wide that of 16 bits. */
+/* Writes an array or map header. fix is the type for fewer than 16 elements, and wide the type with
+ * a 16-bit count. */
 static void add_count(struct script_buffer *out, int fix, int wide, size_t count)
 {
     if (count < 16)
@@ -100,8 +101,8 @@ static void add_string(lua_State *L, struct script_buffer *out)
     script_buffer_add(out, text, length);
 }
 
-/* Whether the keys of the table on top of the stack are exactly 1 to count. Counts them all if not.
- */
+/* Returns true if the keys of the table on top of the stack are exactly 1 to *count. *count is the
+ * number of keys in either case. */
 static bool is_array(lua_State *L, size_t *count)
 {
     lua_Number highest = 0;
@@ -145,7 +146,7 @@ static void add_table(lua_State *L, struct script_buffer *out, int depth)
     }
 }
 
-/* Takes the value from the top of the stack. */
+/* Packs the value on top of the stack and pops it. */
 static void add_value(lua_State *L, struct script_buffer *out, int depth)
 {
     int type = lua_type(L, -1);
@@ -183,11 +184,11 @@ static int cmsgpack_pack(lua_State *L)
 
 /* ---- unpack ---- */
 
-/* An array or a map whose elements are being read. It lies on the Lua stack, and then the index of
- * the next element, or the key if that has been read. */
+/* An array or map that is being unpacked. The Lua stack holds the table, followed by the next
+ * element's index, or by the key once that has been read. */
 struct level {
-    size_t left; /* elements, or pairs */
-    int index;   /* of the next element; 0: a map */
+    size_t left; /* remaining elements or pairs */
+    int index;   /* of the next element; 0 for a map */
     bool has_key;
 };
 
@@ -199,7 +200,7 @@ struct reader {
     struct level levels[LEVELS_MAX];
 };
 
-/* So many bytes, which are passed. */
+/* Consumes size bytes and returns them. Raises an error if the input is too short. */
 static const unsigned char *take(struct reader *r, size_t size)
 {
     if (r->left < size)
@@ -243,7 +244,7 @@ static void open_table(struct reader *r, size_t count, bool map)
         luaL_checkstack(r->L, 1, "in function mp_decode_to_lua_array");
 }
 
-/* Of a value whose first byte has nothing of it inside. */
+/* Reads a value whose type byte embeds no value or length. */
 static void read_typed(struct reader *r, int type)
 {
     lua_State *L = r->L;
@@ -262,7 +263,7 @@ static void read_typed(struct reader *r, int type)
     case UINT_8:
     case UINT_8 + 1:
     case UINT_8 + 2:
-    case UINT_8 + 3: /* from 2^63 on it is negative, as in Redis */
+    case UINT_8 + 3: /* values from 2^63 become negative, as in Redis */
         lua_pushnumber(L, (lua_Number)(int64_t)take_number(r, 1 << (type - UINT_8)));
         return;
     case INT_8:
@@ -310,7 +311,8 @@ static void read_one(struct reader *r)
     script_pace(r->L, ELEMENT_STEPS);
 }
 
-/* Puts the value on top of the stack into the table that it belongs to. */
+/* Stores the value on top of the stack in the innermost open table. A map key stays on the stack
+ * until its value has been read. */
 static void store_element(struct reader *r)
 {
     struct level *level = &r->levels[r->depth - 1];
@@ -323,7 +325,7 @@ static void store_element(struct reader *r)
     level->left--;
 }
 
-/* Pushes a value with all that is in it. */
+/* Pushes one complete value, including nested tables. */
 static void read_value(struct reader *r)
 {
     do {
@@ -345,20 +347,20 @@ static void read_value(struct reader *r)
     } while (r->depth > 0);
 }
 
-/* From offset on, at most limit values; without both, everything. Otherwise the first result is
- * where to go on, or -1 at the end. */
+/* Unpacks up to limit values, starting at offset, or all values if both are 0. Except in that case,
+ * the first result is the next offset, or -1 at the end. */
 static int unpack(lua_State *L, lua_Integer limit, lua_Integer offset)
 {
     bool all = limit == 0 && offset == 0;
     size_t length;
     const char *data = luaL_checklstring(L, 1, &length);
-    if (offset < 0 || limit < 0) /* Redis, too, says the length where it means the limit */
+    if (offset < 0 || limit < 0) /* the message has the length in place of the limit, as in Redis */
         return luaL_error(L, "Invalid request to unpack with offset of %d and limit of %d.",
                           (int)offset, (int)length);
     if ((size_t)offset > length)
         return luaL_error(L, "Start offset %d greater than input length %d.", (int)offset,
                           (int)length);
-    struct reader r; /* large, and most of it is not used */
+    struct reader r; /* not zeroed: it is large, and mostly unused */
     r.L = L;
     r.at = (const unsigned char *)data + offset;
     r.left = length - (size_t)offset;
@@ -399,7 +401,7 @@ int lib_cmsgpack_open(lua_State *L)
         {"unpack_limit", cmsgpack_unpack_limit},
         {NULL, NULL},
     };
-    /* What scripts may have asked for: the names of the library that Redis has. */
+    /* The identification of Redis's library, which scripts may read. */
     static const char *const about[][2] = {
         {"_NAME", "cmsgpack"},
         {"_VERSION", "lua-cmsgpack 0.4.0"},

@@ -1,7 +1,7 @@
-/* cmsgpack: values as MessagePack and back, as in Redis: pack, unpack, unpack_one, unpack_limit.
+/* The cmsgpack library, as in Redis: pack, unpack, unpack_one and unpack_limit.
  *
- * Tables are packed up to 16 deep, deeper ones as nil. Data may be nested as deep as the Lua stack
- * has room for, which takes none of C's.
+ * Tables are packed up to 16 levels deep; deeper ones become nil. Unpacking does not recurse in C,
+ * and its depth is limited by the Lua stack.
  *
  * Owner: the lcore of the state. */
 #pragma once

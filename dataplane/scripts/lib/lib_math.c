@@ -4,7 +4,7 @@
 #include <math.h>
 #include <stdint.h>
 
-/* The generator of POSIX's lrand48(): 48 bits, of which the highest 31 are a number. */
+/* The generator of POSIX lrand48(): a 48-bit state whose top 31 bits are the result. */
 static const uint64_t first_state = 0x1234abcd330e;
 
 static uint64_t *generator(lua_State *L)
@@ -12,7 +12,7 @@ static uint64_t *generator(lua_State *L)
     return lua_touserdata(L, lua_upvalueindex(1));
 }
 
-/* From 0 to 1, which is left out. */
+/* Returns a number in [0, 1). */
 static double next_fraction(uint64_t *state)
 {
     *state = (*state * 0x5deece66d + 0xb) & 0xffffffffffff;

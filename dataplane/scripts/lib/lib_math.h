@@ -1,5 +1,5 @@
-/* math: Lua 5.1's library, with the random numbers of Redis: after math.randomseed() the same ones
- * everywhere, as scripts may rely on.
+/* Lua 5.1's math library with Redis's random number generator. After math.randomseed(), every node
+ * produces the same sequence, which scripts may rely on.
  *
  * Owner: the lcore of the state, whose scripts share one sequence. */
 #pragma once

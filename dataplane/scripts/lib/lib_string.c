@@ -7,18 +7,18 @@
 #include <lauxlib.h>
 #include <lualib.h>
 
-/* Characters that are changed between two calls of script_pace(). */
-enum { PIECE = 4096 };
+/* Bytes processed between two calls of script_pace(). */
+enum { CHUNK_BYTES = 4096 };
 
 /* ---- searching ---- */
 
-/* Whether what is at `at` begins with the wanted bytes, of which there may be very many. */
+/* Returns true if the length bytes at `at` equal wanted. May yield. */
 static bool same_bytes(lua_State *L, const char *at, const char *wanted, size_t length)
 {
-    for (; length > PIECE; at += PIECE, wanted += PIECE, length -= PIECE) {
-        if (memcmp(at, wanted, PIECE) != 0)
+    for (; length > CHUNK_BYTES; at += CHUNK_BYTES, wanted += CHUNK_BYTES, length -= CHUNK_BYTES) {
+        if (memcmp(at, wanted, CHUNK_BYTES) != 0)
             return false;
-        script_pace(L, PIECE / 64);
+        script_pace(L, CHUNK_BYTES / 64);
     }
     return memcmp(at, wanted, length) == 0;
 }
@@ -30,8 +30,8 @@ static const char *find_plain(lua_State *L, const char *at, const char *end, con
         return at;
     while ((size_t)(end - at) >= length) {
         size_t starts = (size_t)(end - at) - length + 1;
-        if (starts > PIECE)
-            starts = PIECE;
+        if (starts > CHUNK_BYTES)
+            starts = CHUNK_BYTES;
         const char *found = memchr(at, wanted[0], starts);
         if (found && same_bytes(L, found, wanted, length))
             return found;
@@ -41,7 +41,7 @@ static const char *find_plain(lua_State *L, const char *at, const char *end, con
     return NULL;
 }
 
-/* Where a search begins, from argument 3: an offset from 0 to length. */
+/* Converts argument 3, the start of a search, to an offset from 0 to length. */
 static size_t start_offset(lua_State *L, size_t length)
 {
     ptrdiff_t start = luaL_optinteger(L, 3, 1);
@@ -52,7 +52,7 @@ static size_t start_offset(lua_State *L, size_t length)
     return (size_t)start - 1 < length ? (size_t)start - 1 : length;
 }
 
-/* The first match that begins at *start or later, which is moved to it. */
+/* Finds the first match at or after *start, and moves *start to it. Returns its end, or NULL. */
 static const char *first_match(struct pattern_match *m, const char **start, const char *pattern)
 {
     bool anchored = *pattern == '^';
@@ -105,7 +105,8 @@ static int string_match(lua_State *L)
     return pattern_push_captures(&m, start, end);
 }
 
-/* Upvalues: subject, pattern, offset of the next search. A '^' is nothing special here. */
+/* The iterator of gmatch(). Upvalues: subject, pattern, offset of the next search. '^' is not an
+ * anchor here. */
 static int next_match(lua_State *L)
 {
     size_t length;
@@ -138,7 +139,7 @@ static int string_gmatch(lua_State *L)
 
 /* ---- gsub ---- */
 
-/* Adds the string on top of the stack, and takes it away. */
+/* Appends the string on top of the stack and pops it. */
 static void add_value(lua_State *L, struct script_buffer *out)
 {
     size_t length;
@@ -147,7 +148,7 @@ static void add_value(lua_State *L, struct script_buffer *out)
     lua_pop(L, 1);
 }
 
-/* Argument 3 as a template, in which %0 to %9 stand for captures. */
+/* Appends argument 3, with %0 to %9 replaced by captures. */
 static void add_template(struct pattern_match *m, struct script_buffer *out, const char *start,
                          const char *end)
 {
@@ -161,7 +162,7 @@ static void add_template(struct pattern_match *m, struct script_buffer *out, con
         script_buffer_add(out, text, (size_t)(escape - text));
         if (escape == text_end)
             return;
-        char what = escape[1]; /* the zero at the end, maybe */
+        char what = escape[1]; /* may be the terminating NUL */
         text = escape + 2;
         if (!isdigit((unsigned char)what)) {
             script_buffer_add_byte(out, what);
@@ -189,7 +190,7 @@ static void add_replacement(struct pattern_match *m, struct script_buffer *out, 
         add_template(m, out, start, end);
         return;
     }
-    if (!lua_toboolean(L, -1)) { /* stays as it is */
+    if (!lua_toboolean(L, -1)) { /* keep the original text */
         lua_pop(L, 1);
         script_buffer_add(out, start, (size_t)(end - start));
         return;
@@ -252,10 +253,10 @@ static int string_rep(lua_State *L)
     struct script_buffer out;
     script_buffer_open(&out, L);
     if (count > 0 && length > 0) {
-        size_t total = length * (size_t)count; /* 2^31 strings do not reach 2^64 bytes */
+        size_t total = length * (size_t)count; /* cannot overflow: count is below 2^31 */
         script_buffer_end(&out, total);
         script_buffer_add(&out, text, length);
-        while (out.length < total) { /* what is there already, again */
+        while (out.length < total) { /* double the output so far */
             size_t more = total - out.length;
             if (more > out.length)
                 more = out.length;
@@ -275,8 +276,8 @@ static int change_letters(lua_State *L, int (*change)(int))
     char *to = script_buffer_end(&out, length);
     for (size_t i = 0; i < length; i++) {
         to[i] = (char)change((unsigned char)text[i]);
-        if (i % PIECE == PIECE - 1)
-            script_pace(L, PIECE / 8);
+        if (i % CHUNK_BYTES == CHUNK_BYTES - 1)
+            script_pace(L, CHUNK_BYTES / 8);
     }
     out.length = length;
     script_buffer_push(&out);
@@ -302,8 +303,8 @@ static int string_reverse(lua_State *L)
     char *to = script_buffer_end(&out, length);
     for (size_t i = 0; i < length; i++) {
         to[i] = text[length - 1 - i];
-        if (i % PIECE == PIECE - 1)
-            script_pace(L, PIECE / 8);
+        if (i % CHUNK_BYTES == CHUNK_BYTES - 1)
+            script_pace(L, CHUNK_BYTES / 8);
     }
     out.length = length;
     script_buffer_push(&out);

@@ -10,18 +10,18 @@
 
 enum { INTEGER_MAX_BYTES = 32, ALIGN_DEFAULT = 8 };
 
-/* What is being read of a format. */
+/* The parser state of a format string. */
 struct format {
     lua_State *L;
-    const char *at; /* ends with a zero byte */
+    const char *at; /* NUL-terminated */
     size_t align;
     bool big_endian;
 };
 
 struct field {
     char type;
-    size_t size;    /* 0: as long as the value, or no field at all */
-    size_t padding; /* before it */
+    size_t size;    /* 0 for a variable-length field or an option */
+    size_t padding; /* bytes before the field */
 };
 
 static struct format open_format(lua_State *L)
@@ -75,7 +75,8 @@ static size_t field_size(struct format *f, char type)
     }
 }
 
-/* Sizes that are no power of two are aligned in an odd way, which is in the data by now. */
+/* Sizes that are not a power of two get odd padding. It must match Redis, because stored data
+ * depends on it. */
 static size_t padding(const struct format *f, const struct field *field, size_t offset)
 {
     size_t size = field->size;
@@ -95,7 +96,7 @@ static struct field next_field(struct format *f, size_t offset)
     return field;
 }
 
-/* A type that is none sets how others are read. */
+/* Applies a format character that is not a field type: byte order or alignment. */
 static void read_option(struct format *f, char option)
 {
     switch (option) {
@@ -126,7 +127,7 @@ static bool is_integer(char type)
 
 /* ---- pack ---- */
 
-/* The lowest bytes of value, with zeros behind the eighth. */
+/* Appends the low size bytes of value, zero-extended beyond eight bytes. */
 static void add_integer(const struct format *f, struct script_buffer *out, uint64_t value,
                         size_t size)
 {
@@ -144,13 +145,13 @@ static void add_float(const struct format *f, struct script_buffer *out, double 
     add_integer(f, out, value, size);
 }
 
-/* Returns how many bytes the field has taken. */
+/* Appends a string field and returns its size. */
 static size_t add_string(lua_State *L, struct script_buffer *out, struct field field, int argument)
 {
     size_t length;
     const char *text = luaL_checklstring(L, argument, &length);
     size_t size = field.size ? field.size : length;
-    /* The next argument is blamed, in Redis, too. */
+    /* The error names the next argument, as in Redis. */
     luaL_argcheck(L, length >= size, argument + 1, "string too short");
     script_buffer_add(out, text, size);
     if (field.type == 's') {
@@ -166,7 +167,7 @@ static int struct_pack(lua_State *L)
     struct script_buffer out;
     int argument = 2;
     size_t offset = 0;
-    lua_pushnil(L); /* what a missing argument is said to be */
+    lua_pushnil(L); /* so that errors report a missing argument as nil */
     script_buffer_open(&out, L);
     while (*f.at) {
         struct field field = next_field(&f, offset);
@@ -207,7 +208,7 @@ static void push_integer(const struct format *f, const char *data, struct field 
         lua_pushnumber(f->L, (lua_Number)value);
         return;
     }
-    /* Above eight bytes the sign is looked for in an odd place, as Redis does on x86-64. */
+    /* Above eight bytes, the position of the sign bit wraps around, as in Redis on x86-64. */
     uint64_t sign = UINT64_MAX << ((field.size * 8 - 1) & 63);
     if (value & sign)
         value |= sign;
@@ -248,7 +249,7 @@ static int struct_unpack(lua_State *L)
         } else if (field.type == 'f' || field.type == 'd') {
             push_float(&f, data + at, field.size);
         } else if (field.type == 'c') {
-            if (field.size == 0) { /* the value before says how long it is */
+            if (field.size == 0) { /* the previous value is the length */
                 if (results == 0 || !lua_isnumber(L, -1))
                     luaL_error(L, "format 'c0' needs a previous size");
                 field.size = number_to_u64(lua_tonumber(L, -1));

@@ -1,4 +1,5 @@
-/* struct: C structures packed into strings and read from them, as in Redis: pack, unpack, size.
+/* The struct library, as in Redis: pack, unpack and size convert between Lua values and C
+ * structures in strings.
  *
  * Owner: the lcore of the state. */
 #pragma once

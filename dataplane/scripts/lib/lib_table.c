@@ -6,7 +6,7 @@
 #include <lualib.h>
 #include <stdbool.h>
 
-/* In steps: an element moved; a comparison and what belongs to it. */
+/* Costs for script_pace(): moving an element, and a comparison with its overhead. */
 enum { MOVE_STEPS = 2, COMPARE_STEPS = 10 };
 
 static int check_length(lua_State *L)
@@ -88,21 +88,22 @@ static int table_concat(lua_State *L)
 /* ---- sort ---- */
 
 /* Comparisons between two calls of script_pace(). */
-enum { COMPARE_AT_ONCE = 50 };
+enum { COMPARES_PER_SLICE = 50 };
 
 struct sorting {
     lua_State *L;
-    bool by_function; /* at index 2 */
+    bool by_function; /* the comparator is at index 2 */
     uint32_t compared;
 };
 
-/* Whether the value at index a comes before the one at b, both counted from the top. */
+/* Returns true if the value at stack index a sorts before the one at b. Both indexes are
+ * negative. */
 static bool before(struct sorting *s, int a, int b)
 {
     lua_State *L = s->L;
-    if (++s->compared == COMPARE_AT_ONCE) {
+    if (++s->compared == COMPARES_PER_SLICE) {
         s->compared = 0;
-        script_pace(L, COMPARE_AT_ONCE * COMPARE_STEPS);
+        script_pace(L, COMPARES_PER_SLICE * COMPARE_STEPS);
     }
     if (!s->by_function)
         return lua_lessthan(L, a, b);
@@ -115,7 +116,7 @@ static bool before(struct sorting *s, int a, int b)
     return yes;
 }
 
-/* Puts elements i and j into their order. */
+/* Swaps elements i and j if they are out of order. */
 static void order_pair(struct sorting *s, int i, int j)
 {
     lua_State *L = s->L;
@@ -137,8 +138,8 @@ static void swap(lua_State *L, int i, int j)
     lua_rawseti(L, 1, j);
 }
 
-/* The next element from i on, in steps of one up or down, that does not belong where it is: it
- * stays on the stack above the pivot. */
+/* Scans from i in the direction of step (1 or -1) for an element on the wrong side of the pivot.
+ * Returns its index, and leaves the element on the stack above the pivot. */
 static int find_misplaced(struct sorting *s, int i, int step, int limit)
 {
     lua_State *L = s->L;
@@ -153,7 +154,8 @@ static int find_misplaced(struct sorting *s, int i, int step, int limit)
     }
 }
 
-/* Divides first to last by the median of three, which are in order already; returns its place. */
+/* Partitions first to last around the median of three, which the caller has already ordered.
+ * Returns the pivot's index. */
 static int partition(struct sorting *s, int first, int last)
 {
     lua_State *L = s->L;
@@ -173,8 +175,7 @@ static int partition(struct sorting *s, int first, int last)
     return i;
 }
 
-/* Quicksort as Lua has it. Calls itself for the smaller part only, so it is 31 calls deep at most.
- */
+/* Lua's quicksort algorithm. It recurses only into the smaller part, so at most 31 levels deep. */
 static void sort_range(struct sorting *s, int first, int last)
 {
     lua_State *L = s->L;
@@ -217,7 +218,7 @@ static int table_sort(lua_State *L)
     return 0;
 }
 
-/* ---- from older times ---- */
+/* ---- legacy functions ---- */
 
 static int table_getn(lua_State *L)
 {
@@ -246,7 +247,8 @@ static int table_maxn(lua_State *L)
     return 1;
 }
 
-/* Calls argument 2 with the key and value on top of the stack. True: it has returned something. */
+/* Calls argument 2 with the key and value on top of the stack. Returns true if the result is not
+ * nil. */
 static bool visit(lua_State *L)
 {
     lua_pushvalue(L, 2);

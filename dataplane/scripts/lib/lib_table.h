@@ -1,5 +1,6 @@
-/* Lua 5.1's library of tables, written anew so that long tables do not hold the lcore up. Order of
- * comparisons, results and errors are Lua's own: what sort() makes of equal elements is the same.
+/* Lua 5.1's table library, reimplemented so that it yields on large tables (script_pace.h).
+ * Results, errors and the order of comparisons match Lua's, so sort() orders equal elements the
+ * same way.
  *
  * Owner: the lcore of the state. */
 #pragma once

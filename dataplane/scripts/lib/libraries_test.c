@@ -1,5 +1,5 @@
-/* What libraries do with scripts that would never end, and without memory. What they return is
- * compared with Redis in tests/conformance/lua_libraries.py. */
+/* Tests the libraries with endless scripts and failing allocations. Their results are compared with
+ * Redis in tests/conformance/lua_libraries.py. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,14 +13,14 @@
 #include "sandbox.h"
 #include "script_pace.h"
 
-/* 100 µs and some 100 ms. */
-enum { STEPS_AT_ONCE = 10000, STEPS_MAX = 10 * 1000 * 1000 };
+/* About 100 µs and 100 ms. */
+enum { STEPS_PER_CALL_MAX = 10000, STEPS_MAX = 10 * 1000 * 1000 };
 
 static uint64_t steps, steps_max = STEPS_MAX;
 
 void script_pace(lua_State *L, uint32_t more)
 {
-    assert_in_range(more, 0, STEPS_AT_ONCE);
+    assert_in_range(more, 0, STEPS_PER_CALL_MAX);
     steps += more;
     if (steps > steps_max)
         luaL_error(L, "ended");
@@ -39,9 +39,9 @@ static const char *run(lua_State *L, const char *script)
     return lua_tostring(L, -1);
 }
 
-/* ---- without an end ---- */
+/* ---- endless scripts ---- */
 
-/* Each would take minutes at least, and most of that in C, where no hook looks. */
+/* Each would run for minutes or more, mostly in C code, where no Lua hook runs. */
 static const char *const endless[] = {
     "return ('x'):rep(2000):match(('x?'):rep(3000) .. 'y')",
     "return ('a'):rep(100000):find('.-.-.-.-b')",
@@ -62,22 +62,22 @@ static const char *const endless[] = {
     "for i = 1, 100000 do collectgarbage() end",
 };
 
-static void what_never_ends_is_ended(void **state)
+static void endless_scripts_can_be_aborted(void **state)
 {
     for (size_t i = 0; i < count_of(endless); i++) {
         lua_State *L = luaL_newstate();
         sandbox_open(L);
-        const char *said = run(L, endless[i]);
-        if (!said || !strstr(said, "ended"))
-            fail_msg("%s: %s", endless[i], said ? said : "nothing");
+        const char *result = run(L, endless[i]);
+        if (!result || !strstr(result, "ended"))
+            fail_msg("%s: %s", endless[i], result ? result : "nothing");
         lua_close(L);
     }
 }
 
-/* ---- without memory ---- */
+/* ---- out of memory ---- */
 
 struct memory {
-    int left; /* allocations until there is none */
+    int left; /* allocations that still succeed */
     size_t used_bytes, limit_bytes;
 };
 
@@ -105,49 +105,48 @@ static const char everything[] =
     "table.sort(t, function(a, b) return tostring(a) < tostring(b) end)\n"
     "return 'done'";
 
-static void without_memory_there_is_an_error(void **state)
+static void failed_allocations_raise_errors(void **state)
 {
     struct memory memory = {.limit_bytes = SIZE_MAX};
-    const char *said;
+    const char *result;
     int allocations = 0;
     do {
         memory.left = INT32_MAX;
         lua_State *L = lua_newstate(allocate, &memory);
         sandbox_open(L);
         memory.left = allocations++;
-        said = run(L, everything);
-        bool done = said && strcmp(said, "done") == 0;
-        if (!done && (!said || !strstr(said, "not enough memory")))
-            fail_msg("after %d allocations: %s", allocations - 1, said ? said : "nothing");
-        said = done ? "done" : NULL;
+        result = run(L, everything);
+        bool done = result && strcmp(result, "done") == 0;
+        if (!done && (!result || !strstr(result, "not enough memory")))
+            fail_msg("after %d allocations: %s", allocations - 1, result ? result : "nothing");
+        result = done ? "done" : NULL;
         lua_close(L);
-    } while (!said);
+    } while (!result);
     assert_true(allocations > 100);
 }
 
-/* Lua 5.1 does not collect when it has no memory, so what is left behind has to be collected in
- * time. */
-static void what_is_left_behind_is_collected(void **state)
+/* Lua 5.1 does not collect when an allocation fails, so garbage must be collected before that. */
+static void garbage_is_collected_in_time(void **state)
 {
     struct memory memory = {.left = INT32_MAX, .limit_bytes = 64 << 20};
     lua_State *L = lua_newstate(allocate, &memory);
     sandbox_open(L);
     steps_max = UINT64_MAX;
-    const char *said = run(L, "local kept = {} for i = 1, 100000 do kept[i] = {i} end\n"
-                              "local s = ('x'):rep(1000000)\n"
-                              "for i = 1, 300 do s = s:upper() s = s:lower() end\n"
-                              "return 'done'");
+    const char *result = run(L, "local kept = {} for i = 1, 100000 do kept[i] = {i} end\n"
+                                "local s = ('x'):rep(1000000)\n"
+                                "for i = 1, 300 do s = s:upper() s = s:lower() end\n"
+                                "return 'done'");
     steps_max = STEPS_MAX;
-    assert_string_equal(said, "done");
+    assert_string_equal(result, "done");
     lua_close(L);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(what_never_ends_is_ended),
-        cmocka_unit_test(without_memory_there_is_an_error),
-        cmocka_unit_test(what_is_left_behind_is_collected),
+        cmocka_unit_test(endless_scripts_can_be_aborted),
+        cmocka_unit_test(failed_allocations_raise_errors),
+        cmocka_unit_test(garbage_is_collected_in_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

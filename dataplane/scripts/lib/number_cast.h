@@ -1,5 +1,5 @@
-/* Numbers of scripts as integers. What does not fit has no defined result in C, but one that
- * scripts have seen for years: that of Redis on x86-64. */
+/* Converts Lua numbers to integers. Out-of-range conversions are undefined in C; these functions
+ * return what Redis does on x86-64, because scripts may depend on it. */
 #pragma once
 #include <limits.h>
 #include <stdint.h>

@@ -3,14 +3,14 @@
 #include <ctype.h>
 #include <lauxlib.h>
 
-enum { ESCAPE = '%', STEPS_AT_ONCE = 500 };
+enum { ESCAPE = '%', STEPS_PER_SLICE = 500 };
 enum { CAPTURE_OPEN = -1, CAPTURE_POSITION = -2 }; /* instead of a length */
 
-/* What to do when the rest of the pattern does not match. */
+/* How to backtrack when the rest of the pattern does not match. */
 enum choice_kind {
-    TRY_FEWER, /* repetitions of an item */
-    TRY_MORE,  /* repetitions, one at a time */
-    TRY_WITHOUT /* the optional item */,
+    TRY_FEWER, /* one repetition fewer ('*', '+') */
+    TRY_MORE,  /* one repetition more ('-') */
+    TRY_WITHOUT /* skip the optional item ('?') */,
     DROP_CAPTURE,
     REOPEN_CAPTURE,
 };
@@ -29,14 +29,15 @@ struct choice {
 static void spend(struct pattern_match *m, uint32_t steps)
 {
     m->steps += steps;
-    if (m->steps < STEPS_AT_ONCE)
+    if (m->steps < STEPS_PER_SLICE)
         return;
     steps = m->steps;
     m->steps = 0;
     script_pace(m->L, steps);
 }
 
-/* A ')' or ']' by itself makes no pattern, so a search for it is one for text. */
+/* ')' and ']' are not listed: without other special characters, find() searches for them as plain
+ * text. */
 static const bool special[256] = {
     ['^'] = true, ['$'] = true, ['*'] = true, ['+'] = true, ['?'] = true,
     ['.'] = true, ['('] = true, ['['] = true, ['%'] = true, ['-'] = true,
@@ -62,8 +63,8 @@ bool pattern_is_plain(lua_State *L, const char *pattern)
     for (uint32_t i = 1; *pattern; pattern++, i++) {
         if (special[(unsigned char)*pattern])
             return false;
-        if (i % STEPS_AT_ONCE == 0)
-            script_pace(L, STEPS_AT_ONCE);
+        if (i % STEPS_PER_SLICE == 0)
+            script_pace(L, STEPS_PER_SLICE);
     }
     return true;
 }
@@ -71,12 +72,12 @@ bool pattern_is_plain(lua_State *L, const char *pattern)
 const char *pattern_next_start(struct pattern_match *m, const char *at)
 {
     while (m->first >= 0 && at < m->subject_end) {
-        size_t piece = (size_t)(m->subject_end - at) < 4096 ? (size_t)(m->subject_end - at) : 4096;
-        const char *found = memchr(at, m->first, piece);
+        size_t chunk = (size_t)(m->subject_end - at) < 4096 ? (size_t)(m->subject_end - at) : 4096;
+        const char *found = memchr(at, m->first, chunk);
         if (found)
             return found;
-        at += piece;
-        spend(m, (uint32_t)piece / 64);
+        at += chunk;
+        spend(m, (uint32_t)chunk / 64);
     }
     return at;
 }
@@ -123,7 +124,7 @@ static bool in_class(int c, int class)
     return isupper(class) ? !in : in;
 }
 
-/* set is at its '[', end at its ']'. */
+/* Returns true if c is in the set. set points to its '[', and end to its ']'. */
 static bool in_set(struct pattern_match *m, int c, const char *set, const char *end)
 {
     bool found = true;
@@ -149,7 +150,7 @@ static bool in_set(struct pattern_match *m, int c, const char *set, const char *
     return !found;
 }
 
-/* Behind the class or set that item begins with. */
+/* Returns the end of the %-class or [set] that starts at item. */
 static const char *class_end(struct pattern_match *m, const char *item)
 {
     if (*item++ == ESCAPE) {
@@ -159,7 +160,7 @@ static const char *class_end(struct pattern_match *m, const char *item)
     }
     if (*item == '^')
         item++;
-    do { /* the first character belongs to the set, whatever it is */
+    do { /* the first character is part of the set, even if it is ']' */
         if (!*item)
             luaL_error(m->L, "malformed pattern (missing ']')");
         if (*item++ == ESCAPE && *item)
@@ -192,7 +193,7 @@ static inline bool item_matches(struct pattern_match *m, const char *at, const c
     }
 }
 
-/* ---- choices ---- */
+/* ---- backtracking ---- */
 
 static void add_choice(struct pattern_match *m, struct choice choice)
 {
@@ -200,7 +201,7 @@ static void add_choice(struct pattern_match *m, struct choice choice)
     m->choices.length += sizeof choice;
 }
 
-/* Goes back to what was left to try. False: nothing. */
+/* Backtracks to the latest untried alternative. Returns false if there is none. */
 static bool next_choice(struct pattern_match *m, const char **at, const char **pattern)
 {
     while (m->choices.length > 0) {
@@ -234,7 +235,8 @@ static bool next_choice(struct pattern_match *m, const char **at, const char **p
     return false;
 }
 
-/* ---- parts of a pattern: each returns where the subject goes on, or NULL ---- */
+/* ---- pattern elements: each returns the new position in the subject, or NULL on a mismatch
+ * ---- */
 
 static const char *open_capture(struct pattern_match *m, const char *at, ptrdiff_t mark)
 {
@@ -262,16 +264,17 @@ static const char *match_captured(struct pattern_match *m, const char *at, char 
     int i = digit - '1';
     if (i < 0 || i >= m->captures || m->capture[i].length == CAPTURE_OPEN)
         luaL_error(m->L, "invalid capture index");
-    /* A position is longer than any subject. */
+    /* A position capture's negative length converts to more than any subject, so it never
+     * matches. */
     size_t length = (size_t)m->capture[i].length;
     if ((size_t)(m->subject_end - at) < length)
         return NULL;
     const char *expected = m->capture[i].start;
-    for (size_t piece; length > 0; length -= piece, at += piece, expected += piece) {
-        piece = length < 4096 ? length : 4096;
-        if (memcmp(expected, at, piece) != 0)
+    for (size_t chunk; length > 0; length -= chunk, at += chunk, expected += chunk) {
+        chunk = length < 4096 ? length : 4096;
+        if (memcmp(expected, at, chunk) != 0)
             return NULL;
-        spend(m, (uint32_t)piece / 64);
+        spend(m, (uint32_t)chunk / 64);
     }
     return at;
 }
@@ -295,7 +298,8 @@ static const char *match_balanced(struct pattern_match *m, const char *at, const
     return NULL;
 }
 
-/* Between a character outside of the set and one inside; both ends of the subject count as zero. */
+/* %f: matches between a character outside the set and one inside it. Both ends of the subject count
+ * as NUL. */
 static const char *match_frontier(struct pattern_match *m, const char *at, const char **pattern)
 {
     const char *set = *pattern;
@@ -308,7 +312,7 @@ static const char *match_frontier(struct pattern_match *m, const char *at, const
     return at;
 }
 
-/* As many as there are; fewer when the rest does not match. */
+/* Matches greedily, and records a choice for backtracking to fewer repetitions. */
 static const char *match_repeated(struct pattern_match *m, const char *at, const char *item,
                                   const char *end)
 {
@@ -400,7 +404,7 @@ const char *pattern_match(struct pattern_match *m, const char *at, const char *p
     return at;
 }
 
-/* ---- what was captured ---- */
+/* ---- captures ---- */
 
 void pattern_push_capture(struct pattern_match *m, int index, const char *start, const char *end)
 {

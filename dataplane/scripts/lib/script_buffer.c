@@ -4,8 +4,8 @@
 #include <lauxlib.h>
 #include <stdint.h>
 
-/* Copied in one go: some microseconds. A step is worth as many bytes. */
-enum { PIECE_BYTES = 32768, STEP_BYTES = 64 };
+/* Bytes copied between yield points (a few microseconds), and bytes per step of script_pace(). */
+enum { CHUNK_BYTES = 32768, STEP_BYTES = 64 };
 
 void script_buffer_open(struct script_buffer *b, lua_State *L)
 {
@@ -19,12 +19,12 @@ void script_buffer_open(struct script_buffer *b, lua_State *L)
 
 static void copy(lua_State *L, char *to, const char *from, size_t length)
 {
-    while (length > PIECE_BYTES) {
-        memcpy(to, from, PIECE_BYTES);
-        to += PIECE_BYTES;
-        from += PIECE_BYTES;
-        length -= PIECE_BYTES;
-        script_pace(L, PIECE_BYTES / STEP_BYTES);
+    while (length > CHUNK_BYTES) {
+        memcpy(to, from, CHUNK_BYTES);
+        to += CHUNK_BYTES;
+        from += CHUNK_BYTES;
+        length -= CHUNK_BYTES;
+        script_pace(L, CHUNK_BYTES / STEP_BYTES);
     }
     memcpy(to, from, length);
 }
@@ -33,16 +33,16 @@ void script_buffer_grow(struct script_buffer *b, size_t more)
 {
     if (more > SIZE_MAX / 4 - b->length)
         luaL_error(b->L, "not enough memory");
-    size_t room = b->length + more;
-    if (room < 2 * b->capacity)
-        room = 2 * b->capacity;
+    size_t capacity = b->length + more;
+    if (capacity < 2 * b->capacity)
+        capacity = 2 * b->capacity;
     luaL_checkstack(b->L, 1, "string buffer");
-    char *bytes = lua_newuserdata(b->L, room);
+    char *bytes = lua_newuserdata(b->L, capacity);
     copy(b->L, bytes, b->bytes, b->length);
     lua_replace(b->L, b->slot);
     b->bytes = bytes;
-    b->capacity = room;
-    collector_follow(b->L, room);
+    b->capacity = capacity;
+    collector_follow(b->L, capacity);
 }
 
 void script_buffer_add_long(struct script_buffer *b, const char *bytes, size_t length)

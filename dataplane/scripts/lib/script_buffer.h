@@ -1,10 +1,11 @@
-/* Bytes that grow, for the results of functions that scripts call, and for stacks of their own.
+/* A growable byte buffer for the results and explicit stacks of library functions.
  *
- * A few lie in the caller's frame, more in a userdata of the Lua state: its limit counts them, and
- * after an error the garbage collection frees them. So there is nothing to close.
+ * Small contents are stored inline, in the caller's stack frame. Larger contents are a Lua
+ * userdata, which counts against the state's memory limit and is garbage-collected even after an
+ * error. The buffer therefore needs no cleanup.
  *
- * Owner: the lcore of the state. All but script_buffer_open() may raise an error for want of
- * memory. */
+ * Owner: the lcore of the state. All functions except script_buffer_open() may yield
+ * (script_pace.h) or raise a Lua memory error. */
 #pragma once
 #include <lua.h>
 #include <stddef.h>
@@ -13,21 +14,21 @@
 struct script_buffer {
     lua_State *L;
     char *bytes;
-    size_t length, capacity; /* as callers like; length ≤ room */
+    size_t length, capacity; /* callers may set length, up to capacity */
     int slot;
     char first[512] __attribute__((aligned(16)));
 };
 
-/* Pushes a value, which must stay in its place as long as the buffer is used. */
+/* Initializes b. Pushes a value that must keep its stack index while the buffer is in use. */
 void script_buffer_open(struct script_buffer *b, lua_State *L);
-/* Makes room for so many bytes behind length, or more. */
+/* Grows the buffer to hold at least `more` bytes after length. */
 void script_buffer_grow(struct script_buffer *b, size_t more);
-/* Paces itself when there is much to copy. */
+/* The slow path of script_buffer_add(), which yields between chunks. */
 void script_buffer_add_long(struct script_buffer *b, const char *bytes, size_t length);
-/* Pushes what is in it as a string. */
+/* Pushes the contents as a string. */
 void script_buffer_push(const struct script_buffer *b);
 
-/* Where the next bytes go, of which there may be so many. The caller adds them to length. */
+/* Reserves `more` bytes and returns their address. The caller adds what it writes to length. */
 static inline char *script_buffer_end(struct script_buffer *b, size_t more)
 {
     if (b->capacity - b->length < more)

@@ -10,11 +10,11 @@
 enum {
     FLAGS_MAX = 5,
     FORM_BYTES = 16, /* "%-+ #099.99ld" */
-    ITEM_BYTES = 512 /* the lowest number with 99 decimals has 411 characters */
+    ITEM_BYTES = 512 /* -DBL_MAX with 99 decimals needs 411 bytes */
 };
 
-/* Reads flags, width and precision behind a '%'. form is that text with its '%' and, before the
- * type itself, with the modifier that integers need. Returns where the type is. */
+/* Parses the flags, width and precision after a '%', and writes the printf() format to form, with
+ * an 'l' modifier for integers. Returns the position of the conversion character. */
 static const char *read_form(lua_State *L, const char *at, char *form)
 {
     const char *start = at;
@@ -66,11 +66,11 @@ static void add_string(lua_State *L, struct script_buffer *out, const char *form
 {
     size_t length;
     const char *text = luaL_checklstring(L, argument, &length);
-    if (length >= 100 && !strchr(form, '.')) { /* wider than any width */
+    if (length >= 100 && !strchr(form, '.')) { /* longer than any width, so no padding applies */
         script_buffer_add(out, text, length);
         return;
     }
-    if (form[1] == 's') /* as it is, up to a zero byte */
+    if (form[1] == 's') /* plain %s, which stops at a NUL */
         script_buffer_add(out, text, strlen(text));
     else
         out->length += (size_t)snprintf(script_buffer_end(out, ITEM_BYTES), ITEM_BYTES, form, text);
@@ -99,7 +99,7 @@ static void add_item(lua_State *L, struct script_buffer *out, const char *form, 
         snprintf(to, ITEM_BYTES, form, number_to_u64(n));
     else
         snprintf(to, ITEM_BYTES, form, n);
-    out->length += strlen(to); /* a character that is zero ends it */
+    out->length += strlen(to); /* %c of 0 adds nothing, as in Lua */
 }
 
 int string_format(lua_State *L)

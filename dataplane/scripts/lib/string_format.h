@@ -1,4 +1,4 @@
-/* string.format of Lua 5.1, which paces itself when there is much to copy or to quote. */
+/* string.format() of Lua 5.1, which yields while it copies or quotes long strings. */
 #pragma once
 #include <lua.h>
 
