@@ -1,10 +1,10 @@
-/* memcpy() is a call, and most keys and values are short. */
+/* An inline copy for short keys and values, which avoids the call overhead of memcpy(). */
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-/* As memcpy(), but from may be NULL where there is nothing to copy. */
+/* Like memcpy(), but from may be NULL if len is 0. */
 static inline void bytes_copy(uint8_t *to, const uint8_t *from, size_t len)
 {
     if (__builtin_expect(len >= 16 && len <= 32, 1)) {

@@ -1,5 +1,5 @@
-/* What check_failed() has said, for who reports the abort: "file:line: check failed: expr"; "": no
- * check has failed. Any thread, also in a signal handler. */
+/* Returns the message of check_failed() for the crash report ("file:line: check failed: expr"), or
+ * "" if no check has failed. Any thread; async-signal-safe. */
 #pragma once
 
 const char *check_failure(void);

@@ -6,16 +6,16 @@
 #include <string.h>
 #include <unistd.h>
 
-bool dir_sync(int folder_fd)
+bool dir_sync(int dir_fd)
 {
-    return fsync(folder_fd) == 0 || errno == EINVAL || errno == EBADF;
+    return fsync(dir_fd) == 0 || errno == EINVAL || errno == EBADF;
 }
 
 bool dir_sync_of(const char *path)
 {
     char directory[PATH_MAX];
     const char *slash = strrchr(path, '/');
-    /* With its slash, so that "/" is itself. */
+    /* Keep the trailing slash, so that the directory of "/name" is "/". */
     snprintf(directory, sizeof(directory), "%.*s", slash ? (int)(slash - path) + 1 : 1,
              slash ? path : ".");
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -1,9 +1,8 @@
-/* Makes sure that the names in a folder are on the disk. A file system that cannot sync folders
- * says EINVAL or EBADF; there is no more to be done there, as Redis has it. False: errno says why.
- */
+/* Syncs a directory so that its entries are durable. As in Redis, EINVAL and EBADF from a file
+ * system that cannot sync directories count as success. Returns false and sets errno on failure. */
 #pragma once
 #include <stdbool.h>
 
-bool dir_sync(int folder_fd);
-/* The folder that a path is in. */
+bool dir_sync(int dir_fd);
+/* Syncs the directory that contains path. */
 bool dir_sync_of(const char *path);

@@ -7,16 +7,16 @@
 #include <cmocka.h>
 #include <unistd.h>
 
-static int fault; /* what the file system says; 0: done */
+static int fault; /* the errno of fsync(); 0: success */
 
-/* Takes the place of the library's. */
+/* Overrides libc's fsync(). */
 int fsync(int fd)
 {
     errno = fault;
     return fault == 0 && fd >= 0 ? 0 : -1;
 }
 
-static void test_one_that_cannot_is_as_good(void **state)
+static void test_unsupported_sync_is_success(void **state)
 {
     fault = 0;
     assert_true(dir_sync_of("/tmp/name"));
@@ -27,14 +27,14 @@ static void test_one_that_cannot_is_as_good(void **state)
     fault = EIO;
     assert_false(dir_sync_of("name"));
     assert_int_equal(errno, EIO);
-    assert_false(dir_sync_of("/no/such/folder"));
+    assert_false(dir_sync_of("/no/such/dir"));
     assert_int_equal(errno, ENOENT);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_that_cannot_is_as_good),
+        cmocka_unit_test(test_unsupported_sync_is_success),
     };
     return cmocka_run_group_tests_name("dir_sync", tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
-/* For functions on the way of every request. */
+/* Inlining attributes for functions on the request hot path. */
 #pragma once
 
-/* What it calls becomes a part of it, and what that calls, but for functions that are apart. */
+/* Inlines all callees recursively, except those marked hot_noinline. */
 #define hot_flatten __attribute__((flatten))
-/* What is rare, beside it: so that it needs no registers of the usual case. */
+/* Keeps a slow path out of line, so that it adds no register pressure to the fast path. */
 #define hot_noinline __attribute__((noinline))

@@ -7,8 +7,8 @@
 #include <sys/socket.h>
 #include "beside.h"
 
-/* Whoever comes second, the thread with its answer or the owner's end, frees it. The answer is
- * stored with release and read with acquire. */
+/* The resolver thread and name_lookup_end() each exchange the state; the second to do so frees the
+ * lookup. The state also publishes the answer, with release and acquire ordering. */
 enum lookup_state { LOOKUP_RUNS, LOOKUP_DONE, LOOKUP_FORGOTTEN };
 
 struct name_lookup {
@@ -18,7 +18,7 @@ struct name_lookup {
     struct name_answer answer;
 };
 
-static _Atomic(uint32_t) under_way;
+static _Atomic(uint32_t) in_flight;
 
 bool host_name_valid(struct slice name)
 {
@@ -49,7 +49,7 @@ static void address_add(struct name_answer *answer, const struct sockaddr *from)
     answer->count++;
 }
 
-static void look(struct name_lookup *l)
+static void resolve(struct name_lookup *l)
 {
     const struct addrinfo hints = {.ai_family = l->family, .ai_socktype = SOCK_STREAM};
     struct addrinfo *found = NULL;
@@ -67,8 +67,8 @@ static void look(struct name_lookup *l)
 static void *thread_main(void *arg)
 {
     struct name_lookup *l = arg;
-    look(l);
-    atomic_fetch_sub(&under_way, 1);
+    resolve(l);
+    atomic_fetch_sub(&in_flight, 1);
     if (atomic_exchange(&l->state, LOOKUP_DONE) == LOOKUP_FORGOTTEN)
         free(l);
     return NULL;
@@ -81,9 +81,9 @@ struct name_lookup *name_lookup_begin(struct slice name, int family, unsigned ma
         return NULL;
     l->family = family;
     memcpy(l->name, name.data, name.len);
-    if (atomic_fetch_add(&under_way, 1) < max && beside_start(NULL, thread_main, l))
+    if (atomic_fetch_add(&in_flight, 1) < max && beside_start(NULL, thread_main, l))
         return l;
-    atomic_fetch_sub(&under_way, 1);
+    atomic_fetch_sub(&in_flight, 1);
     free(l);
     return NULL;
 }

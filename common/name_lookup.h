@@ -1,10 +1,9 @@
-/* The addresses of a host's name, from the machine's own resolver: /etc/hosts, then DNS, as its
- * files in /etc say. That goes through the kernel's network, not through the node's port.
+/* Asynchronous hostname resolution with the system resolver (/etc/hosts and DNS, as configured in
+ * /etc). Queries use the kernel's network stack, not the node's port.
  *
- * The resolver may take as long as it likes, so each lookup has a thread of its own, and whoever
- * wants the answer comes back for it. Owner of a lookup: the thread that began it, which neither
- * waits nor is woken. Bounds: the caller's max, of all lookups that are under way, those included
- * that nobody waits for any more. */
+ * The resolver can block indefinitely, so each lookup has its own thread. Owner of a lookup: the
+ * thread that started it, which polls for the answer and is never blocked or woken. Bound: the
+ * caller's max, which counts all lookups in flight, including abandoned ones. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -14,20 +13,20 @@
 #define NAME_ADDRESSES_MAX 8
 
 struct name_answer {
-    unsigned count;                            /* 0: the name has none */
-    uint8_t addresses[NAME_ADDRESSES_MAX][16]; /* IPv4 as ::ffff:a.b.c.d; the best one first */
-    const char *why;                           /* with 0: a sentence of the resolver */
+    unsigned count;                            /* 0: resolution failed */
+    uint8_t addresses[NAME_ADDRESSES_MAX][16]; /* IPv4 as ::ffff:a.b.c.d; preferred first */
+    const char *why;                           /* if count is 0: the resolver's error text */
 };
 
 struct name_lookup;
 
-/* Whether a host can be called so, by name or address; what is in /etc does not matter. */
+/* Returns true if name has the length and characters of a hostname or IP address. */
 bool host_name_valid(struct slice name);
 
-/* family: AF_INET, AF_INET6, or AF_UNSPEC for both. NULL: max lookups are under way already, or
- * there is no thread to be had. */
+/* Starts a lookup. family is AF_INET, AF_INET6 or AF_UNSPEC. Returns NULL if name is invalid, max
+ * lookups are in flight, or no memory or thread is available. */
 struct name_lookup *name_lookup_begin(struct slice name, int family, unsigned max);
-/* NULL: not yet. It lives as long as the lookup. */
+/* Returns the answer, which is valid until name_lookup_end(), or NULL if it is still pending. */
 const struct name_answer *name_lookup_answer(struct name_lookup *l);
-/* Frees it, at any time. NULL: nothing happens. */
+/* Releases the lookup, even if it is still running. Accepts NULL. */
 void name_lookup_end(struct name_lookup *l);

@@ -39,7 +39,7 @@ static void test_answers(void **state)
     name_lookup_end(l);
 }
 
-/* Nobody waits for a resolver that hangs, and it does not get all threads there are. */
+/* A hanging resolver blocks no caller and uses a bounded number of threads. */
 static void test_hangs(void **state)
 {
     struct name_lookup *slow[MAX], *l;
@@ -51,9 +51,10 @@ static void test_hangs(void **state)
     }
     assert_null(begin("db.test"));
     for (unsigned i = 1; i < MAX; i++)
-        name_lookup_end(slow[i]); /* their threads are still there */
+        name_lookup_end(slow[i]); /* their threads still count */
     assert_null(begin("db.test"));
-    l = name_lookup_begin(slice_str("db.test"), AF_INET, MAX + 1); /* the rest is for others */
+    /* a caller with a higher limit */
+    l = name_lookup_begin(slice_str("db.test"), AF_INET, MAX + 1);
     assert_int_equal(wait_for(l)->count, 1);
     name_lookup_end(l);
     pthread_mutex_unlock(&test_resolver.slow);

@@ -22,7 +22,7 @@ bool reserve_can_map(size_t bytes)
 
 bool reserve_can_allocate(size_t bytes)
 {
-    void *volatile probe = malloc(bytes); /* else the compiler leaves both calls out */
+    void *volatile probe = malloc(bytes); /* volatile, or the compiler elides both calls */
     bool can = probe != NULL;
     free(probe);
     return can;
@@ -67,7 +67,7 @@ void reserve_wait(unsigned attempt, const char *file, int line)
     usleep(PAUSE_US);
 }
 
-/* Apart, or GCC takes the attempt after a failed realloc() for a use after free. */
+/* Not inlined, or GCC reports the retry after a failed realloc() as a use after free. */
 static __attribute__((noinline)) void *try_realloc(void *memory, size_t size)
 {
     return realloc(memory, size > 0 ? size : 1); /* 0 would free it */

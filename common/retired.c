@@ -38,7 +38,8 @@ void retirement_poll(struct retirement *all)
     }
 }
 
-/* Everything collected was unpublished before this grace period began. */
+/* Waits for a new grace period and frees the collected objects, which were all unpublished before
+ * it. */
 static void collected_free(struct retirement *all)
 {
     qsbr_synchronize();
@@ -60,7 +61,7 @@ void retire(struct retirement *all, void *what, void (*free_it)(void *what))
 void retirement_end(struct retirement *all)
 {
     collected_free(all);
-    /* One that has begun has a list of its own. */
+    /* A grace period in progress has its own list, waiting. */
     while (all->grace) {
         usleep(1000);
         retirement_poll(all);

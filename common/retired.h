@@ -1,8 +1,8 @@
-/* What was published by RCU and has been replaced: freed once no reader can have it any more. At
- * most one grace period is under way, for those that wait; what comes meanwhile collects and gets
- * the next one. When RETIRED_MAX have collected during one, the next is waited for.
+/* Deferred freeing of RCU-published objects that have been replaced. At most one grace period is in
+ * progress, for the waiting list. Objects retired meanwhile are collected for the next one. If
+ * RETIRED_MAX are collected, retire() blocks for a grace period and frees them.
  *
- * Owner: the one thread that publishes; no lcore. All zero is empty. */
+ * Owner: the single publishing thread, never an lcore. A zeroed struct is empty. */
 #pragma once
 #include "qsbr.h"
 
@@ -12,14 +12,15 @@ struct retired;
 
 struct retirement {
     struct retired *waiting;
-    struct qsbr_grace *grace; /* NULL: none is waiting */
+    struct qsbr_grace *grace; /* NULL if no object is waiting */
     struct retired *collected;
     int collected_count;
 };
 
-/* After its successor was published; takes it over. Also frees what has waited long enough. */
+/* Takes ownership of what, whose successor must already be published. Also calls
+ * retirement_poll(). */
 void retire(struct retirement *all, void *what, void (*free_it)(void *what));
-/* Frees what has waited long enough. */
+/* Frees the objects whose grace period has ended, and starts the next grace period. */
 void retirement_poll(struct retirement *all);
-/* No reader is left: frees all. */
+/* Frees all objects. Call when no reader is left. */
 void retirement_end(struct retirement *all);

@@ -8,7 +8,7 @@ struct scratch_block {
     uint8_t bytes[];
 };
 
-/* With its head each fills a size class of the heap. */
+/* Including its header, each block exactly fills a malloc size class. */
 #define BLOCK_BYTES (4096 - sizeof(struct scratch_block))
 #define BLOCK_BYTES_MAX (65536 - sizeof(struct scratch_block))
 
@@ -29,7 +29,7 @@ static void block_add(struct scratch *s, size_t size)
 void *scratch_alloc_slow(struct scratch *s, size_t size)
 {
     if (!s->last)
-        block_add(s, BLOCK_BYTES); /* the one that stays is never a large one */
+        block_add(s, BLOCK_BYTES); /* the first block is retained, so keep it small */
     else
         block_add(s, size > BLOCK_BYTES_MAX ? size : BLOCK_BYTES_MAX);
     return scratch_alloc(s, size);

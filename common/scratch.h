@@ -1,5 +1,5 @@
-/* Memory for many small things that end together: taken one behind the other, given back at once.
- * Some of it stays for the next use, so that short work allocates nothing.
+/* A bump allocator for many small objects that are released together. One block is retained for
+ * reuse, so short operations do not call malloc().
  *
  * Owner: one thread at a time. */
 #pragma once
@@ -10,15 +10,15 @@
 
 struct scratch_block;
 
-/* All zero: empty, without memory. */
+/* A zeroed struct is empty and owns no memory. */
 struct scratch {
-    uint8_t *at, *end; /* what is free in the last block */
+    uint8_t *at, *end; /* free space in the last block */
     struct scratch_block *last;
 };
 
 void *scratch_alloc_slow(struct scratch *s, size_t size);
 
-/* More than 0 bytes; 8-byte aligned, not zeroed. Never NULL (reserve.h). */
+/* Allocates size (> 0) bytes, 8-byte aligned and not zeroed. Never returns NULL (reserve.h). */
 static inline void *scratch_alloc(struct scratch *s, size_t size)
 {
     size = (size + 7) & ~(size_t)7;
@@ -29,8 +29,8 @@ static inline void *scratch_alloc(struct scratch *s, size_t size)
     return taken;
 }
 
-/* Nothing of what was taken is used any more. Frees at most one block; true: there are others to
- * free. The first one, of 4 KB, stays. */
+/* Invalidates all allocations and frees at most one block. Returns true if more blocks remain to be
+ * freed. The first block, of 4 KB, is retained. */
 bool scratch_reuse(struct scratch *s);
-/* Frees all. */
+/* Frees all blocks. */
 void scratch_free(struct scratch *s);

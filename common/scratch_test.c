@@ -8,13 +8,13 @@
 
 #define COUNT 3000
 
-/* Of sizes from 1 to some that are larger than a block. */
+/* Returns sizes from 1 byte up to more than a block. */
 static size_t size_of(unsigned i)
 {
     return i % 500 == 499 ? 100000 : i % 97 + 1;
 }
 
-static void test_all_that_was_taken_stands(void **state)
+static void test_allocations_do_not_overlap(void **state)
 {
     struct scratch s = {0};
     uint8_t *taken[COUNT];
@@ -47,8 +47,8 @@ static void test_the_first_block_is_used_again(void **state)
     scratch_free(&s);
 }
 
-/* What stays is small, whatever was taken first. */
-static void test_a_large_one_does_not_stay(void **state)
+/* The retained block is small, even if the first allocation was large. */
+static void test_large_block_is_not_retained(void **state)
 {
     struct scratch s = {0};
     scratch_alloc(&s, 1000000);
@@ -61,9 +61,9 @@ static void test_a_large_one_does_not_stay(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_that_was_taken_stands),
+        cmocka_unit_test(test_allocations_do_not_overlap),
         cmocka_unit_test(test_the_first_block_is_used_again),
-        cmocka_unit_test(test_a_large_one_does_not_stay),
+        cmocka_unit_test(test_large_block_is_not_retained),
     };
     return cmocka_run_group_tests_name("scratch", tests, NULL, NULL);
 }

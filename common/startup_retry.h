@@ -1,17 +1,16 @@
-/* What a killed process has had (sockets, locks, interfaces) is free only once the kernel has taken
- * its memory apart, some time behind the signal; a supervisor may have started us at once. So who
- * finds such a thing taken at the start looks again for a while before they say that another
- * process lives there:
+/* The sockets, locks and interfaces of a killed process are released only after the kernel has torn
+ * down its memory, and a supervisor may restart the node before that. Startup code that finds such
+ * a resource busy therefore retries for a while before it reports a conflict:
  *
  *     unsigned waited_ms = 0;
  *     while (taken)
  *         if (!startup_retry_wait(&waited_ms))
- *             refuse;
- */
+ *             refuse; */
 #pragma once
 #include <stdbool.h>
 
 #define STARTUP_RETRY_MS 5000
 
-/* Rests for a moment, each time longer; false at once: STARTUP_RETRY_MS have passed. */
+/* Sleeps with exponential backoff. Returns false without sleeping once STARTUP_RETRY_MS have
+ * passed. */
 bool startup_retry_wait(unsigned *waited_ms);

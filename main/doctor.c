@@ -28,16 +28,16 @@ const char doctor_usage[] =
     "\n"
     "Exit status: 0 no findings, 1 findings, 2 invalid usage or configuration.\n";
 
-/* Everything that the command looks at. */
-struct visit {
+/* All state of one doctor run. */
+struct run {
     struct doctor_program program;
     struct doctor_machine machine;
     struct doctor_devices devices;
-    struct doctor_device device; /* the configuration's */
+    struct doctor_device device; /* the configured device */
     struct doctor_needs needs;
     struct doctor_findings findings;
     struct eal_machine eal_machine;
-    bool hugepages; /* the node would have them */
+    bool hugepages; /* the node would use hugepages */
 };
 
 static int node_of(const struct doctor_machine *m, int cpu)
@@ -48,8 +48,8 @@ static int node_of(const struct doctor_machine *m, int cpu)
     return 0;
 }
 
-/* As the node sees it when it starts. */
-static void eal_machine_fill(struct visit *v)
+/* Describes the host as the node would see it at startup. */
+static void eal_machine_fill(struct run *v)
 {
     const struct doctor_machine *m = &v->machine;
     const struct doctor_cpus *given = doctor_cpus_count(&m->given) > 0 ? &m->given : &m->online;
@@ -68,7 +68,7 @@ static void eal_machine_fill(struct visit *v)
     to->hugetlbfs_mounted = m->hugetlbfs;
 }
 
-/* Without a configuration, whoever sets CPUs apart is taken to mean them for lcores. */
+/* Without a configuration, assumes one lcore, on the first isolated CPU if there is one. */
 static void lcores_assume(const struct doctor_machine *m, char spec[32])
 {
     unsigned cpu = 0;
@@ -77,8 +77,8 @@ static void lcores_assume(const struct doctor_machine *m, char spec[32])
     snprintf(spec, 32, cpu < DOCTOR_CPUS_MAX ? "%u-%u" : "1", cpu, cpu);
 }
 
-/* A path of the port is one in dir, where the node goes before it opens it. */
-static void needs_of_socket(struct visit *v, const struct doctor_files *files,
+/* A relative socket path is resolved in dir, which the node enters before it opens the port. */
+static void needs_of_socket(struct run *v, const struct doctor_files *files,
                             const struct port_spec *spec, const char *dir)
 {
     struct doctor_socket *socket = &v->needs.socket;
@@ -90,7 +90,7 @@ static void needs_of_socket(struct visit *v, const struct doctor_files *files,
     doctor_socket_probe(files, socket);
 }
 
-static void needs_of_port(struct visit *v, const struct doctor_files *files,
+static void needs_of_port(struct run *v, const struct doctor_files *files,
                           const struct port_spec *spec)
 {
     const struct port_kind_info *kind = port_kind_get(spec->kind);
@@ -106,8 +106,8 @@ static void needs_of_port(struct visit *v, const struct doctor_files *files,
     }
 }
 
-/* The node's own start decides whether it does without. */
-static void needs_of_hugepages(struct visit *v, const struct config *config, const struct eal *eal)
+/* Uses the node's own startup logic to decide whether it can fall back to small pages. */
+static void needs_of_hugepages(struct run *v, const struct config *config, const struct eal *eal)
 {
     struct eal_options options = {.hugepages = config->hugepages,
                                   .capture_secondary = config->capture_secondary};
@@ -118,8 +118,8 @@ static void needs_of_hugepages(struct visit *v, const struct config *config, con
     v->needs.hugetlbfs = config->capture_secondary;
 }
 
-/* False: err. */
-static bool needs_of_lcores(struct visit *v, const struct config *config, char err[EAL_ERROR_SIZE])
+/* Returns false and sets err if the lcores directive is invalid on this host. */
+static bool needs_of_lcores(struct run *v, const struct config *config, char err[EAL_ERROR_SIZE])
 {
     struct eal eal = {0};
     int cpus[EAL_LCORES_MAX];
@@ -146,8 +146,9 @@ static bool needs_of_lcores(struct visit *v, const struct config *config, char e
     return true;
 }
 
-/* af_xdp shares the packet buffers with the kernel, af_packet has rings of its own. */
-static size_t locked_bytes(const struct visit *v, const struct config *config,
+/* af_xdp locks the packet buffers, which it shares with the kernel; af_packet locks its own
+ * rings. */
+static size_t locked_bytes(const struct run *v, const struct config *config,
                            const struct port_spec *spec)
 {
     const struct port_device device = {.queue_count = v->needs.lcore_count,
@@ -159,8 +160,8 @@ static size_t locked_bytes(const struct visit *v, const struct config *config,
                            v->hugepages ? v->machine.page_bytes : SMALL_PAGE_BYTES);
 }
 
-/* False: err. */
-static bool needs_of(struct visit *v, const struct doctor_files *files, const struct config *config,
+/* Fills v->needs. Returns false and sets err if the nic or lcores directive is invalid. */
+static bool needs_of(struct run *v, const struct doctor_files *files, const struct config *config,
                      char err[EAL_ERROR_SIZE])
 {
     struct port_spec spec;
@@ -178,7 +179,7 @@ static bool needs_of(struct visit *v, const struct doctor_files *files, const st
     return true;
 }
 
-static enum doctor_outcome examine(struct visit *v, const struct doctor_files *files,
+static enum doctor_outcome examine(struct run *v, const struct doctor_files *files,
                                    const struct config *config)
 {
     char err[EAL_ERROR_SIZE];
@@ -206,14 +207,14 @@ enum doctor_outcome doctor_run(const struct doctor_files *files, const struct co
                                const struct config_trace *trace, const char *refused)
 {
     struct config *defaults = config_new();
-    struct visit *visit = must_calloc(1, sizeof(*visit));
-    visit->needs.refused = refused;
-    visit->needs.any_user = geteuid() != 0;
+    struct run *run = must_calloc(1, sizeof(*run));
+    run->needs.refused = refused;
+    run->needs.any_user = geteuid() != 0;
     config_trace_notes(trace, note_print);
-    doctor_program_open(files, &visit->program);
-    enum doctor_outcome outcome = examine(visit, files, config != NULL ? config : defaults);
-    doctor_program_close(&visit->program);
-    free(visit);
+    doctor_program_open(files, &run->program);
+    enum doctor_outcome outcome = examine(run, files, config != NULL ? config : defaults);
+    doctor_program_close(&run->program);
+    free(run);
     config_free(defaults);
     return outcome;
 }

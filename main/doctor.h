@@ -1,6 +1,6 @@
-/* slotwire doctor [FILE] [--directive value ...]: what this machine lacks for line rate, and for
- * starting at all. It reads and changes nothing, needs neither rights nor DPDK's EAL, and may run
- * beside a node. */
+/* slotwire doctor [FILE] [--directive value ...]: reports problems of this host that prevent a node
+ * from starting or from reaching line rate. It changes nothing, needs neither privileges nor the
+ * DPDK EAL, and can run while a node is running. */
 #pragma once
 #include "config.h"
 #include "config_trace.h"
@@ -10,9 +10,9 @@ enum doctor_outcome { DOCTOR_OK = 0, DOCTOR_LACKING = 1, DOCTOR_MISUSED = 2 };
 
 extern const char doctor_usage[];
 
-/* config: of a node, with its port; NULL: there is none, and the machine's cards are judged. trace:
- * what is to be told of it, as by slotwire --test-config, comes first. refused: why a node would
- * not take it on this machine, or "". What is wrong with it goes to standard error, the rest to
- * standard output. */
+/* Runs the checks and returns the exit status. config is the node's configuration, or NULL to check
+ * the host's NICs. The notes in trace, which --test-config also prints, come first. refused is the
+ * reason why a node would reject config on this host, or "". An invalid nic or lcores directive is
+ * reported on standard error, everything else on standard output. */
 enum doctor_outcome doctor_run(const struct doctor_files *files, const struct config *config,
                                const struct config_trace *trace, const char *refused);

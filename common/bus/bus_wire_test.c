@@ -1,4 +1,4 @@
-/* Sizes, slots and words of the bus. */
+/* Tests cluster bus message sizes, slot bitmaps and text names. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
-/* floating-ip: a list that takes the place of the one before; or +ADDRESS and -ADDRESS, which leave
- * the others alone, so that several scripts can each move their own. */
+/* The floating-ip directive. Its value is either a complete list, or +ADDRESS and -ADDRESS changes
+ * that leave the other addresses alone, so that independent scripts can each move their own. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "config_table.h"
 #include "reserve.h"
 
-#define TEXT_MAX 4096 /* of the value: far more than so many addresses need */
+#define TEXT_MAX 4096 /* maximum value length; ample for FLOATING_IP_MAX addresses */
 
 /* IPv4 as ::ffff:a.b.c.d. */
 struct host {
@@ -17,7 +17,7 @@ struct host {
 struct list {
     int count;
     struct host host[FLOATING_IP_MAX];
-    bool named[FLOATING_IP_MAX]; /* by CONFIG SET */
+    bool named[FLOATING_IP_MAX]; /* the address was set by CONFIG SET, not at startup */
 };
 
 static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
@@ -45,7 +45,7 @@ static bool host_parse(const char *text, struct host *h)
            (inet_pton(AF_INET6, text, h->b) == 1 && !is4(h));
 }
 
-/* Neither a group, nobody, a host's own loopback, nor the link's. */
+/* Rejects multicast, reserved, unspecified, loopback and IPv6 link-local addresses. */
 static bool can_float(const struct host *h)
 {
     static const struct host none, loopback = {{[15] = 1}};
@@ -66,12 +66,12 @@ static int list_find(const struct list *l, const struct host *h)
 
 static void list_remove(struct list *l, int at)
 {
-    size_t behind = (size_t)(--l->count - at);
-    memmove(&l->host[at], &l->host[at + 1], behind * sizeof(l->host[0]));
-    memmove(&l->named[at], &l->named[at + 1], behind * sizeof(l->named[0]));
+    size_t after = (size_t)(--l->count - at);
+    memmove(&l->host[at], &l->host[at + 1], after * sizeof(l->host[0]));
+    memmove(&l->named[at], &l->named[at + 1], after * sizeof(l->named[0]));
 }
 
-/* The value in force, which only this file writes. */
+/* Parses the current value. Only this file writes it, so it is valid. */
 static struct list list_of(const struct config *config)
 {
     struct list l = {0};
@@ -172,8 +172,8 @@ bool config_floating_named(const struct config *config, const char *address)
     return at >= 0 && l.named[at];
 }
 
-/* The network of ip or ip6, "10.77.0.1/24", as far as it can be read: main/machine.c refuses the
- * rest. */
+/* The subnet of ip or ip6, such as "10.77.0.1/24". Invalid values are skipped here and rejected by
+ * main/machine.c. */
 struct network {
     struct host own;
     int prefix;
@@ -191,9 +191,9 @@ static bool network_parse(const char *text, struct network *n)
     return host_parse(host, &n->own);
 }
 
-/* The first and the last address of an IPv4 network are nobody's (RFC 1122, 3.2.1.3; a /31 and a
- * /32 have none: RFC 3021). */
-static bool is_everybodys(const struct network *n, const struct host *h)
+/* Returns true for the network or broadcast address of an IPv4 subnet (RFC 1122, 3.2.1.3). A /31 or
+ * /32 has neither (RFC 3021). */
+static bool is_network_or_broadcast(const struct network *n, const struct host *h)
 {
     uint32_t own, a;
     if (!is4(h) || n->prefix < 1 || n->prefix > 30)
@@ -225,7 +225,7 @@ static bool host_fits(const struct config *config, const struct host *h,
         return true;
     if (same(&n.own, h))
         return refuse(err, "floating-ip %s is the node's own address", text);
-    if (is_everybodys(&n, h))
+    if (is_network_or_broadcast(&n, h))
         return refuse(err, "floating-ip %s is the subnet's network or broadcast address", text);
     return true;
 }

@@ -17,7 +17,7 @@ static bool set(const char *name, const char *value)
     return config_set(config, slice_str(name), &word, 1, true, err);
 }
 
-/* As CONFIG SET does it: right by itself, and with the others. */
+/* Validates like CONFIG SET: first the value, then the whole configuration. */
 static void expect(const char *value, const char *want)
 {
     if (!set("floating-ip", value) || !config_validate(config, err))
@@ -35,7 +35,7 @@ static void expect_refused(const char *value, const char *why)
     config = before;
 }
 
-static void a_list_takes_the_place_of_the_one_before(void **state)
+static void a_list_replaces_the_previous_one(void **state)
 {
     expect("10.77.0.9", "10.77.0.9");
     expect(" 10.77.0.8  FD77:0::0008 192.0.2.1 ", "10.77.0.8 fd77::8 192.0.2.1");
@@ -49,7 +49,7 @@ static void changes_leave_the_others_alone(void **state)
 {
     expect("+10.77.0.9", "10.77.0.9");
     expect("+fd77::9 +10.77.0.10", "10.77.0.9 fd77::9 10.77.0.10");
-    expect("+fd77::9", "10.77.0.9 fd77::9 10.77.0.10"); /* said again: nothing new */
+    expect("+fd77::9", "10.77.0.9 fd77::9 10.77.0.10"); /* adding it again changes nothing */
     expect("-10.77.0.9 +10.77.0.11", "fd77::9 10.77.0.10 10.77.0.11");
     expect("-10.77.0.9", "fd77::9 10.77.0.10 10.77.0.11");
     expect("-fd77::9 -10.77.0.10 -10.77.0.11", "");
@@ -63,7 +63,7 @@ static void set_live(const char *value)
     assert_true(config_set(config, slice_str("floating-ip"), &word, 1, false, err));
 }
 
-static void who_has_named_it(void **state)
+static void config_set_marks_addresses(void **state)
 {
     assert_true(set("floating-ip", "10.77.0.8 fd77::9 10.77.0.10"));
     assert_false(config_floating_named(config, "fd77::9"));
@@ -80,7 +80,7 @@ static void who_has_named_it(void **state)
     assert_true(config_floating_named(config, "10.77.0.10"));
 }
 
-static void what_no_host_can_move_is_refused(void **state)
+static void invalid_addresses_are_rejected(void **state)
 {
     static const char *const not_addresses[] = {
         "10.77.0", "10.77.0.256", "nine", "+", "-", "+-10.77.0.9", "fd77::9::1", "::ffff:10.77.0.9",
@@ -102,7 +102,7 @@ static void what_no_host_can_move_is_refused(void **state)
     expect("10.77.1.255", "10.77.1.255");
 }
 
-static void there_is_an_address_that_stays(void **state)
+static void a_permanent_address_is_required(void **state)
 {
     assert_true(set("ip6", ""));
     expect_refused("fd77::9", "needs ip6");
@@ -111,7 +111,7 @@ static void there_is_an_address_that_stays(void **state)
     expect("fd77::9", "fd77::9");
 }
 
-static void there_is_a_bound(void **state)
+static void the_list_is_bounded(void **state)
 {
     char text[16 * 1024] = "", one[32];
     for (int i = 0; i < FLOATING_IP_MAX; i++)
@@ -147,12 +147,9 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_list_takes_the_place_of_the_one_before),
-        TEST(changes_leave_the_others_alone),
-        TEST(who_has_named_it),
-        TEST(what_no_host_can_move_is_refused),
-        TEST(there_is_an_address_that_stays),
-        TEST(there_is_a_bound),
+        TEST(a_list_replaces_the_previous_one), TEST(changes_leave_the_others_alone),
+        TEST(config_set_marks_addresses),       TEST(invalid_addresses_are_rejected),
+        TEST(a_permanent_address_is_required),  TEST(the_list_is_bounded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

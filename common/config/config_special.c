@@ -1,5 +1,6 @@
-/* client-output-buffer-limit: groups of class, hard limit, soft limit, soft seconds. save: pairs of
- * seconds and changes. */
+/* Directives with their own syntax: client-output-buffer-limit (groups of class, hard limit, soft
+ * limit and soft seconds), shutdown-on-*, rename-command, user, and save (pairs of seconds and
+ * changes). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,15 +19,15 @@ const struct output_limit client_output_limit_defaults[CLIENT_CLASSES] = {
 };
 
 #define GROUP_WORDS 4
-/* Every class once, and some more that override: nobody needs the rest. */
+/* Enough to specify every class four times. */
 #define WORDS_MAX (GROUP_WORDS * CLIENT_CLASSES * 4)
-/* Of save, as a string. Lines of it add up, and become one by CONFIG REWRITE: so a line may have as
- * many words as that has room for. */
+/* Maximum length of the save value. Several save lines accumulate and CONFIG REWRITE merges them,
+ * so one line must accept as many words as fit in this length. */
 #define SAVE_BYTES_MAX 1152
 
-/* Cuts words at blanks: CONFIG SET passes all in one. The count, -1 when there are more than max.
- */
-static int words_split(const struct slice *words, int word_count, struct slice *pieces, int max)
+/* Splits words at spaces, because CONFIG SET passes the whole value as one word. Returns the number
+ * of tokens, or -1 if there are more than max. */
+static int words_split(const struct slice *words, int word_count, struct slice *tokens, int max)
 {
     int count = 0;
     for (int i = 0; i < word_count; i++) {
@@ -40,7 +41,7 @@ static int words_split(const struct slice *words, int word_count, struct slice *
                 continue;
             if (count == max)
                 return -1;
-            pieces[count++] = slice_from(start, len);
+            tokens[count++] = slice_from(start, len);
         }
     }
     return count;
@@ -60,8 +61,8 @@ static int client_class_find(struct slice word)
 bool output_limit_set(struct config *config, const struct slice *words, int word_count,
                       char err[CONFIG_ERROR_SIZE])
 {
-    struct slice pieces[WORDS_MAX];
-    int count = words_split(words, word_count, pieces, WORDS_MAX);
+    struct slice tokens[WORDS_MAX];
+    int count = words_split(words, word_count, tokens, WORDS_MAX);
     if (count < 0 || word_count == 0 || count % GROUP_WORDS != 0) {
         snprintf(err, CONFIG_ERROR_SIZE,
                  "Wrong number of arguments in buffer limit configuration.");
@@ -70,16 +71,16 @@ bool output_limit_set(struct config *config, const struct slice *words, int word
     struct output_limit limits[CLIENT_CLASSES];
     memcpy(limits, config->client_output_limit, sizeof(limits));
     for (int i = 0; i < count; i += GROUP_WORDS) {
-        int class = client_class_find(pieces[i]);
+        int class = client_class_find(tokens[i]);
         if (class < 0) {
             snprintf(err, CONFIG_ERROR_SIZE,
                      "Invalid client class specified in buffer limit configuration.");
             return false;
         }
         struct output_limit *limit = &limits[class];
-        if (!parse_memory(pieces[i + 1], &limit->hard_bytes) ||
-            !parse_memory(pieces[i + 2], &limit->soft_bytes) ||
-            !parse_i64(pieces[i + 3], &limit->soft_s) || limit->soft_s < 0) {
+        if (!parse_memory(tokens[i + 1], &limit->hard_bytes) ||
+            !parse_memory(tokens[i + 2], &limit->soft_bytes) ||
+            !parse_i64(tokens[i + 3], &limit->soft_s) || limit->soft_s < 0) {
             snprintf(err, CONFIG_ERROR_SIZE,
                      "Error in hard, soft or soft_seconds setting in buffer limit configuration.");
             return false;
@@ -89,7 +90,7 @@ bool output_limit_set(struct config *config, const struct slice *words, int word
     return true;
 }
 
-/* Files have "replica" since Redis 5. */
+/* Configuration files use "replica" since Redis 5. */
 static const char *class_name(int class, bool for_file)
 {
     return for_file && class == CLIENT_REPLICA ? "replica" : client_class_names[class];
@@ -127,7 +128,7 @@ bool output_limit_is_default(const struct config *config)
 
 static const char *const end_names[] = {"save", "nosave", "now", "force"};
 
-/* False: no such word. "default" adds nothing. */
+/* Adds the flag for word to *set; "default" adds none. Returns false if word is unknown. */
 static bool end_word_find(struct slice word, unsigned *set)
 {
     for (unsigned i = 0; i < count_of(end_names); i++) {
@@ -142,13 +143,13 @@ static bool end_word_find(struct slice word, unsigned *set)
 bool end_words_set(char **text, const struct slice *words, int word_count,
                    char err[CONFIG_ERROR_SIZE])
 {
-    struct slice pieces[WORDS_MAX];
+    struct slice tokens[WORDS_MAX];
     char whole[64] = "";
     unsigned set = 0;
-    int count = words_split(words, word_count, pieces, WORDS_MAX);
+    int count = words_split(words, word_count, tokens, WORDS_MAX);
     bool known = count > 0;
     for (int i = 0; i < count && known; i++)
-        known = end_word_find(pieces[i], &set);
+        known = end_word_find(tokens[i], &set);
     if (!known) {
         snprintf(err, CONFIG_ERROR_SIZE,
                  "argument(s) must be one of the following: default, save, "
@@ -172,27 +173,27 @@ bool end_words_set(char **text, const struct slice *words, int word_count,
 
 unsigned config_end_words(const char *text)
 {
-    struct slice word = slice_str(text), pieces[WORDS_MAX];
+    struct slice word = slice_str(text), tokens[WORDS_MAX];
     unsigned set = 0;
-    int count = words_split(&word, 1, pieces, WORDS_MAX);
+    int count = words_split(&word, 1, tokens, WORDS_MAX);
     for (int i = 0; i < count; i++)
-        (void)end_word_find(pieces[i], &set);
+        (void)end_word_find(tokens[i], &set);
     return set;
 }
 
 /* ---- rename-command ---- */
 
-/* "from to\n" for each. */
+/* Appends "from to\n" to config->renames. */
 bool config_rename_add(struct config *config, struct slice from, struct slice to,
                        char err[CONFIG_ERROR_SIZE])
 {
     size_t len = strlen(config->renames);
-    bool sound = from.len > 0 && from.len <= CONFIG_RENAME_MAX && to.len <= CONFIG_RENAME_MAX;
-    for (size_t i = 0; sound && i < from.len; i++)
-        sound = from.data[i] > ' ';
-    for (size_t i = 0; sound && i < to.len; i++)
-        sound = to.data[i] > ' ';
-    if (!sound) {
+    bool valid = from.len > 0 && from.len <= CONFIG_RENAME_MAX && to.len <= CONFIG_RENAME_MAX;
+    for (size_t i = 0; valid && i < from.len; i++)
+        valid = from.data[i] > ' ';
+    for (size_t i = 0; valid && i < to.len; i++)
+        valid = to.data[i] > ' ';
+    if (!valid) {
         snprintf(err, CONFIG_ERROR_SIZE,
                  "a command name must not contain whitespace or exceed %d bytes",
                  CONFIG_RENAME_MAX);
@@ -221,13 +222,13 @@ bool config_user_add(struct config *config, const struct slice *words, int word_
                      char err[CONFIG_ERROR_SIZE])
 {
     size_t len = strlen(config->users), more = 2;
-    bool sound = word_count > 0 && words[0].len > 0;
-    for (int i = 0; i < word_count && sound; i++) {
+    bool valid = word_count > 0 && words[0].len > 0;
+    for (int i = 0; i < word_count && valid; i++) {
         more += words[i].len + 1;
-        sound = words[i].len == 0 || (!memchr(words[i].data, '\n', words[i].len) &&
+        valid = words[i].len == 0 || (!memchr(words[i].data, '\n', words[i].len) &&
                                       !memchr(words[i].data, '\0', words[i].len));
     }
-    if (!sound) {
+    if (!valid) {
         snprintf(err, CONFIG_ERROR_SIZE,
                  "user takes a name and rules, which must not contain newlines or NUL bytes");
         return false;
@@ -265,20 +266,21 @@ static bool has_save_point(const char *text, int64_t seconds, int64_t changes)
     return false;
 }
 
-/* As Redis: lines of a file add up, once the first has taken the place of the default. What is
- * there already is not added: CONFIG REWRITE also writes what the command line will say again. */
+/* As in Redis, the first save line of a file replaces the default and later lines accumulate.
+ * Duplicates are skipped, because CONFIG REWRITE also writes the save points that the command line
+ * will repeat. */
 bool save_points_set(struct config *config, const struct slice *words, int word_count, bool booting,
                      char err[CONFIG_ERROR_SIZE])
 {
-    struct slice pieces[SAVE_BYTES_MAX / 2];
+    struct slice tokens[SAVE_BYTES_MAX / 2];
     char text[SAVE_BYTES_MAX];
-    int count = words_split(words, word_count, pieces, (int)count_of(pieces));
+    int count = words_split(words, word_count, tokens, (int)count_of(tokens));
     bool adds = booting && config->save_given && count > 0 && config->save[0];
     size_t len = (size_t)snprintf(text, sizeof(text), "%s", adds ? config->save : "");
     bool valid = count >= 0 && count % 2 == 0;
     for (int i = 0; i < count && valid; i += 2) {
         int64_t seconds, changes;
-        valid = parse_i64(pieces[i], &seconds) && parse_i64(pieces[i + 1], &changes) &&
+        valid = parse_i64(tokens[i], &seconds) && parse_i64(tokens[i + 1], &changes) &&
                 seconds >= 1 && changes >= 0;
         if (!valid || has_save_point(text, seconds, changes))
             continue;

@@ -7,8 +7,8 @@
 #define WAIVE_IOMMU \
     "modprobe vfio; echo 1 > /sys/module/vfio/parameters/enable_unsafe_noiommu_mode; "
 
-/* The address leads to nothing, or to a disk. */
-static void tell_others(const struct doctor_device *d, struct doctor_finding *found)
+/* Describes an address that has no device, or a device that is not a NIC. */
+static void describe_missing_nic(const struct doctor_device *d, struct doctor_finding *found)
 {
     bool others = d->others[0] != '\0';
     if (d->present)
@@ -22,14 +22,14 @@ static void tell_others(const struct doctor_device *d, struct doctor_finding *fo
                     : "set \"nic tap:sw0\" in the configuration; a TAP port needs no NIC");
 }
 
-static void judge_card(const struct doctor_device *d, struct doctor_findings *findings)
+static void check_nic(const struct doctor_device *d, struct doctor_findings *findings)
 {
     doctor_mark_checked(findings, DOCTOR_NIC);
     if (d->present && d->driver.name[0] != '\0')
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
     if (!d->present || !d->network) {
-        tell_others(d, found);
+        describe_missing_nic(d, found);
         return;
     }
     snprintf(found->what, sizeof(found->what),
@@ -44,15 +44,15 @@ static const char *install_driverctl(const struct doctor_machine *m)
     return m->driverctl ? "" : "apt install driverctl; ";
 }
 
-/* vfio-pci has interrupts for each queue, and wants an IOMMU or to be told that there is none. */
+/* vfio-pci provides per-queue interrupts, but needs an IOMMU or its no-IOMMU mode. */
 static bool vfio_works(const struct doctor_machine *m)
 {
     return m->iommu || m->iommu_waived || m->waivable;
 }
 
-/* The command that gives the device to user space. */
-static void tell_binding(const struct doctor_device *d, const struct doctor_machine *m,
-                         struct doctor_finding *found)
+/* Sets the remedy to the command that binds the device to a userspace I/O driver. */
+static void suggest_binding(const struct doctor_device *d, const struct doctor_machine *m,
+                            struct doctor_finding *found)
 {
     const char *first = install_driverctl(m), *driver = "vfio-pci";
     if (d->vmbus) {
@@ -68,8 +68,8 @@ static void tell_binding(const struct doctor_device *d, const struct doctor_mach
              d->vmbus ? "-b vmbus " : "", d->address, driver);
 }
 
-/* All queues share one interrupt there, if there is any. */
-static void judge_uio(const struct doctor_device *d, const struct doctor_machine *m,
+/* With a UIO driver all queues share at most one interrupt. */
+static void check_uio(const struct doctor_device *d, const struct doctor_machine *m,
                       struct doctor_findings *findings)
 {
     bool uio = strcmp(d->kernel_driver, "uio_pci_generic") == 0 ||
@@ -81,16 +81,16 @@ static void judge_uio(const struct doctor_device *d, const struct doctor_machine
              "the device is bound to %s, which has no RX queue interrupts, so idle lcores poll "
              "every 500 us",
              d->kernel_driver);
-    tell_binding(d, m, found);
+    suggest_binding(d, m, found);
 }
 
-/* Some cards stay with the kernel; of the others the kernel has to let go. */
-static void judge_binding(const struct doctor_device *d, const struct doctor_machine *m,
+/* A NIC with a bifurcated driver keeps its kernel driver; any other NIC must be rebound. */
+static void check_binding(const struct doctor_device *d, const struct doctor_machine *m,
                           struct doctor_findings *findings)
 {
     doctor_mark_checked(findings, DOCTOR_DRIVER);
     if (doctor_driver_takes(&d->driver, d->kernel_driver)) {
-        judge_uio(d, m, findings);
+        check_uio(d, m, findings);
         return;
     }
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_DRIVER, true);
@@ -112,11 +112,11 @@ static void judge_binding(const struct doctor_device *d, const struct doctor_mac
              "the device is bound to %s, so DPDK cannot use it%s%s%s%s", has, lacks,
              d->routed ? ". Caution: the default route uses " : "", d->routed ? d->interface : "",
              d->routed ? ", so rebinding may drop SSH sessions" : "");
-    tell_binding(d, m, found);
+    suggest_binding(d, m, found);
 }
 
-/* Of those that vfio takes: as a whole. */
-static void judge_group(const struct doctor_device *d, const struct doctor_machine *m,
+/* vfio can take an IOMMU group only as a whole. */
+static void check_group(const struct doctor_device *d, const struct doctor_machine *m,
                         struct doctor_findings *findings)
 {
     if (d->group_mate[0] == '\0' || !d->iommu_group || d->driver.shares)
@@ -135,8 +135,9 @@ static void judge_group(const struct doctor_device *d, const struct doctor_machi
                  d->group_mate);
 }
 
-/* Virtual machines seldom have one, and get it from their host. */
-static void judge_iommu(const struct doctor_machine *m, struct doctor_findings *findings)
+/* A missing IOMMU is not reported in a virtual machine: it is common, and the guest cannot fix
+ * it. */
+static void check_iommu(const struct doctor_machine *m, struct doctor_findings *findings)
 {
     if (m->virtual && !m->iommu)
         return;
@@ -152,7 +153,7 @@ static void judge_iommu(const struct doctor_machine *m, struct doctor_findings *
              DOCTOR_GRUB "%siommu=pt" DOCTOR_GRUB_END("iommu"), m->intel ? "intel_iommu=on " : "");
 }
 
-static void judge_firmware(const struct doctor_device *d, struct doctor_findings *findings)
+static void check_firmware(const struct doctor_device *d, struct doctor_findings *findings)
 {
     const char *path = d->firmware.path;
     doctor_mark_checked(findings, DOCTOR_FIRMWARE);
@@ -208,12 +209,12 @@ void doctor_check_small_pages(const struct doctor_device *device,
 void doctor_check_device(const struct doctor_device *device, const struct doctor_machine *machine,
                          struct doctor_findings *findings)
 {
-    judge_card(device, findings);
+    check_nic(device, findings);
     if (!device->present || device->driver.name[0] == '\0')
         return;
-    judge_binding(device, machine, findings);
-    judge_group(device, machine, findings);
+    check_binding(device, machine, findings);
+    check_group(device, machine, findings);
     if (!device->driver.shares && !device->vmbus)
-        judge_iommu(machine, findings);
-    judge_firmware(device, findings);
+        check_iommu(machine, findings);
+    check_firmware(device, findings);
 }

@@ -9,7 +9,7 @@ static bool linux_before(const struct doctor_machine *m, int major, int minor)
     return m->linux_major < major || (m->linux_major == major && m->linux_minor < minor);
 }
 
-static void tell_no_hugepages(const struct doctor_machine *m, struct doctor_finding *found)
+static void describe_no_hugepages(const struct doctor_machine *m, struct doctor_finding *found)
 {
     snprintf(found->what, sizeof(found->what),
              m->page_bytes == 0 ? "this kernel has no hugepage support"
@@ -20,7 +20,7 @@ static void tell_no_hugepages(const struct doctor_machine *m, struct doctor_find
                  : "set \"hugepages auto\" in the configuration");
 }
 
-static void tell_no_hugetlbfs(struct doctor_finding *found)
+static void describe_no_hugetlbfs(struct doctor_finding *found)
 {
     snprintf(found->what, sizeof(found->what),
              "capture-secondary yes needs hugetlbfs, which is not mounted");
@@ -28,46 +28,46 @@ static void tell_no_hugetlbfs(struct doctor_finding *found)
              "mkdir -p /dev/hugepages; mount -t hugetlbfs none /dev/hugepages");
 }
 
-/* card: it works with no other memory. */
-static void tell_few_hugepages(const struct doctor_machine *m, int node, size_t wanted, bool card,
-                               struct doctor_finding *found)
+/* nic: the NIC cannot work without hugepages. */
+static void describe_few_hugepages(const struct doctor_machine *m, int node, size_t wanted,
+                                   bool nic, struct doctor_finding *found)
 {
     const struct doctor_node *on = &m->node[node];
-    char folder[64] = "/sys/kernel/mm";
+    char dir[64] = "/sys/kernel/mm";
     if (m->numa)
-        snprintf(folder, sizeof(folder), "/sys/devices/system/node/node%d", node);
+        snprintf(dir, sizeof(dir), "/sys/devices/system/node/node%d", node);
     snprintf(found->what, sizeof(found->what),
              "NUMA node %d has %zu hugepages of %zu kB, %zu of them free, but slotwire needs %zu "
              "there%s",
              node, on->pages, m->page_bytes >> 10, on->pages_free, wanted,
-             card ? ". Without an IOMMU the NIC requires hugepages" : "");
+             nic ? ". Without an IOMMU the NIC requires hugepages" : "");
     snprintf(found->remedy, sizeof(found->remedy),
              "echo %zu > %s/hugepages/hugepages-%zukB/nr_hugepages",
-             on->pages + wanted - on->pages_free, folder, m->page_bytes >> 10);
+             on->pages + wanted - on->pages_free, dir, m->page_bytes >> 10);
 }
 
-static void judge_hugepages(const struct doctor_machine *m, const struct doctor_device *device,
+static void check_hugepages(const struct doctor_machine *m, const struct doctor_device *device,
                             const struct doctor_needs *needs, struct doctor_findings *findings)
 {
-    bool card =
+    bool nic =
         device != NULL && needs->port != DOCTOR_PORT_INTERFACE && doctor_wants_hugepages(device, m);
-    bool stops = card || needs->hugepages_must;
+    bool fatal = nic || needs->hugepages_must;
     doctor_mark_checked(findings, DOCTOR_HUGEPAGES);
     if (m->page_bytes == 0 || !needs->hugepages)
-        tell_no_hugepages(m, doctor_add_finding(findings, DOCTOR_HUGEPAGES, stops));
+        describe_no_hugepages(m, doctor_add_finding(findings, DOCTOR_HUGEPAGES, fatal));
     if (m->page_bytes == 0)
         return;
-    /* Also for who did without: the directive alone would not help. */
+    /* Also reported with "hugepages no", because changing the directive alone would not help. */
     for (int i = 0; i < m->node_count; i++)
         if (m->node[i].pages_free < needs->node_pages[i])
-            tell_few_hugepages(m, i, needs->node_pages[i], card,
-                               doctor_add_finding(findings, DOCTOR_HUGEPAGES, stops));
+            describe_few_hugepages(m, i, needs->node_pages[i], nic,
+                                   doctor_add_finding(findings, DOCTOR_HUGEPAGES, fatal));
     if (needs->hugetlbfs && !m->hugetlbfs)
-        tell_no_hugetlbfs(doctor_add_finding(findings, DOCTOR_HUGEPAGES, true));
+        describe_no_hugetlbfs(doctor_add_finding(findings, DOCTOR_HUGEPAGES, true));
 }
 
-/* Adds CPUs from the last on, and not the first of the machine: it has interrupts to serve.
- * Second threads of cores come last. */
+/* Adds CPUs to chosen, highest first, until it has wanted. Skips CPU 0, which handles interrupts,
+ * and skips SMT siblings unless second is set. */
 static void cpus_take(const struct doctor_machine *m, struct doctor_cpus *chosen,
                       const struct doctor_cpus *from, int wanted, bool second)
 {
@@ -77,7 +77,7 @@ static void cpus_take(const struct doctor_machine *m, struct doctor_cpus *chosen
             doctor_cpus_add(chosen, cpu);
 }
 
-/* The first CPU of each. */
+/* Returns the physical cores of cpus, each represented by its first CPU. */
 static struct doctor_cpus cores_of(const struct doctor_machine *m, const struct doctor_cpus *cpus)
 {
     struct doctor_cpus cores = {0};
@@ -87,7 +87,7 @@ static struct doctor_cpus cores_of(const struct doctor_machine *m, const struct 
     return cores;
 }
 
-/* Besides these CPUs, the system has a core that it shares with none of them. */
+/* Returns true if at least one physical core has none of these CPUs. */
 static bool leave_a_core(const struct doctor_machine *m, const struct doctor_cpus *cpus)
 {
     struct doctor_cpus all = cores_of(m, &m->online), taken = cores_of(m, cpus);
@@ -95,18 +95,19 @@ static bool leave_a_core(const struct doctor_machine *m, const struct doctor_cpu
     return doctor_cpus_count(&all) > 0;
 }
 
-/* The other threads of their cores, but for the machine's first CPU. */
-static struct doctor_cpus twins_of(const struct doctor_machine *m, const struct doctor_cpus *cpus)
+/* Returns the SMT siblings of cpus, except CPU 0. */
+static struct doctor_cpus siblings_of(const struct doctor_machine *m,
+                                      const struct doctor_cpus *cpus)
 {
-    struct doctor_cpus cores = cores_of(m, cpus), twins = {0};
+    struct doctor_cpus cores = cores_of(m, cpus), siblings = {0};
     for (unsigned cpu = 1; cpu < DOCTOR_CPUS_MAX; cpu++)
         if (doctor_cpus_have(&m->online, cpu) && doctor_cpus_have(&cores, m->core[cpu]))
-            doctor_cpus_add(&twins, cpu);
-    return doctor_cpus_minus(&twins, cpus);
+            doctor_cpus_add(&siblings, cpu);
+    return doctor_cpus_minus(&siblings, cpus);
 }
 
-/* The first with so many CPUs besides the machine's first; else 0. */
-static int node_with_room(const struct doctor_machine *m, int wanted)
+/* Returns the first NUMA node with at least wanted CPUs other than CPU 0, or 0 if there is none. */
+static int node_with_cpus(const struct doctor_machine *m, int wanted)
 {
     for (int i = 0; i < m->node_count; i++) {
         const struct doctor_cpus *cpus = &m->node[i].cpus;
@@ -116,14 +117,14 @@ static int node_with_room(const struct doctor_machine *m, int wanted)
     return 0;
 }
 
-/* As many as wanted, near the card and already set apart where that is possible. */
+/* Selects up to wanted CPUs, preferring the NIC's NUMA node and CPUs that are already isolated. */
 static struct doctor_cpus cpus_propose(const struct doctor_machine *m,
                                        const struct doctor_device *device, int wanted)
 {
     struct doctor_cpus chosen = {0};
     int near = device != NULL ? device->numa_node : -1;
     if (near < 0)
-        near = node_with_room(m, wanted);
+        near = node_with_cpus(m, wanted);
     for (int i = 0; i < m->node_count; i++) {
         const struct doctor_cpus *cpus = &m->node[(near + i) % m->node_count].cpus;
         struct doctor_cpus shared = doctor_cpus_minus(cpus, &m->isolated);
@@ -136,27 +137,28 @@ static struct doctor_cpus cpus_propose(const struct doctor_machine *m,
     return chosen;
 }
 
-/* CPUs for lcores, and those to set apart for them. */
+/* The CPUs proposed for lcores, and the CPUs to isolate for them. */
 struct proposal {
     struct doctor_cpus lcores, apart;
 };
 
-/* For as many lcores as wanted, or fewer: a whole core is left to the system. False: none can be.
- */
+/* Proposes CPUs for wanted lcores, or for fewer if necessary to leave one physical core to the
+ * system. Returns false if even one lcore would leave none. */
 static bool propose_apart(const struct doctor_machine *m, const struct doctor_device *device,
                           int wanted, struct proposal *out)
 {
     for (; wanted > 0; wanted--) {
         out->lcores = cpus_propose(m, device, wanted);
-        struct doctor_cpus twins = twins_of(m, &out->lcores);
-        out->apart = doctor_cpus_plus(&out->lcores, &twins);
+        struct doctor_cpus siblings = siblings_of(m, &out->lcores);
+        out->apart = doctor_cpus_plus(&out->lcores, &siblings);
         if (leave_a_core(m, &out->apart))
             return true;
     }
     return false;
 }
 
-/* As the directive has it, where a single number says how many. */
+/* Formats cpus for the lcores directive. One CPU is written as a range, because a single number
+ * means a count. */
 static const char *lcores_write(const struct doctor_cpus *cpus, char text[DOCTOR_CPUS_TEXT])
 {
     doctor_cpus_write(cpus, text);
@@ -166,9 +168,9 @@ static const char *lcores_write(const struct doctor_cpus *cpus, char text[DOCTOR
     return text;
 }
 
-/* Of several isolcpus that differ, the kernel takes the first. */
-static void tell_isolation(const struct doctor_machine *m, const struct proposal *proposal,
-                           struct doctor_finding *found)
+/* The kernel honours only the first isolcpus parameter, so an existing one must be removed. */
+static void suggest_isolation(const struct doctor_machine *m, const struct proposal *proposal,
+                              struct doctor_finding *found)
 {
     char all[DOCTOR_CPUS_TEXT], ours[DOCTOR_CPUS_TEXT];
     bool again = doctor_cpus_count(&m->isolated) > 0;
@@ -182,28 +184,29 @@ static void tell_isolation(const struct doctor_machine *m, const struct proposal
              all, all, all, lcores_write(&proposal->lcores, ours));
 }
 
-/* The lcores' CPUs are set apart. What runs on the second thread of a core takes half of it. */
-static void judge_twins(const struct doctor_machine *m, const struct doctor_device *device,
-                        const struct doctor_needs *needs, struct doctor_findings *findings)
+/* Checks that the SMT siblings of isolated lcore CPUs are isolated too: a busy sibling takes half
+ * of the core. */
+static void check_siblings(const struct doctor_machine *m, const struct doctor_device *device,
+                           const struct doctor_needs *needs, struct doctor_findings *findings)
 {
     char text[DOCTOR_CPUS_TEXT];
-    struct doctor_cpus twins = twins_of(m, &needs->lcores);
-    twins = doctor_cpus_minus(&twins, &m->isolated);
-    if (doctor_cpus_count(&twins) == 0)
+    struct doctor_cpus siblings = siblings_of(m, &needs->lcores);
+    siblings = doctor_cpus_minus(&siblings, &m->isolated);
+    if (doctor_cpus_count(&siblings) == 0)
         return;
     struct proposal proposal = {.lcores = needs->lcores,
-                                .apart = doctor_cpus_plus(&m->isolated, &twins)};
+                                .apart = doctor_cpus_plus(&m->isolated, &siblings)};
     if (!leave_a_core(m, &proposal.apart) &&
         !propose_apart(m, device, needs->lcore_count - 1, &proposal))
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
     snprintf(found->what, sizeof(found->what),
              "other programs can run on the lcores' SMT siblings (CPUs %s), which are not isolated",
-             doctor_cpus_write(&twins, text));
-    tell_isolation(m, &proposal, found);
+             doctor_cpus_write(&siblings, text));
+    suggest_isolation(m, &proposal, found);
 }
 
-static void judge_isolation(const struct doctor_machine *m, const struct doctor_device *device,
+static void check_isolation(const struct doctor_machine *m, const struct doctor_device *device,
                             const struct doctor_needs *needs, struct doctor_findings *findings)
 {
     char text[DOCTOR_CPUS_TEXT], now[DOCTOR_CPUS_TEXT];
@@ -213,7 +216,7 @@ static void judge_isolation(const struct doctor_machine *m, const struct doctor_
         return;
     doctor_mark_checked(findings, DOCTOR_CPUS);
     if (doctor_cpus_count(&shared) == 0) {
-        judge_twins(m, device, needs, findings);
+        check_siblings(m, device, needs, findings);
         return;
     }
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_CPUS, false);
@@ -240,10 +243,10 @@ static void judge_isolation(const struct doctor_machine *m, const struct doctor_
                  "set \"lcores %s\" in the configuration to use isolated CPUs",
                  lcores_write(&proposal.lcores, text));
     else
-        tell_isolation(m, &proposal, found);
+        suggest_isolation(m, &proposal, found);
 }
 
-static void judge_governor(const struct doctor_machine *m, struct doctor_findings *findings)
+static void check_governor(const struct doctor_machine *m, struct doctor_findings *findings)
 {
     char text[DOCTOR_CPUS_TEXT];
     if (doctor_cpus_count(&m->governed) == 0)
@@ -259,7 +262,7 @@ static void judge_governor(const struct doctor_machine *m, struct doctor_finding
              "echo performance | tee /sys/devices/system/cpu/cpu*/cpufreq/scaling_governor");
 }
 
-static void judge_numa(const struct doctor_machine *m, const struct doctor_device *device,
+static void check_numa(const struct doctor_machine *m, const struct doctor_device *device,
                        const struct doctor_needs *needs, struct doctor_findings *findings)
 {
     char text[DOCTOR_CPUS_TEXT], far[DOCTOR_CPUS_TEXT];
@@ -280,7 +283,7 @@ static void judge_numa(const struct doctor_machine *m, const struct doctor_devic
              lcores_write(&chosen, text));
 }
 
-static void judge_steal(const struct doctor_machine *m, struct doctor_findings *findings)
+static void check_steal(const struct doctor_machine *m, struct doctor_findings *findings)
 {
     if (!m->virtual || m->stolen_permille < 0)
         return;
@@ -296,7 +299,7 @@ static void judge_steal(const struct doctor_machine *m, struct doctor_findings *
              "with dedicated CPUs");
 }
 
-static void judge_kernel(const struct doctor_machine *m, const struct doctor_device *device,
+static void check_kernel(const struct doctor_machine *m, const struct doctor_device *device,
                          const struct doctor_needs *needs, struct doctor_findings *findings)
 {
     if (m->linux_major == 0)
@@ -315,7 +318,7 @@ static void judge_kernel(const struct doctor_machine *m, const struct doctor_dev
     snprintf(found->remedy, sizeof(found->remedy), "apt install linux-image-amd64; reboot");
 }
 
-static void judge_lock(const struct doctor_machine *m, const struct doctor_needs *needs,
+static void check_lock(const struct doctor_machine *m, const struct doctor_needs *needs,
                        struct doctor_findings *findings)
 {
     if (needs->port != DOCTOR_PORT_INTERFACE)
@@ -337,11 +340,11 @@ static void judge_lock(const struct doctor_machine *m, const struct doctor_needs
 void doctor_check_machine(const struct doctor_machine *machine, const struct doctor_device *device,
                           const struct doctor_needs *needs, struct doctor_findings *findings)
 {
-    judge_hugepages(machine, device, needs, findings);
-    judge_isolation(machine, device, needs, findings);
-    judge_governor(machine, findings);
-    judge_numa(machine, device, needs, findings);
-    judge_steal(machine, findings);
-    judge_kernel(machine, device, needs, findings);
-    judge_lock(machine, needs, findings);
+    check_hugepages(machine, device, needs, findings);
+    check_isolation(machine, device, needs, findings);
+    check_governor(machine, findings);
+    check_numa(machine, device, needs, findings);
+    check_steal(machine, findings);
+    check_kernel(machine, device, needs, findings);
+    check_lock(machine, needs, findings);
 }

@@ -1,16 +1,16 @@
 #include <stdio.h>
 #include "doctor_check.h"
 
-#define RING_WANTED 1024 /* frames that come while an lcore is busy for half a millisecond */
+#define RING_WANTED 1024 /* packets that arrive while an lcore is busy for 0.5 ms */
 #define VIRTIO_VENDOR 0x1af4
 
-/* The kernel tells of a link only while the interface is up. */
-static void tell_no_link(const struct doctor_device *d, struct doctor_finding *found)
+/* The kernel reports the carrier only while the interface is up. */
+static void describe_no_link(const struct doctor_device *d, struct doctor_finding *found)
 {
-    bool card = d->address[0] != '\0';
+    bool nic = d->address[0] != '\0';
     snprintf(found->what, sizeof(found->what), "%s has no link%s", d->interface,
-             card ? "; check the cable and the switch port" : "");
-    if (card)
+             nic ? "; check the cable and the switch port" : "");
+    if (nic)
         snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s",
                  d->interface);
     else
@@ -18,7 +18,7 @@ static void tell_no_link(const struct doctor_device *d, struct doctor_finding *f
                  "ip link set PEER up   # PEER is the other end of the veth pair");
 }
 
-static void judge_link(const struct doctor_device *d, struct doctor_findings *findings)
+static void check_link(const struct doctor_device *d, struct doctor_findings *findings)
 {
     if (d->speed_mb == 0)
         return;
@@ -28,7 +28,7 @@ static void judge_link(const struct doctor_device *d, struct doctor_findings *fi
         return;
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_LINK, false);
     if (!slow) {
-        tell_no_link(d, found);
+        describe_no_link(d, found);
         return;
     }
     snprintf(found->what, sizeof(found->what),
@@ -37,8 +37,8 @@ static void judge_link(const struct doctor_device *d, struct doctor_findings *fi
     snprintf(found->remedy, sizeof(found->remedy), "apt install ethtool; ethtool %s", d->interface);
 }
 
-/* The node leaves an interface of the kernel as it is. DPDK switches those on that it opens. */
-static void judge_down(const struct doctor_device *d, const struct doctor_needs *needs,
+/* The node does not bring a kernel interface up. DPDK does start the devices that it opens. */
+static void check_down(const struct doctor_device *d, const struct doctor_needs *needs,
                        struct doctor_findings *findings)
 {
     if (needs->port != DOCTOR_PORT_INTERFACE || !d->down)
@@ -49,14 +49,14 @@ static void judge_down(const struct doctor_device *d, const struct doctor_needs 
     snprintf(found->remedy, sizeof(found->remedy), "ip link set %s up", d->interface);
 }
 
-/* Megabits per second, without what the encoding takes. */
+/* Returns the PCIe bandwidth in Mb/s, net of the encoding overhead. */
 static int pcie_mb(int lanes, int speed)
 {
     return lanes * speed * (speed <= 50 ? 80 : 98);
 }
 
-/* A slot with fewer lanes than the card matters when its link could fill it. */
-static void judge_pcie(const struct doctor_device *d, struct doctor_findings *findings)
+/* A downgraded PCIe link matters only if the NIC's line rate could saturate it. */
+static void check_pcie(const struct doctor_device *d, struct doctor_findings *findings)
 {
     const struct doctor_pcie *p = &d->pcie;
     if (p->lanes <= 0 || p->lanes_max <= 0 || p->speed <= 0 || p->speed_max <= 0)
@@ -77,8 +77,9 @@ static void judge_pcie(const struct doctor_device *d, struct doctor_findings *fi
              d->address);
 }
 
-/* DPDK makes rings of its own, as large as the device takes: those of virtio are the host's. */
-static void judge_rings(const struct doctor_device *d, const struct doctor_needs *needs,
+/* DPDK sizes its own rings, up to the device's limit. Only virtio, whose limit is set by the
+ * hypervisor, and kernel interfaces need a check. */
+static void check_rings(const struct doctor_device *d, const struct doctor_needs *needs,
                         struct doctor_findings *findings)
 {
     bool host = d->vendor == VIRTIO_VENDOR;
@@ -106,8 +107,8 @@ static void judge_rings(const struct doctor_device *d, const struct doctor_needs
     }
 }
 
-/* af_xdp has one queue for each lcore, from the first on; what comes in others is the kernel's. */
-static void judge_queues(const struct doctor_device *d, const struct doctor_needs *needs,
+/* af_xdp binds one queue per lcore, starting at queue 0. Other queues deliver to the kernel. */
+static void check_queues(const struct doctor_device *d, const struct doctor_needs *needs,
                          struct doctor_findings *findings)
 {
     if (!needs->af_xdp || d->link.rx_queues == 0)
@@ -130,9 +131,9 @@ static void judge_queues(const struct doctor_device *d, const struct doctor_need
 void doctor_check_speed(const struct doctor_device *device, const struct doctor_needs *needs,
                         struct doctor_findings *findings)
 {
-    judge_down(device, needs, findings);
-    judge_link(device, findings);
-    judge_pcie(device, findings);
-    judge_rings(device, needs, findings);
-    judge_queues(device, needs, findings);
+    check_down(device, needs, findings);
+    check_link(device, findings);
+    check_pcie(device, findings);
+    check_rings(device, needs, findings);
+    check_queues(device, needs, findings);
 }

@@ -5,7 +5,8 @@
 #define KEY_MAX 64
 #define KEY_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789_-"
 
-/* Strings end with a NUL there, and may begin within a longer one. */
+/* Searches the executable for word followed by a NUL. The linker may have merged the string into
+ * the tail of a longer one. */
 static bool program_has(const struct doctor_program *program, const char *word, size_t len)
 {
     char wanted[KEY_MAX];
@@ -16,8 +17,8 @@ static bool program_has(const struct doctor_program *program, const char *word, 
     return memmem(program->image, program->size, wanted, len + 1) != NULL;
 }
 
-/* The keys alone, with blanks between them. Drivers write "a=<0|1> b=<int>", some of them without
- * the blank: "a=1b=<string>". */
+/* Writes the argument names, separated by spaces. Drivers declare "a=<0|1> b=<int>", some of them
+ * without the space: "a=1b=<string>". */
 static void keys_write(const char *arguments, char *keys, size_t size)
 {
     size_t used = 0;

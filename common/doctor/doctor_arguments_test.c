@@ -6,7 +6,7 @@
 #include <string.h>
 #include "doctor_arguments.h"
 
-/* A driver's line, and the words that drivers ask for: one is the end of another. */
+/* Two PMD info strings, then argument names. "speed" occurs only as the tail of a longer string. */
 static const char image[] = "\x7f"
                             "ELF\0PMD_INFO_STRING= {\"name\": \"net_i40e\", \"params\": "
                             "\"enable_floating_veb=1floating_veb_list=<string>queue-num=1|2|16"
@@ -17,7 +17,7 @@ static const char image[] = "\x7f"
 
 static const struct doctor_program program = {.image = image, .size = sizeof(image)};
 
-static const char *said(uint16_t vendor, uint16_t model, const char *arguments)
+static const char *error_for(uint16_t vendor, uint16_t model, const char *arguments)
 {
     static char why[256];
     struct doctor_driver driver;
@@ -29,34 +29,34 @@ static const char *said(uint16_t vendor, uint16_t model, const char *arguments)
 
 static void test_known(void **state)
 {
-    assert_string_equal(said(0x8086, 5515, ""), "");
-    assert_string_equal(said(0x8086, 5515, "enable_floating_veb=1"), "");
-    /* Drivers do not name all that they have. */
-    assert_string_equal(said(0x8086, 5515, "vf_msg_cfg=80@120:180,enable_floating_veb=1"), "");
-    assert_string_equal(said(0x1af4, 4161, "speed=10000"), "");
-    assert_string_equal(said(0x8086, 5515, "enable_floating_veb=[0,2-3],vf_msg_cfg=a[0,1]b[2,3]"),
-                        "");
+    assert_string_equal(error_for(0x8086, 5515, ""), "");
+    assert_string_equal(error_for(0x8086, 5515, "enable_floating_veb=1"), "");
+    /* Drivers do not declare all of their arguments. */
+    assert_string_equal(error_for(0x8086, 5515, "vf_msg_cfg=80@120:180,enable_floating_veb=1"), "");
+    assert_string_equal(error_for(0x1af4, 4161, "speed=10000"), "");
+    assert_string_equal(
+        error_for(0x8086, 5515, "enable_floating_veb=[0,2-3],vf_msg_cfg=a[0,1]b[2,3]"), "");
 }
 
 static void test_unknown(void **state)
 {
-    assert_string_equal(said(0x8086, 5515, "vf_msg_cfg=1,foo=1"),
+    assert_string_equal(error_for(0x8086, 5515, "vf_msg_cfg=1,foo=1"),
                         "unknown DPDK driver argument foo; net_i40e accepts: enable_floating_veb "
                         "floating_veb_list queue-num multi-driver");
-    /* The beginning of a word is not the word. */
-    assert_string_equal(said(0x1af4, 4161, "vf_msg=1"), "unknown DPDK driver argument vf_msg");
-    assert_string_equal(said(0x1af4, 4161, "speed=[0,2],sped=1"),
+    /* A prefix of a known name is not accepted. */
+    assert_string_equal(error_for(0x1af4, 4161, "vf_msg=1"), "unknown DPDK driver argument vf_msg");
+    assert_string_equal(error_for(0x1af4, 4161, "speed=[0,2],sped=1"),
                         "unknown DPDK driver argument sped");
-    /* The device is not here. */
-    assert_string_equal(said(1, 1, "speed=1,sped=1"), "unknown DPDK driver argument sped");
+    /* The device is absent. */
+    assert_string_equal(error_for(1, 1, "speed=1,sped=1"), "unknown DPDK driver argument sped");
     char longest[300];
     memset(longest, 'a', sizeof(longest));
     memcpy(longest + sizeof(longest) - 3, "=1", 3);
-    assert_non_null(strstr(said(1, 1, longest), "driver argument aaa"));
+    assert_non_null(strstr(error_for(1, 1, longest), "driver argument aaa"));
 }
 
-/* One that cannot be read, and one that stands in the place of ours: a packed one unpacks itself,
- * and the dynamic loader may have been called with our name. */
+/* An unreadable executable, and one without PMD info strings: a packed executable, or the dynamic
+ * loader invoked with the node as its argument. */
 static void test_without_drivers(void **state)
 {
     static const struct doctor_program others[] = {{0},

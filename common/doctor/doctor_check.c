@@ -32,12 +32,12 @@ void doctor_mark_checked(struct doctor_findings *findings, enum doctor_topic top
 }
 
 struct doctor_finding *doctor_add_finding(struct doctor_findings *findings, enum doctor_topic topic,
-                                          bool stops)
+                                          bool fatal)
 {
     struct doctor_finding *found = &findings->all[findings->count];
     findings->count += findings->count < DOCTOR_FINDINGS_MAX;
     doctor_mark_checked(findings, topic);
-    *found = (struct doctor_finding){.topic = topic, .fatal = stops};
+    *found = (struct doctor_finding){.topic = topic, .fatal = fatal};
     return found;
 }
 
@@ -56,8 +56,8 @@ static bool is_ready(const struct doctor_device *device, const struct doctor_mac
     return !doctor_has_fatal(&findings);
 }
 
-/* No card is free. */
-static void tell_busy(const struct doctor_device *device, struct doctor_findings *findings)
+/* Reports that the host itself uses every NIC. */
+static void report_no_free_nic(const struct doctor_device *device, struct doctor_findings *findings)
 {
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
     snprintf(found->what, sizeof(found->what),
@@ -73,8 +73,9 @@ static void tell_busy(const struct doctor_device *device, struct doctor_findings
                  "add another NIC, then run slotwire doctor again");
 }
 
-/* Without a configuration: the first device that the node could open now; else the first that it
- * could have, with what is missing; else one that is free, but has no driver here. */
+/* Selects a device when there is no configuration. Among the devices without the default route it
+ * prefers one that is ready, then one with a DPDK driver, then any. Returns NULL and adds a finding
+ * if there is none. */
 static const struct doctor_device *device_choose(const struct doctor_machine *machine,
                                                  const struct doctor_devices *devices,
                                                  struct doctor_findings *findings)
@@ -91,7 +92,7 @@ static const struct doctor_device *device_choose(const struct doctor_machine *ma
             best = d;
     }
     if (best == NULL && devices->count > 0) {
-        tell_busy(&devices->device[0], findings);
+        report_no_free_nic(&devices->device[0], findings);
     } else if (best == NULL) {
         struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_NIC, true);
         snprintf(found->what, sizeof(found->what), "the host has no NIC");
@@ -101,8 +102,8 @@ static const struct doctor_device *device_choose(const struct doctor_machine *ma
     return best;
 }
 
-/* What is wrong with its words was told before anything was looked at. */
-static void judge_configuration(const struct doctor_needs *needs, struct doctor_findings *findings)
+/* Syntax errors were already reported when the configuration was parsed. */
+static void check_configuration(const struct doctor_needs *needs, struct doctor_findings *findings)
 {
     if (needs->port == DOCTOR_PORT_UNSPECIFIED)
         return;
@@ -115,7 +116,7 @@ static void judge_configuration(const struct doctor_needs *needs, struct doctor_
              "correct the configuration, then run slotwire --test-config FILE as the node's user");
 }
 
-static void judge_interface(const struct doctor_device *device, struct doctor_findings *findings)
+static void check_interface(const struct doctor_device *device, struct doctor_findings *findings)
 {
     doctor_mark_checked(findings, DOCTOR_NIC);
     if (device->present)
@@ -132,14 +133,14 @@ const struct doctor_device *doctor_check(const struct doctor_machine *machine,
                                          struct doctor_findings *findings)
 {
     memset(findings, 0, sizeof(*findings));
-    judge_configuration(needs, findings);
+    check_configuration(needs, findings);
     if (needs->port == DOCTOR_PORT_UNSPECIFIED)
         device = device_choose(machine, devices, findings);
     bool alone = needs->port == DOCTOR_PORT_UNSPECIFIED || needs->port == DOCTOR_PORT_DEVICE;
     if (device != NULL && alone)
         doctor_check_device(device, machine, findings);
     if (device != NULL && needs->port == DOCTOR_PORT_INTERFACE)
-        judge_interface(device, findings);
+        check_interface(device, findings);
     if (device != NULL && device->present)
         doctor_check_speed(device, needs, findings);
     if (needs->socket.path[0] != '\0')

@@ -1,5 +1,5 @@
-/* From facts to findings: what keeps a node from starting on a machine, or from line rate, and the
- * command that helps. Pure: no file, no clock, nothing but the arguments. */
+/* Turns facts about a host into findings: problems that prevent a node from starting or from
+ * reaching line rate, each with a remedy. Pure: uses only its arguments, no files and no clock. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 
 enum doctor_topic {
     DOCTOR_CONFIGURATION,
-    DOCTOR_NIC, /* is there one, and a driver of DPDK for it */
+    DOCTOR_NIC, /* a NIC exists, and DPDK has a driver for it */
     DOCTOR_DRIVER,
     DOCTOR_IOMMU,
     DOCTOR_FIRMWARE,
@@ -32,75 +32,77 @@ const char *doctor_topic_name(enum doctor_topic topic);
 
 struct doctor_finding {
     enum doctor_topic topic;
-    bool fatal;   /* the node does not start so; otherwise it is slower than it could be */
-    bool of_user; /* it is this user who lacks it; root, or the service's user, may not */
+    bool fatal;   /* prevents startup; otherwise it only reduces performance */
+    bool of_user; /* specific to the current user; may not affect root or the service's user */
     char what[640];
-    char remedy[1536]; /* to type as root, or a line of the configuration */
+    char remedy[1536]; /* a command to run as root, or a configuration change */
 };
 
 #define DOCTOR_FINDINGS_MAX 64
 
 struct doctor_findings {
-    unsigned seen; /* a bit for each topic that there were facts for */
+    unsigned seen; /* bitmap of the topics that were checked */
     int count;
-    struct doctor_finding all[DOCTOR_FINDINGS_MAX + 1]; /* the last one catches what is too many */
+    struct doctor_finding all[DOCTOR_FINDINGS_MAX + 1]; /* the last entry absorbs overflow */
 };
 
-/* What a configuration asks of the machine. */
+/* The kind of port that the configuration selects. */
 enum doctor_port {
-    DOCTOR_PORT_UNSPECIFIED, /* no configuration: any card will do */
-    DOCTOR_PORT_DEVICE,      /* a device for the node alone */
-    DOCTOR_PORT_INTERFACE,   /* an interface of the kernel */
-    DOCTOR_PORT_SOFTWARE     /* nothing of the machine's */
+    DOCTOR_PORT_UNSPECIFIED, /* no configuration: any NIC will do */
+    DOCTOR_PORT_DEVICE,      /* a device dedicated to the node */
+    DOCTOR_PORT_INTERFACE,   /* an existing kernel interface */
+    DOCTOR_PORT_SOFTWARE     /* needs no device or interface of the host */
 };
 
 struct doctor_needs {
     enum doctor_port port;
-    bool any_user; /* may run the node, not just the one that asks: what he lacks is no stop */
-    const char *refused; /* why the node would not take its configuration here; NULL or "": it would
-                          */
+    bool any_user; /* another user may run the node, so of_user findings are not fatal */
+    /* Why the node would reject its configuration on this host; NULL or "" if it would not. */
+    const char *refused;
     bool af_xdp;
-    struct doctor_cpus lcores; /* where they would run */
+    struct doctor_cpus lcores; /* the CPUs that the lcores would run on */
     int lcore_count;
-    bool hugepages;                      /* unless it does without by its own will */
-    bool hugepages_must;                 /* the node's start refuses to do without */
-    bool hugetlbfs;                      /* a file system with them, too */
-    size_t node_pages[DOCTOR_NODES_MAX]; /* of doctor_machine.page_bytes */
+    bool hugepages;                      /* false with "hugepages no" */
+    bool hugepages_must;                 /* startup would fail for lack of hugepages */
+    bool hugetlbfs;                      /* a mounted hugetlbfs is required too */
+    size_t node_pages[DOCTOR_NODES_MAX]; /* per NUMA node, in pages of doctor_machine.page_bytes */
     size_t lock_bytes;                   /* memory that the port locks */
     struct doctor_socket socket;
 };
 
-/* What DPDK lacks to open the device, but for hugepages. */
+/* Adds findings for everything that DPDK needs to open the device, except hugepages. */
 void doctor_check_device(const struct doctor_device *device, const struct doctor_machine *machine,
                          struct doctor_findings *findings);
-/* Without an IOMMU, DPDK tells the device physical addresses, and only those of hugepages stay. */
+/* Returns true if the device requires hugepages. Without an IOMMU, DPDK gives the device physical
+ * addresses, and only those of hugepages are stable. */
 bool doctor_wants_hugepages(const struct doctor_device *device,
                             const struct doctor_machine *machine);
-/* The same for a node that has small pages, bytes in all, and cannot open such a device. */
+/* Adds a fatal finding if the device requires hugepages but the node uses small pages. bytes is the
+ * node's DPDK memory, or 0 if it has hugepages. */
 void doctor_check_small_pages(const struct doctor_device *device,
                               const struct doctor_machine *machine, size_t bytes,
                               struct doctor_findings *findings);
-/* What makes an open device slow. */
+/* Adds findings that reduce the throughput of a working device. */
 void doctor_check_speed(const struct doctor_device *device, const struct doctor_needs *needs,
                         struct doctor_findings *findings);
-/* Processors, memory, kernel. device: the node's, or NULL. */
+/* Checks CPUs, memory and the kernel. device is the node's device, or NULL. */
 void doctor_check_machine(const struct doctor_machine *machine, const struct doctor_device *device,
                           const struct doctor_needs *needs, struct doctor_findings *findings);
-/* Everything. device: the one that the configuration names, or NULL. Without a configuration, the
- * first that the node could have is looked at. Returns the one that was, or NULL. */
+/* Runs all checks. device is the configured device, or NULL. Without a configuration, a device that
+ * the node could use is selected. Returns the device that was checked, or NULL. */
 const struct doctor_device *doctor_check(const struct doctor_machine *machine,
                                          const struct doctor_devices *devices,
                                          const struct doctor_device *device,
                                          const struct doctor_needs *needs,
                                          struct doctor_findings *findings);
 
-/* Around arguments for the kernel: a command that has them from the next boot on. */
+/* Wrap kernel parameters in a command that applies them from the next boot. */
 #define DOCTOR_GRUB "mkdir -p /etc/default/grub.d; echo 'GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX "
 #define DOCTOR_GRUB_END(file) "\"' > /etc/default/grub.d/" file ".cfg; update-grub; reboot"
 
-/* For the parts of the judgement: a finding to fill in. */
+/* For the check_*.c files: appends a finding, which the caller fills in. */
 struct doctor_finding *doctor_add_finding(struct doctor_findings *findings, enum doctor_topic topic,
-                                          bool stops);
-/* There are facts about it. */
+                                          bool fatal);
+/* Records that there was enough data to check the topic. */
 void doctor_mark_checked(struct doctor_findings *findings, enum doctor_topic topic);
 bool doctor_has_fatal(const struct doctor_findings *findings);

@@ -1,4 +1,4 @@
-/* Sets of CPUs, as the kernel writes them: "0-3,8". Pure. */
+/* CPU sets in the kernel's list format: "0-3,8". Pure. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,13 +11,13 @@ struct doctor_cpus {
     uint64_t bits[DOCTOR_CPUS_MAX / 64];
 };
 
-/* What is no list of CPUs, or past the last one, is left out. */
+/* Stops at invalid syntax, and ignores CPUs from DOCTOR_CPUS_MAX up. */
 void doctor_cpus_parse(struct doctor_cpus *cpus, const char *text);
-/* Into text[DOCTOR_CPUS_TEXT], which it returns; what has no room is left out. */
+/* Formats the set into text and returns text. Ranges that do not fit are omitted. */
 const char *doctor_cpus_write(const struct doctor_cpus *cpus, char text[DOCTOR_CPUS_TEXT]);
 bool doctor_cpus_have(const struct doctor_cpus *cpus, unsigned cpu);
 void doctor_cpus_add(struct doctor_cpus *cpus, unsigned cpu);
 unsigned doctor_cpus_count(const struct doctor_cpus *cpus);
 struct doctor_cpus doctor_cpus_plus(const struct doctor_cpus *a, const struct doctor_cpus *b);
-/* a without those of b. */
+/* Returns the CPUs of a that are not in b. */
 struct doctor_cpus doctor_cpus_minus(const struct doctor_cpus *a, const struct doctor_cpus *b);

@@ -9,11 +9,11 @@
 #define VMBUS_NETWORK "{f8615163-df3e-46c5-913f-f2d2f965ed0e}"
 #define PCI_CLASS_NETWORK 0x02
 
-/* Names of files as DPDK 22.11 has them in its drivers. Any one of a driver's first files will do.
- */
+/* The file names used by the drivers of DPDK 22.11. The first matching row applies, and either of
+ * its paths is sufficient. */
 static const struct {
     const char *driver;
-    uint16_t model; /* 0: the rest of them */
+    uint16_t model; /* 0: any other model */
     const char *path, *other_path, *package;
 } firmwares[] = {
     {"net_ice", 0, "/lib/firmware/intel/ice/ddp/ice.pkg",
@@ -24,7 +24,7 @@ static const struct {
     {"net_qede", 0, "/lib/firmware/qed/qed_init_values-8.40.33.0.bin", NULL, NULL},
 };
 
-static void look_firmware(const struct doctor_files *files, struct doctor_device *d)
+static void probe_firmware(const struct doctor_files *files, struct doctor_device *d)
 {
     for (size_t i = 0; i < sizeof(firmwares) / sizeof(firmwares[0]); i++) {
         if (strcmp(firmwares[i].driver, d->driver.name) != 0 ||
@@ -38,22 +38,22 @@ static void look_firmware(const struct doctor_files *files, struct doctor_device
     }
 }
 
-/* The kernel's interface of the device in that folder; "": none. Those of virtio hang on a device
- * of their own. */
-static void read_interface(const struct doctor_files *files, const char *folder, char name[16])
+/* Finds the kernel interface of the device in the sysfs directory dir; "" if it has none. The
+ * interface of a virtio NIC belongs to a child device. */
+static void read_interface(const struct doctor_files *files, const char *dir, char name[16])
 {
     struct doctor_names names, below;
-    doctor_list(files, &names, "%s/net", folder);
-    doctor_list(files, &below, "%s", folder);
+    doctor_list(files, &names, "%s/net", dir);
+    doctor_list(files, &below, "%s", dir);
     for (int i = 0; i < below.count && names.count == 0; i++)
         if (strncmp(below.name[i], "virtio", 6) == 0)
-            doctor_list(files, &names, "%s/%s/net", folder, below.name[i]);
+            doctor_list(files, &names, "%s/%s/net", dir, below.name[i]);
     snprintf(name, 16, "%.15s", names.count > 0 ? names.name[0] : "");
 }
 
-/* Lines of /proc/net/route: interface, destination, gateway … in hexadecimal digits. Those of IPv6
- * end with the interface, and count where IPv4 has no default route: routers offer one to every
- * interface that listens. */
+/* Lines of /proc/net/route start with the interface and the destination in hex; those of
+ * /proc/net/ipv6_route end with the interface. IPv6 counts only if there is no IPv4 default route,
+ * because router advertisements add one to every interface that accepts them. */
 static bool has_default_route(const struct doctor_files *files, const char *interface)
 {
     char text[65536], name[32], destination[32];
@@ -84,7 +84,7 @@ static bool has_default_route(const struct doctor_files *files, const char *inte
 #define UPPER "upper_"
 #define UPPERS_DEEP 4 /* a bridge on a VLAN on a bond, and one to spare */
 
-/* Its own, or that of a bond, a bridge or a VLAN that it carries. */
+/* Returns true if the interface, or a bond, bridge or VLAN on top of it, has the default route. */
 static bool is_routed(const struct doctor_files *files, const char *interface, int deep)
 {
     struct doctor_names names;
@@ -100,7 +100,7 @@ static bool is_routed(const struct doctor_files *files, const char *interface, i
     return false;
 }
 
-static void look_link(const struct doctor_files *files, struct doctor_device *d)
+static void probe_link(const struct doctor_files *files, struct doctor_device *d)
 {
     if (d->interface[0] == '\0')
         return;
@@ -114,15 +114,15 @@ static void look_link(const struct doctor_files *files, struct doctor_device *d)
         files->query_link(d->interface, &d->link);
 }
 
-/* "8.0 GT/s PCIe" */
-static int read_speed(const struct doctor_files *files, const char *folder, const char *name)
+/* Parses "8.0 GT/s PCIe" into tenths of GT/s. */
+static int read_speed(const struct doctor_files *files, const char *dir, const char *name)
 {
     char text[64];
-    doctor_read(files, text, sizeof(text), "%s/%s", folder, name);
+    doctor_read(files, text, sizeof(text), "%s/%s", dir, name);
     return (int)(strtod(text, NULL) * 10 + 0.5);
 }
 
-static void look_pcie(const struct doctor_files *files, struct doctor_device *d)
+static void probe_pcie(const struct doctor_files *files, struct doctor_device *d)
 {
     d->pcie = (struct doctor_pcie){
         .lanes = (int)doctor_read_number(files, 0, "%s/current_link_width", d->dir),
@@ -136,12 +136,12 @@ static bool is_network(const struct doctor_files *files, const char *address)
     return doctor_read_number(files, 0, PCI "/%s/class", address) >> 16 == PCI_CLASS_NETWORK;
 }
 
-/* A group goes to user space as a whole, but for bridges. What is no network card, a disk's
- * controller perhaps, cannot be spared. */
-static void look_group(const struct doctor_files *files, struct doctor_device *d)
+/* All devices of an IOMMU group except bridges must be released by the kernel. A device that is not
+ * a NIC, such as a disk controller, is assumed to be needed by the host. */
+static void probe_group(const struct doctor_files *files, struct doctor_device *d)
 {
     struct doctor_names mates;
-    char text[64], folder[sizeof(d->dir)], interface[16];
+    char text[64], dir[sizeof(d->dir)], interface[16];
     if (!doctor_exists(files, "%s/iommu_group", d->dir))
         return;
     doctor_read(files, text, sizeof(text), "%s/iommu_group/name", d->dir);
@@ -154,16 +154,16 @@ static void look_group(const struct doctor_files *files, struct doctor_device *d
             strcmp(text, "pci-stub") == 0 || strcmp(text, "pcieport") == 0)
             continue;
         memcpy(d->group_mate, mate, sizeof(d->group_mate));
-        snprintf(folder, sizeof(folder), PCI "/%s", mate);
-        read_interface(files, folder, interface);
+        snprintf(dir, sizeof(dir), PCI "/%s", mate);
+        read_interface(files, dir, interface);
         d->mate_spare = is_network(files, mate) && !is_routed(files, interface, UPPERS_DEEP);
     }
 }
 
-#define INTERRUPT_PIN 0x3d /* in its configuration, of which anybody may read 64 bytes */
+#define INTERRUPT_PIN 0x3d /* in PCI config space, whose first 64 bytes any user may read */
 
-static void look_pci(const struct doctor_files *files, const struct doctor_program *program,
-                     struct doctor_device *d)
+static void probe_pci(const struct doctor_files *files, const struct doctor_program *program,
+                      struct doctor_device *d)
 {
     d->vendor = (uint16_t)doctor_read_number(files, 0, "%s/vendor", d->dir);
     d->model = (uint16_t)doctor_read_number(files, 0, "%s/device", d->dir);
@@ -172,42 +172,42 @@ static void look_pci(const struct doctor_files *files, const struct doctor_progr
     d->pin = doctor_read(files, config, sizeof(config), "%s/config", d->dir) &&
              config[INTERRUPT_PIN] != 0;
     doctor_driver_find(program, d->vendor, d->model, &d->driver);
-    look_firmware(files, d);
-    look_pcie(files, d);
-    look_group(files, d);
+    probe_firmware(files, d);
+    probe_pcie(files, d);
+    probe_group(files, d);
 }
 
-/* The addresses of all network cards; of more than there is room for, the first. */
-static void list_cards(const struct doctor_files *files, struct doctor_names *cards)
+/* Lists the addresses of all NICs, up to DOCTOR_DEVICES_MAX. */
+static void list_nics(const struct doctor_files *files, struct doctor_names *nics)
 {
     struct doctor_names names;
     char text[64];
-    cards->count = 0;
+    nics->count = 0;
     doctor_list(files, &names, PCI);
-    for (int i = 0; i < names.count && cards->count < DOCTOR_DEVICES_MAX; i++)
+    for (int i = 0; i < names.count && nics->count < DOCTOR_DEVICES_MAX; i++)
         if (is_network(files, names.name[i]))
-            memcpy(cards->name[cards->count++], names.name[i], DOCTOR_NAME_SIZE);
+            memcpy(nics->name[nics->count++], names.name[i], DOCTOR_NAME_SIZE);
     doctor_list(files, &names, VMBUS);
-    for (int i = 0; i < names.count && cards->count < DOCTOR_DEVICES_MAX; i++)
+    for (int i = 0; i < names.count && nics->count < DOCTOR_DEVICES_MAX; i++)
         if (doctor_read(files, text, sizeof(text), VMBUS "/%s/class_id", names.name[i]) &&
             strncmp(text, VMBUS_NETWORK, sizeof(VMBUS_NETWORK) - 1) == 0)
-            memcpy(cards->name[cards->count++], names.name[i], DOCTOR_NAME_SIZE);
+            memcpy(nics->name[nics->count++], names.name[i], DOCTOR_NAME_SIZE);
 }
 
-/* "0000:3b:00.0 (eth1), 0000:3b:00.1", as many as fit. */
-static void look_others(const struct doctor_files *files, struct doctor_device *d)
+/* Sets d->others to as many NICs as fit: "0000:3b:00.0 (eth1), 0000:3b:00.1". */
+static void probe_others(const struct doctor_files *files, struct doctor_device *d)
 {
-    struct doctor_names cards;
-    char interface[16], folder[sizeof(d->dir)];
+    struct doctor_names nics;
+    char interface[16], dir[sizeof(d->dir)];
     size_t len = 0;
-    list_cards(files, &cards);
-    for (int i = 0; i < cards.count; i++) {
-        const char *card = cards.name[i];
-        snprintf(folder, sizeof(folder), "%s/%s", strchr(card, '.') != NULL ? PCI : VMBUS, card);
-        read_interface(files, folder, interface);
+    list_nics(files, &nics);
+    for (int i = 0; i < nics.count; i++) {
+        const char *nic = nics.name[i];
+        snprintf(dir, sizeof(dir), "%s/%s", strchr(nic, '.') != NULL ? PCI : VMBUS, nic);
+        read_interface(files, dir, interface);
         bool named = interface[0] != '\0';
         size_t more = (size_t)snprintf(d->others + len, sizeof(d->others) - len, "%s%s%s%s%s",
-                                       len == 0 ? "" : ", ", card, named ? " (" : "", interface,
+                                       len == 0 ? "" : ", ", nic, named ? " (" : "", interface,
                                        named ? ")" : "");
         if (more >= sizeof(d->others) - len)
             break;
@@ -227,7 +227,7 @@ void doctor_device_probe(const struct doctor_files *files, const struct doctor_p
     d->present = doctor_exists(files, "%s", d->dir);
     d->network = d->vmbus || is_network(files, d->address);
     if (!d->network)
-        look_others(files, d);
+        probe_others(files, d);
     if (!d->present)
         return;
     doctor_read_link(files, d->kernel_driver, sizeof(d->kernel_driver), "%s/driver", d->dir);
@@ -235,19 +235,19 @@ void doctor_device_probe(const struct doctor_files *files, const struct doctor_p
     if (d->vmbus)
         doctor_driver_named(program, "net_netvsc", &d->driver);
     else
-        look_pci(files, program, d);
+        probe_pci(files, program, d);
     read_interface(files, d->dir, d->interface);
-    look_link(files, d);
+    probe_link(files, d);
 }
 
 void doctor_devices_probe(const struct doctor_files *files, const struct doctor_program *program,
                           struct doctor_devices *devices)
 {
-    struct doctor_names cards;
-    list_cards(files, &cards);
-    devices->count = cards.count;
-    for (int i = 0; i < cards.count; i++)
-        doctor_device_probe(files, program, cards.name[i], &devices->device[i]);
+    struct doctor_names nics;
+    list_nics(files, &nics);
+    devices->count = nics.count;
+    for (int i = 0; i < nics.count; i++)
+        doctor_device_probe(files, program, nics.name[i], &devices->device[i]);
 }
 
 void doctor_interface_probe(const struct doctor_files *files, const struct doctor_devices *devices,
@@ -262,5 +262,5 @@ void doctor_interface_probe(const struct doctor_files *files, const struct docto
     d->numa_node = -1;
     snprintf(d->interface, sizeof(d->interface), "%.15s", interface);
     d->present = doctor_exists(files, "/sys/class/net/%s", interface);
-    look_link(files, d);
+    probe_link(files, d);
 }

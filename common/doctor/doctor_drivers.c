@@ -32,10 +32,10 @@ void doctor_program_close(struct doctor_program *program)
     *program = (struct doctor_program){0};
 }
 
-/* The next driver's line behind at; NULL: none. Lines end with a NUL. */
+/* Returns the next NUL-terminated PMD info string after at, or NULL. */
 static const char *line_next(const struct doctor_program *program, const char *at)
 {
-    /* In two parts, or the program would find this very text. */
+    /* Split in two so that the search does not match this literal. */
     static const char begin[] = "PMD_INFO_", rest[] = "STRING= {";
     const char *end = program->image + program->size;
     while (at != NULL && (at = memmem(at, (size_t)(end - at), begin, sizeof(begin) - 1)) != NULL) {
@@ -69,13 +69,13 @@ static void driver_read(const char *line, struct doctor_driver *driver)
     value_read(line, "\"name\": \"", driver->name, sizeof(driver->name));
     value_read(line, "\"kmod\": \"", modules, sizeof(modules));
     value_read(line, "\"params\": \"", driver->arguments, sizeof(driver->arguments));
-    /* "* " says that this goes for all of its cards. */
+    /* The prefix "* " means that the list applies to all of the driver's devices. */
     snprintf(driver->kernel_side, sizeof(driver->kernel_side), "%s",
              modules + (strncmp(modules, "* ", 2) == 0 ? 2 : 0));
     driver->shares = strchr(modules, '&') != NULL;
 }
 
-static bool line_has_card(const char *line, uint16_t vendor, uint16_t device)
+static bool line_has_pci_id(const char *line, uint16_t vendor, uint16_t device)
 {
     const char *at = strstr(line, "\"pci_ids\": [");
     unsigned id[2];
@@ -91,7 +91,7 @@ void doctor_driver_find(const struct doctor_program *program, uint16_t vendor, u
 {
     memset(driver, 0, sizeof(*driver));
     for (const char *line = program->image; (line = line_next(program, line)) != NULL;) {
-        if (!line_has_card(line, vendor, device))
+        if (!line_has_pci_id(line, vendor, device))
             continue;
         driver_read(line, driver);
         return;
@@ -121,7 +121,7 @@ static bool words_have(const char *words, const char *word)
     return false;
 }
 
-/* Not every driver names all of these, and DPDK does not ask. */
+/* Not every driver lists all three userspace I/O drivers, and DPDK does not enforce the list. */
 bool doctor_driver_takes(const struct doctor_driver *driver, const char *kernel_driver)
 {
     return words_have(driver->kernel_side, kernel_driver) ||

@@ -1,8 +1,8 @@
-/* Which of DPDK's drivers this program has, and for which cards. Every driver brings a line of its
- * own into the program, which dpdk-pmdinfo.py reads, too:
+/* Finds the DPDK drivers in this executable and the NICs that they support. Each driver embeds a
+ * PMD info string, which dpdk-pmdinfo.py also reads:
  *   PMD_INFO_STRING= {"name": "net_ena", "kmod": "* igb_uio | vfio-pci", "pci_ids": [[7439, 60448,
  *   65535, 65535]]}
- * So nothing here has to follow what is linked. Reads only. */
+ * No table here has to be kept in sync with the linked drivers. Read-only. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,9 +11,9 @@
 
 struct doctor_driver {
     char name[32];        /* "": none */
-    char kernel_side[80]; /* drivers of the kernel that it works with: "igb_uio | vfio-pci" */
-    char arguments[512];  /* that it names, with what they take: "speed=<int> …" */
-    bool shares;          /* the card stays with the kernel's own driver */
+    char kernel_side[80]; /* compatible kernel drivers: "igb_uio | vfio-pci" */
+    char arguments[512];  /* declared device arguments: "speed=<int> …" */
+    bool shares;          /* bifurcated driver: the NIC keeps its kernel driver */
 };
 
 struct doctor_program {
@@ -21,16 +21,17 @@ struct doctor_program {
     size_t size;
 };
 
-/* The running program; in a made-up machine, the file in its place. */
+/* Maps proc/self/exe under files->root. On failure the program is empty. */
 void doctor_program_open(const struct doctor_files *files, struct doctor_program *program);
 void doctor_program_close(struct doctor_program *program);
-/* False: it could not be read, or is not what runs (the dynamic loader, a packed program). */
+/* Returns false if the executable could not be read or has no PMD info strings, as when
+ * /proc/self/exe is the dynamic loader or a packed executable. */
 bool doctor_program_has_drivers(const struct doctor_program *program);
-/* The driver for a card on PCI. */
+/* Finds the driver for a PCI ID. driver->name is "" if there is none. */
 void doctor_driver_find(const struct doctor_program *program, uint16_t vendor, uint16_t device,
                         struct doctor_driver *driver);
-/* The driver of that name. */
+/* Finds a driver by name. driver->name is "" if there is none. */
 void doctor_driver_named(const struct doctor_program *program, const char *name,
                          struct doctor_driver *driver);
-/* Whether it works with a card that this driver of the kernel has. */
+/* Returns true if the DPDK driver can use a NIC that is bound to kernel_driver. */
 bool doctor_driver_takes(const struct doctor_driver *driver, const char *kernel_driver);

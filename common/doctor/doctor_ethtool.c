@@ -12,7 +12,7 @@
 
 #define MODE(name) ETHTOOL_LINK_MODE_##name##_Full_BIT
 
-/* Each row of modes that stand side by side, and their speed. */
+/* Ranges of consecutive link mode bits, with their speed. */
 static const struct {
     uint8_t first, last;
     unsigned speed_mb;
@@ -45,29 +45,30 @@ static const struct {
 
 #define WORDS 16 /* of 32 modes each */
 
-/* Behind the head the modes that it has, offers, and hears of. */
+/* The header is followed by three bitmaps: supported, advertised and link partner modes. */
 union settings {
     struct ethtool_link_settings head;
     uint32_t words[sizeof(struct ethtool_link_settings) / 4 + 3 * WORDS];
 };
 
-static bool ask(int fd, struct ifreq *request, void *question)
+static bool ethtool_ioctl(int fd, struct ifreq *request, void *data)
 {
-    request->ifr_data = question;
+    request->ifr_data = data;
     return ioctl(fd, SIOCETHTOOL, request) == 0;
 }
 
-/* The kernel first tells how many words it has, as a negative number. */
-static unsigned ask_speed_max(int fd, struct ifreq *request)
+/* Returns the fastest supported mode in Mb/s, or 0. The first ioctl returns the bitmap size in
+ * words, negated. */
+static unsigned query_speed_max(int fd, struct ifreq *request)
 {
-    union settings s = {.words = {ETHTOOL_GLINKSETTINGS}}; /* all of it: the other words are 0 */
+    union settings s = {.words = {ETHTOOL_GLINKSETTINGS}}; /* zeroes the other words */
     unsigned best = 0;
-    if (!ask(fd, request, &s) || s.head.link_mode_masks_nwords >= 0 ||
+    if (!ethtool_ioctl(fd, request, &s) || s.head.link_mode_masks_nwords >= 0 ||
         s.head.link_mode_masks_nwords < -WORDS)
         return 0;
     s.head = (struct ethtool_link_settings){
         .cmd = ETHTOOL_GLINKSETTINGS, .link_mode_masks_nwords = -s.head.link_mode_masks_nwords};
-    if (!ask(fd, request, &s))
+    if (!ethtool_ioctl(fd, request, &s))
         return 0;
     for (size_t i = 0; i < count_of(modes); i++)
         for (unsigned bit = modes[i].first; bit <= modes[i].last; bit++)
@@ -86,12 +87,12 @@ void doctor_query_link(const char *interface, struct doctor_link *out)
     if (fd < 0)
         return;
     snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", interface);
-    if (ask(fd, &request, &rings)) {
+    if (ethtool_ioctl(fd, &request, &rings)) {
         out->rx_ring = rings.rx_pending;
         out->rx_ring_max = rings.rx_max_pending;
     }
-    if (ask(fd, &request, &channels))
+    if (ethtool_ioctl(fd, &request, &channels))
         out->rx_queues = channels.combined_count + channels.rx_count;
-    out->speed_max_mb = ask_speed_max(fd, &request);
+    out->speed_max_mb = query_speed_max(fd, &request);
     close(fd);
 }

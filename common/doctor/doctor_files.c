@@ -17,7 +17,7 @@ static bool path_make(const struct doctor_files *files, char *path, const char *
     return rest >= 0 && root + rest < DOCTOR_PATH_SIZE;
 }
 
-/* Files of sysfs and procfs have no size, and may come in pieces. */
+/* sysfs and procfs files have no meaningful size, and may need several reads. */
 static bool file_read(const char *path, char *text, size_t size)
 {
     size_t len = 0;

@@ -1,19 +1,19 @@
-/* What a machine tells of itself in files: /sys, /proc, /lib/firmware. All paths are looked up
- * below a folder, so that tests can have machines of their own. Reads only; any thread. */
+/* Reads host information from /sys, /proc and /lib/firmware. All paths are resolved under a root
+ * directory, so that tests can supply a fake host. Read-only; any thread. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 
-/* What the kernel says of one of its interfaces to ethtool. 0: not known. */
+/* The ethtool data of a kernel interface. A value of 0 means unknown. */
 struct doctor_link {
-    unsigned rx_ring, rx_ring_max; /* frames */
-    unsigned speed_max_mb;         /* megabits per second, of the best mode that it has */
-    unsigned rx_queues;            /* in which frames come; 0: it does not say */
+    unsigned rx_ring, rx_ring_max; /* descriptors */
+    unsigned speed_max_mb;         /* fastest supported link mode, in Mb/s */
+    unsigned rx_queues;            /* combined and RX-only channels */
 };
 
 struct doctor_files {
-    const char *root;                                                   /* "": this machine */
-    void (*query_link)(const char *interface, struct doctor_link *out); /* NULL: nobody to ask */
+    const char *root;                                                   /* "": the real host */
+    void (*query_link)(const char *interface, struct doctor_link *out); /* NULL: no ethtool data */
 };
 
 #define DOCTOR_PATH_SIZE 512
@@ -25,23 +25,22 @@ struct doctor_names {
     char name[DOCTOR_NAMES_MAX][DOCTOR_NAME_SIZE];
 };
 
-/* The paths are formats. */
+/* The path arguments are printf formats. */
 #define DOCTOR_PATH(place, first) __attribute__((format(printf, place, first)))
 
-/* As much of the file as there is room for, NUL-terminated. False: it cannot be read, text is "".
- */
+/* Reads as much of the file as fits, NUL-terminated. Returns false if it cannot be read. */
 bool doctor_read(const struct doctor_files *files, char *text, size_t size, const char *path, ...)
     DOCTOR_PATH(4, 5);
-/* The number that the file begins with, or otherwise. */
+/* Returns the number at the start of the file, or otherwise if there is none. */
 long doctor_read_number(const struct doctor_files *files, long otherwise, const char *path, ...)
     DOCTOR_PATH(3, 4);
 bool doctor_exists(const struct doctor_files *files, const char *path, ...) DOCTOR_PATH(2, 3);
-/* The last part of what the link points to; "": there is none. */
+/* Stores the last component of a symlink's target in name, or "" on failure. */
 void doctor_read_link(const struct doctor_files *files, char *name, size_t size, const char *path,
                       ...) DOCTOR_PATH(4, 5);
-/* What is in the folder, in the order of the alphabet; longer names and those past the limit are
- * left out. */
+/* Lists a directory in sorted order. Omits hidden names, names that are too long, and entries
+ * beyond DOCTOR_NAMES_MAX. */
 void doctor_list(const struct doctor_files *files, struct doctor_names *names, const char *path,
                  ...) DOCTOR_PATH(3, 4);
-/* doctor_files.query_link for this machine. */
+/* The doctor_files.query_link implementation for the real host. */
 void doctor_query_link(const char *interface, struct doctor_link *out);

@@ -7,12 +7,12 @@
 
 #define WAIVER "/sys/module/vfio/parameters/enable_unsafe_noiommu_mode"
 
-/* Whether vfio can be told to do without an IOMMU: it is loaded and has the switch, or the kernel's
- * configuration names it. */
-static void look_waiver(const struct doctor_files *files, const char *release,
-                        struct doctor_machine *m)
+/* Detects vfio's no-IOMMU mode. It is supported if the module parameter exists or the kernel
+ * configuration enables it. */
+static void probe_noiommu(const struct doctor_files *files, const char *release,
+                          struct doctor_machine *m)
 {
-    static char text[1 << 20]; /* four times what such a file has */
+    static char text[1 << 20]; /* four times the size of a typical kernel config */
     doctor_read(files, text, sizeof(text), WAIVER);
     m->iommu_waived = text[0] == 'Y' || text[0] == '1';
     m->waivable = text[0] != '\0';
@@ -20,14 +20,14 @@ static void look_waiver(const struct doctor_files *files, const char *release,
         m->waivable = strstr(text, "\nCONFIG_VFIO_NOIOMMU=y\n") != NULL;
 }
 
-static void look_mounts(const struct doctor_files *files, struct doctor_machine *m)
+static void probe_mounts(const struct doctor_files *files, struct doctor_machine *m)
 {
-    static char text[1 << 20]; /* hosts of containers have thousands */
+    static char text[1 << 20]; /* container hosts have thousands of mounts */
     doctor_read(files, text, sizeof(text), "/proc/mounts");
     m->hugetlbfs = strstr(text, " hugetlbfs ") != NULL;
 }
 
-static void look_kernel(const struct doctor_files *files, struct doctor_machine *m)
+static void probe_kernel(const struct doctor_files *files, struct doctor_machine *m)
 {
     char text[16384], release[128];
     struct doctor_names names;
@@ -35,7 +35,7 @@ static void look_kernel(const struct doctor_files *files, struct doctor_machine 
     release[strcspn(release, "\n")] = '\0';
     if (sscanf(release, "%d.%d", &m->linux_major, &m->linux_minor) != 2)
         m->linux_major = m->linux_minor = 0;
-    look_waiver(files, release, m);
+    probe_noiommu(files, release, m);
     doctor_read(files, text, sizeof(text), "/proc/cpuinfo");
     m->intel = strstr(text, "GenuineIntel") != NULL;
     m->virtual = strstr(text, " hypervisor") != NULL;
@@ -51,8 +51,8 @@ static void read_cpus(const struct doctor_files *files, struct doctor_cpus *cpus
     doctor_cpus_parse(cpus, text);
 }
 
-/* "3,19": the threads of a core. */
-static void look_cores(const struct doctor_files *files, struct doctor_machine *m)
+/* thread_siblings_list, such as "3,19", starts with the first CPU of the core. */
+static void probe_cores(const struct doctor_files *files, struct doctor_machine *m)
 {
     for (unsigned cpu = 0; cpu < DOCTOR_CPUS_MAX; cpu++) {
         long first = cpu;
@@ -63,7 +63,7 @@ static void look_cores(const struct doctor_files *files, struct doctor_machine *
     }
 }
 
-static void look_governors(const struct doctor_files *files, struct doctor_machine *m)
+static void probe_governors(const struct doctor_files *files, struct doctor_machine *m)
 {
     char governor[32];
     for (unsigned cpu = 0; cpu < DOCTOR_CPUS_MAX; cpu++) {
@@ -81,8 +81,9 @@ static void look_governors(const struct doctor_files *files, struct doctor_machi
     }
 }
 
-/* The first line: user, nice, system, idle, iowait, irq, softirq, steal. */
-static int look_stolen(const struct doctor_files *files)
+/* Returns the steal time in permille, or -1. The first line of /proc/stat has: user, nice, system,
+ * idle, iowait, irq, softirq, steal. */
+static int probe_stolen(const struct doctor_files *files)
 {
     char text[256];
     unsigned long long t[8], all = 0;
@@ -97,15 +98,15 @@ static int look_stolen(const struct doctor_files *files)
 
 #define ALL_PAGES "/sys/kernel/mm/hugepages"
 
-static size_t read_pages(const struct doctor_files *files, const char *folder, size_t size_kb,
+static size_t read_pages(const struct doctor_files *files, const char *dir, size_t size_kb,
                          const char *what)
 {
     long pages =
-        doctor_read_number(files, 0, "%s/hugepages-%zukB/%s_hugepages", folder, size_kb, what);
+        doctor_read_number(files, 0, "%s/hugepages-%zukB/%s_hugepages", dir, size_kb, what);
     return pages > 0 ? (size_t)pages : 0;
 }
 
-/* Without what others have reserved and not touched yet. */
+/* Excludes pages that other processes have reserved but not yet faulted in. */
 static size_t read_free_pages(const struct doctor_files *files, size_t size_kb)
 {
     size_t unused = read_pages(files, ALL_PAGES, size_kb, "free");
@@ -113,8 +114,8 @@ static size_t read_free_pages(const struct doctor_files *files, size_t size_kb)
     return unused > reserved ? unused - reserved : 0;
 }
 
-/* The size with most free memory; of equal ones the smallest. */
-static size_t look_page_size(const struct doctor_files *files)
+/* Returns the hugepage size with the most free memory; the smallest on a tie. */
+static size_t probe_page_size(const struct doctor_files *files)
 {
     struct doctor_names names;
     size_t best_kb = 0, best_free_kb = 0, size_kb;
@@ -134,21 +135,21 @@ static size_t look_page_size(const struct doctor_files *files)
 
 void doctor_nodes_probe(const struct doctor_files *files, struct doctor_machine *m)
 {
-    char folder[96];
+    char dir[96];
     memset(m, 0, sizeof(*m));
     read_cpus(files, &m->online, "/sys/devices/system/cpu/online");
-    m->page_bytes = look_page_size(files);
+    m->page_bytes = probe_page_size(files);
     size_t size_kb = m->page_bytes >> 10, unused = read_free_pages(files, size_kb);
     for (int i = 0; i < DOCTOR_NODES_MAX; i++) {
         struct doctor_node *node = &m->node[i];
-        snprintf(folder, sizeof(folder), "/sys/devices/system/node/node%d/cpulist", i);
-        if (!doctor_exists(files, "%s", folder))
+        snprintf(dir, sizeof(dir), "/sys/devices/system/node/node%d/cpulist", i);
+        if (!doctor_exists(files, "%s", dir))
             continue;
         m->node_count = i + 1;
-        read_cpus(files, &node->cpus, folder);
-        snprintf(folder, sizeof(folder), "/sys/devices/system/node/node%d/hugepages", i);
-        node->pages = read_pages(files, folder, size_kb, "nr");
-        node->pages_free = read_pages(files, folder, size_kb, "free");
+        read_cpus(files, &node->cpus, dir);
+        snprintf(dir, sizeof(dir), "/sys/devices/system/node/node%d/hugepages", i);
+        node->pages = read_pages(files, dir, size_kb, "nr");
+        node->pages_free = read_pages(files, dir, size_kb, "free");
         if (node->pages_free > unused)
             node->pages_free = unused;
     }
@@ -161,8 +162,9 @@ void doctor_nodes_probe(const struct doctor_files *files, struct doctor_machine 
                                       .pages_free = unused};
 }
 
-/* What this process may do, which the node may do, too, when the same user starts it. */
-static void look_process(const struct doctor_files *files, struct doctor_machine *m)
+/* Reads this process's CPU affinity and memlock limit, which a node started the same way
+ * inherits. */
+static void probe_process(const struct doctor_files *files, struct doctor_machine *m)
 {
     static const char key[] = "Cpus_allowed_list:";
     char text[4096];
@@ -182,11 +184,11 @@ static void look_process(const struct doctor_files *files, struct doctor_machine
 void doctor_machine_probe(const struct doctor_files *files, struct doctor_machine *machine)
 {
     doctor_nodes_probe(files, machine);
-    look_kernel(files, machine);
-    look_mounts(files, machine);
+    probe_kernel(files, machine);
+    probe_mounts(files, machine);
     read_cpus(files, &machine->isolated, "/sys/devices/system/cpu/isolated");
-    look_cores(files, machine);
-    look_governors(files, machine);
-    machine->stolen_permille = look_stolen(files);
-    look_process(files, machine);
+    probe_cores(files, machine);
+    probe_governors(files, machine);
+    machine->stolen_permille = probe_stolen(files);
+    probe_process(files, machine);
 }

@@ -1,5 +1,5 @@
-/* Facts about a machine as a whole, read from its files. What cannot be read is said to be unknown,
- * never guessed. */
+/* Collects facts about the host as a whole from its files. Values that cannot be read are reported
+ * as unknown, never guessed. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,31 +15,31 @@ struct doctor_node {
 
 struct doctor_machine {
     int linux_major, linux_minor; /* 0: unknown */
-    bool virtual;                 /* a hypervisor says that it is there */
+    bool virtual;                 /* the CPU flags report a hypervisor */
     bool intel;
     bool iommu;
-    bool iommu_waived; /* vfio may do without */
-    bool waivable;     /* it could be told so: Debian's kernels cannot, others can */
+    bool iommu_waived; /* vfio's no-IOMMU mode is enabled */
+    bool waivable;     /* the kernel supports no-IOMMU mode; Debian's kernels do not */
     bool driverctl;    /* is installed */
 
     struct doctor_cpus online;
-    uint16_t core[DOCTOR_CPUS_MAX]; /* of each, the first CPU of the same core */
-    struct doctor_cpus given;       /* to this process */
+    uint16_t core[DOCTOR_CPUS_MAX]; /* for each CPU, the first CPU of its physical core */
+    struct doctor_cpus given;       /* this process's affinity mask */
     struct doctor_cpus isolated;    /* by isolcpus */
-    struct doctor_cpus governed;    /* whose frequency a governor chooses */
-    struct doctor_cpus throttled; /* of these, the ones with another governor than "performance" */
-    char governor[32];            /* the first such */
-    int stolen_permille;          /* of all CPUs' time since the start; -1: unknown */
-    size_t page_bytes;            /* of hugepages, 0: the kernel has none */
-    bool hugetlbfs;               /* a file system with them is mounted */
-    bool numa;                    /* the kernel knows of nodes; otherwise all is on one */
-    int node_count;               /* the highest and one */
+    struct doctor_cpus governed;    /* CPUs with a cpufreq governor */
+    struct doctor_cpus throttled;   /* those whose governor is not "performance" */
+    char governor[32];              /* the governor of the first throttled CPU */
+    int stolen_permille;            /* steal time of all CPUs since boot; -1: unknown */
+    size_t page_bytes;              /* hugepage size; 0 without kernel support */
+    bool hugetlbfs;                 /* a hugetlbfs is mounted */
+    bool numa;      /* the kernel reports NUMA nodes; otherwise node[0] has everything */
+    int node_count; /* highest NUMA node number plus one */
     struct doctor_node node[DOCTOR_NODES_MAX];
-    bool lock_limited; /* this process may lock only that much memory */
+    bool lock_limited; /* this process may lock at most lock_bytes */
     size_t lock_bytes;
 };
 
-/* Its NUMA nodes and hugepages alone. */
+/* Probes only the online CPUs, NUMA nodes and hugepages. */
 void doctor_nodes_probe(const struct doctor_files *files, struct doctor_machine *machine);
-/* And all the rest. */
+/* Probes everything. */
 void doctor_machine_probe(const struct doctor_files *files, struct doctor_machine *machine);

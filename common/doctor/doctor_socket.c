@@ -8,7 +8,8 @@
 #include <unistd.h>
 #include "doctor_check.h"
 
-/* The kernel looks whose socket it is before it finds that datagrams are not its kind. */
+/* Probes the socket without establishing a connection: the kernel checks permissions and looks up
+ * the bound socket before it rejects a datagram peer with EPROTOTYPE. Returns errno, or 0. */
 static int error_of_datagram(const char *path)
 {
     struct sockaddr_un to = {.sun_family = AF_UNIX};
@@ -20,38 +21,37 @@ static int error_of_datagram(const char *path)
     return error;
 }
 
-/* In doubt somebody has it. */
+/* An unexpected error counts as in use. */
 bool doctor_socket_used(const char *path)
 {
     int error = error_of_datagram(path);
     return error != ECONNREFUSED && error != ENOENT && error != ENOTDIR && error != EACCES;
 }
 
-#define WHOLE_PATH_SIZE (2 * DOCTOR_PATH_SIZE) /* below the machine's root */
+#define WHOLE_PATH_SIZE (2 * DOCTOR_PATH_SIZE) /* including doctor_files.root */
 
-static void folder_of(const char *path, char *folder, size_t size)
+static void dirname_of(const char *path, char *dir, size_t size)
 {
     const char *slash = strrchr(path, '/');
     int len = slash == NULL ? 1 : (int)(slash - path) + (slash == path);
-    snprintf(folder, size, "%.*s", len, slash == NULL ? "." : path);
+    snprintf(dir, size, "%.*s", len, slash == NULL ? "." : path);
 }
 
-/* In folders like /tmp files can be removed by their owners only. */
-static bool can_remove(const struct stat *folder, const struct stat *file)
+/* In a sticky directory such as /tmp, only root and the file's or directory's owner may unlink. */
+static bool can_remove(const struct stat *dir, const struct stat *file)
 {
     uid_t user = geteuid();
-    return !(folder->st_mode & S_ISVTX) || user == 0 || user == folder->st_uid ||
-           user == file->st_uid;
+    return !(dir->st_mode & S_ISVTX) || user == 0 || user == dir->st_uid || user == file->st_uid;
 }
 
-static enum doctor_socket_state look_to_make(const char *path)
+static enum doctor_socket_state probe_create(const char *path)
 {
     char in[WHOLE_PATH_SIZE];
-    struct stat folder, file;
-    folder_of(path, in, sizeof(in));
-    if (stat(in, &folder) != 0)
+    struct stat dir, file;
+    dirname_of(path, in, sizeof(in));
+    if (stat(in, &dir) != 0)
         return errno == EACCES ? DOCTOR_SOCKET_DIR_DENIED : DOCTOR_SOCKET_NO_DIR;
-    if (!S_ISDIR(folder.st_mode))
+    if (!S_ISDIR(dir.st_mode))
         return DOCTOR_SOCKET_NO_DIR;
     if (access(in, W_OK | X_OK) != 0)
         return DOCTOR_SOCKET_DIR_DENIED;
@@ -63,10 +63,10 @@ static enum doctor_socket_state look_to_make(const char *path)
         return DOCTOR_SOCKET_FOREIGN;
     if (doctor_socket_used(path))
         return DOCTOR_SOCKET_USED;
-    return can_remove(&folder, &file) ? DOCTOR_SOCKET_OK : DOCTOR_SOCKET_STUCK;
+    return can_remove(&dir, &file) ? DOCTOR_SOCKET_OK : DOCTOR_SOCKET_STUCK;
 }
 
-static enum doctor_socket_state look_to_connect(const char *path)
+static enum doctor_socket_state probe_connect(const char *path)
 {
     struct stat file;
     if (stat(path, &file) != 0)
@@ -82,16 +82,16 @@ void doctor_socket_probe(const struct doctor_files *files, struct doctor_socket 
 {
     char path[WHOLE_PATH_SIZE];
     snprintf(path, sizeof(path), "%s%s", files->root, s->path);
-    s->state = s->makes ? look_to_make(path) : look_to_connect(path);
+    s->state = s->makes ? probe_create(path) : probe_connect(path);
 }
 
-/* What there is to say, and of what the remedy speaks between its two parts. */
+/* The message for each state. The remedy is before, then the value selected by of, then after. */
 static const struct {
     const char *what, *before;
-    enum { NOTHING, FOLDER, PATH, PEER } of;
-    const char *behind;
+    enum { NOTHING, DIRECTORY, PATH, PEER } of;
+    const char *after;
 } faults[] = {
-    [DOCTOR_SOCKET_NO_DIR] = {"the socket's directory does not exist", "mkdir -p ", FOLDER, ""},
+    [DOCTOR_SOCKET_NO_DIR] = {"the socket's directory does not exist", "mkdir -p ", DIRECTORY, ""},
     [DOCTOR_SOCKET_DIR_DENIED] =
         {"this user has no permission to create a socket in that directory",
          "choose a directory that the node's user can write to, or run the node as root", NOTHING,
@@ -120,10 +120,10 @@ static bool is_of_user(enum doctor_socket_state state)
 
 void doctor_check_socket(const struct doctor_socket *s, struct doctor_findings *findings)
 {
-    char folder[DOCTOR_PATH_SIZE];
-    folder_of(s->path, folder, sizeof(folder));
+    char dir[DOCTOR_PATH_SIZE];
+    dirname_of(s->path, dir, sizeof(dir));
     const char *const words[] = {
-        [NOTHING] = "", [FOLDER] = folder, [PATH] = s->path, [PEER] = s->peer};
+        [NOTHING] = "", [DIRECTORY] = dir, [PATH] = s->path, [PEER] = s->peer};
     doctor_mark_checked(findings, DOCTOR_SOCKET);
     if (s->state == DOCTOR_SOCKET_OK)
         return;
@@ -131,5 +131,5 @@ void doctor_check_socket(const struct doctor_socket *s, struct doctor_findings *
     found->of_user = is_of_user(s->state);
     snprintf(found->what, sizeof(found->what), "%s", faults[s->state].what);
     snprintf(found->remedy, sizeof(found->remedy), "%s%s%s", faults[s->state].before,
-             words[faults[s->state].of], faults[s->state].behind);
+             words[faults[s->state].of], faults[s->state].after);
 }

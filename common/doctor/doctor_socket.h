@@ -1,5 +1,5 @@
-/* The socket of a port that goes over one (vhost, virtio-user, memif): what keeps a node from
- * making it, or from reaching who has made it. Any thread. */
+/* Checks whether the node can create, or connect to, the Unix socket of a vhost, virtio-user or
+ * memif port. Any thread. */
 #pragma once
 #include <stdbool.h>
 #include "doctor_files.h"
@@ -9,27 +9,29 @@ struct doctor_findings;
 enum doctor_socket_state {
     DOCTOR_SOCKET_OK,
     DOCTOR_SOCKET_NO_DIR,
-    DOCTOR_SOCKET_DIR_DENIED,   /* this user can make nothing in it */
-    DOCTOR_SOCKET_NOT_A_SOCKET, /* but another kind of file */
-    DOCTOR_SOCKET_USED,         /* by a process */
-    DOCTOR_SOCKET_FOREIGN,      /* another user's: whether it is used, this one cannot see */
-    DOCTOR_SOCKET_STUCK,        /* left by a dead one, and not this user's to remove */
+    DOCTOR_SOCKET_DIR_DENIED,   /* this user cannot create files in the directory */
+    DOCTOR_SOCKET_NOT_A_SOCKET, /* the path is another kind of file */
+    DOCTOR_SOCKET_USED,         /* another process has bound it */
+    /* owned by another user, so this user cannot check whether it is in use */
+    DOCTOR_SOCKET_FOREIGN,
+    DOCTOR_SOCKET_STUCK, /* stale, and this user cannot remove it */
     DOCTOR_SOCKET_MISSING,
-    DOCTOR_SOCKET_DENIED, /* to this user */
-    DOCTOR_SOCKET_DEAD,   /* nobody listens there */
+    DOCTOR_SOCKET_DENIED, /* this user may not connect */
+    DOCTOR_SOCKET_DEAD,   /* no process listens on it */
 };
 
 struct doctor_socket {
-    char path[DOCTOR_PATH_SIZE]; /* "": the port has none, or waits for it */
-    bool makes;                  /* the node does; else it connects */
-    const char *peer;            /* who makes it then: "vhost", "server" */
+    char path[DOCTOR_PATH_SIZE]; /* "" if the port has no socket, or waits for it to appear */
+    bool makes;                  /* the node creates the socket; otherwise it connects */
+    const char *peer; /* the side that creates it if the node connects: "vhost", "server" */
     enum doctor_socket_state state;
 };
 
-/* Sets its state, for the user that looks. Changes nothing, and does not connect: who listens there
- * may serve one only. */
+/* Sets socket->state for the current user. Changes nothing and establishes no connection, because
+ * the listener may accept only one peer. */
 void doctor_socket_probe(const struct doctor_files *files, struct doctor_socket *socket);
-/* Whether a process has the socket of that path. False also where this user may not ask. */
+/* Returns true if a process has bound the socket at path. Returns false if none has, or if this
+ * user has no permission to check. */
 bool doctor_socket_used(const char *path);
-/* Pure. */
+/* Adds a finding for socket->state, unless it is OK. Pure. */
 void doctor_check_socket(const struct doctor_socket *socket, struct doctor_findings *findings);

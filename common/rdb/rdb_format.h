@@ -1,19 +1,20 @@
-/* Numbers of the RDB format that DUMP payloads, RDB files and full syncs share. Up to version 11
- * (Redis 7.2, Valkey 8) all servers mean the same; 12 to 79 are Redis's, from 80 on Valkey's, and
- * there type bytes above 21 stand for different things. So a type is a type byte together with
- * whose it is, and what can be read depends on types, not on versions. */
+/* RDB format constants shared by DUMP payloads, RDB files and full resyncs. Versions up to 11
+ * (Redis 7.2, Valkey 8) are the same on all servers. Versions 12 to 79 are Redis's and versions
+ * from 80 are Valkey's, and the two assign different meanings to type bytes above 21. An rdb_type
+ * therefore combines the type byte with the vendor, and support is decided per type, not per
+ * version. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 
-#define RDB_VERSION_WRITTEN 10 /* what Redis 7.0 reads */
-#define RDB_VERSION_TTL 12     /* what Redis 7.4 reads: there fields of hashes may expire */
-#define RDB_VERSION_VALKEY 80  /* from here on */
+#define RDB_VERSION_WRITTEN 10 /* readable by Redis 7.0 */
+#define RDB_VERSION_TTL 12     /* Redis 7.4, which adds hash field TTLs */
+#define RDB_VERSION_VALKEY 80  /* the first Valkey-specific version */
 
-/* Beside the type byte, from RDB_TYPES_SHARED on. */
+/* ORed into Valkey's type bytes from RDB_TYPES_SHARED up. */
 #define RDB_OF_VALKEY 0x100
 
-/* What a value is. */
+/* Value types. */
 enum rdb_type {
     RDB_STRING = 0,
     RDB_LIST = 1,
@@ -38,7 +39,7 @@ enum rdb_type {
     RDB_STREAM_LISTPACKS_3 = 21,
     RDB_TYPES_SHARED,
     /* Redis 7.4 and later. */
-    RDB_HASH_TTL_EARLY = 22, /* two of release candidates */
+    RDB_HASH_TTL_EARLY = 22, /* 22 and 23 are from release candidates */
     RDB_HASH_LISTPACK_TTL_EARLY = 23,
     RDB_HASH_TTL = 24,
     RDB_HASH_LISTPACK_TTL = 25,
@@ -51,29 +52,31 @@ enum rdb_type {
     RDB_VALKEY_SET_TTL = RDB_OF_VALKEY | 24,
 };
 
-/* What a type byte means in a file, full sync or payload of that version; may be no rdb_type. */
+/* Maps a type byte in the given RDB version to an rdb_type. The result may be an unknown type. */
 static inline unsigned rdb_type_of(unsigned version, uint8_t byte)
 {
     bool valkey = version >= RDB_VERSION_VALKEY && byte >= RDB_TYPES_SHARED;
     return valkey ? RDB_OF_VALKEY | byte : byte;
 }
 
-#define RDB_FUNCTION 245 /* in the place of a type: the code of a library of functions follows */
+#define RDB_FUNCTION 245 /* opcode: the code of a function library follows */
 
-/* How a node of RDB_LIST_QUICKLIST_2 is held. */
+/* The container format of an RDB_LIST_QUICKLIST_2 node. */
 enum rdb_container { RDB_CONTAINER_PLAIN = 1, RDB_CONTAINER_PACKED = 2 };
 
-/* A length: the two highest bits of its first byte; the third kind has two forms. */
+/* Length encodings, selected by the top two bits of the first byte. 10 has a 32-bit and a 64-bit
+ * form. */
 enum {
     RDB_LEN_6 = 0x00,
     RDB_LEN_14 = 0x40,
     RDB_LEN_32 = 0x80,
     RDB_LEN_64 = 0x81,
     RDB_LEN_KIND = 0xC0,
-    RDB_LEN_ENCODED = 0xC0, /* no length: the string is encoded as the other six bits say */
+    RDB_LEN_ENCODED = 0xC0, /* not a length: the low six bits are an RDB_ENC_* value */
 };
 enum { RDB_ENC_INT8 = 0, RDB_ENC_INT16 = 1, RDB_ENC_INT32 = 2, RDB_ENC_LZF = 3 };
 
-/* Shorter strings are tried as integers, longer ones are tried to be compressed. */
+/* Integer encoding is tried for strings up to the first length, compression for those above the
+ * second. */
 #define RDB_INTEGER_TEXT_MAX 11
 #define RDB_COMPRESS_MIN 20

@@ -1,5 +1,5 @@
-/* Runs a fuzz target on seeded random input, so that its checks run in every test.
- * usage: … ROUNDS [FIRST_SEED]; with SLOTWIRE_LONG fifty times as many */
+/* Runs a fuzz target on seeded random input, so that its checks are part of every test run.
+ * Usage: PROGRAM ROUNDS [FIRST_SEED]. SLOTWIRE_LONG multiplies ROUNDS by 50. */
 #include <stdint.h>
 #include <stdlib.h>
 #include "check.h"
@@ -16,7 +16,7 @@ int main(int argc, char **argv)
         struct rng rng;
         rng_seed(&rng, seed);
         size_t len = 1 + rng_below(&rng, 1000);
-        uint8_t *bytes = malloc(len); /* of just that size, for the address sanitizer */
+        uint8_t *bytes = malloc(len); /* exact size, so that ASan detects overreads */
         CHECK(bytes);
         for (size_t i = 0; i < len; i++)
             bytes[i] = (uint8_t)(rng_below(&rng, 3) ? rng_next(&rng) : rng_below(&rng, 16));

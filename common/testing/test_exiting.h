@@ -1,6 +1,6 @@
-/* For tests of a start beside a process that is just ending: one that has what the caller has
- * opened, and is gone as soon as somebody waits. That is seen by a startup_retry_wait() of the
- * test's own, in the place of common's: so one file of a program includes this. */
+/* For tests of startup while a previous process is still exiting. A child process inherits the
+ * caller's descriptors, and is killed on the first call of startup_retry_wait(). This header
+ * overrides that function, so only one file of a program may include it. */
 #pragma once
 #include <signal.h>
 #include <sys/wait.h>
@@ -8,7 +8,7 @@
 #include "check.h"
 #include "startup_retry.h"
 
-static pid_t dying; /* 0: it is gone */
+static pid_t dying; /* 0 once it has exited */
 
 static void dying_begin(void)
 {

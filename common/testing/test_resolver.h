@@ -1,5 +1,5 @@
-/* A resolver for tests, in the place of the system's: names of its own, one that takes until it is
- * let go, and a count. Included by one file of a test. */
+/* A fake resolver that replaces the system's in tests. It has fixed names, one of which blocks
+ * until released, and counts queries. Only one file of a program may include it. */
 #pragma once
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -10,12 +10,12 @@
 #include "check.h"
 
 static struct test_resolver {
-    pthread_mutex_t slow; /* held by the test: "slow.test" has no answer yet */
+    pthread_mutex_t slow; /* while the test holds it, lookups of "slow.test" block */
     _Atomic(unsigned) asked, answered;
-    _Atomic(unsigned) moved; /* "db.test" has its other address */
+    _Atomic(unsigned) moved; /* "db.test" resolves to its second address */
 } test_resolver = {.slow = PTHREAD_MUTEX_INITIALIZER};
 
-/* As at first; no lookup may be under way. */
+/* Resets the resolver. No lookup may be in flight. */
 static inline void test_resolver_begin(void)
 {
     atomic_store(&test_resolver.asked, 0);
@@ -39,7 +39,7 @@ static struct addrinfo *test_resolver_row(const char *address, struct addrinfo *
     return &row->info;
 }
 
-/* As libc's, which this replaces in the whole program. */
+/* Overrides libc's getaddrinfo() for the whole program. */
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **found)
 {

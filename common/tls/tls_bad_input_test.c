@@ -19,7 +19,7 @@ static void begin(struct test_tls *t, int version)
                    test_client_context(NULL, version));
 }
 
-/* It ends, below in order, and one of a kind is counted. */
+/* Expects the stream to fail, below to close gracefully, and metric to increase by one. */
 static void expect_end(struct test_tls *t, enum metric_id metric, uint64_t before)
 {
     assert_true(test_tls_until(t, &t->ended));
@@ -29,9 +29,9 @@ static void expect_end(struct test_tls *t, enum metric_id metric, uint64_t befor
     test_tls_end(t);
 }
 
-/* ---- before TLS has begun ---- */
+/* ---- before and during the handshake ---- */
 
-static void test_plain_text_is_told(void **state)
+static void test_plain_text_gets_an_error(void **state)
 {
     static const char *const texts[] = {"PING\r\n", "*1\r\n$4\r\nPING\r\n",
                                         "GET / HTTP/1.1\r\n\r\n", "\r\n"};
@@ -49,7 +49,7 @@ static void test_plain_text_is_told(void **state)
 
 static void test_garbage_is_refused(void **state)
 {
-    /* SSL 2; another kind of record; too long; no hello in it; a hello that is cut short. */
+    /* SSL 2; a wrong record type; an oversized record; an empty ClientHello; a truncated one. */
     static const char *const garbage[] = {
         "\x80\x2e\x01\x03\x01\x00\x15", "\x17\x03\x03\x00\x01x", "\x16\x03\x01\xff\xff",
         "\x16\x03\x01\x00\x04\x01\x00\x00\x00", "\x16\x03\x01\x00\x06\x01\x00\x00\x02\x03\x03"};
@@ -71,7 +71,7 @@ static void tick_later(struct test_tls *t, uint64_t us)
     test_tls_step(t);
 }
 
-static void test_a_handshake_has_its_time(void **state)
+static void test_handshake_times_out(void **state)
 {
     for (int answered = 0; answered < 2; answered++) {
         struct test_tls t;
@@ -97,7 +97,7 @@ static void test_a_handshake_has_its_time(void **state)
     }
 }
 
-/* Hellos of many that never finish: the oldest make room, so the others are bounded. */
+/* Many clients send a ClientHello and stall: the oldest handshakes are closed to keep the bound. */
 static void test_unfinished_handshakes_are_bounded(void **state)
 {
     struct test_tls t;
@@ -135,21 +135,21 @@ static void test_unfinished_handshakes_are_bounded(void **state)
         test_stream_free(others[j]);
 }
 
-static _Atomic(bool) helpers_go_on;
+static _Atomic(bool) helpers_resume;
 static _Atomic(unsigned) helpers_held;
 
 static void hold_run(struct mail *mail, void *receiver)
 {
-    while (!atomic_load(&helpers_go_on))
+    while (!atomic_load(&helpers_resume))
         usleep(100);
     atomic_fetch_sub(&helpers_held, 1);
 }
 
-/* Those of clients. */
+/* Blocks all helper threads except the priority helper. */
 static void helpers_hold(void)
 {
     static struct mail holds[TLS_HELPERS_MAX];
-    atomic_store(&helpers_go_on, false);
+    atomic_store(&helpers_resume, false);
     atomic_store(&helpers_held, count_of(holds));
     for (size_t i = 0; i < count_of(holds); i++) {
         holds[i].run = hold_run;
@@ -159,14 +159,14 @@ static void helpers_hold(void)
 
 static void helpers_release(void)
 {
-    atomic_store(&helpers_go_on, true);
+    atomic_store(&helpers_resume, true);
     while (atomic_load(&helpers_held) > 0)
         usleep(100);
 }
 
-/* Many may say hello and leave at once: what helpers have not begun by then is not done, for others
- * wait behind it. */
-static void test_who_has_left_costs_no_handshake(void **state)
+/* If a client disconnects after its ClientHello, a step that has not started is skipped, so that it
+ * does not delay other clients. */
+static void test_abandoned_handshake_is_skipped(void **state)
 {
     struct test_tls t;
     SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, 0);
@@ -180,13 +180,13 @@ static void test_who_has_left_costs_no_handshake(void **state)
     test_stream_push(t.below, hello, len);
     t.stream->ops->abort(t.stream);
     helpers_release();
-    test_tls_end(&t); /* waits for them */
+    test_tls_end(&t); /* waits for the helpers */
     assert_int_equal(SSL_CTX_sess_accept(ours), 0);
     SSL_CTX_free(ours);
 }
 
-/* Thousands of clients that come back at once do not keep the node's own links waiting. */
-static void test_the_nodes_own_links_pass_clients(void **state)
+/* Thousands of reconnecting clients do not delay the node's own links. */
+static void test_node_links_have_priority(void **state)
 {
     for (int server = 0; server < 2; server++) {
         struct test_tls t;
@@ -204,7 +204,7 @@ static void test_the_nodes_own_links_pass_clients(void **state)
 
 /* ---- certificates ---- */
 
-static void test_clients_must_be_known(void **state)
+static void test_clients_must_be_trusted(void **state)
 {
     int must = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
     struct test_certificate expired =
@@ -231,7 +231,7 @@ static void test_clients_must_be_known(void **state)
     test_certificate_free(&foreign);
 }
 
-static void test_servers_must_be_known(void **state)
+static void test_servers_must_be_trusted(void **state)
 {
     struct test_certificate foreign = test_certificate_new("foreign", NULL, -60, 3600);
     struct test_tls t;
@@ -246,7 +246,7 @@ static void test_servers_must_be_known(void **state)
 
 /* ---- records ---- */
 
-static void test_bad_records_end_it(void **state)
+static void test_bad_records_fail_the_stream(void **state)
 {
     static const char too_long[] = "\x17\x03\x03\xff\xff and so on",
                       damaged[] = "\x17\x03\x03\x00\x14 not encrypted at all";
@@ -262,8 +262,8 @@ static void test_bad_records_end_it(void **state)
     }
 }
 
-/* What it sends then is an alert, which is no goodbye. */
-static void test_a_peer_that_gives_up_has_not_ended(void **state)
+/* The peer then sends a fatal alert, which must not be mistaken for close_notify. */
+static void test_fatal_alert_is_not_eof(void **state)
 {
     static const char damaged[] = "\x17\x03\x03\x00\x14 not encrypted at all";
     for (int i = 0; i < 2; i++) {
@@ -278,7 +278,7 @@ static void test_a_peer_that_gives_up_has_not_ended(void **state)
     }
 }
 
-static void test_a_truncated_record_is_none(void **state)
+static void test_truncated_record_is_rejected(void **state)
 {
     uint8_t record[4096];
     size_t len = 0;
@@ -334,7 +334,7 @@ static void test_a_subscriber_may_send_only_key_updates(void **state)
         SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, TLS1_3_VERSION);
         assert_int_equal(SSL_CTX_set_ciphersuites(ours, suites[suite]), 1);
         test_tls_begin(&t, 1, true, ours, test_client_context(NULL, TLS1_3_VERSION));
-        t.tls->key_records = 1; /* each message asks for new keys */
+        t.tls->key_records = 1; /* each message triggers a key update */
         for (size_t i = 1; i <= 3 * TLS_EMPTY_RECORDS_MAX; i++) {
             assert_false(t.ended);
             test_tls_send(&t, "m", 1);
@@ -359,8 +359,8 @@ static void kick_takes_all(struct stream *below)
     outbuf_clear(&below->out);
 }
 
-/* Over a way that takes what we say at once, and so never tells that it has. */
-static void test_answers_that_are_taken_do_not_count(void **state)
+/* Uses a transport that accepts output immediately, and therefore never calls drained(). */
+static void test_drained_replies_do_not_count(void **state)
 {
     struct test_tls t;
     test_tls_begin_open(&t, 1, TLS1_3_VERSION);
@@ -388,9 +388,9 @@ static void test_renegotiation_is_refused(void **state)
     test_tls_end(&t);
 }
 
-/* A client may ask for records as small as 512 bytes (RFC 6066, 4), also where the context allows
- * that a write does only a part. */
-static void test_small_records_may_be_asked_for(void **state)
+/* A client may request records as small as 512 bytes (RFC 6066, 4). This must work even if the
+ * context enables partial writes. */
+static void test_max_fragment_length(void **state)
 {
     static uint8_t value[40000];
     for (int i = 0; i < 2; i++) {
@@ -410,31 +410,31 @@ static void test_small_records_may_be_asked_for(void **state)
     }
 }
 
-/* Also a ticket, with our certificate in it, may come in several, and what we say meanwhile waits.
- */
-static void test_tickets_may_come_in_pieces(void **state)
+/* A ticket, which contains the client certificate, may span several records. Output waits until it
+ * is complete. */
+static void test_fragmented_tickets(void **state)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct test_tls t;
-        size_t said = 0;
+        size_t sent = 0;
         test_tls_begin(&t, seed, false,
                        test_client_context(&test_certificates.client, TLS1_3_VERSION),
                        test_server_context(SSL_VERIFY_PEER, TLS1_3_VERSION));
         t.chunk_max = 100;
         assert_int_equal(SSL_set_max_send_fragment(t.peer, 512), 1);
         assert_true(test_tls_until(&t, &t.connected));
-        for (; said < 6 * 100 && !t.ended; said += 6) {
+        for (; sent < 6 * 100 && !t.ended; sent += 6) {
             test_tls_send(&t, "PING\r\n", 6);
             test_tls_step(&t);
         }
-        assert_true(test_tls_until_bytes(&t, &t.peer_got.len, said));
+        assert_true(test_tls_until_bytes(&t, &t.peer_got.len, sent));
         assert_false(t.ended || t.peer_failed);
         test_tls_end(&t);
     }
 }
 
-/* OpenSSL's list of errors is the thread's, and somebody else's may stand there. */
-static void test_errors_of_others_change_nothing(void **state)
+/* OpenSSL's error queue is per thread, and may contain errors from other connections. */
+static void test_stale_openssl_errors_are_ignored(void **state)
 {
     uint8_t bytes[4096];
     size_t len = 0;
@@ -450,13 +450,13 @@ static void test_errors_of_others_change_nothing(void **state)
     test_tls_end(&t);
 }
 
-/* Whatever happens to the bytes on their way: what the user gets is what was said, or less. */
+/* However the bytes are corrupted in transit, the user receives only a prefix of the data sent. */
 static void test_damage_never_passes(void **state)
 {
-    uint8_t said[30000];
+    uint8_t sent[30000];
     unsigned ended = 0, passed = 0;
-    for (size_t i = 0; i < sizeof(said); i++)
-        said[i] = (uint8_t)(i * i >> 3);
+    for (size_t i = 0; i < sizeof(sent); i++)
+        sent[i] = (uint8_t)(i * i >> 3);
     for (uint64_t seed = 1; seed <= 400; seed++) {
         struct test_tls t;
         int version = seed % 2 ? TLS1_2_VERSION : TLS1_3_VERSION;
@@ -470,13 +470,13 @@ static void test_damage_never_passes(void **state)
         for (int i = 0; i < 200 && !t.ended; i++) {
             test_tls_step(&t);
             if (t.peer_ready && !t.peer_failed && i % 20 == 0 && t.got.len == 0)
-                test_tls_peer_send(&t, said, sizeof(said) / 20 * (size_t)(1 + i / 20));
+                test_tls_peer_send(&t, sent, sizeof(sent) / 20 * (size_t)(1 + i / 20));
             while (atomic_load(&t.tls->helped) > 0)
                 usleep(20);
         }
         size_t first = t.got.len;
-        for (size_t i = 0; i < first && i < sizeof(said) / 20; i++)
-            assert_int_equal(t.got.data[i], said[i]);
+        for (size_t i = 0; i < first && i < sizeof(sent) / 20; i++)
+            assert_int_equal(t.got.data[i], sent[i]);
         ended += t.ended;
         passed += t.got.len > 0;
         test_tls_end(&t);
@@ -488,24 +488,24 @@ static void test_damage_never_passes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_plain_text_is_told),
+        cmocka_unit_test(test_plain_text_gets_an_error),
         cmocka_unit_test(test_garbage_is_refused),
-        cmocka_unit_test(test_a_handshake_has_its_time),
+        cmocka_unit_test(test_handshake_times_out),
         cmocka_unit_test(test_unfinished_handshakes_are_bounded),
-        cmocka_unit_test(test_who_has_left_costs_no_handshake),
-        cmocka_unit_test(test_the_nodes_own_links_pass_clients),
-        cmocka_unit_test(test_clients_must_be_known),
-        cmocka_unit_test(test_servers_must_be_known),
-        cmocka_unit_test(test_bad_records_end_it),
-        cmocka_unit_test(test_a_peer_that_gives_up_has_not_ended),
-        cmocka_unit_test(test_a_truncated_record_is_none),
+        cmocka_unit_test(test_abandoned_handshake_is_skipped),
+        cmocka_unit_test(test_node_links_have_priority),
+        cmocka_unit_test(test_clients_must_be_trusted),
+        cmocka_unit_test(test_servers_must_be_trusted),
+        cmocka_unit_test(test_bad_records_fail_the_stream),
+        cmocka_unit_test(test_fatal_alert_is_not_eof),
+        cmocka_unit_test(test_truncated_record_is_rejected),
         cmocka_unit_test(test_key_updates_are_bounded),
         cmocka_unit_test(test_a_subscriber_may_send_only_key_updates),
-        cmocka_unit_test(test_answers_that_are_taken_do_not_count),
+        cmocka_unit_test(test_drained_replies_do_not_count),
         cmocka_unit_test(test_renegotiation_is_refused),
-        cmocka_unit_test(test_small_records_may_be_asked_for),
-        cmocka_unit_test(test_tickets_may_come_in_pieces),
-        cmocka_unit_test(test_errors_of_others_change_nothing),
+        cmocka_unit_test(test_max_fragment_length),
+        cmocka_unit_test(test_fragmented_tickets),
+        cmocka_unit_test(test_stale_openssl_errors_are_ignored),
         cmocka_unit_test(test_damage_never_passes),
     };
     return cmocka_run_group_tests(tests, test_tls_set_up, test_tls_tear_down);

@@ -1,5 +1,5 @@
-/* How OpenSSL reaches the peer: it reads the pieces where they arrived, and writes into the send
- * queue of the stream below. On a helper it has only what belongs to the handshake. */
+/* The BIO between OpenSSL and the peer. It reads directly from the underlying stream's receive
+ * buffers and writes to its send queue. On a helper thread it uses only the handshake's buffers. */
 #include <openssl/bio.h>
 #include <pthread.h>
 #include "tls_private.h"
@@ -27,7 +27,8 @@ void tls_source_consume(struct tls_stream *s, size_t len)
         tls_handshake_trim(s);
 }
 
-/* Of a piece, what belongs to the record; and the record's length, once its header is there. */
+/* Returns how many of the len bytes belong to the current record's header or body, and sets
+ * record_left once the header is complete. */
 static size_t record_take(struct tls_stream *s, const uint8_t *data, size_t len)
 {
     if (s->header_len == TLS_HEADER_BYTES) {
@@ -46,20 +47,20 @@ static size_t record_take(struct tls_stream *s, const uint8_t *data, size_t len)
 static int on_read(BIO *bio, char *data, size_t len, size_t *got)
 {
     struct tls_stream *s = BIO_get_data(bio);
-    struct slice piece;
+    struct slice chunk;
     size_t done = 0;
     BIO_clear_retry_flags(bio);
-    while (done < len && !s->record_over && (piece = tls_source(s)).len > 0) {
-        size_t room = len - done;
-        size_t take = record_take(s, piece.data, piece.len < room ? piece.len : room);
-        memcpy(data + done, piece.data, take);
+    while (done < len && !s->record_over && (chunk = tls_source(s)).len > 0) {
+        size_t space = len - done;
+        size_t take = record_take(s, chunk.data, chunk.len < space ? chunk.len : space);
+        memcpy(data + done, chunk.data, take);
         tls_source_consume(s, take);
         done += take;
         s->record_over = s->header_len == TLS_HEADER_BYTES && s->record_left == 0;
     }
     if (s->record_over)
         s->header_len = 0;
-    /* On a helper all that has come may be read, a record at a time. */
+    /* On a helper thread OpenSSL may read all buffered records, one per call. */
     if (s->state == TLS_HELPED)
         s->record_over = false;
     *got = done;

@@ -8,9 +8,9 @@
 #include "tls_files.h"
 #include "tls_stream.h"
 
-/* ---- the current ones ---- */
+/* ---- published contexts ---- */
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of published */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* protects published */
 static struct tls_contexts published;
 
 static SSL_CTX *context_share(SSL_CTX *const *from)
@@ -56,7 +56,7 @@ void tls_contexts_free(struct tls_contexts *contexts)
     *contexts = (struct tls_contexts){0};
 }
 
-/* ---- making them ---- */
+/* ---- creation ---- */
 
 static const struct protocol {
     const char *name;
@@ -68,7 +68,7 @@ static const struct protocol {
     {"TLSv1.3", SSL_OP_NO_TLSv1_3},
 };
 
-/* Words with blanks between; none: 1.2 and 1.3. */
+/* Parses space-separated protocol names into SSL_OP_NO_* flags. The default is TLS 1.2 and 1.3. */
 static bool protocols_parse(const char *text, uint64_t *off, char err[CONFIG_ERROR_SIZE])
 {
     *off = SSL_OP_NO_TLSv1 | SSL_OP_NO_TLSv1_1;
@@ -105,9 +105,9 @@ static bool ciphers_set(SSL_CTX *ctx, const struct config *config, char err[CONF
     return false;
 }
 
-/* What both have in common. */
+/* Creates a context with the settings common to servers and clients. */
 static SSL_CTX *context_new(const SSL_METHOD *method, const struct config *config,
-                            const struct tls_identity *identity, X509_STORE *authorities,
+                            const struct tls_identity *identity, X509_STORE *ca_store,
                             char err[CONFIG_ERROR_SIZE])
 {
     uint64_t off;
@@ -121,7 +121,7 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct config *confi
     }
     SSL_CTX_set_options(ctx, off | SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
-    SSL_CTX_set1_cert_store(ctx, authorities);
+    SSL_CTX_set1_cert_store(ctx, ca_store);
     if (tls_identity_load(ctx, identity, err) && ciphers_set(ctx, config, err))
         return ctx;
     ERR_clear_error();
@@ -133,8 +133,8 @@ static void sessions_set(SSL_CTX *ctx, const struct config *config)
 {
     static const unsigned char id[] = "slotwire";
     SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1);
-    /* Each takes a tenth of a handshake with a client's certificate, and serves any number of
-     * returns. */
+    /* One ticket is enough, because it can be reused. Each one costs a tenth of a handshake with a
+     * client certificate. */
     SSL_CTX_set_num_tickets(ctx, config->tls_session_caching ? 1 : 0);
     if (!config->tls_session_caching) {
         SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
@@ -147,9 +147,9 @@ static void sessions_set(SSL_CTX *ctx, const struct config *config)
 }
 
 static SSL_CTX *server_new(const struct config *config, const struct tls_identity *identity,
-                           X509_STORE *authorities, int verify, char err[CONFIG_ERROR_SIZE])
+                           X509_STORE *ca_store, int verify, char err[CONFIG_ERROR_SIZE])
 {
-    SSL_CTX *ctx = context_new(TLS_server_method(), config, identity, authorities, err);
+    SSL_CTX *ctx = context_new(TLS_server_method(), config, identity, ca_store, err);
     if (ctx == NULL)
         return NULL;
     SSL_CTX_set_verify(ctx, verify, NULL);
@@ -163,16 +163,15 @@ static SSL_CTX *server_new(const struct config *config, const struct tls_identit
     return NULL;
 }
 
-/* Without a certificate of their own, connections that the node opens show the server's. */
+/* Outgoing connections present the server certificate unless a client certificate is configured. */
 static SSL_CTX *client_new(const struct config *config, const struct tls_identity *server,
-                           X509_STORE *authorities, char err[CONFIG_ERROR_SIZE])
+                           X509_STORE *ca_store, char err[CONFIG_ERROR_SIZE])
 {
     const struct tls_identity own = {"tls-client-cert-file",     config->tls_client_cert_file,
                                      "tls-client-key-file",      config->tls_client_key_file,
                                      "tls-client-key-file-pass", config->tls_client_key_file_pass};
     bool has_own = own.cert_file[0] != '\0' && own.key_file[0] != '\0';
-    SSL_CTX *ctx =
-        context_new(TLS_client_method(), config, has_own ? &own : server, authorities, err);
+    SSL_CTX *ctx = context_new(TLS_client_method(), config, has_own ? &own : server, ca_store, err);
     if (ctx == NULL)
         return NULL;
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
@@ -192,16 +191,16 @@ static const char *missing(const struct config *config)
         return "TLS is enabled, but tls-cert-file is not set";
     if (config->tls_key_file[0] == '\0')
         return "TLS is enabled, but tls-key-file is not set";
-    bool judges =
+    bool verifies =
         config->tls_auth_clients != TLS_AUTH_NO || config->tls_cluster || config->tls_replication;
-    if (judges && config->tls_ca_cert_file[0] == '\0' && config->tls_ca_cert_dir[0] == '\0')
+    if (verifies && config->tls_ca_cert_file[0] == '\0' && config->tls_ca_cert_dir[0] == '\0')
         return "tls-ca-cert-file or tls-ca-cert-dir is required to verify peers, unless "
                "tls-auth-clients, tls-cluster and tls-replication are all set to no";
     return NULL;
 }
 
-/* False: some of them may be made. */
-static bool contexts_fill(const struct config *config, X509_STORE *authorities,
+/* Returns false on error; the caller must free the contexts that were already created. */
+static bool contexts_fill(const struct config *config, X509_STORE *ca_store,
                           struct tls_contexts *made, char err[CONFIG_ERROR_SIZE])
 {
     static const int verify[] = {
@@ -212,14 +211,13 @@ static bool contexts_fill(const struct config *config, X509_STORE *authorities,
     const struct tls_identity identity = {"tls-cert-file",     config->tls_cert_file,
                                           "tls-key-file",      config->tls_key_file,
                                           "tls-key-file-pass", config->tls_key_file_pass};
-    made->server =
-        server_new(config, &identity, authorities, verify[config->tls_auth_clients], err);
+    made->server = server_new(config, &identity, ca_store, verify[config->tls_auth_clients], err);
     if (made->server == NULL)
         return false;
     tls_identity_warn(made->server, identity.cert_directive);
-    made->bus = server_new(config, &identity, authorities, verify[TLS_AUTH_YES], err);
+    made->bus = server_new(config, &identity, ca_store, verify[TLS_AUTH_YES], err);
     if (made->bus != NULL)
-        made->client = client_new(config, &identity, authorities, err);
+        made->client = client_new(config, &identity, ca_store, err);
     return made->client != NULL;
 }
 
@@ -235,9 +233,9 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
         snprintf(err, CONFIG_ERROR_SIZE, "%s", lack);
         return false;
     }
-    X509_STORE *authorities = tls_ca_load(config, err);
-    bool done = authorities != NULL && contexts_fill(config, authorities, made, err);
-    X509_STORE_free(authorities);
+    X509_STORE *ca_store = tls_ca_load(config, err);
+    bool done = ca_store != NULL && contexts_fill(config, ca_store, made, err);
+    X509_STORE_free(ca_store);
     if (!done)
         tls_contexts_free(made);
     return done;

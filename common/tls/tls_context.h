@@ -1,36 +1,35 @@
-/* The node's certificates, keys and rules of TLS, as OpenSSL holds them: made from the tls-*
- * directives, as a whole or not at all, and replaced while connections go on. A connection keeps
- * the context that it began with.
+/* The node's OpenSSL contexts: certificates, keys and TLS settings. They are built from the tls-*
+ * directives, all or none, and can be replaced while connections are open. A connection keeps the
+ * context that it started with.
  *
- * The control thread (main, before the lcores run) makes and publishes them; the files are read
- * then, and only then, but for tls-ca-cert-dir, in which OpenSSL looks up authorities as they are
- * needed. */
+ * The control thread (or main, before the lcores start) builds and publishes them. Files are read
+ * only then, except for tls-ca-cert-dir, where OpenSSL looks up CAs on demand. */
 #pragma once
 #include <openssl/types.h>
 #include <stdbool.h>
 #include "config.h"
 
-/* The current context, with a reference of the caller's own (SSL_CTX_free()); NULL: TLS is not in
- * use. Any thread; a lock is held for as long as counting takes.
+/* Return a new reference to the current context (release it with SSL_CTX_free()), or NULL if TLS is
+ * not in use. Any thread; a mutex is held only to take the reference.
  *
- * For clients that connect: they are asked for certificates as tls-auth-clients says. For nodes
- * that do, on the cluster bus, and for connections that this one opens: the other side needs one of
- * a known authority, for any name. */
+ * The server context is for clients, and requests certificates according to tls-auth-clients. The
+ * bus context is for incoming cluster bus links, the client context for outgoing connections. Both
+ * require a peer certificate signed by a trusted CA, and do not check its name. */
 SSL_CTX *tls_context_server(void);
 SSL_CTX *tls_context_bus(void);
 SSL_CTX *tls_context_client(void);
 
 struct tls_contexts {
-    SSL_CTX *server, *bus, *client; /* NULL, all: TLS is not in use */
+    SSL_CTX *server, *bus, *client; /* all NULL if TLS is not in use */
 };
 
-/* Whether anything of the node speaks TLS. If not, the other directives are not looked at, as in
- * Redis: they may be set one after the other. */
+/* Returns true if any part of the node uses TLS. Otherwise the other tls-* directives are not
+ * validated, as in Redis, so that they can be set one at a time. */
 bool tls_is_used(const struct config *config);
-/* False: err says which directive or file is at fault, without a word of the pass phrases. Warns of
- * certificates that are not valid today. */
+/* Builds the contexts. Returns false on error; err then names the directive or file, and never
+ * contains a passphrase. Logs a warning for a certificate that is expired or not yet valid. */
 bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
                        char err[CONFIG_ERROR_SIZE]);
 void tls_contexts_free(struct tls_contexts *contexts);
-/* Takes them over; at the end of the process, all NULL. */
+/* Takes ownership of the contexts and releases the previous ones. At exit, publish an empty set. */
 void tls_contexts_publish(struct tls_contexts *contexts);

@@ -19,26 +19,26 @@
 
 #define DAY_S 86400L
 
-static struct test_folder folder;
+static struct test_folder dir;
 
 static const char *path(const char *name)
 {
-    return test_path(&folder, name);
+    return test_path(&dir, name);
 }
 
 static void certificate_write(const struct test_certificate *issuer, const char *name,
                               const char *pass, long until_s)
 {
     struct test_certificate c = test_certificate_new(name, issuer, -DAY_S, until_s);
-    test_certificate_save(&c, folder.path, name, pass);
+    test_certificate_save(&c, dir.path, name, pass);
     test_certificate_free(&c);
 }
 
 static int set_up(void **state)
 {
-    test_folder_make(&folder);
+    test_folder_make(&dir);
     struct test_certificate authority = test_certificate_new("authority", NULL, -DAY_S, DAY_S);
-    test_certificate_save(&authority, folder.path, "ca", NULL);
+    test_certificate_save(&authority, dir.path, "ca", NULL);
     certificate_write(&authority, "a", NULL, DAY_S);
     certificate_write(&authority, "b", "open sesame", DAY_S);
     certificate_write(&authority, "old", NULL, -1);
@@ -50,7 +50,7 @@ static int tear_down(void **state)
 {
     struct tls_contexts none = {0};
     tls_contexts_publish(&none);
-    test_folder_remove(&folder);
+    test_folder_remove(&dir);
     return 0;
 }
 
@@ -62,7 +62,7 @@ static void give(struct config *config, const char *name, const char *value)
         fail_msg("%s %s: %s", name, value, err);
 }
 
-/* One that works. */
+/* Returns a valid TLS configuration. */
 static struct config *config_make(void)
 {
     struct config *config = config_new();
@@ -83,7 +83,8 @@ static struct tls_contexts make(const struct config *config)
     return made;
 }
 
-/* words: name, value, … over a configuration that works. The paths in want begin at the folder. */
+/* Applies the name and value pairs in words to a valid configuration, and expects the error want.
+ * An "@" in want is replaced by the test directory. */
 static void expect_refused(const char *const *words, const char *want)
 {
     char err[CONFIG_ERROR_SIZE], whole[2 * CONFIG_ERROR_SIZE];
@@ -96,13 +97,13 @@ static void expect_refused(const char *const *words, const char *want)
     assert_null(made.client);
     const char *gap = strchr(want, '@');
     snprintf(whole, sizeof(whole), "%.*s%s%s", (int)(gap ? gap - want : (int)strlen(want)), want,
-             gap ? folder.path : "", gap ? gap + 1 : "");
+             gap ? dir.path : "", gap ? gap + 1 : "");
     assert_string_equal(err, whole);
     config_free(config);
 }
 #define REFUSED(want, ...) expect_refused((const char *const[]){__VA_ARGS__, NULL}, want)
 
-static void test_what_is_not_used_is_not_looked_at(void **state)
+static void test_unused_directives_are_not_validated(void **state)
 {
     struct config *config = config_new();
     give(config, "tls-cert-file", "/no/such/file");
@@ -144,7 +145,7 @@ static void test_both_sides_follow_the_directives(void **state)
         X509_cmp(SSL_CTX_get0_certificate(made.server), SSL_CTX_get0_certificate(made.client)), 0);
     tls_contexts_free(&made);
 
-    /* Clients alone need no authority, nodes do. */
+    /* No CA is needed if no peer is verified. */
     give(config, "tls-ca-cert-file", "");
     give(config, "tls-auth-clients", "no");
     made = make(config);
@@ -164,7 +165,7 @@ static void test_refusals_name_the_cause(void **state)
             "tls-auth-clients, tls-cluster and tls-replication are all set to no",
             "tls-ca-cert-file", "", "tls-auth-clients", "no", "tls-cluster", "yes");
     REFUSED("tls-cert-file '@/none': No such file or directory", "tls-cert-file", path("none"));
-    REFUSED("tls-cert-file '@' is not a file", "tls-cert-file", folder.path);
+    REFUSED("tls-cert-file '@' is not a file", "tls-cert-file", dir.path);
     REFUSED("tls-cert-file '@/a.key' contains no certificate in PEM format", "tls-cert-file",
             path("a.key"));
     REFUSED("tls-key-file '@/a.crt' contains no private key in PEM format", "tls-key-file",
@@ -233,7 +234,7 @@ static void test_an_expired_certificate_is_warned_about(void **state)
     config_free(config);
 }
 
-/* ---- renewed while others take them ---- */
+/* ---- replacement with concurrent readers ---- */
 
 static atomic_bool over;
 
@@ -253,7 +254,7 @@ static void *take(void *arg)
     return NULL;
 }
 
-static void test_renewing_beside_readers(void **state)
+static void test_replacing_with_concurrent_readers(void **state)
 {
     assert_null(tls_context_server());
     assert_null(tls_context_client());
@@ -272,7 +273,7 @@ static void test_renewing_beside_readers(void **state)
     atomic_store(&over, true);
     for (size_t i = 0; i < count_of(threads); i++)
         pthread_join(threads[i], NULL);
-    assert_non_null(SSL_CTX_get0_certificate(first)); /* whoever has it keeps it */
+    assert_non_null(SSL_CTX_get0_certificate(first)); /* a reference keeps it alive */
     SSL_CTX_free(first);
     config_free(config);
 }
@@ -280,12 +281,12 @@ static void test_renewing_beside_readers(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_not_used_is_not_looked_at),
+        cmocka_unit_test(test_unused_directives_are_not_validated),
         cmocka_unit_test(test_both_sides_follow_the_directives),
         cmocka_unit_test(test_refusals_name_the_cause),
         cmocka_unit_test(test_dh_params_are_read),
         cmocka_unit_test(test_an_expired_certificate_is_warned_about),
-        cmocka_unit_test(test_renewing_beside_readers),
+        cmocka_unit_test(test_replacing_with_concurrent_readers),
     };
     return cmocka_run_group_tests_name("tls_context", tests, set_up, tear_down);
 }

@@ -21,16 +21,16 @@ refuse(char err[CONFIG_ERROR_SIZE], const char *format, ...)
     return false;
 }
 
-/* A pipe or a device could keep the caller waiting. */
-static bool file_is_there(const char *directive, const char *path, bool folder, char *err)
+/* Checks the type and permissions of path. Opening a FIFO or a device could block the caller. */
+static bool path_check(const char *directive, const char *path, bool is_dir, char *err)
 {
     struct stat file;
     if (stat(path, &file) != 0)
         return refuse(err, "%s '%.128s': %s", directive, path, strerror(errno));
-    if (folder ? !S_ISDIR(file.st_mode) : !S_ISREG(file.st_mode))
+    if (is_dir ? !S_ISDIR(file.st_mode) : !S_ISREG(file.st_mode))
         return refuse(err, "%s '%.128s' is not a %s", directive, path,
-                      folder ? "directory" : "file");
-    if (access(path, folder ? R_OK | X_OK : R_OK) != 0)
+                      is_dir ? "directory" : "file");
+    if (access(path, is_dir ? R_OK | X_OK : R_OK) != 0)
         return refuse(err, "%s '%.128s': %s", directive, path, strerror(errno));
     return true;
 }
@@ -42,14 +42,14 @@ struct pass_phrase {
     bool wanted;
 };
 
-static int pass_phrase_give(char *room, int size, int writes, void *arg)
+static int pass_phrase_give(char *buffer, int size, int writes, void *arg)
 {
     struct pass_phrase *pass = arg;
     size_t len = strlen(pass->text);
     pass->wanted = true;
     if (len > (size_t)size)
         return -1;
-    memcpy(room, pass->text, len);
+    memcpy(buffer, pass->text, len);
     return (int)len;
 }
 
@@ -89,10 +89,10 @@ static bool cert_load(SSL_CTX *ctx, const struct tls_identity *identity, char *e
 bool tls_identity_load(SSL_CTX *ctx, const struct tls_identity *identity,
                        char err[CONFIG_ERROR_SIZE])
 {
-    if (!file_is_there(identity->cert_directive, identity->cert_file, false, err) ||
-        !file_is_there(identity->key_directive, identity->key_file, false, err))
+    if (!path_check(identity->cert_directive, identity->cert_file, false, err) ||
+        !path_check(identity->key_directive, identity->key_file, false, err))
         return false;
-    /* Without a function of ours OpenSSL would ask on the terminal. */
+    /* Without this callback OpenSSL would prompt on the terminal. */
     struct pass_phrase pass = {.text = identity->pass};
     SSL_CTX_set_default_passwd_cb(ctx, pass_phrase_give);
     SSL_CTX_set_default_passwd_cb_userdata(ctx, &pass);
@@ -148,10 +148,10 @@ static void expired_crls_warn(X509_STORE *store)
 
 X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
-    const char *file = config->tls_ca_cert_file, *folder = config->tls_ca_cert_dir;
-    if (file[0] && !file_is_there("tls-ca-cert-file", file, false, err))
+    const char *file = config->tls_ca_cert_file, *dir = config->tls_ca_cert_dir;
+    if (file[0] && !path_check("tls-ca-cert-file", file, false, err))
         return NULL;
-    if (folder[0] && !file_is_there("tls-ca-cert-dir", folder, true, err))
+    if (dir[0] && !path_check("tls-ca-cert-dir", dir, true, err))
         return NULL;
     X509_STORE *store = X509_STORE_new();
     if (store == NULL) {
@@ -162,8 +162,8 @@ X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE]
     X509_STORE_set_verify_cb(store, verify_with_optional_crls);
     if (file[0] && X509_STORE_load_file(store, file) != 1)
         refuse(err, "tls-ca-cert-file '%.128s' contains no certificate in PEM format", file);
-    else if (folder[0] && X509_STORE_load_path(store, folder) != 1)
-        refuse(err, "tls-ca-cert-dir '%.128s' was rejected by OpenSSL", folder);
+    else if (dir[0] && X509_STORE_load_path(store, dir) != 1)
+        refuse(err, "tls-ca-cert-dir '%.128s' was rejected by OpenSSL", dir);
     else {
         expired_crls_warn(store);
         return store;
@@ -178,7 +178,7 @@ bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SI
 {
     if (path[0] == '\0')
         return true;
-    if (!file_is_there("tls-dh-params-file", path, false, err))
+    if (!path_check("tls-dh-params-file", path, false, err))
         return false;
     EVP_PKEY *params = NULL;
     OSSL_DECODER_CTX *decoder = OSSL_DECODER_CTX_new_for_pkey(&params, "PEM", NULL, "DH",

@@ -1,12 +1,12 @@
-/* What the tls-* directives name, read into a context of OpenSSL. False: err is a
- * sentence that begins with the directive at fault. */
+/* Loads the files named by the tls-* directives into OpenSSL. On failure the functions return false
+ * or NULL, and err is a message that starts with the directive at fault. */
 #pragma once
 #include <openssl/types.h>
 #include <stdbool.h>
 #include "config.h"
 
-/* A certificate (with those between it and its authority) and its key, with the names of their
- * directives. */
+/* A certificate chain and its private key, with the names of their directives for error
+ * messages. */
 struct tls_identity {
     const char *cert_directive, *cert_file;
     const char *key_directive, *key_file;
@@ -15,8 +15,8 @@ struct tls_identity {
 
 bool tls_identity_load(SSL_CTX *ctx, const struct tls_identity *identity,
                        char err[CONFIG_ERROR_SIZE]);
-/* In the log, when the certificate is not valid today. */
+/* Logs a warning if the certificate is expired or not yet valid. */
 void tls_identity_warn(const SSL_CTX *ctx, const char *directive);
-/* The caller's, for any number of contexts; NULL: err. */
+/* Returns a store of CAs and CRLs, which the caller owns and may share between contexts. */
 X509_STORE *tls_ca_load(const struct config *config, char err[CONFIG_ERROR_SIZE]);
 bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SIZE]);

@@ -1,5 +1,5 @@
-/* A handshake: what has come is collected here, looked at by a helper a step at a time, and what
- * the helper has written goes on its way. */
+/* The TLS handshake. The owning lcore buffers the peer's records, a helper thread processes them
+ * one step at a time, and the owner sends the step's output. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <openssl/err.h>
@@ -10,7 +10,7 @@
 
 #define RECORD_HANDSHAKE 22
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static bool is_address(const char *host)
 {
@@ -53,7 +53,7 @@ void tls_handshake_trim(struct tls_stream *s)
         tls_handshake_free(s);
 }
 
-/* ---- on a helper ---- */
+/* ---- on a helper thread ---- */
 
 static bool ssl_make(struct tls_stream *s)
 {
@@ -61,7 +61,7 @@ static bool ssl_make(struct tls_stream *s)
     s->ssl = SSL_new(h->ctx);
     if (!s->ssl || !tls_bio_attach(s))
         return false;
-    /* A peer may ask for records so small that one write takes several: it makes them all. */
+    /* The peer may negotiate records so small that one write needs several; write all of them. */
     SSL_clear_mode(s->ssl, SSL_MODE_ENABLE_PARTIAL_WRITE);
     SSL_set_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
     SSL_set_options(s->ssl, SSL_OP_NO_RENEGOTIATION);
@@ -74,7 +74,8 @@ static bool ssl_make(struct tls_stream *s)
     return !h->host || SSL_set_tlsext_host_name(s->ssl, h->host) == 1;
 }
 
-/* Of a certificate that is refused, OpenSSL's reason says no more than that. */
+/* Formats OpenSSL's error. For a rejected certificate that text is generic, so the verification
+ * result is appended. */
 static void failure_text(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
@@ -90,7 +91,8 @@ static void failure_text(struct tls_stream *s)
 static void on_secret(const SSL *ssl, const char *line)
 {
     struct tls_stream *s = BIO_get_data(SSL_get_rbio(ssl));
-    /* After the handshake these are new keys of a connection that keeps its SSL object. */
+    /* After the handshake, the callback reports key updates of a connection that kept its SSL
+     * object. */
     if (s->handshake && s->handshake->may_seal)
         tls_secrets_take(&s->handshake->secrets, line);
 }
@@ -129,8 +131,8 @@ static bool sent_note(struct tls_sent *sent, const struct outbuf *out, bool had_
     return true;
 }
 
-/* The handshake is over. An SSL object that ends without having said goodbye would take its session
- * along. */
+/* Replaces the SSL object with a tls_seal after the handshake, if possible. The shutdown flag keeps
+ * SSL_free() from removing the session from the cache. */
 static void seal(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
@@ -163,7 +165,7 @@ static void step(struct tls_stream *s)
         h->step = STEP_FAILED;
         failure_text(s);
     }
-    SSL_CTX_free(h->ctx); /* the SSL object has one of its own */
+    SSL_CTX_free(h->ctx); /* the SSL object holds its own reference */
     h->ctx = NULL;
     if (h->may_seal)
         h->may_seal = sent_note(&h->sent, &h->out, has_keys);
@@ -185,7 +187,7 @@ static void step_run(struct mail *mail, void *receiver)
     atomic_fetch_sub_explicit(&t->helped, 1, memory_order_release);
 }
 
-/* ---- on the owner ---- */
+/* ---- on the owning lcore ---- */
 
 static void fail(struct tls_stream *s, const char *why)
 {
@@ -206,7 +208,7 @@ static void step_begin(struct tls_stream *s)
     (s->prioritized ? tls_helper_post_priority : tls_helper_post)(&s->mail);
 }
 
-/* The oldest that its peer has not finished makes room. */
+/* Waits for the peer's next flight. Above TLS_ANSWERED_MAX, the longest-waiting handshake fails. */
 static void answered(struct tls_stream *s)
 {
     const struct tls_list *all = &s->tls->lists[TLS_ANSWERED];
@@ -247,7 +249,7 @@ static void step_back(struct mail *mail, void *receiver)
 }
 
 /* Returns false if there is no memory. */
-static bool collect(struct tls_handshake *h, struct slice piece)
+static bool collect(struct tls_handshake *h, struct slice chunk)
 {
     if (h->in_at > 0) {
         h->in_len -= h->in_at;
@@ -255,20 +257,20 @@ static bool collect(struct tls_handshake *h, struct slice piece)
         memmove(h->in, h->in + h->in_at, h->in_len);
         h->in_at = 0;
     }
-    if (h->in_len + piece.len > h->in_size) {
-        size_t size = (h->in_len + piece.len) * 2;
+    if (h->in_len + chunk.len > h->in_size) {
+        size_t size = (h->in_len + chunk.len) * 2;
         uint8_t *in = realloc(h->in, size);
         if (!in)
             return false;
         h->in = in;
         h->in_size = size;
     }
-    memcpy(h->in + h->in_len, piece.data, piece.len);
-    h->in_len += piece.len;
+    memcpy(h->in + h->in_len, chunk.data, chunk.len);
+    h->in_len += chunk.len;
     return true;
 }
 
-/* Somebody who speaks RESP, or HTTP, to this port. */
+/* Rejects a client that sends plain text, such as RESP or HTTP, to a TLS port. */
 static void refuse_plain(struct tls_stream *s)
 {
     static const char text[] = "-ERR this port is for TLS: redis-cli --tls\r\n";
@@ -277,7 +279,7 @@ static void refuse_plain(struct tls_stream *s)
     tls_fail_because(s, "handshake", "the peer sent plain text to a TLS port");
 }
 
-/* False: it was ended. */
+/* Fails the stream and returns false if its first bytes are not a TLS handshake record. */
 static bool first_bytes_check(struct tls_stream *s)
 {
     const struct tls_handshake *h = s->handshake;
@@ -292,7 +294,8 @@ static bool first_bytes_check(struct tls_stream *s)
     return false;
 }
 
-/* False: it was ended. */
+/* Advances in_whole past the complete records. Fails the stream and returns false if a record is
+ * too long. */
 static bool records_measure(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
@@ -314,26 +317,26 @@ static bool records_measure(struct tls_stream *s)
 void tls_handshake_continue(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
-    struct slice piece;
+    struct slice chunk;
     if (s->state == TLS_CONNECTING) {
         step_begin(s);
         return;
     }
-    /* Behind the handshake there may be any amount of data. */
+    /* Any amount of application data may follow the handshake, so bound the buffer. */
     while (h->in_len - h->in_at < TLS_HELLO_BYTES &&
-           (piece = s->below->ops->peek(s->below)).len > 0) {
-        if (!collect(h, piece)) {
+           (chunk = s->below->ops->peek(s->below)).len > 0) {
+        if (!collect(h, chunk)) {
             fail(s, "out of memory");
             return;
         }
-        s->below->ops->consume(s->below, piece.len);
+        s->below->ops->consume(s->below, chunk.len);
     }
     if ((h->steps == 0 && !first_bytes_check(s)) || !records_measure(s))
         return;
     if (h->in_whole > h->in_at)
         step_begin(s);
     else if (s->below_eof && h->steps == 0 && h->in_len == 0)
-        tls_fail(s, STREAM_END_CLOSED); /* it has only looked whether somebody listens */
+        tls_fail(s, STREAM_END_CLOSED); /* only a port probe, so not logged */
     else if (s->below_eof)
         fail(s, "the peer closed the connection");
 }

@@ -10,11 +10,12 @@ enum helper_state { HELPER_NONE, HELPER_BEGINS, HELPER_RUNS };
 
 struct helper {
     struct mailbox box;
-    _Atomic(uint32_t) queued; /* mail that has not been run to its end */
-    _Atomic(uint32_t) state;  /* release by who began it, acquire by who posts */
+    _Atomic(uint32_t) queued; /* mail that is queued or running */
+    /* stored with release by the starter, loaded with acquire by posters */
+    _Atomic(uint32_t) state;
 };
 
-static struct helper helpers[TLS_HELPERS_MAX + 1]; /* the last: tls_helper_post_priority() */
+static struct helper helpers[TLS_HELPERS_MAX + 1]; /* the last is the priority helper */
 
 static void *helper_main(void *arg)
 {
@@ -46,7 +47,7 @@ static unsigned helpers_max(void)
     return max;
 }
 
-/* False: it has begun already, or there is no thread to be had. */
+/* Starts the helper's thread. Returns false if it was already started, or cannot be created. */
 static bool helper_begin(struct helper *h)
 {
     uint32_t none = HELPER_NONE;
@@ -61,7 +62,7 @@ static bool helper_begin(struct helper *h)
     return begun;
 }
 
-/* NULL: all have begun, or there is no thread to be had. */
+/* Starts the next unused helper. Returns NULL if all have been started, or if starting fails. */
 static struct helper *another_begin(void)
 {
     for (unsigned i = 0, max = helpers_max(); i < max; i++) {

@@ -1,12 +1,13 @@
-/* Threads for what would hold an lcore up: the steps of a handshake, and the end of an SSL object.
- * They begin with the first work, and are at most TLS_HELPERS_MAX, and half of the CPUs. */
+/* Helper threads for work that would stall an lcore: handshake steps and freeing SSL objects. They
+ * start on demand, up to TLS_HELPERS_MAX or half of the CPUs, plus one for priority work. */
 #pragma once
 #include "mailbox.h"
 
 #define TLS_HELPERS_MAX 8
 
-/* Runs mail->run(mail, NULL) on the helper with the least to do; any thread. If there is no thread
- * to be had, here. */
+/* Runs mail->run(mail, NULL) on the least loaded helper, or on the calling thread if no helper can
+ * be started. Any thread. */
 void tls_helper_post(struct mail *mail);
-/* The same, but not behind thousands of clients: on a thread of its own. */
+/* Like tls_helper_post(), but uses a dedicated thread so that the work does not queue after
+ * thousands of client handshakes. */
 void tls_helper_post_priority(struct mail *mail);

@@ -79,8 +79,8 @@ static bool run_until(struct test_tls *t, const size_t *len, size_t bytes)
     return false;
 }
 
-/* A handshake, a request behind a key update, and a long reply. Returns false if it was cut short.
- */
+/* Runs a handshake, a key update, a request and a long reply. Returns false if the connection
+ * failed first. */
 static bool converse(struct test_tls *t, int version, bool openssl_fails)
 {
     static const uint8_t reply[REPLY_BYTES];

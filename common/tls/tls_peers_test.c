@@ -18,7 +18,7 @@
 #define DAY_S 86400L
 
 static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
-static struct test_folder folder;
+static struct test_folder dir;
 static struct config *config;
 static struct tls_contexts node;
 /* ca signs good, bad and the intermediate CA, which signs below; other_ca signs other. */
@@ -26,7 +26,7 @@ static struct test_certificate ca, good, bad, intermediate, below, other_ca, oth
 
 static const char *path(const char *name)
 {
-    return test_path(&folder, name);
+    return test_path(&dir, name);
 }
 
 static void set(const char *name, const char *value)
@@ -46,7 +46,7 @@ static void reload(void)
 
 static int set_up(void **state)
 {
-    test_folder_make(&folder);
+    test_folder_make(&dir);
     ca = test_ca_new("ca", NULL);
     good = test_certificate_new("good", &ca, -60, DAY_S);
     bad = test_certificate_new("bad", &ca, -60, DAY_S);
@@ -54,7 +54,7 @@ static int set_up(void **state)
     below = test_certificate_new("below", &intermediate, -60, DAY_S);
     other_ca = test_ca_new("other ca", NULL);
     other = test_certificate_new("other", &other_ca, -60, DAY_S);
-    test_certificate_save(&good, folder.path, "node", NULL);
+    test_certificate_save(&good, dir.path, "node", NULL);
     FILE *file = fopen(path("ca.pem"), "w");
     assert_non_null(file);
     assert_true(PEM_write_X509(file, ca.x509) && PEM_write_X509(file, intermediate.x509) &&
@@ -76,7 +76,7 @@ static int tear_down(void **state)
         test_certificate_free(all[i]);
     tls_contexts_free(&node);
     config_free(config);
-    test_folder_remove(&folder);
+    test_folder_remove(&dir);
     return 0;
 }
 
@@ -91,7 +91,7 @@ static struct outcome handshake(SSL_CTX *ctx, const struct test_certificate *cer
                                 int version, SSL_SESSION *session)
 {
     bool peer_serves = ctx == node.client;
-    SSL_CTX_set_keylog_callback(ctx, NULL); /* the node's expects a TLS stream behind the BIO */
+    SSL_CTX_set_keylog_callback(ctx, NULL); /* the node's callback needs a tls_stream in the BIO */
     SSL_CTX *peer_ctx = test_context(peer_serves, certificate, NULL, SSL_VERIFY_NONE, version);
     SSL *ours = SSL_new(ctx), *peer = SSL_new(peer_ctx);
     BIO *ends[2];
@@ -172,11 +172,11 @@ static void test_a_crl_in_the_directory_counts(void **state)
 {
     char name[32];
     unsigned long hash = X509_subject_name_hash(ca.x509);
-    test_certificate_save(&ca, folder.path, "ca", NULL);
+    test_certificate_save(&ca, dir.path, "ca", NULL);
     snprintf(name, sizeof(name), "%08lx.0", hash);
     assert_int_equal(symlink("ca.crt", path(name)), 0);
     set("tls-ca-cert-file", "");
-    set("tls-ca-cert-dir", folder.path);
+    set("tls-ca-cert-dir", dir.path);
     reload();
     expect(&bad, X509_V_OK);
     snprintf(name, sizeof(name), "%08lx.r0", hash);

@@ -1,4 +1,4 @@
-/* Plain bytes into records and out of them, once the handshake is over. */
+/* Encrypts and decrypts application data after the handshake. */
 #include <openssl/err.h>
 #include <stdlib.h>
 #include "metrics.h"
@@ -43,8 +43,8 @@ void tls_plain_drop(struct tls_stream *s)
     s->plain = NULL;
 }
 
-/* A record without data: it is small, and may cost as much as a large one. What we say may have
- * waited for it. */
+/* Records without data are limited because each can cost as much CPU as a large one. Pending output
+ * may have been waiting for this record, so a flush is scheduled. */
 bool tls_count_empty_record(struct tls_stream *s)
 {
     uint32_t now_s = (uint32_t)(tls_now_us(s->tls) / 1000000);
@@ -55,7 +55,7 @@ bool tls_count_empty_record(struct tls_stream *s)
     if (s->wrote) {
         s->wrote = false;
         s->below->ops->kick(s->below);
-        /* Of what was taken at once, below does not tell. */
+        /* below does not call drained() for data that it sends immediately. */
         s->answers = s->below->out.len > 0 ? (uint8_t)(s->answers + 1) : 0;
     }
     if (s->stream.out.len > 0)
@@ -67,10 +67,12 @@ bool tls_count_empty_record(struct tls_stream *s)
     return false;
 }
 
-/* False: there will be no more data, for now or ever. Errors that others have left on this thread
- * change nothing: OpenSSL's list of them is emptied for an end only, since that takes as long as a
- * tenth of a record. So it is not asked whether the peer has said goodbye or an alert: an alert
- * takes the object back to where handshakes begin. */
+/* Handles a failed SSL_read_ex(). Returns true if it consumed a record without data and reading may
+ * continue; false if input is incomplete, at EOF or on failure.
+ *
+ * SSL_get_error() is avoided: it needs the thread's error queue to be cleared before every read,
+ * which costs a tenth of a record. close_notify is instead distinguished from a fatal alert by
+ * SSL_in_init(), which is true after a fatal alert. */
 static bool read_failed(struct tls_stream *s)
 {
     char why[160];
@@ -87,7 +89,7 @@ static bool read_failed(struct tls_stream *s)
     return false;
 }
 
-/* Everything that has come is read. */
+/* Call when all input is consumed. Fails the stream if EOF arrived in the middle of a record. */
 static void check_end(struct tls_stream *s)
 {
     if (likely_true(!s->below_eof || !tls_record_begun(s)))
@@ -138,7 +140,7 @@ bool tls_receive(struct tls_stream *s)
 
 /* ---- sending ---- */
 
-/* The owner may be about to sleep. */
+/* Signals a pending flush, and posts mail so that the owner does not go to sleep. */
 static void flush_awaits(struct tls *t)
 {
     if (t->options.waits)
@@ -164,7 +166,8 @@ void tls_flush_later(struct tls_stream *s)
     flush_awaits(t);
 }
 
-/* TLS 1.2 has no way to do it. */
+/* Starts a key update; TLS 1.2 has none, so the error is ignored. Returns false if the connection
+ * must be closed. */
 static bool keys_renew(struct tls_stream *s)
 {
     s->records = 0;
@@ -175,16 +178,16 @@ static bool keys_renew(struct tls_stream *s)
     return true;
 }
 
-/* One record. Replies that lie in several pieces are gathered; a large value is read where it is.
- */
+/* Encrypts len bytes of the user's queue as one record. Contiguous data is read in place; otherwise
+ * it is gathered first. Returns false on failure. */
 static bool record_send(struct tls_stream *s, size_t len)
 {
     struct outbuf *out = &s->stream.out;
     struct outbuf_cursor at;
     outbuf_cursor_reset(out, &at);
-    struct slice piece = outbuf_peek(out, &at);
-    const uint8_t *data = piece.data;
-    if (piece.len < len) {
+    struct slice chunk = outbuf_peek(out, &at);
+    const uint8_t *data = chunk.data;
+    if (chunk.len < len) {
         outbuf_copy(out, &at, s->tls->gathered, len);
         data = s->tls->gathered;
     }
@@ -203,7 +206,8 @@ static bool record_send(struct tls_stream *s, size_t len)
     return true;
 }
 
-/* What it has cost, in bytes. */
+/* Encrypts queued data until below applies backpressure. Returns the cost in bytes, including
+ * TLS_RECORD_COST per record. */
 static size_t send_some(struct tls_stream *s)
 {
     const struct outbuf *out = &s->stream.out;
@@ -216,8 +220,8 @@ static size_t send_some(struct tls_stream *s)
                 tls_fail_for_memory(s);
                 return sent;
             }
-            /* Half a message of the handshake's kind is here, a ticket say; the rest comes first.
-             */
+            /* OpenSSL has part of a post-handshake message, such as a ticket, and needs the rest
+             * before it can write. */
             if (SSL_want_read(s->ssl))
                 break;
             char why[160];
@@ -244,7 +248,7 @@ static size_t flush_one(struct tls_stream *s)
     if (s->state == TLS_CLOSING && s->stream.out.len == 0)
         tls_finish(s);
     else if (s->state == TLS_CLOSING && sent > 0)
-        tls_state_set(s, TLS_CLOSING); /* it goes on: the time it has begins anew */
+        tls_state_set(s, TLS_CLOSING); /* progress restarts the timeout */
     else if (s->state == TLS_OPEN && sent > 0 && s->stream.user_ops->drained)
         s->stream.user_ops->drained(&s->stream);
     tls_leave(s);

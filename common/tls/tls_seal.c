@@ -12,10 +12,10 @@
 #define TAG_BYTES 16
 #define IV_BYTES 12
 
-/* One direction. */
-struct way {
+/* The cipher state of one direction. */
+struct direction {
     EVP_CIPHER_CTX *cipher;
-    uint64_t number; /* of the next record */
+    uint64_t number; /* sequence number of the next record */
     uint8_t iv[IV_BYTES];
     uint8_t secret[TLS_SECRET_MAX];
 };
@@ -23,7 +23,7 @@ struct way {
 struct tls_seal {
     const EVP_CIPHER *cipher;
     const EVP_MD *digest;
-    struct way peer, own;
+    struct direction peer, own;
 };
 
 /* ---- keys ---- */
@@ -67,7 +67,7 @@ static bool expand(const struct tls_seal *s, const uint8_t *secret, const char *
     return true;
 }
 
-static bool way_key(struct tls_seal *s, struct way *w, int encrypts)
+static bool direction_key(struct tls_seal *s, struct direction *w, int encrypts)
 {
     uint8_t key[32];
     bool done = expand(s, w->secret, "key", key, (size_t)EVP_CIPHER_get_key_length(s->cipher)) &&
@@ -79,34 +79,35 @@ static bool way_key(struct tls_seal *s, struct way *w, int encrypts)
     return done;
 }
 
-static bool way_next(struct tls_seal *s, struct way *w, int encrypts)
+static bool direction_next(struct tls_seal *s, struct direction *w, int encrypts)
 {
     return expand(s, w->secret, "traffic upd", w->secret, (size_t)EVP_MD_get_size(s->digest)) &&
-           way_key(s, w, encrypts);
+           direction_key(s, w, encrypts);
 }
 
 bool tls_seal_next_peer(struct tls_seal *s)
 {
-    return way_next(s, &s->peer, 0);
+    return direction_next(s, &s->peer, 0);
 }
 
 bool tls_seal_next_own(struct tls_seal *s)
 {
-    return way_next(s, &s->own, 1);
+    return direction_next(s, &s->own, 1);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-static bool way_begin(struct tls_seal *s, struct way *w, const uint8_t *secret, int encrypts)
+static bool direction_begin(struct tls_seal *s, struct direction *w, const uint8_t *secret,
+                            int encrypts)
 {
     memcpy(w->secret, secret, TLS_SECRET_MAX);
     w->cipher = EVP_CIPHER_CTX_new();
     return w->cipher && EVP_CipherInit_ex(w->cipher, s->cipher, NULL, NULL, NULL, encrypts) == 1 &&
-           way_key(s, w, encrypts);
+           direction_key(s, w, encrypts);
 }
 
-/* Whether it is agreed on: sets cipher and digest. */
-static bool suits(struct tls_seal *s, const SSL *ssl, const struct tls_secrets *secrets)
+/* Returns true if the negotiated parameters are supported, and sets cipher and digest. */
+static bool is_supported(struct tls_seal *s, const SSL *ssl, const struct tls_secrets *secrets)
 {
     const SSL_CIPHER *cipher = SSL_get_current_cipher(ssl);
     if (SSL_version(ssl) != TLS1_3_VERSION || !cipher || SSL_has_pending(ssl) ||
@@ -134,7 +135,7 @@ static bool next_number_find(const struct tls_seal *s, const struct tls_sent *se
 {
     struct tls_seal client = {.cipher = s->cipher, .digest = s->digest};
     uint8_t *text = malloc(sent->last_len);
-    bool ready = text && way_begin(&client, &client.peer, s->own.secret, 0);
+    bool ready = text && direction_begin(&client, &client.peer, s->own.secret, 0);
     *next = 0;
     for (uint64_t number = 0; ready && number < sent->all && *next == 0; number++) {
         size_t len;
@@ -170,8 +171,8 @@ struct tls_seal *tls_seal_new(const SSL *ssl, const struct tls_secrets *secrets,
     struct tls_seal *s = calloc(1, sizeof(*s));
     if (!s)
         return NULL;
-    if (!suits(s, ssl, secrets) || !way_begin(s, &s->peer, secrets->peer, 0) ||
-        !way_begin(s, &s->own, secrets->own, 1) || !number_verify(s, sent)) {
+    if (!is_supported(s, ssl, secrets) || !direction_begin(s, &s->peer, secrets->peer, 0) ||
+        !direction_begin(s, &s->own, secrets->own, 1) || !number_verify(s, sent)) {
         tls_seal_free(s);
         return NULL;
     }
@@ -191,8 +192,8 @@ void tls_seal_free(struct tls_seal *s)
 
 /* ---- records ---- */
 
-/* The cipher is ready for the next record, whose header it has seen. */
-static void record_begin(struct way *w, int encrypts, const uint8_t *header)
+/* Sets the nonce of the next record and passes its header as additional authenticated data. */
+static void record_begin(struct direction *w, int encrypts, const uint8_t *header)
 {
     uint8_t nonce[IV_BYTES];
     uint64_t tail;

@@ -1,6 +1,7 @@
-/* Records of TLS 1.3 (RFC 8446, 5) once a server's handshake is over: OpenSSL's ciphers without its
- * SSL object, which holds 20 to 30 KB for as long as a connection lives, and takes twice as long
- * for a record. Only for AES-GCM; the secrets come from the handshake by OpenSSL's key log.
+/* The TLS 1.3 record layer (RFC 8446, 5) for server connections after the handshake. It uses
+ * OpenSSL's ciphers without the SSL object, which holds 20 to 30 KB for the life of a connection
+ * and takes twice as long per record. AES-GCM only; the traffic secrets come from OpenSSL's key log
+ * callback.
  *
  * Owner: any one thread at a time. */
 #pragma once
@@ -11,12 +12,12 @@
 
 #define TLS_SECRET_MAX 48
 #define TLS_SEAL_HEADER 5
-#define TLS_SEAL_BYTES 22               /* what a record is longer than its content */
+#define TLS_SEAL_BYTES 22               /* record overhead: header, content type and tag */
 #define TLS_SEALED_MAX (16384 + 1 + 16) /* without its header: content, type, tag */
 
 enum tls_record_type { TLS_RECORD_ALERT = 21, TLS_RECORD_HANDSHAKE = 22, TLS_RECORD_DATA = 23 };
 
-/* What OpenSSL says of TLS alerts, as far as they are sent here (RFC 8446, 6). */
+/* The alerts that this record layer sends (RFC 8446, 6). */
 enum tls_alert {
     TLS_ALERT_CLOSE = 0,
     TLS_ALERT_UNEXPECTED = 10,
@@ -30,7 +31,7 @@ struct tls_secrets {
     uint8_t peer_len, own_len; /* 0: not known yet */
 };
 
-/* A line of OpenSSL's key log, of a server's handshake. */
+/* Stores the traffic secret, if any, from one key log line of a server handshake. */
 void tls_secrets_take(struct tls_secrets *secrets, const char *line);
 
 struct tls_seal;
@@ -43,22 +44,24 @@ struct tls_sent {
     size_t last_len;
 };
 
-/* Continues with record number sent->with_own_keys, after verifying it against sent->last. Returns
- * NULL if that fails, if the handshake has agreed on something else (another version or cipher,
- * shorter records), or if there is no memory. The SSL object is unchanged and can carry on. */
+/* Creates a record layer that continues with record number sent->with_own_keys, after verifying it
+ * against sent->last. Returns NULL if that fails, if the handshake negotiated another version,
+ * another cipher or a maximum fragment length, or if there is no memory. The SSL object is
+ * unchanged and remains usable. */
 struct tls_seal *tls_seal_new(const SSL *ssl, const struct tls_secrets *secrets,
                               const struct tls_sent *sent);
 void tls_seal_free(struct tls_seal *seal);
 
-/* One record with len (<= 16384) bytes into to, where there is room for TLS_SEAL_BYTES more; its
- * length. */
+/* Encrypts len (<= 16384) bytes as one record into to, which must hold len + TLS_SEAL_BYTES.
+ * Returns the record's length. */
 size_t tls_seal_write(struct tls_seal *seal, enum tls_record_type type, const void *data,
                       size_t len, uint8_t *to);
-/* A whole record of len bytes with its header; to has room for len, and may be its content's own
- * place (record + TLS_SEAL_HEADER). Returns the type, and *text_len bytes in to; -1: it is not
- * what the peer has sent. */
+/* Decrypts a complete record of len bytes, including its header. to must hold len bytes, or be
+ * record + TLS_SEAL_HEADER to decrypt in place. Returns the content type, with *text_len bytes in
+ * to; 0 if the record has only padding; or -1 if authentication fails. */
 int tls_seal_read(struct tls_seal *seal, const uint8_t *record, size_t len, uint8_t *to,
                   size_t *text_len);
-/* The next keys, after a KeyUpdate. Return false if there is no memory: the connection must end. */
+/* Derive the next keys after a KeyUpdate. Return false if there is no memory: the connection must
+ * be closed. */
 bool tls_seal_next_peer(struct tls_seal *seal);
 bool tls_seal_next_own(struct tls_seal *seal);

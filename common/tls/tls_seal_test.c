@@ -23,7 +23,7 @@ static void echo(struct test_tls *t, uint8_t *value, size_t len)
     assert_memory_equal(t->peer_got.data + before, value, len);
 }
 
-/* A connection without an SSL object says the same as one with it, before and after new keys. */
+/* Data round-trips with and without the SSL object, before and after key updates. */
 static void test_suites(void **state)
 {
     static const struct suite {
@@ -41,7 +41,7 @@ static void test_suites(void **state)
         SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, TLS1_3_VERSION);
         assert_int_equal(SSL_CTX_set_ciphersuites(ours, suite->name), 1);
         assert_int_equal(SSL_CTX_set_num_tickets(ours, i % 2 ? 3 : 0), 1);
-        if (i % 2) /* the client has to say hello a second time */
+        if (i % 2) /* forces a HelloRetryRequest */
             assert_int_equal(SSL_CTX_set1_groups_list(ours, "P-384"), 1);
         test_tls_begin(&t, i, true, ours, test_client_context(NULL, TLS1_3_VERSION));
         assert_true(test_tls_until(&t, &t.peer_ready));
@@ -59,7 +59,7 @@ static void test_suites(void **state)
     free(value);
 }
 
-/* ---- when the SSL object stays ---- */
+/* ---- cases that keep the SSL object ---- */
 
 /* Stand-ins for an OpenSSL whose key log does not fit its records. */
 static SSL_CTX_keylog_cb_func key_log;
@@ -146,7 +146,7 @@ static void test_without_fast_paths_the_ssl_object_stays(void **state)
     config_free(config);
 }
 
-/* What is no key is none. */
+/* Lines with other secrets are ignored. */
 static void test_lines_of_the_key_log(void **state)
 {
     struct tls_secrets s = {0};

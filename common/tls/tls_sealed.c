@@ -1,5 +1,5 @@
-/* A stream whose SSL object has gone after the handshake: its records (tls_seal.h), and the little
- * that a peer may say beside data. */
+/* Record processing for a stream whose SSL object was replaced by a tls_seal: application data,
+ * alerts and KeyUpdate messages. */
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <string.h>
@@ -7,12 +7,13 @@
 #include "tls_private.h"
 #include "tls_seal.h"
 
-/* A message (RFC 8446, 4.6.3): its type, three bytes of length, whether we are to answer. */
+/* KeyUpdate (RFC 8446, 4.6.3): the message type, a 3-byte length and request_update. */
 #define KEY_UPDATE 24
 #define KEY_UPDATE_BYTES 5
 #define ALERT_USER_CANCELED 90
 
-static void say(struct tls_stream *s, enum tls_record_type type, const void *data, size_t len)
+static void send_record(struct tls_stream *s, enum tls_record_type type, const void *data,
+                        size_t len)
 {
     uint8_t record[16 + TLS_SEAL_BYTES];
     CHECK(len <= 16);
@@ -22,7 +23,7 @@ static void say(struct tls_stream *s, enum tls_record_type type, const void *dat
 static void alert(struct tls_stream *s, bool fatal, enum tls_alert what)
 {
     uint8_t message[2] = {fatal ? 2 : 1, (uint8_t)what};
-    say(s, TLS_RECORD_ALERT, message, sizeof(message));
+    send_record(s, TLS_RECORD_ALERT, message, sizeof(message));
 }
 
 void tls_sealed_close_notify(struct tls_stream *s)
@@ -33,7 +34,7 @@ void tls_sealed_close_notify(struct tls_stream *s)
 static bool refuse(struct tls_stream *s, enum tls_alert what, const char *why)
 {
     alert(s, true, what);
-    ERR_clear_error(); /* of a cipher */
+    ERR_clear_error(); /* the cipher may have queued an error */
     metric_inc(tls_records_refused);
     tls_fail_because(s, "connection", why);
     return false;
@@ -41,10 +42,10 @@ static bool refuse(struct tls_stream *s, enum tls_alert what, const char *why)
 
 /* ---- sending ---- */
 
-static bool own_update(struct tls_stream *s, bool asks)
+static bool own_update(struct tls_stream *s, bool request_update)
 {
-    const uint8_t message[KEY_UPDATE_BYTES] = {KEY_UPDATE, 0, 0, 1, asks};
-    say(s, TLS_RECORD_HANDSHAKE, message, sizeof(message));
+    const uint8_t message[KEY_UPDATE_BYTES] = {KEY_UPDATE, 0, 0, 1, request_update};
+    send_record(s, TLS_RECORD_HANDSHAKE, message, sizeof(message));
     s->owes_update = false;
     return tls_seal_next_own(s->seal);
 }
@@ -73,11 +74,11 @@ static size_t body_len(const uint8_t *header)
     return (size_t)(header[3] << 8 | header[4]);
 }
 
-/* Moves what has come of the next record to s->part. False: some is still to come, or it is none.
- */
+/* Appends received bytes of the next record to s->part. Returns false if the record is incomplete
+ * or the stream has failed. */
 static bool collect(struct tls_stream *s)
 {
-    struct slice piece;
+    struct slice chunk;
     if (!s->part) {
         s->part = tls_plain_take(s->tls);
         if (likely_false(!s->part))
@@ -85,11 +86,11 @@ static bool collect(struct tls_stream *s)
         s->part->len = 0;
     }
     struct tls_plain *part = s->part;
-    while ((piece = tls_source(s)).len > 0) {
+    while ((chunk = tls_source(s)).len > 0) {
         size_t header = TLS_SEAL_HEADER;
         size_t need = part->len < header ? header : header + body_len(part->data);
-        size_t take = need - part->len < piece.len ? need - part->len : piece.len;
-        memcpy(part->data + part->len, piece.data, take);
+        size_t take = need - part->len < chunk.len ? need - part->len : chunk.len;
+        memcpy(part->data + part->len, chunk.data, take);
         tls_source_consume(s, take);
         part->len += (uint32_t)take;
         if (part->len == header && part->data[0] != TLS_RECORD_DATA)
@@ -102,28 +103,28 @@ static bool collect(struct tls_stream *s)
     return false;
 }
 
-/* It may come in several records, with nothing between them (RFC 8446, 5.1), and is the last of its
- * record. Many that ask have one answer, before the next data: so a peer that takes nothing makes
- * nothing collect here. */
-static bool update_take(struct tls_stream *s, const uint8_t *piece, size_t len)
+/* Processes a fragment of a KeyUpdate. The message may span consecutive records (RFC 8446, 5.1) and
+ * must end its last record. All requests share one reply, sent before the next data, so no output
+ * accumulates for a peer that does not read. */
+static bool update_take(struct tls_stream *s, const uint8_t *chunk, size_t len)
 {
     static const uint8_t begin[] = {KEY_UPDATE, 0, 0, 1};
     _Static_assert(sizeof(s->header) == KEY_UPDATE_BYTES, "a KeyUpdate is reassembled in header");
     if (len == 0 || len > sizeof(s->header) - s->header_len)
         return refuse(s, TLS_ALERT_UNEXPECTED, "unexpected handshake message");
-    memcpy(s->header + s->header_len, piece, len);
+    memcpy(s->header + s->header_len, chunk, len);
     s->header_len = (uint8_t)(s->header_len + len);
     if (s->header_len < sizeof(s->header))
         return tls_count_empty_record(s);
     s->header_len = 0;
     if (memcmp(s->header, begin, sizeof(begin)) != 0)
         return refuse(s, TLS_ALERT_UNEXPECTED, "unexpected handshake message");
-    uint8_t asks = s->header[sizeof(begin)];
-    if (asks > 1)
+    uint8_t request_update = s->header[sizeof(begin)];
+    if (request_update > 1)
         return refuse(s, TLS_ALERT_PARAMETER, "invalid request_update value in a KeyUpdate");
     if (!tls_seal_next_peer(s->seal))
         return tls_fail_for_memory(s);
-    s->owes_update |= asks;
+    s->owes_update |= request_update;
     return tls_count_empty_record(s);
 }
 
@@ -143,7 +144,7 @@ static bool alert_take(struct tls_stream *s, const uint8_t *message, size_t len)
     return false;
 }
 
-/* Not data. False: there will be no more, for now or ever. */
+/* Processes a record that delivers no application data. Returns false at EOF or on failure. */
 static bool other_take(struct tls_stream *s, int type, const uint8_t *message, size_t len)
 {
     if (type < 0)
@@ -177,9 +178,9 @@ bool tls_sealed_receive(struct tls_stream *s)
             s->empty_records = 0;
             return true;
         }
-        bool goes_on = other_take(s, type, text, len);
+        bool more = other_take(s, type, text, len);
         tls_plain_release(s->tls, plain);
-        if (!goes_on)
+        if (!more)
             return false;
     } while (tls_source(s).len > 0);
     return false;

@@ -1,5 +1,5 @@
-/* Records with the right keys and any content, in the place of an OpenSSL client's own; and what
- * else may happen to keys. */
+/* Tests the node's record layer with correctly keyed records of arbitrary content, injected in
+ * place of an OpenSSL client's, and tests key updates. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -17,9 +17,9 @@
 
 static uint8_t record[RECORD_MAX + 1 + TEST_SEAL_BYTES];
 
-/* ---- what it says ---- */
+/* ---- received records ---- */
 
-static int alert; /* the last that the peer has got */
+static int alert; /* the last alert that the peer received */
 
 static void on_info(const SSL *ssl, int where, int value)
 {
@@ -41,20 +41,20 @@ static void begin(struct test_tls *t, struct test_seal *seal)
     alert = -1;
 }
 
-/* piece: bytes that arrive at once. */
-static void say(struct test_tls *t, struct test_seal *seal, uint8_t type, struct slice content,
-                size_t piece)
+/* Sends one record, in deliveries of chunk bytes. */
+static void send_record(struct test_tls *t, struct test_seal *seal, uint8_t type,
+                        struct slice content, size_t chunk)
 {
     size_t len = content.len + TEST_SEAL_BYTES;
     test_seal(seal, type, content.data, content.len, record);
-    for (size_t at = 0; at < len; at += piece)
-        test_stream_push(t->below, record + at, piece < len - at ? piece : len - at);
+    for (size_t at = 0; at < len; at += chunk)
+        test_stream_push(t->below, record + at, chunk < len - at ? chunk : len - at);
 }
 
 #define BYTES(text) slice_from((const uint8_t *)(text), sizeof(text) - 1)
 #define UPDATE "\x18\0\0\1"
 
-static void test_what_is_wrong_is_answered_by_its_alert(void **state)
+static void test_invalid_records_get_the_right_alert(void **state)
 {
     static uint8_t long_data[RECORD_MAX + 1];
     const struct {
@@ -79,7 +79,7 @@ static void test_what_is_wrong_is_answered_by_its_alert(void **state)
         struct test_seal seal;
         uint64_t before = metric_sum(METRIC_tls_records_refused);
         begin(&t, &seal);
-        say(&t, &seal, wrong[i].type, wrong[i].content, sizeof(record));
+        send_record(&t, &seal, wrong[i].type, wrong[i].content, sizeof(record));
         assert_true(test_tls_until(&t, &t.peer_failed));
         assert_int_equal(alert, wrong[i].alert);
         assert_int_equal(metric_sum(METRIC_tls_records_refused), before + 1);
@@ -89,34 +89,33 @@ static void test_what_is_wrong_is_answered_by_its_alert(void **state)
 }
 
 /* The longest record, padding, no data at all; each also byte by byte. */
-static void test_what_is_unusual_is_read(void **state)
+static void test_unusual_records_are_accepted(void **state)
 {
     static uint8_t long_data[RECORD_MAX];
-    for (size_t piece = 1; piece <= sizeof(record); piece += sizeof(record) - 1) {
+    for (size_t chunk = 1; chunk <= sizeof(record); chunk += sizeof(record) - 1) {
         struct test_tls t;
         struct test_seal seal;
         begin(&t, &seal);
-        say(&t, &seal, 23, slice_from(long_data, sizeof(long_data)), piece);
-        say(&t, &seal, 23, BYTES(""), piece);
-        say(&t, &seal, 0, BYTES("PING\r\n\x17\0\0\0"), piece);
+        send_record(&t, &seal, 23, slice_from(long_data, sizeof(long_data)), chunk);
+        send_record(&t, &seal, 23, BYTES(""), chunk);
+        send_record(&t, &seal, 0, BYTES("PING\r\n\x17\0\0\0"), chunk);
         assert_int_equal(t.got.len, RECORD_MAX + 6);
         assert_memory_equal(t.got.data + RECORD_MAX, "PING\r\n", 6);
-        say(&t, &seal, 21, BYTES("\1\x5a"), piece); /* user_canceled */
-        say(&t, &seal, 21, BYTES("\1\0"), piece);
+        send_record(&t, &seal, 21, BYTES("\1\x5a"), chunk); /* user_canceled */
+        send_record(&t, &seal, 21, BYTES("\1\0"), chunk);
         assert_true(test_tls_until(&t, &t.eof));
         assert_false(t.ended);
         test_tls_end(&t);
     }
 }
 
-/* RFC 8446, 5.1: it may be cut, and then nothing else comes between. */
-/* For ever, if its peer likes: whoever has the stream counts it. */
+/* The peer can leave a record incomplete indefinitely, so held_bytes() must count it. */
 static void test_half_a_record_takes_memory(void **state)
 {
     struct test_tls t;
     struct test_seal seal;
     begin(&t, &seal);
-    outbuf_clear(&t.below->stream.out); /* the peer has it */
+    outbuf_clear(&t.below->stream.out); /* as if the peer had acknowledged it */
     assert_int_equal(t.stream->ops->held_bytes(t.stream), 0);
     test_seal(&seal, 23, "PING\r\n", 6, record);
     test_stream_push(t.below, record, 10);
@@ -127,22 +126,23 @@ static void test_half_a_record_takes_memory(void **state)
     test_tls_end(&t);
 }
 
+/* RFC 8446, 5.1: a message may be fragmented, but no other record may come in between. */
 static void test_a_key_update_may_come_in_two_records(void **state)
 {
     for (int interrupted = 0; interrupted < 2; interrupted++) {
         struct test_tls t;
         struct test_seal seal;
         begin(&t, &seal);
-        say(&t, &seal, 22, BYTES("\x18\0"), sizeof(record));
+        send_record(&t, &seal, 22, BYTES("\x18\0"), sizeof(record));
         if (interrupted) {
-            say(&t, &seal, 23, BYTES("PING\r\n"), sizeof(record));
+            send_record(&t, &seal, 23, BYTES("PING\r\n"), sizeof(record));
             assert_true(test_tls_until(&t, &t.peer_failed));
             assert_int_equal(alert, TLS_ALERT_UNEXPECTED);
             assert_int_equal(t.got.len, 0);
         } else {
-            say(&t, &seal, 22, BYTES("\0\1\1"), sizeof(record));
+            send_record(&t, &seal, 22, BYTES("\0\1\1"), sizeof(record));
             test_seal_next_keys(&seal);
-            say(&t, &seal, 23, BYTES("PING\r\n"), sizeof(record));
+            send_record(&t, &seal, 23, BYTES("PING\r\n"), sizeof(record));
             assert_int_equal(t.got.len, 6);
             test_tls_send(&t, "+PONG\r\n", 7);
             assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 7));
@@ -151,8 +151,8 @@ static void test_a_key_update_may_come_in_two_records(void **state)
     }
 }
 
-/* RFC 8446, 4.6.3: one answer, before what we say next. So nothing collects for a peer that takes
- * nothing. */
+/* RFC 8446, 4.6.3: one reply, before the next data, so no output accumulates for a peer that does
+ * not read. */
 static void test_key_updates_have_one_answer(void **state)
 {
     struct test_tls t;
@@ -160,9 +160,9 @@ static void test_key_updates_have_one_answer(void **state)
     begin(&t, &seal);
     size_t before = t.below->stream.out.len;
     for (int i = 0; i < 1000; i++) {
-        say(&t, &seal, 22, BYTES(UPDATE "\1"), sizeof(record));
+        send_record(&t, &seal, 22, BYTES(UPDATE "\1"), sizeof(record));
         test_seal_next_keys(&seal);
-        say(&t, &seal, 23, BYTES("x"), sizeof(record));
+        send_record(&t, &seal, 23, BYTES("x"), sizeof(record));
     }
     assert_int_equal(t.got.len, 1000);
     assert_int_equal(t.below->stream.out.len, before);
@@ -175,8 +175,8 @@ static void test_key_updates_have_one_answer(void **state)
 
 /* ---- keys ---- */
 
-/* Behind the handshake's last message, and arriving with it: data, new keys, and data under them.
- * No secret stays where the handshake was, however long our user takes to read them. */
+/* Data, a KeyUpdate and more data arrive together with the last handshake message. The handshake
+ * state must retain no secrets, however long the user takes to read the data. */
 static void test_data_comes_with_the_handshake(void **state)
 {
     static const struct tls_secrets none;
@@ -227,7 +227,7 @@ static void on_message(int sends, int version, int type, const void *message, si
         (*(sends ? &updates->sent : &updates->got))++;
 }
 
-/* Who talks does not matter: both ways get new keys. TLS 1.2 has none. */
+/* Both directions get new keys, whichever side sends. TLS 1.2 has no key updates. */
 static void test_keys_are_renewed_in_time(void **state)
 {
     for (int i = 0; i < 2 * 2 * 2; i++) {
@@ -242,13 +242,13 @@ static void test_keys_are_renewed_in_time(void **state)
         SSL_set_msg_callback(t.peer, on_message);
         SSL_set_msg_callback_arg(t.peer, &updates);
         t.tls->key_records = 100;
-        for (size_t said = 1; said <= 1000; said++) {
-            if (!we_talk || said % 50 == 0)
+        for (size_t n = 1; n <= 1000; n++) {
+            if (!we_talk || n % 50 == 0)
                 test_tls_peer_send(&t, "x", 1);
-            if (we_talk || said % 50 == 0)
+            if (we_talk || n % 50 == 0)
                 test_tls_send(&t, "y", 1);
-            assert_true(test_tls_until_bytes(&t, &t.got.len, we_talk ? said / 50 : said));
-            assert_true(test_tls_until_bytes(&t, &t.peer_got.len, we_talk ? said : said / 50));
+            assert_true(test_tls_until_bytes(&t, &t.got.len, we_talk ? n / 50 : n));
+            assert_true(test_tls_until_bytes(&t, &t.peer_got.len, we_talk ? n : n / 50));
         }
         assert_in_range(updates.got, version == TLS1_3_VERSION ? 6 : 0,
                         version == TLS1_3_VERSION ? 11 : 0);
@@ -261,8 +261,8 @@ static void test_keys_are_renewed_in_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_wrong_is_answered_by_its_alert),
-        cmocka_unit_test(test_what_is_unusual_is_read),
+        cmocka_unit_test(test_invalid_records_get_the_right_alert),
+        cmocka_unit_test(test_unusual_records_are_accepted),
         cmocka_unit_test(test_half_a_record_takes_memory),
         cmocka_unit_test(test_a_key_update_may_come_in_two_records),
         cmocka_unit_test(test_key_updates_have_one_answer),

@@ -8,7 +8,7 @@
 #include "tls_helpers.h"
 #include "tls_private.h"
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void list_remove(struct tls_list *l, struct tls_stream *s)
 {
@@ -34,7 +34,7 @@ void tls_state_set(struct tls_stream *s, enum tls_state state)
     list_add(&s->tls->lists[state], s);
 }
 
-/* But for what OpenSSL's contexts are part of. */
+/* Frees everything except the SSL object and the handshake, which refer to an OpenSSL context. */
 static void parts_free(struct tls_stream *s)
 {
     tls_plain_drop(s);
@@ -52,8 +52,8 @@ static void stream_free(struct tls_stream *s)
     free(s);
 }
 
-/* On a helper: an SSL object is many small pieces, and may lock its context, or be the last to have
- * it, with all its sessions. */
+/* Runs on a helper thread. Freeing an SSL object is slow: it has many small allocations, may lock
+ * its context, and may drop the last reference to the context and its session cache. */
 static void free_run(struct mail *mail, void *receiver)
 {
     struct tls_stream *s = container_from(mail, struct tls_stream, mail);
@@ -85,12 +85,12 @@ void tls_leave(struct tls_stream *s)
     tls_helper_post(&s->mail);
 }
 
-/* Below has ended, or does so now. in_order: what is queued there arrives. A TCP that closes over
- * unread bytes resets, so they are taken first. */
+/* Detaches from below, if still attached, and closes or aborts it. With in_order, queued output is
+ * delivered; unread input is discarded first, because TCP would otherwise send a reset. */
 static void below_end(struct tls_stream *s, bool in_order)
 {
     struct stream *below = s->below;
-    struct slice piece;
+    struct slice chunk;
     s->below = NULL;
     if (!below)
         return;
@@ -99,14 +99,14 @@ static void below_end(struct tls_stream *s, bool in_order)
         below->ops->abort(below);
         return;
     }
-    while ((piece = below->ops->peek(below)).len > 0)
-        below->ops->consume(below, piece.len);
+    while ((chunk = below->ops->peek(below)).len > 0)
+        below->ops->consume(below, chunk.len);
     below->ops->kick(below);
     below->ops->close(below);
 }
 
-/* A stream that a helper has stays in its state until it is back; if the helper has not begun, it
- * need not. */
+/* Marks the stream for freeing. A stream that a helper owns keeps its state until it returns; the
+ * helper skips the step if it has not started it. */
 static void gone(struct tls_stream *s)
 {
     s->user_left = true;
@@ -116,9 +116,9 @@ static void gone(struct tls_stream *s)
         tls_state_set(s, TLS_GONE);
 }
 
-/* ---- ends ---- */
+/* ---- closing ---- */
 
-static void tell_run(struct mail *mail, void *receiver)
+static void notify_run(struct mail *mail, void *receiver)
 {
     struct tls_stream *s = container_from(mail, struct tls_stream, mail);
     tls_enter(s);
@@ -141,7 +141,7 @@ void tls_notify_later(struct tls_stream *s)
     if (s->mail_out)
         return;
     s->mail_out = true;
-    s->mail.run = tell_run;
+    s->mail.run = notify_run;
     mail_post(s->tls->options.home, &s->mail);
 }
 
@@ -186,7 +186,7 @@ void tls_finish(struct tls_stream *s)
     gone(s);
 }
 
-/* ---- what below tells ---- */
+/* ---- callbacks from below ---- */
 
 static void below_connected(struct stream *below)
 {
@@ -196,12 +196,12 @@ static void below_connected(struct stream *below)
     tls_leave(s);
 }
 
-/* Nobody listens any more. */
+/* Discards input that will not be read. */
 static void below_drop(struct tls_stream *s)
 {
-    struct slice piece;
-    while ((piece = s->below->ops->peek(s->below)).len > 0)
-        s->below->ops->consume(s->below, piece.len);
+    struct slice chunk;
+    while ((chunk = s->below->ops->peek(s->below)).len > 0)
+        s->below->ops->consume(s->below, chunk.len);
 }
 
 static void below_readable(struct stream *below)
@@ -264,7 +264,7 @@ static const struct stream_user_ops below_user_ops = {
     .ended = below_ended,
 };
 
-/* ---- what the user calls ---- */
+/* ---- stream operations ---- */
 
 static void on_kick(struct stream *stream)
 {
@@ -290,7 +290,7 @@ static void on_consume(struct stream *stream, size_t len)
         tls_plain_drop(s);
 }
 
-/* What was queued before the handshake is over waits for it. */
+/* Data queued during the handshake is still sent once the handshake completes. */
 static void on_close(struct stream *stream)
 {
     struct tls_stream *s = tls_of(stream);
@@ -300,7 +300,7 @@ static void on_close(struct stream *stream)
     if (s->state == TLS_OPEN)
         tls_state_set(s, TLS_CLOSING);
     if (s->state == TLS_FAILED || s->state == TLS_GONE) {
-        /* The mail that would tell the user ends it. */
+        /* The pending notification mail frees the stream. */
     } else if (s->stream.out.len > 0) {
         tls_flush_later(s);
     } else if (s->state == TLS_CLOSING) {
@@ -338,7 +338,7 @@ static size_t on_unsent(const struct stream *stream)
     return stream->out.len;
 }
 
-/* A record that is not there in full waits for as long as its peer likes. */
+/* Includes a partial record, which the peer can leave incomplete indefinitely. */
 static size_t on_held_bytes(const struct stream *stream)
 {
     const struct tls_stream *s = (const struct tls_stream *)stream;
@@ -360,7 +360,7 @@ static const struct stream_ops tls_stream_ops = {
     .held_bytes = on_held_bytes,
 };
 
-/* ---- beginning ---- */
+/* ---- opening ---- */
 
 void tls_opened(struct tls_stream *s)
 {
@@ -454,7 +454,7 @@ void tls_free(struct tls *t)
     free(t);
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
 #define TICK_MAX 256
 

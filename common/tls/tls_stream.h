@@ -1,21 +1,21 @@
-/* TLS as a stream over a stream (common/stream.h): who uses it sees plain bytes, and need not know.
- * Below may be TCP, a client that came through the kernel, or memory. OpenSSL's part is the
- * handshake and the records; contexts (certificates, versions, ciphers) are the caller's.
+/* TLS as a stream (common/stream.h) layered on another stream, called below: TCP, a kernel socket
+ * or memory. The user sees plaintext. OpenSSL performs the handshake and the cryptography; the
+ * caller supplies the contexts (certificates, versions, ciphers).
  *
- * Owner: one struct tls for each lcore, and all calls happen there. A handshake's steps cost up to
- * a millisecond, so they run on helpers (tls_helpers.h): the stream is theirs meanwhile, and comes
- * back by mail. What the user queues before the handshake is over waits for it.
+ * Owner: each lcore has one struct tls, and makes all calls. A handshake step takes up to a
+ * millisecond, so it runs on a helper thread (tls_helpers.h), which owns the stream until it
+ * returns it by mail. Data that the user queues during the handshake is sent afterwards.
  *
- * What is queued is encrypted no further ahead than below can send: TLS_AHEAD_BYTES, and in all
- * TLS_FLUSH_BYTES a round. What the peer has not acknowledged is no part of the user's queue any
- * more, nor of its limits: of that there are TLS_IN_FLIGHT_BYTES at most, however large a window
- * the peer offers. Of what arrives one record is decrypted at a time, once the user has consumed
- * the one before it.
+ * Backpressure: a stream encrypts at most TLS_AHEAD_BYTES ahead of what below has sent, and all
+ * streams together about TLS_FLUSH_BYTES per loop iteration. Encrypted data that the peer has not
+ * acknowledged has left the user's queue and its limits, so it is bounded by TLS_IN_FLIGHT_BYTES,
+ * whatever the peer's window. Input is decrypted one record at a time, after the user has consumed
+ * the previous one.
  *
- * Ends: close() sends what is queued, close_notify behind it, then closes below; a peer that takes
- * nothing of it for TLS_CLOSING_US is cut. A peer's close_notify, or a FIN without it, is eof().
- * What breaks the protocol ends with STREAM_END_ABORTED, a counter and a line in the log.
- * Renegotiation is refused. */
+ * Closing: close() sends the queued data and close_notify, then closes below. It aborts below if
+ * the peer accepts no data for TLS_CLOSING_US. The peer's close_notify, or a FIN without it, is
+ * reported as eof(). A protocol error ends the stream with STREAM_END_ABORTED, and is counted and
+ * logged. Renegotiation is refused. */
 #pragma once
 #include <openssl/ssl.h>
 #include <stdbool.h>
@@ -25,59 +25,60 @@
 
 #define TLS_AHEAD_BYTES 65536
 #define TLS_IN_FLIGHT_BYTES (16u << 20) /* fills a path of 400 Mbit/s at 300 ms */
-#define TLS_FLUSH_BYTES 131072          /* some 60 us */
-#define TLS_RECORD_COST 2048            /* what a record takes beside its data, as bytes: 1 us */
+#define TLS_FLUSH_BYTES 131072          /* about 60 us */
+#define TLS_RECORD_COST 2048            /* fixed cost of a record (1 us), expressed in bytes */
 
-/* Each wait for the peer's next part of a handshake; then the connection is closed. */
+/* Timeout for each of the peer's handshake flights. */
 #define TLS_HANDSHAKE_US 10000000
 #define TLS_CLOSING_US 30000000
-/* Handshakes of one lcore that we have answered and the peer has not finished; the oldest goes. */
+/* Answered but unfinished handshakes per lcore. Above this limit the oldest is closed. */
 #define TLS_ANSWERED_MAX 1024
-/* Times that a helper looks at one handshake. */
+/* Maximum number of helper steps per handshake. */
 #define TLS_STEPS_MAX 16
-/* Records without data (KeyUpdate, refused renegotiation) in a row: data in either direction, or a
- * pause of two seconds, restarts the count. Also the limit of those that we answer before the peer
- * has taken anything. */
+/* Limit on consecutive records without data (KeyUpdate, refused renegotiation). Data in either
+ * direction, or a pause of two seconds, restarts the count. Also limits the replies to such records
+ * that may be queued while the peer reads nothing. */
 #define TLS_EMPTY_RECORDS_MAX 32
-/* With TLS 1.3, both ways get new keys after so many records of either. Those of AES-GCM are good
- * for 2^24.5 (RFC 8446, 5.5), which OpenSSL leaves to its user. */
+/* With TLS 1.3, both directions get new keys after this many records in total. An AES-GCM key is
+ * safe for 2^24.5 records (RFC 8446, 5.5), and OpenSSL does not enforce that. */
 #define TLS_KEY_RECORDS (1U << 24)
 
 struct config;
 struct tls;
 
 struct tls_options {
-    struct mailbox *home;   /* of the owner: it must be run, with any receiver */
-    const uint64_t *now_us; /* monotonic, as of the owner's round */
-    bool *waits;            /* becomes true when tls_flush() has something to do; may be NULL */
+    struct mailbox *home;   /* the owner's mailbox, which it must run with any receiver */
+    const uint64_t *now_us; /* monotonic time of the owner's current loop iteration */
+    bool *waits;            /* set while tls_flush() has work; may be NULL */
     /* Where the owner keeps its current configuration; may be NULL. With fast-paths no, new
      * connections keep their SSL objects. */
     const struct config *const *config;
 };
 
 struct tls *tls_new(const struct tls_options *options);
-/* After everything below has ended. Waits for the helpers. */
+/* Call after all underlying streams have ended. Blocks until the helpers have finished. */
 void tls_free(struct tls *t);
 
-/* Once for a server's context, before its first connection: lets those of TLS 1.3 do without their
+/* Call once for a server context, before its first connection. Lets TLS 1.3 connections free their
  * SSL objects after the handshake (tls_seal.h). */
 void tls_server_prepare(SSL_CTX *ctx);
-/* below: a stream that was accepted, or one that is still being connected (connected() has not been
- * called); TLS becomes its user. ctx: the reference becomes the stream's. Set user_ops and user of
- * what is returned at once. As with any accepted stream there is no call of connected().
- * Both functions return NULL if there is no memory: ctx is released, below is still the caller's.
- */
+/* tls_accept() wraps an accepted stream; tls_connect() wraps one whose connected() has not yet been
+ * called. TLS becomes the user of below, and takes over the reference to ctx. The caller must set
+ * user_ops and user of the result immediately. As with any accepted stream, connected() is not
+ * called after tls_accept().
+ *
+ * Both functions return NULL if there is no memory: ctx is released, below is still the
+ * caller's. */
 struct stream *tls_accept(struct tls *t, struct stream *below, SSL_CTX *ctx);
-/* connected() is called when the handshake is over. host: the name to ask for (SNI); NULL or an
- * address: none. Whether the certificate has that name is not looked at; ctx says what it must be
- * signed by. */
+/* connected() is called when the handshake completes. host is sent as SNI, unless it is NULL or an
+ * IP address. The certificate is verified against the CAs of ctx, but not against host. */
 struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, const char *host);
 
-/* At once after tls_accept(): its handshake is done before those of clients, as are those of
- * tls_connect(). When thousands of clients come back, the node's own links do not wait for them. */
+/* Gives the handshake priority over those of clients, as tls_connect() does, so that the node's own
+ * links do not wait when thousands of clients reconnect. Call immediately after tls_accept(). */
 void tls_prioritize(struct stream *s);
 
-/* Encrypts what was kicked; before below sends, each round. */
+/* Encrypts the output of kicked streams. Call in each loop iteration, before below transmits. */
 void tls_flush(struct tls *t);
-/* Handshakes and closed streams that have waited too long: some times a second. */
+/* Times out stalled handshakes and closing streams. Call several times per second. */
 void tls_tick(struct tls *t);

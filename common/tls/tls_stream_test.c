@@ -10,7 +10,7 @@
 #include "metrics.h"
 #include "test_tls.h"
 
-/* server: ours is. */
+/* server: the stream under test is the server. */
 static void begin(struct test_tls *t, uint64_t seed, bool server, int version)
 {
     SSL_CTX *servers = test_server_context(SSL_VERIFY_NONE, version);
@@ -31,7 +31,7 @@ static uint8_t *random_bytes(uint64_t seed, size_t len)
     return bytes;
 }
 
-/* Both sides talk from the beginning, in pieces of any size. */
+/* Both sides send from the start, in chunks of random size. */
 static void talk(uint64_t seed)
 {
     static const int versions[] = {0, TLS1_2_VERSION, TLS1_3_VERSION};
@@ -40,18 +40,18 @@ static void talk(uint64_t seed)
     rng_seed(&rng, seed);
     begin(&t, seed, seed % 2, versions[seed % 3]);
     size_t sizes[] = {1, 100, 3000, 70000, 500000};
-    size_t len = 1 + rng_below(&rng, sizes[seed % 5]), said = 0, heard = 0;
+    size_t len = 1 + rng_below(&rng, sizes[seed % 5]), sent = 0, peer_sent = 0;
     t.chunk_max = seed % 7 == 0 ? 3 + len / 1000 : 1 + rng_below(&rng, 100000);
     uint8_t *bytes = random_bytes(seed, len);
-    while (said < len || heard < len) {
-        size_t more = said < len ? 1 + rng_below(&rng, len - said) : 0;
+    while (sent < len || peer_sent < len) {
+        size_t more = sent < len ? 1 + rng_below(&rng, len - sent) : 0;
         if (more)
-            test_tls_send(&t, bytes + said, more);
-        said += more;
-        assert_true(heard > 0 || test_tls_until(&t, &t.peer_ready));
-        more = heard < len ? 1 + rng_below(&rng, len - heard) : 0;
-        test_tls_peer_send(&t, bytes + heard, more);
-        heard += more;
+            test_tls_send(&t, bytes + sent, more);
+        sent += more;
+        assert_true(peer_sent > 0 || test_tls_until(&t, &t.peer_ready));
+        more = peer_sent < len ? 1 + rng_below(&rng, len - peer_sent) : 0;
+        test_tls_peer_send(&t, bytes + peer_sent, more);
+        peer_sent += more;
         for (uint64_t i = rng_below(&rng, 10); i > 0; i--)
             test_tls_step(&t);
     }
@@ -78,7 +78,7 @@ static void release_nothing(void *arg)
     (*(int *)arg)++;
 }
 
-/* A value by reference leaves as the peer takes it, not sooner. */
+/* A value queued by reference is encrypted only as fast as the peer reads it. */
 static void test_large_reply_is_encrypted_as_it_leaves(void **state)
 {
     struct test_tls t;
@@ -101,12 +101,12 @@ static void test_large_reply_is_encrypted_as_it_leaves(void **state)
     test_tls_end(&t);
 }
 
-static size_t sent_at_once(const struct stream *s)
+static size_t nothing_unsent(const struct stream *s)
 {
     return 0;
 }
 
-/* Below sends all at once, and the peer acknowledges nothing. */
+/* below transmits everything immediately, and the peer acknowledges nothing. */
 static void test_a_peer_that_offers_a_huge_window(void **state)
 {
     struct test_tls t;
@@ -114,7 +114,7 @@ static void test_a_peer_that_offers_a_huge_window(void **state)
     uint8_t *bytes = random_bytes(6, len);
     test_tls_begin_open(&t, 6, 0);
     struct stream_ops ops = *t.below->stream.ops;
-    ops.unsent = sent_at_once;
+    ops.unsent = nothing_unsent;
     t.below->stream.ops = &ops;
     test_tls_send(&t, bytes, len);
     for (int i = 0; i < 1000; i++)
@@ -127,32 +127,32 @@ static void test_a_peer_that_offers_a_huge_window(void **state)
     test_tls_end(&t);
 }
 
-static void say_more(struct stream *s)
+static void send_more(struct stream *s)
 {
     outbuf_append(&s->out, ":1\r\n", 4);
     s->ops->kick(s);
 }
 
-/* A record takes its time however small it is: a message to thousands of clients leaves in several
- * rounds. */
-static void test_small_records_fill_a_round(void **state)
+/* Each record has a fixed cost, so a message to thousands of clients takes several loop
+ * iterations. */
+static void test_small_records_use_up_the_flush_budget(void **state)
 {
     struct test_tls t;
     test_tls_begin_open(&t, 7, 0);
     struct stream_user_ops talker = *t.stream->user_ops;
     const struct stream_user_ops *before = t.stream->user_ops;
-    talker.drained = say_more;
+    talker.drained = send_more;
     t.stream->user_ops = &talker;
     outbuf_clear(&t.below->stream.out);
-    say_more(t.stream);
+    send_more(t.stream);
     tls_flush(t.tls);
-    size_t records = t.below->stream.out.len / 26; /* TLS 1.3: 4 bytes and 22 of its own */
+    size_t records = t.below->stream.out.len / 26; /* TLS 1.3: 4 bytes plus 22 of overhead */
     assert_in_range(records, 10, 100);
     t.stream->user_ops = before;
     test_tls_end(&t);
 }
 
-/* What the user does not consume waits below: one record is decrypted. */
+/* Only one record is decrypted; the remaining unread input stays in below. */
 static void test_unread_bytes_wait_below(void **state)
 {
     struct test_tls t;
@@ -164,8 +164,8 @@ static void test_unread_bytes_wait_below(void **state)
         test_tls_step(&t);
     for (int i = 0; i < 1000; i++)
         test_tls_step(&t);
-    struct slice piece = t.stream->ops->peek(t.stream);
-    assert_int_equal(piece.len, 16384);
+    struct slice chunk = t.stream->ops->peek(t.stream);
+    assert_int_equal(chunk.len, 16384);
     assert_non_null(t.below->first);
     t.holds = false;
     t.stream->user_ops->readable(t.stream);
@@ -175,15 +175,15 @@ static void test_unread_bytes_wait_below(void **state)
     test_tls_end(&t);
 }
 
-/* ---- ends ---- */
+/* ---- closing ---- */
 
-static void test_close_sends_the_rest_and_says_so(void **state)
+static void test_close_sends_data_and_close_notify(void **state)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct test_tls t;
         size_t len = seed % 4 == 0 ? 0 : seed * seed * 1000;
         uint8_t *bytes = random_bytes(seed, len);
-        /* Also while the handshake is under way. */
+        /* Also during the handshake. */
         if (seed % 3 != 0)
             test_tls_begin_open(&t, seed, seed % 2 ? TLS1_2_VERSION : TLS1_3_VERSION);
         else
@@ -204,14 +204,14 @@ static void test_close_sends_the_rest_and_says_so(void **state)
     }
 }
 
-static void test_the_peer_says_that_it_ends(void **state)
+static void test_close_notify_is_eof(void **state)
 {
     struct test_tls t;
     test_tls_begin_open(&t, 3, 0);
     SSL_shutdown(t.peer);
     assert_true(test_tls_until(&t, &t.eof));
     assert_int_equal(t.got.len, 6);
-    /* It still listens. */
+    /* The peer can still receive. */
     test_tls_send(&t, "+OK\r\n", 5);
     assert_true(test_tls_until_bytes(&t, &t.peer_got.len, 5));
     t.stream->ops->close(t.stream);
@@ -222,8 +222,8 @@ static void test_the_peer_says_that_it_ends(void **state)
     test_tls_end(&t);
 }
 
-/* Many programs close the connection without a word of TLS. */
-static void test_a_plain_end_is_an_end(void **state)
+/* Many clients close the connection without close_notify. */
+static void test_fin_without_close_notify_is_eof(void **state)
 {
     struct test_tls t;
     test_tls_begin_open(&t, 4, 0);
@@ -235,7 +235,7 @@ static void test_a_plain_end_is_an_end(void **state)
     assert_int_equal(t.why, STREAM_END_RESET);
 }
 
-/* At any step of the handshake: the helper may have it. */
+/* At any step of the handshake, including while a helper owns the stream. */
 static void test_it_may_end_at_any_time(void **state)
 {
     for (uint64_t seed = 0; seed < 400; seed++) {
@@ -268,17 +268,18 @@ static void context_freed(void *parent, void *pointer, CRYPTO_EX_DATA *data, int
     context_is_freed = true;
 }
 
-/* It may be the last to have a context that was renewed, with thousands of sessions. */
-static void test_contexts_are_not_freed_here(void **state)
+/* A stream may hold the last reference to a replaced context with thousands of cached sessions,
+ * which must not be freed on the lcore. */
+static void test_contexts_are_freed_on_a_helper(void **state)
 {
     int index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, context_freed);
-    for (int said = 0; said < 2; said++) {
+    for (int sent = 0; sent < 2; sent++) {
         struct test_tls t;
         SSL_CTX *ours = test_server_context(SSL_VERIFY_NONE, 0);
         SSL_CTX_set_ex_data(ours, index, &t);
         context_is_freed = false;
         test_tls_begin(&t, 1, true, ours, test_client_context(NULL, 0));
-        if (said)
+        if (sent)
             assert_true(test_tls_until(&t, &t.peer_ready));
         t.stream->ops->abort(t.stream);
         for (int i = 0; i < 100000 && !context_is_freed; i++) {
@@ -296,13 +297,13 @@ int main(void)
         cmocka_unit_test(test_bytes_arrive_as_they_were),
         cmocka_unit_test(test_large_reply_is_encrypted_as_it_leaves),
         cmocka_unit_test(test_a_peer_that_offers_a_huge_window),
-        cmocka_unit_test(test_small_records_fill_a_round),
+        cmocka_unit_test(test_small_records_use_up_the_flush_budget),
         cmocka_unit_test(test_unread_bytes_wait_below),
-        cmocka_unit_test(test_close_sends_the_rest_and_says_so),
-        cmocka_unit_test(test_the_peer_says_that_it_ends),
-        cmocka_unit_test(test_a_plain_end_is_an_end),
+        cmocka_unit_test(test_close_sends_data_and_close_notify),
+        cmocka_unit_test(test_close_notify_is_eof),
+        cmocka_unit_test(test_fin_without_close_notify_is_eof),
         cmocka_unit_test(test_it_may_end_at_any_time),
-        cmocka_unit_test(test_contexts_are_not_freed_here),
+        cmocka_unit_test(test_contexts_are_freed_on_a_helper),
     };
     return cmocka_run_group_tests(tests, test_tls_set_up, test_tls_tear_down);
 }

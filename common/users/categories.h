@@ -1,5 +1,5 @@
-/* The categories of commands: a bit each, in the order in which Redis lists them. COMMAND shows
- * them, rules for users name them ("+@read"). Pure. */
+/* ACL command categories, one bit each, in the order in which Redis lists them. COMMAND reports
+ * them, and ACL rules refer to them ("+@read"). Pure. */
 #pragma once
 #include <stdint.h>
 #include "slice.h"
@@ -29,7 +29,7 @@ enum acl_category {
 };
 
 #define ACL_CATEGORIES 21
-/* "keyspace" for the bit 0, and so on. */
+/* Indexed by bit number. */
 extern const char *const acl_category_names[ACL_CATEGORIES];
-/* Its bit, whatever its case; 0: there is none of that name. */
+/* Returns the bit of the named category, ignoring case, or 0 if it is unknown. */
 uint32_t acl_category_find(struct slice name);

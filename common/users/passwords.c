@@ -1,5 +1,5 @@
 #include "passwords.h"
-/* The EVP functions allocate, so that they can fail; these do not. */
+/* Use the deprecated SHA256_*() functions: unlike EVP they do not allocate, so they cannot fail. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/sha.h>
 #include "check.h"
@@ -15,7 +15,7 @@ struct password_hash password_hash_of(struct slice password)
     return hash;
 }
 
-/* -1: no lower-case hexadecimal digit. */
+/* Returns -1 if digit is not a lower-case hexadecimal digit. */
 static int digit_value(uint8_t digit)
 {
     if (digit >= '0' && digit <= '9')

@@ -2,14 +2,15 @@
 
 /* ---- compiling ---- */
 
-/* What stands in a glob between stars. */
+/* The part of a glob between two stars. */
 struct run {
-    struct slice text; /* in the glob, with its escapes */
+    struct slice text; /* points into the glob, including escapes */
     uint32_t len;
-    bool is_plain; /* nothing in it is special */
+    bool is_plain; /* has no "?" and no escape */
 };
 
-/* False: a class. *at moves to the star behind it, or the end. */
+/* Reads the run at *at and advances *at to the next star or the end. Returns false if the run has a
+ * character class. */
 static bool run_read(struct slice glob, size_t *at, struct run *r)
 {
     size_t from = *at;
@@ -25,8 +26,8 @@ static bool run_read(struct slice glob, size_t *at, struct run *r)
     return true;
 }
 
-/* Eight of its bytes from the one at first on, where it has them, and a mask of those that count.
- */
+/* Extracts up to eight bytes of the run from offset first, and a mask of the bytes that must
+ * match. */
 static void run_bytes(const struct run *r, size_t first, uint64_t *bytes, uint64_t *mask)
 {
     uint8_t text[8] = {0}, counts[8] = {0};
@@ -43,7 +44,7 @@ static void run_bytes(const struct run *r, size_t first, uint64_t *bytes, uint64
     memcpy(mask, counts, 8);
 }
 
-/* False: there is something special behind the first bytes, or before the last. */
+/* Compiles head and tail. Returns false if either is longer than eight bytes and is not plain. */
 static bool ends_set(struct pattern_shape *shape, const struct run *head, const struct run *tail)
 {
     run_bytes(head, 0, &shape->ends.first, &shape->mask.first);
@@ -85,15 +86,15 @@ bool pattern_shape_of(struct slice glob, struct pattern_shape *shape)
     shape->has_more =
         !shape->is_open || part->len > 0 || shape->head.len > 0 || shape->tail.len > 0;
     shape->len_min = runs[0].len + part->len + tail->len;
-    /* As a glob: no star fits an empty text. */
+    /* As in glob_match(), a star does not match an empty text. */
     if (shape->is_open && shape->len_min == 0)
         shape->len_min = 1;
     return true;
 }
 
-/* ---- comparing ---- */
+/* ---- matching ---- */
 
-/* len: at least that of the part. */
+/* Returns true if text contains the middle part. len must be at least part_len. */
 static bool has_part(const struct pattern_shape *shape, const uint8_t *text, size_t len)
 {
     size_t places = len - shape->part_len + 1, at = 0;

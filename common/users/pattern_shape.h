@@ -1,16 +1,15 @@
-/* Globs of a common shape, compiled so that a key is compared with them in a few steps: HEAD,
- * HEAD*TAIL or HEAD*PART*TAIL, any of which may be empty, and have "?" in the place of bytes. That
- * is what most patterns of users are: app:*, *:cart, user:*:name, *{tag}*.
+/* A fast matcher for globs of the forms HEAD, HEAD*TAIL and HEAD*PART*TAIL, where each component
+ * may be empty or contain "?". This covers most ACL patterns: app:*, *:cart, user:*:name, *{tag}*.
  *
- * The first and the last eight bytes of a key decide nearly always. They are taken once, and
+ * The first and last eight bytes of a key nearly always decide the match. They are loaded once and
  * compared with each pattern. Pure. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
 
-/* The first eight bytes of a text, with zeros behind a short one, and the last eight, with zeros
- * before. */
+/* The first and last eight bytes of a text. If it is shorter, first is zero-padded at the end and
+ * last at the start. */
 struct text_ends {
     uint64_t first, last;
 };
@@ -39,22 +38,23 @@ static inline struct text_ends text_ends_of(struct slice text)
 }
 
 struct pattern_shape {
-    struct text_ends ends, mask; /* 0 in mask: any byte */
-    uint32_t len_min;            /* of what fits */
-    bool has_more;               /* what follows, or its length, is to be compared, too */
-    bool is_open;                /* there is a star */
+    struct text_ends ends, mask; /* a zero mask byte matches any byte */
+    uint32_t len_min;            /* minimum length of a matching text */
+    bool has_more;               /* a match also requires pattern_shape_more() */
+    bool is_open;                /* the glob has a star */
     uint8_t part_len;
-    struct slice head, tail; /* what the ends do not have of these; in the glob */
+    struct slice head, tail; /* bytes of HEAD and TAIL beyond ends; point into the glob */
     uint64_t part, part_mask;
-    uint32_t part_from, part_to; /* so far from both ends of the text it may stand */
+    uint32_t part_from, part_to; /* minimum distances of PART from the start and the end */
 };
 
-/* False: the glob is none of these; nothing fits the shape then. Points into it. */
+/* Compiles glob, which must outlive the shape. Returns false if glob has an unsupported form; the
+ * shape then matches nothing. */
 bool pattern_shape_of(struct slice glob, struct pattern_shape *shape);
 
-/* The slow half. */
+/* The slow path of pattern_shape_matches(). */
 bool pattern_shape_more(const struct pattern_shape *shape, struct slice text);
-/* As glob_match() says of that glob. ends: those of text. */
+/* Returns the same result as glob_match() with the original glob. ends is text_ends_of(text). */
 static inline bool pattern_shape_matches(const struct pattern_shape *shape, struct slice text,
                                          struct text_ends ends)
 {

@@ -1,4 +1,4 @@
-/* Patterns with a shape say of every text what glob_match() says. */
+/* Compiled patterns must agree with glob_match() on every text. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +42,7 @@ static void test_which_have_one(void **state)
 
 enum { LENGTH = 48 };
 
-/* Runs of few letters, so that texts often fit nearly. */
+/* Generates text from a small alphabet, so that near matches are frequent. */
 static size_t text_make(struct rng *rng, const char *letters, size_t count, uint8_t *text)
 {
     size_t len = (size_t)rng_below(rng, 4) == 0 ? (size_t)rng_below(rng, LENGTH + 1)
@@ -52,7 +52,7 @@ static size_t text_make(struct rng *rng, const char *letters, size_t count, uint
     return len;
 }
 
-/* What the glob could be made of, if stars took nothing; then a letter more, less, or another. */
+/* Generates a text from glob by expanding its wildcards, then may change or drop one byte. */
 static size_t text_like(struct rng *rng, struct slice glob, uint8_t *text)
 {
     size_t len = 0;

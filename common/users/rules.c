@@ -23,7 +23,7 @@ void selector_drop_channels(struct rules_selector *selector)
     patterns_free(&selector->channels);
 }
 
-/* With a zero byte behind it. */
+/* Returns a NUL-terminated copy. */
 static uint8_t *bytes_copy(struct slice from)
 {
     uint8_t *copy = must_malloc(from.len + 1);
@@ -35,7 +35,7 @@ static uint8_t *bytes_copy(struct slice from)
 
 void *rules_grow(void *array, uint32_t count, size_t size)
 {
-    /* Sizes are powers of two: it grows when count is one. */
+    /* Capacities are powers of two, so the array is full when count is zero or a power of two. */
     if (count & (count - 1))
         return array;
     void *larger = must_realloc(array, (count ? 2 * (size_t)count : 1) * size);
@@ -202,11 +202,11 @@ void rules_drop_passwords(struct rules *rules)
     rules->password_count = 0;
 }
 
-static struct rules_fast quick_of(const struct rules_selector *root)
+static struct rules_fast fast_of(const struct rules_selector *root)
 {
-    struct rules_fast quick = {.all_keys = root->all_keys, .keys = root->keys};
-    memcpy(quick.commands, root->commands, sizeof(quick.commands));
-    return quick;
+    struct rules_fast fast = {.all_keys = root->all_keys, .keys = root->keys};
+    memcpy(fast.commands, root->commands, sizeof(fast.commands));
+    return fast;
 }
 
 void rules_compile(struct rules *rules)
@@ -219,7 +219,7 @@ void rules_compile(struct rules *rules)
     }
     rules->fast = (struct rules_fast){0};
     if (!rules->everything)
-        rules->fast = quick_of(&rules->selectors[0]);
+        rules->fast = fast_of(&rules->selectors[0]);
     free(rules->text);
     rules->text = rules_print(rules);
 }

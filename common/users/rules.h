@@ -1,12 +1,12 @@
-/* What a user may do: the rules of ACL SETUSER, as in Redis 7.0, compiled for a quick look.
+/* A user's permissions: the rules of ACL SETUSER, as in Redis 7.0, compiled for fast checks.
  *
- * A set of rules is made by one thread (rules_edit(), rules_set()) and never changes once it has
- * been published (users.h): any thread may look at it then, without a lock. Pure, but for memory
- * and the table of commands, which is set at start.
+ * One thread builds a rule set (rules_edit(), rules_set()). Once published (users.h) it is
+ * immutable, and any thread may read it without a lock. Pure, except for memory allocation and the
+ * command table, which is set at startup.
  *
- * A user has passwords, of which only the SHA-256 is kept, and selectors. The first of them is made
- * of the rules outside of parentheses. A command may run if one selector allows all of it: the
- * command, its keys and its channels. */
+ * A user has passwords, stored as SHA-256 hashes, and selectors. The first (root) selector consists
+ * of the rules outside parentheses. A command may run if a single selector allows the command, all
+ * of its keys and all of its channels. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -14,17 +14,18 @@
 #include "pattern_shape.h"
 #include "slice.h"
 
-/* ---- the commands that rules speak of ---- */
+/* ---- the command table ---- */
 
 #define RULES_COMMANDS_MAX 512
 
-/* In the order of their ids; subcommands follow their container. */
+/* Indexed by command id; subcommands directly follow their container. */
 struct rules_command {
     const char *name;    /* "get", "config|set" */
     uint32_t categories; /* enum acl_category */
-    uint16_t parent;     /* the container's id; of others their own */
+    uint16_t parent;     /* the container's id for a subcommand, otherwise the command's own id */
 };
-/* At start, before the first rules. The rows stay the caller's, at their place. */
+/* Sets the command table. Call at startup, before any rules are created. rows is not copied, and
+ * must remain valid. */
 void rules_commands_set(const struct rules_command *rows, unsigned count);
 const char *rules_command_name(unsigned command);
 
@@ -33,7 +34,7 @@ const char *rules_command_name(unsigned command);
 enum rules_access { RULES_READ = 1, RULES_WRITE = 2 };
 
 struct rules_pattern {
-    uint8_t perms; /* enum rules_access; of keys */
+    uint8_t perms; /* enum rules_access; key patterns only */
     bool has_shape;
     struct pattern_shape shape;
     struct slice text; /* a glob */
@@ -44,48 +45,49 @@ struct rules_patterns {
     uint32_t count;
 };
 
-/* "+select|0": only with this first argument. */
+/* "+select|0": allows a command only with this first argument. */
 struct rules_first_arg {
     uint16_t command;
     char *text;
 };
 
 struct rules_selector {
-    uint64_t commands[RULES_COMMANDS_MAX / 64]; /* a bit for each that is allowed */
-    bool later_commands; /* also those that a later version brings: begun by +@all */
+    uint64_t commands[RULES_COMMANDS_MAX / 64]; /* bitmap of allowed commands */
+    bool later_commands; /* also allows commands added by future versions; set by +@all */
     bool all_keys, all_channels;
     struct rules_patterns keys, channels; /* empty when all are allowed */
     struct rules_first_arg *first_args;
     uint32_t first_arg_count;
 };
 
-/* The first selector once more, as far as a few steps decide on one key. Empty for who may do
- * everything: that is to be found out once, not decided for each command. */
+/* A copy of the root selector's data for the single-key fast path. It is empty for an unrestricted
+ * user, so that the slow path detects that case once instead of checking each command. */
 struct rules_fast {
     uint64_t commands[RULES_COMMANDS_MAX / 64];
     bool all_keys;
-    struct rules_patterns keys; /* the selector's own */
+    struct rules_patterns keys; /* shared with the selector */
 };
 
 struct rules {
     struct rules_fast fast;
     bool enabled;
     bool any_password; /* nopass */
-    /* Said by sanitize-payload and skip-sanitize-payload; kept, for payloads are always checked. */
+    /* Set by sanitize-payload and skip-sanitize-payload. Stored only for printing, because payloads
+     * are always validated. */
     bool sanitizes, skips_sanitizing;
-    bool open_channels; /* acl-pubsub-default allchannels: for selectors that are made */
-    bool everything;    /* some selector has no limits: nothing needs to be looked at */
+    bool open_channels; /* acl-pubsub-default allchannels; applies to new selectors */
+    bool everything;    /* a selector is unrestricted, so no checks are needed */
     struct password_hash *passwords;
     uint32_t password_count;
-    struct rules_selector *selectors; /* [0] is there always */
+    struct rules_selector *selectors; /* [0], the root selector, always exists */
     uint32_t selector_count;
-    char *text; /* as ACL LIST has them behind the name; rules_set() on a new user gives the same */
+    char *text; /* as in ACL LIST after the name; applied to a new user, it gives the same rules */
 };
 
-/* ---- making them ---- */
+/* ---- building ---- */
 
-/* A copy to change; from NULL: those of a new user, who may do nothing. open_channels: what
- * acl-pubsub-default says. */
+/* Returns a mutable copy of from or, if from is NULL, the rules of a new user without permissions.
+ * open_channels is true for acl-pubsub-default allchannels. */
 struct rules *rules_edit(const struct rules *from, bool open_channels);
 void rules_free(struct rules *rules);
 
@@ -95,67 +97,69 @@ enum rules_error {
     RULES_UNKNOWN,   /* command or category */
     RULES_KEYS_OPEN, /* a pattern after ~* */
     RULES_CHANNELS_OPEN,
-    RULES_NO_PASSWORD, /* to be removed */
+    RULES_NO_PASSWORD, /* the password to remove does not exist */
     RULES_BAD_HASH,
     RULES_SUB_ARGUMENT, /* a first argument of a subcommand */
     RULES_UNMATCHED,    /* "(" */
 };
-/* In Redis' words. */
+/* Returns Redis's error text. */
 const char *rules_error_text(enum rules_error fault);
 
-/* Applies words one after the other, as ACL SETUSER gets them; what is in parentheses may be spread
- * over several. With a fault, rules are half changed, to be freed, and place says which words it is
- * about (count 0: those from there on, which never close their parenthesis). */
+/* rules_set() applies ACL SETUSER arguments in order; a selector in parentheses may span several
+ * words. On error the rules are partially modified and must be freed, and place identifies the
+ * offending words. A count of 0 means that the parenthesis opened in word at is never closed. */
 struct rules_place {
     uint32_t at, count;
 };
 enum rules_error rules_set(struct rules *rules, const struct slice *words, uint32_t count,
                            struct rules_place *place);
-/* One that holds a password, or its hash: not to be shown. */
+/* Returns true if word contains a password or a password hash, which must not be displayed. */
 bool rules_word_is_secret(struct slice word);
-/* Blanks and zero bytes, which neither names of users nor patterns may have. */
+/* Returns true if text contains whitespace or NUL, which usernames and patterns must not. */
 bool rules_has_space(struct slice text);
 
-/* ---- printing them: allocated, the caller frees it ---- */
+/* ---- printing; the caller frees the result ---- */
 
-/* As ACL GETUSER: "-@all +get", "~a* %R~b*", "&news". */
+/* Formatted as in ACL GETUSER: "-@all +get", "~a* %R~b*", "&news". */
 char *rules_print_commands(const struct rules_selector *selector);
 char *rules_print_keys(const struct rules_selector *selector);
 char *rules_print_channels(const struct rules_selector *selector);
 
-/* ---- asking them ---- */
+/* ---- permission checks ---- */
 
-/* False: nothing is known yet. rights as selector_allows_key(). */
-static inline bool rules_fast_allow(const struct rules_fast *quick, unsigned command,
+/* Returns true if the root selector allows command on key. False is inconclusive: the caller must
+ * run the full check. perms is as for selector_allows_key(). */
+static inline bool rules_fast_allow(const struct rules_fast *fast, unsigned command,
                                     struct slice key, unsigned perms)
 {
-    if (!(quick->commands[command / 64] >> (command % 64) & 1))
+    if (!(fast->commands[command / 64] >> (command % 64) & 1))
         return false;
     struct text_ends ends = text_ends_of(key);
-    const struct rules_pattern *pattern = quick->keys.at, *end = pattern + quick->keys.count;
+    const struct rules_pattern *pattern = fast->keys.at, *end = pattern + fast->keys.count;
     for (; pattern != end; pattern++) {
         if (pattern_shape_matches(&pattern->shape, key, ends) && (pattern->perms & perms) == perms)
             return true;
     }
-    return quick->all_keys;
+    return fast->all_keys;
 }
 
 static inline bool selector_has_command(const struct rules_selector *selector, unsigned command)
 {
     return selector->commands[command / 64] >> (command % 64) & 1;
 }
-/* With its first argument, where only some of them are allowed; data NULL: it has none. */
+/* Also applies first-argument rules. first_arg.data is NULL if the command has no argument. */
 bool selector_allows_command(const struct rules_selector *selector, unsigned command,
                              struct slice first_arg);
 /* How patterns are matched. The results are the same; "fast-paths no" selects the glob matcher. */
 enum rules_match { RULES_MATCH_COMPILED, RULES_MATCH_GLOB };
-/* rights: all of them are needed; 0: any pattern will do. */
+/* Returns true if a pattern matches key and grants all of perms. If perms is 0, any match
+ * suffices. */
 bool selector_allows_key(const struct rules_selector *selector, struct slice key, unsigned perms,
                          enum rules_match match);
-/* is_pattern: of PSUBSCRIBE, which must be allowed by the letter. */
+/* is_pattern: channel is a PSUBSCRIBE pattern, which must equal an allowed pattern literally. */
 bool selector_allows_channel(const struct rules_selector *selector, struct slice channel,
                              bool is_pattern, enum rules_match match);
-/* Some selector does. */
+/* Returns true if any selector allows the channel. */
 bool rules_allow_channel(const struct rules *rules, struct slice channel, bool is_pattern);
-/* Any key may be read, as SORT's BY and GET need it. */
+/* Returns true if every key may be read, as the BY and GET options of SORT require. */
 bool selector_reads_all_keys(const struct rules_selector *selector);

@@ -1,4 +1,4 @@
-/* Which commands a selector allows: set by names and categories, and printed as such. */
+/* A selector's allowed commands: set by command name or category, and printed in the same form. */
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,8 +11,8 @@
 
 static const struct rules_command *rows;
 static unsigned row_count;
-/* For each category a bit for each command in it; and for each that a word about it is about: a
- * container's subcommands go with it. */
+/* Command bitmaps per category. category_own has the category's members. category_whole has the
+ * commands that a +@ or -@ rule affects, which include the subcommands of member containers. */
 static uint64_t category_own[ACL_CATEGORIES][WORDS], category_whole[ACL_CATEGORIES][WORDS];
 
 void rules_commands_set(const struct rules_command *commands, unsigned count)
@@ -39,7 +39,7 @@ const char *rules_command_name(unsigned command)
     return rows[command].name;
 }
 
-/* ---- setting them ---- */
+/* ---- setting ---- */
 
 static void bit_set(struct rules_selector *selector, unsigned command, bool allowed)
 {
@@ -47,7 +47,7 @@ static void bit_set(struct rules_selector *selector, unsigned command, bool allo
     *word = allowed ? *word | bit : *word & ~bit;
 }
 
-/* With its subcommands, which stand behind it. */
+/* Allows or denies a command and its subcommands, and drops its first-argument rules. */
 static void command_set(struct rules_selector *selector, unsigned command, bool allowed)
 {
     bit_set(selector, command, allowed);
@@ -89,7 +89,7 @@ static void category_set(struct rules_selector *selector, unsigned category, boo
     }
 }
 
-/* -1: unknown. */
+/* Returns the command's id, or -1 if it is unknown. */
 static int command_find(struct slice name)
 {
     for (unsigned i = 0; i < row_count; i++) {
@@ -104,7 +104,7 @@ static bool is_container(unsigned command)
     return command + 1 < row_count && rows[command + 1].parent == command;
 }
 
-/* "select|0" or "config|get": bar is where the argument begins. */
+/* Allows "select|0" or "config|get". bar is the offset of the last "|". */
 static enum rules_error argument_allow(struct rules_selector *selector, struct slice what,
                                        size_t bar)
 {
@@ -147,19 +147,20 @@ enum rules_error selector_set_commands(struct rules_selector *selector, struct s
     return RULES_OK;
 }
 
-/* ---- printing them ---- */
+/* ---- printing ---- */
 
-/* Categories that come near to what selector allows, and what is to be said of single commands
- * behind them: Redis prints no more of the words that once made it either. */
+/* A selector is printed as the categories that best approximate it, followed by corrections for
+ * single commands. Like Redis 7.0, this does not reproduce the original rules. */
 struct description {
     struct text text;
-    struct rules_selector said; /* what the words so far give */
-    struct rules_selector left; /* of selector, without the categories that were said */
-    uint32_t categories;        /* that were said */
-    bool adds;                  /* begun with -@all */
+    struct rules_selector printed; /* the effect of the rules printed so far */
+    struct rules_selector left;    /* the selector without the printed categories */
+    uint32_t categories;           /* already printed */
+    bool adds;                     /* the text starts with -@all */
 };
 
-/* How many of the category's commands a word about it would get right, and how many not. */
+/* Counts the category's commands that a rule for the category would set correctly and
+ * incorrectly. */
 static void category_count(const struct description *d, unsigned category, unsigned *right,
                            unsigned *wrong)
 {
@@ -172,7 +173,8 @@ static void category_count(const struct description *d, unsigned category, unsig
     *wrong = all - *right;
 }
 
-/* The one that gets fewest wrong, and then most right; -1: none gets more right than wrong. */
+/* Returns the category with the fewest wrong commands, and on a tie the most right ones. Returns -1
+ * if none has more right than wrong. */
 static int category_best(const struct description *d)
 {
     unsigned least_wrong = UINT_MAX, most_right = 0;
@@ -192,19 +194,19 @@ static int category_best(const struct description *d)
     return best;
 }
 
-static void say_categories(struct description *d)
+static void print_categories(struct description *d)
 {
     int best;
     while ((best = category_best(d)) >= 0) {
         text_printf(&d->text, " %s@%s", d->adds ? "+" : "-", acl_category_names[best]);
         d->categories |= 1u << best;
-        category_set(&d->said, (unsigned)best, d->adds);
+        category_set(&d->printed, (unsigned)best, d->adds);
         category_set(&d->left, (unsigned)best, !d->adds);
     }
 }
 
-static void say_first_args(struct description *d, const struct rules_selector *selector,
-                           unsigned command)
+static void print_first_args(struct description *d, const struct rules_selector *selector,
+                             unsigned command)
 {
     for (uint32_t i = 0; i < selector->first_arg_count; i++) {
         if (selector->first_args[i].command == command)
@@ -216,17 +218,17 @@ char *rules_print_commands(const struct rules_selector *selector)
 {
     struct description d = {.adds = !selector->later_commands};
     memcpy(d.left.commands, selector->commands, sizeof(d.left.commands));
-    selector_set_all_commands(&d.said, !d.adds);
+    selector_set_all_commands(&d.printed, !d.adds);
     text_printf(&d.text, d.adds ? "-@all" : "+@all");
-    say_categories(&d);
+    print_categories(&d);
     for (unsigned i = 0; i < row_count; i++) {
         bool allowed = selector_has_command(selector, i);
-        if (allowed != selector_has_command(&d.said, i)) {
+        if (allowed != selector_has_command(&d.printed, i)) {
             text_printf(&d.text, " %s%s", allowed ? "+" : "-", rows[i].name);
-            command_set(&d.said, i, allowed);
+            command_set(&d.printed, i, allowed);
         }
         if (!allowed)
-            say_first_args(&d, selector, i);
+            print_first_args(&d, selector, i);
     }
     return d.text.data;
 }

@@ -32,7 +32,7 @@ char *rules_print_channels(const struct rules_selector *selector)
     return text.data;
 }
 
-/* Takes part over. */
+/* Appends part and frees it. */
 static void add_part(struct text *text, char *part)
 {
     text_printf(text, "%s%s", part, part[0] ? " " : "");

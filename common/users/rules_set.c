@@ -1,4 +1,4 @@
-/* The words of ACL SETUSER. */
+/* Parses the arguments of ACL SETUSER. */
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,7 +44,7 @@ static struct slice rest(struct slice word, size_t from)
 
 /* ---- keys and channels ---- */
 
-/* "~a*", "%R~a*"; as Redis "%R" alone is the pattern of an empty key. */
+/* Adds "~a*" or "%R~a*". As in Redis, "%R" alone is the pattern for the empty key. */
 static enum rules_error add_keys(struct rules_selector *selector, struct slice word)
 {
     uint8_t perms = 0;
@@ -53,10 +53,10 @@ static enum rules_error add_keys(struct rules_selector *selector, struct slice w
         return RULES_KEYS_OPEN;
     while (word.data[0] == '%' && at < word.len && word.data[at] != '~') {
         int letter = toupper(word.data[at++]);
-        uint8_t right = letter == 'R' ? RULES_READ : letter == 'W' ? RULES_WRITE : 0;
-        if (!right || perms & right)
+        uint8_t perm = letter == 'R' ? RULES_READ : letter == 'W' ? RULES_WRITE : 0;
+        if (!perm || perms & perm)
             return RULES_SYNTAX;
-        perms |= right;
+        perms |= perm;
     }
     if (word.data[0] == '%' && perms == 0)
         return RULES_SYNTAX;
@@ -118,7 +118,8 @@ static enum rules_error selector_set(struct rules_selector *selector, struct sli
     return RULES_OK;
 }
 
-/* It could not be read back from a file: neither quotes nor the end of a selector. */
+/* Returns false if word could not be read back from a file: it is empty, contains a quote, or ends
+ * like a selector. */
 static bool is_printable(struct slice word)
 {
     return word.len > 0 && !memchr(word.data, '"', word.len) &&
@@ -214,7 +215,7 @@ bool rules_word_is_secret(struct slice word)
     return word.len > 0 && memchr("><#!", word.data[0], 4) != NULL;
 }
 
-/* How many words from the first on make one selector; 0: it does not end. */
+/* Returns the number of words in the selector that starts at words[0], or 0 if it is not closed. */
 static uint32_t selector_words(const struct slice *words, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -224,7 +225,7 @@ static uint32_t selector_words(const struct slice *words, uint32_t count)
     return 0;
 }
 
-/* With a blank between them. */
+/* Joins the words with spaces and applies the result as one rule. */
 static enum rules_error joined_set(struct rules *rules, const struct slice *words, uint32_t count)
 {
     size_t len = count - 1, at = 0;
@@ -243,7 +244,7 @@ static enum rules_error joined_set(struct rules *rules, const struct slice *word
     return fault;
 }
 
-/* Where one begins that does not end; count: all do. */
+/* Returns the index of the first selector that is not closed, or count if there is none. */
 static uint32_t unmatched_find(const struct slice *words, uint32_t count)
 {
     uint32_t at = 0;

@@ -16,7 +16,7 @@ static int setup(void **state)
     return 0;
 }
 
-/* Words parted by blanks. */
+/* Applies space-separated rules. */
 static enum rules_error set(struct rules *rules, const char *text, struct rules_place *place)
 {
     struct slice words[WORDS_MAX];
@@ -42,7 +42,7 @@ static void expect_text(const struct rules *rules, const char *want)
     assert_string_equal(rules->text, want);
 }
 
-/* The words give this text, and the text gives itself. */
+/* Expects words to print as want, and want to round-trip. */
 static void expect_print(const char *words, const char *want)
 {
     struct rules *rules = made(words);
@@ -173,8 +173,8 @@ static void test_keys(void **state)
     rules_free(rules);
 }
 
-/* It says yes only where the rules do, for prefixes and keys of all lengths. */
-static void test_quick(void **state)
+/* The fast path agrees with the glob matcher for prefixes and keys of all lengths. */
+static void test_fast_path(void **state)
 {
     static const char letters[] = "abcdefghijklmnopqrstuvwxyz";
     char words[64];
@@ -184,13 +184,14 @@ static void test_quick(void **state)
         for (int key_len = 0; key_len <= 22; key_len++) {
             char key[32];
             memcpy(key, letters, sizeof(letters));
-            for (int changed = 0; changed <= key_len; changed++) { /* the last one: nothing */
+            /* the last pass changes no byte */
+            for (int changed = 0; changed <= key_len; changed++) {
                 key[changed] ^= changed < key_len;
                 struct slice text = slice_from(key, (size_t)key_len);
                 bool slow =
                     selector_allows_key(&rules->selectors[0], text, RULES_WRITE, RULES_MATCH_GLOB);
-                bool quick = rules_fast_allow(&rules->fast, GET, text, RULES_WRITE);
-                assert_int_equal(quick, slow);
+                bool fast = rules_fast_allow(&rules->fast, GET, text, RULES_WRITE);
+                assert_int_equal(fast, slow);
                 assert_false(rules_fast_allow(&rules->fast, SET, text, RULES_WRITE));
                 key[changed] ^= changed < key_len;
             }
@@ -202,7 +203,7 @@ static void test_quick(void **state)
 }
 
 /* Patterns of all shapes. */
-static void test_quick_shapes(void **state)
+static void test_fast_path_shapes(void **state)
 {
     struct rules *rules = made("+get ~a* ~b* ~c* ~d* ~e* ~*:x %R~user:?:* ~[f]");
     static const char *const allowed[] = {"a1", "d", "e1", "k:x", ":x"};
@@ -258,14 +259,14 @@ static void test_everything(void **state)
         {"&* +@all", false},
         {"~* &* +@all -get", false},
         {"~* &* +@all -get +get", true},
-        {"~* &* +@read +@write +@slow +@fast", false}, /* not what is to come */
+        {"~* &* +@read +@write +@slow +@fast", false}, /* excludes future commands */
         {"(~* &* +@all)", true},
-        {"%RW~* &* +@all", false}, /* but for the empty key */
+        {"%RW~* &* +@all", false}, /* excludes the empty key */
     };
     for (size_t i = 0; i < count_of(rows); i++) {
         struct rules *rules = made(rows[i].words);
         assert_int_equal(rules->everything, rows[i].everything);
-        if (rules->everything) /* else nobody would look whether it is so */
+        if (rules->everything) /* or the slow path would never detect the unrestricted user */
             assert_false(rules_fast_allow(&rules->fast, GET, slice_str("k"), RULES_READ));
         rules_free(rules);
     }
@@ -276,7 +277,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_print),      cmocka_unit_test(test_open_channels),
         cmocka_unit_test(test_faults),     cmocka_unit_test(test_keys),
-        cmocka_unit_test(test_quick),      cmocka_unit_test(test_quick_shapes),
+        cmocka_unit_test(test_fast_path),  cmocka_unit_test(test_fast_path_shapes),
         cmocka_unit_test(test_channels),   cmocka_unit_test(test_commands_of_users),
         cmocka_unit_test(test_everything),
     };

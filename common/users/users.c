@@ -6,7 +6,8 @@
 #include "rules_private.h"
 
 _Atomic(uint32_t) users_version;
-/* Before anything is published: the default user may do everything. It has nothing to print. */
+/* The table before the first publication: the default user is unrestricted. It has no selectors, so
+ * its text is a constant. */
 static const struct rules first_rules = {.enabled = true,
                                          .any_password = true,
                                          .everything = true,
@@ -30,7 +31,7 @@ const struct users *users_get(void)
 
 /* ---- names ---- */
 
-/* Where the name stands, or would stand. */
+/* Returns the position of name in by_name, or the position at which to insert it. */
 static uint32_t name_place(const struct users *users, struct slice name, bool *found)
 {
     uint32_t low = 0, high = users->count;
@@ -69,7 +70,7 @@ const struct users_row *users_authenticate(const struct users *users, struct sli
     return matches && row->rules->enabled ? row : NULL;
 }
 
-/* ---- what is replaced ---- */
+/* ---- freeing replaced tables ---- */
 
 static void users_drop(struct users *users)
 {
@@ -77,7 +78,7 @@ static void users_drop(struct users *users)
     free(users);
 }
 
-/* A table that was replaced, and what its successor does not have of it. */
+/* A replaced table, with the rules and names that its successor does not share. */
 struct leftovers {
     struct users *users;
     uint32_t rules_count, name_count;
@@ -118,7 +119,7 @@ static void leftovers_free(void *leftovers)
 
 /* ---- the writer ---- */
 
-/* Empty: it needs none. */
+/* Makes password the only password. An empty one means nopass. */
 static void password_only(struct rules *rules, struct slice password)
 {
     rules_drop_passwords(rules);
@@ -166,10 +167,10 @@ struct users *users_draft(void)
     return draft;
 }
 
-/* A free row; USERS_MAX: there is none, nor room for more. */
+/* Returns a free row, growing the draft if necessary, or USERS_MAX if the table is full. */
 static uint32_t row_take(struct users **draft)
 {
-    uint32_t row = (*draft)->count; /* where the first free one is, as long as nobody was deleted */
+    uint32_t row = (*draft)->count; /* the first free row, unless a user was deleted */
     if (row < (*draft)->row_count && (*draft)->rows[row].rules)
         row = 0;
     while (row < (*draft)->row_count && (*draft)->rows[row].rules)
@@ -192,7 +193,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         const struct users *now = users_get();
         uint32_t index = users_row_index(*draft, row);
         if (index >= now->row_count || now->rows[index].rules != row->rules)
-            rules_free((struct rules *)(uintptr_t)row->rules); /* set in this draft */
+            rules_free((struct rules *)(uintptr_t)row->rules); /* never published */
         row->rules = rules;
         return true;
     }
@@ -230,7 +231,8 @@ bool users_delete(struct users *draft, struct slice name)
     return true;
 }
 
-/* The version changes behind the table: who has seen the new one looks at the new table. */
+/* The version is stored after the table, with release ordering, so a reader that acquires the new
+ * version also sees the new table. */
 void users_publish(struct users *draft)
 {
     CHECK(last_version + 1 < USERS_LIMITED);

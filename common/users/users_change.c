@@ -2,9 +2,9 @@
 #include <stdio.h>
 
 #define SHOWN_BYTES 128
-#define RULES_BYTES_MAX 60000 /* they are to fit into a line of the configuration file */
+#define RULES_BYTES_MAX 60000 /* the rules must fit on one line of the configuration file */
 
-/* Also in parentheses or quotes, where it is a fault, but a password all the same. */
+/* Returns true if word contains a password, including a misplaced one in parentheses or quotes. */
 static bool has_secret(struct slice word)
 {
     bool begins = true;
@@ -16,17 +16,17 @@ static bool has_secret(struct slice word)
     return false;
 }
 
-/* Words with blanks between them, cut; never a password. */
+/* Joins the words with spaces, truncated to SHOWN_BYTES and with passwords redacted. */
 static void show(const struct slice *words, uint32_t count, char shown[SHOWN_BYTES + 1])
 {
     size_t len = 0;
     shown[0] = '\0';
     for (uint32_t i = 0; i < count && len < SHOWN_BYTES; i++) {
-        size_t room = SHOWN_BYTES - len;
+        size_t space = SHOWN_BYTES - len;
         struct slice word = has_secret(words[i]) ? slice_str("(redacted)") : words[i];
-        int written = snprintf(shown + len, room + 1, "%s%.*s", i > 0 ? " " : "",
-                               (int)(word.len < room ? word.len : room), (const char *)word.data);
-        len += (size_t)written < room ? (size_t)written : room;
+        int written = snprintf(shown + len, space + 1, "%s%.*s", i > 0 ? " " : "",
+                               (int)(word.len < space ? word.len : space), (const char *)word.data);
+        len += (size_t)written < space ? (size_t)written : space;
     }
 }
 

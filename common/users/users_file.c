@@ -13,7 +13,7 @@ struct reading {
     const char *place;
     unsigned line;
     bool open_channels;
-    char *err; /* what is wrong so far */
+    char *err; /* the errors so far */
 };
 
 static void __attribute__((format(printf, 2, 3)))
@@ -35,7 +35,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\t' || c == '\r';
 }
 
-/* The next word off the front of line; empty: that was all. */
+/* Removes and returns the first word of line; empty at the end of the line. */
 static struct slice word_take(struct slice *line)
 {
     while (line->len > 0 && is_blank(line->data[0]))
@@ -104,7 +104,7 @@ static void user_read(struct reading *r, struct users_file *file, const struct s
     row_add(file, words[0], rules, r->line);
 }
 
-/* In order; each is there once. */
+/* Sorts the rows by name and reports duplicates. */
 static void rows_sort(struct reading *r, struct users_file *file)
 {
     if (file->count > 0)
@@ -188,7 +188,7 @@ void users_file_free(struct users_file *file)
     *file = (struct users_file){0};
 }
 
-/* ---- taking them over ---- */
+/* ---- applying ---- */
 
 void users_file_apply(struct users_file *file, struct slice default_password)
 {
@@ -228,7 +228,7 @@ char *users_print(const struct users *users)
     return text.data;
 }
 
-/* Rules have no blanks but between words. */
+/* Printed rules contain spaces only between words, so each space becomes a newline. */
 static void print_words(struct text *text, struct slice name, const struct rules *rules,
                         const struct rules *of_default)
 {
@@ -260,7 +260,7 @@ char *users_print_words(const struct users *users, struct slice default_password
     struct users_file file = {.rows = must_calloc(users->count, sizeof(*file.rows))};
     for (uint32_t i = 0; i < users->count; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
-        struct rules *rules = (struct rules *)(uintptr_t)row->rules; /* which stay as they are */
+        struct rules *rules = (struct rules *)(uintptr_t)row->rules; /* not modified */
         file.rows[file.count++] = (struct users_file_row){.name = row->name, .rules = rules};
     }
     char *words = users_file_print_words(&file, default_password);

@@ -1,5 +1,6 @@
-/* Users as text, one to a line: "user NAME rules …". So they stand in aclfile, and, with quotes
- * where a word needs them, in the configuration file. Pure, but for users_file_apply(). */
+/* Parses and prints users as text, one per line: "user NAME rules …". This is the format of aclfile
+ * and, with quoting where needed, of the configuration file. Pure, except for
+ * users_file_apply(). */
 #pragma once
 #include "users.h"
 #include "users_change.h"
@@ -9,28 +10,29 @@ struct users_file_row {
     struct rules *rules;
     unsigned line;
 };
-struct users_file { /* in the order of the names */
+struct users_file { /* sorted by name */
     struct users_file_row *rows;
     uint32_t count;
 };
 
-/* Reads all lines; blank ones are nothing. False: err says which lines are wrong, as many as it
- * holds, never with a password in it, and file is empty. place: what the text is from, for err. */
+/* Parses all lines, skipping blank ones. Returns false on error; file is then empty, and err lists
+ * as many invalid lines as fit, with passwords redacted. place names the source of the text in
+ * err. */
 bool users_file_read(struct slice text, const char *place, bool open_channels,
                      struct users_file *file, char err[USERS_ERROR_SIZE]);
-/* The same of struct config's users: their lines in the configuration file. */
+/* Like users_file_read(), for the user directives stored in struct config's users. */
 bool users_file_read_words(const char *words, bool open_channels, struct users_file *file,
                            char err[USERS_ERROR_SIZE]);
 void users_file_free(struct users_file *file);
 
-/* The writer (users.h): these are all users from now on; who is not among them is deleted. When
- * "default" is not, he gets back what he has at the start, with this password (empty: none).
- * Clients whose users are still there stay. Takes the rows over. */
+/* Replaces all users with those in file, and takes ownership of its rows. If file has no "default",
+ * that user is reset to its initial rules with default_password (empty: nopass). Clients of users
+ * that still exist stay authenticated. Only the writer (users.h) may call this. */
 void users_file_apply(struct users_file *file, struct slice default_password);
 
-/* Lines for all users, in the order of their names; allocated. */
+/* Returns one line per user, sorted by name. The caller frees the result. */
 char *users_print(const struct users *users);
-/* As struct config's users; without the default user, if he is as this requirepass makes him. So
- * equal users have equal words. */
+/* Return the users in the format of struct config's users. The default user is omitted if it has
+ * just the rules that default_password (requirepass) implies. Equal users give equal text. */
 char *users_print_words(const struct users *users, struct slice default_password);
 char *users_file_print_words(const struct users_file *file, struct slice default_password);

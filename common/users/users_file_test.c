@@ -28,13 +28,13 @@ static void test_load(void **state)
     expect_users(first);
     assert_true(load(first, "", err));
     expect_users(first);
-    /* Who is there in both files stays who he is. */
+    /* A user that is in both files keeps its identity. */
     uint32_t row = users_row_index(users_get(), users_find(users_get(), slice_str("ann")));
     uint32_t version = users_get()->version;
     assert_true(load("user default on >p ~* +@all\nuser ann on", "", err));
     assert_non_null(users_row_of(users_get(), row, version));
     assert_null(users_find(users_get(), slice_str("bob")));
-    /* One that does not speak of the default user leaves him his password. */
+    /* A file without the default user resets that user to requirepass. */
     assert_true(load("", "secret", err));
     assert_int_equal(users_get()->count, 1);
     assert_null(users_authenticate(users_get(), slice_str("default"), slice_str("p")));
@@ -79,7 +79,7 @@ static void test_damaged(void **state)
     free(before);
 }
 
-/* Every beginning of a file is taken or refused, and what is taken prints as something that is. */
+/* Every prefix of a file is either rejected or round-trips. */
 static void test_truncated(void **state)
 {
     static const char text[] =
@@ -118,7 +118,7 @@ static void test_words(void **state)
     assert_non_null(users_authenticate(users_get(), slice_str("ann"), slice_str("my pass")));
     char *words = users_print_words(users_get(), slice_str(""));
     assert_non_null(strstr(words, "\n(~a\nresetchannels\n-@all\n+get)\n\n"));
-    assert_null(strstr(words, "default")); /* he is as without a line */
+    assert_null(strstr(words, "default")); /* omitted: it has its initial rules */
     free(words);
     words = users_print_words(users_get(), slice_str("secret"));
     assert_non_null(strstr(words, "default\non\nnopass\n~*\n&*\n+@all\n\n"));

@@ -40,7 +40,7 @@ static void test_change(void **state)
     put(&draft, "bob", ">b");
     put(&draft, "ann", ">a");
     put(&draft, "cid", ">c");
-    put(&draft, "ann", ">A"); /* again, before anybody saw it */
+    put(&draft, "ann", ">A"); /* replaced before it was published */
     assert_null(find("bob"));
     users_publish(draft);
     assert_int_not_equal(atomic_load(&users_version), version);
@@ -58,7 +58,7 @@ static void test_change(void **state)
     put(&draft, "dan", ">d");
     users_publish(draft);
     assert_null(find("bob"));
-    assert_int_equal(users_row_index(users_get(), find("dan")), row); /* in its place */
+    assert_int_equal(users_row_index(users_get(), find("dan")), row); /* reuses the row */
     assert_null(users_row_of(users_get(), row, version | USERS_LIMITED));
     assert_non_null(users_row_of(users_get(), row, users_get()->version));
     assert_non_null(find("ann"));
@@ -78,11 +78,11 @@ static void test_discard(void **state)
     assert_non_null(users_authenticate(users, slice_str("cid"), slice_str("c")));
 }
 
-/* ---- readers beside the writer ---- */
+/* ---- concurrent readers ---- */
 
 static _Atomic(bool) over;
 
-/* Whatever table it sees is whole: cat's password is the one that his rules tell of. */
+/* Every table that a reader sees is consistent: cat's password corresponds to its permissions. */
 static void *reader_main(void *arg)
 {
     static const char *const passwords[] = {"x", "y"};

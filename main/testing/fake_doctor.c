@@ -1,7 +1,7 @@
-/* slotwire doctor for a made-up machine: fake_doctor ROOT [FILE]. What ethtool would be told of an
- * interface stands in ROOT/ethtool/NAME: the ring of received frames, its limit, the best speed,
- * how many queues it receives in. Of FILE the port and the lcores are looked at, and nothing that
- * this very machine would decide. */
+/* Runs slotwire doctor on a fake host: fake_doctor ROOT [FILE]. ROOT/ethtool/NAME holds the ethtool
+ * data of an interface: RX ring size, its maximum, the maximum speed and the number of RX queues.
+ * Only the port and the lcores of FILE are checked, so the result is independent of the real
+ * host. */
 #include <stdio.h>
 #include <string.h>
 #include "config_file.h"

@@ -1,4 +1,4 @@
-/* Certificates for tests, made when they are needed. */
+/* Generates certificates for tests. */
 #pragma once
 #include <openssl/x509.h>
 
@@ -7,13 +7,13 @@ struct test_certificate {
     EVP_PKEY *key;
 };
 
-/* Signed by issuer; NULL: by itself, and it may sign others. Good from so many seconds from now on,
- * and until then. */
+/* Creates a certificate signed by issuer, or a self-signed CA if issuer is NULL. It is valid from
+ * from_s to until_s, in seconds relative to now. */
 struct test_certificate test_certificate_new(const char *name,
                                              const struct test_certificate *issuer, long from_s,
                                              long until_s);
 void test_certificate_free(struct test_certificate *c);
-/* As PEM, certificate and key, into folder/name.crt and folder/name.key. pass: the key's; may be
+/* Writes directory/name.crt and directory/name.key in PEM format. pass encrypts the key, and may be
  * NULL. */
 void test_certificate_save(const struct test_certificate *c, const char *directory,
                            const char *name, const char *pass);

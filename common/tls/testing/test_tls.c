@@ -14,14 +14,14 @@ static void bytes_add(struct test_bytes *b, const void *data, size_t len)
     b->len += len;
 }
 
-/* ---- our user ---- */
+/* ---- the stream's user ---- */
 
 static void user_read(struct test_tls *t)
 {
-    struct slice piece;
-    while (t->stream && !t->holds && (piece = t->stream->ops->peek(t->stream)).len > 0) {
-        size_t len = rng_below(&t->rng, 4) ? piece.len : 1 + rng_below(&t->rng, piece.len);
-        bytes_add(&t->got, piece.data, len);
+    struct slice chunk;
+    while (t->stream && !t->holds && (chunk = t->stream->ops->peek(t->stream)).len > 0) {
+        size_t len = rng_below(&t->rng, 4) ? chunk.len : 1 + rng_below(&t->rng, chunk.len);
+        bytes_add(&t->got, chunk.data, len);
         t->stream->ops->consume(t->stream, len);
     }
 }
@@ -68,7 +68,7 @@ static const struct stream_user_ops user_ops = {
     .ended = on_ended,
 };
 
-/* ---- the way between ---- */
+/* ---- the transport ---- */
 
 static bool below_is_over(const struct test_tls *t)
 {
@@ -168,7 +168,7 @@ static bool steps(struct test_tls *t, const bool *done, const size_t *len, size_
         if (done ? *done : len && *len >= bytes)
             return true;
         test_tls_step(t);
-        /* Else a helper has its turn. */
+        /* Nothing is in transit: let the helper threads run. */
         if (t->below->stream.out.len == 0 && BIO_ctrl_pending(t->peer_out) == 0)
             usleep(100);
     }
@@ -197,7 +197,7 @@ void test_tls_send(struct test_tls *t, const void *data, size_t len)
     t->stream->ops->kick(t->stream);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 const struct config *test_tls_config;
 

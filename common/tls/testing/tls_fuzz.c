@@ -1,7 +1,7 @@
-/* What a peer may send: raw bytes instead of a handshake; or, behind one, records with the right
- * keys and any content, whole, in pieces or damaged, while our user talks, waits, closes or
- * vanishes. The user gets what was sealed as data, from its beginning on and in order, and nothing
- * else; the peer can open what we say as long as we go on; in the end nothing is left. */
+/* Fuzzes the peer's input: raw bytes instead of a handshake or, after a handshake, correctly keyed
+ * records with arbitrary content that arrive whole, fragmented or corrupted. Meanwhile the user
+ * sends, stalls, closes or aborts. Checks that the user receives only a prefix of the data sent,
+ * that the peer can decrypt the output while the stream is open, and that nothing leaks. */
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
@@ -19,13 +19,13 @@ struct fuzz {
     const uint8_t *data, *end;
     struct test_tls t;
     struct test_seal seal;
-    size_t piece; /* bytes that arrive at once; 0: all */
-    bool eof;     /* and none after it */
+    size_t chunk; /* bytes per delivery; 0: all */
+    bool eof;     /* the peer has sent EOF */
     uint8_t *sealed;
-    size_t sealed_len; /* of data */
+    size_t sealed_len; /* application data sent so far */
 };
 
-/* Here, so that the same input is the same run. */
+/* Runs helper work inline, so that runs are deterministic. */
 void tls_helper_post(struct mail *mail)
 {
     mail->run(mail, NULL);
@@ -54,15 +54,15 @@ static struct slice next_bytes(struct fuzz *f, size_t max)
 static void arrive(struct fuzz *f, const uint8_t *bytes, size_t len)
 {
     while (len > 0 && !f->eof) {
-        size_t now = f->piece > 0 && f->piece < len ? f->piece : len;
+        size_t now = f->chunk > 0 && f->chunk < len ? f->chunk : len;
         test_stream_push(f->t.below, bytes, now);
         bytes += now;
         len -= now;
     }
 }
 
-/* damage: one byte is wrong, or the end is missing. */
-static void say(struct fuzz *f, uint8_t type, struct slice content, uint8_t damage)
+/* An odd damage corrupts one byte; an even, nonzero one truncates the record. */
+static void send_record(struct fuzz *f, uint8_t type, struct slice content, uint8_t damage)
 {
     uint8_t record[CONTENT_MAX + TEST_SEAL_BYTES];
     size_t len = content.len + TEST_SEAL_BYTES;
@@ -81,7 +81,7 @@ static void say(struct fuzz *f, uint8_t type, struct slice content, uint8_t dama
 static void keys_change(struct fuzz *f)
 {
     uint8_t update[] = {24, 0, 0, 1, next(f) % 2};
-    say(f, TEST_RECORD_HANDSHAKE, slice_from(update, sizeof(update)), 0);
+    send_record(f, TEST_RECORD_HANDSHAKE, slice_from(update, sizeof(update)), 0);
     test_seal_next_keys(&f->seal);
 }
 
@@ -125,15 +125,15 @@ static void act(struct fuzz *f)
 {
     uint8_t what = next(f) % 16;
     if (what < 4)
-        say(f, TEST_RECORD_DATA, next_bytes(f, CONTENT_MAX), 0);
+        send_record(f, TEST_RECORD_DATA, next_bytes(f, CONTENT_MAX), 0);
     else if (what < 7)
-        say(f, (uint8_t)(20 + what % 3), next_bytes(f, 20), 0);
+        send_record(f, (uint8_t)(20 + what % 3), next_bytes(f, 20), 0);
     else if (what == 7)
-        say(f, next(f), next_bytes(f, CONTENT_MAX), next(f));
+        send_record(f, next(f), next_bytes(f, CONTENT_MAX), next(f));
     else if (what == 8)
         keys_change(f);
     else if (what == 9)
-        f->piece = next(f);
+        f->chunk = next(f);
     else if (what < 12)
         user_acts(f);
     else if (what == 12)
@@ -180,7 +180,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(f.sealed);
     begin(&f, how & 1, how & 14);
     if (!(how & 14)) {
-        f.piece = next(&f);
+        f.chunk = next(&f);
         arrive(&f, f.data, (size_t)(f.end - f.data));
         f.data = f.end;
         test_tls_step(&f.t);

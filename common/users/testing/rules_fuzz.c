@@ -1,5 +1,5 @@
-/* Any words for a user, parted by line feeds: what is taken prints as something that gives the same
- * rules again; what is refused is named, and freed whole. */
+/* Fuzzes newline-separated ACL rules. Accepted rules must round-trip through their printed form;
+ * rejected rules must give an error text and leak nothing. */
 #include <stdlib.h>
 #include "test_commands.h"
 
@@ -7,8 +7,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static uint32_t words_cut(const uint8_t *data, size_t size, char separator,
-                          struct slice words[FUZZ_WORDS_MAX * 8])
+static uint32_t words_split(const uint8_t *data, size_t size, char separator,
+                            struct slice words[FUZZ_WORDS_MAX * 8])
 {
     uint32_t count = 0;
     while (count < FUZZ_WORDS_MAX * 8) {
@@ -29,12 +29,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rules_place place;
     rules_commands_set(test_commands, count_of(test_commands));
     struct rules *rules = rules_edit(NULL, size % 2);
-    uint32_t count = words_cut(data, size, '\n', words);
+    uint32_t count = words_split(data, size, '\n', words);
     enum rules_error fault = rules_set(rules, words, count, &place);
     if (fault == RULES_OK) {
         const char *text = rules->text;
         struct rules *again = rules_edit(NULL, false);
-        count = words_cut((const uint8_t *)text, strlen(text), ' ', words);
+        count = words_split((const uint8_t *)text, strlen(text), ' ', words);
         if (count > 0) {
             CHECK(rules_set(again, words, count, &place) == RULES_OK);
             CHECK(strcmp(text, again->text) == 0);

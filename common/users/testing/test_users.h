@@ -1,5 +1,5 @@
-/* What tests of users begin and end with: a published table that has the default user alone, and a
- * few commands. Included once, by the test itself. */
+/* Setup and teardown for user tests: a few commands, and a published table with only the default
+ * user. Included once, by the test itself. */
 #pragma once
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,11 +1,12 @@
-/* Any text as an aclfile: all of it holds, or none. What is taken reads back as the same users,
- * from a file and from the configuration; errors say where, and have no password. */
+/* Fuzzes an aclfile, which must load entirely or not at all. Accepted users must round-trip through
+ * both the file and the configuration format; errors must give a location and contain no
+ * password. */
 #include <stdlib.h>
 #include "qsbr.h"
 #include "test_commands.h"
 #include "users_file.h"
 
-#define SECRET_MIN 8 /* shorter ones may stand in an error by chance */
+#define SECRET_MIN 8 /* shorter passwords may occur in an error by chance */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -30,7 +31,7 @@ static unsigned count_in(struct slice text, struct slice part)
     return count;
 }
 
-/* One that stands anywhere else in the text may be shown as what it is there. */
+/* A password that also occurs elsewhere in the text may legitimately appear in the error. */
 static void check_no_password(struct slice text, const char *err)
 {
     size_t len;
@@ -51,7 +52,7 @@ static char *printed(void)
     return users_print(users_get());
 }
 
-/* All users as text, taken again, are the same. */
+/* Checks that printing and reloading all users leaves them unchanged. */
 static void check_again(bool as_words)
 {
     char err[USERS_ERROR_SIZE], *before = printed();
