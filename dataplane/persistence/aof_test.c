@@ -432,7 +432,7 @@ static void test_a_first_base_that_has_no_room(void **state)
     const char *error = open_files();
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
     signal(SIGXFSZ, SIG_DFL);
-    assert_string_equal(error, "its first files cannot be made: File too large");
+    assert_string_equal(error, "cannot create the initial AOF files: File too large");
     assert_int_not_equal(access(name, F_OK), 0);
     assert_int_equal(unlink("dump.rdb"), 0);
 }
