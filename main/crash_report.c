@@ -23,12 +23,12 @@
 static const int signals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
 static struct sigaction before[count_of(signals)];
 
-/* One is shown, the other one is being written. */
+/* Double buffer: the signal handler reads one while the other is being written. */
 static char configurations[2][CONFIGURATION_SIZE];
 static _Atomic(int) configuration_shown;
 static uint64_t configuration_version;
 
-/* ---- before ---- */
+/* ---- preparation ---- */
 
 static bool is_secret(int index)
 {
@@ -58,9 +58,9 @@ void crash_report_configuration(const struct config *config)
     atomic_store_explicit(&configuration_shown, next, memory_order_release);
 }
 
-/* ---- the crash ---- */
+/* ---- the signal handler ---- */
 
-static void __attribute__((format(printf, 1, 2))) say(const char *format, ...)
+static void __attribute__((format(printf, 1, 2))) report(const char *format, ...)
 {
     char line[LINE_SIZE];
     va_list args;
@@ -71,25 +71,26 @@ static void __attribute__((format(printf, 1, 2))) say(const char *format, ...)
         log_raw(line, (size_t)len < sizeof(line) ? (size_t)len : sizeof(line) - 1);
 }
 
-static void say_why(int signal, const siginfo_t *info)
+static void report_cause(int signal, const siginfo_t *info)
 {
     char thread[16] = "";
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     prctl(PR_GET_NAME, thread);
-    say("\n=== SLOTWIRE BUG REPORT START: cut and paste from here ===\n"
+    report(
+        "\n=== SLOTWIRE BUG REPORT START: cut and paste from here ===\n"
         "slotwire %s crashed by signal %d (SIG%s), pid %d, thread %s, at %lld seconds since 1970\n",
         SLOTWIRE_VERSION, signal, sigabbrev_np(signal), (int)getpid(), thread,
         (long long)now.tv_sec);
     if (info->si_code <= 0 && info->si_pid != getpid())
-        say("sent by process %d of user %d\n", (int)info->si_pid, (int)info->si_uid);
+        report("sent by process %d of user %d\n", (int)info->si_pid, (int)info->si_uid);
     else if (info->si_code > 0)
-        say("at address %p, code %d\n", info->si_addr, info->si_code);
+        report("at address %p, code %d\n", info->si_addr, info->si_code);
     if (check_failure()[0] != '\0')
-        say("%s\n", check_failure());
+        report("%s\n", check_failure());
 }
 
-/* All: who had this one may end the process by another. */
+/* Restores all handlers, because the previous handler of this signal may raise another one. */
 static void handlers_restore(void)
 {
     for (size_t i = 0; i < count_of(signals); i++)
@@ -100,19 +101,18 @@ static void on_crash(int signal, siginfo_t *info, void *context)
 {
     static _Atomic(int) crashes;
     void *frames[FRAMES_MAX];
-    /* Another thread's report ends the process. */
+    /* If another thread is already reporting, wait until it terminates the process. */
     while (atomic_fetch_add(&crashes, 1) > 0)
         pause();
-    say_why(signal, info);
-    say("\n------ stack trace ------\n");
+    report_cause(signal, info);
+    report("\n------ stack trace ------\n");
     stack_symbols_write(frames, backtrace(frames, FRAMES_MAX), log_raw);
-    say("\n------ non-default configuration ------\n");
+    report("\n------ non-default configuration ------\n");
     const char *text = configurations[atomic_load(&configuration_shown)];
     log_raw(text, strlen(text));
-    say("=== SLOTWIRE BUG REPORT END ===\n");
-    /* Comes again behind this handler: by itself, or since it is sent. The core has the right
-     * place.
-     */
+    report("=== SLOTWIRE BUG REPORT END ===\n");
+    /* After this handler returns, a fault recurs by itself, and a signal that was sent is sent
+     * again. The core dump then shows the original location. */
     handlers_restore();
     if (info->si_code <= 0)
         syscall(SYS_tgkill, getpid(), syscall(SYS_gettid), signal);
@@ -124,7 +124,7 @@ void crash_report_begin(void)
     (void)backtrace(&frame, 1); /* its first call loads a library */
     stack_symbols_begin();
     struct sigaction ours = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO};
-    /* Whoever crashes in the handler just dies. */
+    /* With these signals blocked, a fault inside the handler kills the process. */
     sigemptyset(&ours.sa_mask);
     for (size_t i = 0; i < count_of(signals); i++)
         sigaddset(&ours.sa_mask, signals[i]);

@@ -16,17 +16,17 @@
 #include "log.h"
 #include "test_folder.h"
 
-static struct test_folder folder;
+static struct test_folder directory;
 
 static int set_up(void **state)
 {
-    test_folder_make(&folder);
+    test_folder_make(&directory);
     return 0;
 }
 
 static int tear_down(void **state)
 {
-    test_folder_remove(&folder);
+    test_folder_remove(&directory);
     return 0;
 }
 
@@ -55,7 +55,8 @@ static void abort_as_sanitizers_do(int signal)
     abort();
 }
 
-/* Runs in a process of its own; how: a signal that it causes itself, 0: SIGSEGV that is sent. */
+/* Crashes a child process and returns its log. `how` is the signal that the child causes, or 0 for
+ * a SIGSEGV sent with kill(). */
 static char *report_of(int how, int ends_by)
 {
     pid_t child = fork();
@@ -63,12 +64,12 @@ static char *report_of(int how, int ends_by)
         const struct rlimit none = {0};
         struct config *config = config_new();
         setrlimit(RLIMIT_CORE, &none);
-        /* cmocka, and AddressSanitizer, take them for themselves. */
+        /* cmocka and AddressSanitizer install their own handlers. */
         signal(SIGSEGV, handler_before);
-        alarm(60); /* one that hangs ends by another signal */
+        alarm(60); /* a hung child dies from SIGALRM */
         signal(SIGABRT, SIG_DFL);
         (void)!freopen("/dev/null", "w", stderr);
-        CHECK(log_open(test_path(&folder, "log"), LOG_LEVEL_NOTICE));
+        CHECK(log_open(test_path(&directory, "log"), LOG_LEVEL_NOTICE));
         set(config, "requirepass", "hush-hush");
         set(config, "timeout", "7");
         config->version = 1;
@@ -80,7 +81,7 @@ static char *report_of(int how, int ends_by)
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFSIGNALED(status));
     assert_int_equal(WTERMSIG(status), ends_by);
-    return test_file_read(test_path(&folder, "log"));
+    return test_file_read(test_path(&directory, "log"));
 }
 
 static void expect_parts(const char *report)
@@ -116,8 +117,7 @@ static void test_a_signal_that_was_sent(void **state)
     free(report);
 }
 
-/* AddressSanitizer's gets the signal after ours, and aborts: that is no second crash to wait for.
- */
+/* AddressSanitizer's handler runs after ours and aborts. That must not block as a second crash. */
 static void test_a_handler_that_was_there_aborts(void **state)
 {
     handler_before = abort_as_sanitizers_do;

@@ -1,8 +1,8 @@
-/* The program slotwire of a package for many machines: becomes the node that was built for this
- * one's processor, ../lib/slotwire/LEVEL/slotwire, with all arguments. It is compiled for any
- * x86-64, so that it can say what an old processor lacks.
+/* The `slotwire` executable of a portable package. It executes the build that suits this CPU,
+ * ../lib/slotwire/LEVEL/slotwire, with the same arguments. It is compiled for baseline x86-64, so
+ * that it can report the features that an old CPU lacks.
  *
- * SLOTWIRE_CPU=LEVEL takes another build than the best one. */
+ * SLOTWIRE_CPU=LEVEL overrides the choice. */
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -21,7 +21,8 @@ static int fail(const char *what, const char *more)
     return EXIT_FAILURE;
 }
 
-/* The first that the processor has, or the one that is wanted; NULL: none. */
+/* Returns the level named by `wanted` or, if that is NULL, the first supported level. Returns NULL
+ * if there is none. */
 static const struct level *level_choose(const struct level *levels, const char *wanted)
 {
     for (; levels->name != NULL; levels++) {
@@ -31,13 +32,13 @@ static const struct level *level_choose(const struct level *levels, const char *
     return NULL;
 }
 
-/* Where the package is: two folders above this program. */
-static bool package_find(char folder[PATH_MAX])
+/* Finds the installation prefix: the parent of this executable's directory. */
+static bool package_find(char prefix[PATH_MAX])
 {
-    ssize_t len = readlink("/proc/self/exe", folder, PATH_MAX - 1);
-    folder[len > 0 ? len : 0] = '\0';
+    ssize_t len = readlink("/proc/self/exe", prefix, PATH_MAX - 1);
+    prefix[len > 0 ? len : 0] = '\0';
     for (int up = 0; up < 2; up++) {
-        char *slash = strrchr(folder, '/');
+        char *slash = strrchr(prefix, '/');
         if (slash == NULL)
             return false;
         *slash = '\0';
@@ -48,7 +49,7 @@ static bool package_find(char folder[PATH_MAX])
 int main(int argc, char **argv)
 {
     __builtin_cpu_init();
-    /* The best first. The last one is the least that DPDK, as Debian builds it, runs on. */
+    /* Best first. The last level is the minimum that Debian's build of DPDK requires. */
     const struct level levels[] = {
         {"x86-64-v3", __builtin_cpu_supports("x86-64-v3") && __builtin_cpu_supports("pclmul")},
         {"x86-64-v2", __builtin_cpu_supports("x86-64-v2") != 0},

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The launcher of a package, among stand-ins that say which node was chosen.
+# Tests the launcher of a package with stub executables that print which build was chosen.
 set -euo pipefail
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -12,20 +12,20 @@ for level in x86-64-v2 x86-64-v3; do
 done
 failed=0
 
-# says CODE WANTED [VARIABLE=VALUE]: with two arguments, one of which has a space.
-says() {
-  local code=0 said
-  said=$(env "${@:3}" "$work/bin/slotwire" my.conf --save '1 2' 2>&1) || code=$?
-  [ $code = "$1" ] && [[ $said == *"$2"* ]] || { echo "FAILED: ${*:3} gave $code and said: $said (wanted: $2)"; failed=1; }
+# expect CODE WANTED [VARIABLE=VALUE]: runs the launcher with arguments, one of which contains a space.
+expect() {
+  local code=0 output
+  output=$(env "${@:3}" "$work/bin/slotwire" my.conf --save '1 2' 2>&1) || code=$?
+  [ $code = "$1" ] && [[ $output == *"$2"* ]] || { echo "FAILED: ${*:3} exited with $code and printed: $output (wanted: $2)"; failed=1; }
 }
 
 best=x86-64-v3
 for flag in avx avx2 bmi1 bmi2 f16c fma abm movbe pclmulqdq; do
   grep -qw -m 1 "^flags.* $flag" /proc/cpuinfo || best=x86-64-v2
 done
-says 3 "$best my.conf --save 1 2"
-says 3 "x86-64-v2 my.conf --save 1 2" SLOTWIRE_CPU=x86-64-v2
-says 1 "must be x86-64-v3 or x86-64-v2, not 486" SLOTWIRE_CPU=486
+expect 3 "$best my.conf --save 1 2"
+expect 3 "x86-64-v2 my.conf --save 1 2" SLOTWIRE_CPU=x86-64-v2
+expect 1 "must be x86-64-v3 or x86-64-v2, not 486" SLOTWIRE_CPU=486
 rm -r "${work:?}/lib"
-says 1 "lib/slotwire/$best/slotwire cannot be started: No such file or directory"
+expect 1 "lib/slotwire/$best/slotwire cannot be started: No such file or directory"
 exit $failed

@@ -8,7 +8,7 @@
 #include "log.h"
 #include "machine.h"
 
-#define TOLD_US 10000000 /* between two lines of the log about addresses that others have, too */
+#define CONFLICT_LOG_US 10000000 /* minimum interval between log lines about address conflicts */
 
 void machine_addresses_follow(struct machine *m)
 {
@@ -23,7 +23,8 @@ void machine_addresses_disconnect_removed(struct machine *m)
         addresses_disconnect_removed(m->lcores[i]);
 }
 
-/* False: it has gone from there already, or CONFIG SET has named it meanwhile. */
+/* Removes the address from floating-ip. Returns false if it is already gone, or if CONFIG SET has
+ * assigned it meanwhile. */
 static bool configuration_drop(const char *address)
 {
     char change[IP_ADDR_TEXT_SIZE + 1], err[CONFIG_ERROR_SIZE];
@@ -59,7 +60,7 @@ void machine_address_conflict(struct mail *mail, void *control)
             machine_addresses_follow(m);
             machine_addresses_disconnect_removed(m);
         }
-    } else if (now_us >= m->claim_told_us + TOLD_US) {
+    } else if (now_us >= m->claim_told_us + CONFLICT_LOG_US) {
         m->claim_told_us = now_us;
         log_notice("floating-ip %s: address conflict with %s. If the address has moved to that "
                    "host: CONFIG SET floating-ip -%s",

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Records follow as they lie in memory: the file never leaves its machine. */
+/* The records follow the header in their in-memory layout: the file never leaves this machine. */
 struct header {
     char magic[8];
     uint32_t record_bytes;
@@ -55,6 +55,6 @@ void orphan_file_write(const char *path, bool (*next)(void *arg, struct tcp_orph
     do {
         written = written && fwrite(&left, sizeof(left), 1, file) == 1;
     } while (written && next(arg, &left));
-    /* Half of them are better than none. */
+    /* Write errors are ignored: a partial file is still useful. */
     fclose(file);
 }

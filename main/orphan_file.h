@@ -1,5 +1,5 @@
-/* The connections of a dead node whose port nobody else can use: a file in `dir`, until the next
- * node tells the peers. It is there only between the two. */
+/* Stores the connections of a crashed node if the guard process cannot use the node's port. The
+ * file is in `dir` and exists only until the next node starts and resets those connections. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,10 +8,11 @@
 
 #define ORPHAN_FILE "connections.left"
 
-/* At most max of them, and the file is gone; NULL, *count 0: there is none, or it is of another
- * version. Any content is fine. The caller frees. */
+/* Reads at most max records and deletes the file. Accepts any content. Returns NULL, with *count 0,
+ * if the file is missing, has no records or is of another version. The caller frees the array. */
 struct tcp_orphan *orphan_file_take(const char *path, uint32_t max, uint32_t *count);
 
-/* next(arg, &left) gives them one by one. Without any there is no file. */
+/* Writes the records that next() produces until it returns false. Creates no file if there are
+ * none. */
 void orphan_file_write(const char *path, bool (*next)(void *arg, struct tcp_orphan *left),
                        void *arg);

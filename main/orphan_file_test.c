@@ -22,7 +22,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Numbered from 1 on. */
+/* Produces records with the ports 1 to *arg. */
 static bool next(void *arg, struct tcp_orphan *left)
 {
     uint16_t *until = arg;
@@ -38,7 +38,7 @@ static void write_some(uint16_t count)
     orphan_file_write(path, next, &count);
 }
 
-static void test_what_is_written_is_taken_once(void **state)
+static void test_records_are_read_once(void **state)
 {
     struct stat st;
     uint32_t count;
@@ -68,8 +68,8 @@ static void test_without_connections_there_is_no_file(void **state)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-/* A full disk, another version, anything. */
-static void test_damaged_files_are_taken_for_what_they_have(void **state)
+/* Files truncated by a full disk, and files of another format. */
+static void test_damaged_files_yield_their_whole_records(void **state)
 {
     static const struct {
         off_t len;
@@ -95,10 +95,10 @@ static void test_damaged_files_are_taken_for_what_they_have(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_what_is_written_is_taken_once),
+        TEST(test_records_are_read_once),
         TEST(test_no_more_than_asked_for),
         TEST(test_without_connections_there_is_no_file),
-        TEST(test_damaged_files_are_taken_for_what_they_have),
+        TEST(test_damaged_files_yield_their_whole_records),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

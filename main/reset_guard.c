@@ -22,29 +22,30 @@
 #define NAME "slotwire-guard"
 #define FRAME_SIZE 65536
 
-/* After the death: resets are lost on the way, and nobody acknowledges them. Linux doubts a reset
- * aloud only twice a second. */
-static const uint16_t rounds_ms[] = {0, 100, 700, 1400};
-/* How long a frame of the dead node's may still come, and how often the guard asks whether somebody
- * else has the address. */
+/* Times after the crash at which the RSTs are sent. They are repeated because they can be lost and
+ * are not acknowledged. Linux sends at most two challenge ACKs per second and connection. */
+static const uint16_t reset_times_ms[] = {0, 100, 700, 1400};
+/* ECHO_MS: how long frames sent by the crashed node may still arrive. PROBE_MS: interval at which
+ * the guard probes for another host with the node's address. */
 #define ECHO_MS 1000
 #define PROBE_MS 10000
-#define ROUNDS (sizeof(rounds_ms) / sizeof(rounds_ms[0]))
+#define RESET_STEPS (sizeof(reset_times_ms) / sizeof(reset_times_ms[0]))
 
-/* Of both processes. The engines' pools follow, each on pages of its own. */
+/* Shared by both processes. The connection pools of the TCP engines follow, each page-aligned. */
 struct guard_memory {
-    /* The node's main thread holds it. The kernel gives it away when that thread dies, and before
-     * it takes the node's memory apart, which may last seconds; a pipe would tell after that. */
+    /* Robust mutex held by the node's main thread. The kernel releases it when that thread dies,
+     * before it tears down the node's memory, which can take seconds. A pipe would close only
+     * afterwards. */
     pthread_mutex_t node_lives;
     struct responder_host host;
 };
 
 static struct {
     struct reset_guard_options options;
-    char orphan_file[PATH_MAX];  /* in `dir`, which is the node's working folder */
+    char orphan_file[PATH_MAX];  /* in `dir`, the node's working directory */
     struct guard_memory *memory; /* NULL: there is no guard */
     size_t pool_bytes;
-    int socket; /* the node's end, or the guard's */
+    int socket; /* this process's end of the socket pair */
     pid_t pid;
 } guard = {.socket = -1};
 
@@ -63,8 +64,8 @@ void *reset_guard_pool(unsigned engine)
 
 /* ---- in the guard ---- */
 
-/* Nothing of the node's stays open here: neither terminal, log, listening sockets nor folder. */
-static void let_go(void)
+/* Detaches from the node's terminal, log, listening sockets and working directory. */
+static void detach(void)
 {
     int null = open("/dev/null", O_RDWR);
     for (int fd = 0; fd <= STDERR_FILENO; fd++)
@@ -76,22 +77,23 @@ static void let_go(void)
     setsid();
 }
 
-/* For ps: in the place of the node's arguments. */
+/* Overwrites the node's command line with the guard's name, for ps. */
 static void name_set(void)
 {
     char line[4096];
     int fd = open("/proc/self/cmdline", O_RDONLY | O_CLOEXEC);
-    ssize_t room = fd < 0 ? 0 : read(fd, line, sizeof(line));
+    ssize_t len = fd < 0 ? 0 : read(fd, line, sizeof(line));
     if (fd >= 0)
         close(fd);
     prctl(PR_SET_NAME, NAME);
-    if (room <= 0)
+    if (len <= 0)
         return;
-    memset(program_invocation_name, 0, (size_t)room);
-    snprintf(program_invocation_name, (size_t)room, NAME " of %d", (int)getppid());
+    memset(program_invocation_name, 0, (size_t)len);
+    snprintf(program_invocation_name, (size_t)len, NAME " of %d", (int)getppid());
 }
 
-/* What the node hands over once it is ready: the way into its port, and the queues it has there. */
+/* Descriptors that the node passes once it is ready: one for access to its port, then its TAP
+ * queues. */
 #define HANDED_MAX (1 + PORT_TAP_QUEUES_MAX)
 
 union handed {
@@ -99,8 +101,8 @@ union handed {
     char bytes[CMSG_SPACE(HANDED_MAX * sizeof(int))];
 };
 
-/* How many descriptors came, none if nobody else can use the port; -1: the node has ended before it
- * was ready. */
+/* Waits for the node's descriptors and returns their count, which is 0 if no other process can use
+ * the port. Returns -1 if the node exited before it was ready. */
 static int handover_await(int fds[HANDED_MAX])
 {
     union handed control;
@@ -127,8 +129,8 @@ struct walk {
     uint32_t at;
 };
 
-/* The next connection that was open, of all engines. */
-static bool left_next(void *walk, struct tcp_orphan *left)
+/* Iterates over the open connections of all engines. Returns false at the end. */
+static bool orphan_next(void *walk, struct tcp_orphan *left)
 {
     struct walk *w = walk;
     for (; w->engine < guard.options.engines; w->engine++, w->at = 0)
@@ -142,7 +144,7 @@ static void resets_send(const struct port_standby *port)
     uint8_t frame[RESPONDER_FRAME_MAX];
     struct tcp_orphan left;
     struct walk walk = {0};
-    while (left_next(&walk, &left)) {
+    while (orphan_next(&walk, &left)) {
         const struct responder_host *host = &guard.memory->host;
         if (left.snd_una != left.snd_nxt)
             port_standby_send(port, frame, responder_reset(host, &left, left.snd_una, frame));
@@ -150,24 +152,24 @@ static void resets_send(const struct port_standby *port)
     }
 }
 
-/* Answers the frames that wait; false: the address is somebody else's now. */
+/* Answers the pending frames. Returns false if another host now has the address. */
 static bool frames_answer(const struct port_standby *port, uint64_t dead_ms)
 {
     static uint8_t frame[FRAME_SIZE];
     struct responder_frame answer;
     size_t len;
     while ((len = port_standby_receive(port, frame, sizeof(frame))) > 0) {
-        enum responder_result heard = responder_input(&guard.memory->host, frame, len, &answer);
-        if (heard == RESPONDER_REPLACED || (heard == RESPONDER_ECHO && dead_ms > ECHO_MS))
+        enum responder_result result = responder_input(&guard.memory->host, frame, len, &answer);
+        if (result == RESPONDER_REPLACED || (result == RESPONDER_ECHO && dead_ms > ECHO_MS))
             return false;
-        if (heard == RESPONDER_ANSWER)
+        if (result == RESPONDER_ANSWER)
             port_standby_send(port, answer.bytes, answer.len);
     }
     return true;
 }
 
-/* A service manager ends what is left of the node before it starts the next one: that may happen
- * now, since the peers know. */
+/* Allows SIGTERM once the peers have been notified. A service manager kills the remaining processes
+ * of the node before it starts the next one. */
 static void signals_allow(void)
 {
     sigset_t set;
@@ -176,32 +178,33 @@ static void signals_allow(void)
     sigprocmask(SIG_SETMASK, &set, NULL);
 }
 
-/* What falls due at that time: the resets, or a look for others who have the address. When there is
- * more to do; 0: never, since the interface has been taken away. */
-static uint64_t speak_unasked(const struct port_standby *port, unsigned round)
+/* Sends the packets of this timer step: RSTs at first, later a probe for another owner of the
+ * address. Returns the time of the next step in ms since the crash, or 0 if the interface has been
+ * removed. */
+static uint64_t timer_step(const struct port_standby *port, unsigned step)
 {
     uint8_t frame[RESPONDER_FRAME_MAX];
     size_t len;
-    if (round >= ROUNDS) {
+    if (step >= RESET_STEPS) {
         if (!port_standby_exists(port))
             return 0;
         if ((len = responder_probe(&guard.memory->host, frame)) > 0)
             port_standby_send(port, frame, len);
-        return (round - ROUNDS + 2) * (uint64_t)PROBE_MS;
+        return (step - RESET_STEPS + 2) * (uint64_t)PROBE_MS;
     }
     resets_send(port);
     signals_allow();
-    return round + 1 < ROUNDS ? rounds_ms[round + 1] : PROBE_MS;
+    return step + 1 < RESET_STEPS ? reset_times_ms[step + 1] : PROBE_MS;
 }
 
-static void speak(const struct port_standby *port)
+static void respond(const struct port_standby *port)
 {
     uint64_t begin_us = clock_now_us(), next_ms = 0;
     struct pollfd fds[] = {{.fd = port->fd, .events = POLLIN},
                            {.fd = port_standby_listen(&guard.options.port), .events = POLLIN}};
-    for (unsigned round = 0;;) {
+    for (unsigned step = 0;;) {
         uint64_t now_ms = (clock_now_us() - begin_us) / 1000;
-        if (now_ms >= next_ms && (next_ms = speak_unasked(port, round++)) == 0)
+        if (now_ms >= next_ms && (next_ms = timer_step(port, step++)) == 0)
             return;
         if (now_ms >= GUARD_RESPONDS_MS || !frames_answer(port, now_ms))
             return;
@@ -209,7 +212,7 @@ static void speak(const struct port_standby *port)
         if ((fds[0].revents & POLLERR) != 0 && !port_standby_exists(port))
             return;
         if ((fds[1].revents & POLLIN) != 0 && port_standby_accept(fds[1].fd)) {
-            close(port->fd); /* before the next node hears of our end */
+            close(port->fd); /* before the next node sees this process exit */
             return;
         }
     }
@@ -220,7 +223,7 @@ static _Noreturn void guard_run(void)
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    let_go();
+    detach();
     name_set();
     int fds[HANDED_MAX], count = handover_await(fds);
     struct port_standby port = {.vlan = guard.options.vlan};
@@ -228,9 +231,9 @@ static _Noreturn void guard_run(void)
         _exit(EXIT_SUCCESS);
     port_standby_silence(fds + 1, count - 1);
     if (count > 0 && port_standby_take(&port, fds[0]))
-        speak(&port);
+        respond(&port);
     else
-        orphan_file_write(guard.orphan_file, left_next, &(struct walk){0});
+        orphan_file_write(guard.orphan_file, orphan_next, &(struct walk){0});
     _exit(EXIT_SUCCESS);
 }
 
@@ -255,7 +258,7 @@ static bool memory_make(void)
 void reset_guard_begin(const struct reset_guard_options *options)
 {
     int ends[2] = {-1, -1};
-    signal(SIGCHLD, SIG_DFL); /* a parent's habit, maybe: a guard that has gone keeps its number */
+    signal(SIGCHLD, SIG_DFL); /* if SIG_IGN was inherited, an exited guard's PID could be reused */
     guard.options = *options;
     if (getcwd(guard.orphan_file, sizeof(guard.orphan_file) - sizeof("/" ORPHAN_FILE)) != NULL)
         strcat(guard.orphan_file, "/" ORPHAN_FILE);

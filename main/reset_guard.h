@@ -1,37 +1,38 @@
-/* The process slotwire-guard: does for the connections of a node that dies what the kernel does for
- * those of an ordinary server. It is forked before the node has threads or memory worth mentioning,
- * sleeps until the node's main thread is gone, then resets what the node has left open and answers
- * as a closed port does, until the next node wants the port, somebody else has the address, or
- * GUARD_RESPONDS_MS have passed.
+/* The slotwire-guard process does for a crashed node's connections what the kernel does for an
+ * ordinary server's. It is forked before the node has threads or significant memory, and sleeps
+ * until the node's main thread dies. It then resets the open connections and answers like a closed
+ * port, until the next node requests the port, another host takes the address, or GUARD_RESPONDS_MS
+ * have passed.
  *
- * Both share only the memory of the TCP engines' connections, so the lcores do nothing for it. Main
- * thread. */
+ * The two processes share only the connection pools of the TCP engines, so the guard costs the
+ * lcores nothing. Main thread. */
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
 #include "responder.h"
 #include "port_spec.h"
 
-/* Beyond the longest failover: clients that look for the new primary ask the dead node, too, and
- * wait for an answer. */
+/* Longer than any failover: clients that search for the new primary also try the crashed node and
+ * would wait for its answer. */
 #define GUARD_RESPONDS_MS 600000
 
 struct reset_guard_options {
     struct port_spec port;
     uint16_t vlan;      /* 0: none */
     unsigned engines;   /* one per lcore */
-    uint32_t conns_max; /* of each */
+    uint32_t conns_max; /* per engine */
 };
 
-/* No other thread may run. Without a guard, for want of memory or processes, the node does as well:
- * logged. */
+/* Forks the guard; no other thread may be running. If memory or processes are lacking, logs a
+ * warning, and the node runs without a guard. */
 void reset_guard_begin(const struct reset_guard_options *options);
-/* tcp_config.pool of an engine; NULL: there is no guard. */
+/* Returns the memory for an engine's tcp_config.pool, or NULL if there is no guard. */
 void *reset_guard_pool(unsigned engine);
-/* The port is open, the engines are about to start: from now on the node's death is answered. */
+/* Activates the guard. Call it after the port is open and before the engines start. */
 void reset_guard_arm(const struct responder_host *host);
-/* The node begins to end by command: what it may leave open is reset, but tells of no death. */
+/* Called when an orderly shutdown starts. Connections left open are still reset, but the RSTs do
+ * not report a crash. */
 void reset_guard_stopping(void);
-/* The node ends in order, its connections are closed: ends the guard, which lets go of the port.
- * Not begun: nothing. */
+/* Terminates the guard, which releases the port. Call it at the end of an orderly shutdown, after
+ * the connections are closed. Does nothing if there is no guard. */
 void reset_guard_end(void);

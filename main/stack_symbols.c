@@ -12,7 +12,7 @@
 #define OBJECTS_MAX 64
 #define LINE_SIZE 256
 
-/* A loaded file; the first one is the program. */
+/* A loaded ELF object; the first one is the executable. */
 struct object {
     const char *name;
     uint64_t bias, start, end;
@@ -52,7 +52,8 @@ struct symbols {
     size_t names_size;
 };
 
-/* Of the file as it is now: an upgrade may have replaced it, so no offset in it is trusted. */
+/* Finds the symbol table in the mapped executable. An upgrade may have replaced the file, so every
+ * offset is validated. */
 static bool symbols_find(const uint8_t *file, size_t size, struct symbols *found)
 {
     const Elf64_Ehdr *head = (const Elf64_Ehdr *)file;
@@ -86,7 +87,7 @@ static struct symbols symbols_map(void)
     close(fd);
     if (file == MAP_FAILED || !symbols_find(file, size, &found))
         return (struct symbols){0};
-    return found; /* mapped until the process ends, which is soon */
+    return found; /* stays mapped: the process is about to exit */
 }
 
 static const Elf64_Sym *symbol_at(const struct symbols *s, uint64_t address)
@@ -121,7 +122,8 @@ void stack_symbols_write(void *const *addresses, int count,
         uint64_t address = (uint64_t)addresses[i];
         const struct object *o = object_at(address);
         uint64_t offset = address - (o ? o->bias : 0);
-        /* Where a call returns to may be behind the end of a function that ends with it. */
+        /* A return address may be just past the end of a function whose last instruction is the
+         * call. */
         const Elf64_Sym *symbol = o == objects ? symbol_at(&symbols, offset - 1) : NULL;
         int len = snprintf(line, sizeof(line), "%#lx %.100s+%#lx", address,
                            !o             ? "?"

@@ -1,12 +1,12 @@
-/* Addresses of code as text, from a signal handler: by the symbol table of the program's file,
- * which also has what is static. */
+/* Symbolizes code addresses from a signal handler. Uses the executable's full symbol table, which
+ * includes static functions. */
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
 
-/* Where the program was loaded to; before any crash. */
+/* Records the load addresses of the executable and its libraries. Call it before any crash. */
 void stack_symbols_begin(void);
-/* A line for each address: "0x55d0c2a41b3f cmd_get+0x1f", or "… libc.so.6+0x3c050", the way
- * addr2line takes it. */
+/* Writes one line per address: the address, the object and the offset that addr2line accepts, and
+ * for the executable the symbol, e.g. "0x55d0c2a41b3f slotwire+0x41b3f cmd_get+0x1f". */
 void stack_symbols_write(void *const *addresses, int count,
                          void (*write)(const char *text, size_t len));

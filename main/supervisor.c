@@ -14,11 +14,11 @@
 
 static struct {
     struct sockaddr_un address;
-    socklen_t address_len; /* 0: nobody */
-    unsigned long told_us;
+    socklen_t address_len; /* 0: not supervised */
+    unsigned long busy_sent_us;
 } supervisor;
 
-/* Its first byte is '/', or '@' for the NUL of an abstract name. */
+/* Returns false unless path starts with '/', or with '@' for an abstract socket name. */
 static bool address_from(const char *path)
 {
     struct sockaddr_un *to = &supervisor.address;
@@ -33,8 +33,8 @@ static bool address_from(const char *path)
     return true;
 }
 
-/* Never waits: a supervisor that does not read is no reason to stand still. */
-static void tell(const char *state)
+/* Never blocks: a supervisor that does not read must not stall the node. */
+static void notify(const char *state)
 {
     if (supervisor.address_len == 0)
         return;
@@ -51,7 +51,7 @@ bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE])
     const char *path = getenv("NOTIFY_SOCKET");
     note[0] = '\0';
     supervisor.address_len = 0;
-    supervisor.told_us = 0;
+    supervisor.busy_sent_us = 0;
     if (mode == SUPERVISED_UPSTART)
         snprintf(note, SUPERVISOR_NOTE_SIZE,
                  "supervised upstart: upstart is not supported and will not be notified");
@@ -69,29 +69,29 @@ bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE])
 
 void supervisor_ready(void)
 {
-    supervisor.told_us = 0;
-    tell("READY=1\n" SERVING);
+    supervisor.busy_sent_us = 0;
+    notify("READY=1\n" SERVING);
 }
 
 void supervisor_serving(void)
 {
-    if (supervisor.told_us != 0)
-        tell(SERVING);
-    supervisor.told_us = 0;
+    if (supervisor.busy_sent_us != 0)
+        notify(SERVING);
+    supervisor.busy_sent_us = 0;
 }
 
 void supervisor_busy(unsigned long now_us, const char *status)
 {
     char text[128];
     if (supervisor.address_len == 0 ||
-        (supervisor.told_us != 0 && now_us - supervisor.told_us < SUPERVISOR_BUSY_US))
+        (supervisor.busy_sent_us != 0 && now_us - supervisor.busy_sent_us < SUPERVISOR_BUSY_US))
         return;
-    supervisor.told_us = now_us;
+    supervisor.busy_sent_us = now_us;
     snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%d\nSTATUS=%s", BUSY_LASTS_US, status);
-    tell(text);
+    notify(text);
 }
 
 void supervisor_stopping(void)
 {
-    tell("STOPPING=1\nSTATUS=Shutting down");
+    notify("STOPPING=1\nSTATUS=Shutting down");
 }

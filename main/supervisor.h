@@ -1,15 +1,18 @@
-/* What systemd is told of the process, by datagrams to the socket that the environment variable
- * NOTIFY_SOCKET names (sd_notify(3)). The main thread, and before the lcores start_guard's. */
+/* Status notifications to systemd, sent as datagrams to the socket in the environment variable
+ * NOTIFY_SOCKET (sd_notify(3)). Called by the main thread and, before the lcores run, by the thread
+ * of start_guard.h. */
 #pragma once
 #include <stdbool.h>
 
-/* mode: SUPERVISED_… of config.h. True: somebody is told, and waits for it, so the process stays in
- * the foreground. Otherwise the calls below do nothing, and note says why, if that may surprise. */
+/* supervisor_begin() takes a SUPERVISED_* mode of config.h. It returns true if a supervisor expects
+ * notifications, in which case the process must stay in the foreground. Otherwise the other
+ * functions do nothing, and `note` gives the reason if the user may not expect that. */
 #define SUPERVISOR_NOTE_SIZE 192
 bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE]);
 void supervisor_ready(void);
-/* The node still loads, or saves for the last time: the time limits of the unit begin anew. As
- * often as the loop comes by; told every SUPERVISOR_BUSY_US. */
+/* supervisor_busy() extends the unit's start or stop timeout while the node is loading or writing
+ * its final save. It may be called in every loop iteration and sends at most one notification per
+ * SUPERVISOR_BUSY_US. */
 #define SUPERVISOR_BUSY_US 5000000
 void supervisor_busy(unsigned long now_us, const char *status);
 /* Restores the normal status if supervisor_busy() has replaced it. */

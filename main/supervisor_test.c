@@ -12,7 +12,7 @@
 #include <unistd.h>
 #include "config.h"
 
-/* systemd's part; name: as NOTIFY_SOCKET has it. */
+/* Opens systemd's end of the socket; name has the format of NOTIFY_SOCKET. */
 static int supervisor_open(const char *name)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -29,18 +29,18 @@ static int supervisor_open(const char *name)
 
 static void expect(int fd, const char *want)
 {
-    char said[512] = "";
-    assert_true(recv(fd, said, sizeof(said) - 1, MSG_DONTWAIT) > 0);
-    assert_string_equal(said, want);
+    char received[512] = "";
+    assert_true(recv(fd, received, sizeof(received) - 1, MSG_DONTWAIT) > 0);
+    assert_string_equal(received, want);
 }
 
 static void expect_nothing(int fd)
 {
-    char said[512];
-    assert_true(recv(fd, said, sizeof(said), MSG_DONTWAIT) < 0);
+    char received[512];
+    assert_true(recv(fd, received, sizeof(received), MSG_DONTWAIT) < 0);
 }
 
-static void a_life(int fd, int mode)
+static void lifecycle(int fd, int mode)
 {
     char note[SUPERVISOR_NOTE_SIZE];
     assert_true(supervisor_begin(mode, note));
@@ -57,21 +57,21 @@ static void a_life(int fd, int mode)
     expect(fd, "STOPPING=1\nSTATUS=Shutting down");
 }
 
-static void test_systemd_hears_of_it(void **state)
+static void test_notifications(void **state)
 {
     char path[64], name[64];
     snprintf(path, sizeof(path), "/tmp/supervisor_test.%d", getpid());
     snprintf(name, sizeof(name), "@supervisor_test.%d", getpid());
     int fd = supervisor_open(path);
-    a_life(fd, SUPERVISED_SYSTEMD);
+    lifecycle(fd, SUPERVISED_SYSTEMD);
     close(fd);
     unlink(path);
     fd = supervisor_open(name);
-    a_life(fd, SUPERVISED_AUTO);
+    lifecycle(fd, SUPERVISED_AUTO);
     close(fd);
 }
 
-static void test_nobody_is_there(void **state)
+static void test_without_a_supervisor(void **state)
 {
     char name[64], note[SUPERVISOR_NOTE_SIZE];
     snprintf(name, sizeof(name), "@supervisor_test.%d", getpid());
@@ -97,8 +97,8 @@ static void test_nobody_is_there(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_systemd_hears_of_it),
-        cmocka_unit_test(test_nobody_is_there),
+        cmocka_unit_test(test_notifications),
+        cmocka_unit_test(test_without_a_supervisor),
     };
     return cmocka_run_group_tests_name("supervisor", tests, NULL, NULL);
 }

@@ -1,8 +1,10 @@
-/* Gives a file new contents at once: they are written beside it, synced, renamed over it, and the
- * folder is synced, so that a crash leaves the old file or the new one. Blocks on the disk. */
+/* Replaces a file atomically: writes a temporary file in the same directory, syncs it, renames it
+ * over the file and syncs the directory. A crash leaves either the old file or the new one. Blocks
+ * on disk I/O. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 
-/* It keeps its permissions; a new one gets 0644. False: errno says why, and it is as it was. */
+/* An existing file keeps its permissions; a new one gets 0644. Returns false, with errno set, on
+ * failure. The file is then unchanged, unless only the final sync of the directory failed. */
 bool file_replace(const char *path, const char *data, size_t len);

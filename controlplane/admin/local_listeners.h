@@ -1,5 +1,5 @@
-/* The ways into the node through the kernel: unixsocket, and the loopback addresses that bind
- * names. Owner: the control thread. */
+/* The node's kernel sockets: unixsocket, and the loopback addresses listed in bind. Owner: the
+ * control thread. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,37 +8,40 @@
 #include "unix_pump.h"
 
 struct local_listeners {
-    struct unix_pump_options options; /* what all have in common */
+    struct unix_pump_options options; /* common to all listeners */
     struct mailbox *const *lcores;
     unsigned lcore_count;
     struct unix_pump *unix_socket; /* NULL: none */
     struct {
         char address[LOOPBACK_TEXT_SIZE];
-        uint16_t port;          /* 0: none is wanted */
-        bool tls;               /* tls-port */
-        bool opened;            /* else the port is taken */
-        struct unix_pump *pump; /* NULL: it was never opened */
+        uint16_t port;          /* 0: disabled */
+        bool tls;               /* listens on tls-port */
+        bool opened;            /* false: not listening, e.g. the port is busy */
+        struct unix_pump *pump; /* NULL: never opened */
     } loopbacks[2 * LOOPBACK_ADDRESSES_MAX];
     unsigned loopback_count;
-    uint64_t port_until_us; /* a port that is taken may be a killed node's; UINT64_MAX: no more */
-    int64_t maxclients;     /* the value that the open file limit was last adjusted to */
+    /* Deadline for retrying busy ports, which a killed node may still hold. 0: not set yet;
+     * UINT64_MAX: retries have ended. */
+    uint64_t port_until_us;
+    int64_t maxclients; /* the value that the open file limit was last adjusted to */
 };
 
-/* common: epoll_fd, control, lcore_run. Opens what the published configuration names. False: err;
- * free it. A port that is taken is no reason not to start. */
-bool local_listeners_open(struct local_listeners *ways, const struct unix_pump_options *common,
+/* Opens the listeners of the published configuration. `common` supplies epoll_fd, control and
+ * lcore_run. A busy loopback port is not an error. Returns false, with the reason in err, if the
+ * unix socket cannot be opened; the caller must still call local_listeners_free(). */
+bool local_listeners_open(struct local_listeners *listeners, const struct unix_pump_options *common,
                           char *err, size_t err_size);
-/* From now on clients are accepted, for these lcores in turn; the array is borrowed. */
-void local_listeners_start(struct local_listeners *ways, struct mailbox *const *lcores,
+/* Starts accepting clients and assigns them to these lcores round-robin. The array is borrowed. */
+void local_listeners_start(struct local_listeners *listeners, struct mailbox *const *lcores,
                            unsigned lcore_count);
-/* After CONFIG SET: the loopback has the ports that are published now, and the open file limit
- * follows maxclients. */
-void local_listeners_follow(struct local_listeners *ways);
-/* Some times per second. */
-void local_listeners_tick(struct local_listeners *ways, uint64_t now_us);
-/* After a batch of epoll events and mail. */
-void local_listeners_reap(struct local_listeners *ways);
-/* No new clients. */
-void local_listeners_stop(struct local_listeners *ways);
-/* When no lcore runs any more. */
-void local_listeners_free(struct local_listeners *ways);
+/* Called after CONFIG SET: moves the loopback listeners to the published ports and adjusts the open
+ * file limit to maxclients. */
+void local_listeners_follow(struct local_listeners *listeners);
+/* Called several times per second. */
+void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us);
+/* Called after each batch of epoll events and mail. */
+void local_listeners_reap(struct local_listeners *listeners);
+/* Stops accepting clients. */
+void local_listeners_stop(struct local_listeners *listeners);
+/* Call only after all lcores have stopped. */
+void local_listeners_free(struct local_listeners *listeners);

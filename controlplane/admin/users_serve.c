@@ -42,7 +42,7 @@ void users_follow_config(const struct admin_request *request)
 
 /* ---- aclfile ---- */
 
-/* In dir, before the node has changed to it, too. */
+/* Resolves aclfile relative to dir, so that it also works before the node has changed to dir. */
 static const char *file_path(const struct config *config, char path[PATH_MAX])
 {
     snprintf(path, PATH_MAX, "%s%s%s", config->aclfile[0] == '/' ? "" : config->dir,
@@ -54,7 +54,7 @@ void users_save(struct admin_request *request, const struct config *config, cons
 {
     char path[PATH_MAX];
     size_t len = strlen(text);
-    errno = EFBIG; /* ACL LOAD would not read it */
+    errno = EFBIG; /* ACL LOAD would reject a larger file */
     if (len <= CONFIG_FILE_MAX && file_replace(file_path(config, path), text, len))
         return;
     log_warning("ACL SAVE: %s cannot be written: %s", config->aclfile, strerror(errno));

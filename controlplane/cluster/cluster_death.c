@@ -1,13 +1,14 @@
-/* A process that has died: the guard of one of our nodes resets its links then, and the resets say
- * so (STREAM_END_DIED). Links that merely break never do, nor do stock nodes, or a node that is
- * stopped by command: those have a node timeout to be back.
+/* Fast detection of a crashed process. When a slotwire node crashes, its guard process resets the
+ * bus links with marked RSTs (STREAM_END_DIED). Broken links, Redis and Valkey nodes, and nodes
+ * that shut down normally produce no such mark, so the full node timeout applies to them.
  *
- * The node is asked at once, and whatever it says ends the matter. Else it is suspected after the
- * time that a restart takes, if somebody can take its place. All the rest is as after a silence. */
+ * The crashed node is pinged immediately, and any message from it clears the state. Otherwise it is
+ * flagged PFAIL after the time that a restart takes, provided that a replica can replace it. From
+ * there the failover proceeds as after a timeout. */
 #include "cluster_state.h"
 
-/* What a process is given to be back: this part of the node timeout, or this, which is twice as
- * long as a start takes on a busy machine. */
+/* Time allowed for a restart: the node timeout divided by RESTART_PART, but at least
+ * RESTART_SHORTEST_US, which is twice the startup time on a busy machine. */
 #define RESTART_PART 10
 #define RESTART_SHORTEST_US SECOND
 
@@ -29,7 +30,7 @@ uint64_t cluster_death_us(const struct cluster *c, const struct cluster_node *n)
     return n->died_us + (restart_us > RESTART_SHORTEST_US ? restart_us : RESTART_SHORTEST_US);
 }
 
-/* At offset 0 a replica has nothing, unless that is all there is. */
+/* A replica at offset 0 has no data, so it qualifies only if its primary is at offset 0 too. */
 static bool can_succeed(const struct cluster_node *n, const struct cluster_node *primary)
 {
     return n->primary == primary && !node_has(n, BUS_NODE_NOFAILOVER) &&

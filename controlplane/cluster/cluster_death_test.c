@@ -1,4 +1,4 @@
-/* Links that end with a process, and links that merely end. */
+/* Failure detection when links report a crashed process, compared with links that merely close. */
 #include "cluster_test_election.h"
 
 #define TIMEOUT_MS 5000
@@ -14,7 +14,7 @@ static void timeout_set(unsigned count)
     test_net_run(net, 1000);
 }
 
-static void nobody_was_given_up(unsigned count)
+static void assert_no_node_suspected(unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         if (!test_net_running(net, i))
@@ -46,8 +46,9 @@ static const struct cluster_view_node *seen(const struct cluster_view *view, uns
     return NULL;
 }
 
-/* What clients are told: everybody says it once, the successor too, and in the same words. */
-static void views_say_who_has_taken_whose_place(void **state)
+/* The succession that clients are notified of: every node, including the successor, records it once
+ * and with the same epoch. */
+static void views_record_the_succession(void **state)
 {
     begin(3, 6);
     timeout_set(6);
@@ -72,7 +73,7 @@ static void views_say_who_has_taken_whose_place(void **state)
     }
 }
 
-static void one_that_is_back_in_time_goes_on(void **state)
+static void a_quick_restart_causes_no_failover(void **state)
 {
     begin(3, 6);
     timeout_set(6);
@@ -80,19 +81,19 @@ static void one_that_is_back_in_time_goes_on(void **state)
     test_net_run(net, RESTART_MS - 50);
     test_net_restart(net, 0);
     test_net_run(net, 2 * TIMEOUT_MS);
-    nobody_was_given_up(6);
+    assert_no_node_suspected(6);
     assert_int_equal(owner_of(0, 3), 0);
     assert_true(test_net_all_ok(net));
 }
 
-/* Nothing says why the links have ended: it may have been stopped to be started anew. */
-static void one_that_was_stopped_has_a_node_timeout(void **state)
+/* The links close without a crash mark, so the node may just be restarting. */
+static void a_stopped_node_gets_the_node_timeout(void **state)
 {
     begin(3, 6);
     timeout_set(6);
     test_net_crash(net, 0);
     test_net_run(net, TIMEOUT_MS - 100);
-    nobody_was_given_up(6);
+    assert_no_node_suspected(6);
     assert_int_not_equal(test_net_until(net, TIMEOUT_MS, writes_again), UINT64_MAX);
 }
 
@@ -103,18 +104,18 @@ static void links_that_break_are_no_death(void **state)
     test_net_loss(net, 300);
     for (unsigned s = 0; s < 30; s++) {
         test_net_run(net, 1000);
-        nobody_was_given_up(6);
+        assert_no_node_suspected(6);
     }
 }
 
 /* FAIL would keep the slots down for two node timeouts after the restart. */
-static void one_without_an_heir_has_a_node_timeout(void **state)
+static void a_primary_without_a_candidate_gets_the_node_timeout(void **state)
 {
     begin(3, 5);
     timeout_set(5);
     test_net_die(net, 2);
     test_net_run(net, TIMEOUT_MS - 100);
-    nobody_was_given_up(5);
+    assert_no_node_suspected(5);
     end(NULL);
     begin(3, 6);
     timeout_set(6);
@@ -124,10 +125,10 @@ static void one_without_an_heir_has_a_node_timeout(void **state)
     test_net_run(net, 1000);
     test_net_die(net, 0);
     test_net_run(net, TIMEOUT_MS - 100);
-    nobody_was_given_up(6);
+    assert_no_node_suspected(6);
 }
 
-/* Nobody could be elected: the last primary serves on while the others start anew. */
+/* No election could succeed, so the last primary keeps serving while the others restart. */
 static void a_majority_that_died_has_a_node_timeout(void **state)
 {
     begin(3, 6);
@@ -135,12 +136,12 @@ static void a_majority_that_died_has_a_node_timeout(void **state)
     test_net_die(net, 0);
     test_net_die(net, 1);
     test_net_run(net, TIMEOUT_MS - 100);
-    nobody_was_given_up(6);
+    assert_no_node_suspected(6);
     assert_true(test_net_view(net, 2)->ok);
     test_net_restart(net, 0);
     test_net_restart(net, 1);
     test_net_run(net, 3000);
-    nobody_was_given_up(6);
+    assert_no_node_suspected(6);
     assert_true(test_net_all_ok(net));
 }
 
@@ -148,11 +149,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_dead_primary_is_replaced_before_the_node_timeout, end),
-        cmocka_unit_test_teardown(views_say_who_has_taken_whose_place, end),
-        cmocka_unit_test_teardown(one_that_is_back_in_time_goes_on, end),
-        cmocka_unit_test_teardown(one_that_was_stopped_has_a_node_timeout, end),
+        cmocka_unit_test_teardown(views_record_the_succession, end),
+        cmocka_unit_test_teardown(a_quick_restart_causes_no_failover, end),
+        cmocka_unit_test_teardown(a_stopped_node_gets_the_node_timeout, end),
         cmocka_unit_test_teardown(links_that_break_are_no_death, end),
-        cmocka_unit_test_teardown(one_without_an_heir_has_a_node_timeout, end),
+        cmocka_unit_test_teardown(a_primary_without_a_candidate_gets_the_node_timeout, end),
         cmocka_unit_test_teardown(a_majority_that_died_has_a_node_timeout, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

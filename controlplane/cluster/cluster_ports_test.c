@@ -1,4 +1,5 @@
-/* Nodes with two ports for clients, one for those that speak TLS: who is sent to which. */
+/* Nodes with a plain and a TLS client port: clients and replicas must be directed to the right
+ * one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,7 +7,7 @@
 #include <cmocka.h>
 #include "cluster_test_net.h"
 
-/* CLUSTER MEET names the port of the bus's kind: 6379. */
+/* CLUSTER MEET uses 6379, the client port whose TLS mode matches that of the bus. */
 static struct test_net *net_with_ports(unsigned count, uint64_t seed, bool tls, uint16_t other)
 {
     struct test_net *net = test_net_new(count, seed);
@@ -37,7 +38,7 @@ static void expect_redirects(struct test_net *net, unsigned at, const char *same
     }
 }
 
-static void clients_go_to_the_port_that_speaks_as_they_do(void **state)
+static void redirects_match_the_tls_mode_of_the_client(void **state)
 {
     struct test_net *net = net_with_ports(2, 1, true, 7000);
     expect_redirects(net, 0, ":6379", ":7000");
@@ -54,14 +55,14 @@ static void clients_go_to_the_port_that_speaks_as_they_do(void **state)
                            "$4\r\nport\r\n:6379\r\n$8\r\ntls-port\r\n:7000\r\n"));
     test_net_free(net);
 
-    /* Nodes of which we know one port only have everybody there. */
+    /* If only one port of a node is known, all clients are redirected to it. */
     net = net_with_ports(2, 3, false, 0);
     expect_redirects(net, 1, ":6379", ":6379");
     assert_null(strstr(test_net_command(net, 1, "shards"), "tls-port"));
     test_net_free(net);
 }
 
-/* The file has one port, as that of Redis 7.0. */
+/* nodes.conf stores only one port, as in Redis 7.0. */
 static void the_other_port_is_learnt_again_after_a_restart(void **state)
 {
     struct test_net *net = net_with_ports(2, 4, true, 7000);
@@ -96,7 +97,7 @@ static void note_port(void *ctx, unsigned node, const struct cluster_action *act
         *(uint16_t *)ctx = action->replicate.port;
 }
 
-static void replicas_go_to_the_port_that_they_can_speak_to(void **state)
+static void replicas_use_the_port_that_matches_tls_replication(void **state)
 {
     for (unsigned i = 0; i < 4; i++) {
         uint16_t port = 0;
@@ -118,10 +119,10 @@ static void replicas_go_to_the_port_that_they_can_speak_to(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(clients_go_to_the_port_that_speaks_as_they_do),
+        cmocka_unit_test(redirects_match_the_tls_mode_of_the_client),
         cmocka_unit_test(the_other_port_is_learnt_again_after_a_restart),
         cmocka_unit_test(announced_ports_come_first),
-        cmocka_unit_test(replicas_go_to_the_port_that_they_can_speak_to),
+        cmocka_unit_test(replicas_use_the_port_that_matches_tls_replication),
     };
     return cmocka_run_group_tests_name("cluster_ports", tests, NULL, NULL);
 }

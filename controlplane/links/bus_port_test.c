@@ -1,4 +1,5 @@
-/* What waits on a link to another node: who has to wait for it, and when it ends. */
+/* The send queue of a bus link: when it applies backpressure to publishers, and when the link is
+ * closed. */
 #include "bus_port.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,8 +20,8 @@
 static struct mailbox control, lcore;
 static struct bus_port *port;
 static struct bus_link *link;
-static struct bus_send *sends[SENDS_MAX]; /* that the lcore has */
-static bool lcore_stands;
+static struct bus_send *sends[SENDS_MAX]; /* held by the lcore */
+static bool lcore_stalled;
 static unsigned send_count, down_count, death_count;
 
 /* ---- the lcore ---- */
@@ -55,14 +56,14 @@ static void on_send(struct bus_send *send, void *end)
 
 static void run(uint64_t now_us)
 {
-    if (!lcore_stands)
+    if (!lcore_stalled)
         atomic_store(&bus_port_path(port, 0)->ran_us, now_us);
     bus_port_tick(port, now_us);
     while (mailbox_run(&lcore, NULL, 8) + mailbox_run(&control, NULL, 8) > 0)
         ;
 }
 
-/* ---- who uses the port ---- */
+/* ---- the port's user ---- */
 
 static void on_up(void *arg, cluster_link_id id, struct slice local_ip, struct slice peer_ip)
 {
@@ -93,7 +94,7 @@ static void send_some(unsigned count, unsigned type)
 static int setup(void **state)
 {
     send_count = down_count = death_count = 0;
-    lcore_stands = false;
+    lcore_stalled = false;
     struct config *config = config_new();
     config->cluster_link_sendbuf_limit_bytes = LIMIT;
     config_publish(config);
@@ -135,7 +136,7 @@ static void test_half_full(void **state)
     assert_int_equal(bus_port_queued_all(port), 5 * FRAME_BYTES);
 }
 
-/* Time goes on in steps, as it does for a process that runs. */
+/* Advances time in small steps, as a running process sees it. */
 static void wait_until(uint64_t now_us)
 {
     for (uint64_t us = START_US; us < now_us; us += BUS_PORT_PATIENCE_US / 10)
@@ -143,7 +144,7 @@ static void wait_until(uint64_t now_us)
     run(now_us);
 }
 
-static void test_nobody_waits_for_one_that_stands(void **state)
+static void test_no_backpressure_from_a_stalled_peer(void **state)
 {
     send_some(6, BUS_PUBLISH);
     wait_until(START_US + BUS_PORT_PATIENCE_US - 1);
@@ -152,27 +153,27 @@ static void test_nobody_waits_for_one_that_stands(void **state)
     assert_false(bus_port_is_behind(port));
     atomic_store(&link->taken_ran_us, START_US + BUS_PORT_PATIENCE_US);
     assert_true(bus_port_is_behind(port));
-    /* This process stood still itself. */
+    /* This process itself was stalled. */
     run(START_US + 10 * BUS_PORT_PATIENCE_US);
     assert_true(bus_port_is_behind(port));
 }
 
-/* The peer may have taken all of it: nobody looks. */
-static void test_an_lcore_that_stands(void **state)
+/* While the lcore is stalled, the peer may have read everything unnoticed. */
+static void test_stalled_lcore(void **state)
 {
-    uint64_t cut = metric_sum(METRIC_bus_links_overrun), taken_us, heard_us;
+    uint64_t cut = metric_sum(METRIC_bus_links_overrun), taken_us, received_us;
     send_some(6, BUS_PUBLISH);
     atomic_store(&link->taken_ran_us, START_US);
-    lcore_stands = true;
+    lcore_stalled = true;
     wait_until(START_US + 3 * BUS_PORT_PATIENCE_US);
     assert_true(bus_port_is_behind(port));
     send_some(6, BUS_PUBLISH);
     run(START_US + 3 * BUS_PORT_PATIENCE_US);
     assert_int_equal(metric_sum(METRIC_bus_links_overrun), cut);
     assert_int_equal(down_count, 0);
-    bus_port_moved(port, LINK, &taken_us, &heard_us);
+    bus_port_moved(port, LINK, &taken_us, &received_us);
     assert_int_equal(taken_us, START_US + 3 * BUS_PORT_PATIENCE_US);
-    assert_int_equal(heard_us, 0);
+    assert_int_equal(received_us, 0);
 }
 
 static void test_full_of_messages(void **state)
@@ -181,7 +182,7 @@ static void test_full_of_messages(void **state)
              lost = metric_sum(METRIC_bus_messages_lost);
     send_some(20, BUS_PUBLISH);
     run(START_US + 1);
-    assert_int_equal(send_count, 20); /* it moves: somebody had more than he should, that is all */
+    assert_int_equal(send_count, 20); /* over the limit, but the link is making progress */
     wait_until(START_US + BUS_PORT_PATIENCE_US);
     send_some(1, BUS_PUBLISH);
     run(START_US + BUS_PORT_PATIENCE_US);
@@ -203,7 +204,7 @@ static void test_full_of_frames(void **state)
     assert_int_equal(metric_sum(METRIC_bus_messages_lost), lost);
 }
 
-/* Why the lcore's end is gone is told. */
+/* The port reports whether the link closed because the peer's process died. */
 static void test_a_link_ends_with_its_process(void **state)
 {
     link->why = STREAM_END_DIED;
@@ -226,8 +227,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_half_full, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_nobody_waits_for_one_that_stands, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_lcore_that_stands, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_backpressure_from_a_stalled_peer, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stalled_lcore, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_of_messages, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_of_frames, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_link_ends_with_its_process, setup, teardown),

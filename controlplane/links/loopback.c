@@ -13,7 +13,8 @@
 
 /* ---- bind ---- */
 
-/* word: without its '-'. "": it names none. */
+/* Returns the loopback address of this family that a bind argument (without its leading '-')
+ * includes, or "" if there is none. */
 static const char *loopback_of(const char *word, bool ip6)
 {
     struct in_addr a4;
@@ -73,7 +74,7 @@ int loopback_listen(const char *address, uint16_t port)
     int fd = socket(to.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0)
         return -1;
-    /* What is accepted inherits them. */
+    /* Accepted sockets inherit these options. */
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
     if (bind(fd, &to.any, len) == 0 && listen(fd, BACKLOG) == 0)

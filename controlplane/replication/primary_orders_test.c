@@ -1,6 +1,6 @@
-/* Two replicas that come, go and ask for more while snapshots are taken and settings change: every
- * order of events up to DEPTH. From each state the world goes on by itself until both are served.
- */
+/* Explores every order of up to DEPTH events for two replicas that connect, disconnect and resync
+ * while snapshots run and settings change. From each state, the model must reach one in which both
+ * are served. */
 #include "primary.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,14 +13,14 @@
 
 enum event {
     EVENT_TICK,
-    EVENT_LATER, /* than repl-backlog-ttl */
+    EVENT_LATER, /* repl-backlog-ttl passes */
     EVENT_WRITE,
-    EVENT_SHRINK,   /* repl-backlog-size: nothing is kept but what is read */
-    EVENT_DISKLESS, /* repl-diskless-sync, to what it is not */
-    EVENT_CUT,      /* of the snapshot; it is complete, or fails */
+    EVENT_SHRINK,   /* repl-backlog-size shrinks: the backlog is emptied */
+    EVENT_DISKLESS, /* toggles repl-diskless-sync */
+    EVENT_CUT,      /* the snapshot starts; it then completes or fails */
     EVENT_COMPLETE,
     EVENT_FAILED,
-    EVENT_ASK, /* the first place's; the next ones' follow */
+    EVENT_ASK, /* this and the following events have one value per replica */
     EVENT_ASK_REST = EVENT_ASK + PLACES,
     EVENT_TAKEN = EVENT_ASK_REST + PLACES,
     EVENT_GONE = EVENT_TAKEN + PLACES,
@@ -33,7 +33,7 @@ struct world {
     struct rng rng;
     struct primary_log log;
     uint64_t now_us;
-    enum primary_snapshot snapshot; /* what was ordered, and has become of it */
+    enum primary_snapshot snapshot; /* state of the requested snapshot */
     enum { FREE, WAITS, ATTACHED, FETCHES, SERVED, DROPPED } places[PLACES];
 };
 
@@ -52,13 +52,14 @@ static void carry_out(struct world *w, const struct primary_action *a)
 {
     switch (a->kind) {
     case PRIMARY_CONTINUE:
-        holds(w->log.on && a->offset >= w->log.start && a->offset <= w->log.end, "the log has it");
+        holds(w->log.on && a->offset >= w->log.start && a->offset <= w->log.end,
+              "the backlog contains the offset");
         w->places[a->place] = SERVED;
         return;
     case PRIMARY_FULL:
         holds(w->snapshot == PRIMARY_SNAPSHOT_RUNS && w->places[a->place] == WAITS,
-              "a snapshot for who waits");
-        holds(a->offset >= w->log.start, "the log has what follows the snapshot");
+              "a full resync needs a running snapshot and a waiting replica");
+        holds(a->offset >= w->log.start, "the backlog covers the snapshot offset");
         w->places[a->place] = ATTACHED;
         return;
     case PRIMARY_SNAPSHOT:
@@ -67,7 +68,7 @@ static void carry_out(struct world *w, const struct primary_action *a)
         return;
     case PRIMARY_COMPLETE:
     case PRIMARY_DROP:
-        holds(w->places[a->place] == ATTACHED, "the end of a snapshot that it gets");
+        holds(w->places[a->place] == ATTACHED, "the replica is attached to the snapshot that ends");
         w->places[a->place] = a->kind == PRIMARY_DROP ? DROPPED : FETCHES;
         return;
     case PRIMARY_LOG_OFF:
@@ -106,7 +107,7 @@ static bool is_possible(const struct world *w, unsigned event)
     return event != EVENT_FAILED || w->snapshot != PRIMARY_SNAPSHOT_NONE;
 }
 
-/* rest: it had all until now, and asks for what comes next. */
+/* Sends PSYNC. With `rest`, the replica is up to date and requests a partial resync. */
 static void ask(struct world *w, unsigned place, bool rest)
 {
     struct primary_event event = {.kind = PRIMARY_EVENT_SYNC, .place = place};
@@ -161,7 +162,7 @@ static void happen(struct world *w, unsigned event)
     }
 }
 
-/* Whoever is dropped comes back. */
+/* Runs without further faults; a dropped replica reconnects. */
 static void settle(struct world w)
 {
     for (int round = 0; round < 20; round++) {

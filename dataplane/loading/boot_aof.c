@@ -17,7 +17,7 @@
 #include "repl_log.h"
 #include "reserve.h"
 
-#define PIECE_BYTES ((size_t)64 << 10)
+#define CHUNK_BYTES ((size_t)64 << 10)
 
 static struct aof *aof_of(const struct boot_aof *b)
 {
@@ -60,21 +60,21 @@ static void file_kick(struct stream *s)
 static struct slice file_peek(struct stream *s)
 {
     struct boot_aof *b = boot_of(s);
-    if (b->piece_used == b->piece_len && b->error == 0) {
+    if (b->chunk_used == b->chunk_len && b->error == 0) {
         ssize_t len;
         do {
-            len = read(b->fd, b->piece, PIECE_BYTES);
+            len = read(b->fd, b->chunk, CHUNK_BYTES);
         } while (len < 0 && errno == EINTR);
         b->error = len < 0 ? errno : 0;
-        b->piece_used = 0;
-        b->piece_len = len < 0 ? 0 : (size_t)len;
+        b->chunk_used = 0;
+        b->chunk_len = len < 0 ? 0 : (size_t)len;
     }
-    return slice_from(b->piece + b->piece_used, b->piece_len - b->piece_used);
+    return slice_from(b->chunk + b->chunk_used, b->chunk_len - b->chunk_used);
 }
 
 static void file_consume(struct stream *s, size_t len)
 {
-    boot_of(s)->piece_used += len;
+    boot_of(s)->chunk_used += len;
 }
 
 static void file_end(struct stream *s)
@@ -188,7 +188,7 @@ static void on_released(struct mail *mail, void *control)
     struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
     const struct aof_file *file = file_at(b, b->next++);
     close(b->fd);
-    free(b->piece);
+    free(b->chunk);
     if (b->stopping)
         return;
     if (b->error != 0) {
@@ -217,8 +217,8 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     b->fd = openat(aof_of(b)->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
     if (b->fd < 0)
         return false;
-    b->piece = must_malloc(PIECE_BYTES);
-    b->piece_used = b->piece_len = 0;
+    b->chunk = must_malloc(CHUNK_BYTES);
+    b->chunk_used = b->chunk_len = 0;
     bool good = fstat(b->fd, &stat) == 0 && lseek(b->fd, (off_t)b->from, SEEK_SET) >= 0;
     b->error = good ? 0 : errno;
     b->size = good ? (size_t)stat.st_size : 0;

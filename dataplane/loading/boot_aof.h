@@ -1,11 +1,11 @@
-/* What a node with appendonly yes begins with: the append-only file's base, as far as it is an RDB
- * through the loader, then commands, those behind the RDB and the increments', which lcore 0
- * applies as a primary's (replication/replica/follower.h). Clients get -LOADING until all is there
- * and the file goes on where it ended.
+/* Loads the AOF at startup with appendonly yes. The loader thread reads the RDB part of the base
+ * file. Lcore 0 then applies the commands that follow it and those of the incremental files, like a
+ * replication stream (replication/replica/follower.h). Clients get -LOADING until everything is
+ * loaded and the AOF is open for appending.
  *
- * A last command, or transaction, that is cut off is what a crash leaves: it is dropped from the
- * file, unless aof-load-truncated is no. Anything else that is wrong ends the node, and the files
- * are left as they are. Control thread. */
+ * A crash can leave an incomplete last command or transaction. It is truncated from the file,
+ * unless aof-load-truncated is no. Any other error makes the node exit and leaves the files
+ * unchanged. Control thread. */
 #pragma once
 #include <stdbool.h>
 #include "aof.h"
@@ -16,37 +16,38 @@
 struct boot_aof {
     struct node *node;
     struct mailbox *control;
-    /* As boot_load's. */
+    /* Callbacks as in struct boot_load. */
     void (*loaded)(void *arg, const struct rdb_load_info *info);
     void (*failed)(void *arg);
     void *arg;
-    /* For boot_aof.c. */
+    /* Private to boot_aof.c. */
     bool again;
     struct boot_load base;
     struct mail mail;
     struct primary_link link;
-    struct stream stream; /* of the file that is applied: */
+    struct stream stream; /* reads the file that is being applied */
     int fd;
     size_t size;
-    uint8_t *piece; /* of it: what is read already … */
-    size_t piece_used, piece_len;
-    int error;     /* … and why there is no more; 0: the file's end */
-    size_t next;   /* of the manifest's files */
-    uint64_t from; /* where its commands begin: behind an RDB */
+    uint8_t *chunk; /* read buffer */
+    size_t chunk_used, chunk_len;
+    int error;     /* errno of a failed read; 0: none */
+    size_t next;   /* index into the manifest's files */
+    uint64_t from; /* file offset of the first command, after any RDB part */
     uint64_t start_us;
     uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
-    bool only_seed; /* the files are the first base, a copy of dbfilename, and no command */
+    bool only_seed;                /* the AOF is only its first base, a copy of dbfilename */
     bool begun, ended, ok;
-    bool stopping; /* the node ends: what is under way no longer matters */
+    bool stopping; /* shutting down: ignore results still in flight */
 };
 
-/* Before the lcores run; the fields above are set, to live on. BOOT_LOAD_NONE: there was no data,
- * and the file is being written from now on. */
+/* Starts loading, before the lcores run. The caller sets the public fields, and *b must stay valid.
+ * Returns BOOT_LOAD_NONE if there is no data; the AOF is then already open for appending. */
 enum boot_load_begun boot_aof_begin(struct boot_aof *b);
-/* Later, on a primary that has put its data away, and follows the file (reload_aof.h): loaded() or
- * failed() come, and then it leads again. */
+/* Loads the AOF again at run time, on a primary that has dropped its dataset and temporarily acts
+ * as a replica of the file (reload_aof.h). Ends with a call of loaded() or failed(); the node then
+ * acts as a primary again. */
 void boot_aof_again(struct boot_aof *b);
 bool boot_aof_goes_on(const struct boot_aof *b);
-/* After loaded(), on a replica: a lower bound, at least 1, for the offset that its primary had
- * reached when the files were written. */
+/* Returns a lower bound, at least 1, for the offset that this replica's primary had reached when
+ * the files were written. Valid after loaded(). */
 uint64_t boot_aof_offset_least(const struct boot_aof *b);

@@ -67,7 +67,7 @@ static bool is_loadable(int fd, uint64_t size, boot_busy_fn busy, char error[ERR
     return wrong == NULL;
 }
 
-/* The time at which the backup was put there, so every attempt uses the same names. */
+/* Derives the label from the backup's ctime, so that every attempt uses the same names. */
 static void label_make(const struct stat *backup, char label[LABEL_SIZE])
 {
     struct tm utc;
@@ -101,7 +101,7 @@ static bool restore(const struct config *config, const char *name, int fd, boot_
         return failed(error, "cannot sync the file");
     label_make(&backup, label);
     if (!aof_set_aside(config, label, error) ||
-        !file_set_aside(config->appendfilename, label, error) || /* of Redis before 7.0 */
+        !file_set_aside(config->appendfilename, label, error) || /* Redis before 7.0 */
         !file_set_aside(config->db_filename, label, error))
         return false;
     if (!dir_sync_of(name) || rename(name, config->db_filename) != 0 || !dir_sync_of(name))

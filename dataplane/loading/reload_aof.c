@@ -10,9 +10,9 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 
-#define PATIENCE_US 10000000
-#define LOOK_NS 50000
-#define LOOKS 1000 /* 50 ms: the file is some 2 ms behind */
+#define TIMEOUT_US 10000000
+#define POLL_NS 50000
+#define POLLS_MAX 1000 /* 50 ms in total; the file lags by about 2 ms */
 
 static struct aof *aof_of(const struct reload_aof *r)
 {
@@ -34,7 +34,7 @@ static void answer(struct reload_aof *r, const char *error)
     admin_request_answer(request);
 }
 
-/* ---- on the first lcore, whose matter the file's switch is ---- */
+/* ---- on the first lcore, which owns the AOF switch ---- */
 
 static void on_dropped(struct mail *mail, void *control)
 {
@@ -53,7 +53,8 @@ static void on_refused(struct mail *mail, void *control)
     container_from(mail, struct reload_aof, mail)->stage = RELOAD_AOF_RETRY;
 }
 
-/* Everything that the log has is in the file. */
+/* Returns true if the AOF contains the whole dataset up to log_end. Waits briefly for the
+ * writer. */
 static bool is_complete(const struct reload_aof *r, uint64_t log_end)
 {
     const struct node *node = r->node;
@@ -62,15 +63,15 @@ static bool is_complete(const struct reload_aof *r, uint64_t log_end)
         atomic_load_explicit(&node->follows, memory_order_relaxed) ||
         atomic_load_explicit(&a->rewriting, memory_order_acquire))
         return false;
-    for (unsigned i = 0; i < LOOKS; i++) {
+    for (unsigned i = 0; i < POLLS_MAX; i++) {
         if (atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end)
             return true;
-        nanosleep(&(struct timespec){.tv_nsec = LOOK_NS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     return false;
 }
 
-/* Nothing changes, and from here on nothing but the file does (admit_reloads()). */
+/* Runs in a write barrier. From here on, only commands from the AOF may write (admit_reloads()). */
 static void still(void *arg, uint64_t log_end)
 {
     struct reload_aof *r = arg;
@@ -150,7 +151,7 @@ enum admin_outcome reload_aof_request(struct reload_aof *r, struct admin_request
         return ADMIN_DONE;
     }
     r->request = request;
-    r->until_us = clock_now_us() + PATIENCE_US;
+    r->until_us = clock_now_us() + TIMEOUT_US;
     stop_order(r);
     return ADMIN_LATER;
 }

@@ -1,11 +1,11 @@
-/* DEBUG LOADAOF: the node puts its data set away and loads the append-only file, as at the start.
- * Clients get -LOADING meanwhile; replicas begin anew behind it, since the log does.
+/* DEBUG LOADAOF: drops the dataset and loads the AOF as at startup. Clients get -LOADING meanwhile.
+ * The replication log restarts, so replicas need a full resync afterwards.
  *
- * The data goes only when the file has all of it. So it is refused while the file is off, cannot be
- * written or does not have the data set yet, and on a replica. What is wrong with the file then
- * ends the node, as it does at the start.
+ * The dataset is dropped only if the AOF contains all of it. The command is therefore refused while
+ * the AOF is off, cannot be written or is still incomplete, and on a replica. An error while
+ * loading makes the node exit, as at startup.
  *
- * Owner: the control thread; one at a time. */
+ * Owner: the control thread. One reload runs at a time. */
 #pragma once
 #include <stdbool.h>
 #include "admin_mail.h"
@@ -14,20 +14,20 @@
 
 enum reload_aof_stage {
     RELOAD_AOF_NONE,
-    RELOAD_AOF_STOPS,  /* an lcore is to find the file complete, and stop writing it */
-    RELOAD_AOF_RETRY,  /* it was not */
-    RELOAD_AOF_CLOSES, /* the data is gone; the file's thread ends */
+    RELOAD_AOF_STOPS,  /* an lcore checks that the AOF is complete and stops writing it */
+    RELOAD_AOF_RETRY,  /* the AOF was not complete */
+    RELOAD_AOF_CLOSES, /* the dataset is dropped; the AOF thread is exiting */
     RELOAD_AOF_LOADS,
 };
 
 struct reload_aof {
     struct node *node;
     struct mailbox *control;
-    struct boot_aof *files;               /* that of the start, which is over */
-    void (*notify)(void *arg, bool over); /* the data has gone; and it is there again */
-    void (*failed)(void *arg);            /* logged already */
+    struct boot_aof *files;               /* reused from startup */
+    void (*notify)(void *arg, bool over); /* false: dataset dropped; true: reloaded */
+    void (*failed)(void *arg);            /* the error is already logged */
     void *arg;
-    /* For reload_aof.c. */
+    /* Private to reload_aof.c. */
     enum reload_aof_stage stage;
     struct mail mail;
     uint64_t until_us;
@@ -35,7 +35,7 @@ struct reload_aof {
 };
 
 enum admin_outcome reload_aof_request(struct reload_aof *r, struct admin_request *request);
-/* Some times a second. */
+/* Called several times per second. */
 void reload_aof_tick(struct reload_aof *r, uint64_t now_us);
-/* The node ends: nobody is answered. */
+/* Frees a pending request without a reply, at shutdown. */
 void reload_aof_drop(struct reload_aof *r);

@@ -75,7 +75,7 @@ static void history_remove(void *arg, const char *name)
     (void)unlinkat(a->folder_fd, name, 0);
 }
 
-/* What history is is only known when all of it can be read. */
+/* Parses twice: history files are deleted only after the whole manifest has proved valid. */
 static bool manifest_parse(struct aof *a, struct slice text, char why[AOF_ERROR_SIZE])
 {
     if (!aof_manifest_parse(&a->manifest, text, history_keep, a, why))
@@ -84,7 +84,7 @@ static bool manifest_parse(struct aof *a, struct slice text, char why[AOF_ERROR_
     return aof_manifest_parse(&a->manifest, text, history_remove, a, why);
 }
 
-/* False with an empty error: there is none. */
+/* Returns false on failure; error is empty if there is no manifest. */
 static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
 {
     char name[AOF_NAME_SIZE + 16], why[AOF_ERROR_SIZE] = "";
@@ -114,9 +114,9 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
     return good;
 }
 
-/* ---- what else is in the folder ---- */
+/* ---- other files in the directory ---- */
 
-/* One of our names: which file it would be. */
+/* Parses the name of a base or incremental file. Returns false if it is not a name of this AOF. */
 static bool name_parse(const struct aof *a, const char *name, struct aof_file *file)
 {
     size_t len = strlen(a->name);
@@ -131,8 +131,9 @@ static bool name_parse(const struct aof *a, const char *name, struct aof_file *f
     return (incr || base) && file->seq > 0;
 }
 
-/* Of a process that is gone, since the folder is ours: a manifest, or a snapshot. Ours may have its
- * number: in a container it is often 1. */
+/* Returns true for a temporary manifest or snapshot. This node holds the directory's lock, so the
+ * process that wrote the file is gone. The PID in the name proves nothing: in a container it is
+ * often 1 for every run. */
 static bool is_abandoned(const struct aof *a, const char *name)
 {
     char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
@@ -156,7 +157,7 @@ static void each_name(const struct aof *a, void (*found)(void *arg, const char *
     closedir(folder);
 }
 
-/* The oldest that counts; 0: none does. */
+/* Returns the sequence number of the manifest's oldest file of this type, or 0 if there is none. */
 static uint64_t oldest(const struct aof_manifest *m, enum aof_type type)
 {
     for (size_t i = 0; i < m->count; i++) {
@@ -166,8 +167,8 @@ static uint64_t oldest(const struct aof_manifest *m, enum aof_type type)
     return 0;
 }
 
-/* A crash leaves what a new base has replaced, and a base that was half written. Newer ones than
- * those of the manifest are written over when their turn comes. */
+/* Removes leftovers of a crash: files that a new base has replaced, and a partly written base.
+ * Files newer than those in the manifest are overwritten when their sequence number is reached. */
 static void leftover_remove(void *arg, const char *name)
 {
     const struct aof *a = arg;
@@ -177,23 +178,23 @@ static void leftover_remove(void *arg, const char *name)
         (void)unlinkat(a->folder_fd, name, 0);
 }
 
-/* ---- the first time ---- */
+/* ---- creating the first files ---- */
 
 struct search {
     const struct aof *a;
-    struct stat source; /* what the first base is made of */
+    struct stat source; /* the file that the first base is copied from */
     char name[AOF_NAME_SIZE];
 };
 
-/* base_copy() keeps the time of the last change. */
+/* Relies on base_copy() preserving the mtime. */
 static bool is_copy(const struct stat *copy, const struct stat *source)
 {
     return copy->st_size == source->st_size && copy->st_mtim.tv_sec == source->st_mtim.tv_sec &&
            copy->st_mtim.tv_nsec == source->st_mtim.tv_nsec;
 }
 
-/* Not what a first start leaves that was cut short: an increment without a byte, and the copy that
- * is its base. */
+/* Records the name of an AOF file that holds data. Ignores the leftovers of an interrupted first
+ * start: an empty incremental file, and a base that is a copy of the source. */
 static void data_note(void *arg, const char *name)
 {
     struct search *s = arg;
@@ -204,7 +205,8 @@ static void data_note(void *arg, const char *name)
         memcpy(s->name, file.name, sizeof(s->name));
 }
 
-/* Its manifest is gone: new files would take its place. */
+/* Returns true, and sets error, if AOF files with data exist. Called when the manifest is missing,
+ * in which case new files would overwrite them. */
 static bool has_data(const struct aof *a, const char *source, char error[AOF_ERROR_SIZE])
 {
     struct search search = {.a = a};
@@ -218,7 +220,7 @@ static bool has_data(const struct aof *a, const char *source, char error[AOF_ERR
     return search.name[0] != '\0';
 }
 
-/* The bytes are shared where the disk can do that. */
+/* Copies by reflink where the file system supports it. */
 static bool bytes_copy(int to, int from)
 {
     struct stat stat;
@@ -233,7 +235,8 @@ static bool bytes_copy(int to, int from)
     return some >= 0 && futimens(to, times) == 0 && fsync(to) == 0;
 }
 
-/* A file of its own: whoever copies a backup over source writes into that one. */
+/* Makes a real copy, not a hard link: a backup copied over source would also overwrite a linked
+ * base. */
 static bool base_copy(struct aof *a, const char *source, const char *name)
 {
     char temporary[32];
@@ -255,7 +258,8 @@ static bool base_copy(struct aof *a, const char *source, const char *name)
     return good;
 }
 
-/* A first base that an older node made is dbfilename itself, under a second name. */
+/* Older versions created the first base as a hard link to dbfilename. Replaces such a link with a
+ * copy. */
 static void base_unshare(struct aof *a)
 {
     const struct aof_file *base = a->manifest.files;
@@ -277,8 +281,9 @@ static bool base_from(struct aof *a, const char *source)
     return aof_manifest_add(&a->manifest, &base);
 }
 
-/* Should these files be gone one day, it would come back in place of newer data. */
-static void source_leave(const struct aof *a)
+/* Renames the single-file AOF after it was copied. Otherwise it would be loaded in place of newer
+ * data if the AOF directory were ever lost. */
+static void source_rename(const struct aof *a)
 {
     char taken[AOF_NAME_SIZE + 16];
     snprintf(taken, sizeof(taken), "%s.taken", a->name);
@@ -291,9 +296,10 @@ static void source_leave(const struct aof *a)
                     a->name, a->folder, strerror(errno));
 }
 
-/* At the start the first base is what BGSAVE wrote; or the append-only file of a Redis before 7.0,
- * which was one file in dir. Later a rewrite is about to make it: should that come to nothing, the
- * next start takes what has been saved by then. */
+/* Creates the first files. At startup, the base is a copy of the single-file AOF of Redis before
+ * 7.0 if dir has one, else of dbfilename. At run time no base is created, because a rewrite is
+ * about to write it; if that rewrite never completes, the next startup uses the RDB file saved by
+ * then. */
 static bool files_begin(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
 {
     const char *source = starts && access(a->name, F_OK) == 0 ? a->name : a->saved;
@@ -302,15 +308,15 @@ static bool files_begin(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
         aof_folder_sync(a)) {
         if (source == a->name)
-            source_leave(a);
+            source_rename(a);
         return true;
     }
     snprintf(error, AOF_ERROR_SIZE, "cannot create the initial AOF files: %s", strerror(errno));
     return false;
 }
 
-/* Nothing was ever written to them, as when the file was turned off before its first base was
- * there: what has been saved since is the data set. */
+/* Adds dbfilename as the base if nothing was ever written to the AOF, as when it was turned off
+ * before its first rewrite completed. The RDB file is then the current dataset. */
 static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
 {
     struct aof_manifest old = a->manifest;
@@ -340,9 +346,10 @@ void aof_files_close(struct aof *a)
     aof_manifest_free(&a->manifest);
 }
 
-/* Two nodes in one folder would write one file. The lock is on a file that is open for writing:
- * over NFS other machines see no other. Where there are no locks, it goes without. */
-static bool folder_is_ours(struct aof *a)
+/* Locks the directory, so that two nodes do not write the same files. The lock file is opened for
+ * writing because NFS shows only such locks to other machines. Returns false if another process
+ * holds the lock; returns true if the file system does not support locks. */
+static bool directory_lock(struct aof *a)
 {
     char name[AOF_NAME_SIZE + 16];
     snprintf(name, sizeof(name), "%s.lock", a->name);
@@ -358,7 +365,7 @@ static bool folder_is_ours(struct aof *a)
     return true;
 }
 
-/* ---- making way for a backup ---- */
+/* ---- moving the files aside to restore a backup ---- */
 
 struct aside {
     const struct aof *a;
@@ -389,8 +396,8 @@ static void aside_move_ours(void *arg, const char *name)
         aside_move(s, name);
 }
 
-/* Files are chosen by name, so a damaged manifest is no obstacle. The manifest goes last: a node
- * that finds it without its files refuses to start, and does not start empty. */
+/* Files are chosen by name, so a damaged manifest is no obstacle. The manifest is moved last: a
+ * node that finds it without its files refuses to start instead of starting empty. */
 static bool files_set_aside(const struct aof *a, const char *label, char error[AOF_ERROR_SIZE])
 {
     char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
@@ -423,14 +430,14 @@ bool aof_set_aside(const struct config *config, const char *label, char error[AO
                  strerror(errno));
     else
         snprintf(error, AOF_ERROR_SIZE, "the directory %.128s is in use by another node", a.folder);
-    bool done = a.folder_fd >= 0 && folder_is_ours(&a) && files_set_aside(&a, label, error);
+    bool done = a.folder_fd >= 0 && directory_lock(&a) && files_set_aside(&a, label, error);
     aof_files_close(&a);
     return done;
 }
 
-/* ---- what may not be on the disk ---- */
+/* ---- the marker of a failed sync ---- */
 
-static void doubt_name(const struct aof *a, char name[AOF_NAME_SIZE + 16])
+static void unsynced_marker_name(const struct aof *a, char name[AOF_NAME_SIZE + 16])
 {
     snprintf(name, AOF_NAME_SIZE + 16, "%s.unsynced", a->name);
 }
@@ -438,7 +445,7 @@ static void doubt_name(const struct aof *a, char name[AOF_NAME_SIZE + 16])
 bool aof_doubt_note(const struct aof *a)
 {
     char name[AOF_NAME_SIZE + 16];
-    doubt_name(a, name);
+    unsynced_marker_name(a, name);
     int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (fd >= 0)
         close(fd);
@@ -449,7 +456,7 @@ bool aof_doubt_note(const struct aof *a)
 void aof_doubt_end(const struct aof *a)
 {
     char name[AOF_NAME_SIZE + 16];
-    doubt_name(a, name);
+    unsynced_marker_name(a, name);
     (void)unlinkat(a->folder_fd, name, 0);
 }
 
@@ -459,19 +466,20 @@ static bool files_sync(const struct aof *a)
     for (size_t i = 0; i < a->manifest.count; i++) {
         int fd = openat(a->folder_fd, a->manifest.files[i].name, O_RDONLY | O_CLOEXEC);
         if (fd < 0)
-            continue; /* whoever loads it says so */
+            continue; /* the loader reports the error */
         synced &= fdatasync(fd) == 0;
         close(fd);
     }
     return synced;
 }
 
-/* What is read now may be in memory only: a killed node has left it there, and after a sync that
- * has failed the kernel takes it for written. Then only a new base helps. */
-static void files_make_sure(struct aof *a)
+/* Syncs the files before they are used, because a killed node may have left their data in the page
+ * cache only. After a failed sync the kernel marks the pages clean although they are not on disk,
+ * so a rewrite is scheduled in that case. */
+static void files_ensure_durable(struct aof *a)
 {
     char name[AOF_NAME_SIZE + 16];
-    doubt_name(a, name);
+    unsynced_marker_name(a, name);
     bool doubt = faccessat(a->folder_fd, name, F_OK, 0) == 0;
     if (!files_sync(a)) {
         (void)aof_doubt_note(a);
@@ -493,7 +501,7 @@ bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
                  strerror(errno));
         return false;
     }
-    if (!folder_is_ours(a)) {
+    if (!directory_lock(a)) {
         snprintf(error, AOF_ERROR_SIZE,
                  "the directory %.128s is in use by another node: set another dir or appenddirname",
                  a->folder);
@@ -510,13 +518,13 @@ bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
     }
     base_unshare(a);
     each_name(a, leftover_remove, a);
-    files_make_sure(a);
+    files_ensure_durable(a);
     aof_sizes_read(a);
     atomic_store_explicit(&a->opened, true, memory_order_release);
     return true;
 }
 
-/* ---- increments ---- */
+/* ---- incremental files ---- */
 
 static bool incr_open(struct aof *a, const char *name, int flags)
 {

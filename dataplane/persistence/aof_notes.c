@@ -1,13 +1,15 @@
-/* What the append-only file has and the replication log has not. A queue between two threads: it
- * always holds one note that was taken already, so that neither end touches what the other has. */
+/* Notes: commands that go into the AOF but not into the replication log. They pass through a
+ * single-producer, single-consumer queue from the lcore that applies the primary's stream to the
+ * AOF thread. The queue always holds one consumed note, so that the producer never links to
+ * a note that the consumer has freed. */
 #include <stdlib.h>
 #include <string.h>
 #include "aof_thread.h"
 #include "repl_log.h"
 
 struct aof_note {
-    _Atomic(struct aof_note *) next; /* w: who adds (release), r: the thread (acquire) */
-    uint64_t at, restarts;           /* of the log */
+    _Atomic(struct aof_note *) next; /* w: the producer (release), r: the AOF thread (acquire) */
+    uint64_t at, restarts;           /* offset and restart count of the replication log */
     size_t len;
     char text[];
 };
@@ -47,7 +49,8 @@ void aof_notes_free(struct aof *a)
         aof_note_done(a);
 }
 
-/* Else what comes is for the next file, whose base has it. */
+/* Returns true if this generation of the log is being written to the AOF. Otherwise the base of the
+ * next rewrite will contain the note's effect. */
 static bool is_written(const struct aof *a, uint64_t restarts)
 {
     return atomic_load_explicit(&a->rewriting, memory_order_acquire) ||
@@ -58,7 +61,7 @@ void aof_note(struct aof *a, const struct repl_log *log, uint64_t at, struct sli
 {
     struct aof_note *note = is_written(a, repl_log_restarts(log)) ? note_new(text) : NULL;
     if (!note)
-        return; /* what stands in the log is no lie, only less exact */
+        return; /* the command in the log is still valid, only less exact */
     note->at = at;
     note->restarts = repl_log_restarts(log);
     atomic_store_explicit(&a->note_last->next, note, memory_order_release);
@@ -70,12 +73,12 @@ uint64_t aof_note_next(struct aof *a, struct slice *text)
     uint64_t log = atomic_load_explicit(&a->follows, memory_order_relaxed);
     for (struct aof_note *note = next_of(a); note; note = next_of(a)) {
         if (note->restarts > log)
-            break; /* for the file that comes next */
+            break; /* belongs to the next file */
         if (note->restarts == log && note->at >= a->log.offset) {
             *text = slice_from(note->text, note->len);
             return note->at;
         }
-        aof_note_done(a); /* a base has it */
+        aof_note_done(a); /* already covered by a base */
     }
     return UINT64_MAX;
 }

@@ -24,12 +24,12 @@ static enum aof_action tick_off(struct aof_switch *s, const struct aof_switch_in
 static enum aof_action tick_on(struct aof_switch *s, const struct aof_switch_input *seen)
 {
     if (!seen->runs) {
-        s->state = AOF_SWITCH_OFF; /* it could not begin */
+        s->state = AOF_SWITCH_OFF; /* the thread could not be started */
         return AOF_ACTION_NONE;
     }
     s->begin_us = 0;
     if (!seen->wanted && seen->rewriting)
-        return AOF_ACTION_ABORT; /* it uses what the thread has opened */
+        return AOF_ACTION_ABORT; /* the rewrite uses the thread's open files */
     if (!seen->wanted) {
         s->state = AOF_SWITCH_TO_OFF;
         return AOF_ACTION_BARRIER;

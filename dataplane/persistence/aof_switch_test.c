@@ -1,6 +1,6 @@
-/* The switch of the append-only file in a model of its world, through every order of events up to
- * DEPTH. From every state that this leads to, the world is let run until it stands still: then
- * there is the file that is wanted, or none. */
+/* Explores the AOF state machine through every order of up to DEPTH events. From each state, the
+ * model runs until it is stable: the AOF must then be complete if appendonly is yes, and off
+ * otherwise. */
 #include "aof_switch.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,17 +14,17 @@
 #define NO_LOG 0
 
 enum event {
-    EVENT_SET, /* CONFIG SET appendonly, to what it is not */
+    EVENT_SET, /* CONFIG SET toggles appendonly */
     EVENT_TICK,
-    EVENT_BARRIER, /* that was asked for stands */
-    EVENT_THREAD,  /* has opened its files, or has ended */
-    EVENT_CUT,     /* of the rewrite's snapshot */
-    EVENT_BASE,    /* is there, or was given up */
+    EVENT_BARRIER, /* the requested barrier is reached */
+    EVENT_THREAD,  /* the thread has opened its files, or has exited */
+    EVENT_CUT,     /* the rewrite's snapshot starts */
+    EVENT_BASE,    /* the rewrite completes or is aborted */
     EVENT_BASE_FAILS,
-    EVENT_OTHER,    /* snapshot begins, or ends */
-    EVENT_NEW_DATA, /* a full synchronisation: the log begins anew */
+    EVENT_OTHER,    /* another snapshot starts or finishes */
+    EVENT_NEW_DATA, /* a full resync restarts the log */
     EVENT_BGREWRITEAOF,
-    EVENT_NO_THREAD, /* is to be had, or there is again */
+    EVENT_NO_THREAD, /* toggles whether thread creation fails */
     EVENTS
 };
 
@@ -38,11 +38,11 @@ enum rewrite { REWRITE_NONE, REWRITE_ASKED, REWRITE_CUT };
 struct world {
     struct aof_switch turn;
     uint64_t now_us;
-    unsigned log;        /* which one it is; files: that the files' base leads up to */
-    unsigned files, cut; /* cut: at which the rewrite's base stands */
+    unsigned log;        /* generation of the replication log */
+    unsigned files, cut; /* log generation of the AOF's base, and of the rewrite's */
     enum thread thread;
     enum rewrite rewrite;
-    bool wanted, barrier, other, asked, failed, no_thread, given_up;
+    bool wanted, barrier, other, asked, failed, no_thread, aborted;
     unsigned rewrites;
 };
 
@@ -74,10 +74,10 @@ static struct aof_switch_input look(const struct world *w)
 
 static void rewrite_begin(struct world *w)
 {
-    holds(w->rewrite == REWRITE_NONE && !w->other, "two snapshots at once");
+    holds(w->rewrite == REWRITE_NONE && !w->other, "two concurrent snapshots");
     holds(w->thread == THREAD_OPEN, "a rewrite needs the thread's files");
     w->rewrite = REWRITE_ASKED;
-    w->asked = w->given_up = false;
+    w->asked = w->aborted = false;
     w->rewrites++;
 }
 
@@ -85,8 +85,8 @@ static void rewrite_end(struct world *w, bool good)
 {
     holds(w->thread == THREAD_OPEN, "the thread has ended before the rewrite");
     w->rewrite = REWRITE_NONE;
-    w->asked |= w->given_up;
-    if (w->given_up)
+    w->asked |= w->aborted;
+    if (w->aborted)
         return;
     w->failed = !good;
     w->files = good ? w->cut : w->files;
@@ -98,11 +98,11 @@ static void carry_out(struct world *w, enum aof_action action)
     case AOF_ACTION_NONE:
         return;
     case AOF_ACTION_BARRIER:
-        holds(!w->barrier, "two barriers at once");
+        holds(!w->barrier, "two concurrent barriers");
         w->barrier = true;
         return;
     case AOF_ACTION_BEGIN:
-        holds(w->thread == THREAD_NONE, "two threads at once");
+        holds(w->thread == THREAD_NONE, "two concurrent threads");
         w->thread = w->no_thread ? THREAD_NONE : THREAD_OPENS;
         w->failed = false;
         return;
@@ -116,8 +116,8 @@ static void carry_out(struct world *w, enum aof_action action)
         rewrite_begin(w);
         return;
     case AOF_ACTION_ABORT:
-        holds(w->rewrite != REWRITE_NONE, "there is nothing to give up");
-        w->given_up = true;
+        holds(w->rewrite != REWRITE_NONE, "there is no rewrite to abort");
+        w->aborted = true;
         return;
     }
 }
@@ -134,7 +134,7 @@ static bool is_possible(const struct world *w, enum event event)
     case EVENT_BASE:
         return w->rewrite == REWRITE_CUT;
     case EVENT_BASE_FAILS:
-        return w->rewrite == REWRITE_CUT && !w->given_up;
+        return w->rewrite == REWRITE_CUT && !w->aborted;
     case EVENT_OTHER:
         return w->other || w->rewrite == REWRITE_NONE;
     case EVENT_BGREWRITEAOF:
@@ -186,18 +186,19 @@ static void happen(struct world *w, enum event event)
     }
 }
 
-/* Who reads that all is well can kill the node, and finds all that was acknowledged. */
+/* If INFO reports a complete AOF, killing the node must lose no acknowledged write. */
 static void info_is_true(const struct world *w)
 {
     struct aof_switch_input seen = look(w);
     bool waits, runs = aof_switch_rewrites(&seen, &waits);
     holds(!(runs && waits), "a rewrite runs or waits");
-    holds(runs || w->rewrite == REWRITE_NONE, "INFO does not tell of a rewrite");
+    holds(runs || w->rewrite == REWRITE_NONE, "INFO does not report the rewrite");
     if (w->wanted && !runs && !waits && !w->failed)
-        holds(w->thread == THREAD_OPEN && w->files == w->log, "INFO says that all is there");
+        holds(w->thread == THREAD_OPEN && w->files == w->log,
+              "INFO reports an incomplete AOF as complete");
 }
 
-/* No more news from outside, and all that is under way ends well. */
+/* Runs without external events; all operations in progress succeed. */
 static void settle(struct world w)
 {
     static const enum event ends[] = {EVENT_BARRIER, EVENT_THREAD, EVENT_CUT, EVENT_BASE};
@@ -212,10 +213,11 @@ static void settle(struct world w)
         }
         info_is_true(&w);
     }
-    holds(!w.barrier && w.rewrite == REWRITE_NONE, "it does not stand still");
-    holds(w.rewrites <= 2, "it is written anew without end");
-    holds(w.thread == (w.wanted ? THREAD_OPEN : THREAD_NONE), "it is not as it was told");
-    holds(!w.wanted || (w.files == w.log && !w.failed), "it does not have the data");
+    holds(!w.barrier && w.rewrite == REWRITE_NONE, "the state is not stable");
+    holds(w.rewrites <= 2, "rewrites repeat endlessly");
+    holds(w.thread == (w.wanted ? THREAD_OPEN : THREAD_NONE),
+          "the state does not match appendonly");
+    holds(!w.wanted || (w.files == w.log && !w.failed), "the AOF does not contain the dataset");
 }
 
 static void explore(const struct world *w, unsigned depth)
@@ -242,7 +244,7 @@ static void test_every_order(void **state)
     print_message("%lu states\n", states);
 }
 
-/* As a node has it that was started with the file. */
+/* Starts from the state of a node that booted with appendonly yes. */
 static void test_every_order_from_on(void **state)
 {
     const struct world on = {.now_us = TICK_US,
@@ -254,7 +256,7 @@ static void test_every_order_from_on(void **state)
     explore(&on, DEPTH);
 }
 
-/* Its first rewrite is about to begin, or under way. */
+/* Starts when the first rewrite has just been requested. */
 static void test_every_order_from_the_first_rewrite(void **state)
 {
     struct world w = {.now_us = TICK_US, .log = 1};

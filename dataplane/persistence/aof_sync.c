@@ -1,6 +1,7 @@
-/* Syncing. A full disk may show only here (NFS, quotas), and then the kernel may have dropped what
- * it could not write, and take it for written: so with everysec that is kept until the disk has it,
- * by reference, and written once more. */
+/* Syncing the AOF. A full disk may be reported only by the sync (NFS, quotas), and the kernel may
+ * then have dropped the unwritten pages or marked them clean. With appendfsync everysec, unsynced
+ * bytes are therefore kept by reference until a sync succeeds, and written again after such a
+ * failure. */
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -8,7 +9,7 @@
 #include "aof_thread.h"
 #include "clock.h"
 
-#define PIECE_BYTES 16384
+#define CHUNK_BYTES 16384
 
 static bool is_kept(struct aof *a)
 {
@@ -37,16 +38,16 @@ bool aof_append_text(struct aof *a, struct slice text)
 
 static bool write_again(struct aof *a)
 {
-    uint8_t piece[PIECE_BYTES];
+    uint8_t chunk[CHUNK_BYTES];
     struct outbuf_cursor cursor;
     uint64_t at = a->synced_size;
-    bool good = fcntl(a->fd, F_SETFL, 0) == 0; /* with O_APPEND pwrite() goes to the end */
+    bool good = fcntl(a->fd, F_SETFL, 0) == 0; /* with O_APPEND, pwrite() would append */
     outbuf_cursor_reset(&a->tail, &cursor);
     while (good && at < a->fd_size) {
         uint64_t left = a->fd_size - at;
-        size_t len = left < sizeof(piece) ? (size_t)left : sizeof(piece);
-        outbuf_copy(&a->tail, &cursor, piece, len);
-        good = pwrite(a->fd, piece, len, (off_t)at) == (ssize_t)len;
+        size_t len = left < sizeof(chunk) ? (size_t)left : sizeof(chunk);
+        outbuf_copy(&a->tail, &cursor, chunk, len);
+        good = pwrite(a->fd, chunk, len, (off_t)at) == (ssize_t)len;
         at += len;
     }
     int why = errno;
@@ -55,31 +56,32 @@ static bool write_again(struct aof *a)
     return good;
 }
 
-static bool node_ends(const struct aof *a)
+static bool node_shuts_down(const struct aof *a)
 {
     return atomic_load_explicit(&a->stop, memory_order_acquire) && aof_is_on(a);
 }
 
-/* errno says why a sync has failed. True: the next one may succeed. False: the file is not wanted
- * any more. Otherwise the process ends. */
-static bool wait_for_room(struct aof *a)
+/* Handles a failed sync, whose cause is in errno. If the disk is full, waits and writes the
+ * unsynced bytes again. Returns true if the sync is to be retried, false if the AOF was turned off
+ * meanwhile. In all other cases the process exits. */
+static bool wait_for_disk_space(struct aof *a)
 {
     do {
         int why = errno;
         bool whole = a->fd_size - a->synced_size == a->tail.len;
         bool full = why == ENOSPC || why == EDQUOT;
-        bool goes_on = full && whole && aof_error(a, "synced");
-        if (!goes_on && full && whole && !node_ends(a))
+        bool retry = full && whole && aof_error(a, "synced");
+        if (!retry && full && whole && !node_shuts_down(a))
             return false;
         errno = why;
-        if (!goes_on)
+        if (!retry)
             aof_fatal(a, "synced");
     } while (!write_again(a));
     return true;
 }
 
-/* False: some of it may not be on the disk, and a mark says so; should the file be wanted again,
- * only a new base helps. */
+/* Returns false if some data may not be on disk. The marker file records that, and the AOF needs a
+ * rewrite before it can be used again. */
 static bool sync_all(struct aof *a)
 {
     bool in_doubt = false;
@@ -87,7 +89,7 @@ static bool sync_all(struct aof *a)
         int why = errno;
         in_doubt |= aof_doubt_note(a);
         errno = why;
-        if (!wait_for_room(a)) {
+        if (!wait_for_disk_space(a)) {
             atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
             return false;
         }

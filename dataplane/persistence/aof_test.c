@@ -1,6 +1,5 @@
-/* The append-only file as clients see it: turned on and off, written anew, one that cannot be
- * opened, and appendfsync always. Its thread is real, so the tests go on until it has done its
- * part. */
+/* The AOF as clients see it: turning it on and off, rewrites, files that cannot be opened, and
+ * appendfsync always. The AOF thread is real, so the tests poll until it has done its work. */
 #include "aof.h"
 #include <fcntl.h>
 #include <setjmp.h>
@@ -23,24 +22,24 @@
 
 static struct test_node *node;
 static struct test_client *client, *other;
-static char folder[] = "/tmp/slotwire-aof-XXXXXX", before[4096];
+static char directory[] = "/tmp/slotwire-aof-XXXXXX", before[4096];
 
 static int setup(void **state)
 {
     node = test_node_new(2);
     client = test_connect(node, 0);
     other = test_connect(node, 1);
-    strcpy(folder + sizeof(folder) - 7, "XXXXXX");
+    strcpy(directory + sizeof(directory) - 7, "XXXXXX");
     assert_non_null(getcwd(before, sizeof(before)));
-    assert_non_null(mkdtemp(folder));
-    return chdir(folder);
+    assert_non_null(mkdtemp(directory));
+    return chdir(directory);
 }
 
 static int teardown(void **state)
 {
     test_node_free(node);
     int removed = system("rm -r appendonlydir");
-    return removed | chdir(before) | rmdir(folder);
+    return removed | chdir(before) | rmdir(directory);
 }
 
 #define SAYS(text, want) TEST_SAYS(client, text "\r\n", want)
@@ -81,7 +80,7 @@ static void turn_on(void)
     assert_true(info_has("aof_last_bgrewrite_status:ok\r\n"));
 }
 
-/* What a file has, with NUL behind; until the next call. */
+/* Returns a file's content, NUL-terminated and valid until the next call. */
 static const char *content(const char *name)
 {
     static char text[4096];
@@ -108,7 +107,7 @@ static void test_on_and_off(void **state)
     wait_ended();
     SAYS("SET c 3", OK);
     assert_string_equal(content(DIR "appendonly.aof.2.incr.aof"),
-                        SELECT("0") SELECT("0") SET_B); /* of the file, and of the log */
+                        SELECT("0") SELECT("0") SET_B); /* one from the file, one from the log */
     turn_on();
     assert_string_equal(content(MANIFEST), "file appendonly.aof.2.base.rdb seq 2 type b\n"
                                            "file appendonly.aof.3.incr.aof seq 3 type i\n");
@@ -116,7 +115,7 @@ static void test_on_and_off(void **state)
     assert_int_not_equal(access(DIR "appendonly.aof.2.incr.aof", F_OK), 0);
 }
 
-/* In one of the files that the manifest names. */
+/* Returns true if a file in the manifest contains the value. */
 static bool is_stored(const char *value)
 {
     char manifest[4096], path[300];
@@ -140,13 +139,14 @@ static void some_rounds(int count)
         (void)test_lcore_run(node, (unsigned)i % 2);
 }
 
-/* On, off after some rounds, on again after some more; what is written before and behind. */
+/* Turns the AOF on, off after `first` loop iterations, and on again after `second` more. Writes
+ * made before and after must both be stored. */
 static void switch_thrice(int first, int second)
 {
-    char before_it[32], behind_it[32], text[64];
-    snprintf(before_it, sizeof(before_it), "before-%02d-%02d", first, second);
-    snprintf(behind_it, sizeof(behind_it), "behind-%02d-%02d", first, second);
-    test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET a %s\r\n", before_it));
+    char value_before[32], value_after[32], text[64];
+    snprintf(value_before, sizeof(value_before), "before-%02d-%02d", first, second);
+    snprintf(value_after, sizeof(value_after), "behind-%02d-%02d", first, second);
+    test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET a %s\r\n", value_before));
     assert_string_equal(test_replies(client, NULL), OK);
     test_node_config(node, "appendonly", "yes");
     some_rounds(first);
@@ -156,12 +156,12 @@ static void switch_thrice(int first, int second)
     wait_info("aof_rewrite_in_progress:0\r\n");
     assert_true(info_has("aof_last_bgrewrite_status:ok\r\n"));
     assert_true(info_has("aof_rewrites_consecutive_failures:0\r\n"));
-    assert_true(is_stored(before_it));
-    test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET b %s\r\n", behind_it));
+    assert_true(is_stored(value_before));
+    test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET b %s\r\n", value_after));
     assert_string_equal(test_replies(client, NULL), OK);
-    for (int i = 0; i < 20000 && !is_stored(behind_it); i++)
+    for (int i = 0; i < 20000 && !is_stored(value_after); i++)
         some_time();
-    assert_true(is_stored(behind_it));
+    assert_true(is_stored(value_after));
     test_node_config(node, "appendonly", "no");
     some_time();
     wait_ended();
@@ -183,8 +183,8 @@ static void touch(const char *name)
     close(fd);
 }
 
-/* In a container the next process has the same number. */
-static void test_what_a_killed_one_leaves(void **state)
+/* In a container, the next process has the same PID. */
+static void test_leftovers_of_a_killed_node(void **state)
 {
     char name[64];
     snprintf(name, sizeof(name), DIR "temp-%d.rdb", (int)getpid());
@@ -194,8 +194,8 @@ static void test_what_a_killed_one_leaves(void **state)
     assert_int_not_equal(access(name, F_OK), 0);
 }
 
-/* A sync had failed: that is only over with a new base. */
-static void test_a_new_base_ends_doubts(void **state)
+/* Only a rewrite clears the marker of a failed sync. */
+static void test_rewrite_clears_the_unsynced_marker(void **state)
 {
     assert_int_equal(mkdir("appendonlydir", 0700), 0);
     touch(DIR "appendonly.aof.unsynced");
@@ -214,7 +214,8 @@ static void test_bgrewriteaof(void **state)
     assert_non_null(strstr(content(MANIFEST), "appendonly.aof.2.base.rdb"));
 }
 
-/* A node may follow another one then, whose next bytes need not say it. */
+/* A new file starts with SELECT: the node may become a replica, and its primary's stream need not
+ * repeat the database. */
 static void test_a_new_file_names_the_database(void **state)
 {
     SAYS("SELECT 3", OK);
@@ -229,7 +230,7 @@ static void test_a_new_file_names_the_database(void **state)
     assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
 }
 
-static void test_always_answers_when_it_is_there(void **state)
+static void test_always_replies_after_the_write(void **state)
 {
     test_node_config(node, "appendfsync", "always");
     turn_on();
@@ -243,8 +244,8 @@ static void test_always_answers_when_it_is_there(void **state)
     }
 }
 
-/* Until there is a reply; then it is this one. */
-static void hears_at_last(const char *want)
+/* Waits for a reply and asserts that it equals `want`. */
+static void await_reply(const char *want)
 {
     const char *got = test_replies(client, NULL);
     for (int i = 0; i < 20000 && !*got; i++) {
@@ -258,30 +259,29 @@ static void test_waitaof(void **state)
 {
     SAYS("SET a 1", OK);
     test_node_config(node, "appendonly", "yes");
-    SAYS("WAITAOF 1 0 0", ""); /* for the base, which has it */
-    hears_at_last("*2\r\n:1\r\n:0\r\n");
+    SAYS("WAITAOF 1 0 0", ""); /* waits for the base, which contains the write */
+    await_reply("*2\r\n:1\r\n:0\r\n");
     wait_info("aof_rewrite_in_progress:0\r\n");
     SAYS("SET b 2", OK);
-    SAYS("WAITAOF 1 0 0", ""); /* for the sync of this second */
-    hears_at_last("*2\r\n:1\r\n:0\r\n");
+    SAYS("WAITAOF 1 0 0", ""); /* waits for the next periodic sync */
+    await_reply("*2\r\n:1\r\n:0\r\n");
     assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), SET_B));
     test_node_config(node, "appendfsync", "no");
     SAYS("SET b 3\r\nWAITAOF 1 0 20", OK);
-    hears_at_last("*2\r\n:0\r\n:0\r\n");
+    await_reply("*2\r\n:0\r\n:0\r\n");
     SAYS("WAITAOF 1 0 0", "");
     test_node_config(node, "appendonly", "no");
-    hears_at_last(
-        "-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n");
+    await_reply("-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n");
 }
 
-/* Who turns it on again does not read that it has failed: it is about to begin. */
-static void test_a_failure_is_over_when_it_is_off(void **state)
+/* After the AOF is turned on again, INFO reports a pending rewrite and not the old failure. */
+static void test_turning_off_clears_a_failure(void **state)
 {
     char name[64];
     bool waits;
     snprintf(name, sizeof(name), DIR "temp-%d.rdb", (int)getpid());
     turn_on();
-    assert_int_equal(mkdir(name, 0700), 0); /* no file can have that name */
+    assert_int_equal(mkdir(name, 0700), 0); /* makes the creation of the file fail */
     SAYS("BGREWRITEAOF", "+Background append only file rewriting started\r\n");
     wait_info("aof_last_bgrewrite_status:err\r\n");
     test_node_config(node, "appendonly", "no");
@@ -293,7 +293,8 @@ static void test_a_failure_is_over_when_it_is_off(void **state)
     turn_on();
 }
 
-/* The node is not to end then: what it has acknowledged last is nowhere else. */
+/* aof_fails() must report a write error, so that the node does not shut down while acknowledged
+ * writes are only in memory. */
 static void test_a_write_that_fails(void **state)
 {
     struct rlimit limit, small;
@@ -316,8 +317,9 @@ static void test_a_write_that_fails(void **state)
     assert_false(aof_fails(shared));
 }
 
-/* Nothing is written into a folder that nobody understands; without the file all goes on. */
-static void test_a_folder_that_is_damaged(void **state)
+/* Nothing is written to a directory with an invalid manifest. Writes resume when the AOF is turned
+ * off. */
+static void test_damaged_manifest(void **state)
 {
     assert_int_equal(mkdir("appendonlydir", 0700), 0);
     int fd = open(MANIFEST, O_WRONLY | O_CREAT, 0600);
@@ -348,7 +350,7 @@ static void file_write(const char *name, const char *text)
     close(fd);
 }
 
-/* As a node that starts; what it finds wrong, or "". */
+/* Opens the AOF as at startup. Returns the error text, or "". */
 static const char *open_files(void)
 {
     static char error[AOF_ERROR_SIZE];
@@ -363,7 +365,7 @@ static const char *open_files(void)
 
 #define BASE DIR "appendonly.aof.1.base.rdb"
 
-/* Who restores a backup writes over dbfilename, in place. */
+/* Restoring a backup may overwrite dbfilename in place. */
 static void test_the_first_base_is_a_copy(void **state)
 {
     file_write("dump.rdb", "saved");
@@ -371,7 +373,7 @@ static void test_the_first_base_is_a_copy(void **state)
     file_write("dump.rdb", "backup");
     assert_string_equal(open_files(), "");
     assert_string_equal(content(BASE), "saved");
-    /* As the node made it before. */
+    /* Older versions created a hard link. */
     assert_int_equal(unlink(BASE) | link("dump.rdb", BASE), 0);
     assert_string_equal(open_files(), "");
     file_write("dump.rdb", "another");
@@ -379,7 +381,8 @@ static void test_the_first_base_is_a_copy(void **state)
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
-/* Turned on and off at once: the files stay, and say nothing. What is saved later counts. */
+/* An AOF that was turned on and immediately off leaves empty files. A later RDB file takes
+ * precedence. */
 static void test_files_that_never_had_a_byte(void **state)
 {
     assert_string_equal(open_files(), "");
@@ -396,7 +399,7 @@ static void test_files_that_never_had_a_byte(void **state)
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
-/* Turned on while the node serves, and over before the first base. */
+/* Turns the AOF on at run time and stops it before the first base is written. */
 static void open_files_later(void)
 {
     struct aof *a = aof_new();
@@ -407,8 +410,8 @@ static void open_files_later(void)
     aof_free(a);
 }
 
-/* What was saved before it was turned on does not take the place of what has been saved since. */
-static void test_a_first_base_that_never_was(void **state)
+/* The base must be the latest RDB file, not the one that existed when the AOF was turned on. */
+static void test_first_rewrite_never_completed(void **state)
 {
     file_write("dump.rdb", "before");
     open_files_later();
@@ -418,8 +421,8 @@ static void test_a_first_base_that_never_was(void **state)
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
-/* The disk is full: the copy would take what others need. */
-static void test_a_first_base_that_has_no_room(void **state)
+/* On a full disk, the partial copy is removed to free its space. */
+static void test_first_base_on_a_full_disk(void **state)
 {
     char name[64];
     struct rlimit limit, small;
@@ -437,7 +440,7 @@ static void test_a_first_base_that_has_no_room(void **state)
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
-/* While it wrote a manifest. */
+/* The node was killed while it wrote a manifest. */
 static void test_a_manifest_that_was_half_written(void **state)
 {
     assert_string_equal(open_files(), "");
@@ -446,8 +449,8 @@ static void test_a_manifest_that_was_half_written(void **state)
     assert_int_not_equal(access(DIR "temp-appendonly.aof.manifest", F_OK), 0);
 }
 
-/* Its files are there, and no manifest yet. */
-static void test_a_first_start_that_was_cut_short(void **state)
+/* The files exist, but the manifest does not yet. */
+static void test_interrupted_first_start(void **state)
 {
     file_write("dump.rdb", "saved");
     assert_string_equal(open_files(), "");
@@ -470,7 +473,7 @@ static void test_the_one_file_of_older_versions(void **state)
                                            "file appendonly.aof.1.incr.aof seq 1 type i\n");
     assert_string_equal(content(DIR "appendonly.aof.1.base.aof"), "commands");
     assert_string_equal(content("appendonly.aof.taken"), "commands");
-    /* It does not come back in place of newer data. */
+    /* The old file is not loaded again in place of newer data. */
     assert_int_equal(system("rm -r appendonlydir"), 0);
     assert_string_equal(open_files(), "");
     assert_string_equal(content(BASE), "saved");
@@ -484,21 +487,21 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_on_and_off),
         TEST(test_switched_at_any_moment),
-        TEST(test_what_a_killed_one_leaves),
-        TEST(test_a_new_base_ends_doubts),
+        TEST(test_leftovers_of_a_killed_node),
+        TEST(test_rewrite_clears_the_unsynced_marker),
         TEST(test_bgrewriteaof),
         TEST(test_a_new_file_names_the_database),
         TEST(test_waitaof),
-        TEST(test_always_answers_when_it_is_there),
-        TEST(test_a_failure_is_over_when_it_is_off),
+        TEST(test_always_replies_after_the_write),
+        TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
-        TEST(test_a_folder_that_is_damaged),
+        TEST(test_damaged_manifest),
         TEST(test_the_first_base_is_a_copy),
         TEST(test_files_that_never_had_a_byte),
-        TEST(test_a_first_base_that_never_was),
-        TEST(test_a_first_base_that_has_no_room),
+        TEST(test_first_rewrite_never_completed),
+        TEST(test_first_base_on_a_full_disk),
         TEST(test_a_manifest_that_was_half_written),
-        TEST(test_a_first_start_that_was_cut_short),
+        TEST(test_interrupted_first_start),
         TEST(test_the_one_file_of_older_versions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,31 +1,37 @@
-/* What the files of aof.h's thread share. */
+/* Internal interface between the source files of the AOF thread (aof.h). */
 #pragma once
 #include "aof.h"
 
 /* ---- aof.c ---- */
-/* The process ends: nobody knows what the disk has. what: "written", …; errno says why. */
+/* Logs the error in errno and exits the process, because the state of the disk is unknown. `what`
+ * is the failed operation, e.g. "written". */
 void aof_fatal(const struct aof *a, const char *what);
-/* The same with appendfsync always; else writes are refused meanwhile. True: try again; false: the
- * file is to end, or will be. */
+/* Handles the error in errno. With appendfsync always, calls aof_fatal(); otherwise write commands
+ * are refused until aof_error_clear(). Returns true to retry, false if the AOF is being stopped or
+ * turned off. */
 bool aof_error(struct aof *a, const char *what);
 void aof_error_clear(struct aof *a);
-/* To the last increment: all of it, or nothing when the node ends. */
+/* Appends to the last incremental file, retrying on errors. Returns false, after truncating a
+ * partial write, if aof_error() ends the retries. */
 bool aof_append(struct aof *a, struct slice part);
-/* At most max bytes of the log, up to a cut; how many. */
+/* Appends at most max bytes of the replication log, stopping at a rewrite's snapshot point. Returns
+ * the number of bytes. */
 uint64_t aof_copy(struct aof *a, uint64_t max);
 
 /* ---- aof_sync.c ---- */
-/* The next bytes of the log have been appended. */
+/* Consumes len bytes of the log that have just been appended to the file. */
 void aof_unsynced_log(struct aof *a, size_t len);
-/* Appends what the log has not. */
+/* Appends text that is not in the replication log. */
 bool aof_append_text(struct aof *a, struct slice text);
-/* The disk has it all then; or the process ends, unless the file was turned off. */
+/* Syncs all appended data. A failure exits the process, except that a full disk is waited for with
+ * appendfsync everysec until the sync succeeds or the AOF is turned off. */
 void aof_sync_now(struct aof *a);
 
 /* ---- aof_notes.c ---- */
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool aof_notes_init(struct aof *a);
 void aof_notes_free(struct aof *a);
-/* Where in the log the next one stands, from where the thread is on; UINT64_MAX: there is none. */
+/* Returns the log offset of the next note at or after the thread's position and sets *text. Returns
+ * UINT64_MAX if there is none. */
 uint64_t aof_note_next(struct aof *a, struct slice *text);
 void aof_note_done(struct aof *a);

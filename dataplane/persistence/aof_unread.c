@@ -1,4 +1,4 @@
-/* Whoever brings a data set should hear why it is not there. */
+/* Startup warnings about data files that exist but are not loaded. */
 #include <dirent.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "config.h"
 #include "log.h"
 
-/* Not one that is being written. */
+/* Excludes temporary manifests. */
 static bool is_manifest(const char *name)
 {
     static const char end[] = ".manifest";
@@ -26,12 +26,12 @@ static bool is_ours(const struct config *config, const char *manifest)
 
 void aof_tell_unread(const struct config *config)
 {
-    DIR *folder = opendir(config->appenddirname);
-    bool one_file = access(config->appendfilename, F_OK) == 0; /* of a Redis before 7.0 */
+    DIR *directory = opendir(config->appenddirname);
+    bool one_file = access(config->appendfilename, F_OK) == 0; /* Redis before 7.0 */
     if (!config->appendonly && one_file)
         log_warning("The append-only file %s is not loaded: appendonly is no",
                     config->appendfilename);
-    for (struct dirent *entry; folder && (entry = readdir(folder)) != NULL;) {
+    for (struct dirent *entry; directory && (entry = readdir(directory)) != NULL;) {
         if (!is_manifest(entry->d_name))
             continue;
         if (!config->appendonly)
@@ -44,8 +44,8 @@ void aof_tell_unread(const struct config *config)
             log_warning("The append-only file %s is not loaded: %s/%s takes precedence",
                         config->appendfilename, config->appenddirname, entry->d_name);
     }
-    if (folder)
-        closedir(folder);
+    if (directory)
+        closedir(directory);
 }
 
 /* Compares ctime, not mtime: mv, cp -p and rsync keep a backup's old mtime. */

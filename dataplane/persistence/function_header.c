@@ -14,7 +14,7 @@ size_t function_header_scratch_bytes(struct slice code)
     return first_line(code).len;
 }
 
-static struct slice behind(struct slice word, size_t len)
+static struct slice skip_prefix(struct slice word, size_t len)
 {
     return slice_from(word.data + len, word.len - len);
 }
@@ -24,8 +24,8 @@ static void error_set(struct function_header *header, const char *text)
     snprintf(header->error, sizeof(header->error), "%s", text);
 }
 
-/* Reads what follows the engine, and keeps the first error. Returns false at an unbalanced quote.
- */
+/* Parses the arguments after the engine name and keeps the first error. Returns false at an
+ * unbalanced quote. */
 static bool arguments_parse(struct words *words, struct function_header *header)
 {
     static const char name[] = "name=";
@@ -36,7 +36,7 @@ static bool arguments_parse(struct words *words, struct function_header *header)
     while ((result = words_next(words, &word)) == WORDS_ONE) {
         bool names = word.len >= NAME && slice_equal_word(slice_from(word.data, NAME), name);
         if (names && !named)
-            header->name = behind(word, NAME);
+            header->name = skip_prefix(word, NAME);
         else if (names && !header->error[0])
             error_set(header, "Invalid metadata value, name argument was given multiple times");
         else if (!header->error[0])
@@ -61,7 +61,7 @@ void function_header_parse(struct slice code, uint8_t *scratch, struct function_
     header->body_at = (uint32_t)line.len;
     bool balanced = words_next(&words, &word) == WORDS_ONE;
     if (balanced) {
-        header->engine = behind(word, 2);
+        header->engine = skip_prefix(word, 2);
         balanced = arguments_parse(&words, header);
     }
     if (!balanced || line.len == code.len)

@@ -1,4 +1,4 @@
-/* "#!lua name=lib": the first line of a library of functions. */
+/* Parser for the first line of a function library, e.g. "#!lua name=lib". */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,11 +7,12 @@
 
 struct function_header {
     struct slice engine, name; /* in the code or in the scratch buffer; empty: not given */
-    uint32_t body_at;          /* of the line feed that ends it */
-    char error[168];           /* without a code; empty: the line is valid */
+    uint32_t body_at;          /* offset of the line feed that ends the line */
+    char error[168];           /* without an error code; empty: the line is valid */
 };
 
-/* The size of the scratch buffer for quoted arguments that function_header_parse() needs. */
+/* Returns the size of the scratch buffer that function_header_parse() needs for quoted
+ * arguments. */
 size_t function_header_scratch_bytes(struct slice code);
 /* Arguments are quoted as in inline commands (words.h). A name that was found is in the header even
  * if the line is invalid. */
@@ -20,5 +21,6 @@ void function_header_parse(struct slice code, uint8_t *scratch, struct function_
 #define FUNCTION_NAME_WRONG                                                                        \
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one " \
     "character long"
-/* As names of libraries and functions are: letters, digits and "_". */
+/* Returns true for a valid library or function name: one or more letters, digits and
+ * underscores. */
 bool function_name_valid(struct slice name);

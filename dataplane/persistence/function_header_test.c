@@ -33,7 +33,7 @@ static void quotes_are_removed(void **state)
     }
 }
 
-/* As redis-server 7.0.15 says it. */
+/* The error texts are those of redis-server 7.0.15. */
 static void is_refused(void **state)
 {
     static const char *const pairs[][2] = {

@@ -24,7 +24,7 @@ static void drop(struct function_library **first, struct slice name)
     }
 }
 
-/* In the place of one of that name. */
+/* Appends the library and drops any library of the same name. */
 static void put(struct function_library **first, struct function_library *library)
 {
     drop(first, function_library_name(library));
@@ -74,14 +74,15 @@ bool functions_read(struct slice dump, struct function_library **first)
     return good || fail(error);
 }
 
-static void put_all(struct function_library **first, struct function_library *coming, bool alone)
+static void put_all(struct function_library **first, struct function_library *incoming,
+                    bool replace_all)
 {
-    if (alone)
+    if (replace_all)
         flush(first);
-    while (coming) {
-        struct function_library *next = coming->next;
-        put(first, coming);
-        coming = next;
+    while (incoming) {
+        struct function_library *next = incoming->next;
+        put(first, incoming);
+        incoming = next;
     }
 }
 
@@ -94,16 +95,16 @@ static bool load(struct function_library **first, struct slice code)
     return true;
 }
 
-static bool restore(struct function_library **first, struct slice dump, bool alone)
+static bool restore(struct function_library **first, struct slice dump, bool replace_all)
 {
-    struct function_library *coming;
-    if (!functions_read(dump, &coming))
+    struct function_library *incoming;
+    if (!functions_read(dump, &incoming))
         return false;
-    put_all(first, coming, alone);
+    put_all(first, incoming, replace_all);
     return true;
 }
 
-/* The primary has seen that it is right. */
+/* The primary has already validated the command. */
 bool functions_apply(struct function_library **first, const struct slice *argv, uint32_t argc)
 {
     if (argc >= 3 && slice_equal_word(argv[1], "load") && argv[argc - 1].len > 0) {
@@ -120,7 +121,7 @@ bool functions_apply(struct function_library **first, const struct slice *argv, 
     return true;
 }
 
-/* ---- of the node ---- */
+/* ---- the node's libraries ---- */
 
 static void changed(struct persistence_node *p)
 {
@@ -139,10 +140,10 @@ bool functions_apply_node(struct persistence_node *p, const struct slice *argv, 
     return done || fail(error);
 }
 
-void functions_put(struct persistence_node *p, struct function_library *coming, bool alone)
+void functions_put(struct persistence_node *p, struct function_library *incoming, bool replace_all)
 {
     pthread_mutex_lock(&p->functions_lock);
-    put_all(&p->functions, coming, alone);
+    put_all(&p->functions, incoming, replace_all);
     changed(p);
     pthread_mutex_unlock(&p->functions_lock);
 }
@@ -190,13 +191,13 @@ static const struct function_said *functions_of(const struct function_library *l
     return atomic_load_explicit(&library->functions, memory_order_acquire);
 }
 
-void function_library_set_info(struct function_library *library, struct function_said *said)
+void function_library_set_info(struct function_library *library, struct function_said *info)
 {
     struct function_said *none = NULL;
     atomic_store_explicit(&library->looked, true, memory_order_relaxed);
-    if (!atomic_compare_exchange_strong_explicit(&library->functions, &none, said,
+    if (!atomic_compare_exchange_strong_explicit(&library->functions, &none, info,
                                                  memory_order_release, memory_order_relaxed))
-        function_said_free(said);
+        function_said_free(info);
 }
 
 bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags)
@@ -219,7 +220,7 @@ struct functions_size functions_size(struct persistence_node *p)
     for (const struct function_library *f = p->functions; f; f = f->next) {
         size.libraries++;
         size.bytes += sizeof(*f) + f->len;
-        for (const struct function_said *said = functions_of(f); said; said = said->next)
+        for (const struct function_said *info = functions_of(f); info; info = info->next)
             size.functions++;
     }
     pthread_mutex_unlock(&p->functions_lock);

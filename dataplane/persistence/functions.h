@@ -1,5 +1,5 @@
-/* Libraries of functions as the node keeps them (rdb_load.h): as they came, for its replicas and
- * files. Each lcore compiles those that it runs (scripts/script_libraries.h). */
+/* The node's function libraries (rdb_load.h), stored as source code for replication and
+ * persistence. Each lcore compiles the libraries that it runs (scripts/script_libraries.h). */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -8,44 +8,49 @@
 #include "rdb_load.h"
 #include "slice.h"
 
-/* As its first line says; empty: it does not. */
+/* Returns the name from the library's first line, or an empty slice if there is none. */
 struct slice function_library_name(const struct function_library *library);
-/* argv: FUNCTION LOAD, DELETE, FLUSH or RESTORE as a primary sends it. False: nothing has changed,
- * and errno is ENOMEM, or EINVAL for any other command. */
+/* Applies FUNCTION LOAD, DELETE, FLUSH or RESTORE, as a primary sends it, to a list. Returns false
+ * and changes nothing on failure; errno is ENOMEM, or EINVAL for any other command or an invalid
+ * payload. */
 bool functions_apply(struct function_library **first, const struct slice *argv, uint32_t argc);
 
-/* What FUNCTION DUMP gives: the middle of an RDB file, and the footer of DUMP, which is not looked
- * at. False: errno is ENOMEM, or EINVAL if it is something else. */
+/* Parses a FUNCTION DUMP payload: the body of an RDB file followed by the DUMP footer, which is not
+ * validated here. Returns false on failure; errno is ENOMEM, or EINVAL for an invalid payload. */
 bool functions_read(struct slice dump, struct function_library **first);
 
-/* ---- of the node ---- */
-/* These three inside a write barrier, or with the whole keyspace locked. */
+/* ---- the node's libraries ---- */
+/* The next three functions must be called inside a write barrier or with the whole keyspace
+ * locked. */
 bool functions_apply_node(struct persistence_node *p, const struct slice *argv, uint32_t argc);
-/* Those that are coming become the node's, in the place of ones of their names; alone: of all. */
-void functions_put(struct persistence_node *p, struct function_library *coming, bool alone);
-/* first becomes the node's. */
+/* Takes ownership of `incoming` and adds its libraries, replacing those of the same names. With
+ * `replace_all`, they replace all libraries. */
+void functions_put(struct persistence_node *p, struct function_library *incoming, bool replace_all);
+/* Replaces all libraries with the list `first` and takes ownership of it. */
 void functions_replace(struct persistence_node *p, struct function_library *first);
 
-/* Goes up whenever the libraries are others. Any thread. */
+/* Returns a counter that increases whenever the libraries change. Any thread. */
 uint64_t functions_generation(const struct persistence_node *p);
-/* The node's libraries at one instant, for as long as somebody uses them. Any thread. */
+/* A snapshot of the node's libraries, which holds a reference to each until functions_unuse(). Any
+ * thread. */
 struct functions_used {
     uint64_t generation;
     uint32_t count;
-    struct function_library **libraries; /* their next is not for the user */
+    struct function_library **libraries; /* do not follow their `next` pointers */
 };
-/* False: out of memory. */
+/* Returns false if out of memory. */
 bool functions_use(struct persistence_node *p, struct functions_used *used);
 void functions_unuse(struct functions_used *used);
 
-/* Runs the code of those libraries of a list that nobody has looked at, so that it is known at once
- * which functions they have. Any thread, in one go; brief: one that an lcore waits for, which
- * leaves out what takes long. Whoever can run code has left it here. NULL: nobody. */
+/* Hook set by the script engine; NULL if there is none. Runs the code of each library in the list
+ * that has not been inspected yet, so that the names of its functions are known immediately. Any
+ * thread; does not yield. With `brief`, an lcore is waiting, and slow libraries are skipped. */
 extern void (*functions_inspect)(struct function_library *first, bool brief);
-/* Takes said over, unless that of the library is known. Any thread. */
-void function_library_set_info(struct function_library *library, struct function_said *said);
-/* enum script_flags of one of the node's functions. Any thread. False: none of that name is known.
- */
+/* Takes ownership of the list and records it as the library's functions, or frees it if they are
+ * already known. Any thread. */
+void function_library_set_info(struct function_library *library, struct function_said *info);
+/* Sets *flags to the enum script_flags of a function. Returns false if no function of that name is
+ * known. Any thread. */
 bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags);
 
 struct functions_size {
@@ -54,7 +59,7 @@ struct functions_size {
 /* Any thread. */
 struct functions_size functions_size(struct persistence_node *p);
 
-/* The part of an RDB file that has them, which FUNCTION DUMP gives, too. Any thread. */
+/* Appends the libraries in RDB format, as used in RDB files and by FUNCTION DUMP. Any thread. */
 void functions_part(struct persistence_node *p, struct outbuf *out);
-/* An RDB file of them and nothing else, behind what out has. Any thread. */
+/* Appends a complete RDB file that contains only the libraries. Any thread. */
 void functions_file(struct persistence_node *p, struct outbuf *out);

@@ -35,21 +35,21 @@ static void placing_end(struct placing *p)
     free(p);
 }
 
-/* ---- databases were swapped while it was loaded: they lie elsewhere behind it ---- */
+/* ---- if SWAPDB has changed the database layout, clients are paused during the exchange ---- */
 
-static void all_follow(struct worker *w, void *arg)
+static void on_layout_updated(struct worker *w, void *arg)
 {
     clients_hold_back(w->node, false);
     placing_end(arg);
 }
 
-static void all_wait(struct worker *w, void *arg)
+static void on_clients_paused(struct worker *w, void *arg)
 {
     exchange(arg);
-    workers_visit(w, w->databases_moved, all_follow, arg);
+    workers_visit(w, w->databases_moved, on_layout_updated, arg);
 }
 
-static void still(void *arg, uint64_t log_end)
+static void place_in_barrier(void *arg, uint64_t log_end)
 {
     struct placing *p = arg;
     struct worker *w = p->worker;
@@ -59,7 +59,7 @@ static void still(void *arg, uint64_t log_end)
         placing_end(p);
     } else {
         clients_hold_back(w->node, true);
-        workers_visit(w, NULL, all_wait, p);
+        workers_visit(w, NULL, on_clients_paused, p);
     }
 }
 
@@ -67,10 +67,10 @@ void load_place(struct worker *w, struct load_result *result, write_still_fn pla
 {
     struct placing *p = must_malloc(sizeof(*p));
     *p = (struct placing){.worker = w, .result = result, .placed = placed, .arg = arg};
-    p->barrier = write_barrier_alone_begin(w, still, p);
+    p->barrier = write_barrier_alone_begin(w, place_in_barrier, p);
 }
 
-/* ---- without one to come ---- */
+/* ---- dropping the dataset before the new one is loaded ---- */
 
 struct dropping {
     struct worker *worker;
@@ -92,9 +92,9 @@ static void drop_old(struct worker *w, void *arg)
     free(d);
 }
 
-/* Readers go on in a barrier. Who was let in before would take what goes for keys that are not
- * there, so they wait, too, until dropped() has said that it is gone. */
-static void old_stands(void *arg, uint64_t log_end)
+/* A write barrier does not stop readers. A read that was already admitted would report the dropped
+ * keys as missing, so all clients are paused until dropped() has marked the dataset as gone. */
+static void drop_in_barrier(void *arg, uint64_t log_end)
 {
     struct dropping *d = arg;
     d->log_end = log_end;
@@ -106,5 +106,5 @@ void load_drop_old(struct worker *w, write_still_fn dropped, void *arg)
 {
     struct dropping *d = must_malloc(sizeof(*d));
     *d = (struct dropping){.worker = w, .dropped = dropped, .arg = arg};
-    d->barrier = write_barrier_alone_begin(w, old_stands, d);
+    d->barrier = write_barrier_alone_begin(w, drop_in_barrier, d);
 }

@@ -1,6 +1,6 @@
-/* What this room keeps of an lcore (worker->persistence) and of the node (node->persistence).
+/* This module's state per lcore (worker->persistence) and per node (node->persistence).
  *
- * Owner: the lcore, but where a field says otherwise. */
+ * Owner: the lcore, unless a field's comment names another. */
 #pragma once
 #include <pthread.h>
 #include <stdatomic.h>
@@ -15,23 +15,22 @@ struct snapshot;
 struct snapshot_part;
 
 struct persistence_worker {
-    struct snapshot_part *snapshot; /* snapshot.h: this lcore's; NULL: none */
-    uint64_t aof_ticket;            /* aof_rewrite.h: synced up to this one */
+    struct snapshot_part *snapshot; /* snapshot.h: this lcore's part; NULL: none */
+    uint64_t aof_ticket;            /* aof_rewrite.h: synced up to this ticket */
 };
 
 struct persistence_node {
     struct rdb_saves *rdb_saves;         /* rdb_save.h */
     struct aof *aof;                     /* aof.h */
-    _Atomic(struct snapshot *) snapshot; /* snapshot.h; NULL: none is under way */
-    /* Libraries of functions (functions.h); exchanged inside a write barrier
-     * (replication/log/barrier.h, rdb_load.h) and with the lock. Who has one of the two may look.
-     */
+    _Atomic(struct snapshot *) snapshot; /* snapshot.h; NULL: none is running */
+    /* Function libraries (functions.h, rdb_load.h). Changing the list requires both a write barrier
+     * (replication/log/barrier.h) and the lock; reading it requires either. */
     struct function_library *functions;
     pthread_mutex_t functions_lock;
-    _Atomic(uint64_t) functions_generation; /* goes up with each exchange */
+    _Atomic(uint64_t) functions_generation; /* incremented by each change */
 };
 
-/* False: out of memory; what there is of it is freed by the other one. */
+/* Returns false if out of memory; persistence_node_free() then frees the partial state. */
 bool persistence_node_new(struct node *node);
 void persistence_node_free(struct node *node);
 bool persistence_worker_new(struct worker *w);

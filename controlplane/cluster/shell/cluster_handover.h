@@ -1,5 +1,5 @@
-/* Carries out what cluster_yield.h decides while an empty primary waits: queries its replicas, asks
- * the one with the only copy to take over, and tells the operator what the node waits for.
+/* Carries out the decisions of cluster_yield.h while an empty primary waits: queries its replicas,
+ * asks the one with the only copy to take over, and logs the reason for the wait.
  *
  * Owner: the control thread. */
 #pragma once
@@ -12,7 +12,7 @@ struct cluster_handover {
     struct cluster_yield yield;
     struct replica_query query;
     struct cluster_yield_replica *queried; /* by the command in flight */
-    /* What was logged about each replica, so that repeated queries do not fill the log. */
+    /* Messages already logged for each replica, so that repeated queries do not flood the log. */
     struct {
         bool keys, query_error, promote_error;
     } logged[CLUSTER_YIELD_REPLICAS_MAX];

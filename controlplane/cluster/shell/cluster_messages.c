@@ -39,7 +39,7 @@ static bool deliver(const struct cluster_messages *m, struct bus_frame *frame)
 
 void cluster_messages_received(struct cluster_messages *m, struct bus_frame *frame)
 {
-    /* Those behind one that waits have waited as long when their turn comes. */
+    /* A message queued after a waiting one counts its wait from its own arrival. */
     frame->asked_us = m->in != NULL ? frame->arrived_us : 0;
     if (m->in == NULL && deliver(m, frame))
         return;

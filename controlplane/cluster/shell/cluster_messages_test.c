@@ -1,5 +1,5 @@
-/* Messages of other nodes: delivered in their order, their frames given back then and not before.
- */
+/* Messages from other nodes are delivered in order, and their buffers are returned only after
+ * delivery. */
 #include "cluster_messages.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -59,15 +59,15 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_at_once(void **state)
+static void test_immediate_delivery(void **state)
 {
     ready = true;
     cluster_messages_received(&messages, &frames[0]);
     assert_string_equal(delivered, "a");
-    assert_false(frames[0].kept); /* who brought it gives it back */
+    assert_false(frames[0].kept); /* the caller returns the buffer */
 }
 
-static void test_behind_one_that_waits(void **state)
+static void test_queued_in_order(void **state)
 {
     cluster_messages_received(&messages, &frames[0]);
     ready = true;
@@ -101,8 +101,8 @@ static void test_dropped(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_at_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_behind_one_that_waits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_immediate_delivery, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_queued_in_order, setup, teardown),
         cmocka_unit_test_setup_teardown(test_dropped, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,9 +16,9 @@ struct cluster_view_ack {
     void *arg;
     struct mailbox *const *lcores;
     unsigned lcore_count;
-    struct visit *visits;   /* one for each lcore */
-    _Atomic(uint32_t) left; /* release by each lcore, acquire by the last */
-    uint64_t asked, next;   /* versions; 0: no round is under way, none is wanted after it */
+    struct visit *visits;     /* one for each lcore */
+    _Atomic(uint32_t) left;   /* release by each lcore, acquire by the last */
+    uint64_t in_flight, next; /* view versions: being confirmed, and to confirm next; 0: none */
     bool stopped;
 };
 
@@ -30,9 +30,9 @@ static void on_visit(struct mail *mail, void *lcore)
         mail_post(s->control, &s->done);
 }
 
-static void round_begin(struct cluster_view_ack *s)
+static void confirmation_begin(struct cluster_view_ack *s)
 {
-    s->asked = s->next;
+    s->in_flight = s->next;
     s->next = 0;
     atomic_store_explicit(&s->left, s->lcore_count, memory_order_relaxed);
     for (unsigned i = 0; i < s->lcore_count; i++)
@@ -44,13 +44,13 @@ static void round_begin(struct cluster_view_ack *s)
 static void on_done(struct mail *mail, void *control)
 {
     struct cluster_view_ack *s = container_from(mail, struct cluster_view_ack, done);
-    uint64_t version = s->asked;
+    uint64_t version = s->in_flight;
     (void)control;
-    s->asked = 0;
+    s->in_flight = 0;
     if (s->stopped)
         return;
     if (s->next != 0)
-        round_begin(s);
+        confirmation_begin(s);
     s->fn(s->arg, version);
 }
 
@@ -78,8 +78,8 @@ void cluster_view_ack_start(struct cluster_view_ack *s, struct mailbox *const *l
 void cluster_view_ack_request(struct cluster_view_ack *s, uint64_t version)
 {
     s->next = version;
-    if (s->asked == 0)
-        round_begin(s);
+    if (s->in_flight == 0)
+        confirmation_begin(s);
 }
 
 void cluster_view_ack_stop(struct cluster_view_ack *s)

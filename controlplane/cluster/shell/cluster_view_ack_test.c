@@ -1,4 +1,5 @@
-/* A view counts as seen when every lcore has run its mail, those of the meantime with the last. */
+/* A view is confirmed when every lcore has handled its mail. Views published meanwhile are
+ * confirmed together. */
 #include "cluster_view_ack.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -53,7 +54,7 @@ static void test_all_have_seen(void **state)
     cluster_view_ack_free(s);
 }
 
-/* The lcores that were asked before a view was published say nothing of it. */
+/* Mail that was sent before a view was published does not confirm that view. */
 static void test_later_ones_share_a_round(void **state)
 {
     struct cluster_view_ack *s = cluster_view_ack_new(&control, note, versions);

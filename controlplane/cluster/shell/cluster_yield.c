@@ -93,7 +93,7 @@ void cluster_yield_received(struct cluster_yield *y, const struct bus_header *h,
         r->copy = YIELD_COPY_UNVERIFIED;
 }
 
-/* A replica that holds a copy is queried again and again: it may restart without its files. */
+/* A replica that holds a copy is queried repeatedly, because it may restart without its files. */
 struct cluster_yield_replica *cluster_yield_to_query(struct cluster_yield *y, uint64_t now_us)
 {
     struct cluster_yield_replica *first = NULL;
@@ -109,7 +109,7 @@ struct cluster_yield_replica *cluster_yield_to_query(struct cluster_yield *y, ui
     return first;
 }
 
-/* Without an answer, offset 0 is believed only if this node is not missing a file. */
+/* If the query failed, offset 0 is trusted only if this node is not missing a file. */
 void cluster_yield_answered(struct cluster_yield *y, struct cluster_yield_replica *r,
                             enum cluster_yield_answer answer, uint64_t now_us)
 {

@@ -6,9 +6,9 @@
  *
  * Offset 0 on the bus does not prove that a replica is empty: a replica that is loading, or has
  * restarted from its files, announces 0 too. Such a replica is queried for its keys. It also never
- * stands for election, so the primary asks it to take over if it holds the only copy.
+ * starts an election, so the primary asks it to take over if it holds the only copy.
  *
- * Pure; owner: the cluster's shell, which holds back PING and PONG meanwhile. */
+ * Pure state machine. Owner: the cluster shell, which suppresses PING and PONG during the wait. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -16,7 +16,7 @@
 
 struct nodes_conf;
 
-#define CLUSTER_YIELD_REPLICAS_MAX 64 /* more are not waited for */
+#define CLUSTER_YIELD_REPLICAS_MAX 64 /* further replicas are ignored */
 
 enum cluster_yield_copy {
     YIELD_COPY_UNKNOWN,    /* the replica has sent nothing yet */

@@ -1,4 +1,4 @@
-/* Who waits for whom after a start without data. */
+/* Which replicas a primary waits for after it has started without data. */
 #include "cluster_yield.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -35,8 +35,8 @@ static bool begin(const char *text)
     return begin_with(text, 0, true);
 }
 
-static void heard_as(const char *id, uint64_t offset, uint64_t now_us, const char *primary,
-                     uint16_t flags)
+static void receive_as(const char *id, uint64_t offset, uint64_t now_us, const char *primary,
+                       uint16_t flags)
 {
     const struct bus_header h = {.sender = (const uint8_t *)id,
                                  .replica_of = (const uint8_t *)primary,
@@ -45,12 +45,12 @@ static void heard_as(const char *id, uint64_t offset, uint64_t now_us, const cha
     cluster_yield_received(&yield, &h, now_us);
 }
 
-static void heard(const char *id, uint64_t offset, uint64_t now_us)
+static void receive(const char *id, uint64_t offset, uint64_t now_us)
 {
-    heard_as(id, offset, now_us, SELF, 0);
+    receive_as(id, offset, now_us, SELF, 0);
 }
 
-/* The replica that is queried next is this one, and answers so. */
+/* Asserts that this replica is queried next, and supplies its answer. */
 static void answers(const char *id, enum cluster_yield_answer answer, uint64_t now_us)
 {
     struct cluster_yield_replica *r = cluster_yield_to_query(&yield, now_us);
@@ -70,7 +70,7 @@ static const char *promoted(uint64_t now_us)
 #define ONE OWNER REPLICA(FIRST, "slave", SELF) VARS
 #define TWO OWNER REPLICA(FIRST, "slave", SELF) REPLICA(SECOND, "slave", SELF) VARS
 
-static void test_nobody_to_wait_for(void **state)
+static void test_no_replica_to_wait_for(void **state)
 {
     assert_false(begin(OWNER REPLICA(FIRST, "slave", OTHER) VARS));
     assert_false(
@@ -81,16 +81,16 @@ static void test_nobody_to_wait_for(void **state)
 static void test_data_elsewhere(void **state)
 {
     assert_true(begin(TWO));
-    heard(FIRST, 0, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_NO_KEYS, 0);
-    heard_as(OTHER, 7, 0, NULL, 0);
+    receive_as(OTHER, 7, 0, NULL, 0);
     assert_false(cluster_yield_nothing_lost(&yield));
-    heard(SECOND, 7, 1 * US);
+    receive(SECOND, 7, 1 * US);
     assert_false(cluster_yield_nothing_lost(&yield));
     assert_null(cluster_yield_to_query(&yield, 2 * US));
     /* The ordinary election comes first. */
     assert_string_equal(promoted(1 * US), "");
-    heard(SECOND, 7, 4 * US);
+    receive(SECOND, 7, 4 * US);
     assert_string_equal(promoted(4 * US), SECOND);
 }
 
@@ -107,7 +107,7 @@ static void test_offset_0_is_verified(void **state)
 {
     assert_true(begin(ONE));
     assert_null(cluster_yield_to_query(&yield, 0));
-    heard(FIRST, 0, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_LOADING, 0);
     assert_null(cluster_yield_to_query(&yield, US - 1));
     answers(FIRST, YIELD_QUERY_FAILED, 1 * US);
@@ -122,25 +122,25 @@ static void test_offset_0_is_verified(void **state)
 static void test_without_files_offset_0_is_believed(void **state)
 {
     assert_true(begin_with(ONE, 0, false));
-    heard(FIRST, 0, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_LOADING, 0);
     assert_false(cluster_yield_nothing_lost(&yield));
     answers(FIRST, YIELD_QUERY_FAILED, 1 * US);
     assert_true(cluster_yield_nothing_lost(&yield));
 }
 
-/* A file without keys was saved at 100: that was all then. */
+/* The primary loaded an RDB file without keys that was saved at offset 100. */
 static void test_empty_file(void **state)
 {
     assert_true(begin_with(ONE, 100, true));
-    heard(FIRST, 100, 0);
+    receive(FIRST, 100, 0);
     assert_true(cluster_yield_nothing_lost(&yield));
     assert_true(begin_with(ONE, 100, true));
-    heard(FIRST, 101, 0);
+    receive(FIRST, 101, 0);
     assert_false(cluster_yield_nothing_lost(&yield));
     /* Keys of unknown age are kept, but not made the shard's data. */
     assert_true(begin_with(ONE, 100, true));
-    heard(FIRST, 0, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_HAS_KEYS, 0);
     assert_false(cluster_yield_nothing_lost(&yield));
     assert_string_equal(promoted(0), "");
@@ -149,30 +149,30 @@ static void test_empty_file(void **state)
 static void test_only_copy_is_promoted(void **state)
 {
     assert_true(begin(TWO));
-    heard(FIRST, 0, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_HAS_KEYS, 0);
     assert_string_equal(promoted(0), ""); /* the other one may have more */
-    heard(SECOND, 0, 0);
+    receive(SECOND, 0, 0);
     answers(SECOND, YIELD_HAS_KEYS, 0);
     assert_string_equal(promoted(0), "");
     answers(FIRST, YIELD_NO_KEYS, 2 * US);
     assert_string_equal(promoted(2 * US), ""); /* its header is too old */
-    heard_as(SECOND, 0, 2 * US, OTHER, 0);
+    receive_as(SECOND, 0, 2 * US, OTHER, 0);
     assert_string_equal(promoted(2 * US), "");
-    heard_as(SECOND, 0, 2 * US, SELF, BUS_NODE_NOFAILOVER);
+    receive_as(SECOND, 0, 2 * US, SELF, BUS_NODE_NOFAILOVER);
     assert_string_equal(promoted(2 * US), "");
-    heard(SECOND, 0, 2 * US);
+    receive(SECOND, 0, 2 * US);
     assert_string_equal(promoted(2 * US), SECOND);
     assert_string_equal(promoted(2 * US), "");
-    heard(SECOND, 0, 8 * US);
+    receive(SECOND, 0, 8 * US);
     assert_string_equal(promoted(8 * US), SECOND);
 }
 
 static void test_replica_missing_from_nodes_conf(void **state)
 {
     assert_true(begin(ONE));
-    heard(SECOND, 7, 0);
-    heard(FIRST, 0, 0);
+    receive(SECOND, 7, 0);
+    receive(FIRST, 0, 0);
     answers(FIRST, YIELD_NO_KEYS, 0);
     assert_false(cluster_yield_nothing_lost(&yield));
 }
@@ -187,17 +187,17 @@ static void test_replaced_primary_is_waited_for(void **state)
     assert_false(begin(REPLACED SHARD(FIRST, OTHER) VARS));
     assert_true(begin(REPLACED SHARD(FIRST, SELF) VARS));
     assert_false(cluster_yield_nothing_lost(&yield));
-    heard_as(FIRST, 0, US, NULL, 0);
+    receive_as(FIRST, 0, US, NULL, 0);
     answers(FIRST, YIELD_HAS_KEYS, US);
     assert_string_equal(promoted(US), "");
-    heard(FIRST, 0, 2 * US);
+    receive(FIRST, 0, 2 * US);
     assert_string_equal(promoted(2 * US), FIRST);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nobody_to_wait_for),
+        cmocka_unit_test(test_no_replica_to_wait_for),
         cmocka_unit_test(test_data_elsewhere),
         cmocka_unit_test(test_failed_replica_is_waited_for),
         cmocka_unit_test(test_offset_0_is_verified),

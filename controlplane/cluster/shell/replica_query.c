@@ -84,12 +84,12 @@ static void byte_take(struct replica_query *q, char byte)
 static void on_readable(struct stream *stream)
 {
     struct replica_query *q = stream->user;
-    struct slice piece;
-    while (q->stream == stream && (piece = stream->ops->peek(stream)).len > 0) {
-        for (size_t i = 0; q->stream == stream && i < piece.len; i++)
-            byte_take(q, (char)piece.data[i]);
+    struct slice chunk;
+    while (q->stream == stream && (chunk = stream->ops->peek(stream)).len > 0) {
+        for (size_t i = 0; q->stream == stream && i < chunk.len; i++)
+            byte_take(q, (char)chunk.data[i]);
         if (q->stream == stream)
-            stream->ops->consume(stream, piece.len);
+            stream->ops->consume(stream, chunk.len);
     }
 }
 

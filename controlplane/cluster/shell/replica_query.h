@@ -17,7 +17,7 @@ struct replica_query {
     char error[REPLICA_QUERY_LINE_SIZE]; /* empty: the command succeeded */
     bool loading;                        /* of INFO */
     uint64_t keys;                       /* of INFO */
-    /* For replica_query.c. */
+    /* Private to replica_query.c. */
     struct stream *stream; /* NULL: no command is in flight */
     bool promotes, awaits_auth;
     uint64_t bulk_left; /* bytes; 0: the reply's first line has not been read */

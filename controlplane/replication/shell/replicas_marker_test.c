@@ -1,4 +1,4 @@
-/* The mark that replicas have data, on disks that are full or fail. */
+/* The marker file that records that replicas have data, on full or failing disks. */
 #include "replicas_marker.h"
 #include <errno.h>
 #include <setjmp.h>
@@ -11,12 +11,12 @@
 #include <cmocka.h>
 #include "test_folder.h"
 
-static struct test_folder folder;
+static struct test_folder directory;
 static struct replicas_marker marker;
 static uint64_t now_us = 1;
-static int sync_fault; /* what fsync() says; 0: done */
+static int sync_fault; /* errno of fsync(); 0: success */
 
-/* Takes the place of the library's. */
+/* Overrides the C library's function. */
 int fsync(int fd)
 {
     errno = sync_fault;
@@ -25,16 +25,16 @@ int fsync(int fd)
 
 static int set_up(void **state)
 {
-    test_folder_make(&folder);
+    test_folder_make(&directory);
     memset(&marker, 0, sizeof(marker));
     sync_fault = 0;
-    return replicas_marker_open(&marker, test_path(&folder, "marker")) ? 0 : -1;
+    return replicas_marker_open(&marker, test_path(&directory, "marker")) ? 0 : -1;
 }
 
 static int tear_down(void **state)
 {
     replicas_marker_close(&marker);
-    test_folder_remove(&folder);
+    test_folder_remove(&directory);
     return 0;
 }
 
@@ -43,7 +43,7 @@ static bool is_there(void)
     return access(marker.path, F_OK) == 0;
 }
 
-/* One attempt, to its end. */
+/* Runs one attempt to completion. */
 static void want(bool wanted)
 {
     now_us += MARKER_RETRY_US;
@@ -59,8 +59,8 @@ static void test_comes_and_goes(void **state)
     assert_false(is_there() || marker.there);
 }
 
-/* Its being there is all that counts. */
-static void test_a_full_disk_is_no_matter(void **state)
+/* Only the file's existence matters, not its content. */
+static void test_a_full_disk_is_tolerated(void **state)
 {
     sync_fault = EDQUOT;
     want(true);
@@ -70,7 +70,7 @@ static void test_a_full_disk_is_no_matter(void **state)
     assert_false(is_there());
 }
 
-static void test_what_an_error_leaves_is_removed(void **state)
+static void test_file_left_by_an_error_is_removed(void **state)
 {
     sync_fault = EIO;
     want(true);
@@ -87,8 +87,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_comes_and_goes),
-        TEST(test_a_full_disk_is_no_matter),
-        TEST(test_what_an_error_leaves_is_removed),
+        TEST(test_a_full_disk_is_tolerated),
+        TEST(test_file_left_by_an_error_is_removed),
     };
     return cmocka_run_group_tests_name("replicas_marker", tests, NULL, NULL);
 }

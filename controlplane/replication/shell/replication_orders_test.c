@@ -1,6 +1,6 @@
-/* REPLICAOF while the last one is still being carried out: every order of commands, barriers, and
- * what becomes of links, up to DEPTH. Behind each the node is told nothing more, and comes to what
- * it was told last. */
+/* REPLICAOF while the previous one is still in progress. Explores every order of up to DEPTH
+ * commands, barriers and link events. After each sequence, the node must reach the role that was
+ * requested last. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,17 +12,17 @@
 #include "replication_cluster.h"
 
 #define DEPTH 5
-#define NOBODY "no"
+#define NO_ONE "no"
 
 enum event {
     EVENT_FOLLOW_A, /* REPLICAOF */
     EVENT_FOLLOW_B,
     EVENT_LEAD,
     EVENT_BARRIER, /* the role changes */
-    EVENT_ANSWER,  /* the primary's, to PSYNC: what was asked for */
-    EVENT_REFUSED, /* the connection */
-    EVENT_SYNCED,  /* the payload has taken the data's place */
-    EVENT_GONE,    /* the link ends by itself */
+    EVENT_ANSWER,  /* the primary accepts PSYNC */
+    EVENT_REFUSED, /* the connection is refused */
+    EVENT_SYNCED,  /* the payload has replaced the dataset */
+    EVENT_GONE,    /* the link fails */
     EVENT_RELEASED,
     EVENT_SPOILT, /* DEBUG RELOAD */
     EVENT_COUNT
@@ -32,13 +32,13 @@ static const char *const names[EVENT_COUNT] = {"follow-a", "follow-b", "lead",  
                                                "answer",   "refused",  "synced", "gone",
                                                "released", "spoilt"};
 
-/* What the shell does not know. */
+/* Model state that is hidden from the shell. */
 static struct world {
     const char *wanted;
-    unsigned asked, passed; /* requests; barriers */
+    unsigned asked, passed; /* commands sent; barriers passed */
     struct primary_link *live;
-    bool synced, gone; /* it has said so */
-    bool in_place;     /* the data is a state of the history that would be named */
+    bool synced, gone; /* the link has reported these events */
+    bool in_place;     /* the dataset matches the history that PSYNC would name */
     uint64_t now_us;
 } w;
 
@@ -79,7 +79,7 @@ static void command(const char *host)
 {
     w.wanted = host;
     w.asked++;
-    replicaof(host, strcmp(host, NOBODY) == 0 ? "one" : "6379");
+    replicaof(host, strcmp(host, NO_ONE) == 0 ? "one" : "6379");
 }
 
 static void barrier(void)
@@ -90,17 +90,17 @@ static void barrier(void)
     role_changes();
 }
 
-/* The handshake; a payload or the stream follows on the lcore. */
+/* Completes the handshake; the lcore then receives a payload or the stream. */
 static void answer(void)
 {
-    holds(!w.live, "two links at once");
+    holds(!w.live, "two concurrent links");
     link_mail_post_control(&b.link->connected);
     run();
     says("+PONG\r\n");
     says("+OK\r\n+OK\r\n+OK\r\n");
-    bool goes_on = !strstr(b.sent, "PSYNC\r\n$1\r\n?");
-    holds(!goes_on || w.in_place, "the data is no state of the history that PSYNC names");
-    says(goes_on ? "+CONTINUE\r\n" : "+FULLRESYNC " ID_A " 100\r\n");
+    bool partial = !strstr(b.sent, "PSYNC\r\n$1\r\n?");
+    holds(!partial || w.in_place, "the dataset does not match the history that PSYNC names");
+    says(partial ? "+CONTINUE\r\n" : "+FULLRESYNC " ID_A " 100\r\n");
     w.live = b.primary;
     holds(w.live != NULL, "the link goes to its lcore");
     w.live->end.run = on_end;
@@ -124,7 +124,7 @@ static void happen(enum event event)
         command("10.0.0.2");
         return;
     case EVENT_LEAD:
-        command(NOBODY);
+        command(NO_ONE);
         return;
     case EVENT_BARRIER:
         barrier();
@@ -160,7 +160,7 @@ static void happen(enum event event)
 static void settle(void)
 {
     static const enum event ends[] = {EVENT_RELEASED, EVENT_BARRIER, EVENT_ANSWER, EVENT_SYNCED};
-    bool leads = strcmp(w.wanted, NOBODY) == 0;
+    bool leads = strcmp(w.wanted, NO_ONE) == 0;
     for (int i = 0; i < 8; i++) {
         for (size_t k = 0; k < sizeof(ends) / sizeof(ends[0]); k++) {
             if (is_possible(ends[k]))
@@ -182,7 +182,7 @@ static void settle(void)
 static void walk(bool from_replica)
 {
     bench_begin();
-    w = (struct world){.wanted = NOBODY};
+    w = (struct world){.wanted = NO_ONE};
     if (from_replica) {
         static const enum event first[] = {EVENT_FOLLOW_A, EVENT_BARRIER, EVENT_ANSWER,
                                            EVENT_SYNCED};
@@ -193,7 +193,7 @@ static void walk(bool from_replica)
         happen(path[i]);
 }
 
-/* A shell cannot be copied: each path begins at the beginning. */
+/* The shell cannot be copied, so each path is replayed from the start. */
 static unsigned explore(bool from_replica)
 {
     unsigned possible = 0, paths = 1;

@@ -22,7 +22,7 @@ static void begin_run(struct mail *mail, void *worker)
     struct barrier_mail *s = container_from(mail, struct barrier_mail, begin);
     s->lcore_state = worker;
     barrier_hold_clients(((struct worker *)worker)->node,
-                         true); /* behind the end of the last one */
+                         true); /* the end of the previous hold may have cleared the flag */
     s->barrier = write_barrier_begin(worker, held, s);
 }
 

@@ -1,13 +1,15 @@
-/* Keeps writes standing still for the control thread (common/mail/barrier_mail.h): a write barrier,
- * and clients whose commands write are held back as by CLIENT PAUSE, so that these are looked at
- * again when it ends: the node may be a replica by then. That change is made within it (role.h): a
- * barrier of its own would wait behind writers that wait for its end. */
+/* Pauses writes on behalf of the control thread (common/mail/barrier_mail.h). It holds a write
+ * barrier and also pauses clients with write commands, as CLIENT PAUSE does, so that their commands
+ * pass admission again afterwards: the node may be a replica by then. The role change happens
+ * inside this barrier (role.h), because a second barrier would deadlock with writers that wait for
+ * the first to end. */
 #pragma once
 #include "barrier_mail.h"
 #include "worker.h"
 
-/* Any thread; clients at once, the rest on w, soon. w is the lcore that role_order() is told.
- * control and the runs of held and released are the caller's to set. */
+/* Pauses writing clients immediately and starts the barrier asynchronously on w, which must be the
+ * lcore that is passed to role_order(). The caller sets s->control and the handlers of s->held and
+ * s->released. Any thread. */
 void barrier_hold(struct worker *w, struct barrier_mail *s);
-/* The clients alone. */
+/* Pauses or resumes writing clients, without a barrier. */
 void barrier_hold_clients(struct node *node, bool hold);

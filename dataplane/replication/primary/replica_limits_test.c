@@ -1,4 +1,4 @@
-/* Replicas that are silent, slow, or too far behind, and who waits for them. */
+/* Replicas that are silent, slow or lagging, and the backpressure that they cause. */
 #include "one_replica.h"
 #include "snapshot.h"
 
@@ -15,7 +15,7 @@ static void test_limit(void **state)
     assert_true(test_is_closed(replica));
 }
 
-/* One write after the other, where it may; how many. */
+/* Sends writes one at a time for this many iterations. Returns how many were acknowledged. */
 static unsigned writes(unsigned rounds)
 {
     static const char set[] = "SET abcdefghijklmnopqrstuvwxyz 1\r\n";
@@ -30,18 +30,18 @@ static unsigned writes(unsigned rounds)
     return count;
 }
 
-static size_t all_under_way(const struct stream *s)
+static size_t all_in_flight(const struct stream *s)
 {
     return 0;
 }
 
-/* A long path holds much of the payload. That alone does not put a replica behind. */
-static void test_payload_under_way_stays_below_the_limit(void **state)
+/* A high-latency path keeps much of the payload in flight. That alone must not exceed the limit. */
+static void test_payload_in_flight_stays_below_the_limit(void **state)
 {
     static const uint8_t bytes[8 << 20];
     static struct stream_ops long_path;
     long_path = *replica->stream->stream.ops;
-    long_path.unsent = all_under_way;
+    long_path.unsent = all_in_flight;
     replica->stream->stream.ops = &long_path;
     test_node_config(node, "client-output-buffer-limit", "replica 4mb 2mb 1");
     ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
@@ -56,9 +56,9 @@ static void test_payload_under_way_stays_below_the_limit(void **state)
     byte_chain_free(chain);
 }
 
-/* All that is written during its synchronisation is kept for it, up to a limit that is not reached.
- * For one that is silent nobody waits: it is cut there. */
-static void test_writers_do_not_overtake_it(void **state)
+/* Writes during a full resync are buffered for the replica and throttled to stay below the limit.
+ * They are not throttled for a silent replica, which is disconnected at the limit. */
+static void test_writers_are_throttled_during_full_resync(void **state)
 {
     test_node_config(node, "repl-backlog-size", "16kb");
     test_node_config(node, "client-output-buffer-limit", "replica 100kb 20kb 1");
@@ -100,7 +100,7 @@ static void test_timeout(void **state)
     assert_true(test_is_closed(replica));
 }
 
-/* Its queue is as long each time, and yet it gets on. */
+/* The queue has the same length at each check, but the replica is making progress. */
 static void test_slow_is_not_stuck(void **state)
 {
     test_node_config(node, "repl-timeout", "5");
@@ -120,8 +120,8 @@ static void test_slow_is_not_stuck(void **state)
     byte_chain_free(chain);
 }
 
-/* It has all, and loads for as long as it says so. */
-static void test_silent_behind_the_payload(void **state)
+/* The replica has the whole payload and stays connected while it sends keepalive newlines. */
+static void test_timeout_after_the_payload(void **state)
 {
     test_node_config(node, "repl-timeout", "5");
     ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
@@ -139,8 +139,8 @@ static void test_silent_behind_the_payload(void **state)
     assert_true(test_is_closed(replica));
 }
 
-/* It keeps a snapshot from going on, and with it, when too much is kept, all who write. */
-static void test_writes_do_not_wait_for_one_that_takes_nothing(void **state)
+/* A replica that reads nothing stalls the snapshot and, at the memory limit, all writers. */
+static void test_stalled_replica_does_not_block_writes(void **state)
 {
     ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
     struct byte_chain *chain = payload_new();
@@ -178,7 +178,7 @@ static void on_end(void *arg, bool ok)
     unread.ended = true;
 }
 
-/* Alone it may take its time. */
+/* A slow replica is disconnected only if it delays another one. */
 static void test_the_slowest_does_not_hold_up_others(void **state)
 {
     const struct snapshot_options options = {.on_cut = on_cut, .on_end = on_end};
@@ -193,7 +193,7 @@ static void test_the_slowest_does_not_hold_up_others(void **state)
     atomic_store(&test_node_shared(node)->repl.places, 2);
     atomic_store(other, 2 << 20);
     cron();
-    assert_false(test_is_closed(replica)); /* nothing waits */
+    assert_false(test_is_closed(replica)); /* no snapshot is waiting */
     atomic_store(other, 0);
     unread.ended = false;
     unread.snapshot = snapshot_start(test_worker(node, 0), &options);
@@ -216,12 +216,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_limit),
-        TEST(test_payload_under_way_stays_below_the_limit),
-        TEST(test_writers_do_not_overtake_it),
+        TEST(test_payload_in_flight_stays_below_the_limit),
+        TEST(test_writers_are_throttled_during_full_resync),
         TEST(test_timeout),
         TEST(test_slow_is_not_stuck),
-        TEST(test_silent_behind_the_payload),
-        TEST(test_writes_do_not_wait_for_one_that_takes_nothing),
+        TEST(test_timeout_after_the_payload),
+        TEST(test_stalled_replica_does_not_block_writes),
         TEST(test_the_slowest_does_not_hold_up_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

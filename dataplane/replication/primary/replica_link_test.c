@@ -1,4 +1,4 @@
-/* What a replica gets: a payload, the stream behind it. */
+/* The bytes that a replica receives: the payload, then the replication stream. */
 #include "functions.h"
 #include "metrics.h"
 #include "one_replica.h"
@@ -7,7 +7,7 @@
 #define SELECT "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
 #define SET_A "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
 
-/* Its end is marked, and the stream waits for the first acknowledgement. */
+/* The payload ends with an EOF mark, and the stream starts after the first ACK. */
 static void test_full_diskless(void **state)
 {
     char want[160], mark[41] = "";
@@ -34,7 +34,7 @@ static void test_full_diskless(void **state)
                      strlen("REDIS0010" SELECT SET_A));
 }
 
-/* Its length stands before it; the stream follows at once. */
+/* The payload has a length prefix, and the stream follows immediately. */
 static void test_full_file(void **state)
 {
     ask("SYNC\r\n");
@@ -73,7 +73,7 @@ static void test_payload_without_keys(void **state)
     assert_memory_equal(got, "$18\r\nREDIS0010\xff\0\0\0\0\0\0\0\0", len);
 }
 
-/* As "redis-cli --functions-rdb" asks. */
+/* The request of "redis-cli --functions-rdb". */
 static void test_payload_of_functions(void **state)
 {
     const struct slice load[] = {slice_str("FUNCTION"), slice_str("LOAD"),
@@ -91,8 +91,8 @@ static void test_payload_of_functions(void **state)
     assert_true(test_is_closed(replica));
 }
 
-/* What is lacking never comes. */
-static void test_log_begins_anew(void **state)
+/* The replica is disconnected, because the lost part of the log can never be sent. */
+static void test_log_reset_disconnects(void **state)
 {
     ask("PSYNC ? -1\r\n");
     answer(REPLICA_CONTINUE, repl_log_end(log_of()));
@@ -105,7 +105,7 @@ static void test_log_begins_anew(void **state)
     assert_true(test_is_closed(replica));
 }
 
-/* It was ordered when there was none. */
+/* The request to turn the log off was made before the replica attached. */
 static void test_the_log_stays_on_for_a_replica(void **state)
 {
     static const struct repl_card card = {.host = "10.0.0.9", .port = 7000};
@@ -130,7 +130,7 @@ int main(void)
         TEST(test_payload_only),
         TEST(test_payload_without_keys),
         TEST(test_payload_of_functions),
-        TEST(test_log_begins_anew),
+        TEST(test_log_reset_disconnects),
         TEST(test_the_log_stays_on_for_a_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
-/* What this room keeps of an lcore (worker->replicas) and of the node (node->replicas).
+/* This module's state per lcore (worker->replicas) and per node (node->replicas).
  *
- * Owner: the lcore, but where a field says otherwise. */
+ * Owner: the lcore, unless a field's comment names another. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -17,11 +17,12 @@ struct replicas_worker {
 
 struct replicas_node {
     _Atomic(uint64_t) lcores;  /* a bit per lcore with links */
-    _Atomic(uint32_t) spools;  /* threads of replica_spool.h … */
-    _Atomic(bool) spools_stop; /* … which are to end */
+    _Atomic(uint32_t) spools;  /* running threads of replica_spool.h */
+    _Atomic(bool) spools_stop; /* asks those threads to exit */
 };
 
-/* False: out of memory; what there is of it is freed by the other one. The node's log first. */
+/* The node's replication log must already exist. Returns false if out of memory;
+ * replicas_node_free() then frees the partial state. */
 bool replicas_node_new(struct node *node);
 void replicas_node_free(struct node *node);
 bool replicas_worker_new(struct worker *w);

@@ -1,5 +1,5 @@
-/* What a command of our primary is to this node, before it is executed: an effect on keys,
- * something for the link itself, or a library of functions. */
+/* Classifies each command of the replication stream before execution: a change to keys, a message
+ * for the link itself, or a change to the function libraries. */
 #include <errno.h>
 #include <string.h>
 #include "barrier.h"
@@ -11,9 +11,9 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 
-/* ---- functions: their libraries are exchanged while nothing is written ---- */
+/* ---- function libraries, which change only in a write barrier ---- */
 
-/* In a write barrier. */
+/* Runs in a write barrier. */
 static void function_run(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
@@ -50,8 +50,8 @@ void follower_select(struct follower *f, uint16_t database)
     f->foreign_database = database;
 }
 
-/* One that is not here matters when keys are written to it, and not before: also PUBLISH comes in
- * the database that its client is in. */
+/* Selecting a database that this node does not have is an error only once keys are written to it:
+ * PUBLISH, too, is propagated in its client's database. */
 static enum inspected select_inspect(struct follower *f, const struct follower_command *c)
 {
     int64_t database;
@@ -73,7 +73,8 @@ bool follower_writes(const struct command *command)
     return writes;
 }
 
-/* What primaries before 7.0 send instead of what a script has done. */
+/* Returns true for a script call. Primaries before Redis 7.0 propagate the script instead of its
+ * effects. */
 static bool is_script(const struct follower_command *c)
 {
     const struct command *command = c->hint.command;
@@ -87,13 +88,14 @@ static bool keeps_scripts(const struct follower_command *c)
             slice_equal_word(c->hint.argv[1], "flush"));
 }
 
-/* Of a known command, while the stream is in a database that is not here. */
+/* Classifies a known command while the stream has selected a database that this node does not
+ * have. */
 static enum inspected foreign_inspect(struct follower *f, const struct follower_command *c)
 {
     const struct command *command = c->hint.command;
     bool writes = follower_writes(command) || is_script(c);
     if (command->keys[0].begin == 0 &&
-        !command->subcommands) /* FLUSHDB has nothing to do: there never was a key */
+        !command->subcommands) /* FLUSHDB is skipped: that database never had keys */
         return slice_equal_word(c->hint.argv[0], "flushdb") ? INSPECTED_DONE : INSPECTED_RUN;
     if (!writes)
         return INSPECTED_DONE;
@@ -104,11 +106,11 @@ static enum inspected foreign_inspect(struct follower *f, const struct follower_
     return INSPECTED_STOP;
 }
 
-/* ---- the rest ---- */
+/* ---- other commands ---- */
 
-/* Of the known commands: those that write, what transactions are made of, and what primaries hand
- * on. Others are about a client or this node: QUIT would end the link, and CONFIG SET in a file
- * that somebody brings is no data. */
+/* Returns true if a known command is to be executed: writes, MULTI, EXEC, DISCARD and the other
+ * commands that primaries propagate. The rest concern a client or this node: QUIT would close the
+ * link, and CONFIG SET in an imported AOF is not data. */
 static bool is_for_us(const struct follower_command *c)
 {
     const struct command *command = c->hint.command;
@@ -154,7 +156,7 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
     return INSPECTED_STOP;
 }
 
-/* Neither a write nor SELECT. */
+/* Classifies a command that is neither a write nor SELECT. */
 static enum inspected others_inspect(struct follower *f, const struct follower_command *c)
 {
     const struct slice *argv = c->hint.argv;
@@ -176,7 +178,7 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
     if (c->hint.command)
         return f->foreign ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (argv[0].len > 0 && argv[0].data[0] == '#')
-        return INSPECTED_DONE; /* a time in an append-only file (aof-timestamp-enabled) */
+        return INSPECTED_DONE; /* an AOF timestamp (aof-timestamp-enabled) */
     follower_fail(f, FOLLOWER_STUCK, "unknown command '%s' in the command stream",
                   LOG_BYTES(argv[0]));
     return INSPECTED_STOP;

@@ -1,4 +1,4 @@
-/* The stream of a primary, from memory, applied on a node without network. */
+/* Applies a primary's replication stream from memory, on a node without a network. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -49,7 +49,7 @@ static void run(void)
     (void)mailbox_run(&control, NULL, 64);
 }
 
-/* The connection comes to the lcore with unused behind the handshake. */
+/* Hands the connection to the lcore; `unused` holds the bytes received after the handshake. */
 static void begin_as(bool full, const char *unused)
 {
     tcp = test_stream_new("10.0.0.1:6379");
@@ -79,18 +79,18 @@ static void end(void)
     tcp = NULL;
 }
 
-static void say_len(const char *text, size_t len)
+static void feed_len(const char *text, size_t len)
 {
     test_stream_push(tcp, text, len);
     run();
 }
 
-static void say(const char *text)
+static void feed(const char *text)
 {
-    say_len(text, strlen(text));
+    feed_len(text, strlen(text));
 }
 
-static void heard(const char *expected)
+static void expect_sent(const char *expected)
 {
     char *text = test_stream_take(tcp, NULL);
     assert_string_equal(text, expected);
@@ -121,22 +121,22 @@ static void test_commands_and_offsets(void **state)
 {
     uint64_t before = metric_sum(METRIC_net_repl_input_bytes);
     begin("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET");
-    heard(ACK("1", "0"));
+    expect_sent(ACK("1", "0"));
     assert_int_equal(applied(), 23);
-    say("\r\n$1\r\na\r\n$1\r\nb\r\n");
+    feed("\r\n$1\r\na\r\n$1\r\nb\r\n");
     assert_int_equal(applied(), 50);
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
-    say("*1\r\n$4\r\nPING\r\n\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n");
+    feed("*1\r\n$4\r\nPING\r\n\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n");
     assert_int_equal(applied(), 50 + 14 + 2 + 21);
     TEST_SAYS(client, "GET n\r\n", "$1\r\n1\r\n");
-    heard("");
-    say("*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n");
-    heard(ACK("2", "87")); /* without itself, as Redis */
-    say(SET_A_B "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n");
-    heard(ACK("3", "151")); /* with what came just before */
+    expect_sent("");
+    feed("*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n");
+    expect_sent(ACK("2", "87")); /* excludes GETACK itself, as in Redis */
+    feed(SET_A_B "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n");
+    expect_sent(ACK("3", "151")); /* includes the preceding SET */
     test_node_advance(node, 1000);
     run();
-    heard(ACK("3", "188"));
+    expect_sent(ACK("3", "188"));
     assert_int_equal(metric_sum(METRIC_net_repl_input_bytes) - before, 188);
     assert_int_equal(gone, 0);
 }
@@ -150,10 +150,10 @@ static void test_any_split(void **state)
     char total[32];
     int rounds = 0;
     begin("");
-    for (size_t piece = 1; piece < sizeof(stream); piece++, rounds++) {
-        for (size_t at = 0; at < sizeof(stream) - 1; at += piece) {
+    for (size_t chunk = 1; chunk < sizeof(stream); chunk++, rounds++) {
+        for (size_t at = 0; at < sizeof(stream) - 1; at += chunk) {
             size_t left = sizeof(stream) - 1 - at;
-            test_stream_push(tcp, stream + at, left < piece ? left : piece);
+            test_stream_push(tcp, stream + at, left < chunk ? left : chunk);
             test_node_run(node);
         }
     }
@@ -163,11 +163,11 @@ static void test_any_split(void **state)
     assert_int_equal(gone, 0);
 }
 
-/* All or nothing, and its bytes with it. */
-static void test_transaction_that_is_cut(void **state)
+/* An incomplete transaction is not applied and does not advance the offset. */
+static void test_incomplete_transaction(void **state)
 {
     begin(SET_A_B);
-    say("*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n");
+    feed("*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n");
     assert_int_equal(applied(), 27);
     test_stream_reset(tcp);
     run();
@@ -197,7 +197,7 @@ static void test_long_command(void **state)
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
-/* As Redis rewrites MAXLEN ~ 1 LIMIT 5. */
+/* Redis propagates MAXLEN ~ 1 LIMIT 5 in this form. */
 static void test_exact_trim_with_a_limit(void **state)
 {
     begin("*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$3\r\n1-1\r\n$1\r\na\r\n$1\r\nb\r\n"
@@ -215,12 +215,12 @@ static void test_expired_keys_are_the_primarys(void **state)
     atomic_store(&shared->follows, true);
     ks_follow(test_worker(node, 0)->ks->shared, true);
     begin(SET_A_B);
-    say("*3\r\n$9\r\nPEXPIREAT\r\n$1\r\na\r\n$3\r\n999\r\n");
+    feed("*3\r\n$9\r\nPEXPIREAT\r\n$1\r\na\r\n$3\r\n999\r\n");
     TEST_SAYS(client, "GET a\r\n", "$-1\r\n");
     TEST_SAYS(client, "DBSIZE\r\n", ":1\r\n");
-    say("*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\nc\r\n*2\r\n$7\r\nPERSIST\r\n$1\r\na\r\n");
+    feed("*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\nc\r\n*2\r\n$7\r\nPERSIST\r\n$1\r\na\r\n");
     TEST_SAYS(client, "GET a\r\n", "$2\r\nbc\r\n");
-    say("*3\r\n$9\r\nPEXPIREAT\r\n$1\r\na\r\n$3\r\n999\r\n*2\r\n$3\r\nDEL\r\n$1\r\na\r\n");
+    feed("*3\r\n$9\r\nPEXPIREAT\r\n$1\r\na\r\n$3\r\n999\r\n*2\r\n$3\r\nDEL\r\n$1\r\na\r\n");
     TEST_SAYS(client, "DBSIZE\r\n", ":0\r\n");
     TEST_SAYS(client, "SET a x\r\n", "-READONLY You can't write against a read only replica.\r\n");
     TEST_SAYS(client, "MULTI\r\nINCR a\r\nEXEC\r\n",
@@ -234,7 +234,7 @@ static void stops(const char *text, const char *why)
 {
     uint64_t before = applied();
     begin(SET_A_B);
-    say(text);
+    feed(text);
 
     assert_int_equal(gone, 1);
     assert_true(link.stuck);
@@ -244,14 +244,14 @@ static void stops(const char *text, const char *why)
     assert_int_equal(applied() - before, 27);
 }
 
-/* proto-max-bulk-len is what clients may send and make. */
+/* proto-max-bulk-len limits only clients, not the primary. */
 static void test_strings_longer_than_those_of_clients(void **state)
 {
     test_node_config(node, "proto-max-bulk-len", "1mb");
     begin(SET_A_B);
-    say("*4\r\n$8\r\nSETRANGE\r\n$1\r\na\r\n$7\r\n2000000\r\n$1\r\nx\r\n"
-        "*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\ny\r\n"
-        "*4\r\n$6\r\nSETBIT\r\n$1\r\nb\r\n$8\r\n24000000\r\n$1\r\n1\r\n");
+    feed("*4\r\n$8\r\nSETRANGE\r\n$1\r\na\r\n$7\r\n2000000\r\n$1\r\nx\r\n"
+         "*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\ny\r\n"
+         "*4\r\n$6\r\nSETBIT\r\n$1\r\nb\r\n$8\r\n24000000\r\n$1\r\n1\r\n");
     TEST_SAYS(client, "STRLEN a\r\nSTRLEN b\r\n", ":2000002\r\n:3000001\r\n");
     TEST_SAYS(client, "APPEND a z\r\n",
               "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n");
@@ -260,7 +260,7 @@ static void test_strings_longer_than_those_of_clients(void **state)
 static void test_functions_are_kept(void **state)
 {
     begin(SET_A_B);
-    say("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$14\r\n#!lua name=a\nx\r\n" SET_A_B);
+    feed("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$14\r\n#!lua name=a\nx\r\n" SET_A_B);
     assert_int_equal(gone, 0);
     assert_int_equal(applied(), 27 + 49 + 27);
     struct function_library *functions = test_node_shared(node)->persistence->functions;
@@ -275,7 +275,7 @@ static void test_functions_are_kept(void **state)
     "1\r\nn\r\n"                                                                             \
     "$2\r\n10\r\n"
 
-/* Before 7.0 primaries send scripts themselves; so do their append-only files. */
+/* Primaries before Redis 7.0 propagate scripts verbatim, also to their AOFs. */
 static void test_scripts_of_older_primaries(void **state)
 {
     static const char fails[] = "*4\r\n$4\r\nEVAL\r\n$72\r\nredis.call('SET',KEYS[1],'x') "
@@ -283,19 +283,19 @@ static void test_scripts_of_older_primaries(void **state)
                                 "$1\r\n1\r\n$1\r\ns\r\n";
     atomic_store(&test_node_shared(node)->follows, true);
     begin(SCRIPT_LOAD EVALSHA "*1\r\n$5\r\nMULTI\r\n" EVALSHA EVALSHA "*1\r\n$4\r\nEXEC\r\n");
-    say(fails);
+    feed(fails);
     assert_int_equal(gone, 0);
     assert_int_equal(applied(),
                      strlen(SCRIPT_LOAD) + 3 * strlen(EVALSHA) + 15 + 14 + strlen(fails));
     TEST_SAYS(client, "GET n\r\nGET s\r\nGET m\r\n", "$2\r\n30\r\n$1\r\nx\r\n$1\r\ny\r\n");
-    say("*2\r\n$6\r\nSCRIPT\r\n$5\r\nFLUSH\r\n");
+    feed("*2\r\n$6\r\nSCRIPT\r\n$5\r\nFLUSH\r\n");
     TEST_SAYS(client, "SCRIPT EXISTS fb8144401c089a1dbddf5fc7eb24a42b93c7cb92\r\n", "*1\r\n:0\r\n");
-    say("*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n" EVALSHA);
+    feed("*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n" EVALSHA);
     assert_int_equal(gone, 1);
     assert_true(link.stuck);
 }
 
-/* Whatever they are called here: each node renames as it likes. */
+/* The stream uses the original command names, because rename-command is local to each node. */
 static void test_renamed_commands_keep_their_names(void **state)
 {
     static const char script[] = "*5\r\n$4\r\nEVAL\r\n$33\r\nredis.call('set',KEYS[1],ARGV[1])\r\n"
@@ -304,8 +304,8 @@ static void test_renamed_commands_keep_their_names(void **state)
     assert_null(command_rename(slice_str("EVAL"), slice_str("")));
     atomic_store(&test_node_shared(node)->follows, true);
     begin(SET_A_B "*1\r\n$5\r\nMULTI\r\n" SET_A_B "*1\r\n$4\r\nEXEC\r\n");
-    say(script);
-    say(script); /* one that is known runs in another way */
+    feed(script);
+    feed(script); /* a cached script takes another code path */
     assert_int_equal(gone, 0);
     TEST_SAYS(client, "GET a\r\nGET s\r\n", "$1\r\nb\r\n$1\r\nx\r\n");
     end();
@@ -313,16 +313,16 @@ static void test_renamed_commands_keep_their_names(void **state)
           "unknown command 'PUT' in the command stream");
 }
 
-/* Clients may not say so here, but could to Redis 7.0. */
-static void test_a_number_without_a_counterpart(void **state)
+/* This node rejects the count from clients, but Redis 7.0 accepts and propagates it. */
+static void test_lrem_with_int64_min(void **state)
 {
     begin("*5\r\n$5\r\nRPUSH\r\n$1\r\nl\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\na\r\n");
-    say("*4\r\n$4\r\nLREM\r\n$1\r\nl\r\n$20\r\n-9223372036854775808\r\n$1\r\na\r\n");
+    feed("*4\r\n$4\r\nLREM\r\n$1\r\nl\r\n$20\r\n-9223372036854775808\r\n$1\r\na\r\n");
     assert_int_equal(gone, 0);
     TEST_SAYS(client, "LRANGE l 0 -1\r\n", "*1\r\n$1\r\nb\r\n");
 }
 
-static void test_what_is_not_known_stops(void **state)
+static void test_unknown_commands_stop_replication(void **state)
 {
     stops("*2\r\n$6\r\nFOOSET\r\n$1\r\na\r\n" SET_A_B,
           "unknown command 'FOOSET' in the command stream");
@@ -344,7 +344,7 @@ static void test_subcommands_that_do_not_write_are_skipped(void **state)
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
-/* The key "a" is in slot 15495. A key whose TTL has passed goes too: no DEL will come for it. */
+/* The key "a" is in slot 15495. An expired key is deleted too: no DEL will come for it. */
 static void test_flushslot(void **state)
 {
     atomic_store(&test_node_shared(node)->follows, true);
@@ -353,7 +353,7 @@ static void test_flushslot(void **state)
                   "*5\r\n$3\r\nSET\r\n$4\r\n{a}1\r\n$1\r\nb\r\n$4\r\nPXAT\r\n$1\r\n1\r\n"
                   "*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n" SET_A_B);
     TEST_SAYS(client, "DBSIZE\r\n", ":3\r\n");
-    say("*3\r\n$7\r\ncluster\r\n$9\r\nflushslot\r\n$5\r\n15495\r\n");
+    feed("*3\r\n$7\r\ncluster\r\n$9\r\nflushslot\r\n$5\r\n15495\r\n");
     assert_int_equal(gone, 0);
     TEST_SAYS(client, "DBSIZE\r\nGET b\r\nSELECT 1\r\nDBSIZE\r\n",
               ":1\r\n$1\r\nb\r\n+OK\r\n:0\r\n");
@@ -362,8 +362,8 @@ static void test_flushslot(void **state)
 #define SELECT_99 "*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n" /* 24 bytes */
 #define PUBLISH "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n"
 
-/* A database that is not here stops replication when keys are written to it, and not before. */
-static void test_what_changes_no_key_stops_nothing(void **state)
+/* A database that this node does not have stops replication only when keys are written to it. */
+static void test_missing_database_matters_only_for_writes(void **state)
 {
     static const char harmless[] = "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$8\r\nreturn 1\r\n"
                                    "*2\r\n$6\r\nSCRIPT\r\n$5\r\nFLUSH\r\n"
@@ -374,7 +374,7 @@ static void test_what_changes_no_key_stops_nothing(void **state)
     struct test_client *listener = test_connect(node, 1);
     TEST_SAYS(listener, "SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     begin(SET_A_B);
-    say(harmless);
+    feed(harmless);
     assert_int_equal(gone, 0);
     assert_int_equal(applied(), 27 + sizeof(harmless) - 1);
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
@@ -382,10 +382,10 @@ static void test_what_changes_no_key_stops_nothing(void **state)
     free(test_stream_take(tcp, NULL));
     (void)test_replies(listener, &len);
     assert_int_equal(len, 4 * strlen("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n"));
-    /* Behind a new link, too. */
+    /* The selected database survives a reconnect. */
     end();
     begin("");
-    say(SET_A_B);
+    feed(SET_A_B);
     assert_int_equal(gone, 1);
     assert_true(link.stuck);
     assert_string_equal(link.why, "the command stream writes to database 99, which this node does "
@@ -397,7 +397,7 @@ static void test_what_changes_no_key_stops_nothing(void **state)
     TEST_SAYS(client, "SELECT 1\r\nGET a\r\n", "+OK\r\n$1\r\nb\r\n");
 }
 
-/* XGROUP writes by its subcommands. */
+/* Only the subcommands of XGROUP have the write flag. */
 static void test_subcommands_that_write(void **state)
 {
     begin("*6\r\n$6\r\nXGROUP\r\n$6\r\nCREATE\r\n$1\r\ns\r\n$1\r\ng\r\n$1\r\n$\r\n"
@@ -408,7 +408,7 @@ static void test_subcommands_that_write(void **state)
           "unknown subcommand 'xgroup NEWER' in the command stream");
 }
 
-static void test_what_is_about_clients_is_passed_over(void **state)
+static void test_client_commands_are_skipped(void **state)
 {
     static const char *const commands[] = {
         "*2\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n",
@@ -425,7 +425,7 @@ static void test_what_is_about_clients_is_passed_over(void **state)
             snprintf(text, sizeof(text), "%s*1\r\n$5\r\nMULTI\r\n%s" SET_A_B "*1\r\n$4\r\nEXEC\r\n",
                      commands[i], commands[i]);
         begin(SET_A_B);
-        say(text);
+        feed(text);
         assert_int_equal(gone, 0);
         assert_int_equal(applied() - before, 27 + len);
         end();
@@ -435,27 +435,29 @@ static void test_what_is_about_clients_is_passed_over(void **state)
 
 #define SADD_A_C "*3\r\n$4\r\nSADD\r\n$1\r\na\r\n$1\r\nc\r\n"
 
-/* The data never differs silently: neither for an option that is newer than this node … */
-static void test_what_fails_here_stops(void **state)
+/* A command that fails stops replication, so that the data never diverges silently. The first case
+ * is an option that is newer than this node. */
+static void test_failed_commands_stop_replication(void **state)
 {
     static char many[8192] = "*602\r\n$4\r\nSADD\r\n$1\r\na\r\n";
     stops("*5\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nc\r\n$4\r\nIFOO\r\n$1\r\nb\r\n" SET_A_B,
           "the command 'set' failed on this node, so the data would diverge");
     assert_false(link.lost);
     stops(SADD_A_C, "the command 'sadd' failed on this node, so the data would diverge");
-    /* … nor when it runs in pieces. */
+    /* The same holds for a command that runs in time slices. */
     for (int i = 0; i < 600; i++)
         strcat(many, "$1\r\nc\r\n");
     stops(many, "the command 'sadd' failed on this node, so the data would diverge");
-    /* Half of a transaction was executed: what we have is no place to go on from. */
+    /* Half of a transaction was executed, so a partial resync is no longer possible. */
     stops("*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n" SADD_A_C "*1\r\n$4\r\nEXEC\r\n",
           "the command 'exec' failed on this node, so the data would diverge");
     assert_true(link.lost);
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
-/* A copy that clients write to differs anyway, and a file has to be read. */
-static void test_what_fails_where_data_may_differ(void **state)
+/* Failures are tolerated on a writable replica, which may diverge anyway, and while loading an
+ * AOF. */
+static void test_failures_tolerated_where_data_may_diverge(void **state)
 {
     uint64_t before = metric_sum(METRIC_primary_commands_refused);
     test_node_config(node, "replica-read-only", "no");
@@ -463,7 +465,7 @@ static void test_what_fails_where_data_may_differ(void **state)
     assert_int_equal(gone, 0);
     test_node_config(node, "replica-read-only", "yes");
     link.file = true;
-    say(SADD_A_C SET_A_B);
+    feed(SADD_A_C SET_A_B);
     assert_int_equal(gone, 0);
     assert_int_equal(metric_sum(METRIC_primary_commands_refused), before + 2);
 }
@@ -478,7 +480,7 @@ static void payload_fails(const char *text, bool lost, const char *why)
     end();
 }
 
-/* Redis says +FULLRESYNC before it forks. When it cannot, nothing is wrong with its data. */
+/* Redis sends +FULLRESYNC before it forks. A failed fork does not mean that its data is bad. */
 static void test_a_payload_that_does_not_begin(void **state)
 {
     payload_fails("\n-ERR BGSAVE failed, replication can't continue\r\n", false,
@@ -487,13 +489,14 @@ static void test_a_payload_that_does_not_begin(void **state)
     payload_fails("+OK\r\n", true, "invalid full resync payload from the primary");
 }
 
-/* Nothing of it is executed, what stands before it is, and it is not asked for again. */
-static void loses_its_place(const char *text, const char *why)
+/* Asserts that the commands before `text` are applied, that `text` is not, and that a full resync
+ * is required. */
+static void expect_protocol_error(const char *text, const char *why)
 {
     uint64_t before = applied();
     begin("");
     test_stream_push(tcp, SET_A_B, 27);
-    say(text);
+    feed(text);
     assert_int_equal(gone, 1);
     assert_string_equal(link.why, why);
     assert_true(link.lost);
@@ -503,26 +506,28 @@ static void loses_its_place(const char *text, const char *why)
     TEST_SAYS(client, "EXISTS text\r\n", ":0\r\n");
 }
 
-static void test_a_stream_that_has_lost_its_place(void **state)
+static void test_protocol_errors(void **state)
 {
-    loses_its_place("*1\r\n$-5\r\nMULTI\r\n",
-                    "protocol error in the command stream: invalid bulk length");
-    loses_its_place("SET text 1\r\n" SET_A_B, "protocol error in the command stream: expected '*'");
-    loses_its_place("$4\r\ntext\r\n", "protocol error in the command stream: expected '*'");
-    loses_its_place("#TS:1700000000\r\n", "protocol error in the command stream: expected '*'");
+    expect_protocol_error("*1\r\n$-5\r\nMULTI\r\n",
+                          "protocol error in the command stream: invalid bulk length");
+    expect_protocol_error("SET text 1\r\n" SET_A_B,
+                          "protocol error in the command stream: expected '*'");
+    expect_protocol_error("$4\r\ntext\r\n", "protocol error in the command stream: expected '*'");
+    expect_protocol_error("#TS:1700000000\r\n",
+                          "protocol error in the command stream: expected '*'");
 }
 
-/* As Redis writes it with aof-timestamp-enabled. */
+/* Redis writes these lines with aof-timestamp-enabled. */
 static void test_times_in_a_file(void **state)
 {
     begin("");
     link.file = true;
-    say("#TS:1700000000\r\n" SET_A_B);
+    feed("#TS:1700000000\r\n" SET_A_B);
     assert_int_equal(gone, 0);
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
-/* Slot 15495, where a is, is another node's than our primary's. */
+/* Slot 15495, which holds the key "a", belongs to a node other than this replica's primary. */
 static void test_keys_of_other_slots_are_counted(void **state)
 {
     char *text;
@@ -537,14 +542,14 @@ static void test_keys_of_other_slots_are_counted(void **state)
     begin(SET_A_B);
     assert_int_equal(metric_sum(METRIC_primary_foreign_keys), before + 1);
     view->slots[15495] = 2;
-    say(SET_A_B);
+    feed(SET_A_B);
     assert_int_equal(metric_sum(METRIC_primary_foreign_keys), before + 1);
     assert_int_equal(applied(), 54);
     test_node_shared(node)->cluster = NULL;
     free(view);
 }
 
-/* By a snapshot whose readers are far behind. */
+/* A snapshot whose readers lag far behind blocks writes. */
 static void test_writes_are_held(void **state)
 {
     struct worker *w = test_worker(node, 0);
@@ -562,7 +567,7 @@ static void test_writes_are_held(void **state)
 enum { TURNS_MAX = 100000000 };
 static unsigned turns;
 
-/* As of work that goes on in each round: there is none any more. */
+/* Reposts itself in every loop iteration, like a long job, until the follower is gone. */
 static void take_turn(struct mail *mail, void *receiver)
 {
     struct worker *w = receiver;
@@ -570,12 +575,12 @@ static void take_turn(struct mail *mail, void *receiver)
         mail_post(&w->mailbox, mail);
 }
 
-static void test_the_node_ends_while_it_loads(void **state)
+static void test_shutdown_while_loading(void **state)
 {
     struct mail turn = {.run = take_turn};
     struct worker *w = test_worker(node, 0);
     begin_as(true, "");
-    say("$1000\r\nREDIS0009");
+    feed("$1000\r\nREDIS0009");
     assert_true(follower_stop(w));
     mail_post(&w->mailbox, &turn);
     follower_free(w);
@@ -600,12 +605,13 @@ static void test_silence_and_end(void **state)
 
     begin("");
     TEST_SAYS(client, "CLIENT PAUSE 100000\r\n", "+OK\r\n");
-    say(SET_A_B);
+    feed(SET_A_B);
     for (int i = 0; i < 99; i++) {
         test_node_advance(node, 1000);
         run();
     }
-    assert_int_equal(applied() + gone, 0); /* what waits is not the primary's silence */
+    /* unapplied input does not count as a timeout of the primary */
+    assert_int_equal(applied() + gone, 0);
     test_node_advance(node, 1001);
     run();
     assert_int_equal(applied(), 27);
@@ -636,7 +642,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_commands_and_offsets),
         TEST(test_any_split),
-        TEST(test_transaction_that_is_cut),
+        TEST(test_incomplete_transaction),
         TEST(test_long_command),
         TEST(test_exact_trim_with_a_limit),
         TEST(test_expired_keys_are_the_primarys),
@@ -645,21 +651,21 @@ int main(void)
         TEST(test_scripts_of_older_primaries),
         TEST(test_scripts_of_older_primaries),
         TEST(test_renamed_commands_keep_their_names),
-        TEST(test_a_number_without_a_counterpart),
-        TEST(test_what_is_not_known_stops),
+        TEST(test_lrem_with_int64_min),
+        TEST(test_unknown_commands_stop_replication),
         TEST(test_subcommands_that_do_not_write_are_skipped),
         TEST(test_flushslot),
-        TEST(test_what_fails_here_stops),
-        TEST(test_what_fails_where_data_may_differ),
-        TEST(test_what_changes_no_key_stops_nothing),
+        TEST(test_failed_commands_stop_replication),
+        TEST(test_failures_tolerated_where_data_may_diverge),
+        TEST(test_missing_database_matters_only_for_writes),
         TEST(test_subcommands_that_write),
-        TEST(test_what_is_about_clients_is_passed_over),
+        TEST(test_client_commands_are_skipped),
         TEST(test_a_payload_that_does_not_begin),
-        TEST(test_a_stream_that_has_lost_its_place),
+        TEST(test_protocol_errors),
         TEST(test_times_in_a_file),
         TEST(test_keys_of_other_slots_are_counted),
         TEST(test_writes_are_held),
-        TEST(test_the_node_ends_while_it_loads),
+        TEST(test_shutdown_while_loading),
         TEST(test_silence_and_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

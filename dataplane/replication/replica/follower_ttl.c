@@ -1,6 +1,6 @@
-/* Primaries before 7.0 send expiry times that count from now. Our replicas get these bytes as they
- * are, as Redis's do, but a file may be read much later: behind such a command it has the time
- * itself, which is that of the key (aof_note()). */
+/* Primaries before Redis 7.0 propagate relative TTLs. This node forwards those commands unchanged
+ * to its own replicas, as Redis does. An AOF, however, may be loaded much later, so after such a
+ * command the AOF also records the key's absolute expiry time (aof_note()). */
 #include <stdio.h>
 #include <stdlib.h>
 #include "aof.h"
@@ -9,7 +9,7 @@
 #include "persistence_worker.h"
 #include "rdb_read.h"
 
-#define WORDS_MAX 64 /* of a command that is looked at; no such one has more */
+#define WORDS_MAX 64 /* arguments per inspected command; none with a relative TTL has more */
 
 static bool has_option(const struct follower_command *c, uint32_t from)
 {
@@ -19,7 +19,7 @@ static bool has_option(const struct follower_command *c, uint32_t from)
     return false;
 }
 
-/* The key is their first argument. */
+/* Returns true if the command may set a relative TTL. The key is always the first argument. */
 static bool is_relative(const struct follower_command *c)
 {
     struct slice name = c->hint.argv[0];
@@ -42,7 +42,8 @@ static bool is_relative(const struct follower_command *c)
     }
 }
 
-/* How many keys a script has, which may have got such times. They begin at the third argument. */
+/* Returns the number of keys of a script call, any of which may have received a relative TTL, or 0
+ * for other commands. The keys start at argv[3]. */
 static uint32_t script_keys(const struct follower_command *c)
 {
     int64_t count;
@@ -82,7 +83,8 @@ static size_t select_print(char *to, uint16_t database)
     return words_print(to, (struct slice[]){slice_str("SELECT"), slice_from(number, digits)}, 2);
 }
 
-/* The stream is in database `after` behind the command. */
+/* Adds a PEXPIREAT note for the key, if it has a TTL. `after` is the database that the stream has
+ * selected after the command. */
 static void note_add(struct follower *f, struct slice name, uint16_t database, uint16_t after,
                      size_t end)
 {
@@ -106,7 +108,7 @@ static void note_add(struct follower *f, struct slice name, uint16_t database, u
     free(text);
 }
 
-/* One command, or all of a transaction, in which SELECT may stand. */
+/* Adds the notes for one command, or for a whole transaction, which may contain SELECT. */
 void follower_ttl_note(struct follower *f, size_t end, uint16_t after)
 {
     static const struct resp_limits limits = {.bulk_max_bytes = RDB_STRING_MAX,

@@ -1,5 +1,5 @@
-/* Expiry times that count from now, as primaries before 7.0 send them: in the append-only file they
- * are followed by the time itself; the replication log keeps the primary's bytes. */
+/* Relative TTLs, as primaries before Redis 7.0 send them. The AOF adds the absolute expiry time
+ * after each; the replication log keeps the primary's bytes unchanged. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,7 +25,7 @@ static struct test_client *client;
 static struct test_stream *tcp;
 static struct primary_link to_primary;
 static struct mailbox control;
-static char folder[] = "/tmp/slotwire-times-XXXXXX", before[4096];
+static char directory[] = "/tmp/slotwire-times-XXXXXX", before[4096];
 
 static void on_mail(struct mail *mail, void *arg)
 {
@@ -38,7 +38,7 @@ static void some_time(void)
     (void)mailbox_run(&control, NULL, 64);
 }
 
-/* One that is cut off by the end of the node would look like a leak. */
+/* Waits for the rewrite: one interrupted by shutdown would be reported as a leak. */
 static void rewrite_ends(void)
 {
     while (atomic_load(&test_node_shared(node)->persistence->aof->rewriting))
@@ -48,9 +48,9 @@ static void rewrite_ends(void)
 static int setup(void **state)
 {
     assert_non_null(getcwd(before, sizeof(before)));
-    strcpy(folder + sizeof(folder) - 7, "XXXXXX");
-    assert_non_null(mkdtemp(folder));
-    assert_int_equal(chdir(folder), 0);
+    strcpy(directory + sizeof(directory) - 7, "XXXXXX");
+    assert_non_null(mkdtemp(directory));
+    assert_int_equal(chdir(directory), 0);
     node = test_node_new(1);
     client = test_connect(node, 0);
     assert_true(mailbox_init(&control));
@@ -81,10 +81,10 @@ static int teardown(void **state)
     test_node_free(node);
     mailbox_fini(&control);
     int removed = system("rm -r appendonlydir");
-    return removed | chdir(before) | rmdir(folder);
+    return removed | chdir(before) | rmdir(directory);
 }
 
-/* A command of the primary, from words. */
+/* Encodes a space-separated command as RESP and returns its length. */
 static size_t put(char *to, const char *line)
 {
     char words[256], *rest = words, *all[16], *word;
@@ -106,8 +106,8 @@ static long long expiry_of(const char *key, int database)
     return atoll(test_replies(client, NULL) + strlen("+OK\r\n:"));
 }
 
-/* Each line is a command; "KEY=" in database 0, "KEY@" in database 1: PEXPIREAT with the time that
- * the key has. */
+/* Asserts the file's content. Each line is a command; "KEY=" (database 0) and "KEY@" (database 1)
+ * mean PEXPIREAT with the key's current expiry time. */
 static void file_has(const char *name, const char *const *lines)
 {
     char want[8192], got[8192] = "", line[256];
@@ -153,7 +153,7 @@ static const char *const sent[] = {
     "SET g 1",
     "MULTI",
     "EXPIRE g 9",
-    "SELECT 99", /* which is not here */
+    "SELECT 99", /* does not exist on this node */
     "PUBLISH c m",
     "EXEC",
     NULL};
@@ -209,7 +209,7 @@ static void test_times_in_the_file(void **state)
     assert_int_equal(repl_log_end(test_node_shared(node)->repl_log), start + len);
 }
 
-/* Each file is read by itself: one that begins while the stream is in a database says in which. */
+/* Each file is loaded independently, so a new file starts by selecting the stream's database. */
 static void test_the_database_of_a_new_file(void **state)
 {
     static const char *const first[] = {"SELECT 0", "SELECT 3", "SET a 1", NULL};
@@ -230,8 +230,8 @@ static void test_the_database_of_a_new_file(void **state)
         some_time();
 }
 
-/* With all data comes another log, which is for the next file: that begins with a base, and nothing
- * is kept until then, however long that takes. */
+/* A full resync restarts the log, and the AOF continues only after a new base. No notes may
+ * accumulate until then. */
 static void test_nothing_is_noted_for_no_file(void **state)
 {
     const struct aof *aof = test_node_shared(node)->persistence->aof;

@@ -1,5 +1,5 @@
-/* Replication's shell as a replica: the test plays the lcore, the primary and the node's barriers.
- * Tests only. */
+/* Test fixture for the replication shell of a replica. The test plays the lcore, the primary and
+ * the node's write barriers. */
 #pragma once
 #include <setjmp.h>
 #include <stdarg.h>
@@ -24,17 +24,17 @@ static struct bench {
     struct links *links;
     struct link *link;            /* opened last */
     struct primary_link *primary; /* handed over last */
-    unsigned opened, closed;      /* links of the control thread's */
+    unsigned opened, closed;      /* the control thread's links */
     unsigned ends, answered;
     unsigned barriers;
-    struct replica_seat *seat; /* a replica of ours; NULL: none */
+    struct replica_seat *seat; /* a replica of this node; NULL: none */
     unsigned seat_answers, emptied;
-    bool was_cut;       /* before the last barrier was ordered */
-    bool follows, logs; /* as ordered last */
+    bool was_cut;       /* the replica was disconnected before the last barrier request */
+    bool follows, logs; /* as last requested */
     bool log_on, loading;
     uint64_t log_end, keys;
     char error[ADMIN_ERROR_SIZE];
-    char sent[1024]; /* to the primary, last */
+    char sent[1024]; /* the last bytes sent to the primary */
 } b;
 
 /* ---- the node ---- */
@@ -99,7 +99,7 @@ static inline void on_end(struct mail *mail, void *worker)
     b.ends++;
 }
 
-/* The barrier has passed. */
+/* Simulates the completion of the barrier. */
 static inline void role_changes(void)
 {
     struct role_news *news = calloc(1, sizeof(*news));
@@ -110,7 +110,7 @@ static inline void role_changes(void)
     run();
 }
 
-/* clock_init() takes its time, and once is enough. */
+/* Does not call clock_init(), which is slow and needed only once. */
 static inline void bench_begin(void)
 {
     qsbr_register();
@@ -212,7 +212,7 @@ static inline void lcore_sends(struct mail *mail)
     run();
 }
 
-/* Followed, with all data, at offset 100. */
+/* Makes the node a fully synchronized replica at offset 100. */
 static inline void follow(void)
 {
     replicaof("10.0.0.1", "6379");
