@@ -35,7 +35,7 @@ line() {
 line "Bad directive or wrong number of arguments" "nonsense 1"
 line "argument must be a memory value" "maxmemory 99999999999999999999"
 line "argument must be between 0 and 65535 inclusive" "port 65536"
-line "port was given already, at line 2 of this file" "port 6379\nport 6380"
+line "port is already set at line 2 of this file" "port 6379\nport 6380"
 line "the line contains a zero byte" 'maxmemory 1\0000'
 line "Unbalanced quotes" 'logfile "x'
 line "No such file or directory" "include missing.conf"
@@ -51,21 +51,21 @@ placed() {
 }
 placed "lcores \"0,0\": a CPU is named twice" "lcores 0,0"
 placed "lcores \"9999\": must be 1 to 62" "lcores 9999"
-placed "lcores \"5\": a TAP port has 4 queues" "lcores 5"
+placed "lcores \"5\": a TAP port supports at most 4 queues" "lcores 5"
 placed "file-prefix: at most 60 characters, no slash" "file-prefix a/b"
 placed "can't change to dir '/no/such/folder'" "dir /no/such/folder"
 placed "can't open logfile" "logfile /no/such/folder/log"
 placed "can't open logfile '/': Is a directory" "logfile /"
-placed "cluster-announce-ip is not an address" "cluster-announce-ip redis-1\ncluster-enabled yes"
-placed "cluster-config-file: no/nodes.conf: its folder can't be opened" \
+placed "cluster-announce-ip is not a valid node address" "cluster-announce-ip redis-1\ncluster-enabled yes"
+placed "cluster-config-file: no/nodes.conf: can't open the directory" \
   "cluster-config-file no/nodes.conf\ncluster-enabled yes"
 printf "nic tap:sw0\nip 10.77.0.1/24\nunixsocket /no/such/folder/s\n" > a.conf
 refused "a.conf, line 3: can't listen on unixsocket" --test-config a.conf
 placed "gateway '10.77.0.1' is not another host's" "gateway 10.77.0.1"
 placed "gateway 'fd77::2' is not another host's" "gateway fd77::2"
 placed "gateway 'x' is not an address" "gateway x"
-placed "ip '10.77.0.0/24' is not an address that a host can have" "ip 10.77.0.0/24"
-placed "ip6 'ff02::1/64' is not an address that a host can have" "ip6 ff02::1/64"
+placed "ip '10.77.0.0/24' is not a valid host address" "ip 10.77.0.0/24"
+placed "ip6 'ff02::1/64' is not a valid host address" "ip6 ff02::1/64"
 placed "gateway6 needs ip6" "gateway6 fe80::1"
 further="; use floating-ip for additional addresses"
 line "$further" "ip 10.77.0.1/24 10.77.0.2/24"
@@ -107,11 +107,11 @@ refused "cluster-port: port + 10000 is above 65535" --test-config "${whole[@]}" 
 refused "can't listen on unixsocket" "${whole[@]}" --unixsocket /no/such/folder/s
 refused "the node has no address" --port 1
 refused "the node has no address" --port 1 --daemonize yes
-refused "the node has no port: set 'nic', for example" --ip 10.77.0.1/24
+refused "the node has no NIC: set 'nic', for example" --ip 10.77.0.1/24
 refused "'--maxmemory 4xb'" "${whole[@]}" --maxmemory 4xb
 refused "must be tap:NAME" --nic foo: --ip 10.77.0.1/24
-refused "not an address that a host can have" --nic tap:sw0 --ip 10.77.0.0/24
-refused "not an address that a host can have" --nic tap:sw0 --ip 127.0.0.1/8
+refused "not a valid host address" --nic tap:sw0 --ip 10.77.0.0/24
+refused "not a valid host address" --nic tap:sw0 --ip 127.0.0.1/8
 refused "is not an address" --nic tap:sw0 --ip 10.77.0.1
 refused "nic pci:0000:ff:1f.7: unknown DPDK driver argument foo" --nic pci:0000:ff:1f.7,foo=1 --ip 10.77.0.1/24
 refused "must be a rate" "${whole[@]}" --nic-fault loss=200%
@@ -129,7 +129,7 @@ printf 'port 7000\nnic tap:sw0\nip 10.77.0.1/24\n' > a.conf
 "$node" --test-config - < a.conf > /dev/null || { echo "FAILED: standard input"; failed=1; }
 printf 'nic tap:sw0\nip 10.77.0.1/24\nip 10.77.0.2/24\n' > b.conf
 "$node" --test-config b.conf |
-  grep -q 'b.conf, line 3: ip 10.77.0.2/24 takes the place of ip 10.77.0.1/24 in line 2; use floating-ip' ||
+  grep -q 'b.conf, line 3: ip 10.77.0.2/24 overrides ip 10.77.0.1/24 in line 2; use floating-ip' ||
   { echo "FAILED: two lines of ip"; failed=1; }
 # slotwire doctor begins with all that is told there.
 told=("$dir"/b.conf --gateway 10.78.0.1 --protected-mode no --io-threads 4 --pidfile /no/such/folder/pid)
@@ -137,10 +137,10 @@ notes=$("$node" --test-config "${told[@]}" | grep -v '^The configuration is fine
 [ "$(wc -l <<< "$notes")" = 5 ] && [[ $("$node" doctor "${told[@]}") == "$notes"$'\n'* ]] ||
   { echo "FAILED: slotwire doctor does not begin with: $notes"; failed=1; }
 rm b.conf
-"$node" --test-config a.conf --gateway 10.78.0.1 | grep -q 'gateway 10.78.0.1 is outside of the node' ||
+"$node" --test-config a.conf --gateway 10.78.0.1 | grep -q 'gateway 10.78.0.1 is outside the node' ||
   { echo "FAILED: a gateway outside"; failed=1; }
 "$node" --test-config a.conf --gateway 10.77.0.254 | grep -q outside && { echo "FAILED: a gateway inside"; failed=1; }
-"$node" --test-config a.conf | grep -q "WARNING: whoever reaches this node" || { echo "FAILED: no password, no word"; failed=1; }
+"$node" --test-config a.conf | grep -q "WARNING: any client that reaches this node" || { echo "FAILED: no password, no word"; failed=1; }
 "$node" --test-config a.conf --protected-mode yes --rename-command CONFIG "" | grep -q WARNING &&
   { echo "FAILED: a warning in protected mode"; failed=1; }
 # Without a pid file it starts as well, and the check says so.
@@ -198,7 +198,7 @@ for signal in TERM INT; do
   wait $pid
   code=$?
   if [ $code -ne 0 ] || grep -q Ready said || ! grep -q "Received SIG$signal while starting" said ||
-    ! grep -q "ip 10.77.0.1/24 takes the place of ip 10.77.0.2/24" said || [ -e pid ] || [ -e u.sock ]; then
+    ! grep -q "ip 10.77.0.1/24 overrides ip 10.77.0.2/24" said || [ -e pid ] || [ -e u.sock ]; then
     echo "FAILED: SIG$signal while starting gave $code, left $(echo *) and said: $(cat said)"
     failed=1
   fi

@@ -300,7 +300,7 @@ def main():
     expect("nobody has it", mac_of(FLOATING[0]), None)
     notify("1", "master")
     notify("1", "master")  # keepalived says it again
-    within(BOUND_S, "the log tells", lambda: log("1").count("Floating addresses here: " + " ".join(FLOATING)) == 1)
+    within(BOUND_S, "the log tells", lambda: log("1").count("Floating IPs of this node: " + " ".join(FLOATING)) == 1)
     taken_through_itself()
     notify("1", "master")
     with Load() as load:
@@ -321,7 +321,7 @@ def main():
         load.on("2")
     own_file()
     notify("1", "master")
-    within(BOUND_S, "a duplicate is told", lambda: "says that it has it, too" in log("2"))
+    within(BOUND_S, "a duplicate is told", lambda: "address conflict with" in log("2"))
     notify("1", "backup")
     notify("2", "backup")
     expect("nobody has it", [mac_of(a) for a in FLOATING], [None, None])

@@ -129,7 +129,7 @@ def sync(node):
     client = node.start("--appendonly", "yes")
     expect("GET", client.call("GET", "k"), b"v")
     within(10, "a new base", lambda: mark not in os.listdir(aof))
-    expect("the log says why", node.says("It is written anew"), True)
+    expect("the log says why", node.says("An AOF rewrite is scheduled"), True)
     client.call("SET", "k", "w")
     node.end()
     node.odd(read=errno.EIO)
@@ -195,7 +195,7 @@ def second(node):
     pidfile = os.path.join(node.folder, "pid")
     client = node.start("--pidfile", pidfile)
     expect("the second one's exit code", node.launch("--pidfile", pidfile).wait(30), 1)
-    expect("the log says why", node.says("another process listens there"), True)
+    expect("the log says why", node.says("another process is listening on it"), True)
     with open(pidfile, encoding="utf-8") as file:
         expect("the pid file", int(file.read()), node.process.pid)
     expect("PING", client.call("PING"), b"PONG")
