@@ -146,15 +146,15 @@ static bool is_abandoned(const struct aof *a, const char *name)
 static void each_name(const struct aof *a, void (*found)(void *arg, const char *name), void *arg)
 {
     int fd = openat(a->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *folder = fd >= 0 ? fdopendir(fd) : NULL;
-    if (!folder) {
+    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+    if (!directory) {
         if (fd >= 0)
             close(fd);
         return;
     }
-    for (struct dirent *entry = readdir(folder); entry; entry = readdir(folder))
+    for (struct dirent *entry = readdir(directory); entry; entry = readdir(directory))
         found(arg, entry->d_name);
-    closedir(folder);
+    closedir(directory);
 }
 
 /* Returns the sequence number of the manifest's oldest file of this type, or 0 if there is none. */
@@ -377,12 +377,12 @@ struct aside {
 static void aside_move(struct aside *s, const char *name)
 {
     char to[2 * AOF_NAME_SIZE];
-    int folder = s->a->folder_fd;
-    if (s->error != 0 || faccessat(folder, name, F_OK, 0) != 0)
+    int dir_fd = s->a->folder_fd;
+    if (s->error != 0 || faccessat(dir_fd, name, F_OK, 0) != 0)
         return;
     snprintf(to, sizeof(to), "%s/%s", s->label, name);
-    if ((mkdirat(folder, s->label, 0755) != 0 && errno != EEXIST) ||
-        renameat(folder, name, folder, to) != 0)
+    if ((mkdirat(dir_fd, s->label, 0755) != 0 && errno != EEXIST) ||
+        renameat(dir_fd, name, dir_fd, to) != 0)
         s->error = errno;
     else
         s->moved++;

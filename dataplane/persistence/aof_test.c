@@ -145,7 +145,7 @@ static void switch_thrice(int first, int second)
 {
     char value_before[32], value_after[32], text[64];
     snprintf(value_before, sizeof(value_before), "before-%02d-%02d", first, second);
-    snprintf(value_after, sizeof(value_after), "behind-%02d-%02d", first, second);
+    snprintf(value_after, sizeof(value_after), "after-%02d-%02d", first, second);
     test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET a %s\r\n", value_before));
     assert_string_equal(test_replies(client, NULL), OK);
     test_node_config(node, "appendonly", "yes");
