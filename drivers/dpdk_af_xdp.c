@@ -1,9 +1,8 @@
-/* The kernel moves af_xdp's frames to and from a pool's buffers, as far as it was told that the
- * pool's memory reaches. DPDK 22.11 computes that as if the buffers stood without gaps, but none of
- * them crosses a page: without hugepages nearly half lie behind the end that it names. The kernel
- * keeps such a buffer for good, without a word, and what was to be sent from it: a port is deaf
- * once it has handed in 2048 of them. The linker puts this function in the place of libxdp's
- * (--wrap). */
+/* Corrects the UMEM size that DPDK 22.11's af_xdp driver registers with the kernel. The driver
+ * computes it as if mbufs were contiguous, but no mbuf crosses a page boundary, so without
+ * hugepages nearly half of them lie beyond that size. The kernel silently keeps such an mbuf and
+ * never sends its data; after 2048 of them the port stops receiving. The linker substitutes this
+ * function for libxdp's (--wrap). */
 #include <errno.h>
 #include <sys/queue.h>
 #include <unistd.h>
@@ -18,11 +17,11 @@ int __wrap_xsk_umem__create(struct xsk_umem **umem, void *area, __u64 size,
                             const struct xsk_umem_config *config);
 
 struct pool_search {
-    uintptr_t area; /* the page in which the pool's memory begins */
-    uintptr_t end;  /* of that memory; 0: not found, or it is in several places */
+    uintptr_t area; /* first page of the pool's memory */
+    uintptr_t end;  /* end of that memory; 0 if not found or not contiguous */
 };
 
-static void pool_look(struct rte_mempool *pool, void *arg)
+static void pool_match(struct rte_mempool *pool, void *arg)
 {
     struct pool_search *search = arg;
     const struct rte_mempool_memhdr *memory = STAILQ_FIRST(&pool->mem_list);
@@ -36,7 +35,7 @@ int __wrap_xsk_umem__create(struct xsk_umem **umem, void *area, __u64 size,
                             const struct xsk_umem_config *config)
 {
     struct pool_search search = {.area = (uintptr_t)area};
-    rte_mempool_walk(pool_look, &search);
+    rte_mempool_walk(pool_match, &search);
     if (search.end == 0) {
         RTE_LOG(ERR, MEMPOOL,
                 "af_xdp needs the mbuf pool in contiguous memory, but it is "

@@ -1,7 +1,8 @@
-/* EAL's thread of interrupts, where DPDK 22.11 does not look after it. */
+/* Works around DPDK 22.11 not stopping EAL's interrupt thread during cleanup. */
 #pragma once
 
-/* Holds the thread for good, so that it does not look at what rte_eal_cleanup() frees: its list of
- * handlers is there, too, with what drivers leave in it (memif's server its listener). Right before
- * that, on the control thread, which waits for it: a second at most. */
+/* Blocks the interrupt thread permanently, so that it cannot access memory that rte_eal_cleanup()
+ * frees. That memory includes the thread's handler list, in which drivers leave entries (a memif
+ * server leaves its listener). Call on the control thread just before the cleanup. Waits at most
+ * one second for the thread to block. */
 void dpdk_intr_halt(void);

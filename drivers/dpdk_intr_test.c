@@ -1,4 +1,4 @@
-/* EAL's thread of interrupts, with what dpdk_intr.c puts in front of it. */
+/* EAL's interrupt thread with the wrappers of dpdk_intr.c. */
 #define ALLOW_EXPERIMENTAL_API /* rte_intr_instance_alloc, rte_intr_callback_unregister_pending */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,8 @@
 #include "check.h"
 #include "test_eal.h"
 
-/* Handlers run on that thread: they CHECK(), and cmocka's assertions are for the test's own. */
+/* Handlers run on the interrupt thread and use CHECK(): cmocka's assertions work only on the test's
+ * thread. */
 static struct rte_intr_handle *handle_new(int fd)
 {
     struct rte_intr_handle *handle = rte_intr_instance_alloc(RTE_INTR_INSTANCE_F_PRIVATE);
@@ -35,7 +36,7 @@ static void on_alarm(void *done)
     sem_post(done);
 }
 
-/* Until the thread has looked for events again. */
+/* Waits until the interrupt thread has polled for events again. */
 static void thread_await(void)
 {
     sem_t done;
@@ -57,7 +58,7 @@ static void on_hold(void *arg)
 }
 
 static struct rte_intr_handle *pair[2];
-static int served; /* the one whose handler came first */
+static int served; /* index of the handler that ran first */
 static sem_t taken_over;
 static bool called_without_event;
 
@@ -66,8 +67,8 @@ static void on_nothing(void *arg)
     called_without_event = true;
 }
 
-/* Closes the other one's descriptor, whose event the thread may have taken already, and gives the
- * number to somebody new, for whom nothing has come. */
+/* Closes the other descriptor, whose event the thread may already have fetched, and reuses its
+ * number for a new handler that has no event. */
 static void on_either(void *arg)
 {
     int own = arg == &pair[1], fd = rte_intr_fd_get(pair[!own]);
@@ -93,7 +94,7 @@ static void test_number_taken_over(void **state)
     }
     assert_int_equal(rte_eal_alarm_set(1, on_hold, &hold), 0);
     sem_wait(&hold.begun);
-    for (int i = 0; i < 2; i++) /* both are there when it looks again */
+    for (int i = 0; i < 2; i++) /* both are ready at the next poll */
         assert_int_equal(eventfd_write(rte_intr_fd_get(pair[i]), 1), 0);
     sem_post(&hold.over);
     sem_wait(&taken_over);
@@ -114,7 +115,7 @@ static void on_freed(struct rte_intr_handle *handle, void *arg)
     freed++;
 }
 
-/* As memif does when its peer says goodbye. */
+/* memif does this when its peer disconnects. */
 static void on_goodbye(void *arg)
 {
     running = true;

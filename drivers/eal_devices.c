@@ -9,14 +9,14 @@
 #define PCI_VENDOR_NVIDIA 0x15b3
 #define PCI_CLASS_ETHERNET 0x020000
 
-/* Of DPDK, which installs no header for it. */
+/* Exported by DPDK, but not declared in an installed header. */
 void rte_bus_unregister(struct rte_bus *bus);
 
-static unsigned hex_read(const char *folder, const char *device, const char *name)
+static unsigned hex_read(const char *directory, const char *device, const char *name)
 {
     char path[PATH_MAX];
     unsigned value = 0;
-    snprintf(path, sizeof(path), "%s/%s/%s", folder, device, name);
+    snprintf(path, sizeof(path), "%s/%s/%s", directory, device, name);
     FILE *file = fopen(path, "r");
     if (file == NULL)
         return 0;
@@ -26,15 +26,16 @@ static unsigned hex_read(const char *folder, const char *device, const char *nam
     return value;
 }
 
-int eal_companions_find(const char *folder, char address[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE])
+int eal_companions_find(const char *directory,
+                        char address[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE])
 {
     int count = 0;
-    DIR *dir = opendir(folder);
+    DIR *dir = opendir(directory);
     for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         const char *name = entry->d_name;
         if (count < EAL_COMPANIONS_MAX && strlen(name) < EAL_PCI_ADDRESS_SIZE &&
-            hex_read(folder, name, "vendor") == PCI_VENDOR_NVIDIA &&
-            hex_read(folder, name, "class") == PCI_CLASS_ETHERNET)
+            hex_read(directory, name, "vendor") == PCI_VENDOR_NVIDIA &&
+            hex_read(directory, name, "class") == PCI_CLASS_ETHERNET)
             strcpy(address[count++], name);
     }
     if (dir != NULL)
@@ -48,8 +49,8 @@ int eal_devices_choose(const char *nic, char address[EAL_COMPANIONS_MAX][EAL_PCI
     char ignored[PORT_SPEC_ERROR_SIZE];
     if (port_spec_parse(nic, &spec, ignored) && spec.kind == PORT_KIND_VMBUS)
         return eal_companions_find("/sys/bus/pci/devices", address);
-    /* DPDK 22.11 opens every vmbus device that it finds, whatever it is told, also those of other
-     * processes. */
+    /* DPDK 22.11 ignores the allow list for vmbus and opens every device that it finds, including
+     * those of other processes. */
     struct rte_bus *vmbus = rte_bus_find_by_name("vmbus");
     if (vmbus != NULL)
         rte_bus_unregister(vmbus);

@@ -1,12 +1,15 @@
-/* The devices of the machine that EAL may open: the node's own, and those that belong to it.
- * Control thread, before EAL starts. */
+/* Selects the companion devices that EAL may probe in addition to the node's NIC. Control thread,
+ * before EAL starts. */
 #pragma once
 
 #define EAL_PCI_ADDRESS_SIZE 16
 #define EAL_COMPANIONS_MAX 8
 
-/* On Hyper-V the frames of a vmbus device go through a ConnectX function as soon as there is one
- * with the same MAC. Their PCI addresses, of those in folder (/sys/bus/pci/devices); how many. */
-int eal_companions_find(const char *folder, char address[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE]);
-/* The same for the port of this specification: none but for a vmbus device. */
+/* On Hyper-V, a vmbus device's traffic moves to a ConnectX VF as soon as one with the same MAC
+ * exists. Stores the PCI addresses of the ConnectX Ethernet functions in directory
+ * (/sys/bus/pci/devices) and returns their number. */
+int eal_companions_find(const char *directory,
+                        char address[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE]);
+/* Like eal_companions_find(), for the port that the `nic` directive names. Any port other than
+ * vmbus has no companions: the function then unregisters DPDK's vmbus bus and returns 0. */
 int eal_devices_choose(const char *nic, char address[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE]);

@@ -1,4 +1,4 @@
-/* What EAL can have on this machine: CPUs, hugepages, NUMA nodes. */
+/* Probes the CPUs, hugepages and NUMA nodes that are available to EAL. */
 #include <limits.h>
 #include <sched.h>
 #include <stdio.h>
@@ -22,20 +22,20 @@ int eal_node_of_cpu(int cpu)
     return 0;
 }
 
-/* What isolcpus sets apart is missing from the affinity that every process inherits, and still
- * allowed. Of a wish for all CPUs the kernel grants those of our cpuset. */
+/* CPUs reserved by isolcpus are missing from the inherited affinity mask but may still be used. To
+ * find them, request all CPUs: the kernel grants those in our cpuset. */
 static void machine_cpus(struct eal_machine *machine)
 {
-    cpu_set_t given, wish, allowed;
-    CHECK(sched_getaffinity(0, sizeof(given), &given) == 0);
-    allowed = given;
-    memset(&wish, 0xff, sizeof(wish));
-    if (sched_setaffinity(0, sizeof(wish), &wish) == 0) {
+    cpu_set_t inherited, requested, allowed;
+    CHECK(sched_getaffinity(0, sizeof(inherited), &inherited) == 0);
+    allowed = inherited;
+    memset(&requested, 0xff, sizeof(requested));
+    if (sched_setaffinity(0, sizeof(requested), &requested) == 0) {
         CHECK(sched_getaffinity(0, sizeof(allowed), &allowed) == 0);
-        sched_setaffinity(0, sizeof(given), &given);
+        sched_setaffinity(0, sizeof(inherited), &inherited);
     }
     for (int cpu = 0; cpu < EAL_CPUS_MAX && cpu < CPU_SETSIZE; cpu++) {
-        if (CPU_ISSET(cpu, &given))
+        if (CPU_ISSET(cpu, &inherited))
             machine->cpu[machine->cpu_count++] = cpu;
         else if (CPU_ISSET(cpu, &allowed))
             machine->apart[machine->apart_count++] = cpu;

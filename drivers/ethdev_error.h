@@ -1,12 +1,12 @@
-/* Why a port cannot be opened, in err[PORT_ERROR_SIZE]: "nic NAME: STEP: WHY". Each returns false.
- */
+/* Port setup errors. Each function writes "nic NAME: STEP: WHY" to err[PORT_ERROR_SIZE] and returns
+ * false. */
 #pragma once
 #include <stdbool.h>
 #include "port_ethdev.h"
 
 bool ethdev_fail(const struct ethdev_port *port, char *err, const char *step, const char *why);
-/* The driver refused: what it said of it belongs to the error. */
+/* Also appends the error that the driver logged, if any. */
 bool ethdev_fail_driver(const struct ethdev_port *port, char *err, const char *step,
                         const char *why);
-/* code: a negative errno, or no reason. */
+/* Like ethdev_fail_driver(), with code as the cause if it is a negative errno. */
 bool ethdev_fail_code(const struct ethdev_port *port, char *err, const char *step, int code);

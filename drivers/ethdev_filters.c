@@ -11,9 +11,10 @@
 #include "ethdev_error.h"
 #include "log.h"
 
-static const uint8_t solicited[6] = {0x33, 0x33, 0xff}, everybody[6] = {0x33, 0x33, 0, 0, 0, 1};
+static const uint8_t solicited[6] = {0x33, 0x33, 0xff}, all_nodes[6] = {0x33, 0x33, 0, 0, 0, 1};
 
-/* The group of an IPv6 address (RFC 4291, 2.7.1); IPv4 has none. */
+/* Adds the solicited-node multicast group of an IPv6 address (RFC 4291, 2.7.1). Ignores IPv4
+ * addresses. */
 static void group_add(struct ethdev_port *port, const char *text, size_t len)
 {
     struct in6_addr address;
@@ -40,15 +41,16 @@ static void groups_float(struct ethdev_port *port, const char *floating)
 void ethdev_groups_init(struct ethdev_port *port, const char *ip6, const char *floating)
 {
     memcpy(port->group[0], solicited, 6);
-    memcpy(port->group[1], everybody, 6);
+    memcpy(port->group[1], all_nodes, 6);
     port->group_count = 2;
     group_add(port, ip6, strcspn(ip6, "/"));
     port->groups_own = port->group_count;
     groups_float(port, floating);
 }
 
-/* Multicast (neighbour discovery), and a MAC that is not the interface's, by a membership of our
- * own socket: it ends with the process and leaves the interface's flags alone. */
+/* Enables multicast reception for neighbour discovery, or promiscuous mode for a foreign MAC or a
+ * VLAN. A membership on our own socket ends with the process and does not change the interface's
+ * flags. */
 static bool netdev_filters(struct ethdev_port *port, char *err)
 {
     struct packet_mreq request = {.mr_ifindex = (int)if_nametoindex(port->spec.target),
@@ -62,7 +64,7 @@ static bool netdev_filters(struct ethdev_port *port, char *err)
     return true;
 }
 
-/* Functions of a card that others manage (VFs) may be refused it. */
+/* The PF may deny a VF this filter. */
 static bool vlan_join(const struct ethdev_port *port, char *err)
 {
     if (port->vlan.id == 0 || (port->rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER) == 0)
@@ -71,12 +73,14 @@ static bool vlan_join(const struct ethdev_port *port, char *err)
     return code == 0 || ethdev_fail_code(port, err, "cannot add the VLAN filter", code);
 }
 
-/* All groups, and ours by name: functions of a card that others do not trust get no more. */
+/* Enables all-multicast mode and also lists our groups, because an untrusted VF receives only the
+ * listed ones. */
 static void groups_join(struct ethdev_port *port)
 {
     struct rte_ether_addr groups[ETHDEV_GROUPS_MAX];
     memcpy(groups, port->group, sizeof(groups));
-    /* Neighbours ask for the address made from the MAC there, too (RFC 4291, 2.7.1). */
+    /* The solicited-node group of the link-local address, which is derived from the MAC (RFC 4291,
+     * 2.7.1). */
     memcpy(groups[0].addr_bytes + 3, port->info.mac + 3, 3);
     int listed = rte_eth_dev_set_mc_addr_list(port->port_id, groups, port->group_count);
     if (rte_eth_allmulticast_enable(port->port_id) != 0 && listed != 0)
@@ -93,7 +97,7 @@ void ethdev_groups_follow(struct ethdev_port *port, const char *floating)
     groups_float(port, floating);
     if (port->group_count == count && memcmp(before, port->group, 6 * count) == 0)
         return;
-    /* A device that is being set up again gets them then. */
+    /* While a reset is pending, the groups are applied when the device restarts. */
     if (!port->kind->own_mac && !port->kind->netdev && !port->reset_failed)
         groups_join(port);
 }

@@ -1,13 +1,13 @@
-/* What a port is to receive: frames for the node's MAC, its multicast groups, its VLAN. Control
- * thread. */
+/* RX filters of a port: the node's MAC, multicast groups and VLAN. Control thread only. */
 #pragma once
 #include <stdbool.h>
 #include "port_ethdev.h"
 
-/* port->group: the groups in which IPv6 neighbours ask for the node. ip6: its address, or "";
- * floating: those that it has beside it, as floating-ip names them. */
+/* Fills port->group with the multicast groups that IPv6 neighbour discovery needs. ip6 is the
+ * node's address or ""; floating is the value of floating-ip. */
 void ethdev_groups_init(struct ethdev_port *port, const char *ip6, const char *floating);
-/* What floats now; the device is told if that changes its groups. */
+/* Applies a new floating-ip list, and reprograms the device if its groups change. */
 void ethdev_groups_follow(struct ethdev_port *port, const char *floating);
-/* After the device has started, each time; the first one may fill in port->info.mac. False: err. */
+/* Programs the filters; call after every start of the device. The first call may set
+ * port->info.mac. Returns false with a message in err on failure. */
 bool ethdev_filters_set(struct ethdev_port *port, char *err);

@@ -37,15 +37,15 @@ void ethdev_reset_run(struct ethdev_port *port)
     if (!port->reset_failed)
         log_warning("port %s: the device requested a reset", port->info.name);
     for (int i = 0; i < port->queue_count; i++)
-        ethdev_queue_rest(&port->queue[i]);
-    qsbr_synchronize(); /* no lcore is in the driver any more */
+        ethdev_queue_pause(&port->queue[i]);
+    qsbr_synchronize(); /* wait until no lcore is inside the driver */
     if (!set_up(port)) {
         ethdev_reset_request(port);
         return;
     }
     for (int i = 0; i < port->queue_count; i++) {
         ethdev_queue_watch(&port->queue[i]);
-        ethdev_queue_go_on(&port->queue[i]);
+        ethdev_queue_resume(&port->queue[i]);
     }
     log_notice("port %s: device reset complete; connections were kept", port->info.name);
 }

@@ -1,11 +1,12 @@
-/* Devices that want to be set up again: a virtual function whose host has changed something, a card
- * whose firmware has stopped. Lcores and connections stay as they are; frames that are lost
- * meanwhile TCP sends again. */
+/* Handles reset requests from a device, such as a VF whose PF was reconfigured or a NIC whose
+ * firmware has stopped. Lcores and connections survive the reset; TCP retransmits the packets that
+ * are lost during it. */
 #pragma once
 #include "port_ethdev.h"
 
-/* Notes the device's wish; any thread. */
+/* Records a reset request. Any thread. */
 void ethdev_reset_request(struct ethdev_port *port);
-/* Sets it up again if it has asked; on the control thread, which waits for the lcores to leave the
- * driver, and for the device. Tries again each time while the device refuses. */
+/* Resets and restarts the device if a request is pending. Control thread only; blocks until the
+ * lcores have left the driver and the device has restarted. After a failure, the next call
+ * retries. */
 void ethdev_reset_run(struct ethdev_port *port);

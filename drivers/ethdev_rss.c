@@ -6,13 +6,15 @@
 
 #define RSS_TCP (RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP)
 #define RETA_MAX 2048
-#define FRAMES_PROVE 64 /* that a queue's hashes are ours, or that it has none */
+/* frames needed to conclude that a queue's hashes match ours or are absent */
+#define VERIFY_FRAMES 64
 
 bool ethdev_rss_configure(struct ethdev_port *port, const struct rte_eth_dev_info *dev,
                           struct rte_eth_conf *conf)
 {
-    /* Drivers take the length that they name and no other; what is behind our 40 bytes plays no
-     * part in a hash of 36. One that names none (vmxnet3) reads 40. */
+    /* Drivers accept only the key length that they report. Key bytes after the first 40 do not
+     * affect the hash of a 36-byte tuple. A driver that reports no length (vmxnet3) reads 40
+     * bytes. */
     uint8_t key_len = dev->hash_key_size == 0 ? RSS_KEY_SIZE : dev->hash_key_size;
     uint64_t types = dev->flow_type_rss_offloads & RSS_TCP;
     if (types == 0 || key_len < RSS_KEY_SIZE)
@@ -23,12 +25,12 @@ bool ethdev_rss_configure(struct ethdev_port *port, const struct rte_eth_dev_inf
     return true;
 }
 
-/* Entry i serves the hashes that end in i. A table longer than the stack's repeats the stack's, and
- * the stack repeats one that is shorter. */
+/* The low bits of the hash select the RETA entry. If the device's table is longer than the stack's,
+ * it repeats the stack's table; if it is shorter, the stack repeats it. */
 bool ethdev_rss_set_reta(struct ethdev_port *port)
 {
     struct rte_eth_rss_reta_entry64 reta[RETA_MAX / RTE_ETH_RETA_GROUP_SIZE];
-    struct rte_eth_dev_info dev; /* vmxnet3 knows the size of its table only now */
+    struct rte_eth_dev_info dev; /* vmxnet3 reports its RETA size only after the start */
     if (rte_eth_dev_info_get(port->port_id, &dev) != 0)
         return false;
     unsigned size = dev.reta_size;
@@ -59,7 +61,8 @@ static void hashes_refuse(struct ethdev_queue *q)
                    port->info.name);
 }
 
-/* The key is the device's, not a family's or a flow's, and 32 bits do not agree by chance. */
+/* One mismatch disproves the key for the whole device, because the key does not vary by address
+ * family or flow. A 32-bit hash does not match by chance. */
 static void hash_check(struct ethdev_queue *q, const struct rte_mbuf *frame)
 {
     uint32_t hash;
@@ -68,10 +71,10 @@ static void hash_check(struct ethdev_queue *q, const struct rte_mbuf *frame)
         return;
     if (hashed && frame->hash.rss != hash) {
         hashes_refuse(q);
-    } else if (hashed && ++q->frames_hashed == FRAMES_PROVE) {
+    } else if (hashed && ++q->frames_hashed == VERIFY_FRAMES) {
         q->hashes = ETHDEV_HASHES_KNOWN;
-    } else if (!hashed && q->frames_hashed == 0 && ++q->frames_bare == FRAMES_PROVE) {
-        /* Whatever it promised: vmxnet3 with one queue. */
+    } else if (!hashed && q->frames_hashed == 0 && ++q->frames_bare == VERIFY_FRAMES) {
+        /* The driver advertised a hash but delivers none (vmxnet3 with one queue). */
         __atomic_fetch_and(&q->port->info.caps, ~(uint32_t)PORT_RX_HASH, __ATOMIC_RELAXED);
         q->hashes = ETHDEV_HASHES_KNOWN;
     }

@@ -10,8 +10,8 @@ bool ethdev_start(struct ethdev_port *port, char *err);
 bool ethdev_wake_open(struct ethdev_queue *q);
 /* Control thread: from the next round on the lcore gets no frames and can send none, without a call
  * of the driver; and as before, on a device that has started again. */
-void ethdev_queue_rest(struct ethdev_queue *q);
-void ethdev_queue_go_on(struct ethdev_queue *q);
+void ethdev_queue_pause(struct ethdev_queue *q);
+void ethdev_queue_resume(struct ethdev_queue *q);
 /* While it rests: whose hashes its frames carry is to be found out again. */
 void ethdev_queue_watch(struct ethdev_queue *q);
 void ethdev_callbacks_set(struct ethdev_port *port, bool on);

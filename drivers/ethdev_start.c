@@ -16,15 +16,15 @@
 #include "port_device.h"
 
 #define DESCRIPTORS 1024
-#define TAP_SEGMENTS 8 /* buffers that one frame may fill: 9600 bytes in 2 KB each, with room */
-#define AF_XDP_BUFFERS_MIN 8000 /* its fill ring, both rings, and as much again to work with */
+#define TAP_SEGMENTS 8          /* mbufs per frame: 9600 bytes in 2 KB mbufs, plus a margin */
+#define AF_XDP_BUFFERS_MIN 8000 /* twice what the fill, RX and TX rings hold */
 #define INDIRECT_BUFFERS 2047
 #define FRAME_OVERHEAD_BYTES 18 /* Ethernet header and one VLAN tag */
 
 static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
 {
     uint64_t wanted = RTE_ETH_RX_OFFLOAD_RSS_HASH;
-    /* The TAP driver would verify in software, as the stack does. */
+    /* The TAP driver would only verify checksums in software, which the stack does itself. */
     if (!port->kind->software_tx)
         wanted |= RTE_ETH_RX_OFFLOAD_IPV4_CKSUM | RTE_ETH_RX_OFFLOAD_TCP_CKSUM;
     if (port->vlan.id != 0 && port->kind->vdev == NULL)
@@ -45,7 +45,8 @@ static uint64_t tx_offloads_wanted(const struct ethdev_port *port)
     return wanted;
 }
 
-/* Drivers name the longest frame, the largest MTU, or both. */
+/* Lowers the MTU to the device's limit. Drivers report the maximum frame length, the maximum MTU,
+ * or both. */
 static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     uint32_t most = dev->max_mtu;
@@ -58,8 +59,9 @@ static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *d
     port->info.mtu = (uint16_t)most;
 }
 
-/* Drivers that have no limit say none, or the largest number. That of Hyper-V's devices is not
- * told: a frame has 32 pages there, one of them for the driver, and a buffer may lie on two. */
+/* Returns the maximum number of mbufs per TX packet; drivers without a limit report 0 or
+ * UINT16_MAX. netvsc does not report its limit: a packet may span 32 pages, the driver needs one of
+ * them, and an mbuf may span two. */
 static uint16_t tx_segments(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     return port->spec.kind == PORT_KIND_VMBUS ? 15 : dev->tx_desc_lim.nb_seg_max;
@@ -89,7 +91,8 @@ static bool configure(struct ethdev_port *port, char *err)
         !port->kind->software_tx && !port->rss_refused && ethdev_rss_configure(port, &dev, &conf);
     if (!port->rss)
         conf.rxmode.offloads &= ~RTE_ETH_RX_OFFLOAD_RSS_HASH;
-    /* Others carry what they are given; a kernel interface keeps its MTU. */
+    /* Other virtual devices carry frames of any length, and a kernel interface keeps its own
+     * MTU. */
     if (port->spec.kind == PORT_KIND_VIRTIO_USER || port->kind->vdev == NULL) {
         mtu_bound(port, &dev);
         conf.rxmode.mtu = port->info.mtu;
@@ -124,7 +127,8 @@ static uint16_t descriptors(const struct ethdev_port *port)
     uint32_t count = DESCRIPTORS;
     if (port->spec.kind == PORT_KIND_TAP)
         return TAP_SEGMENTS;
-    /* What a ring holds cannot be used elsewhere: at most a quarter of the pool. */
+    /* The mbufs in a ring are unavailable for other uses, so limit a ring to a quarter of the
+     * pool. */
     while (count > port->eal.packet_buffers / 4)
         count /= 2;
     return (uint16_t)count;
@@ -152,7 +156,7 @@ static bool queue_setup(struct ethdev_port *port, int index, char *err)
     int code = rte_eth_dev_info_get(port->port_id, &dev);
     if (code == 0)
         code = rte_eth_dev_adjust_nb_rx_tx_desc(port->port_id, &rx_count, &tx_count);
-    /* Or one full ring holds the frames for all the others back. */
+    /* Without rx_drop_en, one full RX ring blocks all other queues. */
     dev.default_rxconf.rx_drop_en = port->kind->vdev == NULL;
     if (code == 0)
         code = rte_eth_rx_queue_setup(port->port_id, id, rx_count, node, &dev.default_rxconf,
@@ -188,18 +192,18 @@ static void offload_init(struct ethdev_port *port, struct offload *offload)
     uint64_t tx = port->tx_offloads;
     offload->frame_bytes = (uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES;
     offload->multi_seg = (tx & RTE_ETH_TX_OFFLOAD_MULTI_SEGS) != 0;
-    /* After a reset it may be less. */
+    /* A reset may have removed offloads. */
     if (port->spec.kind != PORT_KIND_VHOST)
         offload->hardware = 0;
     if (tx & RTE_ETH_TX_OFFLOAD_IPV4_CKSUM)
         offload->hardware |= RTE_MBUF_F_TX_IP_CKSUM;
     offload->own_buffers = (tx & RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE) != 0;
-    /* On vhost it depends on the peer. */
+    /* On vhost, checksum offload depends on the features that the peer negotiates. */
     if ((tx & RTE_ETH_TX_OFFLOAD_TCP_CKSUM) && port->spec.kind != PORT_KIND_VHOST)
         offload->hardware |= RTE_MBUF_F_TX_TCP_CKSUM;
     if (tx & RTE_ETH_TX_OFFLOAD_TCP_TSO)
         offload->hardware |= RTE_MBUF_F_TX_TCP_SEG;
-    /* vhost forwards the flag but has no prepare function of its own. */
+    /* vhost passes the offload flags on, but has no tx_prepare function. */
     offload->prepare = port->spec.kind == PORT_KIND_VHOST;
 }
 
@@ -228,7 +232,8 @@ static bool start(struct ethdev_port *port, char *err)
     return code == 0 || ethdev_fail_code(port, err, "cannot start the device", code);
 }
 
-/* What a driver says of RSS is not always what its device, or the device's host, then takes. */
+/* Retries without RSS, because a device or its hypervisor may reject RSS although the driver
+ * advertises it. */
 static bool start_without_rss(struct ethdev_port *port, char *err)
 {
     char why[PORT_ERROR_SIZE];

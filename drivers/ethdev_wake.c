@@ -1,4 +1,4 @@
-/* How an idle lcore's port wakes it, and how a port rests. */
+/* RX notifications that wake an idle lcore, and pausing a queue during a device reset. */
 #include <errno.h>
 #include <linux/if_packet.h>
 #include <net/if.h>
@@ -12,8 +12,8 @@
 #include "ethdev_setup.h"
 #include "log.h"
 
-#define IDLE_MAX_US 500              /* without a wake-up */
-#define IDLE_MAX_WAKEABLE_US 1000000 /* with one: a bound in case a driver loses an event */
+#define IDLE_MAX_US 500              /* longest sleep without RX interrupts */
+#define IDLE_MAX_WAKEABLE_US 1000000 /* with RX interrupts, in case a driver loses one */
 #define TAP_DRIVER_MTU_MAX 1500
 
 static struct ethdev_queue *queue_of(struct port_queue *q)
@@ -26,7 +26,7 @@ static bool wake_none(struct port_queue *base)
     return false;
 }
 
-/* What the port had no room for is tried again soon. */
+/* Refuses to sleep while staged TX frames are waiting for a retry. */
 static bool wake_fd_arm(struct port_queue *base)
 {
     return queue_of(base)->stage.count == 0;
@@ -36,7 +36,8 @@ static void wake_ignore(struct port_queue *base)
 {
 }
 
-/* An interface that went down has left an error behind, which would keep us awake. */
+/* Clears the socket error that an interface leaves when it goes down; the error would keep waking
+ * the lcore. */
 static bool wake_socket_arm(struct port_queue *base)
 {
     int error;
@@ -88,9 +89,9 @@ static uint16_t frames_send_tap(void *arg, struct rte_mbuf **frames, uint16_t co
     return tap_tx_burst(&q->tap, frames, count);
 }
 
-/* A driver may have no such function. And where a device has fewer interrupts than queues, one that
- * is disarmed is off for all that share it: it is the first one's, the others look by themselves.
- */
+/* Returns true if this queue can rely on its RX interrupt. A driver may not implement interrupt
+ * control. If several queues share an interrupt, disabling it affects all of them, so only the
+ * first queue uses it and the others poll. */
 static bool device_wakes(const struct ethdev_queue *q, int fd)
 {
     uint16_t port = q->port->port_id;
@@ -98,11 +99,12 @@ static bool device_wakes(const struct ethdev_queue *q, int fd)
         if (rte_eth_dev_rx_intr_ctl_q_get_fd(port, i) == fd)
             return false;
     int code = rte_eth_dev_rx_intr_disable(port, q->base.id);
-    return code == 0 || code == -EAGAIN; /* there was none yet */
+    return code == 0 || code == -EAGAIN; /* -EAGAIN: no interrupt has fired yet */
 }
 
-/* What net_af_packet keeps of a queue (struct pkt_rx_queue) begins with its socket. No function
- * tells of it, so the socket is asked whether it is one, and of this interface. -1: it is not. */
+/* Returns the packet socket of a net_af_packet queue, or -1. The driver has no accessor, but the
+ * descriptor is the first member of its private struct pkt_rx_queue. To guard against a layout
+ * change, verify that it is a packet socket on this interface. */
 static int packet_socket(const struct ethdev_queue *q)
 {
     const struct ethdev_port *port = q->port;
@@ -148,12 +150,12 @@ bool ethdev_wake_open(struct ethdev_queue *q)
     return wake_epoll_open(q, fd);
 }
 
-static uint16_t rest_burst(struct port_queue *base, struct rte_mbuf **pkts, uint16_t n)
+static uint16_t paused_burst(struct port_queue *base, struct rte_mbuf **pkts, uint16_t n)
 {
     return 0;
 }
 
-/* The lcore reads each of these once for a call. */
+/* The fields can be replaced one by one, because the lcore loads each of them once per call. */
 static void calls_set(struct port_queue *to, const struct port_queue *from)
 {
     __atomic_store_n(&to->idle_max_us, from->idle_max_us, __ATOMIC_RELAXED);
@@ -164,20 +166,20 @@ static void calls_set(struct port_queue *to, const struct port_queue *from)
     __atomic_store_n(&to->rx, from->rx, __ATOMIC_RELEASE);
 }
 
-void ethdev_queue_rest(struct ethdev_queue *q)
+void ethdev_queue_pause(struct ethdev_queue *q)
 {
-    static const struct port_queue resting = {.idle_max_us = IDLE_MAX_US,
-                                              .wake_arm = wake_none,
-                                              .wake_disarm = wake_ignore,
-                                              .tx_flush = wake_ignore,
-                                              .tx = rest_burst,
-                                              .rx = rest_burst};
-    if (q->base.rx != rest_burst)
+    static const struct port_queue paused = {.idle_max_us = IDLE_MAX_US,
+                                             .wake_arm = wake_none,
+                                             .wake_disarm = wake_ignore,
+                                             .tx_flush = wake_ignore,
+                                             .tx = paused_burst,
+                                             .rx = paused_burst};
+    if (q->base.rx != paused_burst)
         q->before = q->base;
-    calls_set(&q->base, &resting);
+    calls_set(&q->base, &paused);
 }
 
-void ethdev_queue_go_on(struct ethdev_queue *q)
+void ethdev_queue_resume(struct ethdev_queue *q)
 {
     struct epoll_event edge = {.events = EPOLLIN | EPOLLET};
     int fd = q->poke_fd < 0 ? -1 : rte_eth_dev_rx_intr_ctl_q_get_fd(q->port->port_id, q->base.id);

@@ -10,14 +10,14 @@
 #include <unistd.h>
 #include "check.h"
 
-/* Interrupts of which no lcore can rely on its own:
- * - net_e1000_em has one for frames, link and all the rest;
- * - net_i40e leaves a single frame in the card while the interrupt is off, until three more come;
- * - net_i40e and net_ice may give several queues one interrupt, which the first that disarms it
- *   takes from the others. */
-static const char *const sleepless[] = {"net_e1000_em", "net_i40e", "net_ice"};
+/* Drivers whose RX interrupts are unreliable for waking an lcore:
+ * - net_e1000_em has a single interrupt for RX, link changes and everything else;
+ * - net_i40e holds back a single frame while the interrupt is disabled, until three more arrive;
+ * - net_i40e and net_ice may share one interrupt among several queues, so disabling it for one
+ *   queue disables it for all. */
+static const char *const unreliable_interrupts[] = {"net_e1000_em", "net_i40e", "net_ice"};
 
-static bool folder_of(const struct port_spec *spec, char path[PATH_MAX])
+static bool sysfs_path(const struct port_spec *spec, char path[PATH_MAX])
 {
     if (spec->kind == PORT_KIND_PCI || spec->kind == PORT_KIND_VMBUS)
         snprintf(path, PATH_MAX, "/sys/bus/%s/devices/%s", port_kind_get(spec->kind)->word,
@@ -33,7 +33,7 @@ int port_device_node(const struct port_spec *spec)
 {
     char path[PATH_MAX];
     int node = -1;
-    if (!folder_of(spec, path))
+    if (!sysfs_path(spec, path))
         return -1;
     strcat(path, "/numa_node");
     FILE *file = fopen(path, "r");
@@ -49,7 +49,7 @@ void port_device_driver(const struct port_spec *spec, char *name, size_t size)
 {
     char path[PATH_MAX], target[PATH_MAX];
     name[0] = '\0';
-    if (!folder_of(spec, path))
+    if (!sysfs_path(spec, path))
         return;
     strcat(path, "/driver");
     ssize_t len = readlink(path, target, sizeof(target) - 1);
@@ -61,15 +61,15 @@ void port_device_driver(const struct port_spec *spec, char *name, size_t size)
 
 bool port_device_wakes(const struct port_spec *spec, const char *driver)
 {
-    char kernels[32];
+    char kernel_driver[32];
     if (spec->kind != PORT_KIND_PCI)
         return true;
-    for (size_t i = 0; i < count_of(sleepless); i++)
-        if (strcmp(driver, sleepless[i]) == 0)
+    for (size_t i = 0; i < count_of(unreliable_interrupts); i++)
+        if (strcmp(driver, unreliable_interrupts[i]) == 0)
             return false;
-    /* The others have one interrupt for all queues. */
-    port_device_driver(spec, kernels, sizeof(kernels));
-    return strcmp(kernels, "vfio-pci") == 0 || strncmp(kernels, "mlx", 3) == 0;
+    /* Other kernel drivers provide only one interrupt for all queues. */
+    port_device_driver(spec, kernel_driver, sizeof(kernel_driver));
+    return strcmp(kernel_driver, "vfio-pci") == 0 || strncmp(kernel_driver, "mlx", 3) == 0;
 }
 
 struct port_device_queues port_device_queues(const char *interface)

@@ -1,18 +1,18 @@
-/* What the kernel knows of the device behind a port. Any thread. */
+/* Queries the kernel (sysfs, ethtool) about a port's device. Any thread. */
 #pragma once
 #include <stdbool.h>
 #include "port_spec.h"
 
-/* Its NUMA node; -1: not known, or there is no device. */
+/* Returns the device's NUMA node, or -1 if it is unknown or the port has no device. */
 int port_device_node(const struct port_spec *spec);
-/* Whether an lcore may sleep until the device's interrupt tells of a frame. driver: DPDK's. Kinds
- * of ports without a device: true. */
+/* Returns true if an lcore can rely on the device's RX interrupt to wake it. driver is the name of
+ * the DPDK driver. Always true for ports other than PCI. */
 bool port_device_wakes(const struct port_spec *spec, const char *driver);
-/* The kernel's driver of a PCI or vmbus device into name; "": none. */
+/* Stores the name of the device's kernel driver in name, or "" if there is none. */
 void port_device_driver(const struct port_spec *spec, char *name, size_t size);
-/* The queues of an interface of the kernel, as its ethtool says; one of each where it does not. */
+/* The queue counts of a kernel interface, from ethtool; 1 if the interface does not report them. */
 struct port_device_queues {
-    int shared;  /* for both directions: those that af_xdp can have */
-    int receive; /* in which frames come */
+    int shared;  /* combined RX/TX queues, which af_xdp can use */
+    int receive; /* all queues that receive frames */
 };
 struct port_device_queues port_device_queues(const char *interface);

@@ -1,5 +1,5 @@
-/* What a network card is told beside RSS, on made-up ones (test_nic.h): its VLAN, its groups, what
- * to do with a full queue, and all of it again after a reset. */
+/* NIC setup other than RSS, on mock NICs (test_nic.h): VLAN, multicast groups, rx_drop_en, and
+ * restoring them after a reset. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,7 +24,7 @@ static const struct test_nic plain = {.like = "plain", .key_size = 40, .reta_siz
 
 static struct port *port;
 
-static struct port *port_new(const struct test_nic *card, struct port_options options,
+static struct port *port_new(const struct test_nic *nic, struct port_options options,
                              char err[PORT_ERROR_SIZE])
 {
     options.nic = TEST_NIC_NIC;
@@ -33,7 +33,7 @@ static struct port *port_new(const struct test_nic *card, struct port_options op
     options.rss_key = key;
     if (options.mtu == 0)
         options.mtu = 1500;
-    test_nic_insert(card);
+    test_nic_insert(nic);
     return port = port_open(&options, test_eal(LCORES, 4096), err);
 }
 
@@ -53,7 +53,7 @@ static struct rte_mbuf *frame_new(unsigned flow, const uint8_t *to)
                                                .to = to});
 }
 
-/* From the wire, in a VLAN or in none. */
+/* Injects a frame, tagged unless vlan is 0. */
 static void arrives(unsigned flow, const uint8_t *to, uint16_t vlan)
 {
     struct rte_mbuf *frame = frame_new(flow, to);
@@ -63,7 +63,7 @@ static void arrives(unsigned flow, const uint8_t *to, uint16_t vlan)
     test_nic_receive(frame);
 }
 
-/* As the stack does: frames of other VLANs are marked, and do not count. */
+/* Counts the received frames. Like the stack, skips those marked as another VLAN's. */
 static unsigned received(int queue)
 {
     struct port_queue *q = port_queue_get(port, queue);
@@ -92,9 +92,9 @@ static unsigned received_all(void)
 
 static void test_vlan(void **state)
 {
-    const struct test_nic *card = *state;
+    const struct test_nic *nic = *state;
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(card, (struct port_options){.vlan = VLAN}, err));
+    assert_non_null(port_new(nic, (struct port_options){.vlan = VLAN}, err));
     for (unsigned flow = 0; flow < FLOWS; flow++) {
         arrives(flow, mac, VLAN);
         arrives(flow, mac, VLAN + 1);
@@ -112,10 +112,10 @@ static void test_vlan(void **state)
     rte_pktmbuf_free(frame);
 }
 
-/* Groups in which neighbours ask for the node's IPv6 addresses; the others are not needed. */
+/* Only the multicast groups that IPv6 neighbour discovery needs are joined. */
 static void test_groups(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "an untrusted VF", .key_size = 40, .reta_size = 128, .untrusted = true};
     static const uint8_t groups[][6] = {
         {0x33, 0x33, 0xff, 0x11, 0x22, 0x33}, {0x33, 0x33, 0, 0, 0, 1},
@@ -131,7 +131,7 @@ static void test_groups(void **state)
     const struct port_options options = {.ip6 = "fd77::1:a0a:b0c/64",
                                          .floating_ip = "10.7.7.7 fd77::a0a:b0d"};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, options, err));
+    assert_non_null(port_new(&nic, options, err));
     for (size_t step = 0; step < count_of(steps); step++) {
         if (steps[step].floating_ip != NULL)
             port_floating_follow(port, steps[step].floating_ip);
@@ -140,31 +140,31 @@ static void test_groups(void **state)
             assert_int_equal(received_all(), steps[step].pass[i] - '0');
         }
     }
-    /* Each CONFIG SET comes here, and most are about something else. */
-    unsigned told = test_nic_multicast_updates();
+    /* Every CONFIG SET calls this, so it must not reprogram an unchanged list. */
+    unsigned updates = test_nic_multicast_updates();
     port_floating_follow(port, "");
     port_floating_follow(port, "10.7.7.7");
-    assert_int_equal(test_nic_multicast_updates(), told);
+    assert_int_equal(test_nic_multicast_updates(), updates);
 }
 
-static void test_a_full_queue_is_its_own_matter(void **state)
+static void test_full_queue_does_not_block_others(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "X520", .key_size = 40, .reta_size = 128, .queue_frames = 8};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){0}, err));
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
     for (unsigned flow = 0; flow < FLOWS; flow++)
         arrives(flow, mac, 0);
     for (int i = 0; i < LCORES; i++)
-        assert_int_equal(received(i), card.queue_frames);
+        assert_int_equal(received(i), nic.queue_frames);
 }
 
 static void test_reset(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "a VF", .key_size = 40, .reta_size = 128, .untrusted = true, .vlans = true};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){.vlan = VLAN}, err));
+    assert_non_null(port_new(&nic, (struct port_options){.vlan = VLAN}, err));
     for (int i = 0; i < 3; i++) {
         port_poll(port);
         arrives(1, mac, VLAN);
@@ -193,13 +193,13 @@ static unsigned frames_of_a_large_one(void)
     return count;
 }
 
-/* The host of a virtual function may have changed what it offers; the stack goes on as before. */
-static void test_reset_that_takes_abilities_away(void **state)
+/* The host may have removed an offload from the VF; the stack must be able to keep using it. */
+static void test_reset_that_removes_tso(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "a VF", .key_size = 40, .reta_size = 128, .tso_at_first = true};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){0}, err));
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
     assert_int_equal(frames_of_a_large_one(), 1);
     test_nic_break();
     port_poll(port);
@@ -208,10 +208,10 @@ static void test_reset_that_takes_abilities_away(void **state)
 
 static void test_reset_that_changes_the_key(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "a VF", .key_size = 40, .reta_size = 128, .own_key_later = true};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){0}, err));
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
     for (unsigned flow = 0; flow < 10 * FLOWS; flow++)
         arrives(flow, mac, 0);
     assert_int_equal(received_all(), 10 * FLOWS);
@@ -233,27 +233,27 @@ static void test_reset_that_changes_the_key(void **state)
 
 static void test_mtu(void **state)
 {
-    static const struct test_nic card = {.like = "short frames", .key_size = 40, .mtu_max = 3498};
+    static const struct test_nic nic = {.like = "short frames", .key_size = 40, .mtu_max = 3498};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){.mtu = 9000}, err));
-    assert_int_equal(port_info_get(port)->mtu, card.mtu_max);
+    assert_non_null(port_new(&nic, (struct port_options){.mtu = 9000}, err));
+    assert_int_equal(port_info_get(port)->mtu, nic.mtu_max);
 }
 
 static void test_segments(void **state)
 {
-    static const struct test_nic card = {
+    static const struct test_nic nic = {
         .like = "Pensando", .key_size = 40, .reta_size = 128, .segments_max = 16};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){0}, err));
-    assert_int_equal(port_info_get(port)->tx_segments, card.segments_max);
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
+    assert_int_equal(port_info_get(port)->tx_segments, nic.segments_max);
 }
 
-/* What it would hear of is freed. */
+/* Callbacks must be unregistered even if one is running, because the port is freed. */
 static void test_closed_during_an_event(void **state)
 {
-    static const struct test_nic card = {.like = "busy", .key_size = 40, .busy_events = 2};
+    static const struct test_nic nic = {.like = "busy", .key_size = 40, .busy_events = 2};
     char err[PORT_ERROR_SIZE] = "";
-    assert_non_null(port_new(&card, (struct port_options){0}, err));
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
     assert_true(test_nic_callback_count() > 0);
     port_close(port);
     port = NULL;
@@ -268,14 +268,14 @@ static int set_up(void **state)
 int main(void)
 {
     static const struct test_nic vlans = {
-        .like = "VLANs in the card", .key_size = 40, .reta_size = 128, .vlans = true};
+        .like = "VLANs in the NIC", .key_size = 40, .reta_size = 128, .vlans = true};
     const struct CMUnitTest tests[] = {
         {"VLANs in software", test_vlan, NULL, port_end, (void *)&plain},
-        {"VLANs in the card", test_vlan, NULL, port_end, (void *)&vlans},
+        {"VLANs in the NIC", test_vlan, NULL, port_end, (void *)&vlans},
         cmocka_unit_test_teardown(test_groups, port_end),
-        cmocka_unit_test_teardown(test_a_full_queue_is_its_own_matter, port_end),
+        cmocka_unit_test_teardown(test_full_queue_does_not_block_others, port_end),
         cmocka_unit_test_teardown(test_reset, port_end),
-        cmocka_unit_test_teardown(test_reset_that_takes_abilities_away, port_end),
+        cmocka_unit_test_teardown(test_reset_that_removes_tso, port_end),
         cmocka_unit_test_teardown(test_reset_that_changes_the_key, port_end),
         cmocka_unit_test_teardown(test_mtu, port_end),
         cmocka_unit_test_teardown(test_segments, port_end),

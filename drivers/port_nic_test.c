@@ -1,5 +1,5 @@
-/* Network cards of every kind, made up (test_nic.h): whether they hash and spread under our key,
- * and that the port says of each what is so. */
+/* RSS on mock NICs of many kinds (test_nic.h): the port's capabilities must match whether the NIC
+ * really hashes and steers with our key. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,10 +23,10 @@ static const _Alignas(4) uint8_t key[RSS_KEY_SIZE] = {
     0xdf, 0x46, 0x83, 0x2f, 0xb5, 0x61, 0xec, 0x07, 0x9a, 0x34, 0xd8, 0x4b, 0x70, 0x15,
     0xfe, 0xa2, 0x39, 0x8d, 0x53, 0xc6, 0x0a, 0xb1, 0x7e, 0x24, 0x95, 0x6f};
 
-static const struct card {
+static const struct nic_model {
     struct test_nic is;
-    bool hashes, spreads; /* under our key, by the table that the stack has as well */
-} cards[] = {
+    bool hashes, spreads; /* with our key and our RETA */
+} models[] = {
     {{.like = "X520", .key_size = 40, .reta_size = 128}, true, true},
     {{.like = "X550", .key_size = 40, .reta_size = 512}, true, true},
     {{.like = "X550 VF", .key_size = 40, .reta_size = 64}, true, true},
@@ -62,21 +62,21 @@ static const struct card {
      false},
 };
 
-static struct port *port; /* of the card that is in */
+static struct port *port; /* of the inserted NIC */
 static uint64_t buffers_before;
 
-static void port_new(const struct card *card, int lcores)
+static void port_new(const struct nic_model *model, int lcores)
 {
     char err[PORT_ERROR_SIZE] = "";
     struct eal few = *test_eal(LCORES, 4096);
     buffers_before = eal_buffers_used(&few);
     few.lcore_count = lcores;
-    test_nic_insert(&card->is);
+    test_nic_insert(&model->is);
     struct port_options options = {
         .nic = TEST_NIC_NIC, .fault = "", .mac = "02:00:00:00:00:07", .mtu = 1500, .rss_key = key};
     port = port_open(&options, &few, err);
     if (port == NULL)
-        fail_msg("%s: %s", card->is.like, err);
+        fail_msg("%s: %s", model->is.like, err);
 }
 
 static int port_end(void **state)
@@ -95,22 +95,23 @@ static void flow_arrives(unsigned flow)
                                                          .port = (uint16_t)(1000 + flow)}));
 }
 
-/* A hash that reaches the stack is ours; and where the port spreads, it spreads as it says. */
-static void frame_check(const struct card *card, const struct port_queue *q, struct rte_mbuf *frame)
+/* A hash that reaches the stack must be ours, and steering must follow the advertised table. */
+static void frame_check(const struct nic_model *model, const struct port_queue *q,
+                        struct rte_mbuf *frame)
 {
     uint32_t hash = test_nic_hash(frame, key);
-    bool left_out = card->is.ip4_only && rte_pktmbuf_mtod(frame, uint8_t *)[12] == 0x86;
+    bool left_out = model->is.ip4_only && rte_pktmbuf_mtod(frame, uint8_t *)[12] == 0x86;
     if (frame->ol_flags & RTE_MBUF_F_RX_RSS_HASH)
         assert_int_equal(frame->hash.rss, hash);
-    assert_true(!card->hashes || left_out || frame->ol_flags & RTE_MBUF_F_RX_RSS_HASH);
-    if (card->spreads && !left_out)
+    assert_true(!model->hashes || left_out || frame->ol_flags & RTE_MBUF_F_RX_RSS_HASH);
+    if (model->spreads && !left_out)
         assert_int_equal(hash % q->info->rss_entries % q->info->queue_count, q->id);
     rte_pktmbuf_free(frame);
 }
 
-static void card_check(const struct card *card, int lcores)
+static void model_check(const struct nic_model *model, int lcores)
 {
-    port_new(card, lcores);
+    port_new(model, lcores);
     const struct port_info *info = port_info_get(port);
     unsigned seen[LCORES] = {0}, all = 0;
     for (unsigned flow = 0; flow < FLOWS; flow++)
@@ -120,14 +121,14 @@ static void card_check(const struct card *card, int lcores)
         struct rte_mbuf *got[32];
         for (uint16_t n; (n = q->rx(q, got, 32)) > 0; seen[i] += n)
             for (uint16_t j = 0; j < n; j++)
-                frame_check(card, q, got[j]);
+                frame_check(model, q, got[j]);
         all += seen[i];
     }
     assert_int_equal(all, FLOWS);
-    bool spreads = card->spreads || (lcores <= 2 && card->is.reta_size == 2);
-    if (!!(info->caps & PORT_RX_HASH) != card->hashes ||
+    bool spreads = model->spreads || (lcores <= 2 && model->is.reta_size == 2);
+    if (!!(info->caps & PORT_RX_HASH) != model->hashes ||
         !!(info->caps & PORT_RX_STEERED) != spreads)
-        fail_msg("%s, %d lcores: caps %x", card->is.like, lcores, info->caps);
+        fail_msg("%s, %d lcores: caps %x", model->is.like, lcores, info->caps);
     for (int i = 0; spreads && i < lcores; i++)
         assert_true(seen[i] > FLOWS / LCORES / 4);
     port_end(NULL);
@@ -137,10 +138,10 @@ static void card_check(const struct card *card, int lcores)
 static void test_nic(void **state)
 {
     for (int lcores = 1; lcores <= LCORES; lcores++)
-        card_check(*state, lcores);
+        model_check(*state, lcores);
 }
 
-/* How often the log has the text. */
+/* Returns the number of log lines that contain text. */
 static int log_count(const char *path, const char *text)
 {
     char line[1024];
@@ -153,25 +154,25 @@ static int log_count(const char *path, const char *text)
     return count;
 }
 
-static void test_told_once(void **state)
+static void test_logged_once(void **state)
 {
-    static const struct card ena = {
+    static const struct nic_model ena = {
         {.like = "ENA", .key_size = 40, .reta_size = 128, .own_key = true}, false, false};
-    static const struct card refuses = {
+    static const struct nic_model refuses = {
         {.like = "refuses", .key_size = 40, .rss = TEST_NIC_RSS_REFUSED_LATE}, false, false};
-    char path[] = "/tmp/slotwire-card-XXXXXX";
+    char path[] = "/tmp/slotwire-nic-XXXXXX";
     int fd = mkstemp(path);
     assert_true(fd >= 0 && log_open(path, LOG_LEVEL_NOTICE));
-    card_check(&ena, LCORES);
+    model_check(&ena, LCORES);
     assert_int_equal(log_count(path, "ignores the node's RSS key"), 1);
-    card_check(&refuses, LCORES);
+    model_check(&refuses, LCORES);
     assert_int_equal(log_count(path, "started without RSS"), 1);
     assert_true(log_open(NULL, LOG_LEVEL_NOTICE));
     close(fd);
     unlink(path);
 }
 
-/* EAL tries cards while it starts: what it said then is why there is no port now. */
+/* EAL probes NICs during its initialization, so its error explains the missing port. */
 static void test_not_taken(void **state)
 {
     char err[PORT_ERROR_SIZE] = "";
@@ -190,12 +191,12 @@ static int set_up(void **state)
 
 int main(void)
 {
-    struct CMUnitTest tests[count_of(cards) + 2] = {
-        cmocka_unit_test(test_not_taken), cmocka_unit_test_teardown(test_told_once, port_end)};
-    for (unsigned i = 0; i < count_of(cards); i++)
-        tests[i + 2] = (struct CMUnitTest){.name = cards[i].is.like,
+    struct CMUnitTest tests[count_of(models) + 2] = {
+        cmocka_unit_test(test_not_taken), cmocka_unit_test_teardown(test_logged_once, port_end)};
+    for (unsigned i = 0; i < count_of(models); i++)
+        tests[i + 2] = (struct CMUnitTest){.name = models[i].is.like,
                                            .test_func = test_nic,
                                            .teardown_func = port_end,
-                                           .initial_state = (void *)&cards[i]};
+                                           .initial_state = (void *)&models[i]};
     return cmocka_run_group_tests(tests, set_up, NULL);
 }

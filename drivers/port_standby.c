@@ -20,21 +20,22 @@
 #define TAG_BYTES 4
 #define VLAN_ID 0x0fff
 
-/* As the driver makes its queues (port_tap.h), and off at once: the kernel gives it no frames. */
+/* Opens a queue with the driver's flags (port_tap.h) and immediately detaches it, so that it
+ * receives no frames. */
 static int tap_open(const char *name)
 {
     struct ifreq attach = {.ifr_flags = IFF_TAP | IFF_MULTI_QUEUE};
-    struct ifreq rest = {.ifr_flags = IFF_DETACH_QUEUE};
+    struct ifreq detach = {.ifr_flags = IFF_DETACH_QUEUE};
     int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    memcpy(attach.ifr_name, name, IFNAMSIZ); /* port_spec_parse saw to its length */
-    if (fd >= 0 && ioctl(fd, TUNSETIFF, &attach) == 0 && ioctl(fd, TUNSETQUEUE, &rest) == 0)
+    memcpy(attach.ifr_name, name, IFNAMSIZ); /* port_spec_parse() checked the length */
+    if (fd >= 0 && ioctl(fd, TUNSETIFF, &attach) == 0 && ioctl(fd, TUNSETQUEUE, &detach) == 0)
         return fd;
     if (fd >= 0)
         close(fd);
     return -1;
 }
 
-/* Without a protocol it sends, and receives nothing. */
+/* A packet socket with protocol 0 can send but receives nothing. */
 static int packet_open(const char *name)
 {
     struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_ifindex = (int)if_nametoindex(name)};
@@ -48,7 +49,7 @@ static int packet_open(const char *name)
 
 int port_standby_open(const struct port_spec *spec)
 {
-    port_standby_dismiss(spec); /* of a node that died while this one was starting */
+    port_standby_dismiss(spec); /* the guard of a node that died while this one was starting */
     if (spec->kind == PORT_KIND_TAP)
         return tap_open(spec->target);
     return port_kind_get(spec->kind)->netdev ? packet_open(spec->target) : -1;
@@ -72,12 +73,12 @@ int port_standby_node_queues(const struct port_spec *spec, int fds[PORT_TAP_QUEU
 
 void port_standby_silence(const int *fds, int count)
 {
-    struct ifreq rest = {.ifr_flags = IFF_DETACH_QUEUE};
+    struct ifreq detach = {.ifr_flags = IFF_DETACH_QUEUE};
     for (int i = 0; i < count; i++)
-        (void)ioctl(fds[i], TUNSETQUEUE, &rest);
+        (void)ioctl(fds[i], TUNSETQUEUE, &detach);
 }
 
-/* Another MAC than the interface's may be the node's. */
+/* Uses promiscuous mode, because the node's MAC may differ from the interface's. */
 static bool packet_take(int fd, struct sockaddr_ll *from)
 {
     struct packet_mreq all = {.mr_ifindex = from->sll_ifindex, .mr_type = PACKET_MR_PROMISC};
@@ -88,27 +89,27 @@ static bool packet_take(int fd, struct sockaddr_ll *from)
            setsockopt(fd, SOL_PACKET, PACKET_ADD_MEMBERSHIP, &all, sizeof(all)) == 0;
 }
 
-bool port_standby_take(struct port_standby *heir, int fd)
+bool port_standby_take(struct port_standby *standby, int fd)
 {
     struct ifreq attach = {.ifr_flags = IFF_ATTACH_QUEUE};
     struct sockaddr_ll from;
     socklen_t len = sizeof(from);
-    heir->fd = fd;
-    heir->is_tap = getsockname(fd, (struct sockaddr *)&from, &len) != 0;
-    return heir->is_tap ? ioctl(fd, TUNSETQUEUE, &attach) == 0 : packet_take(fd, &from);
+    standby->fd = fd;
+    standby->is_tap = getsockname(fd, (struct sockaddr *)&from, &len) != 0;
+    return standby->is_tap ? ioctl(fd, TUNSETQUEUE, &attach) == 0 : packet_take(fd, &from);
 }
 
-void port_standby_send(const struct port_standby *heir, const uint8_t *frame, size_t len)
+void port_standby_send(const struct port_standby *standby, const uint8_t *frame, size_t len)
 {
     struct tun_pi info = {0};
-    uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(heir->vlan >> 8), (uint8_t)heir->vlan};
+    uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(standby->vlan >> 8), (uint8_t)standby->vlan};
     uint8_t *bytes = (void *)(uintptr_t)frame;
     struct iovec part[] = {{&info, sizeof(info)},
                            {bytes, MACS_BYTES},
-                           {tag, heir->vlan == 0 ? 0 : TAG_BYTES},
+                           {tag, standby->vlan == 0 ? 0 : TAG_BYTES},
                            {bytes + MACS_BYTES, len - MACS_BYTES}};
-    /* What finds no room is lost, as on a wire. */
-    (void)!writev(heir->fd, part + !heir->is_tap, heir->is_tap ? 4 : 3);
+    /* If the queue is full the frame is dropped, as on a real link. */
+    (void)!writev(standby->fd, part + !standby->is_tap, standby->is_tap ? 4 : 3);
 }
 
 static ssize_t tap_read(int fd, uint8_t *frame, size_t size)
@@ -118,7 +119,7 @@ static ssize_t tap_read(int fd, uint8_t *frame, size_t size)
     return readv(fd, part, 2) - (ssize_t)sizeof(info);
 }
 
-/* From other interfaces the kernel has mostly taken the tag out. */
+/* On a packet socket, the kernel usually strips the VLAN tag and reports it as auxiliary data. */
 static ssize_t packet_read(int fd, uint8_t *frame, size_t size, uint16_t *vlan)
 {
     struct tpacket_auxdata more;
@@ -140,7 +141,7 @@ static ssize_t packet_read(int fd, uint8_t *frame, size_t size, uint16_t *vlan)
     return len;
 }
 
-/* The frame's length without its tag. */
+/* Strips the VLAN tag, if any, and returns the new frame length. */
 static size_t tag_take(uint8_t *frame, size_t len, uint16_t *vlan)
 {
     const uint8_t *tag = frame + MACS_BYTES;
@@ -151,31 +152,32 @@ static size_t tag_take(uint8_t *frame, size_t len, uint16_t *vlan)
     return len - TAG_BYTES;
 }
 
-size_t port_standby_receive(const struct port_standby *heir, uint8_t *frame, size_t size)
+size_t port_standby_receive(const struct port_standby *standby, uint8_t *frame, size_t size)
 {
     for (;;) {
         uint16_t vlan = 0;
-        ssize_t len = heir->is_tap ? tap_read(heir->fd, frame, size)
-                                   : packet_read(heir->fd, frame, size, &vlan);
+        ssize_t len = standby->is_tap ? tap_read(standby->fd, frame, size)
+                                      : packet_read(standby->fd, frame, size, &vlan);
         if (len <= 0)
             return 0;
         size_t bare = tag_take(frame, (size_t)len, &vlan);
-        if (vlan == heir->vlan)
+        if (vlan == standby->vlan)
             return bare;
     }
 }
 
-bool port_standby_exists(const struct port_standby *heir)
+bool port_standby_exists(const struct port_standby *standby)
 {
     struct ifreq request = {0};
     struct sockaddr_ll at;
     socklen_t len = sizeof(at);
-    if (heir->is_tap)
-        return ioctl(heir->fd, TUNGETIFF, &request) == 0;
-    return getsockname(heir->fd, (struct sockaddr *)&at, &len) == 0 && at.sll_ifindex > 0;
+    if (standby->is_tap)
+        return ioctl(standby->fd, TUNGETIFF, &request) == 0;
+    return getsockname(standby->fd, (struct sockaddr *)&at, &len) == 0 && at.sll_ifindex > 0;
 }
 
-/* Interfaces and names of this kind belong to the same network namespace. */
+/* Builds an abstract socket address. Like interface names, these are scoped to the network
+ * namespace. */
 static socklen_t name_of(const struct port_spec *spec, struct sockaddr_un *name)
 {
     *name = (struct sockaddr_un){.sun_family = AF_UNIX};
@@ -203,7 +205,7 @@ bool port_standby_accept(int listener)
     int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
     bool known = fd >= 0 && getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0;
     if (known && (peer.uid == 0 || peer.uid == geteuid()))
-        return true; /* the end of this process closes fd, and tells the other side */
+        return true; /* fd stays open: the peer sees EOF when this process exits */
     if (fd >= 0)
         close(fd);
     return false;
@@ -212,13 +214,13 @@ bool port_standby_accept(int listener)
 void port_standby_dismiss(const struct port_spec *spec)
 {
     struct sockaddr_un name;
-    struct timeval patience = {.tv_sec = DISMISS_WAIT_S};
+    struct timeval timeout = {.tv_sec = DISMISS_WAIT_S};
     char byte;
     socklen_t len = name_of(spec, &name);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return;
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
+    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
     if (connect(fd, (struct sockaddr *)&name, len) == 0)
         (void)!read(fd, &byte, 1);
     close(fd);

@@ -1,44 +1,51 @@
-/* The way into a port for another process, which speaks there when this one has died: on TAP a
- * queue of its own, which also keeps the interface; on a kernel interface a packet socket. Until it
- * is taken the way gets no frames and costs the node nothing.
+/* Standby access to a port for the guard process, which sends and receives there after the node has
+ * died. On TAP this is an extra queue, which also keeps the interface alive; on a kernel interface
+ * it is a packet socket. Until the guard activates it, it receives no frames and costs the node
+ * nothing.
  *
- * The node opens it and hands the descriptor over; whoever has died leaves no other trace. */
+ * The node opens the descriptor and passes it to the guard; a dead node leaves nothing else on the
+ * port. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "port_spec.h"
 
-/* After the port is open; -1: ports of this kind let nobody else in, or the kernel refuses. */
+/* Call after the port is open. Returns the descriptor, or -1 if the port type cannot be shared or a
+ * system call fails. */
 int port_standby_open(const struct port_spec *spec);
-/* Before that: the queues of a TAP that this process has. When it dies the kernel closes them only
- * after it has taken its memory apart, and until then they get a share of the frames. How many. */
+/* Stores the descriptors of this process's TAP queues and returns their number. Call before
+ * port_standby_open(). When a process dies, the kernel closes its descriptors only after tearing
+ * down its memory; until then these queues still receive a share of the frames. */
 int port_standby_node_queues(const struct port_spec *spec, int fds[PORT_TAP_QUEUES_MAX]);
 
-/* ---- the other process ---- */
+/* ---- the guard process ---- */
 
 struct port_standby {
     int fd;
     bool is_tap;
-    uint16_t vlan; /* the node's, set by the caller; 0: none. Frames have no tag here. */
+    uint16_t vlan; /* the node's VLAN or 0; set by the caller, whose frames are untagged */
 };
 
-/* The dead node's queues get no frames any more. */
+/* Detaches the dead node's queues, so that they receive no more frames. */
 void port_standby_silence(const int *fds, int count);
-/* Frames come from now on. False: the port is gone. */
-bool port_standby_take(struct port_standby *heir, int fd);
-void port_standby_send(const struct port_standby *heir, const uint8_t *frame, size_t len);
-/* The length of the next frame of that VLAN, which is cut to size; 0: none waits. */
-size_t port_standby_receive(const struct port_standby *heir, uint8_t *frame, size_t size);
-/* False: the interface has been taken away. */
-bool port_standby_exists(const struct port_standby *heir);
+/* Starts receiving on fd. Returns false if the port no longer exists. */
+bool port_standby_take(struct port_standby *standby, int fd);
+void port_standby_send(const struct port_standby *standby, const uint8_t *frame, size_t len);
+/* Reads the next frame of the VLAN, truncated to size. Returns its length, or 0 if none is
+ * pending. */
+size_t port_standby_receive(const struct port_standby *standby, uint8_t *frame, size_t size);
+/* Returns false if the interface has been deleted. */
+bool port_standby_exists(const struct port_standby *standby);
 
-/* Where the next node asks for the port: readable when it does; -1: it cannot. */
+/* Returns a listening socket that becomes readable when a new node requests the port, or -1 on
+ * failure. */
 int port_standby_listen(const struct port_spec *spec);
-/* Whether the one who asks may: the same user, or root. */
+/* Accepts such a request. Returns true if it comes from the same user or from root. */
 bool port_standby_accept(int listener);
 
 /* ---- the next node ---- */
 
-/* Has the port let go by the process that speaks there for a dead node, if there is one. */
+/* Requests the port from a dead node's guard, if there is one, and waits up to a second for it to
+ * exit. */
 void port_standby_dismiss(const struct port_spec *spec);

@@ -8,10 +8,10 @@
 #define TAG_BYTES ((uint16_t)sizeof(struct rte_vlan_hdr))
 #define MACS_BYTES ((size_t)(2 * RTE_ETHER_ADDR_LEN))
 #define ID_MASK 0x0fff
-#define ID_NOBODYS 0x0fff /* IEEE 802.1Q reserves it */
+#define ID_RESERVED 0x0fff /* reserved by IEEE 802.1Q */
 #define RX_FLAGS ((uint64_t)(RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED))
 
-/* What stands in the place of the type. */
+/* An 802.1Q tag, which is inserted at the position of the EtherType. */
 struct tag {
     rte_be16_t type, control;
 };
@@ -60,7 +60,7 @@ void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frame
     }
 }
 
-/* In the frame, as the port left it there. */
+/* Returns true if the frame still contains a tag with this VLAN ID. */
 static bool tag_is(uint16_t id, const struct rte_mbuf *frame)
 {
     struct tag tag;
@@ -75,7 +75,7 @@ void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uin
 {
     for (uint16_t i = 0; i < n; i++) {
         struct rte_mbuf *frame = frames[i];
-        /* Some drivers tell of a tag that they left in the frame, too (net_af_packet). */
+        /* Some drivers (net_af_packet) set RTE_MBUF_F_RX_VLAN for a tag that they did not strip. */
         bool taken = (frame->ol_flags & RTE_MBUF_F_RX_VLAN_STRIPPED) != 0;
         bool ours = taken ? (frame->vlan_tci & ID_MASK) == vlan->id : tag_is(vlan->id, frame);
         if (ours && !taken)
@@ -84,7 +84,7 @@ void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uin
             frame->ol_flags &= ~RX_FLAGS;
         } else {
             frame->ol_flags |= RX_FLAGS;
-            frame->vlan_tci = ID_NOBODYS;
+            frame->vlan_tci = ID_RESERVED;
         }
     }
 }

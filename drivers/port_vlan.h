@@ -1,6 +1,6 @@
-/* The node's VLAN (`vlan`): between the port and the stack, which sees neither tags nor the frames
- * of others. Where the port puts the tag in and takes it out itself, it is told by the mbuf's
- * fields. On the queue's lcore. */
+/* VLAN tagging (the `vlan` directive), between the port and the stack. The stack sees no tags and
+ * processes no frames of other VLANs. If the port inserts or strips tags itself, the tag is passed
+ * in the mbuf's fields. Runs on the queue's lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -11,13 +11,13 @@ struct rte_mbuf;
 
 struct port_vlan {
     uint16_t id;  /* 1 ... PORT_VLAN_MAX */
-    bool inserts; /* the port does */
+    bool inserts; /* the port has the VLAN insert offload */
 };
 
-/* Frames on their way out, which have room for a tag before their first byte. */
+/* Tags outgoing frames. Each must have headroom for the tag. */
 void port_vlan_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
-/* Takes that back: the frames are the stack's again. */
+/* Reverts port_vlan_insert() for frames that are returned to the stack. */
 void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);
-/* Frames that came in: those of the VLAN lose their tag, the others, also those without one, are
- * marked as another VLAN's, which the stack drops and counts. */
+/* Strips the tag from received frames of our VLAN. All other frames, including untagged ones, are
+ * marked as belonging to another VLAN, so that the stack drops and counts them. */
 void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n);

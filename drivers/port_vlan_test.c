@@ -1,5 +1,4 @@
-/* Tags, by frames of the laboratory's: with a port that handles them itself, and with one that does
- * not. */
+/* VLAN tagging with and without the port's offloads. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -43,8 +42,8 @@ static void test_software(void **state)
     assert_int_equal(frame->l2_len, l2_len);
     assert_memory_equal(bytes_of(frame), bytes_of(as_it_was), len);
     port_vlan_insert(&in_software, &frame, 1);
-    rte_pktmbuf_mtod(frame, uint8_t *)[14] |= 0xe0; /* urgent */
-    frame->ol_flags |= RTE_MBUF_F_RX_VLAN;          /* told of, and left where it is */
+    rte_pktmbuf_mtod(frame, uint8_t *)[14] |= 0xe0; /* priority 7 */
+    frame->ol_flags |= RTE_MBUF_F_RX_VLAN;          /* reported, but not stripped */
     port_vlan_strip(&in_software, &frame, 1);
     assert_int_equal(frame->ol_flags & RX_FLAGS, 0);
     assert_int_equal(frame->pkt_len, len);
@@ -71,7 +70,7 @@ static void test_port(void **state)
     rte_pktmbuf_free(frame);
 }
 
-/* Marked for the stack, which drops frames with a VLAN that is not 0. */
+/* Asserts that the frame is marked with a nonzero VLAN, which makes the stack drop it. */
 static void foreign(struct rte_mbuf *frame)
 {
     port_vlan_strip(&in_software, &frame, 1);
@@ -83,7 +82,7 @@ static void foreign(struct rte_mbuf *frame)
 static void test_foreign(void **state)
 {
     static const uint16_t others[] = {0, 1, ID + 1, 4095};
-    foreign(frame_new()); /* none */
+    foreign(frame_new()); /* untagged */
     for (size_t i = 0; i < count_of(others); i++) {
         struct rte_mbuf *frame = frame_new();
         port_vlan_insert(&(struct port_vlan){.id = others[i]}, &frame, 1);

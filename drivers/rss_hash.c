@@ -5,7 +5,8 @@
 #include <rte_mbuf.h>
 #include <rte_thash.h>
 
-/* The tuple in words of host order, as rte_softrss wants them; how many. */
+/* Extracts the tuple in host byte order for rte_softrss(). Returns its length in words, or 0 if the
+ * frame is not TCP. */
 static uint32_t tuple_read(const struct rte_mbuf *frame, union rte_thash_tuple *tuple)
 {
     struct rte_ether_hdr ether_copy;

@@ -1,4 +1,4 @@
-/* The hash that RSS gives to a received TCP frame, computed from its bytes. */
+/* Computes the RSS hash of a received TCP packet in software. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -6,6 +6,6 @@
 
 struct rte_mbuf;
 
-/* False: RSS over TCP leaves the frame unhashed (another protocol, a fragment, cut short). The key
- * is read in words: aligned to 4 bytes. */
+/* Returns false if TCP RSS does not apply: another protocol, a fragment or a truncated frame. key
+ * must be 4-byte aligned. */
 bool rss_hash_of(const struct rte_mbuf *frame, const uint8_t key[RSS_KEY_SIZE], uint32_t *hash);

@@ -30,13 +30,13 @@ struct segment {
     uint8_t flags;
 };
 
-static const struct ip_addr nobody;
+static const struct ip_addr unspecified;
 
 static bool is_ours(const struct responder_host *host, const struct ip_addr *a)
 {
     for (int i = 0; i < RESPONDER_ADDRESSES; i++)
         if (ip_addr_equal(a, &host->address[i]))
-            return !ip_addr_equal(a, &nobody);
+            return !ip_addr_equal(a, &unspecified);
     return false;
 }
 
@@ -89,23 +89,23 @@ static size_t segment_put(const struct responder_host *host, const struct segmen
     return (size_t)((uint8_t *)(tcp + 1) - frame);
 }
 
-size_t responder_reset(const struct responder_host *host, const struct tcp_orphan *left,
+size_t responder_reset(const struct responder_host *host, const struct tcp_orphan *orphan,
                        uint32_t seq, uint8_t *frame)
 {
-    struct segment s = {.next_hop_mac = left->next_hop_mac,
-                        .src = &left->local,
-                        .dst = &left->remote,
-                        .src_port = left->local_port,
-                        .dst_port = left->remote_port,
+    struct segment s = {.next_hop_mac = orphan->next_hop_mac,
+                        .src = &orphan->local,
+                        .dst = &orphan->remote,
+                        .src_port = orphan->local_port,
+                        .dst_port = orphan->remote_port,
                         .seq = seq,
-                        .ack = left->rcv_nxt,
+                        .ack = orphan->rcv_nxt,
                         .flags = RST | ACK};
     return segment_put(host, &s, frame);
 }
 
-/* What a closed port answers (RFC 9293, 3.10.7.1). */
-static enum responder_result hear_tcp(const struct responder_host *host, struct segment *answer,
-                                      const uint8_t *l4, size_t len, struct responder_frame *out)
+/* Answers like a closed port (RFC 9293, 3.10.7.1). */
+static enum responder_result handle_tcp(const struct responder_host *host, struct segment *answer,
+                                        const uint8_t *l4, size_t len, struct responder_frame *out)
 {
     const struct wire_tcp *tcp = (const struct wire_tcp *)l4;
     size_t header = len < sizeof(*tcp) ? 0 : (size_t)(tcp->offset >> 4) * 4;
@@ -128,13 +128,13 @@ static enum responder_result hear_tcp(const struct responder_host *host, struct 
 
 size_t responder_probe(const struct responder_host *host, uint8_t *frame)
 {
-    static const uint8_t everybody[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+    static const uint8_t broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
     int at = 0;
     while (at < RESPONDER_ADDRESSES && !ip_addr_is4(&host->address[at]))
         at++;
     if (at == RESPONDER_ADDRESSES)
         return 0;
-    struct wire_arp *arp = (struct wire_arp *)eth_put(host, frame, everybody, WIRE_TYPE_ARP);
+    struct wire_arp *arp = (struct wire_arp *)eth_put(host, frame, broadcast, WIRE_TYPE_ARP);
     *arp = (struct wire_arp){.hardware = wire16(1),
                              .protocol = wire16(WIRE_TYPE_IP4),
                              .hardware_len = 6,
@@ -145,14 +145,14 @@ size_t responder_probe(const struct responder_host *host, uint8_t *frame)
     return WIRE_ETH_LEN + sizeof(*arp);
 }
 
-static enum responder_result hear_arp(const struct responder_host *host, const uint8_t *frame,
-                                      size_t len, struct responder_frame *out)
+static enum responder_result handle_arp(const struct responder_host *host, const uint8_t *frame,
+                                        size_t len, struct responder_frame *out)
 {
     const struct wire_arp *arp = (const struct wire_arp *)(frame + WIRE_ETH_LEN);
     if (len < WIRE_ETH_LEN + sizeof(*arp) || arp->protocol != wire16(WIRE_TYPE_IP4))
         return RESPONDER_NOTHING;
     struct ip_addr sender = ip_addr_from4(arp->sender), target = ip_addr_from4(arp->target);
-    /* It speaks for the address, or asks whether it may (RFC 5227). */
+    /* Another host is using the address or probing for it (RFC 5227). */
     if (is_ours(host, &sender) || (arp->sender == 0 && is_ours(host, &target)))
         return RESPONDER_REPLACED;
     if (arp->op != wire16(ARP_REQUEST) || !is_ours(host, &target))
@@ -169,25 +169,25 @@ static enum responder_result hear_arp(const struct responder_host *host, const u
     return RESPONDER_ANSWER;
 }
 
-/* ARP's part in IPv6 (RFC 4861). */
-static enum responder_result hear_nd(const struct responder_host *host, const uint8_t *frame,
-                                     size_t len, struct responder_frame *out)
+/* Neighbour discovery (RFC 4861). */
+static enum responder_result handle_nd(const struct responder_host *host, const uint8_t *frame,
+                                       size_t len, struct responder_frame *out)
 {
     const struct wire_eth *eth = (const struct wire_eth *)frame;
     const struct wire_ip6 *ip = (const struct wire_ip6 *)(eth + 1);
     const struct wire_nd *nd = (const struct wire_nd *)(ip + 1);
-    struct ip_addr asker, target;
+    struct ip_addr source, target;
     if (len < WIRE_ETH_LEN + sizeof(*ip) + ND_BARE_LEN || ip->hop_limit != 255)
         return RESPONDER_NOTHING;
-    memcpy(asker.b, ip->src, sizeof(asker.b));
+    memcpy(source.b, ip->src, sizeof(source.b));
     memcpy(target.b, nd->target, sizeof(target.b));
-    bool asks = nd->icmp.type == WIRE_ICMP6_SOLICITATION;
-    if ((!asks && nd->icmp.type != WIRE_ICMP6_ADVERTISEMENT) || !is_ours(host, &target))
+    bool solicitation = nd->icmp.type == WIRE_ICMP6_SOLICITATION;
+    if ((!solicitation && nd->icmp.type != WIRE_ICMP6_ADVERTISEMENT) || !is_ours(host, &target))
         return RESPONDER_NOTHING;
-    if (!asks || ip_addr_equal(&asker, &nobody))
+    if (!solicitation || ip_addr_equal(&source, &unspecified))
         return RESPONDER_REPLACED;
     struct ip6_send send = {.src = &target,
-                            .dst = &asker,
+                            .dst = &source,
                             .proto = PROTO_ICMP6,
                             .hop_limit = 255,
                             .l4_len = sizeof(struct wire_nd)};
@@ -198,13 +198,13 @@ static enum responder_result hear_nd(const struct responder_host *host, const ui
                               .option_len = 1};
     memcpy(reply->target, target.b, sizeof(reply->target));
     memcpy(reply->mac, host->mac, 6);
-    icmp6_checksum_put((uint8_t *)reply, sizeof(*reply), &target, &asker);
+    icmp6_checksum_put((uint8_t *)reply, sizeof(*reply), &target, &source);
     out->len = (size_t)((uint8_t *)(reply + 1) - out->bytes);
     return RESPONDER_ANSWER;
 }
 
-static enum responder_result hear_ip4(const struct responder_host *host, const uint8_t *frame,
-                                      size_t len, struct responder_frame *out)
+static enum responder_result handle_ip4(const struct responder_host *host, const uint8_t *frame,
+                                        size_t len, struct responder_frame *out)
 {
     const struct wire_eth *eth = (const struct wire_eth *)frame;
     const struct wire_ip4 *ip = (const struct wire_ip4 *)(eth + 1);
@@ -216,11 +216,11 @@ static enum responder_result hear_ip4(const struct responder_host *host, const u
         return RESPONDER_NOTHING;
     struct ip_addr src = ip_addr_from4(ip->src), dst = ip_addr_from4(ip->dst);
     struct segment answer = {.next_hop_mac = eth->src, .src = &dst, .dst = &src};
-    return hear_tcp(host, &answer, (const uint8_t *)ip + header, whole - header, out);
+    return handle_tcp(host, &answer, (const uint8_t *)ip + header, whole - header, out);
 }
 
-static enum responder_result hear_ip6(const struct responder_host *host, const uint8_t *frame,
-                                      size_t len, struct responder_frame *out)
+static enum responder_result handle_ip6(const struct responder_host *host, const uint8_t *frame,
+                                        size_t len, struct responder_frame *out)
 {
     const struct wire_eth *eth = (const struct wire_eth *)frame;
     const struct wire_ip6 *ip = (const struct wire_ip6 *)(eth + 1);
@@ -229,17 +229,17 @@ static enum responder_result hear_ip6(const struct responder_host *host, const u
         wire16(ip->payload_len) > len - WIRE_ETH_LEN - sizeof(*ip))
         return RESPONDER_NOTHING;
     if (ip->proto == PROTO_ICMP6)
-        return hear_nd(host, frame, len, out);
+        return handle_nd(host, frame, len, out);
     if (ip->proto != PROTO_TCP)
         return RESPONDER_NOTHING;
     memcpy(src.b, ip->src, sizeof(src.b));
     memcpy(dst.b, ip->dst, sizeof(dst.b));
     struct segment answer = {.next_hop_mac = eth->src, .src = &dst, .dst = &src};
-    return hear_tcp(host, &answer, (const uint8_t *)(ip + 1), wire16(ip->payload_len), out);
+    return handle_tcp(host, &answer, (const uint8_t *)(ip + 1), wire16(ip->payload_len), out);
 }
 
-static enum responder_result hear_echo(const struct responder_host *host, const uint8_t *frame,
-                                       size_t len)
+static enum responder_result handle_echo(const struct responder_host *host, const uint8_t *frame,
+                                         size_t len)
 {
     const struct wire_eth *eth = (const struct wire_eth *)frame;
     const struct wire_ip4 *four = (const struct wire_ip4 *)(eth + 1);
@@ -262,14 +262,14 @@ enum responder_result responder_input(const struct responder_host *host, const u
     if (len < sizeof(*eth) || (eth->src[0] & 1) != 0)
         return RESPONDER_NOTHING;
     if (memcmp(eth->src, host->mac, 6) == 0)
-        return hear_echo(host, frame, len);
+        return handle_echo(host, frame, len);
     uint16_t type = wire16(eth->type);
     if (type == WIRE_TYPE_ARP)
-        return hear_arp(host, frame, len, out);
+        return handle_arp(host, frame, len, out);
     bool is_nd = type == WIRE_TYPE_IP6 && (eth->dst[0] & 1) != 0;
     if (!is_nd && memcmp(eth->dst, host->mac, 6) != 0)
         return RESPONDER_NOTHING;
     if (type == WIRE_TYPE_IP6)
-        return hear_ip6(host, frame, len, out);
-    return type == WIRE_TYPE_IP4 ? hear_ip4(host, frame, len, out) : RESPONDER_NOTHING;
+        return handle_ip6(host, frame, len, out);
+    return type == WIRE_TYPE_IP4 ? handle_ip4(host, frame, len, out) : RESPONDER_NOTHING;
 }

@@ -1,8 +1,8 @@
-/* What is said in the place of a node that has died: what the kernel says for an ordinary server.
- * Frames in, frames out; no socket, clock or memory of its own.
+/* Answers on behalf of a dead node, as the kernel does after an ordinary server has died. The
+ * functions only map frames to frames: they use no socket, clock or allocation.
  *
- * Of floating addresses (net/floating.h) connections are reset, and nothing else is answered: who
- * takes the address over must not be contradicted. */
+ * Connections to floating IPs (net/floating.h) are reset, but no other traffic to them is answered,
+ * so as not to interfere with the node that takes the address over. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,30 +11,32 @@
 #include "tcp_orphan.h"
 
 #define RESPONDER_ADDRESSES 3
-#define RESPONDER_FRAME_MAX 96 /* no frame is longer */
+#define RESPONDER_FRAME_MAX 96 /* maximum length of a generated frame */
 
 struct responder_host {
     uint8_t mac[6];
-    struct ip_addr address[RESPONDER_ADDRESSES]; /* the node's; all zero: none */
-    bool stopped; /* it was ending by command: its resets are like any others (TCP_ORPHAN_WINDOW) */
+    struct ip_addr address[RESPONDER_ADDRESSES]; /* the node's addresses; all zero if unused */
+    bool stopped; /* the node was shutting down, so RSTs do not carry TCP_ORPHAN_WINDOW */
 };
 
-/* The reset of one connection with that sequence number (tcp_orphan.h), into
- * frame[RESPONDER_FRAME_MAX]; its length. */
-size_t responder_reset(const struct responder_host *host, const struct tcp_orphan *left,
+/* Writes a connection's RST with sequence number seq (see tcp_orphan.h) to
+ * frame[RESPONDER_FRAME_MAX] and returns its length. */
+size_t responder_reset(const struct responder_host *host, const struct tcp_orphan *orphan,
                        uint32_t seq, uint8_t *frame);
 
-/* Asks who has the node's IPv4 address, into frame[RESPONDER_FRAME_MAX]; 0: it has none. The answer
- * is heard as RESPONDER_REPLACED. A system that takes an IPv4 address need not say so, other than
- * with IPv6. */
+/* Writes an ARP probe for the node's IPv4 address to frame[RESPONDER_FRAME_MAX]. Returns its
+ * length, or 0 if the node has no IPv4 address. responder_input() reports a reply as
+ * RESPONDER_REPLACED. The probe is needed because, unlike in IPv6, a host may take an IPv4 address
+ * without announcing it. */
 size_t responder_probe(const struct responder_host *host, uint8_t *frame);
 
 enum responder_result {
-    RESPONDER_NOTHING,  /* not for us, or nothing to answer */
-    RESPONDER_ANSWER,   /* out has one */
-    RESPONDER_ECHO,     /* from the node's own MAC and address: one of its last frames, or the
-                           kernel has them now */
-    RESPONDER_REPLACED, /* somebody else has one of the addresses: say no more */
+    RESPONDER_NOTHING, /* not addressed to the node, or needs no reply */
+    RESPONDER_ANSWER,  /* out contains the reply */
+    /* sent from the node's own MAC and address: either one of the node's last frames, or the kernel
+     * now uses them */
+    RESPONDER_ECHO,
+    RESPONDER_REPLACED, /* another host has one of the addresses: stop responding */
 };
 
 struct responder_frame {
@@ -42,8 +44,9 @@ struct responder_frame {
     uint8_t bytes[RESPONDER_FRAME_MAX];
 };
 
-/* A frame from the port. Every TCP segment to the node is reset: with the sequence number that it
- * acknowledges, which is what a peer wants that did not believe the first reset (RFC 5961, 3.2).
- * Questions for the node's MAC are answered. */
+/* Processes a received frame. Every TCP segment to the node, except an RST, is answered with an
+ * RST. Its sequence number is the segment's ACK number, which also satisfies a challenge ACK for an
+ * earlier RST (RFC 5961, 3.2). ARP requests and neighbour solicitations for the node's addresses
+ * are answered. */
 enum responder_result responder_input(const struct responder_host *host, const uint8_t *frame,
                                       size_t len, struct responder_frame *out);

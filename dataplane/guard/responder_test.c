@@ -6,9 +6,9 @@ static const uint8_t mac_stranger[6] = {2, 0x77, 0, 0, 0, 9};
 static struct responder_host host;
 static struct responder_frame answer;
 
-/* What the peer gets when this frame comes in and the node is dead. The frame's bytes have no room
- * behind them, so that a sanitizer sees who reads on. */
-static enum responder_result hear(struct rte_mbuf *m)
+/* Feeds a frame to the responder and returns the result. Every truncation of the frame is tried
+ * first, in a tight allocation, so that a sanitizer detects an over-read. */
+static enum responder_result input(struct rte_mbuf *m)
 {
     uint8_t bytes[2048];
     size_t len = test_frame_bytes(m, bytes, sizeof(bytes));
@@ -21,9 +21,9 @@ static enum responder_result hear(struct rte_mbuf *m)
         free(exact);
     }
     answer.len = 0;
-    enum responder_result heard = responder_input(&host, bytes, len, &answer);
+    enum responder_result result = responder_input(&host, bytes, len, &answer);
     assert_true(answer.len <= RESPONDER_FRAME_MAX);
-    return heard;
+    return result;
 }
 
 static struct test_segment parse(const uint8_t *frame, size_t len)
@@ -52,14 +52,14 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What is open, told as the peer would check it; how many. */
+/* Builds and parses the RST of every open connection. Returns their number. */
 static unsigned resets(struct test_segment *last)
 {
     uint8_t frame[RESPONDER_FRAME_MAX];
-    struct tcp_orphan left;
+    struct tcp_orphan orphan;
     unsigned count = 0;
-    for (uint32_t at = 0; tcp_orphan_next(T.config.pool, T.config.conns_max, &at, &left); count++)
-        *last = parse(frame, responder_reset(&host, &left, left.snd_nxt, frame));
+    for (uint32_t at = 0; tcp_orphan_next(T.config.pool, T.config.conns_max, &at, &orphan); count++)
+        *last = parse(frame, responder_reset(&host, &orphan, orphan.snd_nxt, frame));
     return count;
 }
 
@@ -74,9 +74,9 @@ static void test_a_reset_has_the_number_that_the_peer_expects(void **state)
     assert_int_equal(s.flags, RST | ACK);
     assert_int_equal(s.seq, T.iss + 6);
     assert_int_equal(s.window, TCP_ORPHAN_WINDOW);
-    struct tcp_orphan left;
-    assert_true(tcp_orphan_next(T.config.pool, T.config.conns_max, &(uint32_t){0}, &left));
-    assert_int_equal(left.snd_una, T.iss + 1);
+    struct tcp_orphan orphan;
+    assert_true(tcp_orphan_next(T.config.pool, T.config.conns_max, &(uint32_t){0}, &orphan));
+    assert_int_equal(orphan.snd_una, T.iss + 1);
     assert_int_equal(s.ack, T.peer.iss + 6);
     assert_int_equal(s.dst_port, T.peer.port);
     assert_int_equal(s.src_port, T.port);
@@ -101,14 +101,14 @@ static void test_every_connection_is_found_and_none_that_was_closed(void **state
     assert_int_equal(resets(&s), 40);
     SEND(.flags = RST, .seq = 1);
     assert_int_equal(resets(&s), 39);
-    /* One that was just being made when the node died. */
+    /* A connection that was being initialized when the node died. */
     struct tcp_conn *conns = T.config.pool, kept = conns[3];
     memset(&conns[3], 0, sizeof(kept));
     assert_int_equal(resets(&s), 38);
     conns[3] = kept;
 }
 
-static void test_a_peer_in_doubt_gets_its_own_number(void **state)
+static void test_challenge_ack_is_reset_with_its_ack_number(void **state)
 {
     struct test_tcp challenge = {.src = test_ip("10.77.0.2"),
                                  .dst = T.net.config.ip4,
@@ -117,13 +117,13 @@ static void test_a_peer_in_doubt_gets_its_own_number(void **state)
                                  .seq = 77,
                                  .ack = 0xfffffff0,
                                  .flags = ACK};
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &challenge)), RESPONDER_ANSWER);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &challenge)), RESPONDER_ANSWER);
     struct test_segment s = parse(answer.bytes, answer.len);
     assert_int_equal(s.flags, RST);
     assert_int_equal(s.seq, 0xfffffff0);
     assert_int_equal(s.dst_port, 40000);
     challenge.flags |= RST;
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &challenge)), RESPONDER_NOTHING);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &challenge)), RESPONDER_NOTHING);
 }
 
 static void test_new_connections_are_refused_over_ipv6_too(void **state)
@@ -134,52 +134,52 @@ static void test_new_connections_are_refused_over_ipv6_too(void **state)
                            .dst_port = 6379,
                            .seq = 0xffffffff,
                            .flags = SYN};
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &syn)), RESPONDER_ANSWER);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &syn)), RESPONDER_ANSWER);
     struct test_segment s = parse(answer.bytes, answer.len);
     assert_int_equal(s.flags, RST | ACK);
     assert_int_equal(s.ack, 0);
     assert_true(ip_addr_equal(&s.dst, &syn.src));
     syn.dst = test_ip("fd77::3");
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &syn)), RESPONDER_NOTHING);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &syn)), RESPONDER_NOTHING);
     syn.dst = T.net.config.ip6;
     memcpy(syn.dst_mac, mac_stranger, 6);
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &syn)), RESPONDER_NOTHING);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &syn)), RESPONDER_NOTHING);
 }
 
-static void test_arp_is_answered_until_somebody_else_has_the_address(void **state)
+static void test_arp_is_answered_until_the_address_is_taken(void **state)
 {
     struct test_arp arp = {.op = 1, .sender = test_ip("10.77.0.2"), .target = T.net.config.ip4};
     memcpy(arp.sender_mac, test_mac_peer, 6);
     memset(arp.dst_mac, 0xff, 6);
-    assert_int_equal(hear(test_frame_arp(&T.net.port, &arp)), RESPONDER_ANSWER);
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_ANSWER);
     assert_memory_equal(answer.bytes, test_mac_peer, 6);
     assert_memory_equal(answer.bytes + 22, test_mac_us, 6); /* the sender's MAC */
     assert_memory_equal(answer.bytes + 28, &T.net.config.ip4.w[3], 4);
     arp.target = test_ip("10.77.0.3");
-    assert_int_equal(hear(test_frame_arp(&T.net.port, &arp)), RESPONDER_NOTHING);
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_NOTHING);
     arp.sender = arp.target = T.net.config.ip4;
-    assert_int_equal(hear(test_frame_arp(&T.net.port, &arp)), RESPONDER_REPLACED);
-    arp.sender = test_ip("0.0.0.0"); /* it asks whether the address is free */
-    assert_int_equal(hear(test_frame_arp(&T.net.port, &arp)), RESPONDER_REPLACED);
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_REPLACED);
+    arp.sender = test_ip("0.0.0.0"); /* an ARP probe */
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_REPLACED);
 }
 
-static void test_it_asks_who_has_the_address(void **state)
+static void test_arp_probe(void **state)
 {
     uint8_t probe[RESPONDER_FRAME_MAX];
-    static const uint8_t everybody[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+    static const uint8_t broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
     assert_int_equal(responder_probe(&host, probe), 42);
-    assert_memory_equal(probe, everybody, 6);
-    assert_memory_equal(probe + 28, &(uint32_t){0}, 4); /* so nobody learns its MAC from it */
+    assert_memory_equal(probe, broadcast, 6);
+    assert_memory_equal(probe + 28, &(uint32_t){0}, 4); /* sender 0.0.0.0 updates no cache */
     assert_memory_equal(probe + 38, &T.net.config.ip4.w[3], 4);
     struct test_arp reply = {.op = 2, .sender = T.net.config.ip4};
     memcpy(reply.sender_mac, mac_stranger, 6);
     memcpy(reply.dst_mac, test_mac_us, 6);
-    assert_int_equal(hear(test_frame_arp(&T.net.port, &reply)), RESPONDER_REPLACED);
+    assert_int_equal(input(test_frame_arp(&T.net.port, &reply)), RESPONDER_REPLACED);
     host.address[0] = (struct ip_addr){0};
     assert_int_equal(responder_probe(&host, probe), 0);
 }
 
-static void test_its_own_mac_and_address_are_told_from_others(void **state)
+static void test_own_frames_are_recognized(void **state)
 {
     struct test_tcp reply = {.src = T.net.config.ip4,
                              .dst = test_ip("10.77.0.2"),
@@ -188,12 +188,12 @@ static void test_its_own_mac_and_address_are_told_from_others(void **state)
                              .flags = SYN | ACK};
     memcpy(reply.src_mac, test_mac_us, 6);
     memcpy(reply.dst_mac, test_mac_peer, 6);
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &reply)), RESPONDER_ECHO);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &reply)), RESPONDER_ECHO);
     reply.src = test_ip("10.77.0.7"); /* another address of the same interface */
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &reply)), RESPONDER_NOTHING);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &reply)), RESPONDER_NOTHING);
     reply.src = T.net.config.ip6;
     reply.dst = test_ip("fd77::2");
-    assert_int_equal(hear(test_frame_tcp(&T.net.port, &reply)), RESPONDER_ECHO);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &reply)), RESPONDER_ECHO);
 }
 
 static void test_neighbour_discovery_is_answered(void **state)
@@ -202,7 +202,7 @@ static void test_neighbour_discovery_is_answered(void **state)
         .src = test_ip("fd77::2"), .dst = T.net.config.ip6, .proto = 58, .ttl = 255};
     uint8_t body[20] = {0};
     memcpy(body + 4, T.net.config.ip6.b, 16);
-    assert_int_equal(hear(test_frame_icmp(&T.net.port, &h, 135, 0, body, sizeof(body))),
+    assert_int_equal(input(test_frame_icmp(&T.net.port, &h, 135, 0, body, sizeof(body))),
                      RESPONDER_ANSWER);
     const uint8_t *icmp = answer.bytes + 54;
     assert_int_equal(answer.len, 86);
@@ -210,8 +210,8 @@ static void test_neighbour_discovery_is_answered(void **state)
     assert_memory_equal(icmp + 8, T.net.config.ip6.b, 16);
     assert_memory_equal(icmp + 26, test_mac_us, 6);
     assert_int_equal(test_l4_checksum(&h.dst, &h.src, 58, icmp, 32), 0);
-    h.src = (struct ip_addr){0}; /* it asks whether the address is free */
-    assert_int_equal(hear(test_frame_icmp(&T.net.port, &h, 135, 0, body, sizeof(body))),
+    h.src = (struct ip_addr){0}; /* duplicate address detection */
+    assert_int_equal(input(test_frame_icmp(&T.net.port, &h, 135, 0, body, sizeof(body))),
                      RESPONDER_REPLACED);
 }
 
@@ -222,11 +222,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_reset_has_the_number_that_the_peer_expects),
         TEST(test_every_connection_is_found_and_none_that_was_closed),
-        TEST(test_a_peer_in_doubt_gets_its_own_number),
+        TEST(test_challenge_ack_is_reset_with_its_ack_number),
         TEST(test_new_connections_are_refused_over_ipv6_too),
-        TEST(test_arp_is_answered_until_somebody_else_has_the_address),
-        TEST(test_it_asks_who_has_the_address),
-        TEST(test_its_own_mac_and_address_are_told_from_others),
+        TEST(test_arp_is_answered_until_the_address_is_taken),
+        TEST(test_arp_probe),
+        TEST(test_own_frames_are_recognized),
         TEST(test_neighbour_discovery_is_answered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

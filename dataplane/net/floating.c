@@ -40,7 +40,7 @@ bool floating_claimed(struct netif *n, const struct ip_addr *a, const uint8_t ma
     return floating_holds(n, a);
 }
 
-static void ask(struct netif *n, struct floating_address *f)
+static void probe(struct netif *n, struct floating_address *f)
 {
     if (ip_addr_is4(&f->addr))
         arp_ask(n, f->addr.w[3], NULL);
@@ -56,7 +56,7 @@ static void announce(struct netif *n, struct floating_address *f)
     else
         ndp_announce(n, &f->addr);
     if (f->sent + 1 == FLOATING_ANNOUNCEMENTS)
-        ask(n, f);
+        probe(n, f);
     f->due_us = n->now_us + ((uint64_t)SECOND_US << (f->sent > 0 ? f->sent - 1 : 0));
 }
 
@@ -65,11 +65,11 @@ void floating_tick(struct netif *n)
     struct floating *f = &n->floating;
     for (uint32_t i = 0; f->announces && !f->leaving && i < f->count; i++) {
         struct floating_address *a = &f->address[i];
-        uint8_t often = a->probing ? FLOATING_PROBES : FLOATING_ANNOUNCEMENTS;
-        if (a->sent >= often || n->now_us < a->due_us)
+        uint8_t total = a->probing ? FLOATING_PROBES : FLOATING_ANNOUNCEMENTS;
+        if (a->sent >= total || n->now_us < a->due_us)
             continue;
         if (a->probing)
-            ask(n, a);
+            probe(n, a);
         else
             announce(n, a);
         a->sent++;
@@ -89,9 +89,9 @@ bool floating_probe_done(const struct netif *n)
     return any && f->announces;
 }
 
-static void begin(struct floating_address *f, const struct ip_addr *a, bool asks)
+static void begin(struct floating_address *f, const struct ip_addr *a, bool probing)
 {
-    *f = (struct floating_address){.addr = *a, .probing = asks};
+    *f = (struct floating_address){.addr = *a, .probing = probing};
 }
 
 void floating_announce(struct netif *n)
@@ -103,8 +103,9 @@ void floating_announce(struct netif *n)
     floating_tick(n);
 }
 
-/* Switches that watch groups are to let solicitations through before anybody asks. */
-static void tell_groups(struct netif *n, const struct floating *before)
+/* Sends MLD reports, so that snooping switches forward neighbour solicitations before the first one
+ * is sent. */
+static void groups_update(struct netif *n, const struct floating *before)
 {
     const struct floating *now = &n->floating;
     for (uint32_t i = 0; i < before->count; i++) {
@@ -119,13 +120,13 @@ static void tell_groups(struct netif *n, const struct floating *before)
     }
 }
 
-bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks)
+bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, bool announces)
 {
     struct floating before = n->floating;
     struct floating *f = &n->floating;
     CHECK(count <= FLOATING_MAX);
     f->count = count;
-    f->announces = speaks;
+    f->announces = announces;
     bool changed = count != before.count;
     for (uint32_t i = 0; i < count; i++) {
         const struct floating_address *known = find(&before, &list[i]);
@@ -135,8 +136,8 @@ bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, b
         else
             begin(&f->address[i], &list[i], false);
     }
-    if (speaks)
-        tell_groups(n, &before);
+    if (announces)
+        groups_update(n, &before);
     floating_tick(n);
     return changed;
 }
@@ -154,15 +155,15 @@ bool floating_use(struct netif *n, const struct ip_addr *a)
         changed = true;
     }
     if (changed && f->announces)
-        tell_groups(n, &before);
+        groups_update(n, &before);
     floating_tick(n);
     return changed;
 }
 
-void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks)
+void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool announces)
 {
     CHECK(count <= FLOATING_MAX);
-    n->floating = (struct floating){.count = count, .announces = speaks};
+    n->floating = (struct floating){.count = count, .announces = announces};
     for (uint32_t i = 0; i < count; i++)
         begin(&n->floating.address[i], &list[i], true);
 }

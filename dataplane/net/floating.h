@@ -1,17 +1,20 @@
-/* Floating addresses: they come to the node and leave it while it runs, besides its own that stay.
- * What is sent to one is answered from it; the node itself never speaks from one first.
+/* Floating IPs: addresses that are added and removed at run time, in addition to the node's fixed
+ * ones. The node replies from a floating IP, but never uses one as the source of traffic that it
+ * initiates.
  *
- * One that comes is in use and announced at once, without the probes of RFC 5227, 2.1 and RFC 4862,
- * 5.4: it is taken over from a node that is gone or about to let go, and VRRP does the same (RFC
- * 5798, 6.4.1). Announcements are repeated, since one may be lost, or be followed by a late word of
- * the old holder's. Nor is it defended: while it moves, two nodes have it for a moment, and the
- * newer one must win. Duplicates are looked for all the same: whoever claims it is told of, and
- * with the last announcement, when the old holder should have let go, others are asked.
+ * A new address is used and announced immediately, without the probes of RFC 5227, 2.1 and RFC
+ * 4862, 5.4, because its previous holder is dead or about to release it. VRRP does the same (RFC
+ * 5798, 6.4.1). Announcements are repeated, since one may be lost or overridden by a late packet
+ * from the previous holder. The address is not defended: during a move both nodes hold it briefly,
+ * and the new holder must win. Duplicates are still detected: every conflicting claim is reported,
+ * and a probe accompanies the last announcement, by which time the previous holder should have
+ * released the address.
  *
- * Only where the node starts with one there is nobody to say that it has moved here: it may have
- * left while the node was away. So others are asked first.
+ * Addresses that are configured at startup are probed before use, because they may have moved to
+ * another node while this one was down.
  *
- * Owner: the netif's lcore. All lcores have the same list; one of them speaks for the node. */
+ * Owner: the netif's lcore. All lcores have the same list; only one of them sends announcements and
+ * probes. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -19,45 +22,49 @@
 
 struct netif;
 
-#define FLOATING_MAX 16          /* as floating-ip has it */
-#define FLOATING_ANNOUNCEMENTS 5 /* at once, and after 1, 2, 4 and 8 s */
+#define FLOATING_MAX 16          /* the limit of the floating-ip directive */
+#define FLOATING_ANNOUNCEMENTS 5 /* immediately, and after 1, 2, 4 and 8 s */
 #define FLOATING_PROBES 3
-#define FLOATING_PROBE_WAIT_US 300000 /* after each question */
+#define FLOATING_PROBE_WAIT_US 300000 /* after each probe */
 
 struct floating_address {
     struct ip_addr addr;
-    bool probing;    /* whether others have it: not in use yet */
-    uint64_t due_us; /* its next announcement or question */
-    uint8_t sent;    /* so far */
+    bool probing;    /* duplicate address detection is running; not in use yet */
+    uint64_t due_us; /* time of the next announcement or probe */
+    uint8_t sent;    /* announcements or probes sent so far */
 };
 
 struct floating {
     uint32_t count;
-    bool announces; /* this lcore talks about them */
-    bool leaving;   /* the node ends: connections go on, neighbours are told nothing any more */
+    bool announces; /* this lcore sends the announcements and probes */
+    bool leaving;   /* shutting down: connections continue, but ARP and ND stop */
     struct floating_address address[FLOATING_MAX];
 };
 
-/* The whole list anew: none twice, none of the node's own. Those that come are in use from now on.
- * speaks: as above. True: some have come or gone; that is for tcp_addresses_changed(). */
-bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks);
-/* At the start instead: the list is not in use before floating_use(), which is due once
- * floating_probe_done(). */
-void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool speaks);
+/* Replaces the list, which must contain no duplicates and none of the node's fixed addresses. New
+ * addresses are used immediately. announces selects the lcore that sends announcements. Returns
+ * true if the set changed; the caller must then call tcp_addresses_changed(). */
+bool floating_set(struct netif *n, const struct ip_addr *list, uint32_t count, bool announces);
+/* Used at startup instead of floating_set(): the addresses are probed first. Call floating_use()
+ * once floating_probe_done() returns true. */
+void floating_probe(struct netif *n, const struct ip_addr *list, uint32_t count, bool announces);
 bool floating_probe_done(const struct netif *n);
-/* One of the list, or all (NULL), whoever else has it. True: it was not in use yet. */
+/* Starts using address a of the list, or all of them if a is NULL, even if another host has it.
+ * Returns true if an address was not in use before. */
 bool floating_use(struct netif *n, const struct ip_addr *a);
 
-/* In use here. */
+/* Returns true if a is a floating IP that is in use on this node. */
 bool floating_holds(const struct netif *n, const struct ip_addr *a);
-/* Whether questions for its MAC are answered. */
+/* Returns true if ARP requests and neighbour solicitations for a are answered. */
 bool floating_answers(const struct netif *n, const struct ip_addr *a);
-/* Somebody says that he has a: counted, and told to netif->floating_claimed if it is one of the
- * list. True: it is in use here. */
+/* Handles another host's claim to a. If a is in the list, counts the claim and reports it to
+ * netif->floating_claimed (rate-limited). Returns true if a is in use on this node. */
 bool floating_claimed(struct netif *n, const struct ip_addr *a, const uint8_t mac[6]);
-/* Announcements and questions that are due. Some times per second while the link is up. */
+/* Sends the announcements and probes that are due. Call several times per second while the link is
+ * up. */
 void floating_tick(struct netif *n);
-/* All from the beginning: the link has come up. */
+/* Restarts all announcements and probes. Call when the link comes up. */
 void floating_announce(struct netif *n);
-/* The node ends: from now on others may have them. */
+/* Stops announcing and resolving the addresses at shutdown, so that other nodes can take them
+ * over. */
 void floating_leave(struct netif *n);

@@ -1,5 +1,5 @@
-/* Addresses that come and go, as frames show it: who is answered, from which address, and what the
- * link is told. */
+/* Floating IPs at the frame level: which requests are answered, from which address, and what is
+ * announced. */
 #include <string.h>
 #include "test_cmocka.h"
 #include <rte_mbuf.h>
@@ -11,20 +11,20 @@
 #define ELSEWHERE "192.0.2.9"
 
 static uint8_t frame[2048];
-static const uint8_t everybody[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+static const uint8_t broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
 static const uint8_t all_nodes_mac[6] = {0x33, 0x33, 0, 0, 0, 1};
 static const uint8_t mac_rival[6] = {2, 0x77, 0, 0, 0, 0x44};
 
-static void hold(const char *const *texts, uint32_t count, bool speaks)
+static void hold(const char *const *texts, uint32_t count, bool announces)
 {
     struct ip_addr list[FLOATING_MAX];
     for (uint32_t i = 0; i < count; i++)
         list[i] = test_ip(texts[i]);
-    floating_set(net.nif, list, count, speaks);
+    floating_set(net.nif, list, count, announces);
     netif_flush(net.nif);
 }
 
-/* Both, without a word. */
+/* Adds both addresses on an lcore that sends no announcements. */
 static void hold_both(void)
 {
     static const char *const both[] = {FLOATS4, FLOATS6};
@@ -46,11 +46,11 @@ static void arp_in(uint16_t op, const uint8_t *mac, const char *sender, const ch
 {
     struct test_arp a = {.op = op, .sender = test_ip(sender), .target = test_ip(target)};
     memcpy(a.sender_mac, mac, 6);
-    memcpy(a.dst_mac, everybody, 6);
+    memcpy(a.dst_mac, broadcast, 6);
     test_net_input(&net, test_frame_arp(&net.port, &a));
 }
 
-/* A solicitation as hosts send it when they know no MAC: to the group of the address. */
+/* Sends a neighbour solicitation to the target's solicited-node group. */
 static void solicit(const char *target)
 {
     struct ip_addr t = test_ip(target);
@@ -77,7 +77,7 @@ static void syn_to(const char *dst)
     test_net_input(&net, test_frame_tcp(&net.port, &t));
 }
 
-/* sender and target of the ARP frame that was taken; op. */
+/* Parses the ARP frame that take() read, and returns its opcode. */
 static unsigned arp_seen(struct ip_addr *sender, struct ip_addr *target)
 {
     uint32_t a, b;
@@ -90,7 +90,7 @@ static unsigned arp_seen(struct ip_addr *sender, struct ip_addr *target)
     return frame[21];
 }
 
-static void questions_are_answered_while_it_is_held(void **state)
+static void arp_and_nd_are_answered_while_it_is_held(void **state)
 {
     struct ip_addr sender, target, floats = test_ip(FLOATS4), floats6 = test_ip(FLOATS6);
     arp_in(1, test_mac_peer, "10.77.0.2", FLOATS4);
@@ -108,7 +108,7 @@ static void questions_are_answered_while_it_is_held(void **state)
     assert_memory_equal(frame + 22, floats6.b, 16);
     assert_memory_equal(frame + 62, floats6.b, 16);
     assert_memory_equal(frame + 80, test_mac_us, 6);
-    /* The node's own goes on to be answered from itself. */
+    /* The fixed address is still answered, with itself as the sender. */
     arp_in(1, test_mac_peer, "10.77.0.2", "10.77.0.1");
     assert_true(take() > 0);
     assert_int_equal(arp_seen(&sender, &target), 2);
@@ -156,7 +156,7 @@ static void echo_comes_from_the_address_that_was_asked(void **state)
     assert_memory_equal(frame + 22, h6.dst.b, 16);
 }
 
-static void errors_about_its_segments_are_heard(void **state)
+static void icmp_errors_reach_tcp(void **state)
 {
     struct test_quote q = {.from = test_ip("10.77.0.254"),
                            .local = test_ip(FLOATS4),
@@ -171,11 +171,11 @@ static void errors_about_its_segments_are_heard(void **state)
     assert_true(ip_addr_equal(&net.seen.error_local, &q.local));
 }
 
-static void one_that_comes_is_announced_several_times(void **state)
+static void new_address_is_announced_several_times(void **state)
 {
     static const char *const both[] = {FLOATS4, FLOATS6};
     struct ip_addr sender, target, floats = test_ip(FLOATS4), floats6 = test_ip(FLOATS6);
-    unsigned at_s[16], arps = 0, advertisements = 0, reports = 0, questions = 0;
+    unsigned at_s[16], arps = 0, advertisements = 0, reports = 0, probes = 0;
     uint64_t begin_us = net.nif->now_us;
     hold(both, 2, true);
     for (unsigned ms = 0; ms < 60000; ms += 100, net.nif->now_us += 100000) {
@@ -186,15 +186,15 @@ static void one_that_comes_is_announced_several_times(void **state)
                 assert_int_equal(arp_seen(&sender, &target), 1);
                 assert_true(ip_addr_equal(&target, &floats));
                 if (ip_addr_equal(&sender, &net.config.ip4)) {
-                    questions++;
+                    probes++;
                     assert_int_equal(arps, 5);
                     continue;
                 }
                 assert_true(ip_addr_equal(&sender, &floats));
-                assert_memory_equal(frame, everybody, 6);
+                assert_memory_equal(frame, broadcast, 6);
                 at_s[arps++ % 16] = (unsigned)((net.nif->now_us - begin_us) / 1000000);
             } else if (frame[20] == 58 && frame[54] == 135) {
-                questions++;
+                probes++;
                 assert_int_equal(advertisements, 5);
             } else if (frame[20] == 58) {
                 assert_int_equal(frame[54], 136);
@@ -216,8 +216,8 @@ static void one_that_comes_is_announced_several_times(void **state)
     assert_memory_equal(at_s, want_s, sizeof want_s);
     assert_int_equal(advertisements, 5);
     assert_int_equal(reports, 1);
-    assert_int_equal(questions, 2); /* in the end: does anybody else have it? */
-    /* One more does not announce the others anew; the link that comes back does. */
+    assert_int_equal(probes, 2); /* the final duplicate address probes */
+    /* Adding an address announces only that one; link-up announces all. */
     static const char *const three[] = {FLOATS4, "10.77.0.10", FLOATS6};
     hold(three, 3, true);
     assert_int_equal(net.port.sent_count, 1);
@@ -242,8 +242,8 @@ static void a_group_is_left_with_its_last_address(void **state)
     assert_int_equal(net.port.sent_count, 0);
 }
 
-/* The newest holder wins: none of what it says is contradicted, or believed of another. */
-static void claims_are_counted_not_fought(void **state)
+/* The newest holder wins: its announcements are counted, but the address is not defended. */
+static void conflicts_are_counted_not_defended(void **state)
 {
     struct test_ip_header h = {.src = test_ip(FLOATS6), .dst = test_ip("ff02::1"), .ttl = 255};
     struct ip_addr floats6 = test_ip(FLOATS6);
@@ -273,11 +273,11 @@ static void claim(void *arg, const struct ip_addr *a, const uint8_t mac[6])
     assert_memory_equal(mac, mac_rival, 6);
 }
 
-/* Of an old file: others are asked before it is used. */
-static void a_node_that_starts_asks_first(void **state)
+/* Addresses from the configuration file may be stale, so they are probed before use. */
+static void startup_probes_before_use(void **state)
 {
     struct ip_addr list[] = {test_ip(FLOATS4), test_ip(FLOATS6)}, sender, target;
-    unsigned questions = 0, ms = 0;
+    unsigned probes = 0, ms = 0;
     net.nif->floating_claimed = claim;
     claims = 0;
     floating_probe(net.nif, list, 2, true);
@@ -285,7 +285,7 @@ static void a_node_that_starts_asks_first(void **state)
         floating_tick(net.nif);
         netif_flush(net.nif);
         while (take() > 0) {
-            questions++;
+            probes++;
             if (frame[12] == 8) {
                 assert_int_equal(arp_seen(&sender, &target), 1);
                 assert_true(ip_addr_equal(&sender, &net.config.ip4));
@@ -298,14 +298,14 @@ static void a_node_that_starts_asks_first(void **state)
         arp_in(1, test_mac_peer, "10.77.0.2", FLOATS4);
         assert_int_equal(net.port.sent_count, 0);
     }
-    assert_int_equal(questions, 6);
+    assert_int_equal(probes, 6);
     assert_in_range(ms, 900, 1000);
     assert_int_equal(net.seen.segments, 0);
     assert_int_equal(claims, 0);
     arp_in(2, mac_rival, FLOATS4, "10.77.0.1");
     assert_int_equal(claims, 1);
     assert_true(ip_addr_equal(&claimed, &list[0]));
-    /* The other one is used when nobody has claimed it until the end, not before. */
+    /* The unclaimed address is used only after floating_use(). */
     floating_set(net.nif, list + 1, 1, true);
     netif_flush(net.nif);
     assert_int_equal(net.port.sent_count, 0);
@@ -316,7 +316,7 @@ static void a_node_that_starts_asks_first(void **state)
     netif_flush(net.nif);
     bool joined = false, announced = false;
     while (take() > 0) {
-        joined |= frame[62] == 143; /* behind the router alert */
+        joined |= frame[62] == 143; /* after the router alert option */
         announced |= frame[54] == 136;
     }
     assert_true(joined);
@@ -325,9 +325,9 @@ static void a_node_that_starts_asks_first(void **state)
     assert_false(floating_use(net.nif, NULL));
 }
 
-/* Meanwhile somebody says that an address is here now, or sets something else: that says nothing of
- * those that are still being asked for. */
-static void one_that_is_named_does_not_wait(void **state)
+/* Activating one address or changing the list does not affect the addresses that are still being
+ * probed. */
+static void activated_address_skips_probing(void **state)
 {
     struct ip_addr list[] = {test_ip(FLOATS4), test_ip(FLOATS6), test_ip("10.77.0.10")};
     floating_probe(net.nif, list, 2, true);
@@ -341,7 +341,7 @@ static void one_that_is_named_does_not_wait(void **state)
     assert_false(floating_use(net.nif, &list[0]));
     assert_true(floating_answers(net.nif, &list[0]));
     assert_false(floating_answers(net.nif, &list[1]));
-    netif_announce(net.nif); /* the link comes up: all from the beginning */
+    netif_announce(net.nif); /* link-up restarts the probes */
     assert_false(floating_answers(net.nif, &list[1]));
     for (unsigned i = 0; i < FLOATING_PROBES; i++, net.nif->now_us += FLOATING_PROBE_WAIT_US) {
         assert_false(floating_probe_done(net.nif));
@@ -352,7 +352,7 @@ static void one_that_is_named_does_not_wait(void **state)
     test_port_drop_sent(&net.port);
 }
 
-static void a_node_that_ends_speaks_for_it_no_more(void **state)
+static void shutdown_stops_arp_and_nd(void **state)
 {
     static const char *const both[] = {FLOATS4, FLOATS6};
     hold(both, 2, true);
@@ -364,18 +364,18 @@ static void a_node_that_ends_speaks_for_it_no_more(void **state)
     floating_tick(net.nif);
     netif_flush(net.nif);
     assert_int_equal(net.port.sent_count, 0);
-    syn_to(FLOATS4); /* connections end in order */
+    syn_to(FLOATS4); /* TCP still works during the shutdown */
     assert_int_equal(net.seen.segments, 1);
 }
 
-static void the_node_speaks_from_its_own(void **state)
+static void source_is_the_fixed_address(void **state)
 {
     struct ip_addr peer = test_ip("10.77.0.2"), own = test_ip("10.77.0.1"), src;
     struct ip_addr floats = test_ip(FLOATS4);
     hold_both();
     assert_true(netif_source_for(net.nif, &peer, &src));
     assert_true(ip_addr_equal(&src, &own));
-    assert_false(netif_source_for(net.nif, &floats, &src)); /* ours: no way leads there */
+    assert_false(netif_source_for(net.nif, &floats, &src)); /* no route to a local address */
     hold(NULL, 0, false);
     assert_true(netif_source_for(net.nif, &floats, &src));
 }
@@ -383,17 +383,17 @@ static void the_node_speaks_from_its_own(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(questions_are_answered_while_it_is_held),
+        TEST(arp_and_nd_are_answered_while_it_is_held),
         TEST(segments_reach_tcp_while_it_is_held),
         TEST(echo_comes_from_the_address_that_was_asked),
-        TEST(errors_about_its_segments_are_heard),
-        TEST(one_that_comes_is_announced_several_times),
+        TEST(icmp_errors_reach_tcp),
+        TEST(new_address_is_announced_several_times),
         TEST(a_group_is_left_with_its_last_address),
-        TEST(claims_are_counted_not_fought),
-        TEST(a_node_that_starts_asks_first),
-        TEST(one_that_is_named_does_not_wait),
-        TEST(a_node_that_ends_speaks_for_it_no_more),
-        TEST(the_node_speaks_from_its_own),
+        TEST(conflicts_are_counted_not_defended),
+        TEST(startup_probes_before_use),
+        TEST(activated_address_skips_probing),
+        TEST(shutdown_stops_arp_and_nd),
+        TEST(source_is_the_fixed_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

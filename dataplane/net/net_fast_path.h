@@ -1,9 +1,10 @@
-/* Frames of connections that stand, which are nearly all: what is usual about their headers, in a
- * few wide compares, and the same headers written. What is not usual goes through netif_input()'s
- * steps and netif_output_tcp(), which know every case.
+/* Ethernet and IPv4 fast path for established connections: validates and writes the headers with a
+ * few wide loads and stores. All other packets take the slow path, netif_input() and
+ * netif_output_tcp().
  *
- * Usual: IPv4 without options, tags or fragments, in one buffer without padding, not marked as
- * congested, with sums that the port has verified. Owner: the netif's lcore. */
+ * The fast path requires an untagged, unfragmented IPv4 packet without options, padding or an ECN
+ * congestion mark, in a single mbuf, whose TCP checksum the port has verified. Owner: the netif's
+ * lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,10 +16,10 @@
 #include "net_wire.h"
 #include "netif.h"
 
-#define NET_FAST_TCP_AT (WIRE_ETH_LEN + 20u) /* where the TCP header begins */
+#define NET_FAST_TCP_AT (WIRE_ETH_LEN + 20u) /* offset of the TCP header */
 #define NET_MAC_BITS 0xffffffffffffu
 
-/* Words as they lie in memory: the machine is little-endian, as DPDK's mbufs on x86 are. */
+/* Unaligned loads in host byte order. The masks in this file assume a little-endian CPU. */
 static inline uint64_t net_word8(const void *p)
 {
     uint64_t v;
@@ -33,20 +34,22 @@ static inline uint32_t net_word4(const void *p)
     return v;
 }
 
-/* NONE has the bit of GOOD and that of BAD: verified, only the field is not right. A port that says
- * nothing about the IP header, as virtio's do, leaves that to us. */
+/* Checks the RX offload flags. CKSUM_NONE (data verified, checksum field invalid) includes the GOOD
+ * bit, so it passes too. If the port reports nothing about the IP checksum, as with virtio, verify
+ * it in software. */
 static inline bool net_fast_flags(const struct rte_mbuf *m, const uint8_t *frame)
 {
     const uint64_t good = RTE_MBUF_F_RX_IP_CKSUM_GOOD | RTE_MBUF_F_RX_L4_CKSUM_GOOD;
-    const uint64_t told = good | RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED;
-    if (likely((m->ol_flags & told) == good))
+    const uint64_t checked = good | RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED;
+    if (likely((m->ol_flags & checked) == good))
         return true;
-    return (m->ol_flags & (told | RTE_MBUF_F_RX_IP_CKSUM_BAD)) == RTE_MBUF_F_RX_L4_CKSUM_GOOD &&
+    return (m->ol_flags & (checked | RTE_MBUF_F_RX_IP_CKSUM_BAD)) == RTE_MBUF_F_RX_L4_CKSUM_GOOD &&
            net_sum_fold(net_sum(frame + WIRE_ETH_LEN, 20)) == 0xffff;
 }
 
-/* mac: net_word8() of ours, of which six bytes count. *l4_len: TCP header and payload. The source
- * is known to be sound only if a connection has it. */
+/* Returns true if the frame qualifies for the fast path, and sets *l4_len to the length of the TCP
+ * header and payload. mac is net_word8() of our MAC; only six bytes count. The IP addresses are not
+ * validated: the caller must match them to a connection. */
 static inline bool net_fast_frame(uint64_t mac, const struct rte_mbuf *m, uint32_t *l4_len)
 {
     const uint8_t *frame = rte_pktmbuf_mtod(m, const uint8_t *);
@@ -54,14 +57,14 @@ static inline bool net_fast_frame(uint64_t mac, const struct rte_mbuf *m, uint32
     if (m->nb_segs != 1 || len < NET_FAST_TCP_AT + sizeof(struct wire_tcp) ||
         !net_fast_flags(m, frame))
         return false;
-    /* Our MAC, and a source that is no group. */
+    /* The destination is our MAC and the source is unicast. */
     if (((net_word8(frame) ^ mac) & (NET_MAC_BITS | 1ull << 48)) != 0)
         return false;
-    /* Type, version and header length; the mark of congestion, 3, is the only one with that bit
-     * that anybody sends. */
+    /* EtherType, IP version, header length, and the low ECN bit. In practice only CE (3) sets that
+     * bit. */
     if ((net_word4(frame + 12) & 0x01ffffff) != 0x00450008)
         return false;
-    /* More fragments and offset none, TCP. */
+    /* No MF flag, fragment offset 0, protocol TCP. */
     if ((net_word4(frame + 20) & 0xff00ff3f) != 0x06000000)
         return false;
     uint16_t total_len;
@@ -70,7 +73,7 @@ static inline bool net_fast_frame(uint64_t mac, const struct rte_mbuf *m, uint32
     return wire16(total_len) + WIRE_ETH_LEN == len;
 }
 
-/* netif_output_tcp() would ask nobody where frames of this path go. */
+/* Returns true if the path's cached next hop is still valid. */
 static inline bool net_fast_path_resolved(const struct netif *n, const struct net_path *path)
 {
     return path->resolved && path->generation == n->neighbours->generation;
@@ -79,12 +82,12 @@ static inline bool net_fast_path_resolved(const struct netif *n, const struct ne
 struct net_fast_send {
     uint32_t src, dst; /* network byte order */
     uint32_t l4_len;   /* TCP header and payload */
-    uint32_t tcp_len;  /* the header alone */
+    uint32_t tcp_len;  /* TCP header only */
 };
 
-/* Writes the headers of m's frame, whose data begin RTE_PKTMBUF_HEADROOM into the buffer with the
- * TCP header, as netif_output_tcp() does: m is reset, and the sum of the pseudo header for its
- * checksum field comes back. */
+/* Writes the Ethernet and IP headers as netif_output_tcp() does, and initializes the mbuf's fields.
+ * The TCP header must start RTE_PKTMBUF_HEADROOM bytes into the buffer. Returns the pseudo-header
+ * checksum for the TCP checksum field. */
 static inline uint16_t net_fast_put(const struct netif *n, const struct net_path *path,
                                     struct rte_mbuf *m, const struct net_fast_send *s)
 {
@@ -92,12 +95,12 @@ static inline uint16_t net_fast_put(const struct netif *n, const struct net_path
     uint64_t ours = net_word8(n->config.mac) & NET_MAC_BITS;
     uint64_t word = (net_word8(path->next_hop_mac) & NET_MAC_BITS) | ours << 48;
     memcpy(frame, &word, 8);
-    word = ours >> 16 | UINT64_C(0x00450008) << 32; /* IPv4, five words of header */
+    word = ours >> 16 | UINT64_C(0x00450008) << 32; /* IPv4, IHL 5 */
     memcpy(frame + 8, &word, 8);
-    /* Length, no identification, not to be fragmented, 64 hops, TCP. */
+    /* Total length, ID 0, DF, TTL 64, protocol TCP. */
     word = wire32(20 + s->l4_len) >> 16 | UINT64_C(0x06400040) << 32;
     memcpy(frame + 16, &word, 8);
-    uint16_t checksum = 0; /* the port's */
+    uint16_t checksum = 0; /* filled in by the port */
     memcpy(frame + 24, &checksum, 2);
     memcpy(frame + 26, &s->src, 4);
     memcpy(frame + 30, &s->dst, 4);

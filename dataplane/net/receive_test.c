@@ -1,5 +1,5 @@
-/* A burst as a port of several lcores gives it: frames of connections that are found here are taken
- * without asking whose they are, of the others each gets to its owner. */
+/* An RX burst with several lcores: frames of local established connections are consumed without an
+ * ownership check, and every other frame goes to the lcore that owns its flow. */
 #include <string.h>
 #include "test_cmocka.h"
 #include <rte_mbuf.h>
@@ -7,11 +7,11 @@
 
 #define LCORES 3
 #define FRAMES 60
-#define STANDING_PORT 2000 /* peers' ports from here on: connections that are found here */
+#define ESTABLISHED_PORT 2000 /* remote ports from here up are established connections */
 
 static struct test_net net;
 static struct {
-    uint32_t standing, input, handed[LCORES];
+    uint32_t established, input, handed[LCORES];
     bool hash_seen;
 } seen;
 
@@ -21,14 +21,14 @@ static uint16_t remote_port(const struct rte_mbuf *m)
     return (uint16_t)(port[0] << 8 | port[1]);
 }
 
-static uint16_t standing_take(void *l4, struct rte_mbuf **frames, uint16_t count)
+static uint16_t established_take(void *l4, struct rte_mbuf **frames, uint16_t count)
 {
     uint16_t taken = 0;
-    while (taken < count && remote_port(frames[taken]) >= STANDING_PORT) {
+    while (taken < count && remote_port(frames[taken]) >= ESTABLISHED_PORT) {
         seen.hash_seen |= (frames[taken]->ol_flags & RTE_MBUF_F_RX_RSS_HASH) != 0;
         rte_pktmbuf_free(frames[taken++]);
     }
-    seen.standing += taken;
+    seen.established += taken;
     return taken;
 }
 
@@ -52,8 +52,8 @@ static void foreign(void *arg, uint16_t lcore, struct rte_mbuf *m)
     rte_pktmbuf_free(m);
 }
 
-/* Every third frame is one of a connection that stands. The port's hash is ours only if caps say
- * so. */
+/* Every third frame belongs to an established connection. The RSS hash is valid only with
+ * PORT_RX_HASH. */
 static uint32_t burst(uint32_t own[LCORES])
 {
     struct rte_mbuf *frames[FRAMES];
@@ -62,7 +62,7 @@ static uint32_t burst(uint32_t own[LCORES])
     for (uint16_t i = 0; i < FRAMES; i++) {
         struct test_tcp t = {.src = test_ip("10.77.0.2"),
                              .dst = test_ip("10.77.0.1"),
-                             .src_port = (uint16_t)(i % 3 == 0 ? STANDING_PORT + i : 1000 + i),
+                             .src_port = (uint16_t)(i % 3 == 0 ? ESTABLISHED_PORT + i : 1000 + i),
                              .dst_port = 6379,
                              .flags = TEST_ACK};
         struct flow_tuple tuple = {
@@ -81,13 +81,13 @@ static uint32_t burst(uint32_t own[LCORES])
 
 static void each_gets_to_its_owner(uint32_t caps)
 {
-    static const struct l4_ops ops = {.tcp_input = input_take, .tcp_frames = standing_take};
+    static const struct l4_ops ops = {.tcp_input = input_take, .tcp_frames = established_take};
     uint32_t own[LCORES] = {0};
     memset(&seen, 0, sizeof(seen));
     test_net_init(&net, caps, LCORES, &ops, NULL);
     net.nif->foreign = foreign;
     uint32_t bytes = burst(own);
-    assert_int_equal(seen.standing, FRAMES / 3);
+    assert_int_equal(seen.established, FRAMES / 3);
     assert_int_equal(seen.hash_seen, (caps & PORT_RX_HASH) != 0);
     assert_true(own[0] > 0 && own[1] > 0 && own[2] > 0);
     assert_int_equal(seen.input, own[0]);

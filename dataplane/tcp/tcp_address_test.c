@@ -1,4 +1,4 @@
-/* Connections to an address that comes and goes. */
+/* Connections to a floating IP that is added and removed. */
 #include "tcp_test.h"
 
 #define FLOATS "10.77.0.9"
@@ -10,7 +10,7 @@ static void hold(const char *text)
     tcp_addresses_changed(T.tcp);
 }
 
-/* The peer talks to that address from now on. */
+/* Sets the destination address of the peer's segments. */
 static void peer_talks_to(const char *text)
 {
     T.net.config.ip4 = test_ip(text);
@@ -42,7 +42,7 @@ static void test_connections_are_reset_when_it_goes(void **state)
     OPEN();
     hold(FLOATS);
     ADVANCE(1);
-    EXPECT_NONE(); /* it is still here */
+    EXPECT_NONE(); /* the address is still configured */
     hold(NULL);
     ADVANCE(1);
     EXPECT(.seq = 1, .ack = 1, .flags = RST | ACK);
@@ -54,8 +54,8 @@ static void test_connections_are_reset_when_it_goes(void **state)
     EXPECT_NONE();
 }
 
-/* Who has the address taken away through that very address is told so. */
-static void test_what_this_round_says_leaves_first(void **state)
+/* A client that removes the address through that same address gets its reply before the RST. */
+static void test_pending_reply_precedes_the_reset(void **state)
 {
     tcp_test_start(0);
     hold(FLOATS);
@@ -97,7 +97,7 @@ static void test_others_stay(void **state)
     assert_int_equal(STAT(address_resets), 0);
 }
 
-/* A replica takes the address over by which it knew its primary. */
+/* For example, a replica takes over the address of its primary. */
 static void test_connections_to_it_end_when_it_comes(void **state)
 {
     tcp_test_start(0);
@@ -114,7 +114,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TCP_TEST(test_it_is_served_like_the_nodes_own),
         TCP_TEST(test_connections_are_reset_when_it_goes),
-        TCP_TEST(test_what_this_round_says_leaves_first),
+        TCP_TEST(test_pending_reply_precedes_the_reset),
         TCP_TEST(test_half_open_ones_too),
         TCP_TEST(test_others_stay),
         TCP_TEST(test_connections_to_it_end_when_it_comes),

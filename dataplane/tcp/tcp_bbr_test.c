@@ -1,4 +1,4 @@
-/* Row 36 of README.md, BBR: golden traces of its state, acknowledgement by acknowledgement. */
+/* Row 36 of README.md, BBR: golden traces of its state, ACK by ACK. */
 #include "test_cmocka.h"
 #include "check.h"
 #include "tcp_cc_bbr.h"
@@ -6,14 +6,14 @@
 #define MSS 1000u
 #define RTT_US 40000u
 
-/* One acknowledgement for each round trip, on a path of 40 ms; and what follows from it. */
+/* One ACK per round on a path with a 40 ms RTT, and the expected state after it. */
 struct step {
     uint32_t ms;
-    uint32_t kbps; /* delivery rate in KB/s; 0: it tells nothing */
+    uint32_t kbps; /* delivery rate in KB/s; 0: no sample */
     uint32_t pipe; /* segments in flight */
     uint32_t rtt_ms;
     bool app_limited;
-    /* after it: */
+    /* expected: */
     uint8_t mode, phase;
     uint32_t rate_kbps, cwnd; /* KB/s; segments */
 };
@@ -28,8 +28,8 @@ static void begin(void)
     tcp_bbr_init(&bbr, cwnd_bytes, RTT_US, 0);
 }
 
-/* On a path that has shown a queue already. */
-static void begin_crowded(void)
+/* Starts on a path that is already marked as congested. */
+static void begin_congested(void)
 {
     begin();
     bbr.congested = true;
@@ -78,18 +78,18 @@ enum {
     RTT = TCP_BBR_PROBE_RTT
 };
 
-/* A bottleneck of 1 MB/s: 40 segments for each round trip. */
+/* A 1 MB/s bottleneck: the BDP is 40 segments. */
 static void fill_the_pipe(void)
 {
-    begin_crowded();
-    assert_int_equal(bbr.rate / 1000, 721);            /* ten segments in 40 ms, by 2.89 */
-    TRACE({1000, 250, 29, 40, false, UP, 0, 721, 20},  /* what is known already */
+    begin_congested();
+    assert_int_equal(bbr.rate / 1000, 721);            /* 10 segments per 40 ms, times 2.89 */
+    TRACE({1000, 250, 29, 40, false, UP, 0, 721, 20},  /* the initial rate */
           {1040, 722, 73, 40, false, UP, 0, 2063, 48}, /* more than twice as fast */
           {1080, 1000, 100, 60, false, UP, 0, 2857, 88},
-          {1120, 1000, 110, 80, false, UP, 0, 2857, 128}, /* no more than before: once, */
-          {1160, 1000, 110, 90, false, UP, 0, 2857, 128}, /* twice, */
+          {1120, 1000, 110, 80, false, UP, 0, 2857, 128}, /* first round without growth */
+          {1160, 1000, 110, 90, false, UP, 0, 2857, 128}, /* second */
           {1200, 1000, 110, 90, false, DRAIN, 0, 340, 86},
-          {1240, 1000, 60, 60, false, DRAIN, 0, 340, 86}, /* a queue is left */
+          {1240, 1000, 60, 60, false, DRAIN, 0, 340, 86}, /* not drained yet */
           {1280, 1000, 40, 45, false, BW, 2, 990, 86});
 }
 
@@ -98,15 +98,15 @@ static void test_row36_startup_ends_when_the_rate_grows_no_more(void **state)
     fill_the_pipe();
 }
 
-static void test_row36_a_quarter_more_and_then_less_in_each_cycle(void **state)
+static void test_row36_gain_cycle(void **state)
 {
     fill_the_pipe();
     TRACE({1321, 1000, 40, 40, false, BW, 3, 990, 86}, {1362, 1000, 40, 40, false, BW, 4, 990, 86},
           {1403, 1000, 40, 40, false, BW, 5, 990, 86}, {1444, 1000, 40, 40, false, BW, 6, 990, 86},
           {1485, 1000, 40, 40, false, BW, 7, 990, 86}, {1526, 1000, 40, 40, false, BW, 0, 1237, 86},
-          {1567, 1000, 45, 40, false, BW, 0, 1237, 86}, /* until a quarter more is in flight */
+          {1567, 1000, 45, 40, false, BW, 0, 1237, 86}, /* until inflight is 1.25 BDP */
           {1608, 1000, 51, 42, false, BW, 1, 742, 86}, {1628, 1000, 44, 42, false, BW, 1, 742, 86},
-          {1638, 1000, 39, 40, false, BW, 2, 990, 86}); /* until that has gone */
+          {1638, 1000, 39, 40, false, BW, 2, 990, 86}); /* drained again */
 }
 
 static void test_row36_a_faster_path_is_found_by_the_cycle(void **state)
@@ -116,15 +116,15 @@ static void test_row36_a_faster_path_is_found_by_the_cycle(void **state)
           {1362, 1250, 40, 40, false, BW, 4, 1237, 106});
 }
 
-static void test_row36_what_the_application_held_back_does_not_slow_it_down(void **state)
+static void test_row36_app_limited_samples_do_not_lower_the_rate(void **state)
 {
-    begin_crowded();
+    begin_congested();
     TRACE({1000, 250, 10, 40, false, UP, 0, 721, 20}, {1040, 200, 5, 40, true, UP, 0, 721, 28},
           {2000, 300, 5, 40, true, UP, 0, 857, 40}, {2040, 100, 5, 40, true, UP, 0, 857, 44});
     assert_int_equal(bbr.full_rounds, 0);
 }
 
-static void test_row36_the_round_trip_is_looked_for_after_ten_busy_seconds(void **state)
+static void test_row36_probe_rtt_after_ten_busy_seconds(void **state)
 {
     fill_the_pipe();
     TRACE(
@@ -135,7 +135,7 @@ static void test_row36_the_round_trip_is_looked_for_after_ten_busy_seconds(void 
     assert_int_equal(bbr.min_rtt_us, 41000);
 }
 
-static void test_row36_a_pause_shows_it_without_that(void **state)
+static void test_row36_idle_refreshes_min_rtt(void **state)
 {
     fill_the_pipe();
     cwnd_bytes = tcp_bbr_restart(&bbr, cwnd_bytes);
@@ -143,8 +143,8 @@ static void test_row36_a_pause_shows_it_without_that(void **state)
     assert_int_equal(bbr.min_rtt_us, 44000);
 }
 
-/* However long the pause is: times of the search may have wrapped around by then. */
-static void test_row36_a_pause_ends_the_search(void **state)
+/* The idle period may be so long that PROBE_RTT's timestamps wrap. */
+static void test_row36_idle_ends_probe_rtt(void **state)
 {
     fill_the_pipe();
     TRACE({11321, 1000, 40, 42, false, RTT, 0, 990, 21},
@@ -155,20 +155,20 @@ static void test_row36_a_pause_ends_the_search(void **state)
     assert_int_equal(bbr.min_rtt_us, 44000);
 }
 
-static void test_row36_windows_leave_almost_at_once_while_no_queue_shows(void **state)
+static void test_row36_startup_bursts_until_a_queue_builds(void **state)
 {
     begin();
-    /* An eighth of the round trip: 20 segments in 5 ms. */
+    /* An eighth of the RTT: 20 segments in 5 ms. */
     TRACE({1000, 250, 0, 40, false, UP, 0, 4000, 20}, {1045, 500, 0, 45, false, UP, 0, 8000, 40});
-    /* Late by more than an eighth, eight times in a row. */
+    /* Eight consecutive RTT samples exceed min_rtt by more than an eighth. */
     const struct step late = {.ms = 1090, .kbps = 500, .rtt_ms = 46, .app_limited = true};
     for (uint32_t i = 0; i < 7; i++)
         acked(&late);
     assert_false(bbr.congested);
     acked(&late);
     assert_true(bbr.congested);
-    assert_int_equal(bbr.rate / 1000, 1428); /* 500 KB/s by 2.89 */
-    /* After ten seconds it is tried again. */
+    assert_int_equal(bbr.rate / 1000, 1428); /* 500 KB/s times 2.89 */
+    /* The congestion mark expires after ten seconds. */
     cwnd_bytes = tcp_bbr_restart(&bbr, cwnd_bytes);
     const struct step again = {.ms = 11091, .kbps = 500, .rtt_ms = 40, .app_limited = true};
     acked(&again);
@@ -176,7 +176,7 @@ static void test_row36_windows_leave_almost_at_once_while_no_queue_shows(void **
     assert_true(bbr.rate / 1000 >= 8000);
 }
 
-static void test_row36_a_loss_ends_that_too(void **state)
+static void test_row36_loss_ends_startup_bursts(void **state)
 {
     begin();
     TRACE({1000, 250, 0, 40, false, UP, 0, 4000, 20});
@@ -184,8 +184,8 @@ static void test_row36_a_loss_ends_that_too(void **state)
     TRACE({1040, 250, 0, 40, false, UP, 0, 714, 30});
 }
 
-/* Late segments that were taken for lost say nothing of a queue. */
-static void test_row36_unless_it_was_none(void **state)
+/* Reordered segments that were mistaken for losses are no sign of congestion. */
+static void test_row36_undo_restores_startup_bursts(void **state)
 {
     begin();
     TRACE({1000, 250, 0, 40, false, UP, 0, 4000, 20});
@@ -193,11 +193,11 @@ static void test_row36_unless_it_was_none(void **state)
     lost_bytes += MSS;
     TRACE({1010, 250, 0, 40, false, UP, 0, 714, 30});
     tcp_bbr_undo(&bbr, lost_bytes, 0);
-    assert_int_equal(bbr.rate / 1000, 4000); /* at once: an answer may begin now */
+    assert_int_equal(bbr.rate / 1000, 4000); /* immediately: a reply may start now */
     TRACE({1040, 250, 0, 40, false, UP, 0, 8000, 40});
 }
 
-/* What ACKs that are late have told in the meantime stands. */
+/* Congestion that was detected from the RTT survives the undo. */
 static void test_row36_a_queue_stays_when_a_recovery_is_undone(void **state)
 {
     begin();
@@ -208,10 +208,10 @@ static void test_row36_a_queue_stays_when_a_recovery_is_undone(void **state)
         acked(&late);
     tcp_bbr_undo(&bbr, lost_bytes, 0);
     assert_true(bbr.congested);
-    assert_int_equal(bbr.rate / 1000, 714); /* 250 KB/s by 2.89 */
+    assert_int_equal(bbr.rate / 1000, 714); /* 250 KB/s times 2.89 */
 }
 
-/* Ten segments that are acknowledged one by one make room for twenty. */
+/* Ten separate ACKs for ten segments raise cwnd to twenty. */
 static void test_row36_the_first_window_doubles_however_it_is_acknowledged(void **state)
 {
     begin();
@@ -227,7 +227,7 @@ static void test_row36_the_first_window_doubles_however_it_is_acknowledged(void 
 
 static void test_row36_many_losses_end_the_startup(void **state)
 {
-    begin_crowded();
+    begin_congested();
     lost_bytes += 5 * MSS;
     TRACE({1000, 250, 29, 40, false, UP, 0, 714, 20});
     lost_bytes += 6 * MSS;
@@ -238,15 +238,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_row36_startup_ends_when_the_rate_grows_no_more),
-        cmocka_unit_test(test_row36_a_quarter_more_and_then_less_in_each_cycle),
+        cmocka_unit_test(test_row36_gain_cycle),
         cmocka_unit_test(test_row36_a_faster_path_is_found_by_the_cycle),
-        cmocka_unit_test(test_row36_what_the_application_held_back_does_not_slow_it_down),
-        cmocka_unit_test(test_row36_the_round_trip_is_looked_for_after_ten_busy_seconds),
-        cmocka_unit_test(test_row36_a_pause_shows_it_without_that),
-        cmocka_unit_test(test_row36_a_pause_ends_the_search),
-        cmocka_unit_test(test_row36_windows_leave_almost_at_once_while_no_queue_shows),
-        cmocka_unit_test(test_row36_a_loss_ends_that_too),
-        cmocka_unit_test(test_row36_unless_it_was_none),
+        cmocka_unit_test(test_row36_app_limited_samples_do_not_lower_the_rate),
+        cmocka_unit_test(test_row36_probe_rtt_after_ten_busy_seconds),
+        cmocka_unit_test(test_row36_idle_refreshes_min_rtt),
+        cmocka_unit_test(test_row36_idle_ends_probe_rtt),
+        cmocka_unit_test(test_row36_startup_bursts_until_a_queue_builds),
+        cmocka_unit_test(test_row36_loss_ends_startup_bursts),
+        cmocka_unit_test(test_row36_undo_restores_startup_bursts),
         cmocka_unit_test(test_row36_a_queue_stays_when_a_recovery_is_undone),
         cmocka_unit_test(test_row36_the_first_window_doubles_however_it_is_acknowledged),
         cmocka_unit_test(test_row36_many_losses_end_the_startup),

@@ -2,7 +2,7 @@
 #include "tcp_cc.h"
 #include "tcp_limits.h"
 
-/* Gains in 256ths. 2/ln(2) is the least that doubles the rate each round trip. */
+/* Gains are in units of 1/256. 2/ln(2) is the smallest gain that doubles the rate each round. */
 #define UNIT 256u
 #define GAIN_HIGH 739u
 #define GAIN_DRAIN 88u
@@ -11,19 +11,20 @@
 static const uint16_t phase_gain[PHASES] = {320, 192, UNIT, UNIT, UNIT, UNIT, UNIT, UNIT};
 
 #define FULL_ROUNDS 3
-/* A round trip that loses so many segments, and such a part, ends STARTUP. */
+/* STARTUP ends when a round loses at least LOST_SEGMENTS_MIN segments and more than 1/LOST_PART of
+ * the delivered bytes. */
 #define LOST_SEGMENTS_MIN 6u
 #define LOST_PART 16u
-/* Two periods are what BBR remembers: five to ten round trips. */
+/* The max-bandwidth filter covers two periods, that is five to ten rounds. */
 #define PERIOD_ROUNDS 5
 #define MIN_RTT_FOR_MS 10000u
 #define PROBE_RTT_MS 200u
 #define CWND_MIN_SEGMENTS 4u
-/* A free road: a window leaves within this part of a round trip. */
+/* On an uncongested path, cwnd is sent within 1/FREE_PART of the RTT. */
 #define FREE_PART 8u
-#define CROWDED_FOR_MS 10000u
-/* So many ACKs in a row, later than a burst of ours explains, are a queue (RFC 9406 has the same
- * bounds for how late that is). */
+#define CONGESTED_FOR_MS 10000u
+/* LATE_ACKS consecutive RTT samples above the delay threshold indicate a queue. The bounds of the
+ * threshold are those of HyStart++ (RFC 9406). */
 #define LATE_ACKS 8u
 #define LATE_MIN_US 4000u
 #define LATE_MAX_US 16000u
@@ -67,7 +68,7 @@ uint32_t tcp_bbr_restart(struct tcp_bbr *b, uint32_t cwnd_bytes)
     b->idle = true;
     if (b->mode != TCP_BBR_PROBE_RTT)
         return cwnd_bytes;
-    /* The pause has emptied the path, too: the next round trip shows the shortest one. */
+    /* The idle period has drained the path, so the next RTT sample measures min_rtt. */
     b->mode = b->full ? TCP_BBR_PROBE_BW : TCP_BBR_STARTUP;
     b->phase = 2;
     return b->cwnd_bytes > cwnd_bytes ? b->cwnd_bytes : cwnd_bytes;
@@ -84,7 +85,7 @@ static bool round_update(struct tcp_bbr *b, const struct tcp_rate_sample *s)
     return true;
 }
 
-/* What the application held back is only believed when it is more than what is known. */
+/* An application-limited sample counts only if it is not below the current estimate. */
 static void bw_update(struct tcp_bbr *b, const struct tcp_rate_sample *s)
 {
     if (s->rate == 0 || (s->app_limited && s->rate < bw_of(b)))
@@ -98,9 +99,10 @@ static void bw_update(struct tcp_bbr *b, const struct tcp_rate_sample *s)
         b->bw[0] = s->rate;
 }
 
-/* Short answers tell little about the rate, but many losses say enough: whoever asks for one after
- * the other, with others behind the same line, would lose a third of them in an endless STARTUP.
- * What a timeout finds says nothing of that kind: the line, or the peer, was dead for a while. */
+/* Ends STARTUP on heavy loss. Short replies are application-limited and underestimate the
+ * bandwidth, so a client that requests them back to back on a shared link would otherwise stay in
+ * STARTUP and lose a third of the segments. Retransmissions after an RTO do not count: they
+ * indicate an outage of the path or the peer. */
 static void losses_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
 {
     uint32_t all = a->lost_bytes - a->timed_out, lost = all - b->round_lost;
@@ -122,7 +124,7 @@ static void full_check(struct tcp_bbr *b, const struct tcp_rate_sample *s)
     b->full = ++b->full_rounds >= FULL_ROUNDS;
 }
 
-/* --- free roads --- */
+/* --- congestion detection in STARTUP --- */
 
 static bool is_late(const struct tcp_bbr *b, uint32_t rtt_us)
 {
@@ -131,8 +133,8 @@ static bool is_late(const struct tcp_bbr *b, uint32_t rtt_us)
     return b->min_rtt_us && rtt_us > b->min_rtt_us + most_us;
 }
 
-/* True: somewhere there is a queue of ours, or no room for one. */
-static bool crowded_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
+/* Returns true, and marks the path as congested, if this ACK shows a standing queue or new loss. */
+static bool congestion_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
 {
     if (a->sample.rtt_us)
         b->late_acks = is_late(b, a->sample.rtt_us) ? (uint8_t)(b->late_acks + 1) : 0;
@@ -144,15 +146,15 @@ static bool crowded_check(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
     b->congested = true;
     b->congested_ms = (uint32_t)(a->now_us / 1000);
     if (queue)
-        tcp_bbr_recover(b); /* which no needless recovery takes back */
+        tcp_bbr_recover(b); /* undoing a spurious recovery must not clear this */
     return true;
 }
 
-/* As long as no queue has shown up, a window leaves almost at once, as slow start has it. Answers
- * that fit into it need no more than a round trip. */
-static bool road_is_free(struct tcp_bbr *b, uint64_t now_us)
+/* Returns true in STARTUP while the path shows no congestion. cwnd is then sent almost in a burst,
+ * as in slow start, so a reply that fits in it takes a single RTT. */
+static bool path_is_uncongested(struct tcp_bbr *b, uint64_t now_us)
 {
-    if ((uint32_t)(now_us / 1000) - b->congested_ms > CROWDED_FOR_MS)
+    if ((uint32_t)(now_us / 1000) - b->congested_ms > CONGESTED_FOR_MS)
         b->congested = false;
     return b->mode == TCP_BBR_STARTUP && b->min_rtt_us && !b->congested;
 }
@@ -205,12 +207,12 @@ static void mode_update(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
         phase_update(b, a);
 }
 
-/* True: the shortest round trip is old and has to be looked for. */
+/* Updates min_rtt. Returns true if the previous value had expired, which calls for PROBE_RTT. */
 static bool min_rtt_update(struct tcp_bbr *b, const struct tcp_bbr_ack *a)
 {
     uint32_t now_ms = (uint32_t)(a->now_us / 1000), rtt_us = a->sample.rtt_us;
-    /* The first round trip after a pause meets no queue of ours: between answers there is mostly no
-     * need to make a pause for it. */
+    /* The first RTT sample after an idle period includes no queue of our own. Refreshing min_rtt
+     * early from it lets request/reply traffic mostly avoid PROBE_RTT. */
     uint32_t good_ms = b->idle ? MIN_RTT_FOR_MS / 2 : MIN_RTT_FOR_MS;
     bool old = b->min_rtt_us && now_ms - b->min_rtt_ms > good_ms;
     if (rtt_us && (b->min_rtt_us == 0 || rtt_us <= b->min_rtt_us || old)) {
@@ -241,24 +243,24 @@ static uint32_t probe_rtt(struct tcp_bbr *b, uint32_t cwnd_bytes, const struct t
     return least < cwnd_bytes ? least : cwnd_bytes;
 }
 
-/* --- what follows --- */
+/* --- pacing rate and cwnd --- */
 
 static void rate_update(struct tcp_bbr *b, uint32_t cwnd_bytes, const struct tcp_bbr_ack *a)
 {
-    bool crowded = crowded_check(b, a);
+    bool congested = congestion_check(b, a);
     if (bw_of(b) == 0)
         return;
-    /* A hundredth less, so that a queue can empty. */
+    /* Pace 1% below the estimate, so that a queue can drain. */
     uint64_t rate = bw_of(b) * pacing_gain(b) / UNIT * 99 / 100;
-    if (road_is_free(b, a->now_us)) {
+    if (path_is_uncongested(b, a->now_us)) {
         uint64_t burst = (uint64_t)cwnd_bytes * 1000000 / b->min_rtt_us * FREE_PART;
         rate = burst > rate ? burst : rate;
     }
-    if (b->full || crowded || rate > b->rate)
+    if (b->full || congested || rate > b->rate)
         b->rate = rate ? rate : 1;
 }
 
-/* In the first round trip the model knows only a part of a window yet. */
+/* cwnd is not capped during the first round, when the model has seen only part of a window. */
 static uint32_t cwnd_update(const struct tcp_bbr *b, uint32_t cwnd_bytes,
                             const struct tcp_bbr_ack *a)
 {
@@ -298,17 +300,17 @@ uint32_t tcp_bbr_acked(struct tcp_bbr *b, uint32_t cwnd_bytes, const struct tcp_
     return cwnd_bytes;
 }
 
-/* --- what congestion control is asked for everywhere --- */
+/* --- struct tcp_cc_ops --- */
 
-/* The model sets the window where there is one. What is here is for a connection that has only had
- * a few bytes to send, or no memory for more. */
+/* Slow start for a connection without a BBR model: it has sent only small segments, or the
+ * allocation failed. Otherwise the model sets cwnd. */
 static void bbr_acked(struct tcp_cc_state *cc, const struct tcp_cc_event *e)
 {
     if (!cc->pace && cc->cwnd_bytes < cc->ssthresh_bytes)
         cc->cwnd_bytes += e->acked_bytes;
 }
 
-/* Recovery ends with the window that it began with; without a model, with half of it. */
+/* Loss does not reduce cwnd if there is a model; without one, cwnd is halved. */
 static void bbr_loss(struct tcp_cc_state *cc, const struct tcp_cc_event *e)
 {
     uint32_t least = CWND_MIN_SEGMENTS * e->mss;
@@ -325,7 +327,8 @@ static void bbr_timeout(struct tcp_cc_state *cc, const struct tcp_cc_event *e)
     cc->cwnd_bytes = e->mss;
 }
 
-/* What the model knows is better than to begin anew. */
+/* No cwnd reduction after an idle period: the model is a better estimate than the initial
+ * window. */
 static void bbr_restart(struct tcp_cc_state *cc, uint32_t mss)
 {
     (void)cc;

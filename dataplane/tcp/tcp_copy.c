@@ -8,7 +8,7 @@
 #include "tcp_engine.h"
 
 #define OPS_NAME "slotwire_heap"
-/* Behind the bytes, for what follows them in small pieces. */
+/* Tailroom for appending small segments that arrive later. */
 #define COPY_SPARE 64u
 
 static size_t copy_size(const struct rte_mbuf *m)
@@ -55,8 +55,8 @@ static void ops_register(void)
     CHECK(rte_mempool_register_ops(&heap_ops) >= 0);
 }
 
-/* Processes that share memory (dpdk-dumpcap) know a pool's functions by their place in DPDK's
- * table. So these stand behind DPDK's own, which register themselves before main(). */
+/* A secondary process (dpdk-dumpcap) identifies mempool ops by their index in DPDK's table. These
+ * ops are therefore registered at run time, after DPDK's own, which register before main(). */
 bool tcp_copies_init(struct tcp *t)
 {
     static pthread_once_t registered = PTHREAD_ONCE_INIT;
@@ -80,17 +80,17 @@ void tcp_copies_end(struct tcp *t)
 
 static struct rte_mbuf *copy_new(struct tcp *t, uint32_t len)
 {
-    uint32_t room = RTE_ALIGN_CEIL(len + COPY_SPARE, RTE_CACHE_LINE_SIZE);
-    if (room > UINT16_MAX ||
-        t->copies.bytes + sizeof(struct rte_mbuf) + room > t->config.rx_memory_bytes)
+    uint32_t capacity = RTE_ALIGN_CEIL(len + COPY_SPARE, RTE_CACHE_LINE_SIZE);
+    if (capacity > UINT16_MAX ||
+        t->copies.bytes + sizeof(struct rte_mbuf) + capacity > t->config.rx_memory_bytes)
         return NULL;
-    struct rte_mbuf *m = aligned_alloc(RTE_CACHE_LINE_SIZE, sizeof(*m) + room);
+    struct rte_mbuf *m = aligned_alloc(RTE_CACHE_LINE_SIZE, sizeof(*m) + capacity);
     if (!m)
         return NULL;
     memset(m, 0, sizeof(*m));
     m->pool = t->copies.pool;
     m->buf_addr = m + 1;
-    m->buf_len = (uint16_t)room;
+    m->buf_len = (uint16_t)capacity;
     m->port = RTE_MBUF_PORT_INVALID;
     m->nb_segs = 1;
     rte_mbuf_refcnt_set(m, 1);

@@ -1,9 +1,9 @@
-/* Received segments that wait to be read while others hold the port's buffers: their bytes move
- * into buffers of their own size, from the heap, so that the port can go on receiving and sending.
- * To whoever reads and frees them they are mbufs like the others: the pool that they name has no
- * memory of its own and gives what is put into it back to the heap. They are never sent.
+/* Copies unread received data to exactly sized heap buffers when the port's mbufs run low, so that
+ * the port can keep receiving and sending. A copy is read and freed like any mbuf: it belongs to a
+ * mempool that has no memory of its own and frees its objects to the heap. Copies are never
+ * transmitted.
  *
- * Owner: the engine's lcore. Bound: tcp_config.rx_memory_bytes, the buffers' headers included. */
+ * Owner: the engine's lcore. Bound: tcp_config.rx_memory_bytes, including the mbuf headers. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,14 +15,14 @@ struct tcp;
 struct tcp_copies {
     struct rte_mempool *pool;
     uint32_t count;
-    uint64_t bytes; /* of memory */
+    uint64_t bytes; /* allocated memory */
 };
 
 /* Returns false if there is no memory. */
 bool tcp_copies_init(struct tcp *t);
-/* All of them have been freed. */
+/* All copies must have been freed. */
 void tcp_copies_end(struct tcp *t);
 
-/* One buffer with the bytes of the whole chain m, which is freed; m itself at the bound, or without
- * memory. */
+/* Copies the chain m into one buffer, frees m and returns the copy. Returns m unchanged if the
+ * bound is reached or the allocation fails. */
 struct rte_mbuf *tcp_copy_out(struct tcp *t, struct rte_mbuf *m);

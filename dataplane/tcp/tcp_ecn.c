@@ -1,19 +1,20 @@
-/* Explicit congestion notification (RFC 3168): a router marks a packet that it would have dropped,
- * the receiver says so until the sender has answered with CWR, the sender slows down. Only beside
- * SACK. What is a peer's or a line's fault ends it: the data is sent as if nobody could mark it. */
+/* Explicit Congestion Notification (RFC 3168). A router marks a packet instead of dropping it, the
+ * receiver sets ECE until it sees CWR, and the sender reduces cwnd. ECN is used only together with
+ * SACK. If the peer or the path mishandles it, the connection falls back to sending Not-ECT
+ * packets. */
 #include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
-#define FLAGS_ASK (FLAG_ECE | FLAG_CWR)
+#define FLAGS_ECN_SETUP (FLAG_ECE | FLAG_CWR)
 
 void tcp_ecn_negotiate(struct tcp_conn *c, const struct tcp_segment *syn)
 {
-    uint8_t said = syn->flags & FLAGS_ASK;
-    bool agreed = said == (syn->flags & FLAG_ACK ? FLAG_ECE : FLAGS_ASK);
+    uint8_t ecn_flags = syn->flags & FLAGS_ECN_SETUP;
+    bool agreed = ecn_flags == (syn->flags & FLAG_ACK ? FLAG_ECE : FLAGS_ECN_SETUP);
     c->flags &= ~(uint32_t)TCPF_ECN;
     if (agreed && (c->flags & TCPF_SACK)) {
         c->flags |= TCPF_ECN;
-        /* Who has also sent a SYN that did not ask may not have its data marked (6.1.1). */
+        /* A host that has also sent a non-ECN-setup SYN must not set ECT (6.1.1). */
         c->ecn_capable = c->state != TCP_SYN_SENT || !(c->flags & TCPF_SYN_RESENT);
     }
 }
@@ -22,22 +23,22 @@ uint8_t tcp_ecn_syn_flags(const struct tcp_conn *c)
 {
     if (c->state == TCP_SYN_RECEIVED)
         return c->flags & TCPF_ECN ? FLAG_ECE : 0;
-    /* A line that loses such a SYN gets a plain one next. */
-    return c->flags & TCPF_SYN_RESENT ? 0 : FLAGS_ASK;
+    /* The path may drop ECN-setup SYNs, so retransmit a plain one. */
+    return c->flags & TCPF_SYN_RESENT ? 0 : FLAGS_ECN_SETUP;
 }
 
-/* Once per round trip: until the peer has seen our CWR it says the same again. */
+/* Reduces cwnd at most once per RTT, because the peer repeats ECE until it has seen our CWR. */
 static void slow_down(struct tcp *t, struct tcp_conn *c)
 {
     if (seq_lt(c->snd_una, c->signal_round))
         return;
-    /* Even if nothing was lost: there is congestion. */
+    /* The congestion is real even if nothing was lost, so the recovery must not be undone. */
     if (c->board)
         c->board->undo = false;
     if ((c->flags & (TCPF_FAST_RECOVERY | TCPF_RTO_RECOVERY)) || c->ecn_reduced)
         return;
     struct tcp_cc_event e = tcp_ack_cc_event(t, c);
-    /* The smallest window has not helped: something marks everything. */
+    /* Marks continue at the minimum window: the path marks every packet. */
     if (c->cc.ssthresh_bytes <= 2 * e.mss)
         c->ecn_capable = false;
     t->stats.ecn_reductions++;
@@ -64,8 +65,8 @@ void tcp_ecn_recover(struct tcp_conn *c)
     if (!(c->flags & TCPF_ECN))
         return;
     c->ecn_reduced = true;
-    /* Nothing has arrived as it was first sent, since the connection began or was last repaired:
-     * the line may drop what could be marked. */
+    /* No original transmission has arrived since the handshake or the last recovery: the path may
+     * drop ECT packets. */
     uint32_t high = c->board ? c->board->high : c->snd_una;
     if (seq_leq(high, c->recover))
         c->ecn_capable = false;

@@ -1,15 +1,15 @@
-/* Congestion that routers tell of (RFC 3168). */
+/* Explicit Congestion Notification (RFC 3168). */
 #include "tcp_test.h"
 
 #define MSS 1460u
 #define RTT_MS 40u
 #define SEQ(i) (1 + (i)*MSS)
 
-enum { MAY_BE_MARKED = 2, MARKED = 3 };
+enum { ECT = 2, CE = 3 };
 
-static void handshake(uint16_t asks, uint16_t answer)
+static void handshake(uint16_t syn_flags, uint16_t answer)
 {
-    SEND(.flags = SYN | asks, .mss = MSS, .sack_ok = T.peer.sack_on);
+    SEND(.flags = SYN | syn_flags, .mss = MSS, .sack_ok = T.peer.sack_on);
     EXPECT(.flags = SYN | ACK | answer, .ack = 1, .mss = 1460, .sack_ok = T.peer.sack_on);
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = 1);
@@ -31,18 +31,18 @@ static void expect_segments(uint32_t from, uint32_t count, uint8_t ecn)
     EXPECT_NONE();
 }
 
-static void test_data_may_be_marked_when_both_sides_know(void **state)
+static void test_data_is_ect_when_negotiated(void **state)
 {
     open_ecn();
     WRITE_PATTERN(2 * MSS);
-    expect_segments(0, 2, MAY_BE_MARKED);
+    expect_segments(0, 2, ECT);
     SEND(.seq = 1, .ack = SEQ(2), .data = "PING");
     ADVANCE(TCP_DELAYED_ACK_MS);
     EXPECT(.seq = SEQ(2), .ack = 5);
     assert_int_equal(T.last.ecn, 0);
 }
 
-static void test_bbr_does_not_heed_marks_and_gets_none(void **state)
+static void test_bbr_sends_not_ect(void **state)
 {
     T.config.cc = TCP_CC_BBR;
     open_ecn();
@@ -50,15 +50,15 @@ static void test_bbr_does_not_heed_marks_and_gets_none(void **state)
     expect_segments(0, 2, 0);
 }
 
-static void test_who_does_not_ask_gets_none(void **state)
+static void test_plain_syn_disables_ecn(void **state)
 {
     T.peer.sack_on = true;
     tcp_test_start(0);
     handshake(0, 0);
     WRITE_PATTERN(MSS);
     expect_segments(0, 1, 0);
-    /* Nor does a mark mean anything then. */
-    SEND(.seq = 1, .ack = SEQ(1), .data = "PING", .ecn = MARKED);
+    /* Without ECN, a CE mark is ignored. */
+    SEND(.seq = 1, .ack = SEQ(1), .data = "PING", .ecn = CE);
     ADVANCE(TCP_DELAYED_ACK_MS);
     EXPECT(.seq = SEQ(1), .ack = 5);
 }
@@ -69,33 +69,32 @@ static void test_not_without_sack(void **state)
     handshake(ECE | CWR, 0);
 }
 
-/* RFC 9768, 3.1.2: to who asks for accurate ECN, a SYN-ACK with ECE alone says that the classic one
- * is spoken here. */
-static void test_who_asks_for_accurate_ecn_gets_the_classic_one(void **state)
+/* RFC 9768, 3.1.2: a SYN-ACK with only ECE answers an AccECN SYN with classic ECN. */
+static void test_accecn_syn_gets_classic_ecn(void **state)
 {
     T.peer.sack_on = true;
     tcp_test_start(0);
     SEND(.flags = SYN | ECE | CWR, .ae = true, .mss = MSS, .sack_ok = true);
     EXPECT(.flags = SYN | ACK | ECE, .ack = 1, .mss = 1460, .sack_ok = true);
     ADVANCE(RTT_MS);
-    SEND(.seq = 1, .ack = 1, .data = "PING", .ecn = MARKED);
+    SEND(.seq = 1, .ack = 1, .data = "PING", .ecn = CE);
     EXPECT(.seq = 1, .ack = 5, .flags = ACK | ECE);
     SEND(.seq = 5, .ack = 1, .data = "PING", .flags = ACK | CWR);
     WRITE_PATTERN(MSS);
     EXPECT(.seq = 1, .ack = 9, .len = MSS);
-    assert_int_equal(T.last.ecn, MAY_BE_MARKED);
+    assert_int_equal(T.last.ecn, ECT);
     SEND(.seq = 9, .ack = SEQ(1), .flags = ACK | ECE);
     assert_int_equal(STAT(ecn_marks_in), 1);
     assert_int_equal(STAT(ecn_reductions), 1);
 }
 
-static void test_a_line_that_loses_such_a_syn(void **state)
+static void test_retransmitted_plain_syn(void **state)
 {
     T.peer.sack_on = true;
     tcp_test_start(0);
     SEND(.flags = SYN | ECE | CWR, .mss = MSS, .sack_ok = true);
     EXPECT(.flags = SYN | ACK | ECE, .ack = 1, .mss = 1460, .sack_ok = true);
-    /* The peer has heard nothing and asks no longer. */
+    /* The peer did not receive it and retransmits a plain SYN. */
     SEND(.flags = SYN, .mss = MSS, .sack_ok = true);
     EXPECT(.flags = SYN | ACK, .ack = 1, .mss = 1460, .sack_ok = true);
 }
@@ -110,13 +109,13 @@ static void connect_with(uint16_t answer)
     WRITE_PATTERN(MSS);
 }
 
-static void test_we_ask_too(void **state)
+static void test_active_open_requests_ecn(void **state)
 {
     connect_with(ECE);
-    expect_segments(0, 1, MAY_BE_MARKED);
+    expect_segments(0, 1, ECT);
 }
 
-/* RFC 3168, 6.1.1: the peer has a SYN of each kind, and may have gone by the second. */
+/* RFC 3168, 6.1.1: the peer got a SYN of each kind and may have acted on the plain one. */
 static void test_a_late_answer_to_the_first_syn(void **state)
 {
     tcp_test_start(0);
@@ -130,33 +129,33 @@ static void test_a_late_answer_to_the_first_syn(void **state)
     expect_segments(0, 1, 0);
 }
 
-static void test_a_peer_that_returns_all_flags_knows_none(void **state)
+static void test_reflected_flags_disable_ecn(void **state)
 {
     connect_with(ECE | CWR);
     expect_segments(0, 1, 0);
 }
 
-static void test_a_mark_is_told_until_the_peer_knows(void **state)
+static void test_ece_is_set_until_cwr(void **state)
 {
     open_ecn();
-    SEND(.seq = 1, .ack = 1, .data = "PING", .ecn = MARKED);
+    SEND(.seq = 1, .ack = 1, .data = "PING", .ecn = CE);
     EXPECT(.seq = 1, .ack = 5, .flags = ACK | ECE);
     WRITE("PONG");
     EXPECT(.seq = 1, .ack = 5, .data = "PONG", .flags = ACK | ECE);
     SEND(.seq = 5, .ack = 5, .data = "PING", .flags = ACK | CWR);
     WRITE("PONG");
     EXPECT(.seq = 5, .ack = 9, .data = "PONG");
-    /* The packet that says so may have been marked itself. */
-    SEND(.seq = 9, .ack = 9, .data = "PING", .flags = ACK | CWR, .ecn = MARKED);
+    /* The segment with CWR may itself be marked. */
+    SEND(.seq = 9, .ack = 9, .data = "PING", .flags = ACK | CWR, .ecn = CE);
     EXPECT(.seq = 9, .ack = 13, .flags = ACK | ECE);
     assert_int_equal(STAT(ecn_marks_in), 2);
 }
 
-/* RFC 3168, 6.1.5: anybody could send such. */
+/* RFC 3168, 6.1.5: such a segment could be spoofed. */
 static void test_a_mark_outside_of_the_window_is_ignored(void **state)
 {
     open_ecn();
-    SEND(.seq = 0x40000000, .ack = 1, .data = "PING", .ecn = MARKED);
+    SEND(.seq = 0x40000000, .ack = 1, .data = "PING", .ecn = CE);
     EXPECT(.seq = 1, .ack = 1);
     assert_int_equal(STAT(ecn_marks_in), 0);
 }
@@ -165,7 +164,7 @@ static void test_the_window_shrinks_once_per_round_trip(void **state)
 {
     open_ecn();
     WRITE_PATTERN(40 * MSS);
-    expect_segments(0, 10, MAY_BE_MARKED);
+    expect_segments(0, 10, ECT);
     ADVANCE(RTT_MS);
     uint32_t cwnd = INFO().cwnd_bytes;
     SEND(.seq = 1, .ack = SEQ(2), .flags = ACK | ECE);
@@ -179,7 +178,7 @@ static void test_the_window_shrinks_once_per_round_trip(void **state)
     assert_int_equal(STAT(retransmitted_segments), 0);
 }
 
-/* Two gigabytes without any sign of congestion: sequence numbers have gone half way around. */
+/* After 2 GB without congestion, the sequence numbers have advanced by half their range. */
 static void test_marks_count_however_much_was_sent_before(void **state)
 {
     open_ecn();
@@ -196,14 +195,14 @@ static void test_marks_count_however_much_was_sent_before(void **state)
     assert_int_equal(STAT(ecn_reductions), 1);
 }
 
-static void test_the_next_data_says_that_less_is_sent(void **state)
+static void test_next_data_carries_cwr(void **state)
 {
     open_ecn();
     WRITE_PATTERN(MSS);
-    expect_segments(0, 1, MAY_BE_MARKED);
+    expect_segments(0, 1, ECT);
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = SEQ(1), .flags = ACK | ECE);
-    /* Again, since the peer cannot know yet. */
+    /* ECE is repeated, because the peer has not seen CWR yet. */
     SEND(.seq = 1, .ack = SEQ(1), .flags = ACK | ECE, .data = "PING");
     WRITE_PATTERN(2 * MSS);
     EXPECT(.seq = SEQ(1), .ack = 5, .len = MSS, .flags = ACK | CWR);
@@ -214,12 +213,12 @@ static void test_the_next_data_says_that_less_is_sent(void **state)
     assert_int_equal(STAT(ecn_reductions), 2);
 }
 
-/* The recovery was needless, but not that less is sent: the peer hears CWR for the mark, too. */
+/* The recovery was spurious, but the cwnd reduction stays: it also answers the mark. */
 static void test_a_mark_is_not_undone(void **state)
 {
     open_ecn();
     WRITE_PATTERN(8 * MSS);
-    expect_segments(0, 8, MAY_BE_MARKED);
+    expect_segments(0, 8, ECT);
     ADVANCE(RTT_MS);
     uint32_t cwnd = INFO().cwnd_bytes;
     SEND(.seq = 1, .ack = 1, .flags = ACK | ECE, .sack_count = 1, .sack = {{SEQ(1), SEQ(4)}});
@@ -231,27 +230,27 @@ static void test_a_mark_is_not_undone(void **state)
     assert_true(INFO().cwnd_bytes < cwnd);
 }
 
-/* Whoever cuts a large frame repeats its flags, and each CWR makes the peer forget a mark. */
-static void test_one_segment_alone_says_that_less_is_sent(void **state)
+/* TSO may repeat the flags in every segment, and each CWR makes the peer forget a mark. */
+static void test_cwr_is_not_sent_with_tso(void **state)
 {
     T.peer.sack_on = true;
     tcp_test_start(PORT_TX_MULTI_SEG | PORT_TX_TSO);
     handshake(ECE | CWR, ECE);
     WRITE_PATTERN(MSS);
-    expect_segments(0, 1, MAY_BE_MARKED);
+    expect_segments(0, 1, ECT);
     SEND(.seq = 1, .ack = SEQ(1), .flags = ACK | ECE);
     WRITE_PATTERN(2 * MSS);
     EXPECT(.seq = SEQ(1), .ack = 1, .len = MSS, .flags = ACK | CWR);
     EXPECT(.seq = SEQ(2), .ack = 1, .len = MSS);
 }
 
-static void test_a_line_that_loses_what_may_be_marked(void **state)
+static void test_path_that_drops_ect(void **state)
 {
     open_ecn();
     WRITE_PATTERN(4 * MSS);
-    expect_segments(0, 4, MAY_BE_MARKED);
+    expect_segments(0, 4, ECT);
     ADVANCE(2 * RTT_MS + TCP_PROBE_MARGIN_MS + 1);
-    expect_segments(3, 1, 0); /* the tail probe */
+    expect_segments(3, 1, 0); /* the tail loss probe */
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = 1, .sack_count = 1, .sack = {{SEQ(3), SEQ(4)}});
     ADVANCE(RTT_MS / 4 + 1);
@@ -265,7 +264,7 @@ static void test_a_line_that_loses_what_may_be_marked(void **state)
     assert_int_equal(T.last.ecn, 0);
 }
 
-static void test_a_line_that_marks_everything(void **state)
+static void test_path_that_marks_everything(void **state)
 {
     open_ecn();
     uint32_t sent = 0;
@@ -282,24 +281,24 @@ static void test_a_line_that_marks_everything(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TCP_TEST(test_data_may_be_marked_when_both_sides_know),
-        TCP_TEST(test_bbr_does_not_heed_marks_and_gets_none),
-        TCP_TEST(test_who_does_not_ask_gets_none),
+        TCP_TEST(test_data_is_ect_when_negotiated),
+        TCP_TEST(test_bbr_sends_not_ect),
+        TCP_TEST(test_plain_syn_disables_ecn),
         TCP_TEST(test_not_without_sack),
-        TCP_TEST(test_who_asks_for_accurate_ecn_gets_the_classic_one),
-        TCP_TEST(test_a_line_that_loses_such_a_syn),
-        TCP_TEST(test_we_ask_too),
+        TCP_TEST(test_accecn_syn_gets_classic_ecn),
+        TCP_TEST(test_retransmitted_plain_syn),
+        TCP_TEST(test_active_open_requests_ecn),
         TCP_TEST(test_a_late_answer_to_the_first_syn),
-        TCP_TEST(test_a_peer_that_returns_all_flags_knows_none),
-        TCP_TEST(test_a_mark_is_told_until_the_peer_knows),
+        TCP_TEST(test_reflected_flags_disable_ecn),
+        TCP_TEST(test_ece_is_set_until_cwr),
         TCP_TEST(test_a_mark_outside_of_the_window_is_ignored),
         TCP_TEST(test_the_window_shrinks_once_per_round_trip),
         TCP_TEST(test_marks_count_however_much_was_sent_before),
-        TCP_TEST(test_the_next_data_says_that_less_is_sent),
+        TCP_TEST(test_next_data_carries_cwr),
         TCP_TEST(test_a_mark_is_not_undone),
-        TCP_TEST(test_one_segment_alone_says_that_less_is_sent),
-        TCP_TEST(test_a_line_that_loses_what_may_be_marked),
-        TCP_TEST(test_a_line_that_marks_everything),
+        TCP_TEST(test_cwr_is_not_sent_with_tso),
+        TCP_TEST(test_path_that_drops_ect),
+        TCP_TEST(test_path_that_marks_everything),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,8 @@
-/* A connection shares a bottleneck with one whose window grows as that of Linux does: neither gets
- * more than 60 % of it. The whole comparison with a real kernel is bench/tcp-kernel-share.sh; this
- * is its growth of windows alone, in virtual time.
+/* CUBIC shares a bottleneck with a model of Linux's CUBIC, and neither gets more than 60% of it.
+ * This compares only window growth, in virtual time; bench/tcp-kernel-share.sh compares with a real
+ * kernel.
  *
- * The model takes the place of NewReno: it has that name, so the linker leaves the library's out.
- */
+ * The model is defined as tcp_cc_newreno, so the linker omits the library's NewReno. */
 #include "test_cmocka.h"
 #include <math.h>
 #include "tcp_limits.h"
@@ -11,18 +10,18 @@
 
 #define FROM_US 10000000u
 #define UNTIL_US 60000000u
-#define BEGINNINGS 4
+#define STARTS 4
 
-static const struct link_config lines[] = {
+static const struct link_config links[] = {
     {.delay_us = 20000, .rate_bps = 20000000, .queue_max = 67},
     {.delay_us = 20000, .rate_bps = 20000000, .queue_max = 20},
     {.delay_us = 5000, .rate_bps = 50000000, .queue_max = 40},
 };
-static float shortest_rtt_s; /* of the line that is tried */
+static float shortest_rtt_s; /* of the link under test */
 
-/* --- Linux's CUBIC where it is not RFC 9438 to the letter: whole segments, one for so many that
- * were acknowledged; the curve is looked at one shortest round trip ahead; what stands for Reno
- * never grows faster than with alpha --- */
+/* --- Linux's CUBIC, where it deviates from RFC 9438: cwnd grows by a whole segment after a number
+ * of ACKed segments, the curve is evaluated one minimum RTT ahead, and the Reno estimate always
+ * grows with alpha --- */
 
 static float segments(uint32_t bytes, uint32_t mss)
 {
@@ -35,10 +34,10 @@ static void epoch_begin(struct tcp_cc_cubic *c, float cwnd, uint32_t now_ms)
     if (c->w_max <= cwnd)
         return;
     c->k_s = cbrtf((c->w_max - cwnd) / 0.4f);
-    c->start = c->w_max; /* here: where the curve is flat */
+    c->start = c->w_max; /* reused for the plateau of the curve */
 }
 
-/* So many segments are acknowledged until the window grows by one. */
+/* Returns the number of ACKed segments that increase cwnd by one. */
 static float acks_per_segment(struct tcp_cc_cubic *c, float cwnd, uint32_t now_ms)
 {
     float since_flat_s = (float)(now_ms - c->epoch_ms) / 1000 + shortest_rtt_s - c->k_s;
@@ -61,7 +60,7 @@ static void kernel_acked(struct tcp_cc_state *cc, const struct tcp_cc_event *e)
     if (!(c->start > 0))
         epoch_begin(c, cwnd, e->now_ms);
     c->w_est += (float)acked / (float)e->mss / (cwnd * 1.875f);
-    c->used_ms += acked; /* here: bytes since the window last grew */
+    c->used_ms += acked; /* reused for the bytes ACKed since cwnd last grew */
     uint32_t enough = (uint32_t)(acks_per_segment(c, cwnd, e->now_ms) * (float)e->mss);
     if (c->used_ms < enough)
         return;
@@ -95,11 +94,11 @@ const struct tcp_cc_ops tcp_cc_newreno = {
     .restart = tcp_cc_restart,
 };
 
-/* --- */
+/* --- the test --- */
 
-/* CUBIC's part, in percent. Who begins first has an advantage for a while, and flows without any
- * chance in them may fall in step for long: beginnings differ. */
-static uint32_t part(const struct link_config *link, int first, uint32_t from_us)
+/* Returns our CUBIC's share in percent. The caller varies the start order and time, because the
+ * first flow has a temporary advantage and deterministic flows can synchronize. */
+static uint32_t share_percent(const struct link_config *link, int first, uint32_t from_us)
 {
     struct sim_config c[2];
     uint64_t bytes[2];
@@ -116,11 +115,11 @@ static uint32_t part(const struct link_config *link, int first, uint32_t from_us
 
 static void test_row36_cubic_shares_with_a_kernel(void **state)
 {
-    for (size_t l = 0; l < count_of(lines); l++) {
+    for (size_t l = 0; l < count_of(links); l++) {
         uint32_t sum = 0;
-        for (uint32_t i = 0; i < BEGINNINGS; i++)
-            sum += part(&lines[l], i % 2, FROM_US + i * 700000);
-        assert_in_range(sum / BEGINNINGS, 40, 60);
+        for (uint32_t i = 0; i < STARTS; i++)
+            sum += share_percent(&links[l], i % 2, FROM_US + i * 700000);
+        assert_in_range(sum / STARTS, 40, 60);
     }
 }
 

@@ -1,5 +1,5 @@
-/* Connections of one kind share a bottleneck: of two, neither gets more than 60 % of it; several do
- * not crowd each other out. */
+/* Fairness between connections with the same congestion control: of two, neither gets more than 60%
+ * of the bottleneck, and several together retransmit little. */
 #include "test_cmocka.h"
 #include "tcp_sim.h"
 
@@ -8,13 +8,13 @@
 #define UNTIL_US 50000000u
 #define ANSWERS 40
 
-static const struct link_config lines[] = {
+static const struct link_config links[] = {
     {.delay_us = 20000, .rate_bps = 20000000, .queue_max = 67},
     {.delay_us = 5000, .rate_bps = 50000000, .queue_max = 40},
 };
 
-/* The first one's part, in percent; together they use the line. */
-static uint32_t part(enum tcp_cc cc, uint64_t seed, const struct link_config *link)
+/* Returns the first flow's share in percent, and checks the link utilization. */
+static uint32_t share_percent(enum tcp_cc cc, uint64_t seed, const struct link_config *link)
 {
     struct sim_config c[2];
     for (int i = 0; i < 2; i++)
@@ -32,9 +32,9 @@ static uint32_t part(enum tcp_cc cc, uint64_t seed, const struct link_config *li
 
 static void share(enum tcp_cc cc)
 {
-    for (size_t l = 0; l < count_of(lines); l++)
+    for (size_t l = 0; l < count_of(links); l++)
         for (uint64_t seed = 1; seed <= SEEDS; seed++)
-            assert_in_range(part(cc, seed, &lines[l]), 40, 60);
+            assert_in_range(share_percent(cc, seed, &links[l]), 40, 60);
 }
 
 static void test_row36_cubic_shares_with_cubic(void **state)
@@ -47,26 +47,26 @@ static void test_row36_bbr_shares_with_bbr(void **state)
     share(TCP_CC_BBR);
 }
 
-/* Four clients, who each ask for the next answer when they have the last one. */
+/* Four clients, each with one outstanding request. */
 static void several_lose_little(enum tcp_cc cc)
 {
     struct sim_config c[4];
     struct sim_result r[count_of(c)];
-    uint64_t sent = 0, again = 0;
+    uint64_t sent = 0, retransmitted = 0;
     for (uint32_t i = 0; i < count_of(c); i++)
         c[i] = (struct sim_config){.seed = 1 + i,
                                    .start_us = TEST_NOW_US + i * 137000,
                                    .bytes = {40 * ANSWERS, 100000 * ANSWERS},
                                    .requests = ANSWERS,
                                    .cc = cc,
-                                   .link = lines[0]};
+                                   .link = links[0]};
     sim_together(c, count_of(c), r);
     for (uint32_t i = 0; i < count_of(c); i++) {
         assert_true(r[i].done);
         sent += r[i].received / 1460;
-        again += r[i].retransmits[1];
+        retransmitted += r[i].retransmits[1];
     }
-    assert_in_range(100 * again / sent, 0, 18);
+    assert_in_range(100 * retransmitted / sent, 0, 18);
 }
 
 static void test_row36_several_lose_little(void **state)

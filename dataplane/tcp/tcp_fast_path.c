@@ -1,12 +1,12 @@
-/* A request and its reply on a connection that stands, with nothing unusual about it: from the
- * frame to the receive queue, and from stream.out to the frame, in one go each. They do what
- * tcp_input.c, tcp_ack.c and tcp_rx.c, or tcp_output.c and tcp_emit.c, would do with the same
- * segment, and leave everything else to them before they have changed anything. */
+/* TCP fast path for a request and its reply on an established connection: one function takes a
+ * frame to the receive queue, and another takes stream.out to a frame. The result must equal that
+ * of the slow path (tcp_input.c, tcp_ack.c and tcp_rx.c; tcp_output.c and tcp_emit.c). Both
+ * functions fall back to it before they modify any state. */
 #include "hot.h"
 #include "net_fast_path.h"
 #include "tcp_engine.h"
 
-/* What a connection may have: all flags that are not here mean that something is going on. */
+/* The connection flags that the fast path allows. */
 #define FAST_PATH_FLAGS                                                                \
     (TCPF_TS | TCPF_SACK | TCPF_SCALE | TCPF_ACTIVE | TCPF_SYN_RESENT | TCPF_ACK_NOW | \
      TCPF_ACK_LATER | TCPF_REORDERED | TCPF_RTT_TIMING | TCPF_CURSOR | TCPF_IN_FLUSH | \
@@ -26,9 +26,9 @@ static inline uint32_t header_len(const struct tcp_conn *c)
     return c->flags & TCPF_TS ? HEADER_WITH_TS_LEN : HEADER_LEN;
 }
 
-/* --- in --- */
+/* --- input --- */
 
-/* addresses: source and destination as they stand in the header. */
+/* addresses points to the source and destination address in the IP header. */
 static inline struct tcp_conn *conn_find(const struct tcp *t, uint32_t hash,
                                          const uint8_t *addresses, uint32_t ports)
 {
@@ -45,7 +45,7 @@ static inline struct tcp_conn *conn_find(const struct tcp *t, uint32_t hash,
     return NULL;
 }
 
-/* Of a port that does not hash, or not as we do. */
+/* Computes the flow hash if the port supplied no usable RSS hash. */
 static hot_noinline uint32_t hash_of(const struct tcp *t, const uint8_t *addresses,
                                      const struct wire_tcp *h)
 {
@@ -56,9 +56,9 @@ static hot_noinline uint32_t hash_of(const struct tcp *t, const uint8_t *address
     return flow_hash(t->config.steering, &tuple);
 }
 
-/* All that was sent is acknowledged. Round trips that are shorter than a millisecond are measured
- * once in one: the timeout is 200 of them at least. One that has grown by losses, or is a guess,
- * ends with the first. */
+/* Handles an ACK for all data in flight. The RTT is sampled at most once per millisecond, which is
+ * enough for a minimum RTO of 200 ms. An initial or backed-off RTO is always updated from the first
+ * sample. */
 static inline void all_acked(struct tcp *t, struct tcp_conn *c, uint32_t acked)
 {
     if (c->last_rx_ms != now_ms32(t) || c->rtt.backoff || !c->rtt.srtt_us)
@@ -71,7 +71,7 @@ static inline void all_acked(struct tcp *t, struct tcp_conn *c, uint32_t acked)
     tcp_timer_disarm(c, TCP_TIMER_RTX);
 }
 
-/* The first and only one that is unread. m: from the Ethernet header on. */
+/* Makes the last len bytes of frame m the content of the empty receive queue. */
 static inline void request_queue(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
                                  uint32_t len)
 {
@@ -90,7 +90,7 @@ static inline void request_queue(struct tcp *t, struct tcp_conn *c, struct rte_m
     c->flags |= TCPF_ACK_LATER;
 }
 
-/* False: nothing has changed. */
+/* Returns false, with no state modified, if the frame needs the slow path. */
 static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
 {
     uint32_t l4_len;
@@ -106,13 +106,12 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
         return false;
     uint32_t hlen = header_len(c), len = l4_len - hlen;
     uint32_t seq = wire32(h->seq), acked = c->snd_max - c->snd_una;
-    /* Length of the header, ACK, and PSH or not. */
+    /* Check the data offset, and that ACK is the only flag except PSH. */
     if (l4_len < hlen || h->offset != hlen << 2 || (h->flags & ~FLAG_PSH) != FLAG_ACK ||
         seq != c->rcv_nxt || wire32(h->ack) != c->snd_max ||
         (int32_t)(c->rcv_edge - seq) < (int32_t)len)
         return false;
-    /* What waits to be sent, or was sent twice, is not for here; nor is an ACK that says nothing.
-     */
+    /* Leave unsent data, retransmitted data and pure ACKs without progress to the slow path. */
     if (acked ? acked != c->stream.out.len || !(c->flags & TCPF_RTT_TIMING) : len == 0)
         return false;
     if (t->rx_bytes + len > t->config.rx_memory_bytes || t->rx_mbufs >= t->rx_mbufs_max)
@@ -144,7 +143,7 @@ uint16_t tcp_fast_path_input(void *l4, struct rte_mbuf **frames, uint16_t count)
 {
     struct tcp *t = l4;
     tcp_clock(t);
-    /* Addresses may have gone whose connections are still there. */
+    /* During a sweep, connections may still exist for addresses that were removed. */
     if (likely_false(t->sweep))
         return 0;
     uint64_t mac = net_word8(t->nif->config.mac) & NET_MAC_BITS;
@@ -155,9 +154,10 @@ uint16_t tcp_fast_path_input(void *l4, struct rte_mbuf **frames, uint16_t count)
     return done;
 }
 
-/* --- out --- */
+/* --- output --- */
 
-/* The window field, as long as it stands where it stood. False: it may have to move. */
+/* Computes the window field for an unchanged right edge. Returns false if the edge may have to
+ * advance. */
 static inline bool window_stays(const struct tcp_conn *c, uint32_t *field)
 {
     uint32_t shift = c->flags & TCPF_SCALE ? TCP_RX_SCALE : 0;
@@ -174,11 +174,12 @@ static inline void word_put(uint8_t *at, uint32_t v)
     memcpy(at, &v, sizeof(v));
 }
 
-/* Into the frame field by field: a copy of what was just written in smaller parts would wait. */
+/* Writes directly into the frame: copying a header that was just built from narrow stores would
+ * stall store forwarding. */
 static inline void reply_header_put(const struct tcp *t, const struct tcp_conn *c, uint8_t *tcp,
-                                    uint32_t hlen, uint32_t window, uint32_t sum)
+                                    uint32_t hlen, uint32_t window, uint32_t checksum)
 {
-    uint32_t last = sum; /* no urgent pointer */
+    uint32_t last = checksum; /* no urgent pointer */
     word_put(tcp, (uint32_t)c->key.local_port << 16 | c->key.remote_port);
     word_put(tcp + 4, c->snd_max);
     word_put(tcp + 8, c->rcv_nxt);
@@ -191,7 +192,7 @@ static inline void reply_header_put(const struct tcp *t, const struct tcp_conn *
     }
 }
 
-/* Most are short: 32 to 64 bytes in two overlapping pieces. */
+/* Most replies are short: copy 32 to 64 bytes with two overlapping moves. */
 static inline void payload_copy(uint8_t *to, const uint8_t *from, size_t len)
 {
     if (likely_true(len >= 32 && len <= 64)) {
@@ -217,7 +218,7 @@ static inline void reply_sent(struct tcp *t, struct tcp_conn *c, uint32_t len)
     tcp_timer_arm_alone(t, c);
 }
 
-/* One segment, and nothing else under way: neither ours nor a change of the peer's way. */
+/* The reply must fit in one segment, with nothing in flight and a valid next hop. */
 static inline bool reply_allows_fast_path(const struct tcp *t, const struct tcp_conn *c, size_t len)
 {
     return conn_allows_fast_path(c) && c->snd_una == c->snd_max && len < tcp_payload_max(c) &&
@@ -226,7 +227,7 @@ static inline bool reply_allows_fast_path(const struct tcp *t, const struct tcp_
            net_fast_path_resolved(t->nif, &c->path);
 }
 
-/* ts: TCPF_TS of the connection, so that the compiler makes both variants. */
+/* ts is the connection's TCPF_TS as a constant, so that the compiler specializes both variants. */
 static inline __attribute__((always_inline)) void
 reply_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t window, bool ts)
 {
@@ -235,8 +236,8 @@ reply_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t window
     struct net_fast_send s = {
         .src = c->key.local4, .dst = c->key.remote4, .l4_len = hlen + len, .tcp_len = hlen};
     uint8_t *tcp = (uint8_t *)m->buf_addr + RTE_PKTMBUF_HEADROOM;
-    uint16_t sum = net_fast_put(t->nif, &c->path, m, &s);
-    reply_header_put(t, c, tcp, hlen, window, sum);
+    uint16_t checksum = net_fast_put(t->nif, &c->path, m, &s);
+    reply_header_put(t, c, tcp, hlen, window, checksum);
     payload_copy(tcp + hlen, bytes, len);
 }
 

@@ -1,6 +1,5 @@
-/* The short way of a request and its reply: it is taken when nothing is unusual, and else nothing
- * changes. That it does what the long way does is shown by the other suites, which run both ways
- * (TEST_PORT_SUMS). */
+/* The conditions of the TCP fast path, and that it modifies nothing when it falls back. The other
+ * suites show that it matches the slow path: they run with and without it (TEST_PORT_SUMS). */
 #include <stdlib.h>
 #include "net_wire.h"
 #include "tcp_test.h"
@@ -8,7 +7,7 @@
 #define IP_AT 14u
 #define TCP_AT 34u
 
-/* What the peer sends: its sequence number, and what it acknowledges. */
+/* Builds a segment from the peer, with relative sequence and ACK numbers. */
 static struct rte_mbuf *request(uint32_t seq, uint32_t ack, const char *text)
 {
     uint8_t options[TCP_OPTIONS_MAX];
@@ -50,9 +49,9 @@ static void request_and_reply(bool ts)
     taken(request(1, 1, "PING"), 1);
     tcp_deliver(T.tcp);
     assert_memory_equal(T.user.received, "PING", 4);
-    WRITE("+PONG"); /* the first one asks for the way to the peer */
+    WRITE("+PONG"); /* the first reply resolves the next hop */
     EXPECT(.seq = 1, .ack = 5, .data = "+PONG", .no_ts = !ts);
-    /* The next one acknowledges it, and a bare ACK may do that, too. */
+    /* Both a request and a pure ACK can acknowledge the reply. */
     taken(request(5, 6, "PING"), 1);
     tcp_deliver(T.tcp);
     assert_int_equal(T.user.received_len, 8);
@@ -76,12 +75,12 @@ static void test_request_and_reply_with_timestamps(void **state)
     request_and_reply(true);
 }
 
-/* A segment has come in the same millisecond already, which may be so each time. */
-static void test_a_timeout_that_has_grown_is_measured_anew(void **state)
+/* The fast path skips RTT samples within one millisecond, but must still end a backoff. */
+static void test_backed_off_rto_is_resampled(void **state)
 {
     start(false);
     struct tcp_conn *c = tcp_test_conn();
-    tcp_rtt_init(&c->rtt); /* the handshake has told nothing */
+    tcp_rtt_init(&c->rtt); /* no RTT sample from the handshake */
     tcp_rtt_backoff(&c->rtt);
     for (uint32_t i = 0; i < 2; i++) {
         taken(request(1 + 4 * i, 1 + 5 * i, "PING"), 1);
@@ -95,7 +94,7 @@ static void test_a_timeout_that_has_grown_is_measured_anew(void **state)
     }
 }
 
-/* Each is handed to tcp_fast_path_input(), which must leave it and the connection alone. */
+/* Asserts that tcp_fast_path_input() rejects the frame and leaves the connection unchanged. */
 static void refused(struct rte_mbuf *m)
 {
     struct tcp_conn before = *tcp_test_conn();
@@ -120,39 +119,39 @@ static void refused_flagged(uint64_t set, uint64_t clear)
     refused(m);
 }
 
-static void test_what_is_unusual_is_left(void **state)
+static void test_input_falls_back(void **state)
 {
     start(true);
-    refused_with(0, 0xff);                           /* to somebody else */
-    refused_with(6, 3);                              /* from a group */
+    refused_with(0, 0xff);                           /* another destination MAC */
+    refused_with(6, 3);                              /* multicast source */
     refused_with(12, 0x86);                          /* not IPv4 */
     refused_with(IP_AT, 0x46);                       /* options */
-    refused_with(IP_AT + 1, 3);                      /* congestion on the way */
+    refused_with(IP_AT + 1, 3);                      /* ECN CE */
     refused_with(IP_AT + 3, 20);                     /* length */
     refused_with(IP_AT + 6, 0x20);                   /* a fragment */
-    refused_with(IP_AT + 7, 1);                      /* the last one */
+    refused_with(IP_AT + 7, 1);                      /* the last fragment */
     refused_with(IP_AT + 9, 17);                     /* not TCP */
     refused_with(IP_AT + 15, 99);                    /* another source */
     refused_with(TCP_AT + 1, 1);                     /* another port */
     refused_with(TCP_AT + 12, 0x50);                 /* no timestamps */
-    refused_with(TCP_AT + 13, ACK | FIN);            /* and whatever else is no data */
-    refused_with(TCP_AT + 13, ACK | 0x40);           /* congestion, as the peer saw it */
+    refused_with(TCP_AT + 13, ACK | FIN);            /* FIN */
+    refused_with(TCP_AT + 13, ACK | 0x40);           /* ECE */
     refused_with(TCP_AT + 20, 0);                    /* another option first */
-    refused_with(TCP_AT + 24, 0xff);                 /* a timestamp of the past */
-    refused_flagged(0, RTE_MBUF_F_RX_L4_CKSUM_GOOD); /* nobody has looked at the sum */
+    refused_with(TCP_AT + 24, 0xff);                 /* an old timestamp */
+    refused_flagged(0, RTE_MBUF_F_RX_L4_CKSUM_GOOD); /* checksum not verified */
     refused_flagged(RTE_MBUF_F_RX_IP_CKSUM_BAD, RTE_MBUF_F_RX_IP_CKSUM_GOOD);
     refused_flagged(RTE_MBUF_F_RX_VLAN, 0);
     refused_flagged(RTE_MBUF_F_RX_VLAN_STRIPPED, 0);
-    refused(request(2, 1, "PING")); /* behind a gap */
+    refused(request(2, 1, "PING")); /* out of order */
     refused(request(0, 1, "PING"));
-    refused(request(1, 2, "PING")); /* acknowledges what was not sent */
-    refused(request(1, 1, ""));     /* says nothing */
+    refused(request(1, 2, "PING")); /* acknowledges unsent data */
+    refused(request(1, 1, ""));     /* duplicate ACK */
     taken(request(1, 1, "PING"), 1);
-    refused(request(5, 1, "PING")); /* the first one is unread */
+    refused(request(5, 1, "PING")); /* the first request is unread */
 }
 
-/* As virtio: no hash, and nothing about the IP header. */
-static void test_port_that_tells_little(void **state)
+/* Like virtio: no RSS hash and no IP checksum status. */
+static void test_port_without_hash_or_ip_checksum(void **state)
 {
     start(true);
     struct rte_mbuf *m = request(1, 1, "PING");
@@ -165,7 +164,7 @@ static void test_port_that_tells_little(void **state)
     taken(m, 1);
 }
 
-static void test_data_beyond_the_window_is_left(void **state)
+static void test_data_beyond_the_window_falls_back(void **state)
 {
     start(true);
     tcp_test_conn()->rcv_edge = tcp_test_conn()->rcv_nxt + 3;
@@ -174,7 +173,7 @@ static void test_data_beyond_the_window_is_left(void **state)
     taken(request(1, 1, "PING"), 1);
 }
 
-/* --- bounds of what is received --- */
+/* --- receive limits --- */
 
 static void test_no_memory_for_a_request(void **state)
 {
@@ -190,7 +189,7 @@ static void test_no_memory_for_a_request(void **state)
     taken(request(1, 1, "PING"), 1);
 }
 
-/* As row 30 has it: what is acknowledged later answers the first segment. */
+/* As in row 30: a delayed ACK echoes the timestamp of the first unacknowledged segment. */
 static void test_the_echo_is_of_the_first_that_waits_for_an_ack(void **state)
 {
     start(true);
@@ -214,7 +213,7 @@ static void test_a_larger_window_is_remembered(void **state)
 
 /* --- replies --- */
 
-/* A connection that has answered once that way, and knows the way to the peer. */
+/* Sets up a connection that has sent one reply and has resolved its next hop. */
 static void answer_once(void)
 {
     T.peer.sack_on = true;
@@ -227,52 +226,53 @@ static void answer_once(void)
     tcp_deliver(T.tcp);
 }
 
-/* With len bytes to be sent: whether they take the short way; if not, nothing has changed. */
-static void reply(uint32_t len, bool usual)
+/* Queues len bytes and checks whether they take the fast path. If they do not, the connection must
+ * be unchanged. */
+static void reply(uint32_t len, bool eligible)
 {
     static const uint8_t bytes[8000] = "+PONG";
     struct tcp_conn *c = tcp_test_conn();
     outbuf_append(&c->stream.out, bytes, len);
     struct tcp_conn before = *c;
-    assert_int_equal(tcp_fast_path_reply(T.tcp, c), usual);
-    if (!usual) {
+    assert_int_equal(tcp_fast_path_reply(T.tcp, c), eligible);
+    if (!eligible) {
         assert_memory_equal(&before, c, sizeof(before));
         outbuf_clear(&c->stream.out);
     }
 }
 
-static void test_what_is_unusual_about_a_reply(void **state)
+static void test_reply_falls_back(void **state)
 {
     answer_once();
     struct tcp_conn *c = tcp_test_conn(), kept;
     outbuf_clear(&c->stream.out);
     kept = *c;
     reply(0, false);
-    reply(1460 - TCP_OPTION_TS_LEN, false); /* a whole segment */
+    reply(1460 - TCP_OPTION_TS_LEN, false); /* a full-sized segment */
     reply(1001, false);                     /* more than the peer's window */
     c->cc.cwnd_bytes = 99;
     reply(100, false);
     *c = kept;
-    c->last_tx_ms -= tcp_rtt_rto_ms(&c->rtt) + 1; /* after a pause */
+    c->last_tx_ms -= tcp_rtt_rto_ms(&c->rtt) + 1; /* after an idle period */
     reply(100, false);
     *c = kept;
-    c->path.generation--; /* the neighbours have changed */
+    c->path.generation--; /* the neighbour table has changed */
     reply(100, false);
     *c = kept;
     c->path.resolved = false;
     reply(100, false);
     *c = kept;
-    c->rcv_edge -= 65535 / TCP_RX_WINDOW_STEPS; /* the window has to move */
+    c->rcv_edge -= 65535 / TCP_RX_WINDOW_STEPS; /* the window edge must advance */
     reply(100, false);
     *c = kept;
-    c->snd_max++; /* something is in flight */
+    c->snd_max++; /* data is in flight */
     reply(100, false);
     *c = kept;
     reply(100, true);
 }
 
 /* A jumbo segment does not fit one buffer. */
-static void test_a_reply_above_a_buffer_is_left(void **state)
+static void test_reply_larger_than_an_mbuf_falls_back(void **state)
 {
     answer_once();
     struct tcp_conn *c = tcp_test_conn();
@@ -284,7 +284,7 @@ static void test_a_reply_above_a_buffer_is_left(void **state)
     reply(T.tcp->reply_bytes_max, true);
 }
 
-/* It has taken the ACK along, and its own time begins with it. */
+/* A reply carries the pending ACK and starts the user timeout. */
 static void test_after_a_reply(void **state)
 {
     T.config.user_timeout_s = 30;
@@ -296,7 +296,7 @@ static void test_after_a_reply(void **state)
         ADVANCE(TCP_DELAYED_ACK_MS);
         taken(request(9 + 4 * i, 11 + 5 * i, "PING"), 1);
         ROUND();
-        EXPECT_NONE(); /* one small request alone may wait for its ACK */
+        EXPECT_NONE(); /* the ACK of one small request is delayed */
     }
     ADVANCE(TCP_DELAYED_ACK_MS);
     EXPECT(.seq = 21, .ack = 21);
@@ -320,15 +320,15 @@ static void test_fast_paths_can_be_turned_off(void **state)
 {
     answer_once();
     for (uint32_t i = 0; i < 6; i++) {
-        bool fast = i / 2 != 1, usual = i % 2 == 0;
+        bool fast = i / 2 != 1, eligible = i % 2 == 0;
         uint64_t in = STAT(slow_path_in), out = STAT(slow_path_out);
         tcp_fast_paths_set(T.tcp, fast);
-        tcp_test_conn()->path.generation -= !usual;
+        tcp_test_conn()->path.generation -= !eligible;
         WRITE("+PONG");
         EXPECT(.seq = 6 + 5 * i, .ack = 9 + 4 * i, .data = "+PONG");
         assert_int_equal(STAT(slow_path_out) - out, !fast);
         struct rte_mbuf *m = request(9 + 4 * i, 11 + 5 * i, "PING");
-        if (!usual)
+        if (!eligible)
             m->ol_flags &= ~RTE_MBUF_F_RX_L4_CKSUM_MASK;
         netif_input(T.net.nif, &m, 1);
         tcp_deliver(T.tcp);
@@ -342,15 +342,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TCP_TEST(test_request_and_reply),
         TCP_TEST(test_request_and_reply_with_timestamps),
-        TCP_TEST(test_a_timeout_that_has_grown_is_measured_anew),
-        TCP_TEST(test_what_is_unusual_is_left),
-        TCP_TEST(test_port_that_tells_little),
-        TCP_TEST(test_data_beyond_the_window_is_left),
+        TCP_TEST(test_backed_off_rto_is_resampled),
+        TCP_TEST(test_input_falls_back),
+        TCP_TEST(test_port_without_hash_or_ip_checksum),
+        TCP_TEST(test_data_beyond_the_window_falls_back),
         TCP_TEST(test_no_memory_for_a_request),
         TCP_TEST(test_the_echo_is_of_the_first_that_waits_for_an_ack),
         TCP_TEST(test_a_larger_window_is_remembered),
-        TCP_TEST(test_what_is_unusual_about_a_reply),
-        TCP_TEST(test_a_reply_above_a_buffer_is_left),
+        TCP_TEST(test_reply_falls_back),
+        TCP_TEST(test_reply_larger_than_an_mbuf_falls_back),
         TCP_TEST(test_after_a_reply),
         TCP_TEST(test_fast_paths_can_be_turned_off),
     };

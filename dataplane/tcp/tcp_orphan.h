@@ -1,21 +1,20 @@
-/* The connections of an engine whose process has died, for whoever tells the peers: read out of the
- * memory that tcp_config.pool gave the engine. No other thread or process may write to it by now.
- */
+/* Reads the connections of a dead process's TCP engine from its tcp_config.pool memory, so that the
+ * peers can be reset. No thread or process may still be writing to that memory. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "ip_addr.h"
 
-/* The window in the resets of a dead node: there the field means nothing to anybody else. So a node
- * tells another one's death from a connection that was merely broken (STREAM_END_DIED). */
+/* The window field in RSTs for a dead node; other TCP stacks ignore it. It lets a slotwire peer
+ * distinguish a crash from an ordinary reset (STREAM_END_DIED). */
 #define TCP_ORPHAN_WINDOW 0xdead
 
 struct tcp_orphan {
     struct ip_addr remote, local;
     uint16_t remote_port, local_port;
-    /* The peer takes a reset only with the number that it expects next: snd_nxt, or snd_una if what
-     * was under way is lost. */
+    /* The peer accepts an RST only with the exact sequence number that it expects: snd_nxt, or
+     * snd_una if the data in flight was lost. */
     uint32_t snd_una, snd_nxt;
     uint32_t rcv_nxt;
     uint8_t next_hop_mac[6];
@@ -23,18 +22,18 @@ struct tcp_orphan {
 
 struct tcp;
 
-/* What tcp_config.pool must have room for. */
+/* Returns the required size of tcp_config.pool. */
 size_t tcp_pool_bytes(uint32_t conns_max);
 
-/* The next connection that its peer has to hear of; *at: 0 in the beginning. False: no more. The
- * process may have died in the middle of any change. */
-bool tcp_orphan_next(const void *pool, uint32_t conns_max, uint32_t *at, struct tcp_orphan *left);
+/* Iterates over the connections whose peers need an RST; *at must start at 0. Returns false at the
+ * end. Tolerates a process that died in the middle of an update. */
+bool tcp_orphan_next(const void *pool, uint32_t conns_max, uint32_t *at, struct tcp_orphan *orphan);
 
-/* The reset that the peer has not heard yet, by the engine of the next node, which knows nothing of
- * the connection; what the peer answers is refused like any stranger's segment. */
-void tcp_orphan_reset(struct tcp *t, const struct tcp_orphan *left);
+/* Sends a connection's pending RST from the engine of the restarted node. That engine has no state
+ * for the connection, so it answers the peer's segments as a closed port does. */
+void tcp_orphan_reset(struct tcp *t, const struct tcp_orphan *orphan);
 
-/* Of an engine that is about to be freed: resets all peers that are still connected, but keeps the
- * connections, so that it can be done again. Nobody acknowledges a reset; what a peer answers that
- * has missed it, or doubts it, tells which number it expects. */
+/* Sends an RST to every connected peer before the engine is freed. The connections are kept, so the
+ * call can be repeated. RSTs are not acknowledged; if a peer misses or challenges one, its next
+ * segment shows the sequence number that it expects. */
 void tcp_orphan_reset_all(struct tcp *t);

@@ -3,13 +3,13 @@
 #include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
-/* What a late turn may make up for: an lcore that was busy or asleep. */
+/* Maximum credit for a late send, such as after the lcore was busy or asleep. */
 #define LATE_NS_MAX 2000000u
-/* The longest wait for a turn. Lines on which two segments take longer are held by the window; and
- * a rate that was measured wrongly, as of a peer that slept, does not silence a connection. */
+/* Maximum pacing delay. On a link that is too slow even for this, cwnd limits the sender. The bound
+ * keeps a wrong rate estimate, such as from a stalled peer, from stalling the connection. */
 #define WAIT_NS_MAX 250000000u
 
-/* --- how much may leave --- */
+/* --- send budget --- */
 
 static uint64_t ns_of(uint64_t bytes, uint64_t rate)
 {
@@ -18,15 +18,15 @@ static uint64_t ns_of(uint64_t bytes, uint64_t rate)
 
 uint32_t tcp_pace_budget(const struct tcp_pace *p, uint64_t now_ns, uint32_t mss)
 {
-    uint64_t rate = p->bbr.rate, room = p->free_bytes;
+    uint64_t rate = p->bbr.rate, budget = p->free_bytes;
     if (rate == 0)
         return TCP_FLUSH_BYTES_MAX;
     if (now_ns >= p->due_ns) {
         uint64_t late_ns = now_ns - p->due_ns;
         late_ns = late_ns < LATE_NS_MAX ? late_ns : LATE_NS_MAX;
-        room += tcp_bbr_quantum(&p->bbr, mss) + rate * late_ns / 1000000000;
+        budget += tcp_bbr_quantum(&p->bbr, mss) + rate * late_ns / 1000000000;
     }
-    return room < TCP_FLUSH_BYTES_MAX ? (uint32_t)(room - room % mss) : TCP_FLUSH_BYTES_MAX;
+    return budget < TCP_FLUSH_BYTES_MAX ? (uint32_t)(budget - budget % mss) : TCP_FLUSH_BYTES_MAX;
 }
 
 void tcp_pace_take(struct tcp_pace *p, uint64_t now_ns, uint32_t bytes)
@@ -88,7 +88,7 @@ static void wait_begin(struct tcp *t, struct tcp_conn *c)
     w->head[slot] = c->id;
     w->used[slot / 64] |= 1ull << slot % 64;
     w->count++;
-    t->timers_ms = 0; /* tcp_timers() looks here in every round now */
+    t->timers_ms = 0; /* make tcp_timers() check the wheel in every loop iteration */
 }
 
 static bool slot_used(const struct tcp_pace_wheel *w, uint64_t tick)
@@ -109,7 +109,7 @@ void tcp_pace_turn(struct tcp *t)
             tcp_conn_flush_later(t, c);
         }
     }
-    /* Slots after the last one that was looked at are in the future still. */
+    /* The loop has emptied every slot that is due. */
     if (w->tick < now)
         w->tick = now;
 }
@@ -124,10 +124,10 @@ uint64_t tcp_pace_next_us(const struct tcp_pace_wheel *w)
     return tick << TCP_PACE_SLOT_SHIFT;
 }
 
-/* --- a connection --- */
+/* --- connection events --- */
 
-/* All was delivered: what comes next begins like a new connection, with a window at once. */
-static void paused(struct tcp_conn *c)
+/* Restart from idle: like a new connection, it may send an initial window without pacing. */
+static void idle_restart(struct tcp_conn *c)
 {
     struct tcp_pace *p = c->cc.pace;
     p->free_bytes = tcp_cc_initial_window(tcp_payload_max(c));
@@ -135,7 +135,7 @@ static void paused(struct tcp_conn *c)
         c->cc.cwnd_bytes = tcp_bbr_restart(&p->bbr, c->cc.cwnd_bytes);
 }
 
-static void rest(struct tcp *t, struct tcp_conn *c)
+static void pacing_stop(struct tcp *t, struct tcp_conn *c)
 {
     c->flags &= ~(uint32_t)TCPF_PACED;
     wait_end(t, c->cc.pace);
@@ -150,7 +150,7 @@ static struct tcp_pace *pace_new(struct tcp *t, struct tcp_conn *c)
     tcp_bbr_init(&p->bbr, c->cc.cwnd_bytes, c->rtt.srtt_us, (uint32_t)rng_next(&t->rng));
     c->cc.pace = p;
     if (c->board)
-        c->board->before.pace = p; /* a recovery that is undone must not lose it */
+        c->board->before.pace = p; /* undoing a recovery must not lose the pointer */
     return p;
 }
 
@@ -163,7 +163,7 @@ uint32_t tcp_pace_begin(struct tcp *t, struct tcp_conn *c, uint32_t unsent)
             !tcp_rate_begin(&p->rate, c->snd_max, c->rtt.srtt_us, (uint32_t)t->now_us))
             return TCP_FLUSH_BYTES_MAX;
         c->flags |= TCPF_PACED;
-        paused(c);
+        idle_restart(c);
     }
     return tcp_pace_budget(p, t->now_us * 1000, mss);
 }
@@ -191,7 +191,7 @@ void tcp_pace_after(struct tcp *t, struct tcp_conn *c, bool more)
     }
     uint32_t pipe = tcp_ack_pipe(c);
     if (c->snd_una == c->snd_max && c->stream.out.len == 0 && !c->board) {
-        rest(t, c);
+        pacing_stop(t, c);
     } else if (pipe < c->cc.cwnd_bytes) {
         tcp_rate_paused(&p->rate, pipe);
     }
@@ -215,16 +215,16 @@ void tcp_pace_acked(struct tcp *t, struct tcp_conn *c, uint32_t una)
         .now_us = t->now_us,
         .recovering = (c->flags & (TCPF_FAST_RECOVERY | TCPF_RTO_RECOVERY)) != 0};
     c->cc.cwnd_bytes = tcp_bbr_acked(&p->bbr, c->cc.cwnd_bytes, &a);
-    /* What leaves then says nothing of the bottleneck's rate. */
+    /* Samples taken during PROBE_RTT underestimate the bandwidth. */
     if (p->bbr.mode == TCP_BBR_PROBE_RTT)
         tcp_rate_paused(&p->rate, a.pipe);
     if (c->snd_una != c->snd_max || c->stream.out.len)
         return;
-    paused(c);
+    idle_restart(c);
     if (c->board)
-        tcp_conn_flush_later(t, c); /* it may rest then */
+        tcp_conn_flush_later(t, c); /* the flush may end pacing */
     else
-        rest(t, c);
+        pacing_stop(t, c);
 }
 
 void tcp_pace_recover(struct tcp_conn *c)

@@ -1,4 +1,4 @@
-/* Row 36 of README.md: when segments leave at a rate. */
+/* Row 36 of README.md: pacing. */
 #include "tcp_test.h"
 
 /* --- the step functions --- */
@@ -57,7 +57,7 @@ static void open_bbr(void)
     OPEN();
 }
 
-static void test_row36_a_connection_with_small_replies_has_nothing_of_it(void **state)
+static void test_row36_small_replies_are_not_paced(void **state)
 {
     open_bbr();
     for (uint32_t i = 0; i < 5; i++) {
@@ -68,7 +68,7 @@ static void test_row36_a_connection_with_small_replies_has_nothing_of_it(void **
     assert_null(tcp_test_conn()->cc.pace);
 }
 
-/* How many segments leave in each millisecond from now on. */
+/* per_ms has one digit for each millisecond: the number of segments to expect. */
 static void expect_segments(const char *per_ms)
 {
     for (const char *p = per_ms; *p; p++) {
@@ -89,13 +89,13 @@ static void test_row36_segments_leave_in_pairs_at_the_rate(void **state)
     b->congested_ms = (uint32_t)(T.net.nif->now_us / 1000);
     ADVANCE(40);
     SEND(.seq = 1, .ack = 14601);
-    /* 14,600 bytes in 40 ms by 2.89: two segments each 2.8 ms, and a little more as the first turn
-     * is late. */
+    /* 14,600 bytes per 40 ms, times 2.89: two segments every 2.8 ms, plus some credit because the
+     * first send is late. */
     expect_segments("3002020020");
     assert_true(tcp_test_conn()->flags & TCPF_PACED);
 }
 
-/* What one flush may send there is no multiple of a segment. */
+/* The flush limit of a slow port is not a multiple of the MSS. */
 static void test_row36_a_slow_port_gets_whole_segments(void **state)
 {
     T.config.cc = TCP_CC_BBR;
@@ -110,7 +110,7 @@ static void test_row36_a_slow_port_gets_whole_segments(void **state)
     EXPECT_NONE();
 }
 
-static void test_row36_what_it_knows_of_data_in_flight_goes_with_it(void **state)
+static void test_row36_sampler_is_freed_when_idle(void **state)
 {
     open_bbr();
     WRITE_PATTERN(14600);
@@ -122,7 +122,7 @@ static void test_row36_what_it_knows_of_data_in_flight_goes_with_it(void **state
     assert_false(c->flags & TCPF_PACED);
     assert_null(c->cc.pace->rate.bursts);
     assert_int_equal(c->cc.pace->bbr.bw[0], 365000);
-    WRITE_PATTERN(500); /* and a small reply is as it was before */
+    WRITE_PATTERN(500); /* a small reply does not restart pacing */
     EXPECT(.seq = 14601, .ack = 1, .len = 500);
     assert_false(c->flags & TCPF_PACED);
 }
@@ -140,7 +140,7 @@ static void test_row36_a_loss_is_repaired_without_a_smaller_window(void **state)
     assert_true(INFO().cwnd_bytes >= cwnd);
 }
 
-static void test_row36_the_wheel_holds_many_and_forgets_who_leaves(void **state)
+static void test_row36_aborted_connection_leaves_the_wheel(void **state)
 {
     open_bbr();
     struct stream *first = T.user.stream;
@@ -164,7 +164,7 @@ static void test_row36_the_wheel_holds_many_and_forgets_who_leaves(void **state)
     tcp_validate(T.tcp);
 }
 
-static void test_row36_what_was_before_the_measuring_began_does_not_count(void **state)
+static void test_row36_time_before_sampling_does_not_count(void **state)
 {
     open_bbr();
     ADVANCE(600000);
@@ -183,7 +183,8 @@ static void test_row36_what_was_before_the_measuring_began_does_not_count(void *
     assert_true(tcp_test_drop_sent() >= 4);
 }
 
-/* Lets a peer 40 ms away acknowledge what arrives, until all has. How long that takes. */
+/* Acknowledges the data with a 40 ms RTT until all has arrived. Returns the elapsed
+ * milliseconds. */
 static uint32_t deliver(uint32_t segments)
 {
     bool arrived[200] = {0};
@@ -202,8 +203,8 @@ static uint32_t deliver(uint32_t segments)
     return ms;
 }
 
-/* Nothing that was sent before it tells how fast the path is. */
-static void test_row36_a_line_that_was_dead_is_not_slow(void **state)
+/* Data sent before an outage must not produce a rate sample. */
+static void test_row36_outage_does_not_lower_the_rate(void **state)
 {
     open_bbr();
     WRITE_PATTERN(200 * 1460);
@@ -212,7 +213,7 @@ static void test_row36_a_line_that_was_dead_is_not_slow(void **state)
     assert_true(deliver(200) < 1500);
 }
 
-/* A machine that was paused: what it was sent has waited for it. */
+/* The peer's machine was suspended while the segments were queued for it. */
 static void test_row36_a_peer_that_slept_is_not_slow(void **state)
 {
     open_bbr();
@@ -228,15 +229,15 @@ int main(void)
         cmocka_unit_test(test_row36_never_less_than_two_segments_nor_a_part),
         cmocka_unit_test(test_row36_a_late_turn_makes_up_for_two_milliseconds_at_most),
         cmocka_unit_test(test_row36_the_first_window_after_a_pause_is_free),
-        TCP_TEST(test_row36_a_connection_with_small_replies_has_nothing_of_it),
+        TCP_TEST(test_row36_small_replies_are_not_paced),
         TCP_TEST(test_row36_segments_leave_in_pairs_at_the_rate),
         TCP_TEST(test_row36_a_slow_port_gets_whole_segments),
-        TCP_TEST(test_row36_what_it_knows_of_data_in_flight_goes_with_it),
+        TCP_TEST(test_row36_sampler_is_freed_when_idle),
         TCP_TEST(test_row36_a_loss_is_repaired_without_a_smaller_window),
-        TCP_TEST(test_row36_what_was_before_the_measuring_began_does_not_count),
-        TCP_TEST(test_row36_a_line_that_was_dead_is_not_slow),
+        TCP_TEST(test_row36_time_before_sampling_does_not_count),
+        TCP_TEST(test_row36_outage_does_not_lower_the_rate),
         TCP_TEST(test_row36_a_peer_that_slept_is_not_slow),
-        TCP_TEST(test_row36_the_wheel_holds_many_and_forgets_who_leaves),
+        TCP_TEST(test_row36_aborted_connection_leaves_the_wheel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,20 @@
-/* Connections that wait for their turn, by number, first in, first out: in a list beside them, so
- * that those that wait for nothing need no room for it. Each stands in it once at most, which a
- * flag of the connection says. It has room for all of them from the start, so that queueing cannot
- * fail. Owner: one lcore. */
+/* A FIFO of connection IDs. It is a separate array, so that idle connections need no link field. A
+ * connection flag ensures that each ID is queued at most once. The array is allocated for all
+ * connections up front, so enqueueing cannot fail. Owner: one lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 #include "check.h"
 
 struct tcp_queue {
-    uint32_t *from, *to; /* those that wait */
-    uint32_t *end;       /* to is below it: there is room for one */
-    uint32_t *at;        /* the memory */
+    uint32_t *from, *to; /* the queued IDs are [from, to) */
+    uint32_t *end;       /* invariant: to < end */
+    uint32_t *at;        /* start of the array */
 };
 
 /* Returns false if there is no memory. */
 bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max);
-/* Moves the waiting connections to the front of the memory. */
+/* Moves the queued IDs to the start of the array. */
 void tcp_queue_compact(struct tcp_queue *q);
 
 static inline uint32_t tcp_queue_count(const struct tcp_queue *q)
@@ -33,7 +32,7 @@ static inline __attribute__((always_inline)) void tcp_queue_put(struct tcp_queue
         tcp_queue_compact(q);
 }
 
-/* After the last one's turn: the memory that is used again is in the cache. */
+/* Restarts an empty queue at the start of the array, which is still in the CPU cache. */
 static inline void tcp_queue_rewind(struct tcp_queue *q)
 {
     if (likely_true(q->from == q->to))

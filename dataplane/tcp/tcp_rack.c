@@ -1,11 +1,12 @@
-/* RACK-TLP (RFC 8985) over the board: when a loss is certain, probes for a lost tail; and what
- * shows that a loss was none: D-SACK (RFC 2883, RFC 3708), timestamps (Eifel, RFC 3522), what
- * arrives after a timeout (F-RTO, RFC 5682). */
+/* RACK-TLP (RFC 8985) on top of the scoreboard: loss detection and tail loss probes. Also detects
+ * spurious retransmissions by D-SACK (RFC 2883, RFC 3708), Eifel (RFC 3522) and F-RTO (RFC
+ * 5682). */
 #include <stdlib.h>
 #include "tcp_scoreboard.h"
 #include "tcp_engine.h"
 
-/* From here on the echo of a timestamp, in milliseconds, tells two transmissions apart. */
+/* Minimum RTT at which a millisecond timestamp echo reliably distinguishes a retransmission from
+ * the original. */
 #define ECHO_RTT_MIN_US 4000u
 
 struct tcp_scoreboard *tcp_rack_board(struct tcp_conn *c)
@@ -41,14 +42,14 @@ void tcp_rack_recovered(struct tcp_conn *c)
 
 /* --- the reordering window --- */
 
-/* A tail probe has overtaken data that left so long before it that this is not late any more (RFC
- * 8985, 6.2, step 5). */
+/* Returns true if a tail loss probe has arrived before data that was sent at least an RTT earlier.
+ * That data is lost, not reordered (RFC 8985, 6.2, step 5). */
 static bool probe_overtook(const struct tcp_scoreboard *b)
 {
     return b->probing && b->probe_apart && b->newest_known && b->newest.right == b->probe_end;
 }
 
-/* RFC 8985, 6.2, step 4; never below what the timer can measure. */
+/* RFC 8985, 6.2, step 4. A nonzero window is at least the timer granularity. */
 static uint32_t reorder_window_us(const struct tcp_conn *c)
 {
     if (probe_overtook(c->board))
@@ -71,7 +72,7 @@ static void reordering_seen(struct tcp *t, struct tcp_conn *c)
     c->flags |= TCPF_REORDERED;
 }
 
-/* Once per round trip, since one late segment may have caused many retransmissions. */
+/* At most once per RTT, since one reordered segment may have caused many retransmissions. */
 static void reorder_window_widen(struct tcp_conn *c)
 {
     if (seq_lt(c->snd_una, c->signal_round))
@@ -84,9 +85,10 @@ static void reorder_window_widen(struct tcp_conn *c)
         c->reorder_steps++;
 }
 
-/* --- blocks --- */
+/* --- SACK blocks --- */
 
-/* RFC 2883, 4: the first block lies below the cumulative number, or inside the second. */
+/* RFC 2883, 4: the first block is a D-SACK if it lies below the cumulative ACK or inside the second
+ * block. */
 static bool first_is_dsack(const struct tcp_conn *c, const struct tcp_segment *s)
 {
     const struct tcp_block *b = s->options.sack;
@@ -100,7 +102,7 @@ static bool first_is_dsack(const struct tcp_conn *c, const struct tcp_segment *s
 static void dsack_input(struct tcp *t, struct tcp_conn *c, struct tcp_block block)
 {
     struct tcp_scoreboard *b = c->board;
-    /* Else the network has doubled something. */
+    /* Without an outstanding retransmission, the network duplicated the segment. */
     if (!b || b->resent_count == 0)
         return;
     t->stats.retransmits_needless++;
@@ -108,7 +110,7 @@ static void dsack_input(struct tcp *t, struct tcp_conn *c, struct tcp_block bloc
     b->resent_count -= segments < b->resent_count ? segments : b->resent_count;
     b->needless = b->resent_count == 0;
     if (b->probing) {
-        /* RFC 8985, 7.4.2: the probe and all that it repeated have arrived. */
+        /* RFC 8985, 7.4.2: both the probe and the original have arrived. */
         uint32_t from = seq_max(b->probe_end - mss, c->snd_una);
         if (block.right == b->probe_end && seq_leq(block.left, from)) {
             b->probing = false;
@@ -130,22 +132,22 @@ uint32_t tcp_rack_input(struct tcp *t, struct tcp_conn *c, const struct tcp_segm
         from = 1;
     }
     for (uint32_t i = from; i < s->options.sack_count && (c->flags & TCPF_SACK); i++) {
-        /* Only blocks that can be true cost memory. */
+        /* Do not allocate a scoreboard for an invalid block. */
         if (!tcp_scoreboard_block_valid(c->snd_una, c->snd_max, s->options.sack[i]))
             continue;
         if (!c->board && !tcp_rack_board(c))
-            return 0; /* as if it had not been told */
+            return 0; /* out of memory: ignore the SACK */
         tcp_scoreboard_sack(&c->board, s->options.sack[i], (uint32_t)t->now_us, c->rtt.min_us);
         fresh = c->board->arrival.bytes;
     }
     return fresh;
 }
 
-/* --- undoing --- */
+/* --- undoing spurious recoveries --- */
 
-/* Slow start goes on as if there had been no recovery: as much more as was delivered since then, if
- * the window was in use. That is no more than was in flight: a peer that takes back what it SACKed
- * and tells it again lets the same bytes count many times. */
+/* Credits the slow start growth that was missed during the recovery, if cwnd was in use. The credit
+ * is capped at the flight size, because a peer that reneges and SACKs again makes the same bytes
+ * count repeatedly. */
 static void slow_start_catch_up(struct tcp_conn *c)
 {
     const struct tcp_scoreboard *b = c->board;
@@ -153,10 +155,10 @@ static void slow_start_catch_up(struct tcp_conn *c)
     if (b->timed_out || cc->cwnd_bytes >= cc->ssthresh_bytes ||
         b->prr.flight_bytes < cc->cwnd_bytes / 2)
         return;
-    uint32_t room = cc->ssthresh_bytes - cc->cwnd_bytes, missed = b->prr.delivered_bytes;
+    uint32_t headroom = cc->ssthresh_bytes - cc->cwnd_bytes, missed = b->prr.delivered_bytes;
     if (missed > b->prr.flight_bytes)
         missed = b->prr.flight_bytes;
-    cc->cwnd_bytes += missed < room ? missed : room;
+    cc->cwnd_bytes += missed < headroom ? missed : headroom;
 }
 
 static void recovery_undo(struct tcp *t, struct tcp_conn *c)
@@ -181,8 +183,8 @@ static void recovery_undo(struct tcp *t, struct tcp_conn *c)
     tcp_conn_flush_later(t, c);
 }
 
-/* The cumulative number has passed a retransmission: the timestamp that comes back says whether the
- * peer was waiting for it (RFC 3522, 3.2). */
+/* Eifel detection (RFC 3522, 3.2), for a cumulative ACK that covers a retransmission. Returns true
+ * if the echoed timestamp predates the retransmission, which was therefore spurious. */
 static bool echo_is_older(const struct tcp *t, const struct tcp_conn *c,
                           const struct tcp_options *o)
 {
@@ -191,14 +193,14 @@ static bool echo_is_older(const struct tcp *t, const struct tcp_conn *c,
     return echo_age_ms > resent_age_ms + 1 && echo_age_ms <= TCP_RTO_MAX_MS;
 }
 
-static void undo_if_needless(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
+static void undo_if_spurious(struct tcp *t, struct tcp_conn *c, const struct tcp_options *o)
 {
     struct tcp_scoreboard *b = c->board;
     const struct tcp_arrival *a = &b->arrival;
     if (!b->undo)
         return;
     if (b->timed_out && a->late && (c->flags & TCPF_SACK)) {
-        /* F-RTO: nobody sent it again, and it came. */
+        /* F-RTO: data arrived that was never retransmitted. */
         recovery_undo(t, c);
     } else if (a->front_resent && (c->flags & TCPF_TS) && o->has_ts && o->ts_ecr) {
         if (echo_is_older(t, c, o))
@@ -207,18 +209,19 @@ static void undo_if_needless(struct tcp *t, struct tcp_conn *c, const struct tcp
             b->undo = false;
     } else if (b->needless ||
                (b->resent_count == 0 && b->lost_bytes == 0 && (c->flags & TCPF_SACK))) {
-        /* What was sent again had arrived, or all has come before anything was. */
+        /* D-SACKs cover all retransmissions, or all data arrived before the first one was sent. */
         recovery_undo(t, c);
     }
 }
 
-/* --- conclusions --- */
+/* --- loss detection --- */
 
-/* RFC 8985, 7.4.2: what follows the probe has arrived, and no D-SACK: the probe repaired a loss. */
+/* RFC 8985, 7.4.2: if data after the probe is acknowledged without a D-SACK, the probe repaired a
+ * loss, so reduce cwnd. */
 static void probe_conclude(struct tcp *t, struct tcp_conn *c)
 {
     struct tcp_scoreboard *b = c->board;
-    /* All has arrived before the probe had its turn. */
+    /* Everything was acknowledged before the probe was sent. */
     if (b->probe_now && c->snd_una == c->snd_max)
         b->probing = b->probe_now = false;
     if (!b->probing || b->probe_now || seq_lt(c->snd_una, b->probe_end))
@@ -235,7 +238,7 @@ static void probe_conclude(struct tcp *t, struct tcp_conn *c)
     }
 }
 
-/* The timeout, or the probe, goes on where the wait for a late segment has interrupted it. */
+/* Resumes the RTO or probe timer that the reordering timer replaced. */
 static void timer_resume(struct tcp *t, struct tcp_conn *c)
 {
     struct tcp_scoreboard *b = c->board;
@@ -274,7 +277,8 @@ static void losses_find(struct tcp *t, struct tcp_conn *c)
         timer_resume(t, c);
 }
 
-/* Nothing is missing any more: the board stays for two round trips if a D-SACK may still come. */
+/* Frees the scoreboard once no data is missing. Keeps it for two RTTs if a D-SACK may still
+ * arrive. */
 static void settle(struct tcp *t, struct tcp_conn *c)
 {
     struct tcp_scoreboard *b = c->board;
@@ -293,7 +297,7 @@ static void settle(struct tcp *t, struct tcp_conn *c)
             tcp_rack_timer_arm(t, c);
         } else if (waits) {
             tcp_timer_disarm(c, TCP_TIMER_RTX);
-            tcp_conn_flush_later(t, c); /* data that a closed window holds needs it */
+            tcp_conn_flush_later(t, c); /* a zero window may need the persist timer */
         }
     } else if (c->snd_una == c->snd_max) {
         b->wait = TCP_WAIT_DSACK;
@@ -306,7 +310,7 @@ void tcp_rack_conclude(struct tcp *t, struct tcp_conn *c, const struct tcp_optio
     struct tcp_scoreboard *b = c->board;
     if (b->arrival.reordered)
         reordering_seen(t, c);
-    undo_if_needless(t, c, o);
+    undo_if_spurious(t, c, o);
     if (c->snd_una != c->snd_max)
         losses_find(t, c);
     b = c->board;
@@ -320,8 +324,9 @@ void tcp_rack_conclude(struct tcp *t, struct tcp_conn *c, const struct tcp_optio
 
 /* --- the timer --- */
 
-/* RFC 8985, 7.2; in fast recovery too, where only the timeout would be left. Two round trips from
- * the last transmission, not from the last ACK: what left last is acknowledged by then. */
+/* Returns the probe timeout (RFC 8985, 7.2), or UINT32_MAX if no probe is allowed. Unlike the RFC,
+ * this also probes during fast recovery, which would otherwise depend on the RTO, and counts the
+ * two RTTs from the last transmission instead of the last ACK. */
 static uint32_t probe_delay_ms(const struct tcp_conn *c)
 {
     if ((c->flags & (TCPF_SACK | TCPF_RTO_RECOVERY)) != TCPF_SACK || c->rtt.backoff ||
@@ -338,9 +343,9 @@ static bool alone_in_flight(const struct tcp_conn *c)
     return c->snd_max - c->snd_una <= tcp_payload_max(c);
 }
 
-/* On a long path two round trips are more than the timeout: the probe then comes in its place (RFC
- * 8985, 7.2), since a lost end need not cost the window. Without memory for it the timeout stays.
- */
+/* On a long path two RTTs exceed the RTO. The probe is then sent when the RTO expires (RFC 8985,
+ * 7.2), so that a tail loss does not collapse cwnd. If the scoreboard cannot be allocated, the RTO
+ * applies. */
 static bool probe_instead(struct tcp_conn *c)
 {
     return probe_delay_ms(c) != UINT32_MAX && (c->rtt.probes || !alone_in_flight(c)) &&
@@ -354,7 +359,8 @@ void tcp_rack_timer_arm(struct tcp *t, struct tcp_conn *c)
     if (c->board)
         c->board->wait = TCP_WAIT_ACK;
     uint32_t probe_ms = probe_delay_ms(c);
-    /* One segment alone may wait for the peer's delayed ACK; that of some comes even later. */
+    /* The peer may delay the ACK of a single segment. If it is known to delay it for too long, do
+     * not probe. */
     if (alone_in_flight(c) && probe_ms != UINT32_MAX)
         probe_ms = c->rtt.probes ? probe_ms + TCP_PROBE_ALONE_MS : UINT32_MAX;
     if (probe_ms < delay_ms) {

@@ -1,12 +1,12 @@
-/* Rows 38 and 39 of README.md: reordering is told from loss, a lost tail is asked for, and what was
- * mistaken for a loss is taken back. RTT 40 ms throughout. */
+/* Rows 38 and 39 of README.md: RACK loss detection, tail loss probes, and undoing spurious
+ * recoveries. The RTT is 40 ms throughout. */
 #include "tcp_scoreboard.h"
 #include "tcp_test.h"
 
 #define MSS 1460u
 #define RTT_MS 40u
 
-/* Segment i of a transfer in full segments. */
+/* Sequence number of segment i in a transfer of full-sized segments. */
 #define SEQ(i) (1 + (i)*segment())
 
 static uint32_t segment(void)
@@ -14,7 +14,7 @@ static uint32_t segment(void)
     return T.peer.ts_on ? MSS - 12 : MSS;
 }
 
-/* A peer with SACK and a connection whose round trip is known. */
+/* Opens a connection with SACK and a known RTT. */
 static void open_path(bool timestamps)
 {
     T.peer.sack_on = true;
@@ -38,13 +38,14 @@ static void test_row38_late_segment_is_waited_for_once_reordering_is_known(void 
     open_path(false);
     send_segments(8);
     ADVANCE(RTT_MS);
-    /* Two overtake segment 0, which comes 3 ms later: no retransmission, but a lesson. */
+    /* Segment 0 arrives 3 ms after two later ones: no retransmission, but reordering is
+     * recorded. */
     SEND(.seq = 1, .ack = 1, .sack_count = 1, .sack = {{SEQ(1), SEQ(3)}});
     ADVANCE(3);
     EXPECT_NONE();
     SEND(.seq = 1, .ack = SEQ(3));
     assert_int_equal(STAT(reorderings), 1);
-    /* So that even many that overtake prove nothing before a quarter of the round trip. */
+    /* From now on, any number of SACKed segments proves a loss only after a quarter of the RTT. */
     SEND(.seq = 1, .ack = SEQ(3), .sack_count = 1, .sack = {{SEQ(4), SEQ(8)}});
     ADVANCE(9);
     EXPECT_NONE();
@@ -74,12 +75,12 @@ static void test_row38_dsack_widens_the_window_once_per_round_trip(void **state)
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = 1, .sack_count = 1, .sack = {{SEQ(1), SEQ(4)}});
     EXPECT(.seq = SEQ(0), .ack = 1, .len = MSS);
-    SEND(.seq = 1, .ack = SEQ(8)); /* it was only late */
+    SEND(.seq = 1, .ack = SEQ(8)); /* it was only reordered */
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = SEQ(8), .sack_count = 1, .sack = {{SEQ(0), SEQ(1)}});
     assert_int_equal(STAT(retransmits_needless), 1);
     assert_int_equal(tcp_test_conn()->reorder_steps, 2);
-    /* Half a round trip now. */
+    /* The reordering window is now half the RTT. */
     WRITE_PATTERN(5 * MSS);
     tcp_test_drop_sent();
     ADVANCE(RTT_MS);
@@ -90,22 +91,20 @@ static void test_row38_dsack_widens_the_window_once_per_round_trip(void **state)
     EXPECT(.seq = SEQ(8), .ack = 1, .len = MSS);
 }
 
-static void test_all_that_is_lost_leaves_as_the_window_allows(void **state)
+static void test_lost_segments_are_retransmitted_within_cwnd(void **state)
 {
     open_path(false);
     send_segments(10);
     ADVANCE(RTT_MS);
-    /* Five of ten are lost; four arrivals, ssthresh 5: the first at once, then as many as arrived,
-     * and one. */
+    /* Five of ten are lost and ssthresh is 5, so PRR allows all five retransmissions. */
     SEND(.seq = 1, .ack = 1, .sack_count = 1, .sack = {{SEQ(5), SEQ(10)}});
     for (uint32_t i = 0; i < 5; i++)
         EXPECT(.seq = SEQ(i), .ack = 1, .len = MSS);
     EXPECT_NONE();
 }
 
-/* An ACK behind the one that proved a loss, or just behind the end of the wait for a late segment,
- * may say that all is there before anything has been sent again. */
-static void test_row38_loss_that_was_none_before_anything_was_sent_again(void **state)
+/* An ACK for all data may arrive between loss detection and the first retransmission. */
+static void test_row38_undo_before_the_first_retransmission(void **state)
 {
     open_path(false);
     send_segments(10);
@@ -122,9 +121,9 @@ static void test_row38_loss_that_was_none_before_anything_was_sent_again(void **
     assert_true(INFO().cwnd_bytes >= cwnd);
 }
 
-/* A peer may take back what it SACKed and tell it again, as often as it likes. Once it then calls
- * all that was sent again needless, the window is the one from before, and a round trip's more. */
-static void test_taken_back_and_told_again_counts_once(void **state)
+/* A peer may renege and SACK the same data any number of times. If it then D-SACKs all
+ * retransmissions, the undo restores cwnd plus at most one RTT of growth. */
+static void test_repeated_reneging_counts_once(void **state)
 {
     open_path(false);
     send_segments(10);
@@ -148,7 +147,7 @@ static void test_row39_tail_probe_repairs_the_end_of_a_reply(void **state)
     send_segments(4);
     ADVANCE(RTT_MS);
     SEND(.seq = 1, .ack = SEQ(2)); /* 2 and 3 are lost */
-    /* Two round trips after they left. */
+    /* Two RTTs after they were sent. */
     ADVANCE(RTT_MS + TCP_PROBE_MARGIN_MS - 1);
     EXPECT_NONE();
     ADVANCE(2);
@@ -164,8 +163,8 @@ static void test_row39_tail_probe_repairs_the_end_of_a_reply(void **state)
     assert_int_equal(T.user.stream->out.len, 0);
 }
 
-/* Its ACK may be a delayed one, so the probe waits longer; in vain, where the peer delays it even
- * more: that is learnt. */
+/* The probe for a single segment allows for a delayed ACK. If it is still spurious, the connection
+ * stops probing for single segments. */
 static void test_row39_probe_for_one_segment_alone(void **state)
 {
     open_path(false);
@@ -200,11 +199,11 @@ static void test_row39_probe_that_repairs_a_loss_counts_as_one(void **state)
     uint32_t cwnd = INFO().cwnd_bytes;
     ADVANCE(1);
     SEND(.seq = 1, .ack = SEQ(4));
-    assert_int_equal(INFO().cwnd_bytes, cwnd); /* that may have been the original */
+    assert_int_equal(INFO().cwnd_bytes, cwnd); /* this may acknowledge the original */
     WRITE_PATTERN(MSS);
     tcp_test_drop_sent();
     ADVANCE(RTT_MS);
-    SEND(.seq = 1, .ack = SEQ(5)); /* no D-SACK: it was not */
+    SEND(.seq = 1, .ack = SEQ(5)); /* no D-SACK: the original was lost */
     assert_true(INFO().cwnd_bytes < cwnd);
 }
 
@@ -234,8 +233,8 @@ static void test_row39_probe_with_new_data(void **state)
     EXPECT_NONE();
 }
 
-/* Where much is to be sent the probe may have to wait for its turn. */
-static void test_row39_probe_that_nobody_needs_any_more(void **state)
+/* Under load, the ACK may arrive while the probe is waiting for a flush. */
+static void test_row39_ack_cancels_a_pending_probe(void **state)
 {
     open_path(false);
     send_segments(4);
@@ -252,7 +251,7 @@ static void test_row39_probe_that_nobody_needs_any_more(void **state)
     EXPECT_NONE();
 }
 
-static void test_eifel_undoes_a_needless_recovery(void **state)
+static void test_eifel_undoes_a_spurious_recovery(void **state)
 {
     open_path(true);
     send_segments(8);
@@ -262,7 +261,7 @@ static void test_eifel_undoes_a_needless_recovery(void **state)
     EXPECT(.seq = SEQ(0), .ack = 1, .len = segment());
     assert_true(INFO().cwnd_bytes < cwnd);
     ADVANCE(5);
-    SEND(.seq = 1, .ack = SEQ(8), .ts_ecr = first_ts); /* an answer to the first transmission */
+    SEND(.seq = 1, .ack = SEQ(8), .ts_ecr = first_ts); /* echoes the original transmission */
     assert_int_equal(STAT(recoveries_undone), 1);
     assert_true(INFO().cwnd_bytes >= cwnd);
     assert_true(INFO().ssthresh_bytes >= cwnd);
@@ -282,7 +281,7 @@ static void test_eifel_leaves_a_real_loss(void **state)
     assert_true(INFO().cwnd_bytes < cwnd);
 }
 
-static void test_dsack_undoes_a_needless_recovery(void **state)
+static void test_dsack_undoes_a_spurious_recovery(void **state)
 {
     open_path(false);
     send_segments(8);
@@ -299,7 +298,7 @@ static void test_dsack_undoes_a_needless_recovery(void **state)
     assert_true(INFO().cwnd_bytes >= cwnd);
 }
 
-static void test_frto_undoes_a_needless_timeout(void **state)
+static void test_frto_undoes_a_spurious_timeout(void **state)
 {
     open_path(false);
     send_segments(8);
@@ -310,11 +309,11 @@ static void test_frto_undoes_a_needless_timeout(void **state)
     }
     EXPECT(.seq = SEQ(0), .ack = 1, .len = MSS);
     assert_int_equal(INFO().cwnd_bytes, MSS);
-    /* The path had stood still: the answer to the first transmissions arrives. */
+    /* The path had stalled: the ACK for the original transmissions arrives. */
     SEND(.seq = 1, .ack = SEQ(2));
     assert_int_equal(STAT(recoveries_undone), 1);
     assert_true(INFO().cwnd_bytes >= cwnd);
-    EXPECT_NONE(); /* the others are on their way */
+    EXPECT_NONE(); /* the other segments are still in flight */
 }
 
 static void test_recovery_memory_goes_when_nothing_is_missing(void **state)
@@ -332,7 +331,7 @@ static void test_recovery_memory_goes_when_nothing_is_missing(void **state)
     EXPECT_NONE();
 }
 
-/* The timer that waits for a D-SACK stands where that for a closed window belongs. */
+/* The D-SACK wait and the persist timer share one timer. */
 static void test_closed_window_is_probed_after_a_dsack(void **state)
 {
     open_path(false);
@@ -356,19 +355,19 @@ int main(void)
         TCP_TEST(test_row38_late_segment_is_waited_for_once_reordering_is_known),
         TCP_TEST(test_row38_few_segments_above_a_hole_are_enough_after_a_while),
         TCP_TEST(test_row38_dsack_widens_the_window_once_per_round_trip),
-        TCP_TEST(test_all_that_is_lost_leaves_as_the_window_allows),
-        TCP_TEST(test_row38_loss_that_was_none_before_anything_was_sent_again),
-        TCP_TEST(test_taken_back_and_told_again_counts_once),
+        TCP_TEST(test_lost_segments_are_retransmitted_within_cwnd),
+        TCP_TEST(test_row38_undo_before_the_first_retransmission),
+        TCP_TEST(test_repeated_reneging_counts_once),
         TCP_TEST(test_row39_tail_probe_repairs_the_end_of_a_reply),
         TCP_TEST(test_row39_probe_for_one_segment_alone),
         TCP_TEST(test_row39_probe_that_repairs_a_loss_counts_as_one),
         TCP_TEST(test_row39_one_probe_then_the_timeout),
         TCP_TEST(test_row39_probe_with_new_data),
-        TCP_TEST(test_row39_probe_that_nobody_needs_any_more),
-        TCP_TEST(test_eifel_undoes_a_needless_recovery),
+        TCP_TEST(test_row39_ack_cancels_a_pending_probe),
+        TCP_TEST(test_eifel_undoes_a_spurious_recovery),
         TCP_TEST(test_eifel_leaves_a_real_loss),
-        TCP_TEST(test_dsack_undoes_a_needless_recovery),
-        TCP_TEST(test_frto_undoes_a_needless_timeout),
+        TCP_TEST(test_dsack_undoes_a_spurious_recovery),
+        TCP_TEST(test_frto_undoes_a_spurious_timeout),
         TCP_TEST(test_closed_window_is_probed_after_a_dsack),
         TCP_TEST(test_recovery_memory_goes_when_nothing_is_missing),
     };

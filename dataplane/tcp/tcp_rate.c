@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "tcp_seq.h"
 
-/* So many bursts in a round trip are precise enough. */
+/* Bursts per RTT that give sufficient precision. */
 #define BURSTS_PER_RTT 32
 
 bool tcp_rate_begin(struct tcp_rate *r, uint32_t seq, uint32_t srtt_us, uint32_t now_us)
@@ -59,8 +59,8 @@ void tcp_rate_resent(struct tcp_rate *r, uint32_t sent_us)
         r->from_us = sent_us;
 }
 
-/* The slower of how the bytes left and how they were acknowledged: neither a burst of ours nor one
- * of the peer's ACKs makes the path look faster than it is. */
+/* Uses the longer of the send interval and the ACK interval, so that neither a send burst nor ACK
+ * compression inflates the rate. */
 static void measure(struct tcp_rate *r, const struct tcp_rate_burst *b, uint32_t now_us,
                     struct tcp_rate_sample *s)
 {

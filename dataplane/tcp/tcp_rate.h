@@ -1,58 +1,61 @@
-/* How fast the peer gets what we send: samples of the delivery rate, as BBR needs them
- * (draft-ietf-ccwg-bbr, 4.1). Pure: time comes in.
+/* Delivery rate sampling for BBR (draft-ietf-ccwg-bbr, 4.1). Pure: the caller passes the time.
  *
- * First transmissions leave in the order of their sequence numbers, so a ring of bursts says when
- * each of them left. Retransmissions count as delivered bytes, but are no sample. A ring only
- * exists while data is in flight. */
+ * Original transmissions are sent in sequence order, so a ring of bursts records their send times.
+ * Retransmissions count as delivered bytes but produce no sample. The ring exists only while data
+ * is in flight. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 
-/* When they are used up, the last one grows: samples get coarser, never wrong. */
+/* When the ring is full, the last burst is extended; samples become coarser but stay valid. */
 #define TCP_RATE_BURSTS 64
 
-/* First transmissions that left at about the same time. */
+/* Original transmissions that were sent at about the same time. */
 struct tcp_rate_burst {
-    uint32_t end;          /* sequence number behind it */
-    uint32_t sent_us;      /* when its first segment left */
-    uint32_t delivered;    /* bytes that had been delivered by then, */
-    uint32_t delivered_us; /* when the last of them were, */
-    uint32_t from_us;      /* and when those had left */
-    bool app_limited;      /* there was too little to send at the time */
+    uint32_t end;          /* sequence number after the burst */
+    uint32_t sent_us;      /* send time of its first segment */
+    uint32_t delivered;    /* delivered count at sent_us */
+    uint32_t delivered_us; /* time of the last delivery before sent_us */
+    uint32_t from_us;      /* send time of that delivered data */
+    bool app_limited;      /* sent while application-limited */
 };
 
 struct tcp_rate {
     struct tcp_rate_burst *bursts; /* NULL: nothing is in flight */
-    uint32_t delivered;            /* bytes, from the beginning; wraps */
+    uint32_t delivered;            /* total bytes; wraps */
     uint32_t delivered_us, from_us;
-    uint32_t high;     /* the highest sequence number that was delivered */
-    uint32_t pause;    /* what leaves until so much is delivered is application-limited; */
-    uint32_t merge_us; /* bursts closer than this are one */
+    uint32_t high;     /* highest delivered sequence number */
+    uint32_t pause;    /* delivered count that ends the application-limited phase */
+    uint32_t merge_us; /* bursts closer than this are merged */
     uint8_t first, count;
-    bool pausing; /* if this is set */
+    bool pausing; /* in an application-limited phase */
 };
 
-/* What one acknowledgement tells. */
+/* The rate sample of one ACK. */
 struct tcp_rate_sample {
-    uint64_t rate;        /* bytes per second; 0: it tells nothing */
-    uint32_t bytes;       /* delivered by it */
-    uint32_t delivered;   /* in all, now, */
-    uint32_t sent_at;     /* and when the newest of these bytes left */
-    uint32_t interval_us; /* that the rate was measured over */
+    uint64_t rate;        /* bytes per second; 0: no sample */
+    uint32_t bytes;       /* newly delivered by this ACK */
+    uint32_t delivered;   /* total delivered count, including this ACK */
+    uint32_t sent_at;     /* delivered count when the newest acked data was sent */
+    uint32_t interval_us; /* sampling interval */
     uint32_t rtt_us;      /* 0: unknown */
     bool app_limited;
 };
 
-/* Measures what leaves from seq on; something may be in flight already. False: no memory. */
+/* Starts sampling at seq; earlier data may already be in flight. Returns false if there is no
+ * memory. */
 bool tcp_rate_begin(struct tcp_rate *r, uint32_t seq, uint32_t srtt_us, uint32_t now_us);
-/* Nothing is in flight any more. */
+/* Frees the ring when nothing is in flight. */
 void tcp_rate_end(struct tcp_rate *r);
-/* Bytes up to end leave for the first time. idle: nothing else was in flight. */
+/* Records an original transmission up to end. idle is true if nothing else was in flight. */
 void tcp_rate_sent(struct tcp_rate *r, uint32_t end, bool idle, uint32_t now_us);
-/* All that there was has left, and the window would allow more; pipe: bytes in flight. */
+/* Marks the sender as application-limited: it has no more data although cwnd allows more. pipe is
+ * the number of bytes in flight. */
 void tcp_rate_paused(struct tcp_rate *r, uint32_t pipe);
-/* A retransmission has arrived that left then: what leaves from now on is measured from there. */
+/* Records the delivery of a retransmission. Later send intervals start at its send time,
+ * sent_us. */
 void tcp_rate_resent(struct tcp_rate *r, uint32_t sent_us);
-/* bytes were delivered, the highest before high. */
+/* Returns the sample for an ACK that delivered bytes; high is the sequence number after the highest
+ * delivered byte. */
 struct tcp_rate_sample tcp_rate_acked(struct tcp_rate *r, uint32_t high, uint32_t bytes,
                                       uint32_t now_us);

@@ -1,4 +1,4 @@
-/* Row 36 of README.md: samples of the delivery rate, exactly. */
+/* Row 36 of README.md: exact values of delivery rate samples. */
 #include "test_cmocka.h"
 #include "tcp_rate.h"
 
@@ -29,7 +29,7 @@ static void test_row36_by_the_slower_of_sending_and_acknowledging(void **state)
     s = tcp_rate_acked(&rate, 3000, 1000, 50000);
     assert_int_equal(s.rate, 60000);
     assert_int_equal(s.rtt_us, 40000);
-    /* Leaves 120 ms after what had arrived by then; the ACKs of both come together. */
+    /* The send interval is 120 ms, and the two ACKs are compressed. */
     tcp_rate_sent(&rate, 4000, false, 70000);
     tcp_rate_sent(&rate, 5000, false, 130000);
     tcp_rate_acked(&rate, 4000, 1000, 150000);
@@ -57,7 +57,7 @@ static void test_row36_a_repaired_outage_is_in_no_sample(void **state)
     assert_int_equal(tcp_rate_acked(&rate, 2000, 1000, 7080000).rate, 25000);
 }
 
-static void test_row36_what_leaves_after_a_pause_is_marked(void **state)
+static void test_row36_app_limited_samples_are_marked(void **state)
 {
     tcp_rate_sent(&rate, 1000, true, 0);
     tcp_rate_paused(&rate, 1000);
@@ -65,13 +65,13 @@ static void test_row36_what_leaves_after_a_pause_is_marked(void **state)
     assert_false(tcp_rate_acked(&rate, 1000, 1000, 40000).app_limited);
     tcp_rate_sent(&rate, 3000, false, 40000);
     assert_true(tcp_rate_acked(&rate, 2000, 1000, 50000).app_limited);
-    /* The pause has passed through the network. */
+    /* The application-limited phase has ended. */
     tcp_rate_sent(&rate, 4000, false, 50000);
     assert_true(tcp_rate_acked(&rate, 3000, 1000, 80000).app_limited);
     assert_false(tcp_rate_acked(&rate, 4000, 1000, 90000).app_limited);
 }
 
-static void test_row36_more_bursts_than_room_make_it_coarse_only(void **state)
+static void test_row36_full_ring_only_coarsens_samples(void **state)
 {
     const uint32_t count = 3 * TCP_RATE_BURSTS;
     for (uint32_t i = 0; i < count; i++)
@@ -91,8 +91,8 @@ int main(void)
         RATE_TEST(test_row36_by_the_slower_of_sending_and_acknowledging),
         RATE_TEST(test_row36_old_bytes_count_and_are_no_sample),
         RATE_TEST(test_row36_a_repaired_outage_is_in_no_sample),
-        RATE_TEST(test_row36_what_leaves_after_a_pause_is_marked),
-        RATE_TEST(test_row36_more_bursts_than_room_make_it_coarse_only),
+        RATE_TEST(test_row36_app_limited_samples_are_marked),
+        RATE_TEST(test_row36_full_ring_only_coarsens_samples),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
-/* What the log says of lines that lose or delay segments: what was sent again since the last
- * report, and why. Pure. */
+/* Formats the log line that summarizes retransmissions and their causes since the last report.
+ * Pure. */
 #pragma once
 #include <stdbool.h>
 #include "tcp.h"
@@ -7,11 +7,12 @@
 #define TCP_REPORT_SIZE 512
 
 enum tcp_report_weight {
-    TCP_REPORT_NOTHING, /* no text: nothing was sent again */
+    TCP_REPORT_NOTHING, /* no retransmissions; text is not written */
     TCP_REPORT_LITTLE,
-    TCP_REPORT_MUCH, /* a hundred segments and more, and one of a hundred */
+    TCP_REPORT_MUCH, /* at least 100 retransmissions, and at least 1% of the segments */
 };
 
-/* From the counters of all lcores; *before becomes *now. */
+/* now holds the counters summed over all lcores. Reports the difference to *before, then sets
+ * *before to *now. */
 enum tcp_report_weight tcp_report(struct tcp_stats *before, const struct tcp_stats *now,
                                   char text[TCP_REPORT_SIZE]);

@@ -1,9 +1,9 @@
-/* What the log says of bad lines. */
+/* The log line that summarizes retransmissions. */
 #include "test_cmocka.h"
 #include <string.h>
 #include "tcp_report.h"
 
-static void test_nothing_sent_again_is_no_news(void **state)
+static void test_no_report_without_retransmissions(void **state)
 {
     char text[TCP_REPORT_SIZE];
     struct tcp_stats before = {.segments_out = 5, .retransmitted_segments = 3}, now = before;
@@ -51,7 +51,7 @@ static void test_the_largest_numbers_fit(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nothing_sent_again_is_no_news),
+        cmocka_unit_test(test_no_report_without_retransmissions),
         cmocka_unit_test(test_since_the_last_report),
         cmocka_unit_test(test_the_largest_numbers_fit),
     };

@@ -1,4 +1,4 @@
-/* What is sent once more says why, for packet captures (enum port_again). */
+/* Retransmissions carry their cause for packet captures (enum port_again). */
 #include "tcp_test.h"
 
 #define MSS 1460u
@@ -13,7 +13,7 @@ static void open_path(void)
     OPEN();
 }
 
-/* The next frame that we sent, whatever it is. */
+/* Checks the cause in the next sent frame. */
 static void expect_again(enum port_again why)
 {
     struct rte_mbuf *m = test_port_take(&T.net.port);
@@ -54,7 +54,7 @@ static void test_tail_probe_and_timeout(void **state)
     expect_again(PORT_AGAIN_TIMEOUT);
 }
 
-/* The window is full, so that data waits when the probe is due. */
+/* cwnd is full, so unsent data is available for the probe. */
 static void test_tail_probe_of_new_data(void **state)
 {
     open_path();
@@ -64,7 +64,7 @@ static void test_tail_probe_of_new_data(void **state)
     ADVANCE(2 * RTT_MS + 10);
     expect_again(PORT_AGAIN_PROBE);
     EXPECT_NONE();
-    /* What follows is what the probe has left over. */
+    /* Sending continues after the probe's data. */
     SEND(.seq = 1, .ack = SEQ(11));
     EXPECT(.seq = SEQ(11), .ack = 1, .len = MSS);
     assert_int_equal(STAT(retransmitted_segments), 0);

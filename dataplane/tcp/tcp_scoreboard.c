@@ -3,11 +3,11 @@
 #include <string.h>
 #include "tcp_seq.h"
 
-/* One operation cuts at most two pieces, and new data adds one. */
-#define PIECES_SPARE 3
+/* One operation splits at most two ranges, and new data adds one. */
+#define RANGES_SPARE 3
 
-/* By distance from una: two comparisons modulo 2^32 would let a block through that reaches half way
- * around. */
+/* Compares offsets from una, because two comparisons modulo 2^32 would accept a block that spans
+ * half the sequence space. */
 bool tcp_scoreboard_block_valid(uint32_t una, uint32_t max, struct tcp_block block)
 {
     uint32_t left = block.left - una, right = block.right - una;
@@ -28,13 +28,14 @@ struct tcp_scoreboard *tcp_scoreboard_new(uint32_t una, uint32_t max)
     return b;
 }
 
-/* --- pieces --- */
+/* --- ranges --- */
 
-/* False: no room; nothing has changed. */
-static bool room_ensure(struct tcp_scoreboard **pb)
+/* Ensures capacity for one operation. Returns false, with nothing changed, at the limit or if there
+ * is no memory. */
+static bool capacity_ensure(struct tcp_scoreboard **pb)
 {
     struct tcp_scoreboard *b = *pb;
-    if (b->count + PIECES_SPARE <= b->capacity)
+    if (b->count + RANGES_SPARE <= b->capacity)
         return true;
     if (b->capacity == TCP_PIECES_MAX)
         return false;
@@ -57,7 +58,7 @@ static uint32_t len_of(const struct tcp_scoreboard *b, uint32_t i)
     return b->range[i].right - left_of(b, i);
 }
 
-/* The piece that seq, in [una, max), lies in. */
+/* Returns the index of the range that contains seq, which must be in [una, max). */
 static uint32_t find(const struct tcp_scoreboard *b, uint32_t seq)
 {
     uint32_t i = 0;
@@ -66,8 +67,9 @@ static uint32_t find(const struct tcp_scoreboard *b, uint32_t seq)
     return i;
 }
 
-/* The piece that begins at seq: cut off if need be. There is room. */
-static uint32_t cut(struct tcp_scoreboard *b, uint32_t seq)
+/* Returns the index of the range that starts at seq, splitting a range if necessary. The caller has
+ * ensured the capacity. */
+static uint32_t split(struct tcp_scoreboard *b, uint32_t seq)
 {
     uint32_t i = find(b, seq);
     if (i == b->count || left_of(b, i) == seq)
@@ -102,10 +104,10 @@ static void join(struct tcp_scoreboard *b)
     b->count = b->count ? last + 1 : 0;
 }
 
-/* --- arrivals --- */
+/* --- delivery --- */
 
-/* Whether a left after b (RFC 8985, 6.2, step 2). First transmissions stand at their right end,
- * retransmissions behind all that had left before them. */
+/* Returns true if a was sent after b (RFC 8985, 6.2, step 2). An original transmission is ordered
+ * by its right edge, and a retransmission by snd_max at the time when it was sent. */
 static bool sent_after(const struct tcp_scoreboard *board, const struct tcp_range *a,
                        const struct tcp_range *b)
 {
@@ -120,7 +122,7 @@ static bool sent_after(const struct tcp_scoreboard *board, const struct tcp_rang
     return seq_lt(b->right, a->right);
 }
 
-/* Piece p of that many bytes has arrived, SACKed or acknowledged. */
+/* Records the delivery of len bytes of range p, by SACK or cumulative ACK. */
 static void arrived(struct tcp_scoreboard *b, const struct tcp_range *p, uint32_t len,
                     uint32_t now_us, uint32_t rtt_min_us)
 {
@@ -131,7 +133,7 @@ static void arrived(struct tcp_scoreboard *b, const struct tcp_range *p, uint32_
     if (p->state == TCP_RANGE_LOST)
         b->lost_bytes -= len;
     if (p->resent) {
-        /* Too soon for an answer: the first transmission was only late. */
+        /* Sooner than the minimum RTT: this acknowledges the original transmission. */
         if (now_us - p->sent_us < rtt_min_us)
             return;
     } else {
@@ -146,7 +148,7 @@ static void arrived(struct tcp_scoreboard *b, const struct tcp_range *p, uint32_
 
 void tcp_scoreboard_begin(struct tcp_scoreboard **pb, uint32_t max)
 {
-    room_ensure(pb);
+    capacity_ensure(pb);
     struct tcp_scoreboard *b = *pb;
     b->arrival = (struct tcp_arrival){.high = b->high};
     uint32_t from = tcp_scoreboard_max(b);
@@ -158,7 +160,8 @@ void tcp_scoreboard_begin(struct tcp_scoreboard **pb, uint32_t max)
     } else if (b->count < b->capacity) {
         b->range[b->count++] = (struct tcp_range){.right = max};
     } else {
-        /* A full board's last piece is not SACKed: that leaves room. */
+        /* In a full scoreboard the last range is never SACKed, because a SACK requires spare
+         * capacity. */
         if (last->state == TCP_RANGE_LOST)
             b->lost_bytes += max - from;
         last->right = max;
@@ -177,11 +180,11 @@ void tcp_scoreboard_sack(struct tcp_scoreboard **pb, struct tcp_block block, uin
             return;
         block.left = b->range[i].right;
     }
-    if (!room_ensure(pb))
+    if (!capacity_ensure(pb))
         return;
     b = *pb;
-    i = cut(b, block.left);
-    uint32_t end = cut(b, block.right);
+    i = split(b, block.left);
+    uint32_t end = split(b, block.right);
     for (; i < end; i++) {
         uint32_t len = len_of(b, i);
         arrived(b, &b->range[i], len, now_us, rtt_min_us);
@@ -199,7 +202,8 @@ static void front_renege(struct tcp_scoreboard *b)
         return;
     b->sacked_bytes -= p->right - b->una;
     b->lost_bytes += p->right - b->una;
-    /* Neither sign of reordering nor of a needless timeout when it comes. */
+    /* Mark the reneged range as resent, so that its delivery does not look like reordering or a
+     * spurious RTO. */
     *p = (struct tcp_range){
         .right = p->right, .order = b->una, .state = TCP_RANGE_LOST, .resent = true};
 }
@@ -236,12 +240,13 @@ uint32_t tcp_scoreboard_detect(struct tcp_scoreboard **pb, uint32_t now_us, uint
     *wait_us = 0;
     if (!(*pb)->newest_known)
         return 0;
-    bool room = room_ensure(pb);
+    bool has_capacity = capacity_ensure(pb);
     struct tcp_scoreboard *b = *pb;
-    /* A retransmission passes what had left before it, perhaps only a part of the last piece. */
-    if (room && b->newest.resent && seq_lt(b->una, b->newest.order) &&
+    /* A delivered retransmission overtakes only the data sent before it, which may be part of a
+     * range. */
+    if (has_capacity && b->newest.resent && seq_lt(b->una, b->newest.order) &&
         seq_lt(b->newest.order, tcp_scoreboard_max(b)))
-        cut(b, b->newest.order);
+        split(b, b->newest.order);
     uint32_t lost = 0;
     for (uint32_t i = 0; i < b->count; i++) {
         struct tcp_range *p = &b->range[i];
@@ -264,11 +269,11 @@ uint32_t tcp_scoreboard_detect(struct tcp_scoreboard **pb, uint32_t now_us, uint
     return lost;
 }
 
-/* In a full board the last pieces that were SACKed count as what lies before them, and may be sent
- * twice. False: none was. */
-static bool room_make(struct tcp_scoreboard *b)
+/* Frees capacity by forgetting the highest SACKed ranges. Each takes the state of its predecessor
+ * and may be retransmitted spuriously. Returns false if no SACKed range is left. */
+static bool capacity_reclaim(struct tcp_scoreboard *b)
 {
-    for (uint32_t i = b->count; b->count + PIECES_SPARE > b->capacity; i--) {
+    for (uint32_t i = b->count; b->count + RANGES_SPARE > b->capacity; i--) {
         while (i > 1 && b->range[i - 1].state != TCP_RANGE_SACKED)
             i--;
         if (i <= 1)
@@ -286,12 +291,13 @@ static bool room_make(struct tcp_scoreboard *b)
 void tcp_scoreboard_resent(struct tcp_scoreboard **pb, uint32_t left, uint32_t right,
                            uint32_t now_us)
 {
-    bool room = room_ensure(pb) || room_make(*pb);
+    bool has_capacity = capacity_ensure(pb) || capacity_reclaim(*pb);
     struct tcp_scoreboard *b = *pb;
     b->resent_count++;
-    /* Without room the whole piece counts as sent; what of it was not is noticed as lost later. */
-    uint32_t i = room ? cut(b, left) : find(b, left);
-    uint32_t end = room ? cut(b, right) : i + 1;
+    /* Without capacity to split it, the whole range counts as resent. The unsent part is detected
+     * as lost again later. */
+    uint32_t i = has_capacity ? split(b, left) : find(b, left);
+    uint32_t end = has_capacity ? split(b, right) : i + 1;
     for (; i < end && i < b->count; i++) {
         struct tcp_range *p = &b->range[i];
         if (p->state == TCP_RANGE_SACKED)
@@ -315,7 +321,8 @@ void tcp_scoreboard_mark_lost(struct tcp_scoreboard *b, bool all)
         struct tcp_range *p = &b->range[i];
         if (p->state == TCP_RANGE_SACKED && !all)
             continue;
-        /* What comes now that was SACKed before says nothing about order. */
+        /* Mark it as resent: the delivery of previously SACKed data is no evidence of
+         * reordering. */
         if (p->state == TCP_RANGE_SACKED)
             *p = (struct tcp_range){.right = p->right, .order = b->una, .resent = true};
         p->state = TCP_RANGE_LOST;
@@ -327,10 +334,10 @@ void tcp_scoreboard_mark_lost(struct tcp_scoreboard *b, bool all)
 
 void tcp_scoreboard_unmark_recent(struct tcp_scoreboard **pb, uint32_t seq)
 {
-    if (!room_ensure(pb))
+    if (!capacity_ensure(pb))
         return;
     struct tcp_scoreboard *b = *pb;
-    for (uint32_t i = cut(b, seq); i < b->count; i++) {
+    for (uint32_t i = split(b, seq); i < b->count; i++) {
         struct tcp_range *p = &b->range[i];
         if (p->state != TCP_RANGE_LOST || p->resent)
             continue;

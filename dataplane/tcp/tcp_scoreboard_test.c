@@ -1,4 +1,4 @@
-/* Rows 28, 29 and 38 of README.md: the board alone, also against a plain model of it. */
+/* Rows 28, 29 and 38 of README.md: the scoreboard in isolation, and against a reference model. */
 #include "tcp_scoreboard.h"
 #include "test_cmocka.h"
 #include <stdlib.h>
@@ -23,7 +23,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Each is an acknowledgement of its own. The bytes that it was the first to tell of. */
+/* Applies one block as a separate ACK. Returns the newly delivered bytes. */
 static uint32_t sack(uint32_t left, uint32_t right, uint32_t now_us)
 {
     tcp_scoreboard_begin(&board, tcp_scoreboard_max(board));
@@ -60,9 +60,9 @@ static void test_row28_only_blocks_in_flight(void **state)
     assert_int_equal(tcp_scoreboard_pipe(board, 2000), 500);
 }
 
-/* Else all of a long piece would count as sent again with its first segment, and each of the others
- * would wait for a timeout. */
-static void test_full_board_knows_what_was_sent_again(void **state)
+/* Otherwise retransmitting the first segment of a long range would mark all of it as resent, and
+ * each further segment would wait for an RTO. */
+static void test_full_board_tracks_retransmissions(void **state)
 {
     tcp_scoreboard_begin(&board, 1000000);
     for (uint32_t i = 0; i < TCP_PIECES_MAX; i++)
@@ -85,7 +85,7 @@ static void test_row28_full_board_ignores_more(void **state)
         sack(1010 + 10 * i, 1015 + 10 * i, 0);
     assert_true(board->count <= TCP_PIECES_MAX);
     assert_true(board->sacked_bytes < 5 * TCP_PIECES_MAX);
-    /* New data and timeouts go on. */
+    /* New data and RTOs still work. */
     tcp_scoreboard_begin(&board, 1000100);
     assert_int_equal(tcp_scoreboard_max(board), 1000100);
     tcp_scoreboard_mark_lost(board, true);
@@ -95,12 +95,12 @@ static void test_row28_full_board_ignores_more(void **state)
 static void test_row29_sacked_data_that_the_peer_dropped(void **state)
 {
     sack(1500, 1600, 0);
-    acked(1500, 0); /* it would have acknowledged 1600 if it still had that */
+    acked(1500, 0); /* the peer reneged: it would have acknowledged 1600 */
     assert_int_equal(board->sacked_bytes, 0);
     expect_lost(1500, 1600);
 }
 
-static void test_row38_what_left_before_an_arrival_is_lost(void **state)
+static void test_row38_overtaken_data_is_lost(void **state)
 {
     uint32_t wait_us;
     sack(1300, 1400, 5000);
@@ -116,14 +116,14 @@ static void test_row38_reordering_window(void **state)
     sack(1300, 1400, 5000);
     assert_int_equal(tcp_scoreboard_detect(&board, 5000, 250, &wait_us), 0);
     assert_int_equal(wait_us, 250);
-    /* A second one passes more; the first wait is not prolonged. */
+    /* A second SACK overtakes more data, but does not extend the first wait. */
     sack(1500, 1600, 5100);
     assert_int_equal(tcp_scoreboard_detect(&board, 5100, 250, &wait_us), 0);
     assert_int_equal(wait_us, 150);
     assert_int_equal(tcp_scoreboard_detect(&board, 5250, 250, &wait_us), 300);
     assert_int_equal(wait_us, 100);
     expect_lost(1000, 1300);
-    /* Late, not lost. */
+    /* Reordered, not lost. */
     assert_int_equal(sack(1400, 1500, 5260), 100);
     assert_true(board->arrival.reordered);
     assert_false(board->arrival.late);
@@ -139,14 +139,14 @@ static void test_row38_lost_retransmission(void **state)
     tcp_scoreboard_resent(&board, 1000, 1100, 5000);
     tcp_scoreboard_resent(&board, 1100, 1200, 5001);
     expect_lost(1200, 1300);
-    /* What had left before them says nothing about them. */
+    /* The delivery of earlier transmissions does not mark the retransmissions lost. */
     sack(1400, 2000, 6000);
     assert_int_equal(tcp_scoreboard_detect(&board, 6000, 0, &wait_us), 0);
     /* The second has arrived, the first has not. */
     sack(1100, 1200, 6500);
     assert_int_equal(tcp_scoreboard_detect(&board, 6500, 0, &wait_us), 100);
     expect_lost(1000, 1100);
-    /* And new data passes a retransmission. */
+    /* New data can also overtake a retransmission. */
     tcp_scoreboard_resent(&board, 1000, 1100, 6500);
     tcp_scoreboard_begin(&board, 2100);
     sack(2000, 2100, 7700);
@@ -170,13 +170,13 @@ static void test_row38_retransmission_passes_the_tail_before_it(void **state)
     sack(1100, 1200, 5000);
     tcp_scoreboard_detect(&board, 5000, 0, &wait_us);
     tcp_scoreboard_resent(&board, 1000, 1100, 5000);
-    tcp_scoreboard_begin(&board, 2500); /* after it */
+    tcp_scoreboard_begin(&board, 2500); /* sent after the retransmission */
     acked(1200, 7000);
     assert_int_equal(tcp_scoreboard_detect(&board, 7000, 0, &wait_us), 800);
     expect_lost(1200, 2000);
 }
 
-static void test_undo_brings_back_what_was_not_sent_again(void **state)
+static void test_undo_returns_lost_ranges_to_flight(void **state)
 {
     tcp_scoreboard_mark_lost(board, false);
     assert_int_equal(tcp_scoreboard_pipe(board, 2000), 0);
@@ -190,7 +190,7 @@ static void test_undo_brings_back_what_was_not_sent_again(void **state)
 
 #define MODEL 4000u
 
-static char model[MODEL]; /* by offset from the first byte: flight, Lost, Sacked */
+static char model[MODEL]; /* state of each byte: f in flight, L lost, S SACKed */
 
 static void model_compare(uint32_t base, uint32_t una, uint32_t max)
 {
@@ -273,15 +273,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         BOARD_TEST(test_row28_only_blocks_in_flight),
-        BOARD_TEST(test_full_board_knows_what_was_sent_again),
+        BOARD_TEST(test_full_board_tracks_retransmissions),
         BOARD_TEST(test_row28_full_board_ignores_more),
         BOARD_TEST(test_row29_sacked_data_that_the_peer_dropped),
-        BOARD_TEST(test_row38_what_left_before_an_arrival_is_lost),
+        BOARD_TEST(test_row38_overtaken_data_is_lost),
         BOARD_TEST(test_row38_reordering_window),
         BOARD_TEST(test_row38_lost_retransmission),
         BOARD_TEST(test_row38_answer_that_is_too_early_for_a_retransmission),
         BOARD_TEST(test_row38_retransmission_passes_the_tail_before_it),
-        BOARD_TEST(test_undo_brings_back_what_was_not_sent_again),
+        BOARD_TEST(test_undo_returns_lost_ranges_to_flight),
         BOARD_TEST(test_random_steps_against_a_map_of_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

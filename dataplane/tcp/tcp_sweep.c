@@ -1,11 +1,11 @@
-/* Changes that concern connections which are there already: they are looked at a few at a time, so
- * that a round of the loop stays short with a hundred thousand of them. */
+/* Applies keepalive and address changes to existing connections incrementally, so that a loop
+ * iteration stays short even with 100,000 connections. */
 #include "tcp_engine.h"
 
 static void begin(struct tcp *t, enum tcp_change change)
 {
     t->changed |= (uint8_t)change;
-    t->sweep = t->conns_used; /* from the start again for a change that was under way */
+    t->sweep = t->conns_used; /* restarts a sweep that is in progress */
     t->sweep_rests = true;
 }
 
@@ -29,7 +29,8 @@ static void follow_keepalive(struct tcp *t, struct tcp_conn *c)
         tcp_timer_arm(t, c, TCP_TIMER_IDLE, 1);
 }
 
-/* The reset leaves as everything before it did, from the address as it was. */
+/* Resets a connection whose local address was removed, or whose remote address is now local. The
+ * RST still uses the old source address. */
 static void follow_addresses(struct tcp *t, struct tcp_conn *c)
 {
     struct tcp_addresses a = tcp_conn_addresses(t, c);

@@ -1,7 +1,7 @@
-/* Golden traces: segments in, segments out, as the files in traces/ have them, against the real
- * engine in virtual time. traces/README.md has their language.
+/* Runs golden traces against the real engine in virtual time. testing/traces/README.md describes
+ * the language.
  *
- * argv: the files. Every trace is a test; one that fails is shown in the words of the file. */
+ * The arguments are trace files. Every trace is one test; failures are reported in trace syntax. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 #define TRACES_MAX 256
 #define LINES_MAX 2048
 #define WORDS_MAX 40
-#define BUSY_BYTES (1u << 20) /* wait at least */
+#define BUSY_BYTES (1u << 20) /* minimum queued by `busy` */
 
 struct line {
     const char *file;
@@ -30,18 +30,18 @@ struct trace {
 static struct line lines[LINES_MAX];
 static uint32_t line_count;
 
-/* The trace that runs. */
+/* State of the current trace. */
 static struct {
     const struct line *at;
-    char *word[WORDS_MAX]; /* of its line, from the verb on; the last one is NULL */
+    char *word[WORDS_MAX]; /* words of the current line, NULL-terminated */
     uint64_t ms;
-    uint32_t peer_next, node_next; /* behind the last bytes that they have sent */
-    uint32_t node_iss;             /* as the trace calls it, once a SYN has left */
+    uint32_t peer_next, node_next; /* next sequence number of each side */
+    uint32_t node_iss;             /* in the trace's numbering, once a SYN was sent */
     bool node_iss_known;
-    uint32_t node_ts; /* its timestamp at 0 ms */
-    bool ecn, busy;   /* busy: the user has always more to send */
+    uint32_t node_ts; /* the node's timestamp at 0 ms */
+    bool ecn, busy;   /* busy: the application always has data to send */
 } R;
-static struct trace_peer peer; /* if it answers by itself */
+static struct trace_peer peer; /* the automatic peer of `path` */
 
 void trace_fail(const char *format, ...)
 {
@@ -55,7 +55,7 @@ void trace_fail(const char *format, ...)
     abort();
 }
 
-/* --- what was sent --- */
+/* --- sent segments --- */
 
 static bool sent_take(void)
 {
@@ -78,7 +78,7 @@ static void nothing_sent(void)
     trace_fail("the node sent more than the trace has: out %s", got);
 }
 
-/* A SYN with a number that is new to the trace gives its numbers their place. */
+/* Maps the node's real ISN to the trace's numbering whenever the trace expects a new SYN. */
 static void iss_learn(const struct trace_segment *want)
 {
     if (!(T.last.flags & SYN) || !want->has_range)
@@ -100,7 +100,7 @@ static bool sack_matches(const struct trace_segment *want)
     return true;
 }
 
-/* Part i of a line that stands for want->times segments of equal length. */
+/* Compares the last sent segment with segment i of the want->times segments of a line. */
 static bool sent_matches(const struct trace_segment *want, uint32_t i)
 {
     uint32_t len = (want->right - want->left) / want->times, left = want->left + i * len;
@@ -137,7 +137,7 @@ static void run_out(char **word)
     }
 }
 
-/* --- what the peer and the user do --- */
+/* --- actions of the peer and the application --- */
 
 static void run_in(char **word)
 {
@@ -184,7 +184,7 @@ static void run_write(char **word)
     tcp_test_write(NULL, trace_number(word[0]));
 }
 
-/* --- a peer that answers by itself --- */
+/* --- the automatic peer --- */
 
 /* path RTT [KB/S] */
 static void run_path(char **word)
@@ -247,7 +247,7 @@ static void answers_give(void)
     }
 }
 
-/* --- before the first line with a time --- */
+/* --- setup lines --- */
 
 static void run_with(char **word)
 {
@@ -273,7 +273,7 @@ static void run_with(char **word)
         else if (strcmp(*word, "rtt") == 0)
             T.peer.rtt_ms = trace_number(*++word);
         else
-            trace_fail("%s is no property of a peer", *word);
+            trace_fail("unknown option of `with`: %s", *word);
     }
 }
 
@@ -283,7 +283,7 @@ static void start(void)
         tcp_test_start(0);
 }
 
-/* open PEER NODE: a handshake, after which these are the next bytes of both. */
+/* open PEER NODE: completes a handshake after which these are the next sequence numbers. */
 static void run_open(char **word)
 {
     R.peer_next = trace_number(word[0]);
@@ -308,7 +308,7 @@ static void run_open(char **word)
 static const struct verb {
     const char *name;
     void (*run)(char **word);
-    bool before; /* the trace begins */
+    bool before; /* a setup line, without a time */
 } verbs[] = {
     {"with", run_with, true},        {"open", run_open, true},    {"in", run_in, false},
     {"out", run_out, false},         {"write", run_write, false}, {"close", run_close, false},
@@ -319,7 +319,7 @@ static const struct verb {
 static void time_pass(uint64_t ms)
 {
     if (ms < R.ms)
-        trace_fail("time does not go back");
+        trace_fail("the time is earlier than that of the previous line");
     for (; R.ms < ms; R.ms++) {
         answers_give();
         nothing_sent();
@@ -352,7 +352,7 @@ static void line_run(const struct line *l)
     }
     nothing_sent();
     if (!*word || !trace_expect(word))
-        trace_fail("no such line");
+        trace_fail("unknown command");
 }
 
 static void test_trace(void **state)
@@ -372,10 +372,10 @@ static void test_trace(void **state)
 static const char usage[] =
     "Usage: tcp_trace_test FILE...\n"
     "Runs the golden traces in these files, dataplane/tcp/testing/traces/rack.txt for example,\n"
-    "against the TCP engine in virtual time. dataplane/tcp/testing/traces/README.md has their "
+    "against the TCP engine in virtual time. dataplane/tcp/testing/traces/README.md describes the "
     "language.\n";
 
-/* False: told already. */
+/* Prints an error and returns false on failure. */
 static bool file_read(const char *path, struct trace *traces, size_t *count)
 {
     FILE *f = fopen(path, "r");
@@ -397,7 +397,7 @@ static bool file_read(const char *path, struct trace *traces, size_t *count)
         if (*count == 0 || line_count == LINES_MAX || strlen(text) >= sizeof(lines[0].text)) {
             fprintf(stderr, "%s:%u: %s\n", path, number,
                     *count == 0 ? "a trace begins with \"== \" and its name"
-                                : "the line is too long, or one too many");
+                                : "the line is too long, or there are too many lines");
             fclose(f);
             return false;
         }

@@ -9,7 +9,8 @@ static struct tcp_window *window_of(struct tcp *t, const struct tcp_conn *c)
     return w->conn == c->id ? w : NULL;
 }
 
-/* What has come and does not wait for the user. */
+/* Returns a position that advances with every received byte, in order or not, that is not waiting
+ * for the application. */
 static uint32_t read_seq(const struct tcp_conn *c)
 {
     return c->rcv_nxt + tcp_ooo_bytes(c) - c->rx_bytes;
@@ -36,18 +37,18 @@ static void transfer_begin(struct tcp *t, const struct tcp_conn *c, struct tcp_w
     round_trip_begin(t, c, w);
 }
 
-static bool rests(const struct tcp *t, const struct tcp_window *w)
+static bool is_idle(const struct tcp *t, const struct tcp_window *w)
 {
     return t->now_us - w->begin_us > TCP_WINDOW_REST_US;
 }
 
-/* NULL: too many others receive. */
+/* Assigns a free or idle entry to c. Returns NULL if none is found. */
 static struct tcp_window *window_new(struct tcp *t, struct tcp_conn *c)
 {
     for (uint32_t i = 0; i < TCP_WINDOW_TRIES; i++) {
         t->windows_cursor = (t->windows_cursor + 1) % TCP_WINDOWS;
         struct tcp_window *w = &t->windows[t->windows_cursor];
-        if (w->conn && !rests(t, w))
+        if (w->conn && !is_idle(t, w))
             continue;
         w->conn = c->id;
         w->bytes = TCP_RX_WINDOW;
@@ -76,16 +77,17 @@ void tcp_window_on_data(struct tcp *t, struct tcp_conn *c, const struct tcp_opti
         sample(w, age_ms ? age_ms * 1000 : TCP_CLOCK_US);
 }
 
-/* Twice of what comes in a round trip keeps a path full; as much again waits while something that
- * was lost is on its way once more. */
+/* Twice the bytes per RTT keeps the path full. During loss recovery, as much again waits in the
+ * out-of-order queue. */
 static uint32_t need_of(const struct tcp_conn *c, uint64_t bytes)
 {
     bytes *= c->ooo ? 4 : 2;
     return bytes < TCP_RX_WINDOW_MAX ? (uint32_t)bytes : TCP_RX_WINDOW_MAX;
 }
 
-/* A round trip is over. The sender may go on as it did: who sent twice as much as in the one before
- * will do so again. What lies unread now is not needed to keep the path full. */
+/* Sets the target at the end of an RTT, assuming that the sender keeps growing at its last rate, up
+ * to doubling. Shrinks the window if the application has fallen behind, since unread data does not
+ * help to fill the path. */
 static void round_trip_end(const struct tcp_conn *c, struct tcp_window *w, uint32_t read)
 {
     uint64_t next = read;
@@ -105,7 +107,7 @@ uint32_t tcp_window_bytes(struct tcp *t, struct tcp_conn *c)
         if (short_path || (c->flags & TCPF_FIN_KNOWN) || !(w = window_new(t, c)))
             return TCP_RX_WINDOW;
     }
-    if (rests(t, w))
+    if (is_idle(t, w))
         transfer_begin(t, c, w);
     if (t->rx_bytes > t->config.rx_memory_bytes / 2) {
         w->bytes = TCP_RX_WINDOW;
@@ -117,7 +119,7 @@ uint32_t tcp_window_bytes(struct tcp *t, struct tcp_conn *c)
         edge_note(t, c, w);
     }
     uint32_t at = read_seq(c), fresh = at - w->seen_seq, read = at - w->begin_seq;
-    if ((int32_t)read < 0 || (int32_t)fresh < 0) { /* what was out of order had to be dropped */
+    if ((int32_t)read < 0 || (int32_t)fresh < 0) { /* out-of-order data was dropped */
         round_trip_begin(t, c, w);
         return w->bytes;
     }

@@ -1,4 +1,4 @@
-/* When a receive window grows, and when it does not (tcp_window.h), segment by segment. */
+/* Receive window autotuning (tcp_window.h), segment by segment. */
 #include "tcp_test.h"
 
 #define MSS 1448u
@@ -13,14 +13,14 @@ static void open_long(void)
     T.peer.rtt_ms = RTT_MS;
     tcp_test_start(0);
     OPEN();
-    /* Only our first ACK has a scaled window. */
+    /* The SYN-ACK's window is unscaled; get a first ACK with a scaled one. */
     SEND(.seq = 1, .ack = 1, .len = 1);
     ADVANCE(TCP_DELAYED_ACK_MS);
     EXPECT(.seq = 1, .ack = 2, .window = TCP_RX_WINDOW >> TCP_RX_SCALE);
     next = 2;
 }
 
-/* So many segments at once. Their timestamps answer what we sent so long ago. */
+/* Delivers a burst of segments that echo a timestamp from echo_ms ago. */
 static void bring(uint32_t segments, uint32_t echo_ms)
 {
     uint32_t echo = now_ms32(T.tcp) + tcp_test_conn()->ts_offset - echo_ms;
@@ -30,7 +30,7 @@ static void bring(uint32_t segments, uint32_t echo_ms)
     tcp_test_drop_sent();
 }
 
-/* In steps of a tenth of a round trip. */
+/* Delivers segments per RTT, in ten bursts. */
 static void bring_for(uint32_t round_trips, uint32_t segments, uint32_t echo_ms)
 {
     for (uint32_t i = 0; i < 10 * round_trips; i++) {
@@ -39,7 +39,7 @@ static void bring_for(uint32_t round_trips, uint32_t segments, uint32_t echo_ms)
     }
 }
 
-/* By as much as is read, once that was half of the window; in the next one it is there. */
+/* Growth starts once half the window was read in an RTT, and reaches the target in the next RTT. */
 static void test_grows_to_twice_of_a_round_trip(void **state)
 {
     open_long();
@@ -49,8 +49,8 @@ static void test_grows_to_twice_of_a_round_trip(void **state)
     assert_in_range(INFO().rcv_wnd, 2 * 400 * MSS - 40 * MSS, 2 * 400 * MSS);
 }
 
-/* A whole window comes within milliseconds, up to its very edge, and the next one a round trip
- * later. What lies within the edge says nothing of how long that is. */
+/* A full window arrives within milliseconds, and the next one an RTT later. Data up to the
+ * advertised edge must not be taken as an RTT sample. */
 static void test_grows_where_a_fast_sender_waits_for_it(void **state)
 {
     open_long();
@@ -77,13 +77,13 @@ static void test_slow_sender_earns_nothing_by_old_echoes(void **state)
 {
     open_long();
     for (int i = 0; i < 15; i++) {
-        bring(40, 30000); /* 58 KB, as if a round trip took 30 s */
+        bring(40, 30000); /* 58 KB, with an apparent RTT of 30 s */
         ADVANCE(200);
     }
     assert_true(INFO().rcv_wnd <= TCP_RX_WINDOW);
 }
 
-static void test_nothing_grows_while_nobody_reads(void **state)
+static void test_no_growth_without_reads(void **state)
 {
     open_long();
     T.user.hold = true;
@@ -125,8 +125,8 @@ static void test_fin_ends_it(void **state)
     assert_int_equal(STATE(), TCP_CLOSE_WAIT);
 }
 
-/* Many that rest make room for those that receive. */
-static void places_are_taken_over(uint64_t rest_ms)
+/* The entries of idle connections are reused for active ones. */
+static void idle_entries_are_reused(uint64_t idle_ms)
 {
     open_long();
     bring_for(1, 100, RTT_MS);
@@ -134,20 +134,20 @@ static void places_are_taken_over(uint64_t rest_ms)
         T.tcp->windows[i] = (struct tcp_window){.conn = 2, .begin_us = T.tcp->now_us};
     bring_for(1, 100, RTT_MS);
     assert_true(INFO().rcv_wnd <= TCP_RX_WINDOW);
-    ADVANCE(rest_ms);
+    ADVANCE(idle_ms);
     bring_for(1, 450, RTT_MS);
     assert_true(INFO().rcv_wnd > TCP_RX_WINDOW);
 }
 
-static void test_places_are_taken_over(void **state)
+static void test_idle_entries_are_reused(void **state)
 {
-    places_are_taken_over(TCP_WINDOW_REST_US / 1000 + 1);
+    idle_entries_are_reused(TCP_WINDOW_REST_US / 1000 + 1);
 }
 
-/* 2^32 microseconds, and a little. */
-static void test_places_are_taken_over_after_an_hour(void **state)
+/* Slightly more than 2^32 microseconds. */
+static void test_idle_entries_are_reused_after_an_hour(void **state)
 {
-    places_are_taken_over(4294968);
+    idle_entries_are_reused(4294968);
 }
 
 int main(void)
@@ -156,12 +156,12 @@ int main(void)
         TCP_TEST(test_grows_to_twice_of_a_round_trip),
         TCP_TEST(test_grows_where_a_fast_sender_waits_for_it),
         TCP_TEST(test_slow_sender_earns_nothing_by_old_echoes),
-        TCP_TEST(test_nothing_grows_while_nobody_reads),
+        TCP_TEST(test_no_growth_without_reads),
         TCP_TEST(test_memory_of_all_decides),
         TCP_TEST(test_stays_open_for_what_was_offered),
         TCP_TEST(test_fin_ends_it),
-        TCP_TEST(test_places_are_taken_over),
-        TCP_TEST(test_places_are_taken_over_after_an_hour),
+        TCP_TEST(test_idle_entries_are_reused),
+        TCP_TEST(test_idle_entries_are_reused_after_an_hour),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* How the receive window follows the path, in whole uploads (tcp_window.h). */
+/* Receive window autotuning (tcp_window.h) in simulated uploads. */
 #include "test_cmocka.h"
 #include "tcp_sim.h"
 
@@ -6,7 +6,7 @@
 
 struct upload {
     uint64_t us, lost;
-    uint32_t window; /* the widest, with what lay unread */
+    uint32_t window; /* maximum, including unread data */
 };
 
 static struct upload upload(struct sim_config c, uint64_t megabytes)
@@ -37,7 +37,7 @@ static struct upload upload(struct sim_config c, uint64_t megabytes)
 static const struct link_config long_path = {
     .delay_us = 150000, .rate_bps = 100000000, .queue_max = 2000};
 
-/* The line's rate, but for a dozen round trips: the handshake, slow start, and the end. */
+/* Line rate, allowing twelve RTTs for the handshake, slow start and the close. */
 static void test_long_path_is_filled(void **state)
 {
     const uint64_t line_us = 64 * MEGABYTE * 8 / 100, round_trips_us = 12 * 300000;
@@ -51,7 +51,7 @@ static void test_long_path_is_filled(void **state)
     }
 }
 
-/* While something that was lost is on its way once more, as much again has to find room. */
+/* During loss recovery the window must also hold the out-of-order data. */
 static void test_long_path_that_loses_is_filled(void **state)
 {
     struct sim_config c = {.link = long_path, .cc = TCP_CC_BBR};
@@ -61,7 +61,7 @@ static void test_long_path_that_loses_is_filled(void **state)
     assert_true(u.us < 12000000);
 }
 
-/* A queue of 1,000 frames, where our window is all that keeps the sender from filling it. */
+/* Only our receive window keeps the sender from overflowing a queue of 1,000 frames. */
 static void test_short_path_loses_nothing(void **state)
 {
     static const uint32_t rtts_us[] = {200, 5000};
@@ -74,7 +74,7 @@ static void test_short_path_loses_nothing(void **state)
     }
 }
 
-static void test_slow_line_keeps_the_first_window(void **state)
+static void test_slow_link_keeps_the_initial_window(void **state)
 {
     struct sim_config c = {.link = {.delay_us = 20000, .rate_bps = 20000000, .queue_max = 2000}};
     for (c.no_ts = false;; c.no_ts = true) {
@@ -90,7 +90,7 @@ int main(void)
         cmocka_unit_test(test_long_path_is_filled),
         cmocka_unit_test(test_long_path_that_loses_is_filled),
         cmocka_unit_test(test_short_path_loses_nothing),
-        cmocka_unit_test(test_slow_line_keeps_the_first_window),
+        cmocka_unit_test(test_slow_link_keeps_the_initial_window),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,19 +25,19 @@ static struct {
     struct rte_ring *arriving[TEST_NIC_QUEUES_MAX];
     struct rte_ring *leaving;
     uint16_t queue_count;
-    struct rte_eth_rss_conf rss; /* the caller's key by its address, as drivers keep it */
+    struct rte_eth_rss_conf rss; /* like real drivers, keeps a pointer to the caller's key */
     bool spreads, started, broken, was_reset;
-    bool drops; /* what finds its queue full */
+    bool drops; /* rx_drop_en */
     uint64_t rx_offloads, tx_offloads;
-    uint16_t vlan; /* the one that it was told */
+    uint16_t vlan; /* the configured VLAN filter */
     struct rte_ether_addr group[32];
     uint32_t group_count;
-    unsigned groups_told, heard;
+    unsigned group_updates, callbacks;
     rte_eth_dev_cb_fn on_reset;
     void *on_reset_arg;
     _Alignas(4) uint8_t key[UINT8_MAX];
     uint16_t reta[RETA_MAX];
-} card;
+} nic;
 
 static const _Alignas(4) uint8_t own_key[RSS_KEY_SIZE] = {0x6d, 0x5a, 0x56, 0xda,
                                                           0x25, 0x5b, 0x0e, 0xc2};
@@ -68,30 +68,30 @@ static bool is_hashed(const struct rte_mbuf *frame)
     const uint8_t *bytes = rte_pktmbuf_mtod(frame, const uint8_t *);
     bool ip4 = bytes[12] == 0x08 && bytes[13] == 0x00 && bytes[23] == IPPROTO_TCP;
     bool ip6 = bytes[12] == 0x86 && bytes[13] == 0xdd && bytes[20] == IPPROTO_TCP;
-    return ip4 || (ip6 && !card.is.ip4_only);
+    return ip4 || (ip6 && !nic.is.ip4_only);
 }
 
-/* By its address, and by its tag, which is in the mbuf's fields. */
+/* Applies the multicast and VLAN filters. The tag is in the mbuf's fields. */
 static bool passes(const struct rte_mbuf *frame)
 {
     const struct rte_ether_addr *to = rte_pktmbuf_mtod(frame, const struct rte_ether_addr *);
     bool tagged = (frame->ol_flags & RTE_MBUF_F_RX_VLAN) != 0;
     bool known =
-        !card.is.untrusted || !rte_is_multicast_ether_addr(to) || rte_is_broadcast_ether_addr(to);
-    for (uint32_t i = 0; i < card.group_count; i++)
-        known |= rte_is_same_ether_addr(to, &card.group[i]);
-    if (tagged && card.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER)
-        known &= frame->vlan_tci == card.vlan;
-    return known && !card.broken;
+        !nic.is.untrusted || !rte_is_multicast_ether_addr(to) || rte_is_broadcast_ether_addr(to);
+    for (uint32_t i = 0; i < nic.group_count; i++)
+        known |= rte_is_same_ether_addr(to, &nic.group[i]);
+    if (tagged && nic.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER)
+        known &= frame->vlan_tci == nic.vlan;
+    return known && !nic.broken;
 }
 
-static bool has_room(uint16_t queue)
+static bool has_capacity(uint16_t queue)
 {
-    unsigned most = card.is.queue_frames == 0 ? RING_FRAMES : card.is.queue_frames;
+    unsigned most = nic.is.queue_frames == 0 ? RING_FRAMES : nic.is.queue_frames;
     bool held_up = false;
-    for (uint16_t i = 0; i < card.queue_count; i++)
-        held_up |= rte_ring_count(card.arriving[i]) >= most;
-    return card.drops ? rte_ring_count(card.arriving[queue]) < most : !held_up;
+    for (uint16_t i = 0; i < nic.queue_count; i++)
+        held_up |= rte_ring_count(nic.arriving[i]) >= most;
+    return nic.drops ? rte_ring_count(nic.arriving[queue]) < most : !held_up;
 }
 
 void test_nic_receive(struct rte_mbuf *frame)
@@ -104,50 +104,50 @@ void test_nic_receive(struct rte_mbuf *frame)
         rte_pktmbuf_free(frame);
         return;
     }
-    if (is_hashed(frame) && (card.spreads || card.is.hashes_without_rss)) {
-        bool own = card.is.own_key || (card.is.own_key_later && card.was_reset) || !card.spreads;
-        uint32_t hash = test_nic_hash(frame, own ? own_key : card.key);
-        if (!card.is.no_hash_in_frames) {
+    if (is_hashed(frame) && (nic.spreads || nic.is.hashes_without_rss)) {
+        bool own = nic.is.own_key || (nic.is.own_key_later && nic.was_reset) || !nic.spreads;
+        uint32_t hash = test_nic_hash(frame, own ? own_key : nic.key);
+        if (!nic.is.no_hash_in_frames) {
             frame->hash.rss = hash;
             frame->ol_flags |= RTE_MBUF_F_RX_RSS_HASH;
         }
-        if (card.spreads)
-            queue = card.reta[hash % (card.is.reta_size == 0 ? RETA_MAX : card.is.reta_size)];
+        if (nic.spreads)
+            queue = nic.reta[hash % (nic.is.reta_size == 0 ? RETA_MAX : nic.is.reta_size)];
     }
-    CHECK(queue < card.queue_count);
-    if (tagged && !(card.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_STRIP)) {
+    CHECK(queue < nic.queue_count);
+    if (tagged && !(nic.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_STRIP)) {
         CHECK(rte_vlan_insert(&frame) == 0);
         frame->ol_flags &= ~(uint64_t)RTE_MBUF_F_RX_VLAN;
         frame->tx_offload = 0;
     }
-    if (!has_room(queue) || rte_ring_enqueue(card.arriving[queue], frame) != 0)
+    if (!has_capacity(queue) || rte_ring_enqueue(nic.arriving[queue], frame) != 0)
         rte_pktmbuf_free(frame);
 }
 
 void test_nic_break(void)
 {
-    card.broken = true;
-    if (card.on_reset != NULL)
-        card.on_reset(card.port_id, RTE_ETH_EVENT_INTR_RESET, card.on_reset_arg, NULL);
+    nic.broken = true;
+    if (nic.on_reset != NULL)
+        nic.on_reset(nic.port_id, RTE_ETH_EVENT_INTR_RESET, nic.on_reset_arg, NULL);
 }
 
 unsigned test_nic_callback_count(void)
 {
-    return card.heard;
+    return nic.callbacks;
 }
 
 unsigned test_nic_multicast_updates(void)
 {
-    return card.groups_told;
+    return nic.group_updates;
 }
 
 struct rte_mbuf *test_nic_sent(void)
 {
     struct rte_mbuf *frame = NULL;
-    if (rte_ring_dequeue(card.leaving, (void **)&frame) != 0)
+    if (rte_ring_dequeue(nic.leaving, (void **)&frame) != 0)
         return NULL;
     if (frame->ol_flags & RTE_MBUF_F_TX_VLAN) {
-        CHECK(card.tx_offloads & RTE_ETH_TX_OFFLOAD_VLAN_INSERT);
+        CHECK(nic.tx_offloads & RTE_ETH_TX_OFFLOAD_VLAN_INSERT);
         CHECK(rte_vlan_insert(&frame) == 0);
     }
     return frame;
@@ -167,39 +167,39 @@ void test_nic_insert(const struct test_nic *is)
     static int number;
     char name[16];
     struct rte_ring *leaving[TEST_NIC_QUEUES_MAX];
-    CHECK(!card.inserted && is->reta_size <= RETA_MAX);
-    memset(&card, 0, sizeof(card));
-    card.is = *is;
-    card.inserted = true;
-    card.leaving = ring_new("card-leaving", 0);
+    CHECK(!nic.inserted && is->reta_size <= RETA_MAX);
+    memset(&nic, 0, sizeof(nic));
+    nic.is = *is;
+    nic.inserted = true;
+    nic.leaving = ring_new("nic-leaving", 0);
     for (int i = 0; i < TEST_NIC_QUEUES_MAX; i++) {
-        card.arriving[i] = ring_new("card-arriving", i);
-        leaving[i] = card.leaving;
+        nic.arriving[i] = ring_new("nic-arriving", i);
+        leaving[i] = nic.leaving;
     }
-    snprintf(name, sizeof(name), "card%d", number++);
-    int id = rte_eth_from_rings(name, card.arriving, TEST_NIC_QUEUES_MAX, leaving,
+    snprintf(name, sizeof(name), "nic%d", number++);
+    int id = rte_eth_from_rings(name, nic.arriving, TEST_NIC_QUEUES_MAX, leaving,
                                 TEST_NIC_QUEUES_MAX, 0);
     CHECK(id >= 0);
-    card.port_id = (uint16_t)id;
+    nic.port_id = (uint16_t)id;
 }
 
 void test_nic_remove(void)
 {
     struct rte_mbuf *frame;
-    if (!card.inserted)
+    if (!nic.inserted)
         return;
     while ((frame = test_nic_sent()) != NULL)
         rte_pktmbuf_free(frame);
     for (int i = 0; i < TEST_NIC_QUEUES_MAX; i++) {
-        while (rte_ring_dequeue(card.arriving[i], (void **)&frame) == 0)
+        while (rte_ring_dequeue(nic.arriving[i], (void **)&frame) == 0)
             rte_pktmbuf_free(frame);
-        rte_ring_free(card.arriving[i]);
+        rte_ring_free(nic.arriving[i]);
     }
-    rte_ring_free(card.leaving);
-    card.inserted = false;
+    rte_ring_free(nic.leaving);
+    nic.inserted = false;
 }
 
-/* ---- what the product calls ---- */
+/* ---- wrapped functions ---- */
 
 bool __wrap_port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE]);
 int __real_rte_eth_dev_get_port_by_name(const char *name, uint16_t *id);
@@ -238,9 +238,9 @@ bool __wrap_port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROB
 
 int __wrap_rte_eth_dev_get_port_by_name(const char *name, uint16_t *id)
 {
-    if (!card.inserted || strcmp(name, strchr(TEST_NIC_NIC, ':') + 1) != 0)
+    if (!nic.inserted || strcmp(name, strchr(TEST_NIC_NIC, ':') + 1) != 0)
         return __real_rte_eth_dev_get_port_by_name(name, id);
-    *id = card.port_id;
+    *id = nic.port_id;
     return 0;
 }
 
@@ -248,25 +248,25 @@ int __wrap_rte_eth_dev_info_get(uint16_t id, struct rte_eth_dev_info *info)
 {
     int code = __real_rte_eth_dev_info_get(id, info);
     info->flow_type_rss_offloads =
-        RTE_ETH_RSS_IPV4 | (card.is.ip4_only ? RTE_ETH_RSS_NONFRAG_IPV4_TCP : TCP_HASHES);
-    info->hash_key_size = card.is.key_size;
-    info->reta_size = card.is.reta_late && !card.started ? 0 : card.is.reta_size;
-    if (!card.is.no_hash_in_frames || card.is.hash_promised)
+        RTE_ETH_RSS_IPV4 | (nic.is.ip4_only ? RTE_ETH_RSS_NONFRAG_IPV4_TCP : TCP_HASHES);
+    info->hash_key_size = nic.is.key_size;
+    info->reta_size = nic.is.reta_late && !nic.started ? 0 : nic.is.reta_size;
+    if (!nic.is.no_hash_in_frames || nic.is.hash_promised)
         info->rx_offload_capa |= RTE_ETH_RX_OFFLOAD_RSS_HASH;
-    if (card.is.vlans) {
+    if (nic.is.vlans) {
         info->rx_offload_capa |= RX_VLAN_OFFLOADS;
         info->tx_offload_capa |= RTE_ETH_TX_OFFLOAD_VLAN_INSERT;
     }
-    if (card.is.tso_at_first && !card.was_reset)
+    if (nic.is.tso_at_first && !nic.was_reset)
         info->tx_offload_capa |= RTE_ETH_TX_OFFLOAD_TCP_TSO;
-    if (card.is.mtu_max != 0)
-        info->max_mtu = card.is.mtu_max;
-    if (card.is.segments_max != 0)
-        info->tx_desc_lim.nb_seg_max = card.is.segments_max;
+    if (nic.is.mtu_max != 0)
+        info->max_mtu = nic.is.mtu_max;
+    if (nic.is.segments_max != 0)
+        info->tx_desc_lim.nb_seg_max = nic.is.segments_max;
     return code;
 }
 
-/* The checks are rte_eth_dev_configure()'s and the drivers'. */
+/* Mimics the checks of rte_eth_dev_configure() and the drivers. */
 int __wrap_rte_eth_dev_configure(uint16_t id, uint16_t rx, uint16_t tx,
                                  const struct rte_eth_conf *conf)
 {
@@ -279,15 +279,15 @@ int __wrap_rte_eth_dev_configure(uint16_t id, uint16_t rx, uint16_t tx,
         (conf->rxmode.offloads & ~info.rx_offload_capa) != 0 ||
         (!rss && (conf->rxmode.offloads & RTE_ETH_RX_OFFLOAD_RSS_HASH) != 0))
         return -EINVAL;
-    if (rss && card.is.key_size != 0 && wanted->rss_key_len != card.is.key_size)
+    if (rss && nic.is.key_size != 0 && wanted->rss_key_len != nic.is.key_size)
         return -EINVAL;
-    if (rss && card.is.rss == TEST_NIC_RSS_REFUSED_EARLY)
+    if (rss && nic.is.rss == TEST_NIC_RSS_REFUSED_EARLY)
         return -ENOTSUP;
-    card.queue_count = rx;
-    card.spreads = rss && wanted->rss_hf != 0;
-    card.rss = *wanted;
-    card.rx_offloads = conf->rxmode.offloads;
-    card.tx_offloads = conf->txmode.offloads;
+    nic.queue_count = rx;
+    nic.spreads = rss && wanted->rss_hf != 0;
+    nic.rss = *wanted;
+    nic.rx_offloads = conf->rxmode.offloads;
+    nic.tx_offloads = conf->txmode.offloads;
     plain.rxmode.mq_mode = RTE_ETH_MQ_RX_NONE;
     plain.rxmode.offloads &= ~(RTE_ETH_RX_OFFLOAD_RSS_HASH | RX_VLAN_OFFLOADS);
     plain.txmode.offloads &= ~(RTE_ETH_TX_OFFLOAD_VLAN_INSERT | RTE_ETH_TX_OFFLOAD_TCP_TSO);
@@ -295,23 +295,23 @@ int __wrap_rte_eth_dev_configure(uint16_t id, uint16_t rx, uint16_t tx,
     return __real_rte_eth_dev_configure(id, rx, tx, &plain);
 }
 
-/* Drivers read the key here, and spread round robin at first. */
+/* Drivers read the key at this point and start with a round-robin RETA. */
 int __wrap_rte_eth_dev_start(uint16_t id)
 {
-    if (card.spreads && card.is.rss == TEST_NIC_RSS_REFUSED_LATE)
+    if (nic.spreads && nic.is.rss == TEST_NIC_RSS_REFUSED_LATE)
         return -EIO;
-    if (card.spreads)
-        memcpy(card.key, card.rss.rss_key, card.is.key_size == 0 ? RSS_KEY_SIZE : card.is.key_size);
+    if (nic.spreads)
+        memcpy(nic.key, nic.rss.rss_key, nic.is.key_size == 0 ? RSS_KEY_SIZE : nic.is.key_size);
     for (unsigned i = 0; i < RETA_MAX; i++)
-        card.reta[i] = (uint16_t)(i % card.queue_count);
-    card.started = true;
+        nic.reta[i] = (uint16_t)(i % nic.queue_count);
+    nic.started = true;
     return __real_rte_eth_dev_start(id);
 }
 
 int __wrap_rte_eth_rx_queue_setup(uint16_t id, uint16_t queue, uint16_t descriptors, unsigned node,
                                   const struct rte_eth_rxconf *conf, struct rte_mempool *pool)
 {
-    card.drops = conf != NULL && conf->rx_drop_en != 0;
+    nic.drops = conf != NULL && conf->rx_drop_en != 0;
     return __real_rte_eth_rx_queue_setup(id, queue, descriptors, node, conf, pool);
 }
 
@@ -319,69 +319,69 @@ int __wrap_rte_eth_dev_callback_register(uint16_t id, enum rte_eth_event_type ty
                                          rte_eth_dev_cb_fn call, void *arg)
 {
     if (type == RTE_ETH_EVENT_INTR_RESET) {
-        card.on_reset = call;
-        card.on_reset_arg = arg;
+        nic.on_reset = call;
+        nic.on_reset_arg = arg;
     }
-    card.heard++;
+    nic.callbacks++;
     return __real_rte_eth_dev_callback_register(id, type, call, arg);
 }
 
-/* DPDK keeps a callback that is running. */
+/* DPDK refuses to unregister a running callback. */
 int __wrap_rte_eth_dev_callback_unregister(uint16_t id, enum rte_eth_event_type type,
                                            rte_eth_dev_cb_fn call, void *arg)
 {
-    if (card.is.busy_events > 0) {
-        card.is.busy_events--;
+    if (nic.is.busy_events > 0) {
+        nic.is.busy_events--;
         return -EAGAIN;
     }
-    card.heard--;
+    nic.callbacks--;
     return __real_rte_eth_dev_callback_unregister(id, type, call, arg);
 }
 
-/* Forgets all that it was told. */
+/* A reset clears the configuration. */
 int __wrap_rte_eth_dev_reset(uint16_t id)
 {
-    card.broken = card.started = card.spreads = false;
-    card.was_reset = true;
-    card.vlan = 0;
-    card.group_count = 0;
-    memset(card.key, 0, sizeof(card.key));
+    nic.broken = nic.started = nic.spreads = false;
+    nic.was_reset = true;
+    nic.vlan = 0;
+    nic.group_count = 0;
+    memset(nic.key, 0, sizeof(nic.key));
     return rte_eth_dev_stop(id);
 }
 
 int __wrap_rte_eth_dev_vlan_filter(uint16_t id, uint16_t vlan, int on)
 {
-    CHECK(card.started && on);
-    card.vlan = vlan;
-    return card.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER ? 0 : -ENOSYS;
+    CHECK(nic.started && on);
+    nic.vlan = vlan;
+    return nic.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER ? 0 : -ENOSYS;
 }
 
 int __wrap_rte_eth_dev_set_mc_addr_list(uint16_t id, struct rte_ether_addr *groups, uint32_t count)
 {
-    CHECK(card.started && count <= RTE_DIM(card.group));
-    memcpy(card.group, groups, count * sizeof(groups[0]));
-    card.group_count = count;
-    card.groups_told++;
+    CHECK(nic.started && count <= RTE_DIM(nic.group));
+    memcpy(nic.group, groups, count * sizeof(groups[0]));
+    nic.group_count = count;
+    nic.group_updates++;
     return 0;
 }
 
 int __wrap_rte_eth_allmulticast_enable(uint16_t id)
 {
-    return card.is.untrusted ? -EPERM : 0;
+    return nic.is.untrusted ? -EPERM : 0;
 }
 
 int __wrap_rte_eth_dev_rss_reta_update(uint16_t id, struct rte_eth_rss_reta_entry64 *reta,
                                        uint16_t size)
 {
-    if (!card.started || !card.spreads || card.is.reta_refused)
+    if (!nic.started || !nic.spreads || nic.is.reta_refused)
         return -ENOTSUP;
-    if (size == 0 || size != card.is.reta_size)
+    if (size == 0 || size != nic.is.reta_size)
         return -EINVAL;
     for (unsigned i = 0; i < size; i++) {
         const struct rte_eth_rss_reta_entry64 *group = &reta[i / RTE_ETH_RETA_GROUP_SIZE];
         if (group->mask >> i % RTE_ETH_RETA_GROUP_SIZE & 1)
-            card.reta[i] = group->reta[i % RTE_ETH_RETA_GROUP_SIZE];
-        if (card.reta[i] >= card.queue_count)
+            nic.reta[i] = group->reta[i % RTE_ETH_RETA_GROUP_SIZE];
+        if (nic.reta[i] >= nic.queue_count)
             return -EINVAL;
     }
     return 0;

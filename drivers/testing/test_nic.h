@@ -1,8 +1,8 @@
-/* A made-up network card: a DPDK port with rings for queues that says, takes and refuses what the
- * drivers of DPDK 22.11 do, and that hashes and spreads what arrives as a card does. It stands
- * between the product and rte_ethdev: executables that use it are linked with test_nic_link_args.
+/* A mock NIC: a ring-based DPDK port that advertises, accepts and rejects settings as the drivers
+ * of DPDK 22.11 do, and applies RSS to received frames. It wraps rte_ethdev functions, so
+ * executables that use it are linked with test_nic_link_args.
  *
- * One at a time, opened as TEST_NIC_NIC; one thread. */
+ * Only one exists at a time, opened as TEST_NIC_NIC. Not thread-safe. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,46 +15,45 @@ struct rte_mbuf;
 
 enum test_nic_rss {
     TEST_NIC_RSS_TAKES,
-    TEST_NIC_RSS_REFUSED_EARLY, /* by rte_eth_dev_configure, although the device says it can */
+    TEST_NIC_RSS_REFUSED_EARLY, /* by rte_eth_dev_configure, although RSS is advertised */
     TEST_NIC_RSS_REFUSED_LATE,  /* by rte_eth_dev_start */
 };
 
 struct test_nic {
-    const char *like; /* for messages: a card that is so */
-    uint8_t key_size; /* as it says; 0: it does not, and reads 40 bytes */
+    const char *like; /* the NIC that this imitates, for messages */
+    uint8_t key_size; /* reported key size; 0: not reported, reads 40 bytes */
     uint16_t reta_size;
-    bool reta_late;          /* says reta_size only after it has started */
-    bool reta_refused;       /* its table is another's */
-    bool own_key;            /* takes our key and hashes under another one */
-    bool own_key_later;      /* the same, once it has been reset */
-    bool hashes_without_rss; /* also without RSS, under its own key */
-    bool no_hash_in_frames;  /* spreads, and does not tell by what */
-    bool hash_promised;      /* says that it does tell */
-    bool ip4_only;           /* hashes and spreads no IPv6 */
-    bool vlans;              /* puts tags in and takes them out; passes those that it was told */
-    bool tso_at_first;       /* cuts large TCP frames, until it has been reset */
-    bool untrusted;          /* passes no multicast but the groups that it was told */
-    unsigned queue_frames;   /* a queue that has so many holds the others up, unless told to drop */
-    uint16_t mtu_max;        /* 0: says none */
-    uint16_t segments_max;   /* of a frame that is sent; 0: any number */
-    unsigned busy_events;    /* so often an event is under way when nobody wants to hear of any */
+    bool reta_late;          /* reports reta_size only after the start */
+    bool reta_refused;       /* rejects RETA updates */
+    bool own_key;            /* accepts our key but hashes with another */
+    bool own_key_later;      /* like own_key, after a reset */
+    bool hashes_without_rss; /* hashes with its own key even with RSS off */
+    bool no_hash_in_frames;  /* steers by RSS but delivers no hash */
+    bool hash_promised;      /* advertises the RSS hash offload anyway */
+    bool ip4_only;           /* no RSS for IPv6 */
+    bool vlans;              /* has VLAN insert, strip and filter offloads */
+    bool tso_at_first;       /* has TSO until the first reset */
+    bool untrusted;          /* accepts only the listed multicast groups */
+    unsigned queue_frames;   /* queue capacity; a full one blocks all without rx_drop_en */
+    uint16_t mtu_max;        /* 0: not reported */
+    uint16_t segments_max;   /* mbufs per TX packet; 0: unlimited */
+    unsigned busy_events;    /* number of callback unregistrations that fail with -EAGAIN */
     enum test_nic_rss rss;
 };
 
-/* Plugs the card in; it stays until test_nic_remove(), after the port was closed. */
-void test_nic_insert(const struct test_nic *card);
-void test_nic_remove(void); /* does nothing without one */
-/* A frame from the wire: hashed, and put on its queue, unless the card drops it. Takes ownership.
- */
+/* Inserts the NIC. Call test_nic_remove() after closing the port. */
+void test_nic_insert(const struct test_nic *nic);
+void test_nic_remove(void); /* does nothing if no NIC is inserted */
+/* Receives a frame from the wire: filters, hashes and enqueues it. Takes ownership. */
 void test_nic_receive(struct rte_mbuf *frame);
-/* Carries nothing any more, and asks for a reset. */
+/* Stops receiving and requests a reset. */
 void test_nic_break(void);
-/* How many hear of its events. */
+/* Returns the number of registered event callbacks. */
 unsigned test_nic_callback_count(void);
-/* How often it was told its groups. */
+/* Returns how often the multicast list was set. */
 unsigned test_nic_multicast_updates(void);
-/* The oldest frame that was sent, now the caller's; NULL: none. */
+/* Returns the oldest sent frame, which the caller then owns, or NULL. */
 struct rte_mbuf *test_nic_sent(void);
-/* What RSS makes of a TCP frame under that key, which is aligned to 4 bytes; the frame has no
- * options before TCP. */
+/* Returns the RSS hash of a TCP frame without IP options or extension headers. key must be 4-byte
+ * aligned. */
 uint32_t test_nic_hash(const struct rte_mbuf *frame, const uint8_t key[RSS_KEY_SIZE]);

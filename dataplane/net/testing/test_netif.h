@@ -1,5 +1,5 @@
-/* For tests of net: each begins with a netif of its own, the file's `net`, and ends with a look at
- * its state and with every buffer back in the pool. */
+/* Fixture for net tests: each test gets a fresh netif in `net`. The teardown validates its state
+ * and checks for mbuf leaks. */
 #pragma once
 #include "test_cmocka.h"
 #include "test_port.h"
@@ -21,7 +21,7 @@ static int net_tear_down(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, net_set_up, net_tear_down)
 
-/* The frame is counted there, and nothing else comes of it. */
+/* Asserts that the frame increments counter and is neither delivered nor answered. */
 #define ASSERT_DROPPED(m, counter)                                         \
     do {                                                                   \
         uint64_t before = net.nif->stats->counter;                         \
@@ -32,7 +32,7 @@ static int net_tear_down(void **state)
         assert_int_equal(net.port.sent_count, sent);                       \
     } while (0)
 
-/* The frame's segment reaches TCP. */
+/* Asserts that the frame's segment reaches TCP. */
 #define ASSERT_DELIVERED(m)                                \
     do {                                                   \
         uint32_t segments = net.seen.segments;             \

@@ -23,9 +23,9 @@ bool link_chance(struct rng *rng, double p)
     return p > 0 && (double)(rng_next(rng) >> 11) * 0x1p-53 < p;
 }
 
-#define RUN_US_MAX 10000 /* a fade of a radio link: it ends while nobody sends, too */
+#define RUN_US_MAX 10000 /* like a radio fade, a loss burst also ends on an idle link */
 
-/* Runs by two states (Gilbert): as many frames are lost as without them. */
+/* Burst loss follows a two-state Gilbert model with the same mean loss rate. */
 bool link_loses(const struct link_config *l, struct link_direction *w, struct rng *rng,
                 uint64_t now_us, enum link_frame frame)
 {
@@ -86,13 +86,13 @@ bool link_mark(uint8_t *b)
         return false;
     b[15] |= 3;
     b[24] = b[25] = 0;
-    uint32_t sum = 0;
+    uint32_t checksum = 0;
     for (int i = 14; i < 34; i += 2)
-        sum += (uint32_t)(b[i] << 8 | b[i + 1]);
-    sum = (sum & 0xffff) + (sum >> 16);
-    sum = ~((sum & 0xffff) + (sum >> 16));
-    b[24] = (uint8_t)(sum >> 8);
-    b[25] = (uint8_t)sum;
+        checksum += (uint32_t)(b[i] << 8 | b[i + 1]);
+    checksum = (checksum & 0xffff) + (checksum >> 16);
+    checksum = ~((checksum & 0xffff) + (checksum >> 16));
+    b[24] = (uint8_t)(checksum >> 8);
+    b[25] = (uint8_t)checksum;
     return true;
 }
 

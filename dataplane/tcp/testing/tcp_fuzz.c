@@ -1,6 +1,6 @@
-/* The stateful fuzzer: a peer that knows the connection's sequence numbers and bends them a little,
- * and a user that reads, writes and leaves at any moment. After each step every invariant is
- * walked; at the end every buffer and connection must be back. */
+/* Stateful TCP fuzzer. The peer sends segments with sequence numbers near the connection's own, and
+ * the application reads, writes and closes at any time. All invariants are checked in every loop
+ * iteration; at the end, no mbuf or connection may have leaked. */
 #include "tcp_fuzz.h"
 #include <stdlib.h>
 #include <string.h>
@@ -12,11 +12,11 @@
 
 static struct test_net net;
 static struct tcp *engine;
-static struct ip_addr served; /* the address that new connections are for */
+static struct ip_addr served; /* destination address of new connections */
 
 /* --- the peer --- */
 
-/* The connection that the fuzzer talks to: the user's, or any; NULL: none. */
+/* Returns the application's connection, otherwise any open one, otherwise NULL. */
 static const struct tcp_conn *current(void)
 {
     if (user_stream)
@@ -27,7 +27,7 @@ static const struct tcp_conn *current(void)
     return NULL;
 }
 
-/* A number near one of the connection's own. */
+/* Returns a number near one of the anchors, or an arbitrary one. */
 static uint32_t near_number(struct fuzz_input *in, const uint32_t *anchors, uint32_t count)
 {
     uint32_t how = take(in, 1);
@@ -48,7 +48,7 @@ static uint8_t peer_options(struct fuzz_input *in, const struct tcp_conn *c, uin
 {
     uint32_t kind = take(in, 1);
     size_t len = 0;
-    if (kind % 4 == 3) { /* anything */
+    if (kind % 4 == 3) { /* arbitrary bytes */
         for (len = take(in, 1) % (TCP_OPTIONS_MAX + 1); kind & 64 && len % 4; len--)
             ;
         for (size_t i = 0; i < len; i++)
@@ -77,7 +77,7 @@ static uint8_t peer_options(struct fuzz_input *in, const struct tcp_conn *c, uin
     return (uint8_t)len;
 }
 
-/* What the peer talks to. */
+/* Returns the destination address of the peer's segments. */
 static struct ip_addr peer_dst(const struct tcp_conn *c)
 {
     return c ? tcp_conn_addresses(engine, c).local : served;
@@ -106,7 +106,7 @@ static void peer_step(struct fuzz_input *in)
                          .flags = how & 0x80 ? (uint8_t)take(in, 1) : flags[how % 8],
                          .options = options,
                          .data = data};
-    if (how & 0x40) /* somebody else */
+    if (how & 0x40) /* another flow */
         f.src_port = (uint16_t)(40000 + take(in, 1) % 16);
     f.seq = near_number(in, here, 3);
     f.ack = near_number(in, there, 2);
@@ -120,8 +120,8 @@ static void peer_step(struct fuzz_input *in)
     test_net_input(&net, m);
 }
 
-/* An honest ACK by number, at times a round trip later, with blocks in and below what is in flight.
- */
+/* Sends a valid ACK, sometimes an RTT later, with SACK blocks within and below the data in
+ * flight. */
 static void sack_step(struct fuzz_input *in)
 {
     const struct tcp_conn *c = current();
@@ -170,8 +170,8 @@ static void icmp_step(struct fuzz_input *in)
     tcp_icmp_input(engine, &a.remote, &a.local, &e);
 }
 
-/* Settings and addresses that change under the connections. One address is the peer's: it comes
- * here. */
+/* Changes settings and floating IPs while connections exist. One of the floating IPs is the peer's
+ * address. */
 static void operator_step(struct fuzz_input *in)
 {
     static const char *const floats[] = {"10.77.0.9", "10.77.0.2"};
@@ -272,8 +272,8 @@ static struct fuzz_peer honest_peer(uint32_t how)
                               .seq = 1000};
 }
 
-/* A connection over a path of 20 ms, and data in flight: what finds losses begins there, and random
- * steps seldom get that far. */
+/* Opens a connection with a 20 ms RTT and puts data in flight. Loss detection needs this state,
+ * which random steps rarely reach. */
 static void open_step(uint32_t how)
 {
     static struct fuzz_peer peer;
@@ -284,7 +284,7 @@ static void open_step(uint32_t how)
     loop_round();
 }
 
-/* SYNs that nobody follows up: beyond the backlog the next one is answered by a cookie. */
+/* Fills the backlog with half-open connections, so that the next SYN gets a cookie. */
 static void backlog_fill(void)
 {
     for (uint16_t i = 0; i < 4; i++) {
@@ -306,8 +306,8 @@ static uint32_t losses(struct fuzz_input *in, struct fuzz_peer *peer)
     return how % 4 == 0 ? 0xaaaaaaaa : take(in, 4) & take(in, 4);
 }
 
-/* Some round trips with a peer that does all as it should, over a path that gets longer and loses
- * what the input says, in both directions at once. */
+/* Runs several RTTs of bidirectional traffic with a well-behaved peer. The input controls loss and
+ * RTT growth. */
 static void honest_rounds(struct fuzz_input *in, struct fuzz_peer *peer)
 {
     static const uint32_t lengths[] = {1, 1400, 20000, 60000};
@@ -320,17 +320,17 @@ static void honest_rounds(struct fuzz_input *in, struct fuzz_peer *peer)
             user_answers(take(in, 1));
         if (what & 4) {
             uint32_t len = lengths[what >> 3 & 3], count = 1 + take(in, 1) % 16;
-            /* More small ones than there are buffers, now and then. */
+            /* Occasionally send more small segments than there are mbufs. */
             fuzz_peer_send(peer, what & 128 && len == 1 ? count * 200 : count, len, what & 32);
         }
-        if (what & 64) /* a queue fills */
+        if (what & 64) /* a queue builds up */
             rtt_us += rtt_us / 4 + 1000;
         fuzz_engine_round(peer);
     }
 }
 
-/* The peer, and perhaps another one after it: on the same port once all is said, or beside what the
- * first one still has to get. */
+/* Runs the well-behaved peer, optionally followed by a second one: on the same port after the first
+ * has closed, or on another port while the first still has data pending. */
 static void honest_phase(struct fuzz_input *in)
 {
     static struct fuzz_peer peer, next;
@@ -362,7 +362,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     start(&in);
     if (size && (data[0] & 0xc0) == 0x40) {
         open_step(2 | (data[0] & 1) | (data[0] & 2) << 5);
-        /* The peer stays honest for a while: recovery and pacing need some round trips. */
+        /* Send valid ACKs for a while: recovery and pacing need several RTTs. */
         for (uint32_t acks = take(&in, 1) % 64; acks; acks--) {
             sack_step(&in);
             if (acks % 4 == 0)
@@ -386,7 +386,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             operator_step(&in);
         else
             icmp_step(&in);
-        if (what & 0x40) /* else the burst goes on */
+        if (what & 0x40) /* otherwise the burst continues */
             loop_round();
     }
     loop_round();

@@ -1,13 +1,13 @@
 #include "tcp_fuzz_peer.h"
 
-#define HEARD_MAX 1024
+#define RECEIVED_MAX 1024
 #define ACK_GAP_US 50
 #define RTT_STEPS 16
-#define FEW 7 /* buffers */
+#define FEW 7 /* mbufs in the small pool */
 #define SEGMENT_MAX 60000u
 
-struct heard {
-    uint32_t seq, len; /* with SYN and FIN */
+struct received {
+    uint32_t seq, len; /* len counts SYN and FIN */
     uint32_t ts_val;
     bool syn;
 };
@@ -34,7 +34,7 @@ void fuzz_engine_round(struct fuzz_peer *p)
     tcp_validate(p->engine);
 }
 
-/* --- what it says --- */
+/* --- sending --- */
 
 static void send_segment(struct fuzz_peer *p, struct test_tcp *f, const struct tcp_block *blocks,
                          size_t count)
@@ -97,9 +97,9 @@ void fuzz_peer_send(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool m
     fuzz_engine_round(p);
 }
 
-/* --- what it hears --- */
+/* --- receiving --- */
 
-/* Data in order may close the gap before what came early. */
+/* Advances next over out-of-order runs that have become contiguous. */
 static void runs_join(struct fuzz_peer *p)
 {
     for (uint32_t i = 0; i < p->run_count;) {
@@ -113,7 +113,8 @@ static void runs_join(struct fuzz_peer *p)
     }
 }
 
-/* The run that the segment continues becomes the newest. Without room for another it is lost. */
+/* Adds out-of-order data; the run that it extends becomes the newest. Drops the data if the table
+ * is full. */
 static void run_add(struct fuzz_peer *p, struct tcp_block fresh)
 {
     for (uint32_t i = 0; i < p->run_count; i++) {
@@ -127,19 +128,19 @@ static void run_add(struct fuzz_peer *p, struct tcp_block fresh)
         p->runs[p->run_count++] = fresh;
 }
 
-static void answer(struct fuzz_peer *p, const struct heard *h)
+static void answer(struct fuzz_peer *p, const struct received *h)
 {
-    struct tcp_block blocks[4], piece = {h->seq, h->seq + h->len};
+    struct tcp_block blocks[4], chunk = {h->seq, h->seq + h->len};
     size_t count = 0, most = p->ts ? 3 : 4;
     if (h->syn && !p->next)
         p->next = h->seq;
     p->ts_val = h->ts_val;
-    if (seq_leq(piece.right, p->next))
-        blocks[count++] = piece; /* once more (RFC 2883) */
-    else if (seq_leq(piece.left, p->next))
-        p->next = piece.right;
+    if (seq_leq(chunk.right, p->next))
+        blocks[count++] = chunk; /* D-SACK (RFC 2883) */
+    else if (seq_leq(chunk.left, p->next))
+        p->next = chunk.right;
     else
-        run_add(p, piece);
+        run_add(p, chunk);
     runs_join(p);
     for (uint32_t i = p->run_count; i > 0 && count < most; i--)
         blocks[count++] = p->runs[i - 1];
@@ -147,12 +148,13 @@ static void answer(struct fuzz_peer *p, const struct heard *h)
                  p->sack ? count : 0);
 }
 
-/* Bare ACKs only move the edge. */
-static uint32_t take_sent(struct fuzz_peer *p, struct heard *heard)
+/* Collects the engine's segments and returns their number. Pure ACKs only update the window
+ * edge. */
+static uint32_t take_sent(struct fuzz_peer *p, struct received *received)
 {
     static struct test_segment s;
     uint32_t count = 0;
-    while (count < HEARD_MAX && test_port_take_segment(&p->net->port, &s)) {
+    while (count < RECEIVED_MAX && test_port_take_segment(&p->net->port, &s)) {
         struct tcp_options o;
         if (s.dst_port != p->port || (s.flags & TEST_RST))
             continue;
@@ -161,10 +163,10 @@ static uint32_t take_sent(struct fuzz_peer *p, struct heard *heard)
         uint32_t scale = p->scale && !syn ? TCP_RX_SCALE : 0;
         p->edge = s.ack + ((uint32_t)s.window << scale);
         uint32_t len = s.data_len + syn + ((s.flags & TEST_FIN) != 0);
-        uint32_t most = s.tso_segsz ? s.tso_segsz : UINT32_MAX; /* as the port cuts it */
-        for (uint32_t at = 0, piece; at < len && count < HEARD_MAX; at += piece) {
-            piece = len - at < most ? len - at : most;
-            heard[count++] = (struct heard){s.seq + at, piece, o.has_ts ? o.ts_val : 0, syn};
+        uint32_t most = s.tso_segsz ? s.tso_segsz : UINT32_MAX; /* emulate TSO */
+        for (uint32_t at = 0, chunk; at < len && count < RECEIVED_MAX; at += chunk) {
+            chunk = len - at < most ? len - at : most;
+            received[count++] = (struct received){s.seq + at, chunk, o.has_ts ? o.ts_val : 0, syn};
         }
     }
     test_port_drop_sent(&p->net->port);
@@ -173,17 +175,17 @@ static uint32_t take_sent(struct fuzz_peer *p, struct heard *heard)
 
 void fuzz_peer_receive(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses)
 {
-    static struct heard heard[HEARD_MAX];
+    static struct received received[RECEIVED_MAX];
     for (int i = 0; i < RTT_STEPS; i++) { /* the engine paces what it sends */
         p->net->nif->now_us += rtt_us / RTT_STEPS;
         engine_run(p);
     }
-    uint32_t count = take_sent(p, heard);
+    uint32_t count = take_sent(p, received);
     for (uint32_t i = 0; i < count; i++) {
         if (losses >> i % 32 & 1)
             continue;
         p->net->nif->now_us += ACK_GAP_US;
-        answer(p, &heard[i]);
+        answer(p, &received[i]);
         if (i % 4 == 3)
             engine_run(p);
     }

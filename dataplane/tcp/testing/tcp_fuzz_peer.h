@@ -1,7 +1,7 @@
-/* An honest peer for the fuzzer: it answers what the engine really sends, a round trip later, with
- * its own timestamps, and tells what is missing and what came twice. So handshakes by cookie,
- * growing windows and long recoveries come as far as in life, which random segments do not. The
- * fuzzer says what the path loses and how long it is. */
+/* A well-behaved peer for the fuzzer. It acknowledges the engine's segments one RTT later, with
+ * timestamps, SACK and D-SACK. This reaches states that random segments do not: SYN cookie
+ * handshakes, window growth and long recoveries. The fuzzer's input selects the losses and the
+ * RTT. */
 #pragma once
 #include <stdbool.h>
 #include "tcp_engine.h"
@@ -12,28 +12,28 @@
 struct fuzz_peer {
     struct test_net *net;
     struct tcp *engine;
-    struct ip_addr address, to; /* its own, and the engine's */
+    struct ip_addr address, to; /* the peer's and the engine's address */
     uint16_t port, to_port;
     bool ts, sack, scale, ecn;
     uint16_t mss;
-    bool dry;                              /* the engine has few buffers to send with */
-    uint32_t seq;                          /* it sends next, */
-    uint32_t edge;                         /* up to here at most */
-    uint32_t next;                         /* it expects this; 0: nothing has come yet */
-    uint32_t ts_val;                       /* the engine's last one */
-    struct tcp_block runs[FUZZ_PEER_RUNS]; /* behind next, the newest last */
+    bool dry;                              /* the engine is short of mbufs for sending */
+    uint32_t seq;                          /* next sequence number to send */
+    uint32_t edge;                         /* right edge of the engine's window */
+    uint32_t next;                         /* next expected sequence number; 0: none yet */
+    uint32_t ts_val;                       /* the engine's last timestamp */
+    struct tcp_block runs[FUZZ_PEER_RUNS]; /* out-of-order data, newest last */
     uint32_t run_count;
 };
 
-/* Its SYN. */
+/* Sends a SYN. */
 void fuzz_peer_open(struct fuzz_peer *p);
-/* Its FIN, and an acknowledgement of all that it has heard. */
+/* Sends a FIN that acknowledges all received data. */
 void fuzz_peer_close(struct fuzz_peer *p);
-/* Takes what the engine has sent to it, and answers after rtt_us. losses: bit i stands for every
- * segment i, i + 32 and so on. */
+/* Acknowledges the engine's segments after rtt_us. Bit i of losses drops the segments i, i + 32 and
+ * so on. */
 void fuzz_peer_receive(struct fuzz_peer *p, uint32_t rtt_us, uint32_t losses);
-/* Sends so many segments of len bytes, as far as the window lets it. mixed: every second one leaves
- * behind all the others. */
+/* Sends segments of len bytes, as far as the window allows. If mixed, every second segment is sent
+ * after all the others. */
 void fuzz_peer_send(struct fuzz_peer *p, uint32_t segments, uint32_t len, bool mixed);
-/* What an lcore does with a connection in one round. */
+/* Runs one loop iteration of the engine and validates it. */
 void fuzz_engine_round(struct fuzz_peer *p);

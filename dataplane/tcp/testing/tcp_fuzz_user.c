@@ -20,10 +20,10 @@ void user_leave(struct stream *s, bool abort)
 
 static void user_read(struct stream *s, size_t most)
 {
-    struct slice piece;
-    while (most && (piece = s->ops->peek(s)).len) {
-        size_t len = piece.len < most ? piece.len : most;
-        user_calls += piece.data[0] + piece.data[len - 1];
+    struct slice chunk;
+    while (most && (chunk = s->ops->peek(s)).len) {
+        size_t len = chunk.len < most ? chunk.len : most;
+        user_calls += chunk.data[0] + chunk.data[len - 1];
         s->ops->consume(s, len);
         most -= len;
     }
@@ -92,9 +92,9 @@ void user_step(struct fuzz_input *in)
         return;
     if (what % 8 < 4 && user_stream->out.len < OUT_MAX) {
         for (uint32_t left = amount; left;) {
-            uint32_t piece = left < sizeof(bytes) ? left : sizeof(bytes);
-            outbuf_append(&user_stream->out, bytes, piece);
-            left -= piece;
+            uint32_t chunk = left < sizeof(bytes) ? left : sizeof(bytes);
+            outbuf_append(&user_stream->out, bytes, chunk);
+            left -= chunk;
         }
         user_stream->ops->kick(user_stream);
     } else if (what % 8 == 4) {

@@ -1,11 +1,11 @@
-/* The fuzzer's user: reads, writes and leaves at any moment, one stream at a time. */
+/* The fuzzer's application: it reads, writes and closes at any time, on one stream at a time. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "stream.h"
 
-/* What is left of the fuzzer's bytes; behind their end all are 0. */
+/* The remaining fuzzer input. Reads past its end return 0. */
 struct fuzz_input {
     const uint8_t *p;
     size_t left;
@@ -20,15 +20,15 @@ static inline uint32_t take(struct fuzz_input *in, unsigned bytes)
 }
 
 extern struct stream *user_stream; /* NULL: none */
-/* Bit 0: holds what comes, 1: closes on eof, 2: aborts on readable, 3: closes on drained. */
+/* Bit 0: does not read, 1: closes on eof, 2: aborts on readable, 3: closes on drained. */
 extern uint8_t user_behaviour;
 extern const struct stream_user_ops user_ops;
 
 bool user_accept(void *arg, struct stream *s);
 void user_leave(struct stream *s, bool abort);
-/* Whatever the input says. */
+/* Performs one action that the input selects. */
 void user_step(struct fuzz_input *in);
-/* Queues a large answer. */
+/* Queues a large reply. */
 void user_answer(void);
-/* A short one, or some large ones. */
+/* Queues a short reply or several large ones. */
 void user_answers(uint32_t how);

@@ -1,5 +1,6 @@
-/* Two engines and a link between them in virtual time: loss, duplication, reordering, delay and a
- * rate, all from one seed. Each side sends a pattern, checks what it receives, and closes. */
+/* Simulates two TCP engines and a link in virtual time, with loss, duplication, reordering, delay
+ * and a rate limit, all derived from one seed. Each side sends a pattern, verifies the data that it
+ * receives, and closes. */
 #pragma once
 #include "link_model.h"
 #include "rng.h"
@@ -8,14 +9,14 @@
 
 #define SIM_FRAMES_MAX 16384
 
-/* Answers that a run keeps the times of. */
+/* Maximum number of response times that a run records. */
 #define SIM_REQUESTS_MAX 512
 
 struct sim_frame {
     uint64_t at_us, order;
     struct rte_mbuf *m;
-    uint8_t to; /* node */
-    bool held;  /* a bare ACK that gives way to a later one */
+    uint8_t to; /* destination node */
+    bool held;  /* a pure ACK that a later one may replace */
 };
 
 struct sim_app {
@@ -24,8 +25,8 @@ struct sim_app {
     uint64_t expect_total, received;
     uint64_t progress_us;    /* when bytes last arrived */
     uint64_t rto_max_us;     /* the sender's largest timeout since then */
-    uint32_t front_lost;     /* how often the link has lost the very bytes that come next */
-    uint32_t read_per_round; /* 0: everything at once */
+    uint32_t front_lost;     /* how often the link has dropped the next expected bytes */
+    uint32_t read_per_round; /* 0: no limit */
     bool eof, closed, ended, failed, slow_pending;
     enum stream_end why;
 };
@@ -37,14 +38,14 @@ struct sim_node {
     struct tcp *tcp;
     struct sim_app app;
     struct sim *sim;
-    struct link_direction way; /* from here */
+    struct link_direction way; /* the outgoing direction */
 };
 
 struct sim {
     struct flow_steering steering;
     struct sim_node node[2];
     struct link_config link;
-    bool blank[9]; /* by option kind */
+    bool blank[9]; /* TCP options to remove, by kind */
     struct rng rng;
     uint64_t now_us, frames_order;
     uint64_t stall_max_us;  /* longest time without progress beyond what the RTO explains */
@@ -54,41 +55,41 @@ struct sim {
     uint32_t requests;
     uint64_t asked_us, answer_us[SIM_REQUESTS_MAX];
     uint32_t log_request;
-    uint32_t log_end; /* of what the server has sent for the first time */
+    uint32_t log_end; /* end of the server's original transmissions */
 };
 
 struct sim_config {
     struct link_config link;
     uint64_t seed;
     uint64_t bytes[2]; /* node 0 (client) sends, node 1 (server) sends */
-    /* Not 0: the client sends its bytes in so many requests, and each when it has the whole answer
-     * to the last one. */
+    /* If nonzero, the client splits its bytes into this many requests, and sends each after the
+     * complete reply to the previous one. */
     uint32_t requests;
     enum tcp_cc cc;
     uint32_t caps;
-    uint32_t read_per_round; /* of both */
+    uint32_t read_per_round; /* for both sides */
     uint64_t rx_memory_bytes;
-    uint64_t start_us;             /* on the clock of both; 0: TEST_NOW_US */
-    uint64_t limit_us;             /* gives up after it */
-    bool no_sack, no_ts, no_scale; /* the link blanks these options in SYNs */
+    uint64_t start_us;             /* initial clock of both sides; 0: TEST_NOW_US */
+    uint64_t limit_us;             /* maximum duration */
+    bool no_sack, no_ts, no_scale; /* the link removes these options from SYNs */
     bool validate_rarely;
-    uint32_t log_request; /* prints how the answer to this one leaves, the first is 1; 0: none */
+    uint32_t log_request; /* print the transmissions of this reply (from 1); 0: none */
 };
 
 struct sim_result {
-    bool done;           /* both sides got everything, byte for byte, and ended */
+    bool done;           /* both sides received all data intact and closed */
     uint64_t elapsed_us; /* until the last byte arrived */
     uint64_t stall_us;
     uint64_t retransmits[2], timeouts[2], frames, lost, marked;
-    uint64_t received;                    /* bytes, by the client */
-    uint64_t answer_us[SIM_REQUESTS_MAX]; /* of each request; the first with the handshake */
+    uint64_t received;                    /* bytes received by the client */
+    uint64_t answer_us[SIM_REQUESTS_MAX]; /* response times; the first includes the handshake */
 };
 
-/* Runs one transfer to its end; CHECKs data, invariants and that nothing is left over. */
+/* Runs one transfer to completion. CHECKs the data, the invariants and the absence of leaks. */
 void sim_run(const struct sim_config *c, struct sim_result *r);
 
-/* For sim_config.log_request: what the server sends at one moment, and how that is printed: a line
- * with its segments and the state of its congestion control. */
+/* For sim_config.log_request: counts the segments that the server sends at one instant. They are
+ * printed on one line with the congestion control state. */
 struct sim_moment {
     uint32_t fresh, again, lost;
 };
@@ -96,23 +97,23 @@ void sim_moment_add(struct sim *s, struct sim_moment *m, const uint8_t *frame, u
                     bool lost);
 void sim_moment_print(const struct sim *s, const struct sim_moment *m);
 
-/* --- connections that share the queues of one link, each between nodes of its own --- */
+/* --- connections that share one link, each between its own pair of nodes --- */
 
-/* Two transfers from client to server: how much each gets from from_us on, until c[0].limit_us. The
- * second begins half way there; both have more to send than that. */
+/* Runs two uploads until c[0].limit_us, and stores in bytes how much each delivered from from_us
+ * on. The second starts at from_us / 2. Neither may run out of data. */
 void sim_share(const struct sim_config c[2], uint64_t from_us, uint64_t bytes[2]);
 
-/* Runs until each client with requests has all its answers. Those without are cut off then. */
+/* Runs until every client with requests has all its replies, then aborts the other transfers. */
 void sim_together(const struct sim_config *c, uint32_t count, struct sim_result *r);
 
-/* --- the pieces of a run --- */
+/* --- running a simulation step by step --- */
 
 void sim_begin(struct sim *s, const struct sim_config *c, uint64_t start_us);
-/* When something happens next; never UINT64_MAX before the end. */
+/* Returns the time of the next event; never UINT64_MAX before the end. */
 uint64_t sim_next_us(const struct sim *s);
 void sim_step(struct sim *s, bool validate);
-/* Neither side has a connection any more. */
+/* Returns true when neither side has a connection. */
 bool sim_over(const struct sim *s);
 void sim_result_fill(const struct sim *s, struct sim_result *r);
-/* orderly: CHECKs that nothing is left over. */
+/* If orderly, CHECKs that nothing has leaked. */
 void sim_end(struct sim *s, bool orderly);

@@ -1,5 +1,5 @@
-/* Simulated connections that share the queues of one link: each has a simulation of its own, and
- * whichever has something to do next goes on, with the state of the link that the others left. */
+/* Simulated connections that share one link. Each has its own simulation; the one with the earliest
+ * event runs next, on the shared link state. */
 #include <stdlib.h>
 #include <string.h>
 #include "tcp_sim.h"
@@ -35,7 +35,8 @@ void sim_share(const struct sim_config c[2], uint64_t from_us, uint64_t bytes[2]
     }
 }
 
-/* The one whose next event is the first; UINT32_MAX: all who have requests are done. */
+/* Returns the simulation with the earliest event, or UINT32_MAX if all those with requests are
+ * done. */
 static uint32_t next_of(const struct sim *sims, const bool *over, uint32_t count)
 {
     uint64_t first_us = UINT64_MAX;

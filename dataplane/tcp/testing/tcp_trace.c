@@ -16,7 +16,7 @@ uint32_t trace_number(const char *word)
         trace_fail("a number is missing");
     unsigned long value = strtoul(word, &end, 10);
     if (end == word || *end)
-        trace_fail("%s is no number", word);
+        trace_fail("%s is not a number", word);
     return (uint32_t)value;
 }
 

@@ -1,11 +1,11 @@
-/* The words of a trace's line that describe a segment (traces/README.md). */
+/* Parsing and printing of trace lines (traces/README.md). */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "tcp_options.h"
 
-/* What a line says of a segment. Numbers are those of the trace. */
+/* The segment that a line describes, in the trace's numbering. */
 struct trace_segment {
     uint16_t flags;
     bool has_range, has_ack, has_window, has_ts_ecr, marked;
@@ -14,17 +14,17 @@ struct trace_segment {
     uint8_t sack_count;
 };
 
-/* Fails the test that runs, with the line of the trace. Does not return. */
+/* Fails the current test and prints the trace's file and line. Does not return. */
 __attribute__((noreturn, format(printf, 1, 2))) void trace_fail(const char *format, ...);
 
-/* Of words that may be missing (NULL). */
+/* Parses a number. Fails the test if word is NULL or invalid. */
 uint32_t trace_number(const char *word);
-/* LEFT-RIGHT, or LEFT alone, which is empty. */
+/* Parses LEFT-RIGHT, or a single number as an empty range. */
 struct tcp_block trace_range(const char *word);
-/* Of words up to NULL. */
+/* Parses a NULL-terminated list of words. */
 struct trace_segment trace_segment_read(char **word);
-/* T.last and its options, in these words. */
+/* Formats T.last and its options in trace syntax. */
 void trace_sent_print(char *out, size_t size);
 
-/* Words that ask something of the node, as it is now; false: they do not. */
+/* Runs an assertion on the node's current state. Returns false if the line is not an assertion. */
 bool trace_expect(char **word);

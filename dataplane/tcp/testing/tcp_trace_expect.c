@@ -1,4 +1,4 @@
-/* What a trace asks of the node at that time. */
+/* The assertions of the trace language. */
 #include <string.h>
 #include "tcp_test.h"
 #include "tcp_trace.h"
@@ -21,7 +21,7 @@ static void run_is(char **word)
         trace_fail("the connection is %s", is);
 }
 
-/* N, or FROM-TO. */
+/* The expected value is N or FROM-TO. */
 static void equal(const char *what, uint64_t is, char **word)
 {
     struct tcp_block range = trace_range(word[0]);
@@ -39,7 +39,7 @@ static void run_ssthresh(char **word)
     equal("ssthresh", INFO().ssthresh_bytes, word);
 }
 
-/* What the peer may send from here on, in bytes. */
+/* Checks the receive window in bytes. */
 static void run_window(char **word)
 {
     equal("the window", INFO().rcv_wnd, word);
@@ -57,7 +57,7 @@ static void run_counter(char **word)
     trace_fail("there is no such counter");
 }
 
-/* BBR's state and the rate at which it sends, in KB/s. */
+/* Checks BBR's state and, optionally, its pacing rate in KB/s. */
 static void run_bbr(char **word)
 {
     static const char *const names[] = {[TCP_BBR_STARTUP] = "STARTUP",

@@ -27,7 +27,7 @@ void trace_peer_sent(struct trace_peer *p, uint64_t now_ms, const struct trace_i
     p->in_flight[(p->first + p->count++) % TRACE_IN_FLIGHT_MAX] = s;
 }
 
-/* Joins the bytes with the blocks that they touch. Where they are then. */
+/* Merges bytes with adjacent and overlapping blocks. Returns the index of the resulting block. */
 static uint32_t block_add(struct trace_peer *p, struct tcp_block bytes)
 {
     uint32_t at = 0, last;
@@ -37,15 +37,15 @@ static uint32_t block_add(struct trace_peer *p, struct tcp_block bytes)
         bytes.left = seq_lt(p->block[last].left, bytes.left) ? p->block[last].left : bytes.left;
         bytes.right = seq_max(p->block[last].right, bytes.right);
     }
-    uint32_t behind = p->blocks - last;
-    CHECK(at + 1 + behind <= TRACE_BLOCKS_MAX);
+    uint32_t following = p->blocks - last;
+    CHECK(at + 1 + following <= TRACE_BLOCKS_MAX);
     struct tcp_block moved[TRACE_BLOCKS_MAX];
-    for (uint32_t i = 0; i < behind; i++)
+    for (uint32_t i = 0; i < following; i++)
         moved[i] = p->block[last + i];
-    for (uint32_t i = 0; i < behind; i++)
+    for (uint32_t i = 0; i < following; i++)
         p->block[at + 1 + i] = moved[i];
     p->block[at] = bytes;
-    p->blocks = at + 1 + behind;
+    p->blocks = at + 1 + following;
     return at;
 }
 
@@ -63,7 +63,8 @@ static void sack_put(struct trace_answer *a, struct tcp_block block)
         a->sack[a->sack_count++] = block;
 }
 
-/* RFC 2018, 4 and RFC 2883, 4: the duplicate, the block with the newest bytes, the others. */
+/* SACK block order (RFC 2018, 4 and RFC 2883, 4): the D-SACK, the block with the newest data, then
+ * the others. */
 static struct trace_answer take(struct trace_peer *p, const struct trace_in_flight *s)
 {
     uint32_t newest = TRACE_BLOCKS_MAX;
