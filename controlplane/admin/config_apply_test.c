@@ -116,8 +116,8 @@ static void test_refusals(void **state)
                    FAILED("port", "port and tls-port must be different"));
     /* Those of Redis that this node lacks. */
     expect_refused("socket-mark-id|7",
-                   FAILED("socket-mark-id", "socket-mark-id is not available: packets do not pass "
-                                            "the kernel; only 0 is accepted"));
+                   FAILED("socket-mark-id", "socket-mark-id is not available: the node does not "
+                                            "use the kernel's TCP stack; only 0 is accepted"));
     expect_refused("rdbchecksum|no|nope|1",
                    "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
     char err[CONFIG_APPLY_ERROR_SIZE];

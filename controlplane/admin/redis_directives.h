@@ -12,7 +12,7 @@ enum redis_directive {
 };
 
 /* name and words: one line of the file. text gets a sentence when the directive is accepted
- * ("accepted, without effect: io-threads: the directive lcores says …") or refused. */
+ * ("accepted, without effect: io-threads: use lcores to set …") or refused. */
 enum redis_directive redis_directive_judge(struct slice name, const struct slice *words,
                                            int word_count, char text[CONFIG_ERROR_SIZE]);
 unsigned redis_directive_count(void);

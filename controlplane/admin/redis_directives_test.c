@@ -58,36 +58,40 @@ static void test_rows_are_what_the_node_lacks(void **state)
 static void test_what_has_no_meaning_is_accepted(void **state)
 {
     accepted("no-appendfsync-on-rewrite yes",
-             "no-appendfsync-on-rewrite: the append-only file is written by a thread of its own, "
-             "its base as RDB");
+             "no-appendfsync-on-rewrite: a dedicated thread writes the AOF, always with an RDB "
+             "base");
     accepted("Repl-Disable-TCP-NoDelay no",
-             "repl-disable-tcp-nodelay: replicas get changes at once");
+             "repl-disable-tcp-nodelay: writes are always sent to replicas without delay");
     accepted("oom-score-adj-values 0 200 800",
-             "oom-score-adj-values: the process leaves its score alone");
+             "oom-score-adj-values: the node does not change its OOM score");
     /* What guides and charts set. */
-    accepted("oom-score-adj yes", "oom-score-adj: the process leaves its score alone");
+    accepted("oom-score-adj yes", "oom-score-adj: the node does not change its OOM score");
     accepted("activedefrag yes", "activedefrag: memory is not defragmented");
     accepted("syslog-enabled yes", "syslog-enabled: the log goes to logfile or standard output");
     accepted("set-max-listpack-entries 128",
-             "set-max-listpack-entries: small sets are intsets, others hash tables");
-    accepted("socket-mark-id 0", "socket-mark-id: packets do not pass the kernel");
+             "set-max-listpack-entries: sets are encoded as intsets or hash tables, never as "
+             "listpacks");
+    accepted("socket-mark-id 0", "socket-mark-id: the node does not use the kernel's TCP stack");
     accepted("tls-auth-clients-user off",
-             "tls-auth-clients-user: clients log in by AUTH, not by their certificate");
+             "tls-auth-clients-user: clients authenticate with AUTH, not with their certificate");
     accepted("tls-auto-reload-interval 0",
-             "tls-auto-reload-interval: CONFIG SET tls-cert-file reads certificates again");
+             "tls-auto-reload-interval: use CONFIG SET tls-cert-file to reload certificates");
     accepted("latency-tracking-info-percentiles 50 99",
-             "latency-tracking-info-percentiles: INFO latencystats has 50, 99 and 99.9");
-    accepted("server_cpulist 0-3", "server_cpulist: the directive lcores says where the node runs");
+             "latency-tracking-info-percentiles: INFO latencystats always reports p50, p99 and "
+             "p99.9");
+    accepted("server_cpulist 0-3",
+             "server_cpulist: use lcores to set the number of threads and their CPUs");
 }
 
 static void test_what_somebody_relies_on_is_refused(void **state)
 {
     refused("socket-mark-id 7",
-            "socket-mark-id is not available: packets do not pass the kernel; only 0 is accepted");
+            "socket-mark-id is not available: the node does not use the kernel's TCP stack; only 0 "
+            "is accepted");
     refused("tls-auth-clients-user CN",
-            "tls-auth-clients-user is not available: clients log in by AUTH, not by their "
+            "tls-auth-clients-user is not available: clients authenticate with AUTH, not with their "
             "certificate; only off is accepted");
-    refused("loadmodule /x.so", "loadmodule is not available: there are no modules");
+    refused("loadmodule /x.so", "loadmodule is not available: modules are not supported");
     refused("io-threads", "wrong number of arguments");
 }
 
@@ -127,10 +131,10 @@ static void test_files_with_them(void **state)
     config_trace_notes(trace, tell);
     assert_string_equal(
         told,
-        "accepted, without effect: aof-timestamp-enabled: the append-only file is written by a "
-        "thread of its own, its base as RDB\n"
-        "accepted, without effect: io-threads: the directive lcores says where the node "
-        "runs\n");
+        "accepted, without effect: aof-timestamp-enabled: a dedicated thread writes the AOF, "
+        "always with an RDB base\n"
+        "accepted, without effect: io-threads: use lcores to set the number of threads and their "
+        "CPUs\n");
     snprintf(want, sizeof(want), "%s, line 5: ", path);
     assert_string_equal(config_trace_place(trace, "gateway: hz and ip '1' are wrong", place), want);
     assert_string_equal(config_trace_place(trace, "set 'hz', or ip6", place), "");
