@@ -1,4 +1,4 @@
-# What an installed node begins with, its folders made.
+# Installs the default configuration, the systemd unit, and the data and log directories.
 prefix = get_option('prefix')
 state_dir = prefix / get_option('localstatedir')
 data_dir = state_dir / 'lib' / 'slotwire'
@@ -10,5 +10,5 @@ configure_file(input: 'slotwire.service.in', output: 'slotwire.service',
   configuration: {'bin': prefix / get_option('bindir'), 'conf': prefix / get_option('sysconfdir') / 'slotwire'},
   install_dir: prefix / 'lib' / 'systemd' / 'system')
 install_emptydir(data_dir, install_mode: 'rwxr-x---')
-install_emptydir(log_dir, install_mode: 'rwxr-x---') # meson 1.0 makes but the first of several
+install_emptydir(log_dir, install_mode: 'rwxr-x---') # meson 1.0 creates only the first directory of a list
 install_data('../LICENSE', install_dir: get_option('datadir') / 'doc' / 'slotwire')
