@@ -22,6 +22,7 @@
 #include "keyhash.h"
 #include "last_save.h"
 #include "link_stream.h"
+#include "lockout.h"
 #include "log.h"
 #include "machine.h"
 #include "machine_addresses.h"
@@ -39,25 +40,11 @@
 #include "start_guard.h"
 #include "supervisor.h"
 #include "unix_pump.h"
+#include "usage.h"
 #include "work.h"
 #include "unix_stream.h"
 
 #define FILES_AT_START 2048 /* local_listeners.c raises the limit further, for maxclients */
-
-static const char usage_text[] = "Usage: slotwire [FILE] [--directive value ...]\n"
-                                 "       slotwire --test-config FILE [--directive value ...]\n"
-                                 "       slotwire doctor [FILE] [--directive value ...]\n"
-                                 "       slotwire --help | --version\n"
-                                 "\n"
-                                 "FILE has redis.conf's syntax; - is standard input. Directives on "
-                                 "the command line override it.\n"
-                                 "  slotwire --nic tap:sw0 --ip 10.77.0.1/24\n"
-                                 "  slotwire /etc/slotwire.conf --loglevel debug\n"
-                                 "\n"
-                                 "doctor says what this machine lacks for full speed, with the "
-                                 "commands that help.\n"
-                                 "\n"
-                                 "Directives:\n";
 
 struct run {
     struct machine *machine;
@@ -69,6 +56,7 @@ struct run {
     bool no_data;        /* what there is could not be loaded */
     bool serves;         /* all data is there */
     bool saves_last;     /* before the end */
+    bool locks_out;      /* lockout_warning has been logged and still applies */
 };
 
 static int fail(const char *text)
@@ -90,22 +78,13 @@ static int fail_placed(const struct config_trace *trace, const char *text)
 
 /* ---- configuration ---- */
 
-static void usage_write(void)
-{
-    fputs(usage_text, stdout);
-    for (int i = 0; i < config_option_count(); i++) {
-        if (!(config_option_flags(i) & ALIAS))
-            printf("  %-28s %s\n", config_option_name(i), config_option_help(i));
-    }
-}
-
 /* True: the process is done already. */
 static bool answer_question(int argc, char **argv)
 {
     if (argc != 2)
         return false;
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)
-        usage_write();
+        usage_print();
     else if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-v") == 0)
         printf("slotwire %s\n", SLOTWIRE_VERSION);
     else
@@ -138,6 +117,13 @@ static struct config *configuration_read(int argc, char **argv, struct config_tr
 static void note_add(void *trace, const char *note)
 {
     config_trace_note(trace, note);
+}
+
+static void warnings_add(const struct config *config, struct config_trace *trace)
+{
+    machine_warn(config, note_add, trace);
+    if (lockout_at_startup(config))
+        config_trace_note(trace, lockout_warning);
 }
 
 static void note_print(const char *note)
@@ -198,8 +184,18 @@ static enum admin_outcome on_load_file(void *arg, struct admin_request *request)
     return reload_aof_request(&run->reload, request);
 }
 
+/* Called after CONFIG SET, and on each tick to catch ACL SETUSER and ACL LOAD. */
+static void warn_of_new_lockout(struct run *run)
+{
+    bool locks_out = lockout_is_active();
+    if (locks_out && !run->locks_out)
+        log_warning("%s", lockout_warning);
+    run->locks_out = locks_out;
+}
+
 static void on_configured(void *arg)
 {
+    warn_of_new_lockout(arg);
     machine_addresses_follow(((struct run *)arg)->machine);
 }
 
@@ -234,6 +230,7 @@ static void on_tick(void *arg, uint64_t now_us)
     machine_watch(run->machine, now_us);
     reload_aof_tick(&run->reload, now_us);
     crash_report_configuration(config_get());
+    warn_of_new_lockout(run);
     if (!run->serves || run->saves_last)
         supervisor_busy(now_us, run->serves ? "Saving the data" : "Loading the data");
     else
@@ -251,7 +248,7 @@ static void leave(void)
 /* The start is abandoned where it stands: somewhere in machine_build(). */
 static void on_left(void *arg, const char *why)
 {
-    log_warning("Received %s while starting, leaving...", why);
+    log_warning("Received %s while starting, exiting...", why);
     leave();
 }
 
@@ -349,6 +346,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
         run->lcore_mail[i] = &m->lcores[i]->worker.mailbox;
     control_lcores_set(control, run->lcore_mail, m->lcore_count);
     run->control = control;
+    run->locks_out = lockout_is_active(); /* already logged with the configuration's notes */
     run->reload = (struct reload_aof){.node = &m->node,
                                       .control = control_mailbox(control),
                                       .files = &run->aof,
@@ -380,7 +378,8 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
         return EXIT_SUCCESS;
     }
     /* Nothing may be freed under a thread that still runs. */
-    log_warning("An lcore, or the disk of a packet capture, did not end in time: leaving without");
+    log_warning("An lcore or the packet capture writer did not stop in time; exiting without "
+                "waiting for it");
     process_pidfile_remove();
     log_close();
     _exit(EXIT_FAILURE);
@@ -481,8 +480,8 @@ static int config_test(struct config *config, struct config_trace *trace)
     config_free(config);
     if (!good)
         return fail_placed(trace, err);
-    puts("The configuration is fine. (Not looked at: the port itself, memory, the data, who has "
-         "its addresses and sockets now.)");
+    puts("The configuration is fine. (Not checked: the network port, available memory, the data "
+         "files, and whether the addresses and sockets are in use.)");
     return EXIT_SUCCESS;
 }
 
@@ -504,7 +503,7 @@ static int config_run(int argc, char **argv, bool test_only, struct config_trace
     struct config *config = configuration_read(argc, argv, trace, path);
     if (config == NULL)
         return EXIT_FAILURE;
-    machine_warn(config, note_add, trace);
+    warnings_add(config, trace);
     if (test_only)
         return config_test(config, trace);
     if (!background(config, trace, err, sizeof(err)) || !config_apply_boot(config, err)) {
@@ -528,7 +527,7 @@ static int doctor(int argc, char **argv, struct config_trace *trace)
     if (argc > 0 && config == NULL)
         return DOCTOR_MISUSED;
     if (config != NULL)
-        machine_warn(config, note_add, trace);
+        warnings_add(config, trace);
     if (config != NULL && !start_test(config, trace, err))
         snprintf(refused, sizeof(refused), "%s%s", config_trace_place(trace, err, place), err);
     enum doctor_outcome outcome = doctor_run(&files, config, trace, refused);

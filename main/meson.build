@@ -1,5 +1,5 @@
-slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
-  'reset_guard.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c',
+slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
+  'reset_guard.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
   dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
                  commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
   link_args: lto_link_args, install: true)
@@ -29,6 +29,7 @@ if cmocka.found()
   test('main/doctor', find_program('doctor_test.py'), args: fake_doctor, suite: 'unit')
   test('main/doctor_vm', find_program('doctor_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/refusals', find_program('refusals_test.sh'), args: slotwire, suite: 'unit')
+  test('main/lockout', find_program('lockout_test.sh'), args: slotwire, suite: 'unit')
 endif
 
 # What scripts/package puts in front of nodes for several processors; the words for these are gcc's.

@@ -45,6 +45,15 @@ expect OK cli -h 127.0.0.1 config set protected-mode yes requirepass secret
 expect "-NOAUTH*" stranger
 expect OK cli -h 127.0.0.1 -a secret --no-auth-warning config set requirepass ""
 
+echo "the log warns of the lockout twice: at startup, and when the password was removed"
+expect OK cli -h 127.0.0.1 config set timeout 0
+expect OK cli -h 127.0.0.1 config rewrite
+for _ in $(seq 200); do
+  grep -q "CONFIG REWRITE executed" "$dir/slotwire.log" && break
+  sleep 0.05
+done
+expect 2 grep -c "WARNING: protected mode will reject clients" "$dir/slotwire.log"
+
 echo "renamed commands, also behind a restart"
 expect "ERR unknown command 'SET'*" cli -h 10.77.0.1 SET k v
 expect "ERR unknown command 'flushall'*" cli -h 10.77.0.1 flushall

@@ -1,0 +1,15 @@
+/* Detects that protected mode locks out routed clients: protected-mode is on, the default user has
+ * no password, and a gateway is configured. Without a gateway, clients outside the node's subnets
+ * cannot reach it anyway. dataplane/lcore/protected_mode.c does the actual rejection. */
+#pragma once
+#include <stdbool.h>
+#include "config.h"
+
+/* The line for the log and for --test-config, with the remedy. */
+extern const char lockout_warning[];
+
+/* Returns true if a node that starts with this configuration will lock out routed clients. Reads
+ * aclfile relative to dir, so call it before the process changes to that directory. */
+bool lockout_at_startup(const struct config *config);
+/* The same for the published configuration and users. Control thread only. */
+bool lockout_is_active(void);

@@ -1,0 +1,74 @@
+#include "usage.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "config.h"
+
+#define COLUMNS 80
+#define INDENT "      "
+
+static const char introduction[] =
+    "Usage: slotwire [FILE] [--directive value ...]\n"
+    "       slotwire --test-config [FILE] [--directive value ...]\n"
+    "       slotwire doctor [FILE] [--directive value ...]\n"
+    "       slotwire --help | --version\n"
+    "\n"
+    "Runs a Redis-compatible server or Redis Cluster node on a DPDK port.\n"
+    "\n"
+    "FILE is a configuration file in redis.conf syntax, or - for standard input.\n"
+    "Directives on the command line override it. Only nic and ip (or ip6) are\n"
+    "required.\n"
+    "\n"
+    "  --test-config  Validate the configuration and exit.\n"
+    "  doctor         Check the host's NICs, hugepages and tuning, and print a\n"
+    "                 command that fixes each problem.\n"
+    "  -h, --help     Print this help and exit.\n"
+    "  -v, --version  Print the version and exit.\n"
+    "\n"
+    "Examples:\n"
+    "  slotwire --nic tap:sw0 --ip 10.77.0.1/24\n"
+    "  slotwire /etc/slotwire/slotwire.conf --loglevel debug\n"
+    "\n"
+    "Directives (CONFIG SET cannot change those marked \"startup only\"):\n";
+
+/* Continues an indented line that has reached the given column, and wraps it between words. */
+static void print_wrapped(const char *text, size_t column)
+{
+    while (*text != '\0') {
+        size_t len = strcspn(text, " ");
+        if (column + 1 + len > COLUMNS && column >= strlen(INDENT)) {
+            fputs("\n" INDENT, stdout);
+            column = strlen(INDENT);
+        } else {
+            putchar(' ');
+            column++;
+        }
+        column += (size_t)printf("%.*s", (int)len, text);
+        text += len + strspn(text + len, " ");
+    }
+    putchar('\n');
+}
+
+static void print_directive(const struct config *defaults, int index)
+{
+    int flags = config_option_flags(index);
+    char *value = config_option_print_file(defaults, index);
+    printf("  --%s (default: %s%s)\n", config_option_name(index), value,
+           flags & FIXED ? "; startup only" : "");
+    free(value);
+    /* print_wrapped() adds the last blank of the indentation. */
+    const char *start = flags & ACCEPTED ? INDENT "Accepted without effect:" : &INDENT[1];
+    fputs(start, stdout);
+    print_wrapped(config_option_help(index), strlen(start));
+}
+
+void usage_print(void)
+{
+    struct config *defaults = config_new();
+    fputs(introduction, stdout);
+    for (int i = 0; i < config_option_count(); i++) {
+        if (!(config_option_flags(i) & ALIAS))
+            print_directive(defaults, i);
+    }
+    config_free(defaults);
+}
