@@ -38,7 +38,7 @@ expect PONG cli ping
 expect "" bash -c "redis-cli -s $sock info slotwire | cut -d: -f1 | sort | uniq -d"
 # Its fields, and those that the manual explains.
 shown() { local_cli info slotwire | tr -d '\r' | sed -n 's/:.*//p' | sort; }
-explained() { sed -n 's/^| \(`[^|]*`\) |.*/\1/p' "$root/docs/reference/info.md" | grep -o '[a-z0-9_]*' | sort; }
+explained() { sed -n '/^## Standard sections/q; s/^| \(`[^|]*`\) |.*/\1/p' "$root/docs/reference/info.md" | grep -o '[a-z0-9_]*' | sort; }
 expect "" diff <(shown) <(explained)
 
 echo "CONFIG SET is all or nothing, REWRITE lasts"
