@@ -1,6 +1,6 @@
-/* What this room keeps of an lcore (worker->exec) and of the node (node->exec).
+/* This module's per-lcore state (worker->exec) and per-node state (node->exec).
  *
- * Owner: the lcore, but where a field says otherwise. */
+ * Owner: the lcore, unless a field states otherwise. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -23,47 +23,46 @@ struct slowlog;
 struct deferred_messages;
 struct work;
 
-/* Calls that are timed together: burst.h. */
+/* The state of the current burst: see burst.h. */
 struct burst {
-    uint32_t count; /* that are not in the statistics yet */
+    uint32_t count; /* calls in the timing group, not yet accounted for */
     uint32_t argc;
-    const struct command *command; /* of them all */
-    struct session *session;       /* these of the last */
+    const struct command *command; /* of all calls in the group */
+    struct session *session;       /* session and argv: of the last call */
     const struct slice *argv;
     bool open;
-    /* For GETs, burst_gets(), and SETs, burst_sets(). */
-    const struct session *reader; /* its client may have GETs; NULL: who comes next is asked */
-    const struct session *writer; /* the same for SETs; one of the two is NULL */
-    bool fast_path_ok; /* nothing about the node was against them since the last other command */
-    bool set_fast_path_ok;           /* nor, in particular, against SETs */
-    const struct cluster_view *view; /* as it was then; NULL: the node is in no cluster */
+    /* Cached conditions of burst_gets() and burst_sets(). */
+    const struct session *reader; /* the client accepted for GETs; NULL: check the next one */
+    const struct session *writer; /* the same for SETs; at least one of the two is NULL */
+    bool fast_path_ok;     /* the node's state was checked, and no other command has run since */
+    bool set_fast_path_ok; /* the same for the additional conditions of SET */
+    const struct cluster_view *view; /* at the time of that check; NULL: not in a cluster */
     uint32_t clock;                  /* ks_clock_now() */
-    bool fresh; /* its client has only had GETs run since the keys were looked up */
-    bool logs;  /* SETs go to the replication log */
+    bool fresh;                      /* the current client has run only GETs since the prefetch */
+    bool logs;                       /* SETs go to the replication log */
     struct ks_replaces replaces;
 };
 
 struct exec_worker {
     struct blocking *blocking; /* blocking.h */
     struct jobs *jobs;         /* job.h */
-    struct call_stack *stack;  /* work.h: of the call that has said CALL_CONTINUES */
+    struct call_stack *stack;  /* work.h: of the call that returned CALL_CONTINUES */
     struct field_expiry *field_expiry;
     struct slots_found *slots_found;
-    struct command_stats *command_stats; /* stats.h; by command id; w: the lcore, r: any */
-    struct slowlog *slowlog;             /* the node's */
-    struct latency *latency;             /* the node's */
-    struct acl_log *acl_log;             /* the node's */
-    struct work *waiting;                /* work.h: for a claim */
-    struct deferred_messages
-        *deferred;                 /* deferred_messages.h: of the script that runs; NULL: none */
-    struct slot_stats *slot_stats; /* slot_stats.h; NULL: nothing is counted */
+    struct command_stats *command_stats;          /* stats.h; by command id; w: the lcore, r: any */
+    struct slowlog *slowlog;                      /* shared by the node */
+    struct latency *latency;                      /* shared by the node */
+    struct acl_log *acl_log;                      /* shared by the node */
+    struct work *waiting;                         /* work.h: commands that wait for a claim */
+    struct deferred_messages *deferred;           /* of the running script; NULL: none */
+    struct slot_stats *slot_stats;                /* slot_stats.h; NULL: disabled */
     _Atomic(struct slot_stats *) slot_stats_kept; /* w: the lcore, r: any */
     struct burst burst;
 };
 
 struct exec_node {
     struct script_running *scripts_running; /* scripts/script_running.h */
-    /* That have taken longer than busy-reply-threshold; those of them that are functions. */
+    /* Scripts that have exceeded busy-reply-threshold, and how many of those are functions. */
     _Atomic(uint32_t) busy_scripts, busy_functions;
     struct slowlog *slowlog;
     struct latency *latency;
@@ -71,7 +70,8 @@ struct exec_node {
     _Atomic(uint64_t) slot_resets; /* slot_stats.h */
 };
 
-/* False: out of memory; what there is of it is freed by the other one. The node's part first. */
+/* The constructors return false when out of memory; the destructors also free a partly built state.
+ * Create the node's state first. */
 bool exec_node_new(struct node *node);
 void exec_node_free(struct node *node);
 bool exec_worker_new(struct worker *w);

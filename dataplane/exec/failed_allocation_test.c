@@ -165,7 +165,7 @@ static void blocked_begin(void)
     push(other, "RENAME filled queue\r\n");
 }
 
-/* It waits on only if there is nothing for it. */
+/* The client may stay blocked only if the list does not exist. */
 static void blocked_check(void)
 {
     expect_usable(&other);

@@ -9,16 +9,16 @@
 #include "repl_log.h"
 #include "zset.h"
 
-#define FIELDS_MAX 32     /* deleted at a time */
-#define HASHES_MAX 32     /* looked at under one lock */
-#define STEPS_PER_FIELD 2 /* what a deletion costs of the budget */
-#define AGAIN_MS 100      /* when somebody works on the hash, or only a primary may delete */
+#define FIELDS_MAX 32     /* deleted per call */
+#define HASHES_MAX 32     /* processed per lock acquisition */
+#define STEPS_PER_FIELD 2 /* budget cost of one deletion */
+#define RETRY_MS 100      /* retry delay if the hash is claimed or this node may not delete now */
 
 struct field_expiry {
     struct ks_due_walk walk;
     bool in_slot;
     uint64_t cursor; /* in walk.slot */
-    int64_t next_ms; /* of the buckets that were passed */
+    int64_t next_ms; /* earliest expiry in the buckets already scanned */
 };
 
 struct field_expiry *field_expiry_new(void)
@@ -33,15 +33,16 @@ void field_expiry_free(struct field_expiry *e)
 
 /* ---- one hash ---- */
 
-static void tell(struct worker *w, const char *event, enum notify_class class,
-                 const struct key *key)
+static void notify_event(struct worker *w, const char *event, enum notify_class class,
+                         const struct key *key)
 {
     if (likely_false(w->config->notify_events & class))
         notify_tell(w, event, key);
 }
 
-/* Replicas hear of it first: what the running command does comes behind it. */
-static void say_hdel(struct worker *w, const struct key *key, const struct hash *h, uint32_t count)
+/* Propagates HDEL first, so that it precedes the effects of the running command in the log. */
+static void propagate_hdel(struct worker *w, const struct key *key, const struct hash *h,
+                           uint32_t count)
 {
     struct slice words[2 + FIELDS_MAX] = {slice_str("HDEL"), key->name};
     struct zset_item items[FIELDS_MAX];
@@ -62,7 +63,7 @@ uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
         return 0;
     int64_t before = (int64_t)hash_mem_bytes(h);
     bool changed = repl_has_changed(w);
-    say_hdel(w, key, h, count);
+    propagate_hdel(w, key, h, count);
     hash_delete_first(h, count);
     metric_add(expired_fields, count);
     bool empty = hash_count(h) == 0;
@@ -71,23 +72,23 @@ uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
     else
         ks_changed(w->ks, key, hash_encoding(h), (int64_t)hash_mem_bytes(h) - before);
     repl_changed_beside(w, changed);
-    tell(w, "hexpired", NOTIFY_HASH, key);
+    notify_event(w, "hexpired", NOTIFY_HASH, key);
     if (empty)
-        tell(w, "del", NOTIFY_GENERIC, key);
+        notify_event(w, "del", NOTIFY_GENERIC, key);
     return count;
 }
 
-/* ---- the cycle ---- */
+/* ---- active expiry ---- */
 
-/* Hashes of a bucket in which something is due. */
+/* The hashes of one bucket that have expired fields. */
 struct due_hashes {
     struct ks *ks;
     struct key keys[HASHES_MAX];
     unsigned count;
     uint16_t slot;
-    bool claimed; /* some key of the slot may be */
+    bool claimed; /* some key of the slot may be claimed */
     int64_t now_ms;
-    int64_t next_ms; /* of the others */
+    int64_t next_ms; /* earliest expiry of the other hashes */
 };
 
 static void next_lower(int64_t *next_ms, int64_t when_ms)
@@ -96,7 +97,7 @@ static void next_lower(int64_t *next_ms, int64_t when_ms)
         *next_ms = when_ms;
 }
 
-static void entry_look(void *arg, const struct entry *e)
+static void entry_check(void *arg, const struct entry *e)
 {
     struct due_hashes *due = arg;
     if (likely_true(!encoding_has_times(entry_encoding(e))))
@@ -104,24 +105,25 @@ static void entry_look(void *arg, const struct entry *e)
     struct slice name = entry_key(e);
     struct key key = {name, key_hash(name), due->slot};
     if (due->claimed && !ks_claim_allows(due->ks, &key, true)) {
-        next_lower(&due->next_ms, due->now_ms + AGAIN_MS);
+        next_lower(&due->next_ms, due->now_ms + RETRY_MS);
         return;
     }
     int64_t first_ms = hash_time_first(entry_object(e));
     if (first_ms < due->now_ms && !ks_deletes_expired(due->ks))
-        first_ms = due->now_ms + AGAIN_MS;
+        first_ms = due->now_ms + RETRY_MS;
     if (first_ms < due->now_ms && due->count < HASHES_MAX)
         due->keys[due->count++] = key;
     else
         next_lower(&due->next_ms, first_ms);
 }
 
-/* When the first of what is left is due. */
+/* Deletes expired fields of one hash. Returns the time at which the hash is due again, or
+ * INT64_MAX. */
 static int64_t hash_expire(struct worker *w, const struct key *key, uint32_t *deleted)
 {
     struct ks *ks = w->ks;
     if (ks_cut_lives(ks) && !ks_cut_keep(ks, key))
-        return ks->now_ms + AGAIN_MS;
+        return ks->now_ms + RETRY_MS;
     struct entry *e = ks_find(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e)
         return INT64_MAX;
@@ -132,16 +134,17 @@ static int64_t hash_expire(struct worker *w, const struct key *key, uint32_t *de
     return count == left ? INT64_MAX : hash_time_first(h);
 }
 
-/* A bucket of the slot, under its lock: that is where the role is looked at, too, since the barrier
- * in which it changes is over then, or has not begun. The next step stays there while a hash has
- * more to delete: on the way round through the slot there may be thousands of other keys. */
+/* Processes one bucket under the slot lock and returns the number of fields deleted. The node's
+ * role is also checked under the lock, so the write barrier of a role change has either ended or
+ * not begun. The cursor does not advance while a hash has more expired fields, because a full pass
+ * over the slot may visit thousands of other keys. */
 static uint32_t slot_step(struct worker *w, struct field_expiry *x)
 {
     uint32_t deleted = 0;
     struct due_hashes due = {
         .ks = w->ks, .slot = (uint16_t)x->walk.slot, .now_ms = w->ks->now_ms, .next_ms = INT64_MAX};
     due.claimed = ks_lock(w->ks, due.slot);
-    uint64_t next = ks_scan_slot(w->ks, due.slot, x->cursor, 1, entry_look, &due);
+    uint64_t next = ks_scan_slot(w->ks, due.slot, x->cursor, 1, entry_check, &due);
     for (unsigned i = 0; i < due.count; i++)
         next_lower(&due.next_ms, hash_expire(w, &due.keys[i], &deleted));
     if (due.next_ms >= due.now_ms) {
@@ -160,7 +163,7 @@ uint32_t field_expiry_cycle(struct worker *w, uint32_t budget)
     struct field_expiry *x = w->exec->field_expiry;
     uint32_t deleted = 0, steps = 0;
     if (likely_false(ks_may_have_times(w->ks->shared)))
-        repl_log_times_note(w->node->repl_log); /* before they go */
+        repl_log_times_note(w->node->repl_log); /* before the last such fields are deleted */
     while (steps < budget) {
         if (!x->in_slot) {
             if (!ks_due_next(w->ks, &x->walk))

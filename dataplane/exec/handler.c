@@ -101,7 +101,7 @@ bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
         call_entries_free(found);
         return false;
     }
-    /* Nothing changes meanwhile, and what was found stays. */
+    /* The keys are held, so they cannot change and the entries stay valid across yields. */
     for (uint32_t i = 0; i < c->key_count; i++) {
         found->at[i] = ks_get(c->ks, &c->keys[i], flags);
         call_pace(c, 1);
@@ -109,19 +109,19 @@ bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
     return true;
 }
 
-static bool replies_aside(const struct call *c)
+static bool reply_is_buffered(const struct call *c)
 {
     return c->work && !c->nested;
 }
 
 struct reply *call_reply_immediate(struct call *c)
 {
-    return replies_aside(c) ? &c->session->reply : c->reply;
+    return reply_is_buffered(c) ? &c->session->reply : c->reply;
 }
 
 void call_reply_flush(struct call *c)
 {
-    if (replies_aside(c))
+    if (reply_is_buffered(c))
         session_flush(c->session);
 }
 

@@ -1,26 +1,27 @@
-/* What a command's handler may say to those who run it. docs/internals/adding-a-command.md has an
+/* The interface between a command handler and dispatch. docs/internals/adding-a-command.md has an
  * example.
  *
- * One body serves every caller: a client, EXEC, the primary's stream, a file. Somebody may hold the
- * keys already, and the command may run in one go or in pieces; a handler does not ask which, it
- * says
+ * One handler serves every caller: a client, EXEC, the replication stream and the AOF. The keys may
+ * already be locked or claimed, and the command may run uninterrupted or in time slices. The
+ * handler does not test for these cases. It calls:
  *
- *   call_enter(), call_leave()  around the change, when it locks for itself (CMD_LOCK_SELF)
- *   call_get_all()              to read all its keys as they are at one instant (CMD_LOCK_NONE)
- *   call_is_long()              before any effect, when it knows how much is to be done
- *   call_pace()                 in its loops, where nothing is half done
+ *   call_enter(), call_leave()  around its write, if it locks for itself (CMD_LOCK_SELF)
+ *   call_get_all()              to read all its keys atomically (CMD_LOCK_NONE)
+ *   call_is_long()              before any side effect, once it knows the amount of work
+ *   call_pace()                 in its loops, at points where the data is consistent
  *
- * and returns when one of them says so: it is called again from its beginning, once it may go on.
- * With CMD_LOCK_KEYS and CMD_LOCK_ALL its keys are held all the while. To wait for keys:
- * blocking.h. What replicas are to do instead of the command: propagate.h. Events: notify.h.
+ * If one of the first three defers the call, the handler returns, and dispatch later calls it again
+ * from the start. With CMD_LOCK_KEYS and CMD_LOCK_ALL, the keys are held for the whole call. See
+ * blocking.h to block on keys, propagate.h to replicate something other than the command, and
+ * notify.h for keyspace notifications.
  *
- * The few that have to do otherwise for one caller ask a function, not struct call:
+ * The few handlers that depend on their caller use these functions, not the fields of struct call:
  *
- *   call_may_block()            EXEC does not wait (blocking.h)
- *   call_is_applied()           our primary has done it already, and is obeyed
- *   call_is_of_script()         some are refused there
- *   call_is_nested()              EXEC, or a script, has been let in as a whole
- *   call_is_time_sliced()       others may run meanwhile, scripts among them
+ *   call_may_block()       false inside EXEC (blocking.h)
+ *   call_is_applied()      the command comes from the primary and must be applied as it is
+ *   call_is_of_script()    some commands are not allowed in scripts
+ *   call_is_nested()       the enclosing EXEC or script was admitted as a whole
+ *   call_is_time_sliced()  other commands, including scripts, may run concurrently
  *
  * Owner: the lcore of the call. */
 #pragma once
@@ -30,42 +31,45 @@
 #include "check.h"
 #include "command.h"
 
-/* Smaller ones make small commands long, for tests. */
+/* Tests define smaller limits to make small commands take the time-sliced path. */
 #ifndef WORK_ELEMENTS_MAX
-/* Elements up to which a command runs in one go, and arguments; those that change one value cost
- * more. All are some 50 µs. */
+/* The most elements, arguments, and arguments of a single-key write (which cost more) that a
+ * command handles without time slicing. Each limit is about 50 µs of work. */
 #define WORK_ELEMENTS_MAX 512
 #define WORK_ARGS_MAX 512
 #define WORK_CHANGES_MAX 128
-/* Arguments from which on a command with several keys claims all of them at once, unhashed. */
+/* With more arguments, a multi-key command claims the whole keyspace without hashing its keys
+ * first. */
 #define WORK_WHOLE_ARGS 1024
-/* Elements per piece, after which other commands have their turn. One that is read in the cache
- * costs 30 ns, one that is put into a large sorted set 1 µs: time may end a piece earlier. */
+/* Elements per time slice. An element costs between 30 ns (a cached read) and 1 µs (an insertion
+ * into a large sorted set), so the time budget may end a slice earlier. */
 #define WORK_SLICE 256
 #endif
-/* Bytes of arguments up to which a command runs in one go. */
+/* The most argument bytes that a command handles without time slicing. */
 #define WORK_BYTES_MAX (64 * 1024)
 /* Bytes that cost as much as one element. */
 #define WORK_BYTES_PER_ELEMENT 1024
-/* What a HyperLogLog costs that is looked at as a whole, some 10 µs. */
+/* The cost, in elements, of scanning a whole HyperLogLog (about 10 µs). */
 #define WORK_HLL_COST 128
 
-/* ---- long work ---- */
+/* ---- long commands ---- */
 
-/* One of these functions has said that the handler is to return. For what is called back, and so
- * cannot. */
+/* Returns true if one of the functions here has deferred the call, so the handler must return. For
+ * handlers whose callbacks cannot pass that result on. */
 static inline bool call_is_deferred(const struct call *c)
 {
     return c->verdict != CALL_DONE;
 }
 
-/* EXEC has looked before whether it will be long; a script has not, and may go on in pieces. */
+/* Returns true if the keys are held until the command ends, so it need not restart. EXEC decides in
+ * advance whether it is long. A script does not, and may switch to time slices later. */
 static inline bool call_is_held_to_end(const struct call *c)
 {
     return c->held && (c->paced || c->nested != NESTED_IN_SCRIPT);
 }
 
-/* True: the handler returns at once and is called again. False: go ahead. */
+/* Returns true if the command must be time-sliced. The handler then returns immediately and is
+ * called again. */
 static inline bool call_is_long(struct call *c, uint64_t elements)
 {
     if (likely_true(elements <= WORK_ELEMENTS_MAX || call_is_held_to_end(c)))
@@ -74,8 +78,8 @@ static inline bool call_is_long(struct call *c, uint64_t elements)
     return true;
 }
 
-/* Before any effect, when nothing in the whole keyspace may change meanwhile. True: the handler
- * returns at once and is called again. */
+/* For a command that needs a claim on the whole keyspace; call it before any side effect. Returns
+ * true if the handler must return immediately. It is then called again under the claim. */
 static inline bool call_needs_whole(struct call *c)
 {
     if (c->paced)
@@ -84,43 +88,44 @@ static inline bool call_needs_whole(struct call *c)
     return true;
 }
 
-/* Before any effect of a call that nothing goes beside: others go first after all. The handler
- * returns, and is called again behind them. */
+/* For a call that holds the whole keyspace and has had no side effect: gives up the claim so that
+ * waiting commands run first. The handler returns and is called again after them. */
 static inline void call_restart(struct call *c)
 {
     c->verdict = CALL_WHOLE;
 }
 
-/* The slow half of call_pace(). */
+/* The slow path of call_pace(). */
 bool work_pace(struct work *w, uint32_t cost);
 
-/* After a step worth cost elements, where nothing is half done and no lock held; others may run
- * meanwhile. False: a reading command may stop, its client has gone.
+/* A yield point after a step worth cost elements. The data must be consistent and no lock may be
+ * held, because other commands may run. Returns false if the client has disconnected and the
+ * command, being a pure read, may stop.
  *
- * The lcore may be quiescent in between. What stands under the call's keys stays as it is, but what
- * the call itself has replaced or deleted is gone: entries, their names and values. Reply with it
- * before, or copy it. The same holds for all that paces: call_says() (propagate.h), string_reply()
- * of a large value, call_pacer(). */
+ * The lcore may pass a quiescent state here. The current entries of the call's keys stay valid, but
+ * entries that the call has replaced or deleted may be freed, including their names and values.
+ * Reply with them first, or copy them. The same applies to every function that yields: call_says()
+ * (propagate.h), string_reply() with a large value, and call_pacer(). */
 static inline bool call_pace(struct call *c, uint32_t cost)
 {
     return likely_true(!c->paced) || work_pace(c->work, cost);
 }
 
-/* The cost of an element of so many bytes. */
+/* Returns the cost of an element of the given size. */
 static inline uint32_t work_cost(size_t bytes)
 {
     return 1 + (uint32_t)(bytes / WORK_BYTES_PER_ELEMENT);
 }
 
-/* ---- its keys ---- */
+/* ---- the call's keys ---- */
 
-/* The slow halves. */
+/* Slow paths of call_enter() and call_leave(). */
 bool call_enter_claimed(struct call *c);
 bool call_enter_many(struct call *c);
 void call_leave_many(struct call *c);
 
-/* Nobody else looks at the call's keys, or changes them, until call_leave(); at most
- * KS_LOCK_MANY_MAX. False: a claim is in the way: undo and return. */
+/* Locks the call's keys (at most KS_LOCK_MANY_MAX) until call_leave(). Returns false, with no lock
+ * held, if a claim conflicts: the handler must undo its preparations and return. */
 static inline bool call_enter(struct call *c)
 {
     if (likely_false(c->held))
@@ -141,18 +146,19 @@ static inline void call_leave(struct call *c)
         call_leave_many(c);
 }
 
-/* For a look at a key that the command table does not know of; then ks_unlock() its slot. False: as
- * call_enter(). */
+/* Locks the slot of a key that the command table does not list, to read that key. Release it with
+ * ks_unlock(). Returns false as call_enter() does. */
 bool call_enter_other(struct call *c, const struct key *key);
 
-/* Entries of the call's keys, NULL where one is absent. */
+/* The entries of the call's keys, with NULL for a missing key. */
 #define CALL_ENTRIES_INLINE 64
 struct call_entries {
     const struct entry **at; /* [key_count] */
     const struct entry *inline_storage[CALL_ENTRIES_INLINE];
 };
 
-/* As ks_get_many(). False: an error was replied, or as call_enter(); else call_entries_free(). */
+/* Reads all keys atomically, as ks_get_many() does. Returns false if it has replied with an error
+ * or a claim conflicts; the handler must then return. After success, call call_entries_free(). */
 bool call_get_all(struct call *c, struct call_entries *found, unsigned flags);
 static inline void call_entries_free(struct call_entries *found)
 {
@@ -160,25 +166,28 @@ static inline void call_entries_free(struct call_entries *found)
         free(found->at);
 }
 
-/* ---- keys that it finds in a value ---- */
+/* ---- keys derived from values ---- */
 
-/* SORT reads keys that its patterns name. All that it reads is of one instant, so the first run
- * says which they are, and returns; it is called again with all of them held. True: this is it. */
+/* SORT reads keys that its patterns generate, and must read all of them atomically. Its first pass
+ * only lists those keys and returns. The second pass runs with all of them held. Returns true in
+ * the first pass. */
 static inline bool call_must_find(const struct call *c)
 {
     return !c->held && !c->found;
 }
-/* The first run begins to name them, before any effect. */
+/* Starts the list of keys in the first pass, before any side effect. */
 void call_find_begin(struct call *c);
-/* One of them. False: there are too many; return: it is called again under a claim. */
+/* Adds a key to the list. Returns false if there are too many: the handler returns and is called
+ * again under a claim. */
 bool call_find_key(struct call *c, const struct key *key);
-/* In the second run, whether key is held: values may have changed in between. False: return. */
+/* In the second pass, returns true if key is held. It may not be, because values can change between
+ * the passes; the handler must then return. */
 bool call_may_read_key(struct call *c, const struct key *key);
 
-/* ---- the rest ---- */
+/* ---- the call's context ---- */
 
-/* A lock-free look at one of the call's keys has met a claim: what it said does not count, return.
- * (Those of CMD_LOCK_NONE need not ask.) */
+/* Returns true if a lock-free read of one of the call's keys has met a claim. The result of that
+ * read is invalid, and the handler must return. Dispatch does this check for CMD_LOCK_NONE. */
 static inline bool call_met_claim(struct call *c)
 {
     if (likely_true(!c->ks->met_claim || c->held))
@@ -187,7 +196,8 @@ static inline bool call_met_claim(struct call *c)
     return true;
 }
 
-/* What our primary says is done as it says: limits, defaults and the time are its own. */
+/* Returns true for a command from the primary. Local limits, defaults and the local clock do not
+ * apply to it. */
 static inline bool call_is_applied(const struct call *c)
 {
     return c->ks->applying;
@@ -208,14 +218,15 @@ static inline bool call_is_time_sliced(const struct call *c)
     return c->paced;
 }
 
-/* Where a reply goes that its client must have ahead of what others send to it (SUBSCRIBE: messages
- * of the channel), and that is sent at once by call_reply_flush(). That of EXEC stays one. */
+/* Returns the writer for a reply that must precede messages from other clients, such as the
+ * confirmation of SUBSCRIBE. call_reply_flush() sends it immediately. Inside EXEC, the reply
+ * remains part of the transaction's reply. */
 struct reply *call_reply_immediate(struct call *c);
 void call_reply_flush(struct call *c);
 
-/* ---- its arguments ---- */
+/* ---- the call's arguments ---- */
 
 struct lent;
-/* Where value may stay for good instead of being copied: an argument that is most of what came with
- * it. NULL: it is to be copied. */
+/* Returns a handle to the request buffer, so that value can be stored without a copy. This requires
+ * that value fills most of the buffer. Returns NULL if the value must be copied. */
 struct lent *call_lend(const struct call *c, struct slice value);

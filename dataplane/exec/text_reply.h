@@ -1,7 +1,7 @@
-/* A text (common/text.h) as a reply. */
+/* Sends a struct text (common/text.h) as a reply. */
 #pragma once
 #include "reply.h"
 #include "text.h"
 
-/* As a verbatim string; frees the text. */
+/* Replies with t as a verbatim string and frees t's contents. */
 void text_reply(struct text *t, struct reply *r);

@@ -1,5 +1,4 @@
-/* Databases: each key has a place of its own in each, and nothing that happens in one is seen in
- * another. */
+/* Databases are isolated: the same name is a different key in each of them. */
 #include "ks_test.h"
 
 static struct key key_of_number(const struct ks *ks, unsigned database, unsigned number)
@@ -36,7 +35,7 @@ static void flush(struct ks *ks, unsigned database)
     }
 }
 
-static void a_name_is_another_key_in_each(void **state)
+static void each_database_has_its_own_keys(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     for (unsigned d = 0; d < 16; d++)
@@ -54,7 +53,7 @@ static void a_name_is_another_key_in_each(void **state)
     assert_int_equal(ks_count(ks->shared), 16 * 100 + 15 * 16 / 2);
 }
 
-static void one_is_flushed(void **state)
+static void flushdb_empties_one_database(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     for (unsigned d = 0; d < 3; d++)
@@ -77,8 +76,8 @@ static void one_is_flushed(void **state)
     assert_int_equal(ks_size(ks->shared, 1).keys, 10);
 }
 
-/* Its keys are freed in pieces, and what is gone counts no more. */
-static void memory_falls_as_one_is_freed(void **state)
+/* A flushed database is freed incrementally, and used memory falls as it is. */
+static void memory_falls_as_a_database_is_freed(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     fill(ks, 0, 1000);
@@ -97,8 +96,8 @@ static void memory_falls_as_one_is_freed(void **state)
     assert_int_equal(ks_used_bytes(ks->shared), without);
 }
 
-/* FLUSHALL has counted as gone what FLUSHDB left to be freed. */
-static void all_are_flushed_behind_one(void **state)
+/* FLUSHALL also subtracts the memory that an earlier FLUSHDB has not freed yet. */
+static void flushall_after_flushdb(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     fill(ks, 0, 1000);
@@ -117,7 +116,7 @@ static void all_are_flushed_behind_one(void **state)
     assert_int_equal(ks_used_bytes(ks->shared), used);
 }
 
-static void two_are_swapped(void **state)
+static void databases_are_swapped(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     fill(ks, 0, 300);
@@ -129,7 +128,7 @@ static void two_are_swapped(void **state)
     assert_int_equal(ks_database_of(ks->shared, key_of_number(ks, 0, 7).slot), 0);
     assert_int_equal(ks_database_of(ks->shared, key_of_number(ks, 5, 7).slot), 5);
     assert_int_equal(ks_database_of(ks->shared, key_of_number(ks, 4, 7).slot), 4);
-    ks_swap(ks->shared, 5, 9); /* 9 was empty, and nobody minds where its keys lie */
+    ks_swap(ks->shared, 5, 9); /* 9 is empty, so its slot range does not matter */
     fill(ks, 5, 1);
     assert_int_equal(ks_size(ks->shared, 9).keys, 300);
     assert_int_equal(ks_size(ks->shared, 5).keys, 1);
@@ -142,7 +141,7 @@ static void count_each(void *arg, const struct entry *e)
     ++*(unsigned *)arg;
 }
 
-static void scan_and_random_keep_to_one(void **state)
+static void scan_and_random_stay_in_one_database(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     fill(ks, 0, 5000);
@@ -174,8 +173,8 @@ static void scan_and_random_keep_to_one(void **state)
     assert_int_equal(ks_random(ks, 14, &search, &name, &owned), KS_RANDOM_EMPTY);
 }
 
-/* Others may have swapped databases between two steps of a search. */
-static void a_search_keeps_to_its_number(void **state)
+/* Databases may be swapped between two steps of a random key search. */
+static void a_random_search_follows_a_swap(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     fill(ks, 1, 50);
@@ -193,7 +192,7 @@ static void a_search_keeps_to_its_number(void **state)
     free(owned);
 }
 
-static void there_may_be_hundreds(void **state)
+static void hundreds_of_databases_work(void **state)
 {
     (void)state;
     for (unsigned count = 1; count <= KS_DATABASES_MAX; count += count < 300 ? 97 : 237) {
@@ -212,14 +211,15 @@ static void there_may_be_hundreds(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_name_is_another_key_in_each, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(one_is_flushed, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(memory_falls_as_one_is_freed, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(all_are_flushed_behind_one, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(two_are_swapped, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(scan_and_random_keep_to_one, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_search_keeps_to_its_number, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(there_may_be_hundreds, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(each_database_has_its_own_keys, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(flushdb_empties_one_database, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(memory_falls_as_a_database_is_freed, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(flushall_after_flushdb, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(databases_are_swapped, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(scan_and_random_stay_in_one_database, ks_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(a_random_search_follows_a_swap, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(hundreds_of_databases_work, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests_name("databases", tests, NULL, NULL);
 }

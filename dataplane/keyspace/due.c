@@ -1,15 +1,16 @@
 #include "ks_internal.h"
 
-/* No slot goes unseen for longer, however late its first part expires: that may have gone long ago.
- */
-#define LOOK_MS 600000
+/* A slot with expiring fields is scanned at least this often, however late its earliest expiry is:
+ * that field may have been deleted long ago. */
+#define RESCAN_MS 600000
 
-/* Memory ordering. Who notes something lowers the slot's time, then looks at that of all slots; who
- * begins a walk takes the latter away, then looks at the slots. One of the two must see the other,
- * so all of it is sequentially consistent. The slot's lock does the rest: whoever notes holds it,
- * whoever has taken a slot's time locks the slot afterwards. */
+/* Memory ordering. ks_due_note() lowers the slot's time and then reads due_first_ms. A walk clears
+ * due_first_ms and then reads the slots' times. At least one side must see the other's write, so
+ * all these accesses are seq_cst. The slot lock orders the rest: the caller of ks_due_note() holds
+ * it, and a walker locks a slot after clearing its time. */
 
-/* 0 stands for "nothing", so that pages of slots without such values are never touched. */
+/* "Nothing is due" is stored as 0, so that the pages of slots without expiring fields are never
+ * written. */
 static int64_t due_load(const _Atomic(int64_t) *due_ms)
 {
     int64_t value = atomic_load(due_ms);
@@ -26,7 +27,7 @@ static void due_lower(_Atomic(int64_t) *due_ms, int64_t when_ms)
 
 void ks_due_note(struct ks *ks, uint16_t slot, int64_t when_ms)
 {
-    int64_t latest_ms = ks_now(ks) + LOOK_MS;
+    int64_t latest_ms = ks_now(ks) + RESCAN_MS;
     if (when_ms == INT64_MAX)
         return;
     when_ms = when_ms < latest_ms ? when_ms : latest_ms;
@@ -46,7 +47,8 @@ void due_take_slot(struct ks *ks, const struct keyspace *from, uint16_t slot)
     ks_due_note(ks, slot, due_load(&from->due_ms[slot]));
 }
 
-/* True: the one that was the first has come, and nobody else sees to it now. */
+/* Starts a walk. Returns false if nothing is due yet, or if another lcore has taken
+ * due_first_ms. */
 static bool walk_begin(struct ks *ks, struct ks_due_walk *walk)
 {
     struct keyspace *k = ks->shared;
@@ -81,7 +83,7 @@ bool ks_due_next(struct ks *ks, struct ks_due_walk *walk)
 
 bool ks_may_have_times(const struct keyspace *k)
 {
-    /* A walk puts the first one back before it ends. */
+    /* Read twice: a walk restores due_first_ms before it decrements due_walks. */
     return atomic_load(&k->due_first_ms) != 0 || atomic_load(&k->due_walks) != 0 ||
            atomic_load(&k->due_first_ms) != 0;
 }

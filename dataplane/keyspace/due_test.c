@@ -34,7 +34,7 @@ static void test_the_first_is_found_when_it_is_due(void **state)
 #define RACE_SLOTS 4
 #define RACE_ROUNDS 20000
 
-/* What is due in a slot, under its lock. */
+/* Due items per slot, protected by the slot lock. */
 static unsigned due[RACE_SLOTS];
 
 struct racer {
@@ -43,7 +43,7 @@ struct racer {
     unsigned index, noted, found;
 };
 
-/* All that is due in slots that nobody else looks at. */
+/* Collects the due items of the slots that no other thread has taken. Returns their number. */
 static unsigned race_walk(struct ks *ks, struct ks_due_walk *walk)
 {
     unsigned found = 0;
@@ -82,7 +82,7 @@ static void *racer_run(void *arg)
     return NULL;
 }
 
-/* Whoever looks: it is found once. */
+/* Every due item is found exactly once, by one of the threads. */
 static void test_nothing_is_forgotten(void **state)
 {
     struct ks_fixture *f = *state;

@@ -1,9 +1,9 @@
-/* Keys that have expired, as lcores see them that have a key's slot locked, and others. */
+/* How readers see an expired key while another lcore holds its slot lock. */
 #include "ks_test.h"
 
-/* Who has the slot's lock may go by a time at which the key had not expired, and change others by
- * what it finds. */
-static void test_nobody_sees_it_expired_before_who_may_see_it_live(void **state)
+/* The lock holder may use a time at which the key had not expired, and write other keys based on
+ * it. A reader must wait for the holder before it reports the key as expired. */
+static void test_expired_read_waits_for_the_lock_holder(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key keys[] = {test_key("a"), test_key("b")};
@@ -13,7 +13,7 @@ static void test_nobody_sees_it_expired_before_who_may_see_it_live(void **state)
         test_set(ks, keys[1], "2", EXPIRY_NONE);
         struct test_holder *h = test_holder_begin(ks->shared, keys[0].slot);
         assert_non_null(ks_get(ks, &keys[0], 0));
-        assert_false(test_holder_is_done(h)); /* else the machine is too busy for this test */
+        assert_false(test_holder_is_done(h)); /* fails if the machine is too busy for this test */
         ks->now_ms += 20;
         if (many)
             ks_get_many(ks, keys, 2, found, 0);
@@ -29,8 +29,8 @@ static void test_nobody_sees_it_expired_before_who_may_see_it_live(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_nobody_sees_it_expired_before_who_may_see_it_live,
-                                        ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_expired_read_waits_for_the_lock_holder, ks_setup,
+                                        ks_teardown),
     };
     return cmocka_run_group_tests_name("expired", tests, NULL, NULL);
 }

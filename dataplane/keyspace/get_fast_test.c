@@ -1,4 +1,4 @@
-/* ks_get_fast() and ks_get_slow() together say what ks_get() says. */
+/* ks_get_fast() followed by ks_get_slow() is equivalent to ks_get(). */
 #include <signal.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -19,32 +19,33 @@ static void put(struct ks *ks, const struct key *key, size_t len, int64_t expiry
     ks_unlock(ks, key->slot);
 }
 
-/* What a burst reads that has looked the key up before; data NULL: it does not know. */
+/* Returns the value that the GET fast path would read after a prefetch; data is NULL if it is
+ * unknown. */
 static struct slice value_of_burst(struct ks *ks, const struct key *key)
 {
-    struct ks_lookup look = {.key = *key, .seen = ks_prefetch_entry(ks, key)};
+    struct ks_lookup lookup = {.key = *key, .seen = ks_prefetch_entry(ks, key)};
     struct slice value = {0};
-    if (look.seen)
-        value = ks_prefetched_value(ks, &look, ks_clock_now(ks));
+    if (lookup.seen)
+        value = ks_prefetched_value(ks, &lookup, ks_clock_now(ks));
     return value;
 }
 
-/* In one step or two; true: in one. */
-static bool look(struct ks *ks, const struct key *key, const struct entry **e)
+/* Looks the key up and checks that all read paths agree. Returns true if the fast step sufficed. */
+static bool lookup(struct ks *ks, const struct key *key, const struct entry **e)
 {
     uint64_t hits = metric_sum(METRIC_keyspace_hits), misses = metric_sum(METRIC_keyspace_misses);
-    struct ks_get_fast glance = ks_get_fast(ks, key);
-    *e = glance.value.data ? glance.entry : ks_get_slow(ks, key, glance);
+    struct ks_get_fast fast = ks_get_fast(ks, key);
+    *e = fast.value.data ? fast.entry : ks_get_slow(ks, key, fast);
     assert_int_equal(metric_sum(METRIC_keyspace_hits), hits + (*e != NULL));
     assert_int_equal(metric_sum(METRIC_keyspace_misses), misses + (*e == NULL));
     assert_ptr_equal(*e, ks_get(ks, key, 0));
     struct slice seen = value_of_burst(ks, key);
-    assert_true(seen.data || !glance.value.data);
+    assert_true(seen.data || !fast.value.data);
     if (seen.data)
         assert_true(*e && slice_equal(seen, entry_string(*e)));
-    if (glance.value.data)
-        assert_true(slice_equal(glance.value, entry_string(*e)));
-    return glance.value.data;
+    if (fast.value.data)
+        assert_true(slice_equal(fast.value, entry_string(*e)));
+    return fast.value.data;
 }
 
 static void values_of_any_length_are_found(void **state)
@@ -58,10 +59,10 @@ static void values_of_any_length_are_found(void **state)
                 struct key key = key_of(slice_from(letters, lengths[k]));
                 const struct entry *e;
                 put(ks, &key, lengths[v], expires ? ks->now_ms + 1000 : EXPIRY_NONE);
-                bool at_once = look(ks, &key, &e);
+                bool took_fast_path = lookup(ks, &key, &e);
                 assert_int_equal(entry_string_len(e), lengths[v]);
                 bool is_short = lengths[k] < 128 && lengths[v] <= ENTRY_EMBED_MAX;
-                assert_int_equal(at_once, is_short && !expires);
+                assert_int_equal(took_fast_path, is_short && !expires);
                 if (is_short)
                     assert_non_null(value_of_burst(ks, &key).data);
             }
@@ -69,39 +70,39 @@ static void values_of_any_length_are_found(void **state)
     }
 }
 
-static void what_is_gone_is_not_found(void **state)
+static void missing_keys_are_not_found(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key key = test_key("key");
     const struct entry *e;
-    assert_false(look(ks, &key, &e));
+    assert_false(lookup(ks, &key, &e));
     assert_null(e);
     put(ks, &key, 5, ks->now_ms + 10);
     ks->now_ms += 11;
-    assert_false(look(ks, &key, &e));
+    assert_false(lookup(ks, &key, &e));
     assert_null(e);
     put(ks, &key, 5, EXPIRY_NONE);
-    assert_true(look(ks, &key, &e));
+    assert_true(lookup(ks, &key, &e));
     ks_flush_all(ks);
-    assert_false(look(ks, &key, &e));
+    assert_false(lookup(ks, &key, &e));
     assert_null(e);
 }
 
-/* They have one mark, and stand in one bucket. */
-static void keys_that_look_alike_are_told_apart(void **state)
+/* Two keys with the same hash mark in the same bucket. */
+static void keys_with_equal_marks_are_distinguished(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key first = test_key_in(7, "first"), second = first;
     const struct entry *e;
     for (unsigned i = 0; i == 0 || hash_mark(second.hash, 0) != hash_mark(first.hash, 0); i++)
         second = test_key_in(7, "second %u", i);
-    first = test_key_in(7, "first"); /* the room of its name was used again */
+    first = test_key_in(7, "first"); /* the buffer of its name was reused */
     put(ks, &first, 5, EXPIRY_NONE);
-    assert_false(look(ks, &second, &e));
+    assert_false(lookup(ks, &second, &e));
     assert_null(e);
     put(ks, &second, 6, EXPIRY_NONE);
-    assert_true(look(ks, &first, &e));
-    assert_false(look(ks, &second, &e));
+    assert_true(lookup(ks, &first, &e));
+    assert_false(lookup(ks, &second, &e));
     assert_int_equal(entry_string_len(e), 6);
 }
 
@@ -114,20 +115,20 @@ static void a_change_of_several_keys_is_not_seen_in_part(void **state)
     struct ks *other = ks_new(f->k, 1, 1);
     other->now_ms = f->ks->now_ms;
     other->master = true;
-    assert_true(look(other, &key, &e));
+    assert_true(lookup(other, &key, &e));
     ks_lock_many(f->ks, &key.slot, 1, false);
     struct entry *next = ks_entry_string(f->ks, &key, slice_str("next"), EXPIRY_NONE);
     ks_put(f->ks, &key, next);
     assert_null(ks_get_fast(other, &key).entry);
-    assert_false(look(f->ks, &key, &e)); /* who holds it goes by the locked way */
+    assert_false(lookup(f->ks, &key, &e)); /* the lock holder uses the locked path */
     assert_ptr_equal(e, next);
     ks_unlock_many(f->ks);
-    assert_true(look(other, &key, &e));
+    assert_true(lookup(other, &key, &e));
     assert_ptr_equal(e, next);
     ks_free(other);
 }
 
-/* ---- a change that begins while the reader is under way ---- */
+/* ---- a write that starts during the read ---- */
 
 static struct {
     struct ks *writer;
@@ -137,7 +138,7 @@ static struct {
     size_t size;
 } between;
 
-/* The reader is about to look at the bucket for the first time. */
+/* Runs when the reader first accesses the bucket. */
 static void change_between(int signal)
 {
     assert_int_equal(mprotect(between.page, between.size, PROT_READ | PROT_WRITE), 0);
@@ -145,7 +146,8 @@ static void change_between(int signal)
     ks_put(between.writer, &between.key, between.next);
 }
 
-/* Its first key is new, the next ones are not yet: whoever saw that would see a part. */
+/* A multi-key write has stored only its first key. Returning that value would expose a partial
+ * write. */
 static void a_change_that_comes_between_is_not_seen_in_part(void **state)
 {
     struct ks_fixture *f = *state;
@@ -163,18 +165,18 @@ static void a_change_that_comes_between_is_not_seen_in_part(void **state)
     struct sigaction handle = {.sa_handler = change_between}, before;
     assert_int_equal(sigaction(SIGSEGV, &handle, &before), 0);
     assert_int_equal(mprotect(between.page, between.size, PROT_NONE), 0);
-    struct ks_get_fast glance = ks_get_fast(reader, &between.key);
+    struct ks_get_fast fast = ks_get_fast(reader, &between.key);
     assert_int_equal(sigaction(SIGSEGV, &before, NULL), 0);
     assert_true(ks_holds_many(f->ks));
-    assert_null(glance.value.data);
+    assert_null(fast.value.data);
     ks_unlock_many(f->ks);
     const struct entry *e;
-    assert_true(look(reader, &between.key, &e));
+    assert_true(lookup(reader, &between.key, &e));
     assert_ptr_equal(e, between.next);
     ks_free(reader);
 }
 
-static void a_burst_uses_what_it_reads(void **state)
+static void a_burst_updates_the_lru_clock(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key key = test_key("a longer key");
@@ -186,8 +188,9 @@ static void a_burst_uses_what_it_reads(void **state)
     assert_int_equal(entry_idle_s(e, ks->now_ms), 0);
 }
 
-/* The clock of the highest count in the last minute that it can tell has all bits set. */
-static void nor_does_it_miss_a_use_that_counts(void **state)
+/* The LFU clock has all bits set for the highest counter in the last representable minute. It must
+ * not be mistaken for KS_CLOCK_COUNTS. */
+static void a_burst_updates_the_lfu_counter(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key key = test_key("a longer key");
@@ -206,10 +209,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(values_of_any_length_are_found, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_is_gone_is_not_found, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_burst_uses_what_it_reads, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(nor_does_it_miss_a_use_that_counts, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(keys_that_look_alike_are_told_apart, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(missing_keys_are_not_found, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_burst_updates_the_lru_clock, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_burst_updates_the_lfu_counter, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(keys_with_equal_marks_are_distinguished, ks_setup,
+                                        ks_teardown),
         cmocka_unit_test_setup_teardown(a_change_of_several_keys_is_not_seen_in_part, ks_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_change_that_comes_between_is_not_seen_in_part, ks_setup,

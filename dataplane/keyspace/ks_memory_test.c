@@ -14,7 +14,7 @@
 
 int main(void)
 {
-    return 77; /* plain malloc() has nothing of this */
+    return 77; /* skipped: sanitizer builds use plain malloc() */
 }
 
 #else
@@ -23,8 +23,8 @@ int main(void)
 #define SIZE 48
 #define MANY 20000
 
-/* Bytes that this thread has given back to jemalloc, ever. */
-static uint64_t given_back(void)
+/* Returns the total bytes that this thread has freed to jemalloc. */
+static uint64_t freed_bytes(void)
 {
     uint64_t bytes = 0;
     size_t size = sizeof(bytes);
@@ -32,7 +32,7 @@ static uint64_t given_back(void)
     return bytes;
 }
 
-static void test_what_was_freed_last_comes_first(void **state)
+static void test_free_lists_are_lifo(void **state)
 {
     void *a = ks_mem_alloc(SIZE), *b = ks_mem_alloc(SIZE - 1);
     assert_non_null(a);
@@ -45,41 +45,41 @@ static void test_what_was_freed_last_comes_first(void **state)
     ks_mem_free(b, SIZE);
 }
 
-static void test_each_piece_is_there_once(void **state)
+static void test_blocks_do_not_overlap(void **state)
 {
-    static uint32_t *pieces[MANY];
+    static uint32_t *blocks[MANY];
     for (unsigned round = 0; round < 3; round++) {
         for (uint32_t i = 0; i < MANY; i++) {
             size_t size = 1 + i % 600;
-            pieces[i] = ks_mem_alloc(size < 4 ? 4 : size);
-            assert_non_null(pieces[i]);
-            *pieces[i] = i;
+            blocks[i] = ks_mem_alloc(size < 4 ? 4 : size);
+            assert_non_null(blocks[i]);
+            *blocks[i] = i;
         }
         for (uint32_t i = 0; i < MANY; i++) {
             size_t size = 1 + i % 600;
-            assert_int_equal(*pieces[i], i);
-            ks_mem_free(pieces[i], size < 4 ? 4 : size);
+            assert_int_equal(*blocks[i], i);
+            ks_mem_free(blocks[i], size < 4 ? 4 : size);
         }
     }
 }
 
-static void test_little_is_kept_and_not_for_long(void **state)
+static void test_free_lists_are_bounded_and_decay(void **state)
 {
-    static void *pieces[MANY];
+    static void *blocks[MANY];
     for (unsigned i = 0; i < MANY; i++)
-        pieces[i] = ks_mem_alloc(SIZE);
+        blocks[i] = ks_mem_alloc(SIZE);
     for (unsigned i = 0; i < 100; i++)
         ks_mem_tidy();
-    uint64_t before = given_back();
+    uint64_t before = freed_bytes();
     for (unsigned i = 0; i < MANY; i++)
-        ks_mem_free(pieces[i], SIZE);
-    assert_in_range(given_back() - before, MANY * SIZE - (256 << 10), MANY * SIZE - 1);
+        ks_mem_free(blocks[i], SIZE);
+    assert_in_range(freed_bytes() - before, MANY * SIZE - (256 << 10), MANY * SIZE - 1);
     for (unsigned i = 0; i < 100; i++)
         ks_mem_tidy();
-    assert_in_range(given_back() - before, MANY * SIZE - 1024, MANY * SIZE + 1024);
+    assert_in_range(freed_bytes() - before, MANY * SIZE - 1024, MANY * SIZE + 1024);
 }
 
-/* Flags that the kernel has for the mapping of an address, as /proc/self/smaps names them. */
+/* Returns true if the mapping of the address has this flag in /proc/self/smaps. */
 static bool has_flag(const void *address, const char *flag)
 {
     char line[512];
@@ -99,73 +99,74 @@ static bool has_flag(const void *address, const char *flag)
 
 enum { COUNT = 64, BYTES = 1 << 20 };
 
-static void blocks_fill(char *pieces[COUNT])
+static void blocks_fill(char *blocks[COUNT])
 {
     for (unsigned i = 0; i < COUNT; i++) {
-        pieces[i] = ks_mem_alloc(BYTES);
-        assert_non_null(pieces[i]);
-        memset(pieces[i], 1, BYTES);
+        blocks[i] = ks_mem_alloc(BYTES);
+        assert_non_null(blocks[i]);
+        memset(blocks[i], 1, BYTES);
     }
 }
 
-static unsigned blocks_with(char *const pieces[COUNT], const char *flag)
+static unsigned blocks_with(char *const blocks[COUNT], const char *flag)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < COUNT; i++)
-        count += has_flag(pieces[i], flag);
+        count += has_flag(blocks[i], flag);
     return count;
 }
 
-/* Half of them or more get the flag; jemalloc's own thread may be busy with that. */
-static void blocks_get(char *const pieces[COUNT], const char *flag)
+/* Waits until at least half of the blocks have the flag; jemalloc's background thread may be
+ * setting it. */
+static void blocks_get(char *const blocks[COUNT], const char *flag)
 {
-    for (int tries = 0; tries < 1000 && blocks_with(pieces, flag) < COUNT / 2; tries++)
+    for (int tries = 0; tries < 1000 && blocks_with(blocks, flag) < COUNT / 2; tries++)
         usleep(10000);
-    assert_in_range(blocks_with(pieces, flag), COUNT / 2, COUNT);
+    assert_in_range(blocks_with(blocks, flag), COUNT / 2, COUNT);
 }
 
-static void blocks_free(char *pieces[COUNT], unsigned step)
+static void blocks_free(char *blocks[COUNT], unsigned step)
 {
     char name[64];
     unsigned arena = 0;
     size_t size = sizeof(arena);
     for (unsigned i = 0; i < COUNT; i += step)
-        ks_mem_free(pieces[i], BYTES);
+        ks_mem_free(blocks[i], BYTES);
     assert_int_equal(mallctl("thread.arena", &arena, &size, NULL, 0), 0);
     snprintf(name, sizeof(name), "arena.%u.purge", arena);
     assert_int_equal(mallctl(name, NULL, NULL, NULL, 0), 0);
 }
 
-/* Where every second megabyte was given back the kernel must not fill up huge pages by itself. */
-static void test_huge_pages_do_not_bring_back_what_was_given_back(void **state)
+/* After every second megabyte is released, the kernel must not refill the range with huge pages. */
+static void test_partly_released_ranges_get_no_huge_pages(void **state)
 {
-    char *pieces[COUNT];
-    blocks_fill(pieces);
-    assert_in_range(blocks_with(pieces, " hg"), COUNT / 2, COUNT);
-    blocks_free(pieces, 2);
-    blocks_get(pieces, " nh");
+    char *blocks[COUNT];
+    blocks_fill(blocks);
+    assert_in_range(blocks_with(blocks, " hg"), COUNT / 2, COUNT);
+    blocks_free(blocks, 2);
+    blocks_get(blocks, " nh");
     for (unsigned i = 1; i < COUNT; i += 2) {
-        assert_int_equal(pieces[i][BYTES - 1], 1);
-        ks_mem_free(pieces[i], BYTES);
+        assert_int_equal(blocks[i][BYTES - 1], 1);
+        ks_mem_free(blocks[i], BYTES);
     }
 }
 
-static void test_what_is_given_back_as_a_whole_may_be_huge_again(void **state)
+static void test_fully_released_ranges_may_get_huge_pages(void **state)
 {
-    char *pieces[COUNT];
-    blocks_fill(pieces);
-    blocks_free(pieces, 1);
-    blocks_get(pieces, " hg");
+    char *blocks[COUNT];
+    blocks_fill(blocks);
+    blocks_free(blocks, 1);
+    blocks_get(blocks, " hg");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_was_freed_last_comes_first),
-        cmocka_unit_test(test_each_piece_is_there_once),
-        cmocka_unit_test(test_little_is_kept_and_not_for_long),
-        cmocka_unit_test(test_huge_pages_do_not_bring_back_what_was_given_back),
-        cmocka_unit_test(test_what_is_given_back_as_a_whole_may_be_huge_again),
+        cmocka_unit_test(test_free_lists_are_lifo),
+        cmocka_unit_test(test_blocks_do_not_overlap),
+        cmocka_unit_test(test_free_lists_are_bounded_and_decay),
+        cmocka_unit_test(test_partly_released_ranges_get_no_huge_pages),
+        cmocka_unit_test(test_fully_released_ranges_may_get_huge_pages),
     };
     ks_mem_init();
     ks_mem_attach(0);

@@ -1,5 +1,5 @@
-/* Strings inside their entries, without expiry and behind short keys, as most are: one takes the
- * place of another (inside keyspace/ only). */
+/* Helpers for replacing plain entries: inline strings with a short key and no TTL. Private to
+ * keyspace/. */
 #pragma once
 #include "ks_internal.h"
 #include "numbers.h"
@@ -7,7 +7,7 @@
 #define EMBSTR_MAX 44
 #define INT_TEXT_MAX 20
 
-/* As Redis stores it. */
+/* Returns the encoding that Redis would use for the value. */
 static inline enum obj_encoding string_encoding(struct slice value)
 {
     int64_t number;
@@ -22,8 +22,8 @@ struct plain_place {
     uint64_t word;
 };
 
-/* The first entry that seems to have the key, as it mostly has; the lock's holder. NULL: the key is
- * not there. */
+/* [locked] Returns the first entry whose hash mark matches the key, or NULL if the key is absent.
+ * The caller must still compare the name. */
 static inline struct entry *plain_seek(uint64_t root, const struct key *key,
                                        struct plain_place *place)
 {
@@ -42,7 +42,7 @@ static inline struct entry *plain_seek(uint64_t root, const struct key *key,
     return word_entry(place->word);
 }
 
-/* A plain string, both of whose lengths take a byte, under that key. */
+/* Returns true if e is a plain entry for name, with a key and a value below 128 bytes each. */
 static inline bool entry_is_short_of(const struct entry *e, struct slice name)
 {
     uint32_t key_len = e->rest[0], value_len = e->rest[1];

@@ -3,9 +3,9 @@
 #include "hot.h"
 #include "ks_internal.h"
 
-/* A line that another lcore has changed comes over once, not first to be read and then to be
- * written.
- * __builtin_prefetch() does that only where -march says so; older processors ignore it. */
+/* Fetches a cache line in exclusive state, so that a line modified by another lcore is transferred
+ * once instead of twice. __builtin_prefetch() emits prefetchw only if -march allows it; older CPUs
+ * ignore the instruction. */
 static inline void prefetch_to_write(const void *line)
 {
 #if defined(__x86_64__)
@@ -30,11 +30,12 @@ void ks_prefetch_slot(const struct ks *ks, const struct key *key, bool lock)
         prefetch_to_write(&ks->shared->writes[key->slot]);
 }
 
-/* One lookup where the key mostly is: the entry that looks like its own, at one instant at which no
- * EXEC was half done (as in read_try()), and nothing had come since a flush behind epoch. NULL:
- * nothing is known. at: as in struct ks_lookup. */
-static inline struct entry *look_once(const struct slot_read *reads, uint32_t epoch,
-                                      const struct key *key, uint8_t *at)
+/* One lock-free lookup without retries. Returns the first entry whose hash mark matches the key;
+ * the caller compares the name. The entry was in the index at an instant when no multi-key write
+ * was in progress in the slot (as in read_try()) and the slot's index belonged to the given flush
+ * epoch. NULL means unknown, not absent. at is set as in struct ks_lookup. */
+static inline struct entry *lookup_once(const struct slot_read *reads, uint32_t epoch,
+                                        const struct key *key, uint8_t *at)
 {
     const struct slot_read *slot = &reads[key->slot];
     uint64_t before = atomic_load_explicit(&slot->seq_epoch, memory_order_acquire);
@@ -62,14 +63,14 @@ static inline struct entry *look_once(const struct slot_read *reads, uint32_t ep
 static inline void entry_fetch(const void *entry)
 {
     __builtin_prefetch(entry);
-    __builtin_prefetch((const char *)entry + 47); /* small ones may lie across two lines */
+    __builtin_prefetch((const char *)entry + 47); /* a small entry may span two cache lines */
 }
 
 const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key)
 {
     changes_show(ks);
     uint8_t at;
-    const struct entry *found = look_once(ks->shared->reads, ks_epoch(ks->shared), key, &at);
+    const struct entry *found = lookup_once(ks->shared->reads, ks_epoch(ks->shared), key, &at);
     if (likely_true(found != NULL))
         entry_fetch(found);
     return found;
@@ -85,7 +86,8 @@ void ks_prefetch_object(const struct entry *e)
         __builtin_prefetch(object + CACHE_LINE);
 }
 
-/* Whoever holds the slot's lock may change it meanwhile: any value will do. */
+/* A deliberate data race with the holder of the slot lock: the value is only used for a
+ * prefetch. */
 __attribute__((no_sanitize_thread, noinline)) static const char *first_word(const void *object)
 {
     return *(const char *const volatile *)object;
@@ -102,59 +104,60 @@ void ks_prefetch_elements(const struct entry *e)
 
 struct ks_get_fast ks_get_fast(struct ks *ks, const struct key *key)
 {
-    struct ks_get_fast glance = {0};
+    struct ks_get_fast fast = {0};
     if (likely_false(ks->p->many || ks->p->held != NO_SLOT))
-        return glance;
+        return fast;
     changes_show(ks);
     uint8_t at;
-    struct entry *e = look_once(ks->shared->reads, ks_epoch(ks->shared), key, &at);
+    struct entry *e = lookup_once(ks->shared->reads, ks_epoch(ks->shared), key, &at);
     if (likely_false(!e))
-        return glance;
-    if (likely_true(entry_is_plain(e) && entry_plain_has_key(e, key->name, &glance.value))) {
-        glance.entry = e;
+        return fast;
+    if (likely_true(entry_is_plain(e) && entry_plain_has_key(e, key->name, &fast.value))) {
+        fast.entry = e;
         metric_inc(keyspace_hits);
         entry_touch(ks, e);
-        return glance;
+        return fast;
     }
-    glance.value = slice_from(NULL, 0);
-    glance.entry = entry_has_key(e, key->name) ? e : NULL;
-    return glance;
+    fast.value = slice_from(NULL, 0);
+    fast.entry = entry_has_key(e, key->name) ? e : NULL;
+    return fast;
 }
 
-/* ---- many keys in one go ---- */
+/* ---- batched lookups ---- */
 
-static inline struct ks_lookup *look_at(struct ks_lookup *first, uint32_t i, size_t stride)
+static inline struct ks_lookup *lookup_at(struct ks_lookup *first, uint32_t i, size_t stride)
 {
     return (struct ks_lookup *)(uintptr_t)((char *)first + i * stride);
 }
 
-static inline void slot_look(const struct ks *ks, struct ks_lookup *look)
+static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
 {
-    struct key_place place = key_place(look->key.name);
-    look->key.hash = place.hash;
-    look->key.slot = (uint16_t)(look->in.first + (place.slot & look->in.mask));
-    ks_prefetch_slot(ks, &look->key, look->use == LOOKUP_WRITE);
+    struct key_place place = key_place(lookup->key.name);
+    lookup->key.hash = place.hash;
+    lookup->key.slot = (uint16_t)(lookup->in.first + (place.slot & lookup->in.mask));
+    ks_prefetch_slot(ks, &lookup->key, lookup->use == LOOKUP_WRITE);
 }
 
-/* Where data does not fit the TLB, a prefetch begins with a walk through page tables, and what
- * stands behind it in the program cannot retire before that ends. So prefetches stand in rows: the
- * walks overlap. More lines than a processor can wait for, some 20, would be forgotten. */
-#define ROW 8u
+/* After a TLB miss, a prefetch starts with a page table walk, and later instructions cannot retire
+ * until it ends. Prefetches are therefore issued back to back in groups, so that the walks overlap.
+ * Groups are small because a CPU drops prefetches beyond about 20 outstanding cache lines. */
+#define GROUP 8u
 
 static inline void buckets_fetch(const struct keyspace *k, struct ks_lookup *first, uint32_t count,
                                  size_t stride)
 {
     const struct slot_read *reads = k->reads;
-    const void *lines[ROW];
+    const void *lines[GROUP];
     for (uint32_t i = 0; i < count; i++) {
-        const struct ks_lookup *look = look_at(first, i, stride);
-        uint64_t root = look->use != LOOKUP_NONE ? atomic_load_explicit(&reads[look->key.slot].root,
-                                                                        memory_order_acquire)
-                                                 : 0;
+        const struct ks_lookup *lookup = lookup_at(first, i, stride);
+        uint64_t root =
+            lookup->use != LOOKUP_NONE
+                ? atomic_load_explicit(&reads[lookup->key.slot].root, memory_order_acquire)
+                : 0;
         unsigned depth;
-        lines[i] = look; /* at hand: that costs nothing */
+        lines[i] = lookup; /* already cached, so its prefetch is free */
         if (likely_true(root != 0))
-            lines[i] = index_locate(root, look->key.hash, &depth);
+            lines[i] = index_locate(root, lookup->key.hash, &depth);
     }
     for (uint32_t i = 0; i < count; i++)
         __builtin_prefetch(lines[i]);
@@ -163,16 +166,16 @@ static inline void buckets_fetch(const struct keyspace *k, struct ks_lookup *fir
 static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *first, uint32_t count,
                                  size_t stride)
 {
-    /* Who reads what stood there before a flush has read before it, as long as all do: where
-     * something came since, the slot has the new epoch. */
+    /* All lookups use one epoch, so those that find entries take effect before any later flush. A
+     * slot that was written after such a flush has the new epoch, and its lookup finds nothing. */
     const struct slot_read *reads = k->reads;
     uint32_t epoch = ks_epoch(k);
-    const void *lines[ROW];
+    const void *lines[GROUP];
     for (uint32_t i = 0; i < count; i++) {
-        struct ks_lookup *look = look_at(first, i, stride);
-        if (likely_true(look->use != LOOKUP_NONE))
-            look->seen = look_once(reads, epoch, &look->key, &look->at);
-        lines[i] = likely_true(look->seen != NULL) ? (const void *)look->seen : look;
+        struct ks_lookup *lookup = lookup_at(first, i, stride);
+        if (likely_true(lookup->use != LOOKUP_NONE))
+            lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->at);
+        lines[i] = likely_true(lookup->seen != NULL) ? (const void *)lookup->seen : lookup;
     }
     for (uint32_t i = 0; i < count; i++)
         entry_fetch(lines[i]);
@@ -182,18 +185,18 @@ hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint3
                              size_t stride)
 {
     for (uint32_t i = 0; i < count; i++) {
-        struct ks_lookup *look = look_at(first, i, stride);
-        look->seen = NULL;
-        if (likely_true(look->use != LOOKUP_NONE))
-            slot_look(ks, look);
+        struct ks_lookup *lookup = lookup_at(first, i, stride);
+        lookup->seen = NULL;
+        if (likely_true(lookup->use != LOOKUP_NONE))
+            slot_prefetch(ks, lookup);
     }
     changes_show(ks);
-    for (uint32_t i = 0; i < count; i += ROW)
-        buckets_fetch(ks->shared, look_at(first, i, stride), count - i < ROW ? count - i : ROW,
-                      stride);
-    for (uint32_t i = 0; i < count; i += ROW)
-        entries_fetch(ks->shared, look_at(first, i, stride), count - i < ROW ? count - i : ROW,
-                      stride);
+    for (uint32_t i = 0; i < count; i += GROUP)
+        buckets_fetch(ks->shared, lookup_at(first, i, stride),
+                      count - i < GROUP ? count - i : GROUP, stride);
+    for (uint32_t i = 0; i < count; i += GROUP)
+        entries_fetch(ks->shared, lookup_at(first, i, stride),
+                      count - i < GROUP ? count - i : GROUP, stride);
 }
 
 hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
@@ -203,9 +206,9 @@ hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *fi
     changes_show(ks);
     uint32_t epoch = ks_epoch(ks->shared), seen = 0;
     while (seen < count) {
-        struct ks_lookup *look = look_at(first, seen, stride);
-        look->seen = look_once(reads, epoch, &look->key, &look->at);
-        if (!look->seen)
+        struct ks_lookup *lookup = lookup_at(first, seen, stride);
+        lookup->seen = lookup_once(reads, epoch, &lookup->key, &lookup->at);
+        if (!lookup->seen)
             break;
         seen++;
     }
@@ -217,9 +220,10 @@ uint32_t ks_clock_now(struct ks *ks)
     return policy_is_lfu() ? KS_CLOCK_COUNTS : clock_lru(ks_now(ks));
 }
 
-/* A string in its entry whose expiry has not come. */
-static bool value_until(struct ks *ks, const struct entry *e, struct slice name,
-                        struct slice *value)
+/* Returns true and sets *value if e is an inline string for name with a TTL that has not
+ * expired. */
+static bool value_with_ttl(struct ks *ks, const struct entry *e, struct slice name,
+                           struct slice *value)
 {
     if ((entry_head(e) & HEAD_NOT_PLAIN) != HEAD_EXPIRY || ks_expired(ks, e))
         return false;
@@ -228,30 +232,31 @@ static bool value_until(struct ks *ks, const struct entry *e, struct slice name,
     return parts.key_len == name.len && bytes_equal(parts.key, name.data, name.len);
 }
 
-static hot_noinline struct slice value_seen_closely(struct ks *ks, const struct ks_lookup *look,
-                                                    uint32_t clock)
+static hot_noinline struct slice
+prefetched_value_slow(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock)
 {
-    struct entry *e = (struct entry *)(uintptr_t)look->seen;
+    struct entry *e = (struct entry *)(uintptr_t)lookup->seen;
     struct slice value;
-    if (entry_is_plain(e) ? !entry_plain_has_key(e, look->key.name, &value)
-                          : !value_until(ks, e, look->key.name, &value))
+    if (entry_is_plain(e) ? !entry_plain_has_key(e, lookup->key.name, &value)
+                          : !value_with_ttl(ks, e, lookup->key.name, &value))
         return slice_from(NULL, 0);
     if (entry_head(e) >> HEAD_CLOCK_SHIFT != clock)
         entry_touch(ks, e);
     return value;
 }
 
-/* Most are plain, short, and were used in this second: then there is nothing to be called. */
-struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *look, uint32_t clock)
+/* The common case needs no call: a plain entry with a key of 8 to 16 bytes and a short value, whose
+ * LRU clock is current. */
+struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock)
 {
-    const struct entry *e = look->seen;
-    struct slice name = look->key.name;
+    const struct entry *e = lookup->seen;
+    struct slice name = lookup->key.name;
     uint32_t key_len = e->rest[0], value_len = e->rest[1];
-    uint32_t told = entry_head(e) & (HEAD_NOT_PLAIN | ~HEAD_FLAGS);
-    /* In 64 bits no head is like KS_CLOCK_COUNTS. */
-    if (likely_false(told != (uint64_t)clock << HEAD_CLOCK_SHIFT || (key_len | value_len) >= 128 ||
+    uint32_t head = entry_head(e) & (HEAD_NOT_PLAIN | ~HEAD_FLAGS);
+    /* Compared in 64 bits, so that no entry head matches KS_CLOCK_COUNTS. */
+    if (likely_false(head != (uint64_t)clock << HEAD_CLOCK_SHIFT || (key_len | value_len) >= 128 ||
                      key_len != name.len || key_len - 8 > 8 ||
                      !bytes_equal(e->rest + 2, name.data, key_len)))
-        return value_seen_closely(ks, look, clock);
+        return prefetched_value_slow(ks, lookup, clock);
     return slice_from(e->rest + 2 + key_len, value_len);
 }

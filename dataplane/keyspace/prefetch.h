@@ -1,7 +1,8 @@
-/* Many keys looked up in one go: waiting for memory is done for all of them together.
+/* Batched key lookups, which overlap the cache misses of many keys.
  *
- * In three rounds, each behind the other's prefetches: the slots, the buckets, the entries. Results
- * are hints only (docs/internals/dataplane-rules.md, 11), but for ks_prefetched_value(). */
+ * There are three passes, each using the cache lines that the previous one prefetched: slots,
+ * buckets and entries. The results are only hints (docs/internals/dataplane-rules.md, 11), except
+ * for ks_prefetched_value(). */
 #pragma once
 #include "keyspace.h"
 
@@ -12,29 +13,31 @@ enum ks_lookup_use {
 };
 
 struct ks_lookup {
-    struct key key;        /* its name is given; hash and slot are found */
-    struct ks_database in; /* given */
-    uint8_t use;           /* given: enum ks_lookup_use */
-    uint8_t at;            /* where seen stands in its bucket, if that is the first of its chain */
-    /* What may be the key's entry, on its way to the cache, or NULL. It is what stood there at one
-     * instant, with no part of an EXEC. */
+    struct key key;        /* input: name; output: hash and slot */
+    struct ks_database in; /* input */
+    uint8_t use;           /* input: enum ks_lookup_use */
+    uint8_t at; /* index of seen in its bucket; useful if that is the head of its chain */
+    /* The key's probable entry (the name was not compared), or NULL. It was in the index at an
+     * instant when no multi-key write was in progress in the slot. */
     const struct entry *seen;
 };
 
-/* [read] The first one and those behind it, count in all, which lie so many bytes apart. No entry
- * is seen earlier than those before it. */
+/* [read] Performs count lookups that are stride bytes apart. Entries are read in array order, so no
+ * result is older than the ones before it. */
 void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count, size_t stride);
 
-/* [read] The same for keys that were looked up a moment ago, and may have changed since: up to the
- * first one that is not seen. How many were. */
+/* [read] Repeats recent lookups, whose keys may have changed since. Stops at the first one that
+ * finds no entry. Returns the number of entries found. */
 uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
                            size_t stride);
 
-/* The value that a key had when its entry was seen, if that is a string in it and has not
- * expired; data NULL: nothing is known. Where it is known this was a ks_get() without flags, with
- * all that belongs to it but that the caller counts the hit. For its client that moment is as good
- * as now, as long as all that he has asked for since has only read, too, in this way and in the
- * same order. clock: ks_clock_now(), once for many of them. */
-struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *look, uint32_t clock);
-#define KS_CLOCK_COUNTS UINT32_MAX /* LFU: each use counts */
+/* Returns the value of lookup->seen if that entry is an unexpired inline string with the right key.
+ * Otherwise data is NULL, which means unknown. A successful call is equivalent to ks_get() without
+ * flags, except that the caller counts the hit.
+ *
+ * The value is as of the lookup. This is correct for a client as long as all its commands since the
+ * lookup were such reads, in lookup order. clock is the result of ks_clock_now(), which may be
+ * shared by many calls. */
+struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock);
+#define KS_CLOCK_COUNTS UINT32_MAX /* LFU: every access updates the entry */
 uint32_t ks_clock_now(struct ks *ks);

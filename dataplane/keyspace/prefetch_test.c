@@ -1,5 +1,5 @@
-/* What a burst sees of its keys beforehand was there in the order of its requests, whatever others
- * do between any two instructions of that look: the processor stops behind each of them. */
+/* A prefetch sees its keys in request order, even if a write happens between any two of its
+ * instructions. The test single-steps the CPU and tries every position. */
 #include <signal.h>
 #include <sys/mman.h>
 #include <ucontext.h>
@@ -7,21 +7,21 @@
 #include "ks_test.h"
 #include "prefetch.h"
 
-#define TRAP_FLAG 0x100 /* in the processor's flags */
+#define TRAP_FLAG 0x100 /* in RFLAGS */
 #ifdef SW_SANITIZE
-#define APART 37 /* of many more instructions not each is tried */
+#define STRIDE 37 /* sanitizer builds run many more instructions, so only some are tried */
 #else
-#define APART 1
+#define STRIDE 1
 #endif
 
 static struct {
     struct ks *writer;
     struct key keys[2];
-    struct entry *next; /* of the first */
+    struct entry *next; /* the new entry of the first key */
     void (*change)(void);
-    /* Instructions from the reader's first look at the first key's slot until that change. */
+    /* Instructions from the reader's first access to the first key's slot until the write. */
     volatile unsigned left;
-    char *page; /* of the slot */
+    char *page; /* the page of that slot */
     size_t size;
 } other;
 
@@ -50,7 +50,7 @@ static void flush_and_set(void)
     ks_unlock(other.writer, other.keys[0].slot);
 }
 
-/* The first of two; the other one follows when the look is over. */
+/* Starts a two-key write and stores only the first key. It is unlocked after the prefetch. */
 static void change_one_of_two(void)
 {
     const uint16_t slots[2] = {other.keys[0].slot, other.keys[1].slot};
@@ -58,7 +58,7 @@ static void change_one_of_two(void)
     ks_put(other.writer, &other.keys[0], other.next);
 }
 
-/* Below what the compiler may keep under the stack's end. */
+/* Clears the trap flag without overwriting the red zone below the stack pointer. */
 static void traps_end(void)
 {
     __asm__ volatile("lea -128(%%rsp), %%rsp\n\tpushfq\n\tandq %0, (%%rsp)\n\tpopfq\n\t"
@@ -68,18 +68,19 @@ static void traps_end(void)
                      : "cc", "memory");
 }
 
-static bool is_seen(const struct ks_lookup *look, const char *value)
+static bool is_seen(const struct ks_lookup *lookup, const char *value)
 {
-    return look->seen && slice_equal(entry_string(look->seen), slice_str(value));
+    return lookup->seen && slice_equal(entry_string(lookup->seen), slice_str(value));
 }
 
-/* False: the look was over before so many instructions. */
-static bool change_behind(struct ks_fixture *f, struct ks *reader, unsigned instructions)
+/* Injects the write after the given number of instructions. Returns false if the prefetch finished
+ * earlier. */
+static bool change_after(struct ks_fixture *f, struct ks *reader, unsigned instructions)
 {
-    struct ks_lookup looks[2];
+    struct ks_lookup lookups[2];
     for (unsigned i = 0; i < 2; i++) {
         other.keys[i] = test_key(i ? "second" : "first");
-        looks[i] =
+        lookups[i] =
             (struct ks_lookup){.key = other.keys[i], .in = KS_DATABASE_0, .use = LOOKUP_READ};
         test_set(f->ks, other.keys[i], "old", EXPIRY_NONE);
     }
@@ -88,14 +89,14 @@ static bool change_behind(struct ks_fixture *f, struct ks *reader, unsigned inst
     char *slot = (char *)&f->k->reads[other.keys[0].slot];
     other.page = slot - (uintptr_t)slot % other.size;
     assert_int_equal(mprotect(other.page, other.size, PROT_NONE), 0);
-    ks_prefetch(reader, looks, 2, sizeof(looks[0]));
+    ks_prefetch(reader, lookups, 2, sizeof(lookups[0]));
     traps_end();
     bool changed = other.left == 0;
     if (!changed)
         ks_entry_discard(f->ks, other.next);
-    /* While only the first is changed nobody may know. */
-    if (is_seen(&looks[0], "new") && (is_seen(&looks[1], "old") || ks_holds_many(f->ks)))
-        fail_msg("a change behind instruction %u is seen in part", instructions);
+    /* The new first key must not be seen with the old second key, or during an unfinished write. */
+    if (is_seen(&lookups[0], "new") && (is_seen(&lookups[1], "old") || ks_holds_many(f->ks)))
+        fail_msg("a write after instruction %u is partly visible", instructions);
     if (ks_holds_many(f->ks))
         ks_unlock_many(f->ks);
     return changed;
@@ -115,8 +116,8 @@ static void is_never_seen_in_part(void **state, void (*change)(void))
     assert_int_equal(sigaction(SIGSEGV, &reached, &before[0]), 0);
     assert_int_equal(sigaction(SIGTRAP, &ends, &before[1]), 0);
     unsigned instructions = 1;
-    while (change_behind(f, reader, instructions))
-        instructions += APART;
+    while (change_after(f, reader, instructions))
+        instructions += STRIDE;
     assert_int_equal(sigaction(SIGSEGV, &before[0], NULL), 0);
     assert_int_equal(sigaction(SIGTRAP, &before[1], NULL), 0);
     assert_in_range(instructions, 50, 5000);
@@ -140,5 +141,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_flush_is_seen_from_then_on, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_transaction_is_seen_as_a_whole, ks_setup, ks_teardown),
     };
-    return cmocka_run_group_tests_name("look", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("prefetch", tests, NULL, NULL);
 }

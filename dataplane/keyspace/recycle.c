@@ -24,11 +24,11 @@ bool recycle_init(struct recycle *r)
     return false;
 }
 
-bool recycle_put_slow(struct recycle *r, void *piece, unsigned class)
+bool recycle_put_slow(struct recycle *r, void *block, unsigned class)
 {
     if (r->open->counts[class] == RECYCLE_MAX)
         return false;
-    r->open->blocks[class][r->open->counts[class]++] = piece;
+    r->open->blocks[class][r->open->counts[class]++] = block;
     r->used |= 1u << class;
     return true;
 }
@@ -38,8 +38,8 @@ static struct recycle_lists *other(const struct recycle *r)
     return r->open == r->lists[0] ? r->lists[1] : r->lists[0];
 }
 
-/* All readers look at each grace period, so a few pieces wait for others. */
-#define READY_PIECES 24
+/* Every grace period costs all readers a cache miss, so small batches wait for more blocks. */
+#define READY_BLOCKS 24
 #define READY_MS 2
 
 static bool is_ready(const struct ks *ks, const struct recycle *r)
@@ -48,7 +48,7 @@ static bool is_ready(const struct ks *ks, const struct recycle *r)
     for (uint32_t left = r->used; left != 0; left &= left - 1)
         count += r->open->counts[__builtin_ctz(left)];
     /* The clock may have been set back. */
-    return count >= READY_PIECES || (uint64_t)(ks->now_ms - r->begun_ms) >= READY_MS;
+    return count >= READY_BLOCKS || (uint64_t)(ks->now_ms - r->begun_ms) >= READY_MS;
 }
 
 static int64_t lists_bytes(const struct recycle_lists *lists, uint32_t used)
@@ -61,7 +61,7 @@ static int64_t lists_bytes(const struct recycle_lists *lists, uint32_t used)
     return (int64_t)bytes;
 }
 
-/* They count as retired from here on. */
+/* Starts a grace period for the open lists. Their blocks count as retired memory from now on. */
 static void wait_begin(struct ks *ks, struct recycle *r)
 {
     share_add(&ks->p->share->retired_bytes, lists_bytes(r->open, r->used));

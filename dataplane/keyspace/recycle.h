@@ -1,9 +1,9 @@
-/* Small pieces of memory on their way from what a write has replaced to what a later one stores:
- * the quick half of retire.h. Inside keyspace/ only.
+/* The fast path of retire.h: returns the small blocks of replaced entries to the allocator for
+ * later writes. Private to keyspace/.
  *
- * They are collected by size class. At the end of a round all of them begin a grace period
- * together, and when it has passed they go to where the next allocations come from, in one go. One
- * grace period is under way at a time; meanwhile others are collected.
+ * Blocks are collected by size class. At the end of a loop iteration, all collected blocks start
+ * one grace period. When it has passed, they go to the lcore's free lists in one step. Only one
+ * grace period is in progress at a time; new blocks are collected meanwhile.
  *
  * Owner: the lcore of the handle. */
 #pragma once
@@ -16,7 +16,7 @@
 struct ks;
 struct qsbr_grace;
 
-/* Of each class, between two grace periods. What is more goes by retire.h. */
+/* Blocks per size class and grace period. Further blocks go through retire.h. */
 #define RECYCLE_MAX 1024
 
 struct recycle_lists {
@@ -26,34 +26,35 @@ struct recycle_lists {
 
 struct recycle {
     struct recycle_lists *lists[2];
-    struct recycle_lists *open; /* collects: one of them; the other waits */
-    uint32_t used, waiting;     /* classes that have some: a bit each */
-    struct qsbr_grace *grace;   /* of those that wait; NULL: none do */
-    int64_t begun_ms;           /* the last one */
+    struct recycle_lists *open; /* the one of lists that collects; the other waits */
+    uint32_t used, waiting;     /* bitmaps of the non-empty classes in the two lists */
+    struct qsbr_grace *grace;   /* of the waiting lists; NULL: they are empty */
+    int64_t begun_ms;           /* start of the last grace period */
 };
 
-/* False: out of memory. */
+/* Returns false when out of memory. */
 bool recycle_init(struct recycle *r);
-/* None may be left: recycle_run() has said so. */
+/* No blocks may be left: recycle_run() must have returned false. */
 void recycle_fini(struct recycle *r);
 
-/* The first one, or one too many. */
-bool recycle_put_slow(struct recycle *r, void *piece, unsigned class);
-/* Readers may still look at it. False: there is no room. */
-static inline bool recycle_put(struct recycle *r, void *piece, unsigned class)
+/* The slow path of recycle_put(), for an empty or a full list. */
+bool recycle_put_slow(struct recycle *r, void *block, unsigned class);
+/* Queues a block that readers may still access. Returns false if its list is full. */
+static inline bool recycle_put(struct recycle *r, void *block, unsigned class)
 {
     struct recycle_lists *lists = r->open;
     uint32_t count = lists->counts[class];
     if (likely_false(count - 1 >= RECYCLE_MAX - 1))
-        return recycle_put_slow(r, piece, class);
-    lists->blocks[class][count] = piece;
+        return recycle_put_slow(r, block, class);
+    lists->blocks[class][count] = block;
     lists->counts[class] = count + 1;
     return true;
 }
 
-/* If the grace period that is under way has passed, its pieces are ready. */
+/* Frees the waiting blocks if their grace period has passed. */
 void recycle_end(struct ks *ks, struct recycle *r);
-/* Once per round; idle: few are enough for a grace period. True: some are left. */
+/* Called once per loop iteration. With idle, even a small batch starts a grace period. Returns true
+ * if blocks are left. */
 bool recycle_run_slow(struct ks *ks, struct recycle *r, bool idle);
 static inline bool recycle_run(struct ks *ks, struct recycle *r, bool idle)
 {

@@ -8,20 +8,20 @@ bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
 {
     const struct keyspace *k = ks->shared;
     uint64_t max = (uint64_t)config_get()->maxmemory_bytes;
-    uint32_t tells = ks_tells(k);
-    if (ks->crowded || cut_lives(k) || tells >= TELL_KEYS || policy_is_lfu() || retired_full(ks) ||
+    uint32_t hooks = ks_tells(k);
+    if (ks->crowded || cut_lives(k) || hooks >= TELL_KEYS || policy_is_lfu() || retired_full(ks) ||
         (max > 0 && ks_used_bytes(k) > max))
         return false;
-    r->notifies = tells & TELL_CHANGES;
+    r->notifies = hooks & TELL_CHANGES;
     r->clock = clock_lru(ks_now(ks));
     r->may_grow = max == 0;
     return retire_refill(&ks->p->retire);
 }
 
-/* Somebody has to do with the slot, or with all of them: a claim, a client that hears of changes,
- * or FLUSHALL, which its index has not heard of. */
-static inline bool is_shared(const struct keyspace *k, const struct slot_read *reads,
-                             const struct slot_write *slot)
+/* Returns true if a write to the slot needs the general path: the slot or the whole keyspace is
+ * claimed, the slot has watched or tracked keys, or its index predates a FLUSHALL. */
+static inline bool needs_general_path(const struct keyspace *k, const struct slot_read *reads,
+                                      const struct slot_write *slot)
 {
     uint32_t epoch = atomic_load_explicit(&reads->epoch, memory_order_relaxed);
     uint32_t claims = atomic_load_explicit(&slot->claims, memory_order_acquire) |
@@ -29,13 +29,14 @@ static inline bool is_shared(const struct keyspace *k, const struct slot_read *r
     return (claims | slot->several | slot->heard | (epoch ^ ks_epoch(k))) != 0;
 }
 
-/* A new entry, and the classes of its memory and of that of the one it replaces. */
+/* A new entry, with its size class and that of the entry that it replaces. */
 struct swap {
     struct entry *entry;
     uint8_t to, from;
 };
 
-/* The room that it takes is not that of what it replaces. False: nobody has let it grow. */
+/* Accounts for a change of size class. Returns false if the entry would grow while maxmemory is
+ * set. */
 static hot_noinline bool size_changes(struct ks *ks, const struct ks_replaces *r, struct swap swap)
 {
     int64_t more = (int64_t)ks_mem_class_bytes(swap.to) - (int64_t)ks_mem_class_bytes(swap.from);
@@ -45,7 +46,8 @@ static hot_noinline bool size_changes(struct ks *ks, const struct ks_replaces *r
     return true;
 }
 
-/* word stands there, and is a short string's of the same key. */
+/* [locked] Stores the new entry in *at and retires the old one. word is the old bucket word, which
+ * points to a small inline string with the same key. Returns false if the entry may not grow. */
 static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct slot_write *slot,
                               _Atomic(uint64_t) *at, uint64_t word, struct swap swap)
 {
@@ -54,8 +56,8 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
         return false;
     if (likely_false(r->notifies))
         ks->on_change(ks->hook_arg);
-    /* Odd while the change is under way, as in section_change(). The bucket's own version stays:
-     * nobody can miss a key for this. */
+    /* The slot version is odd during the change, as in section_change(). The bucket version is
+     * unchanged, because this store cannot make a reader miss a key. */
     uint32_t before = atomic_load_explicit(&slot->version, memory_order_relaxed);
     atomic_store_explicit(&slot->version, before + 1, memory_order_relaxed);
     atomic_store_explicit(at, word_with_entry(word, swap.entry), memory_order_release);
@@ -67,9 +69,11 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
     return true;
 }
 
-/* It is no longer where it was seen: the same burst may have replaced it, or its bucket is full. */
-static hot_noinline bool replace_sought(struct ks *ks, const struct ks_replaces *r,
-                                        const struct key *key, uint64_t root, struct swap swap)
+/* [locked] Searches for the key when its entry is not at the prefetched position. It may have been
+ * replaced since, even by the same burst, or be in a chained bucket. */
+static hot_noinline bool replace_after_search(struct ks *ks, const struct ks_replaces *r,
+                                              const struct key *key, uint64_t root,
+                                              struct swap swap)
 {
     struct plain_place place;
     const struct entry *old = plain_seek(root, key, &place);
@@ -81,34 +85,35 @@ static hot_noinline bool replace_sought(struct ks *ks, const struct ks_replaces 
 }
 
 static inline bool replace_locked(struct ks *ks, const struct ks_replaces *r,
-                                  const struct ks_lookup *look, struct slot_write *slot,
+                                  const struct ks_lookup *lookup, struct slot_write *slot,
                                   struct swap swap)
 {
     const struct keyspace *k = ks->shared;
-    const struct slot_read *reads = &k->reads[look->key.slot];
+    const struct slot_read *reads = &k->reads[lookup->key.slot];
     uint64_t root = atomic_load_explicit(&reads->root, memory_order_relaxed);
     unsigned depth;
-    if (likely_false(root == 0 || is_shared(k, reads, slot)))
+    if (likely_false(root == 0 || needs_general_path(k, reads, slot)))
         return false;
-    _Atomic(uint64_t) *at = &index_locate(root, look->key.hash, &depth)->words[look->at];
+    _Atomic(uint64_t) *at = &index_locate(root, lookup->key.hash, &depth)->words[lookup->at];
     uint64_t word = atomic_load_explicit(at, memory_order_relaxed);
-    /* What was seen has not been freed since, so nothing else can stand there in its memory. */
-    if (likely_false(word_entry(word) != look->seen))
-        return replace_sought(ks, r, &look->key, root, swap);
+    /* No ABA problem: the lcore has not been quiescent since the lookup, so the memory of the seen
+     * entry cannot have been reused. */
+    if (likely_false(word_entry(word) != lookup->seen))
+        return replace_after_search(ks, r, &lookup->key, root, swap);
     return replace_at(ks, r, slot, at, word, swap);
 }
 
-/* Apart from its caller, where GETs want the registers. */
+/* Not inlined, so that it does not compete for registers with the GET path in its caller. */
 hot_flatten hot_noinline bool ks_replace(struct ks *ks, const struct ks_replaces *r,
-                                         const struct ks_lookup *look, struct slice value)
+                                         const struct ks_lookup *lookup, struct slice value)
 {
-    struct slice name = look->key.name;
-    const struct entry *seen = look->seen;
-    /* A hint, which spares new keys the attempt. */
+    struct slice name = lookup->key.name;
+    const struct entry *seen = lookup->seen;
+    /* seen is only a hint, but it saves the attempt for new keys. */
     if (likely_false(!seen || !entry_is_short(name, value)))
         return false;
     if (likely_false(!entry_is_short_of(seen, name)))
-        return ks_replace_with_expiry(ks, r, look, value, EXPIRY_NONE);
+        return ks_replace_with_expiry(ks, r, lookup, value, EXPIRY_NONE);
     size_t size = entry_short_size(name, value);
     unsigned class = ks_mem_class(size);
     struct swap swap = {ks_mem_alloc_small(size, class), (uint8_t) class, (uint8_t) class};
@@ -117,10 +122,10 @@ hot_flatten hot_noinline bool ks_replace(struct ks *ks, const struct ks_replaces
     if (likely_false(seen->rest[1] != value.len))
         swap.from = (uint8_t)ks_mem_class(entry_short_bytes(seen));
     entry_short_fill(swap.entry, name, value, string_encoding(value), r->clock);
-    struct slot_write *slot = &ks->shared->writes[look->key.slot];
+    struct slot_write *slot = &ks->shared->writes[lookup->key.slot];
     bool replaced = false;
     if (likely_true(slot_try_lock(&slot->lock))) {
-        replaced = replace_locked(ks, r, look, slot, swap);
+        replaced = replace_locked(ks, r, lookup, slot, swap);
         slot_unlock(&slot->lock);
     }
     if (likely_false(!replaced))
@@ -128,10 +133,10 @@ hot_flatten hot_noinline bool ks_replace(struct ks *ks, const struct ks_replaces
     return replaced;
 }
 
-/* ---- with an expiry, before or after ---- */
+/* ---- the old or the new entry has a TTL ---- */
 
-static struct entry *entry_make_until(const struct ks_replaces *r, struct slice name,
-                                      struct slice value, int64_t expiry_ms)
+static struct entry *entry_make_with_expiry(const struct ks_replaces *r, struct slice name,
+                                            struct slice value, int64_t expiry_ms)
 {
     enum obj_encoding enc = string_encoding(value);
     if (expiry_ms == EXPIRY_NONE)
@@ -150,13 +155,14 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
     struct slot_write *slot = &k->writes[key->slot];
     uint64_t root = atomic_load_explicit(&k->reads[key->slot].root, memory_order_relaxed);
     struct place place;
-    if (root == 0 || is_shared(k, &k->reads[key->slot], slot))
+    if (root == 0 || needs_general_path(k, &k->reads[key->slot], slot))
         return false;
     const struct entry *old = index_find(root, key->hash, key->name, &place);
     size_t from = old && head_is_inline(entry_head(old)) ? entry_alloc_bytes(old) : SIZE_MAX;
     if (from > KS_MEM_SMALL_MAX || entry_expired(old, ks_now(ks)))
         return false;
-    /* From here on as for those without: a word knows whether its entry has an expiry. */
+    /* The rest is the same as without a TTL, except that the bucket word records whether its entry
+     * has one. */
     struct swap swap = {e, (uint8_t)ks_mem_class(entry_alloc_bytes(e)),
                         (uint8_t)ks_mem_class(from)};
     _Atomic(uint64_t) *at = &place.at->words[place.index];
@@ -169,14 +175,15 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
 }
 
 hot_flatten hot_noinline bool ks_replace_with_expiry(struct ks *ks, const struct ks_replaces *r,
-                                                     const struct ks_lookup *look,
+                                                     const struct ks_lookup *lookup,
                                                      struct slice value, int64_t expiry_ms)
 {
-    const struct key *key = &look->key;
+    const struct key *key = &lookup->key;
     _Atomic(uint32_t) *lock = &ks->shared->writes[key->slot].lock;
-    if (!look->seen || !entry_is_short(key->name, value) || !head_is_inline(entry_head(look->seen)))
+    if (!lookup->seen || !entry_is_short(key->name, value) ||
+        !head_is_inline(entry_head(lookup->seen)))
         return false;
-    struct entry *e = entry_make_until(r, key->name, value, expiry_ms);
+    struct entry *e = entry_make_with_expiry(r, key->name, value, expiry_ms);
     bool replaced = false;
     if (likely_true(e && slot_try_lock(lock))) {
         replaced = replace_any_locked(ks, r, key, e);

@@ -1,28 +1,29 @@
-/* Short strings that take the place of others, many in a row: what most SETs of a burst do.
+/* The keyspace side of the SET fast path: a series of short strings that replace existing ones.
  *
- * ks_put() asks about the keyspace each time: who hears of the change, whether a snapshot wants the
- * old value, how much memory there is. Here that is asked once for many of them. They come between
- * two quiescent states, with no lock held and only reads between them. Who changes an answer
- * waits until each lcore has been there before he relies on it; a write barrier keeps its claim so
- * long.
+ * ks_put() checks global state on every call: the change hooks, a running snapshot and the memory
+ * limits. ks_replaces_begin() checks it once for a series. The series must lie between two
+ * quiescent states, with no lock held and only reads between the writes. A thread that changes the
+ * checked state must therefore wait until every lcore has been between two commands before it
+ * relies on the change; a write barrier holds its claim that long.
  *
  * Owner: the lcore of the handle. */
 #pragma once
 #include "prefetch.h"
 
 struct ks_replaces {
-    uint32_t clock; /* of their entries */
-    bool may_grow;  /* no maxmemory: they may take more room than what was there */
-    bool notifies;  /* on_change is called, as by ks_put() */
+    uint32_t clock; /* LRU clock for the new entries */
+    bool may_grow;  /* maxmemory is not set, so an entry may move to a larger size class */
+    bool notifies;  /* call on_change, as ks_put() does */
 };
 
-/* Before the first one. False: something is on that each change must look at. */
+/* Starts a series. Returns false if the current state requires ks_put() for every write. */
 bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r);
 
-/* The key has this value now, for ever, as by ks_put(). False: nothing was done, and ks_put() is to
- * do it: there is no such key, or a value of another kind, or somebody else is at the slot. */
-bool ks_replace(struct ks *ks, const struct ks_replaces *r, const struct ks_lookup *look,
+/* Sets the key to value without a TTL, as ks_put() would. Returns false, with nothing changed, if
+ * the caller must use ks_put(): for example, the key is missing or is not a short string, or its
+ * slot is locked, claimed or watched. */
+bool ks_replace(struct ks *ks, const struct ks_replaces *r, const struct ks_lookup *lookup,
                 struct slice value);
-/* The same until expiry_ms, or EXPIRY_NONE, and where what is there has an expiry. */
+/* As ks_replace(), but sets the expiry time to expiry_ms, which may be EXPIRY_NONE. */
 bool ks_replace_with_expiry(struct ks *ks, const struct ks_replaces *r,
-                            const struct ks_lookup *look, struct slice value, int64_t expiry_ms);
+                            const struct ks_lookup *lookup, struct slice value, int64_t expiry_ms);

@@ -1,5 +1,5 @@
-/* Strings that take the place of others in a row, as SETs of a burst do, beside readers of several
- * keys and writers of the same slots. Run under ThreadSanitizer, too. */
+/* The SET fast path, concurrently with multi-key readers and other writers of the same slots. Also
+ * run under ThreadSanitizer. */
 #include <pthread.h>
 #include <sched.h>
 #include "ks_test.h"
@@ -9,7 +9,7 @@
 #define WRITERS 2
 #define READERS 2
 #define ROUNDS 30000
-#define KEYS_BESIDE 300
+#define FILLER_KEYS 300
 #define SLOT_ONE 9
 #define SLOT_TWO 7
 
@@ -17,7 +17,7 @@ struct racer {
     pthread_t thread;
     struct keyspace *k;
     unsigned index;
-    uint32_t in_a_row; /* by ks_replace(), not one by one */
+    uint32_t fast_writes; /* writes that took the fast path */
 };
 
 static _Atomic(unsigned) writers_left;
@@ -37,7 +37,7 @@ static void racer_end(struct ks *ks)
     qsbr_unregister();
 }
 
-/* One turn of an lcore's loop. */
+/* The end of a loop iteration. */
 static void turn(struct ks *ks)
 {
     ks_reclaim(ks, false, 64);
@@ -60,26 +60,26 @@ static void store(struct ks *ks, const struct key *key, struct slice value)
     ks_unlock(ks, key->slot);
 }
 
-/* Both of its keys again and again, always in one order. */
+/* Writes its two keys repeatedly, always in the same order. */
 static void *writer_main(void *arg)
 {
     struct racer *racer = arg;
     struct ks *ks = racer_begin(racer);
     char one[32], two[32], text[NUMBER_TEXT_SIZE];
-    struct ks_lookup looks[2] = {{.key = key_at(one, SLOT_ONE, "one", racer->index)},
-                                 {.key = key_at(two, SLOT_TWO, "two", racer->index)}};
+    struct ks_lookup lookups[2] = {{.key = key_at(one, SLOT_ONE, "one", racer->index)},
+                                   {.key = key_at(two, SLOT_TWO, "two", racer->index)}};
     for (uint32_t i = 1; i <= ROUNDS; i++) {
         struct slice value = slice_from(text, format_u64(text, i));
         struct ks_replaces all;
-        bool usual = ks_replaces_begin(ks, &all);
+        bool fast = ks_replaces_begin(ks, &all);
         for (unsigned j = 0; j < 2; j++) {
-            looks[j].seen = ks_prefetch_entry(ks, &looks[j].key);
+            lookups[j].seen = ks_prefetch_entry(ks, &lookups[j].key);
             int64_t expiry_ms = i % 5 ? EXPIRY_NONE : ks->now_ms + 1000;
-            if (usual && (i % 5 ? ks_replace(ks, &all, &looks[j], value)
-                                : ks_replace_with_expiry(ks, &all, &looks[j], value, expiry_ms)))
-                racer->in_a_row++;
+            if (fast && (i % 5 ? ks_replace(ks, &all, &lookups[j], value)
+                               : ks_replace_with_expiry(ks, &all, &lookups[j], value, expiry_ms)))
+                racer->fast_writes++;
             else
-                store(ks, &looks[j].key, value);
+                store(ks, &lookups[j].key, value);
         }
         if (i % 5 == 0)
             turn(ks);
@@ -96,14 +96,14 @@ static uint64_t number_of(const struct entry *e)
     return value;
 }
 
-/* At any instant the first is as new as the second, or one ahead. Beside that it has keys of its
- * own come and go there, so that the index grows and shrinks. */
+/* At any instant, the first key equals the second or is one ahead. The reader also adds and deletes
+ * keys in the same slot, so that the index grows and shrinks. */
 static void *reader_main(void *arg)
 {
     struct racer *racer = arg;
     struct ks *ks = racer_begin(racer);
     uint64_t last[WRITERS + 1] = {0};
-    char one[32], two[32], beside[32];
+    char one[32], two[32], filler[32];
     for (unsigned i = 0; atomic_load(&writers_left) > 0; i++) {
         unsigned writer = 1 + i % WRITERS;
         const struct key keys[2] = {key_at(one, SLOT_ONE, "one", writer),
@@ -114,8 +114,8 @@ static void *reader_main(void *arg)
         CHECK(first == second || first == second + 1);
         CHECK(second >= last[writer]);
         last[writer] = second;
-        struct key key = key_at(beside, SLOT_ONE, "beside", i % KEYS_BESIDE);
-        if (i / KEYS_BESIDE % 2 == 0)
+        struct key key = key_at(filler, SLOT_ONE, "beside", i % FILLER_KEYS);
+        if (i / FILLER_KEYS % 2 == 0)
             store(ks, &key, slice_str("x"));
         else
             test_del(ks, key);
@@ -141,28 +141,28 @@ static void each_change_is_whole_and_in_order(void **state)
         pthread_join(racers[i].thread, NULL);
     qsbr_online();
     for (unsigned i = 0; i < WRITERS; i++)
-        assert_in_range(racers[i].in_a_row, ROUNDS / 10, 2 * ROUNDS);
+        assert_in_range(racers[i].fast_writes, ROUNDS / 10, 2 * ROUNDS);
     test_validate(f->ks, SLOT_ONE);
     test_validate(f->ks, SLOT_TWO);
 }
 
-/* ---- what is read behind a change ---- */
+/* ---- store-load ordering ---- */
 
 #define PAIRS 300000
-#define PAIRS_US 2000000 /* where other work has the CPUs there are fewer */
+#define PAIRS_US 2000000 /* time limit, for a busy machine */
 #define SHIFTS 64
 
 static _Atomic(uint32_t) last_pair;
 
-/* Each changes its own key and then reads the other's. */
+/* Each thread writes its own key and then reads the other's. */
 struct pair {
     struct racer racer;
     struct pair *other;
-    _Atomic(uint32_t) round;  /* it has reached */
+    _Atomic(uint32_t) round;  /* the last round that it has reached */
     uint32_t seen[PAIRS + 1]; /* the other's value in each round */
 };
 
-/* Both go on together, by a little before or behind each other that is never the same for long. */
+/* Synchronizes the two threads, with a small skew that changes every round. */
 static void pair_meet(struct pair *p, uint32_t round)
 {
     atomic_store(&p->round, round);
@@ -173,15 +173,15 @@ static void pair_meet(struct pair *p, uint32_t round)
         wait--;
 }
 
-/* As most commands do, as the next GET of a burst, and as the first one of the next burst. */
-static const struct entry *pair_read(struct ks *ks, struct ks_lookup *look, uint32_t round)
+/* Alternates between the three read paths: ks_get(), a single prefetch and a burst's prefetch. */
+static const struct entry *pair_read(struct ks *ks, struct ks_lookup *lookup, uint32_t round)
 {
     if (round % 3 == 0)
-        return ks_get(ks, &look->key, 0);
+        return ks_get(ks, &lookup->key, 0);
     if (round % 3 == 1)
-        return ks_prefetch_entry(ks, &look->key);
-    ks_prefetch(ks, look, 1, sizeof(*look));
-    return look->seen;
+        return ks_prefetch_entry(ks, &lookup->key);
+    ks_prefetch(ks, lookup, 1, sizeof(*lookup));
+    return lookup->seen;
 }
 
 static struct ks_lookup pair_key(char *buf, const struct pair *p)
@@ -203,12 +203,12 @@ static void *pair_main(void *arg)
     for (uint32_t i = 1; i <= atomic_load(&last_pair); i++) {
         struct slice value = slice_from(text, format_u64(text, i));
         struct ks_replaces all;
-        bool usual = ks_replaces_begin(ks, &all);
+        bool fast = ks_replaces_begin(ks, &all);
         mine.seen = ks_prefetch_entry(ks, &mine.key);
         if (i % 16 == 0 && p->racer.index == 1 && clock_now_us() > end_us)
-            atomic_store(&last_pair, i); /* the other one is not behind it yet */
+            atomic_store(&last_pair, i); /* the other thread has not passed this round yet */
         pair_meet(p, i);
-        if (!usual || !ks_replace(ks, &all, &mine, value))
+        if (!fast || !ks_replace(ks, &all, &mine, value))
             store(ks, &mine.key, value);
         p->seen[i] = (uint32_t)number_of(pair_read(ks, &other, i));
         turn(ks);
@@ -217,8 +217,8 @@ static void *pair_main(void *arg)
     return NULL;
 }
 
-/* Whichever of the two changes comes first, who made the other one sees it. */
-static void changes_are_seen_by_who_reads_behind_his_own(void **state)
+/* In each round, at least one thread must see the other's write. */
+static void a_write_is_visible_before_the_next_read(void **state)
 {
     struct ks_fixture *f = *state;
     struct pair *pairs = calloc(2, sizeof(*pairs));
@@ -245,7 +245,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(each_change_is_whole_and_in_order, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(changes_are_seen_by_who_reads_behind_his_own, ks_setup,
+        cmocka_unit_test_setup_teardown(a_write_is_visible_before_the_next_read, ks_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests_name("replace_race", tests, NULL, NULL);

@@ -1,4 +1,4 @@
-/* A string takes the place of another one: the short way for that is a change like any other. */
+/* ks_replace() has the same effects as ks_put(). */
 #include "ks_internal.h"
 #include "ks_test.h"
 #include "replace.h"
@@ -14,22 +14,22 @@ static void put(struct ks *ks, const struct key *key, size_t len)
     ks_unlock(ks, key->slot);
 }
 
-/* As one of a burst of SETs. */
+/* Writes as the SET fast path does. */
 static bool replace(struct ks *ks, const struct key *key, size_t len)
 {
     struct ks_replaces all;
-    struct ks_lookup look = {.key = *key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
-    ks_prefetch(ks, &look, 1, sizeof(look));
-    return ks_replaces_begin(ks, &all) && ks_replace(ks, &all, &look, slice_from(letters, len));
+    struct ks_lookup lookup = {.key = *key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
+    ks_prefetch(ks, &lookup, 1, sizeof(lookup));
+    return ks_replaces_begin(ks, &all) && ks_replace(ks, &all, &lookup, slice_from(letters, len));
 }
 
-static void put_any_way(struct ks *ks, const struct key *key, size_t len, bool in_a_row)
+static void put_any_way(struct ks *ks, const struct key *key, size_t len, bool fast)
 {
-    if (!in_a_row || !replace(ks, key, len))
+    if (!fast || !replace(ks, key, len))
         put(ks, key, len);
 }
 
-static void bytes_are(void **state, bool in_a_row)
+static void check_used_bytes(void **state, bool fast)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     static const size_t lengths[] = {0, 5, 32, 127, 128, 1000, 4096, 4097};
@@ -44,7 +44,7 @@ static void bytes_are(void **state, bool in_a_row)
             test_del(ks, key);
             assert_int_equal(ks_used_bytes(ks->shared), empty);
             put(ks, &key, lengths[from]);
-            put_any_way(ks, &key, lengths[to], in_a_row);
+            put_any_way(ks, &key, lengths[to], fast);
             assert_int_equal(ks_used_bytes(ks->shared), alone);
             assert_int_equal(entry_string_len(ks_get(ks, &key, 0)), lengths[to]);
             ks_lock(ks, key.slot);
@@ -54,14 +54,14 @@ static void bytes_are(void **state, bool in_a_row)
     }
 }
 
-static void bytes_are_those_of_the_new_one(void **state)
+static void put_accounts_for_the_new_entry(void **state)
 {
-    bytes_are(state, false);
+    check_used_bytes(state, false);
 }
 
-static void nor_do_they_differ_in_a_row(void **state)
+static void replace_accounts_for_the_new_entry(void **state)
 {
-    bytes_are(state, true);
+    check_used_bytes(state, true);
 }
 
 static void on_change(void *arg)
@@ -69,14 +69,14 @@ static void on_change(void *arg)
     ++*(unsigned *)arg;
 }
 
-/* Readers of several keys go by the version, which is odd until the lock is given up. */
-static void others_hear_of_it(void **state)
+/* Multi-key readers rely on the slot version, which is odd until the lock is released. */
+static void version_and_hook_report_a_change(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
-    unsigned heard = 0;
+    unsigned hook_calls = 0;
     struct key key = test_key("key");
     put(ks, &key, 5);
-    ks->hook_arg = &heard;
+    ks->hook_arg = &hook_calls;
     ks->on_change = on_change;
     ks_tell_changes(ks->shared, true);
     uint64_t changes = ks_changes(ks->shared);
@@ -89,15 +89,15 @@ static void others_hear_of_it(void **state)
     assert_int_equal(before & 1, 0);
     ks_unlock(ks, key.slot);
     assert_int_equal(atomic_load(version), before + 2);
-    assert_int_equal(heard, 1);
+    assert_int_equal(hook_calls, 1);
     assert_int_equal(ks_changes(ks->shared), changes + 1);
     assert_true(replace(ks, &key, 4));
-    assert_int_equal(heard, 2);
+    assert_int_equal(hook_calls, 2);
     assert_false(replace(ks, &key, 400));
-    assert_int_equal(heard, 2);
+    assert_int_equal(hook_calls, 2);
 }
 
-static void many_in_a_row_are_changes_too(void **state)
+static void each_replace_counts_as_a_change(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key key = test_key("key");
@@ -122,19 +122,20 @@ static void many_in_a_row_are_changes_too(void **state)
     assert_int_equal(ks_retired_bytes(ks->shared), 0);
 }
 
-/* At the end of a round, where no other lcore is in the way. */
-static void what_was_replaced_is_memory_at_once(void **state)
+/* Replaced entries are freed at the end of the iteration if no other lcore delays the grace
+ * period. */
+static void replaced_entries_are_freed_after_one_iteration(void **state)
 {
     enum { ROUND = 50 };
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct ks_replaces all;
     for (unsigned i = 0; i < ROUND; i++) {
-        struct ks_lookup look = {.key = test_key("key:%u", i), .use = LOOKUP_WRITE};
-        look.in = (struct ks_database){look.key.slot, 0};
-        test_set(ks, look.key, "first", EXPIRY_NONE);
-        ks_prefetch(ks, &look, 1, sizeof(look));
+        struct ks_lookup lookup = {.key = test_key("key:%u", i), .use = LOOKUP_WRITE};
+        lookup.in = (struct ks_database){lookup.key.slot, 0};
+        test_set(ks, lookup.key, "first", EXPIRY_NONE);
+        ks_prefetch(ks, &lookup, 1, sizeof(lookup));
         assert_true(ks_replaces_begin(ks, &all));
-        assert_true(ks_replace(ks, &all, &look, slice_str("other")));
+        assert_true(ks_replace(ks, &all, &lookup, slice_str("other")));
     }
     ks_reclaim(ks, false, 0);
     ks_reuse(ks);
@@ -144,15 +145,16 @@ static void what_was_replaced_is_memory_at_once(void **state)
     assert_int_equal(ks_retired_bytes(ks->shared), 0);
 }
 
-/* Keys beside it, until their buckets are full and the index has grown. */
+/* Adds keys to the slot until its buckets are full and the index has grown. */
 static void slot_grow(struct ks *ks, uint16_t slot)
 {
     for (unsigned i = 0; i < 1000; i++)
         test_set(ks, test_key_in(slot, "beside:%u", i), "x", EXPIRY_NONE);
 }
 
-/* Where a key was seen is a hint: it may have moved, gone, or come back since. */
-static void what_was_seen_may_have_moved(void **state)
+/* The prefetched position is only a hint: the key may have been moved, deleted or recreated
+ * since. */
+static void the_prefetched_entry_may_have_moved(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct ks_replaces all;
@@ -160,10 +162,10 @@ static void what_was_seen_may_have_moved(void **state)
         char name[16];
         snprintf(name, sizeof(name), "key:%u", i);
         struct key key = {slice_str(name), key_hash(slice_str(name)), 5};
-        struct ks_lookup look = {.key = key, .in = {5, 0}, .use = LOOKUP_WRITE};
+        struct ks_lookup lookup = {.key = key, .in = {5, 0}, .use = LOOKUP_WRITE};
         test_set(ks, key, "first", EXPIRY_NONE);
-        ks_prefetch(ks, &look, 1, sizeof(look));
-        assert_non_null(look.seen);
+        ks_prefetch(ks, &lookup, 1, sizeof(lookup));
+        assert_non_null(lookup.seen);
         if (i == 50)
             slot_grow(ks, 5);
         if (i % 3 == 1)
@@ -172,13 +174,13 @@ static void what_was_seen_may_have_moved(void **state)
             test_set(ks, key, "back", EXPIRY_NONE);
         assert_true(ks_replaces_begin(ks, &all));
         bool there = i % 3 != 1 || i % 6 == 1;
-        assert_int_equal(ks_replace(ks, &all, &look, slice_str("second")), there);
+        assert_int_equal(ks_replace(ks, &all, &lookup, slice_str("second")), there);
         assert_true(test_is(ks, key, there ? "second" : NULL));
     }
     test_validate(ks, 5);
 }
 
-/* Values come and go with an expiry, as by ks_put(). */
+/* TTLs are set and cleared as by ks_put(). */
 static void expiry_is_that_of_the_new_one(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
@@ -188,20 +190,20 @@ static void expiry_is_that_of_the_new_one(void **state)
     uint64_t empty = ks_used_bytes(ks->shared);
     test_set(ks, key, "first", EXPIRY_NONE);
     for (unsigned i = 0; i < 3000; i++) {
-        struct ks_lookup look = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
-        bool mortal = i % 3 > 0;
-        int64_t expiry_ms = mortal ? ks->now_ms + 1000 + i : EXPIRY_NONE;
-        ks_prefetch(ks, &look, 1, sizeof(look));
+        struct ks_lookup lookup = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
+        bool with_ttl = i % 3 > 0;
+        int64_t expiry_ms = with_ttl ? ks->now_ms + 1000 + i : EXPIRY_NONE;
+        ks_prefetch(ks, &lookup, 1, sizeof(lookup));
         assert_true(ks_replaces_begin(ks, &all));
         struct slice value = slice_from(letters, i % 128);
-        if (mortal || i % 2)
-            assert_true(ks_replace_with_expiry(ks, &all, &look, value, expiry_ms));
+        if (with_ttl || i % 2)
+            assert_true(ks_replace_with_expiry(ks, &all, &lookup, value, expiry_ms));
         else
-            assert_true(ks_replace(ks, &all, &look, value));
+            assert_true(ks_replace(ks, &all, &lookup, value));
         const struct entry *e = ks_get(ks, &key, 0);
         assert_int_equal(entry_string_len(e), i % 128);
         assert_int_equal(entry_expiry_ms(e), expiry_ms);
-        assert_int_equal(ks_expiring_count(ks->shared), mortal);
+        assert_int_equal(ks_expiring_count(ks->shared), with_ttl);
         if (i % 100 == 0)
             test_validate(ks, key.slot);
     }
@@ -209,7 +211,7 @@ static void expiry_is_that_of_the_new_one(void **state)
     assert_int_equal(ks_used_bytes(ks->shared), empty);
 }
 
-/* Numbers are stored as such, as SET does it. */
+/* Integers get the int encoding, as with SET. */
 static void encodings_are_those_of_set(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
@@ -219,12 +221,12 @@ static void encodings_are_those_of_set(void **state)
     } values[] = {{"12", ENC_INT}, {"x", ENC_EMBSTR}, {"-7", ENC_INT}, {"012", ENC_EMBSTR}};
     struct key key = test_key("key");
     struct ks_replaces all;
-    struct ks_lookup look = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
+    struct ks_lookup lookup = {.key = key, .in = KS_DATABASE_0, .use = LOOKUP_WRITE};
     put(ks, &key, 5);
-    ks_prefetch(ks, &look, 1, sizeof(look));
+    ks_prefetch(ks, &lookup, 1, sizeof(lookup));
     assert_true(ks_replaces_begin(ks, &all));
     for (unsigned i = 0; i < count_of(values); i++) {
-        assert_true(ks_replace(ks, &all, &look, slice_str(values[i].text)));
+        assert_true(ks_replace(ks, &all, &lookup, slice_str(values[i].text)));
         assert_int_equal(entry_encoding(ks_get(ks, &key, 0)), values[i].encoding);
     }
     memset(letters, 'x', sizeof(letters));
@@ -242,18 +244,18 @@ static void refused(struct ks *ks, const struct key *key)
     assert_int_equal(ks_used_bytes(ks->shared), used);
 }
 
-static void what_is_unusual_is_left_to_others(void **state)
+static void other_cases_fall_back_to_put(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
-    struct key key = test_key("key"), none = test_key("none"), mortal = test_key("mortal");
+    struct key key = test_key("key"), none = test_key("none"), with_ttl = test_key("mortal");
     struct key toy = test_key("toy");
     _Atomic(bool) dirty = false;
     struct ks_watch watch = {0};
     put(ks, &key, 5);
     refused(ks, &none);
-    test_set(ks, mortal, "x", ks->now_ms + 1000);
+    test_set(ks, with_ttl, "x", ks->now_ms + 1000);
     test_config("maxmemory-policy", "allkeys-lfu");
-    refused(ks, &mortal);
+    refused(ks, &with_ttl);
     test_config("maxmemory-policy", "noeviction");
     struct entry *e = ks_entry_object(ks, &toy, OBJ_LIST, ENC_QUICKLIST, toy_new(1), EXPIRY_NONE);
     ks_lock(ks, toy.slot);
@@ -279,15 +281,15 @@ static void what_is_unusual_is_left_to_others(void **state)
     refused(ks, &key);
     test_config("maxmemory", "1gb");
     assert_true(replace(ks, &key, 9));
-    assert_false(replace(ks, &key, 90)); /* it may be the one that is too much */
+    assert_false(replace(ks, &key, 90)); /* growth could exceed maxmemory */
     test_config("maxmemory", "0");
     assert_true(replace(ks, &key, 90));
     ks_flush_all(ks);
     refused(ks, &key);
 }
 
-/* What comes behind it is a new key. */
-static void what_has_expired_goes_first(void **state)
+/* An expired key is deleted first, so the write creates a new key. */
+static void an_expired_key_is_deleted_first(void **state)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     struct key key = test_key("key");
@@ -309,16 +311,17 @@ static void what_has_expired_goes_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(bytes_are_those_of_the_new_one, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(nor_do_they_differ_in_a_row, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(others_hear_of_it, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(many_in_a_row_are_changes_too, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_was_replaced_is_memory_at_once, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_was_seen_may_have_moved, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(put_accounts_for_the_new_entry, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(replace_accounts_for_the_new_entry, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(version_and_hook_report_a_change, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(each_replace_counts_as_a_change, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(replaced_entries_are_freed_after_one_iteration, ks_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(the_prefetched_entry_may_have_moved, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(expiry_is_that_of_the_new_one, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(encodings_are_those_of_set, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_is_unusual_is_left_to_others, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_has_expired_goes_first, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(other_cases_fall_back_to_put, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(an_expired_key_is_deleted_first, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

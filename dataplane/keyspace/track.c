@@ -2,8 +2,8 @@
 #include "ks_internal.h"
 #include "reserve.h"
 
-/* Which lcores have clients that keep the key in caches of their own. Who they are stands in tables
- * of those lcores (session/tracking/tracking.h). */
+/* A key with the set of lcores whose clients cache it. Each lcore records the individual clients
+ * (session/tracking/tracking.h). */
 struct tracked {
     struct chain_node node; /* in the slot's table, by the key's hash */
     uint64_t lcores;
@@ -62,7 +62,7 @@ static struct tracked *tracked_add(struct keyspace *k, struct chain_table *t, co
     return x;
 }
 
-/* Those lcores have it no longer. */
+/* Removes lcores from the key's set, and frees the record when the set is empty. */
 static void tracked_take(struct keyspace *k, uint16_t slot, struct tracked *x, uint64_t lcores)
 {
     x->lcores &= ~lcores;
@@ -79,7 +79,8 @@ void ks_track_for(struct ks *ks, const struct key *key, unsigned lcore)
     bool nested = ks_holds(ks, key->slot);
     if (!nested)
         ks_lock(ks, key->slot);
-    /* One that has expired goes first: else the read behind this would be the change. */
+    /* Delete an expired key first. Otherwise the read that follows would delete it and consume the
+     * registration. */
     (void)ks_find(ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     struct chain_table *t = table_make(ks->shared, key->slot);
     struct tracked *x = tracked_find(t, key);
@@ -130,7 +131,7 @@ uint64_t ks_tracked(const struct keyspace *k)
     return (uint64_t)atomic_load_explicit(&k->tracked_count, memory_order_relaxed);
 }
 
-/* Of a random bucket, or the first one behind it that is not empty. */
+/* Returns a key from a random bucket, or from the next non-empty one. */
 static struct tracked *tracked_pick(struct ks *ks, const struct chain_table *t)
 {
     uint32_t at = (uint32_t)rng_below(&ks->p->rng, t->size);

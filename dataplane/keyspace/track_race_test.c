@@ -1,6 +1,6 @@
-/* Caches beside the keyspace, on real threads: who reads says before that he will keep the value,
- * who writes tells him that it is old. In the end each cache has the last value of every key, or
- * has been told that its own is old. ThreadSanitizer sees it, too. */
+/* Client-side caches on real threads. Readers register a key before they read it, and writers
+ * invalidate it. In the end, each cached value must be current or invalidated. Also run under
+ * ThreadSanitizer. */
 #include "ks_test.h"
 #include <pthread.h>
 #include "numbers.h"
@@ -8,7 +8,7 @@
 enum { READERS = 3, WRITERS = 2, THREADS = READERS + WRITERS, KEYS = 64, ROUNDS = 400, WRITES = 2 };
 
 struct cache {
-    uint64_t value[KEYS]; /* the reader's; 0: none */
+    uint64_t value[KEYS]; /* owned by the reader; 0: none */
     _Atomic(bool) old[KEYS];
 };
 

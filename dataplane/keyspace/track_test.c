@@ -1,7 +1,7 @@
-/* Keys that clients keep in caches of their own: who hears of which change. */
+/* Tracked keys: which lcores are notified of which changes. */
 #include "ks_test.h"
 
-struct heard {
+struct notifications {
     unsigned count;
     uint64_t lcores;
     char name[32];
@@ -9,22 +9,22 @@ struct heard {
 
 static void on_tracked(void *arg, const struct key *key, uint64_t lcores)
 {
-    struct heard *h = arg;
+    struct notifications *h = arg;
     h->count++;
     h->lcores = lcores;
     snprintf(h->name, sizeof(h->name), "%.*s", (int)key->name.len, (const char *)key->name.data);
 }
 
-static struct ks *listen(void **state, struct heard *h)
+static struct ks *listen(void **state, struct notifications *h)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
-    *h = (struct heard){0};
+    *h = (struct notifications){0};
     ks->hook_arg = h;
     ks->on_tracked = on_tracked;
     return ks;
 }
 
-static void assert_heard(struct heard *h, unsigned count, const char *name)
+static void assert_notified(struct notifications *h, unsigned count, const char *name)
 {
     assert_int_equal(h->count, count);
     if (count > 0)
@@ -34,98 +34,98 @@ static void assert_heard(struct heard *h, unsigned count, const char *name)
 
 static void test_every_change_once(void **state)
 {
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     struct key key = test_key("k");
-    ks_track(ks, &key); /* absent ones, too */
+    ks_track(ks, &key); /* a missing key can be tracked too */
     ks_track(ks, &key);
     assert_int_equal(ks_tracked(ks->shared), 1);
     test_set(ks, test_key("other"), "1", EXPIRY_NONE);
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
     test_set(ks, key, "1", EXPIRY_NONE);
-    assert_heard(&h, 1, "k");
+    assert_notified(&h, 1, "k");
     assert_int_equal(h.lcores, 1);
     assert_int_equal(ks_tracked(ks->shared), 0);
     test_set(ks, key, "2", EXPIRY_NONE);
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
     ks_track(ks, &key);
     test_del(ks, key);
-    assert_heard(&h, 1, "k");
+    assert_notified(&h, 1, "k");
 }
 
 static void test_expiry(void **state)
 {
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     struct key key = test_key("k");
     test_set(ks, key, "1", ks->now_ms + 10);
     ks_track(ks, &key);
     ks->now_ms += 20;
     assert_null(ks_get(ks, &key, 0));
-    assert_heard(&h, 1, "k");
-    /* Who comes later hears of the next change. */
+    assert_notified(&h, 1, "k");
+    /* A registration after the expiry is notified of the next change. */
     test_set(ks, key, "1", ks->now_ms + 10);
     ks->now_ms += 20;
     ks_track(ks, &key);
     assert_null(ks_get(ks, &key, 0));
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
     test_set(ks, key, "1", EXPIRY_NONE);
-    assert_heard(&h, 1, "k");
+    assert_notified(&h, 1, "k");
 }
 
 static void test_untracked(void **state)
 {
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     struct key key = test_key("k");
     ks_track(ks, &key);
     ks_untrack(ks, &key);
     ks_untrack(ks, &key);
     test_set(ks, key, "1", EXPIRY_NONE);
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
     assert_int_equal(ks_tracked(ks->shared), 0);
     assert_int_equal(ks->shared->writes[key.slot].heard, 0);
 }
 
-/* The lcore whose client makes the change goes on hearing of the key. */
+/* With NOLOOP, the writer's lcore stays registered for the key. */
 static void test_kept(void **state)
 {
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     struct key key = test_key("k");
     ks_track(ks, &key);
     ks->keeps_tracked = 1;
     test_set(ks, key, "1", EXPIRY_NONE);
     ks->keeps_tracked = 0;
-    assert_heard(&h, 1, "k");
+    assert_notified(&h, 1, "k");
     test_set(ks, key, "2", EXPIRY_NONE);
-    assert_heard(&h, 1, "k");
+    assert_notified(&h, 1, "k");
     test_set(ks, key, "3", EXPIRY_NONE);
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
 }
 
 static void test_all_keys(void **state)
 {
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     ks_tell_keys(ks->shared, true);
     test_set(ks, test_key("a"), "1", ks->now_ms + 10);
-    assert_heard(&h, 1, "a");
+    assert_notified(&h, 1, "a");
     assert_int_equal(h.lcores, 0);
     ks->now_ms += 20;
     struct key a = test_key("a");
     assert_null(ks_get(ks, &a, 0));
-    assert_heard(&h, 1, "a");
+    assert_notified(&h, 1, "a");
     ks_tell_keys(ks->shared, false);
     test_set(ks, test_key("a"), "1", EXPIRY_NONE);
-    assert_heard(&h, 0, NULL);
+    assert_notified(&h, 0, NULL);
 }
 
-/* Each is dropped once, and said. */
+/* Each key is dropped and reported exactly once. */
 static void test_dropped_at_random(void **state)
 {
     enum { KEYS = 500 };
-    struct heard h;
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     for (unsigned i = 0; i < KEYS; i++) {
         struct key key = test_key("key:%u", i % 2 ? i : i / 100);
@@ -141,18 +141,18 @@ static void test_dropped_at_random(void **state)
 
 static void test_dropped_by_slot(void **state)
 {
-    enum { KEYS = 50, PIECE = 20 };
-    struct heard h;
+    enum { KEYS = 50, BATCH = 20 };
+    struct notifications h;
     struct ks *ks = listen(state, &h);
     for (unsigned i = 0; i < KEYS; i++) {
         struct key key = test_key_in(7, "key:%u", i), other = test_key_in(8, "key:%u", i);
         ks_track(ks, &key);
         ks_track(ks, &other);
     }
-    assert_true(ks_track_drop_slot(ks, 7, PIECE));
-    assert_true(ks_track_drop_slot(ks, 7, PIECE));
-    assert_false(ks_track_drop_slot(ks, 7, PIECE));
-    assert_false(ks_track_drop_slot(ks, 7, PIECE));
+    assert_true(ks_track_drop_slot(ks, 7, BATCH));
+    assert_true(ks_track_drop_slot(ks, 7, BATCH));
+    assert_false(ks_track_drop_slot(ks, 7, BATCH));
+    assert_false(ks_track_drop_slot(ks, 7, BATCH));
     assert_int_equal(h.count, KEYS);
     assert_int_equal(ks_tracked(ks->shared), KEYS);
 }

@@ -6,7 +6,8 @@
 
 _Static_assert(FLOATING_MAX == FLOATING_IP_MAX, "the configuration's bound is the network's");
 
-/* Of a value that the configuration has taken. */
+/* Parses a floating-ip value that the configuration has validated. Returns the number of
+ * addresses. */
 static uint32_t list_read(const char *text, struct ip_addr list[FLOATING_MAX])
 {
     char word[IP_ADDR_TEXT_SIZE];
@@ -27,7 +28,7 @@ static void claimed(void *arg, const struct ip_addr *a, const uint8_t mac[6])
     struct lcore *l = arg;
     struct address_conflict *claim = l->config.address_claimed ? malloc(sizeof(*claim)) : NULL;
     if (claim == NULL)
-        return; /* short of memory: he will say it again */
+        return; /* out of memory: the next conflicting packet reports it again */
     claim->mail.run = l->config.address_claimed;
     claim->node = l->config.node;
     claim->addr = *a;
@@ -60,7 +61,7 @@ static void follow(struct mail *mail, void *worker)
     l->addresses_moved |= changed;
 }
 
-static void part(struct mail *mail, void *worker)
+static void disconnect_removed(struct mail *mail, void *worker)
 {
     struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
     free(mail);
@@ -69,7 +70,7 @@ static void part(struct mail *mail, void *worker)
     l->addresses_moved = false;
 }
 
-/* Nobody else has them. */
+/* Starts using the probed addresses, because no other host has claimed them. */
 static void use_all(struct mail *mail, void *worker)
 {
     struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
@@ -92,7 +93,7 @@ void addresses_follow(struct lcore *l)
 
 void addresses_disconnect_removed(struct lcore *l)
 {
-    post(l, part);
+    post(l, disconnect_removed);
 }
 
 void addresses_cron(struct lcore *l)

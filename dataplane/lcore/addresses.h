@@ -1,23 +1,25 @@
-/* Floating addresses on their way from the configuration to an lcore's network, and what its
- * network hears of others that have them. */
+/* Applies the configured floating IPs to an lcore's network interface, and reports address
+ * conflicts to the control thread. */
 #pragma once
 #include "lcore.h"
 
-/* Posted to the control thread, which frees it: somebody else says that he has one. */
+/* Reports that another host uses a floating IP. The control thread receives and frees it. */
 struct address_conflict {
     struct mail mail; /* runs as lcore_config.address_claimed */
     struct node *node;
     struct ip_addr addr;
     uint8_t mac[6];
-    bool probing; /* it is not in use here: the node has started and asks first */
+    bool probing; /* the node is still probing the address at startup and does not use it yet */
 };
 
-/* While the lcore is built: what the configuration names is asked for. */
+/* Called while the lcore is created: starts probing the configured addresses for conflicts. */
 void addresses_begin(struct lcore *l);
-/* Any thread: has the lcore follow the configuration as it is then. */
+/* Makes the lcore apply the configuration that is current when it runs the mail. Any thread. */
 void addresses_follow(struct lcore *l);
-/* Any thread, later: connections to addresses that have gone are reset, once mail that was posted
- * before has had its say: it may answer who asked for that through such an address. */
+/* Resets the connections to removed addresses. Call it after addresses_follow(), from any thread.
+ * Mail posted earlier runs first, so a client that removed its own address can still get its
+ * reply. */
 void addresses_disconnect_removed(struct lcore *l);
-/* The lcore's background round: whatever has to be said about them. */
+/* Called by the lcore's cron: sends due probes and announcements, and activates the addresses when
+ * probing has finished. */
 void addresses_cron(struct lcore *l);

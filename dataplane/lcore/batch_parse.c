@@ -2,7 +2,7 @@
 #include "check.h"
 #include "hot.h"
 
-/* Those that are like the last one but for the key's bytes and the value, as SETs are. */
+/* Parses requests that have the cached head and differ only in key and value, such as SETs. */
 static hot_noinline void batch_parse_triples(struct batch *b, struct batch_input *in,
                                              struct short_head *head)
 {
@@ -10,13 +10,14 @@ static hot_noinline void batch_parse_triples(struct batch *b, struct batch_input
     const uint8_t *at = in->data.data + in->parsed, *end = in->data.data + in->data.len;
     struct batch_item *item = b->items + b->item_count;
     struct slice *argv = b->slices + b->slice_count;
-    uint32_t room = b->ahead - b->item_count, slices = (BATCH_SLICES - b->slice_count) / 3, n = 0;
+    uint32_t capacity = b->ahead - b->item_count, slices = (BATCH_SLICES - b->slice_count) / 3,
+             n = 0;
     size_t bytes;
     if (pair.len == 0)
         return;
-    if (room > slices)
-        room = slices;
-    while (n < room &&
+    if (capacity > slices)
+        capacity = slices;
+    while (n < capacity &&
            (bytes = short_triple_parse(head, &pair, at, (size_t)(end - at), argv)) > 0) {
         batch_item_set(item++, in, (size_t)(at - in->data.data), argv, 3, n > 0 || head->last);
         argv += 3;
@@ -29,7 +30,7 @@ static hot_noinline void batch_parse_triples(struct batch *b, struct batch_input
     in->parsed = (size_t)(at - in->data.data);
 }
 
-/* Those that are like the last one but for the bytes of their only argument, as GETs are. */
+/* Parses requests that have the cached head and differ only in their one argument, such as GETs. */
 static inline void batch_parse_pairs(struct batch *b, struct batch_input *in,
                                      struct short_head *head)
 {
@@ -55,7 +56,7 @@ static inline void batch_parse_pairs(struct batch *b, struct batch_input *in,
     in->parsed = parsed;
 }
 
-/* Any short ones that the two above are not for. */
+/* Parses short requests that the two functions above do not handle. */
 static void batch_parse_any(struct batch *b, struct batch_input *in)
 {
     const struct slice data = in->data;
@@ -78,7 +79,7 @@ static void batch_parse_any(struct batch *b, struct batch_input *in)
     in->parsed = parsed;
 }
 
-/* Those that are like the last one. */
+/* Parses requests of the same form as the previous one. */
 static inline void batch_parse_alike(struct batch *b, struct batch_input *in)
 {
     if (b->head == 0)
@@ -89,7 +90,7 @@ static inline void batch_parse_alike(struct batch *b, struct batch_input *in)
         batch_parse_any(b, in);
 }
 
-/* Whatever comes then, as long as it is short. */
+/* Parses the remaining short requests, switching between the two cached heads. */
 static hot_noinline void batch_parse_mixed(struct batch *b, struct batch_input *in)
 {
     while (in->data.len - in->parsed >= 2 && !batch_is_full(b)) {

@@ -1,5 +1,5 @@
-/* What batch.c shares with batch_parse.c: the commands that have arrived, on their way from bytes
- * to being executed. Owner: the lcore. */
+/* Shared by batch.c and batch_parse.c: the state of a batch between parsing and execution. Owner:
+ * the lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,17 +11,17 @@
 /* A session whose input is being parsed in this batch. */
 struct batch_input {
     struct session *session;
-    struct slice data; /* what session_input_begin() gave */
-    size_t parsed;     /* bytes of data that are parsed */
-    char error[64];    /* not "": the protocol was broken behind the parsed commands */
-    bool held;    /* parked, paused or late: parsed commands behind that point were taken back */
-    bool starved; /* parsed to the end, or to an unfinished command */
+    struct slice data; /* from session_input_begin() */
+    size_t parsed;     /* bytes of data already parsed */
+    char error[64];    /* if not empty: a protocol error follows the parsed commands */
+    bool held;    /* parked, paused or out of time: its remaining commands will be parsed again */
+    bool starved; /* parsed to the end, or to an incomplete command */
     bool served;  /* a command was executed */
 };
 
 struct batch_item {
     struct batch_input *input;
-    size_t start; /* where in its input the command begins */
+    size_t start; /* offset of the command in its input */
     struct command_hint hint;
 };
 
@@ -29,16 +29,17 @@ struct batch {
     struct batch_item items[BATCH_COMMANDS];
     struct slice slices[BATCH_SLICES];
     struct batch_input inputs[BATCH_SESSIONS];
-    struct short_head heads[2]; /* of requests with one argument, as GET, and of others */
-    unsigned head;              /* the last one's: 0 or 1 */
+    struct short_head heads[2]; /* [0]: requests with one argument, such as GET; [1]: all others */
+    unsigned head;              /* index of the head used last */
     uint32_t item_count, slice_count, input_count;
-    uint64_t until_tsc, until_changes; /* of the round: what BATCH_ROUND_… say */
-    uint32_t commands_left;            /* the same, of this round and those that go on with it */
-    bool cut;                          /* the next one does */
-    const struct session *other;       /* the last one that had anything but GETs and SETs run */
-    bool late; /* a command has ended behind until_tsc: the others wait for the next round */
-    bool has_deferred; /* there are such others */
-    uint32_t ahead;    /* so many are parsed before they execute; BATCH_COMMANDS at most */
+    uint64_t until_tsc, until_changes; /* this iteration's limits (BATCH_ROUND_*) */
+    uint32_t commands_left;            /* command budget of this iteration and its continuations */
+    bool cut; /* ended at BATCH_ROUND_CHANGES; the next iteration continues it */
+    /* the last session that ran a command outside the GET and SET fast paths */
+    const struct session *other;
+    bool late; /* until_tsc has passed: the remaining commands wait for the next iteration */
+    bool has_deferred; /* some commands were deferred for that reason */
+    uint32_t ahead;    /* commands parsed before they are executed; at most BATCH_COMMANDS */
 };
 
 /* again: as in struct command_hint. */
@@ -59,6 +60,6 @@ static inline bool batch_is_full(const struct batch *b)
 }
 
 /* ---- batch_parse.c ---- */
-/* Commands as nearly all are, short and whole, that the rest of an input begins with: those need no
- * parser. Only where it is between two commands. */
+/* Parses the complete, short requests at the start of the unparsed input, without resp_parse(). The
+ * session's parser must be between two commands. */
 void batch_parse(struct batch *b, struct batch_input *in);

@@ -15,7 +15,7 @@ static bool accept_plain(void *arg, struct stream *stream)
     return session_new(&l->worker, stream) != NULL;
 }
 
-/* Its session begins before the handshake: what is said to it meanwhile waits. */
+/* The session is created before the handshake. Output for it is queued until the handshake ends. */
 static bool accept_tls(void *arg, struct stream *below)
 {
     struct lcore *l = arg;
@@ -27,7 +27,7 @@ static bool accept_tls(void *arg, struct stream *below)
     return true;
 }
 
-/* port 0: none. */
+/* Port 0 disables a listener. Returns false if tcp_listen() fails. */
 static bool ports_open(struct lcore *l, int64_t port, int64_t tls_port)
 {
     l->port = (uint16_t)port;

@@ -1,17 +1,17 @@
-/* Where clients come to an lcore: port and tls-port, as the configuration has them now. Connections
- * that came by a port go on when it changes. The lcore's thread. */
+/* An lcore's client listeners, which follow the port and tls-port directives. Established
+ * connections survive a change of port. Owner: the lcore. */
 #pragma once
 #include "config.h"
 #include "lcore.h"
 
-/* False: no room for another listener. */
+/* Opens the listeners. Returns false if a port is already in use or the listener table is full. */
 bool listeners_begin(struct lcore *l);
-/* No new clients from now on, whatever the configuration says. */
+/* Stops accepting clients permanently, regardless of the configuration. */
 void listeners_end(struct lcore *l);
 void listeners_change(struct lcore *l);
 
-/* After each look at the configuration, before packets are received: a client that was told of a
- * new port finds it. */
+/* Call this after each config_get() and before receiving packets, so that a client that has learned
+ * the new port can connect to it. */
 static inline void listeners_follow(struct lcore *l)
 {
     const struct config *config = l->worker.config;

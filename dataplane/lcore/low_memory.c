@@ -26,8 +26,9 @@ static void low_leave(struct low_memory *m, struct worker *w)
     m->logged = false;
 }
 
-/* Deleted keys may leave only small holes, which a large block does not fit into but new keys do.
- * The lcore tries; if it was wrong, the next refusal brings it back here. */
+/* Deleting keys may leave only small holes, which fit new keys but not the large probe. The lcore
+ * therefore also recovers when the data has shrunk. If that was premature, the next failed
+ * allocation restores the low-memory state. */
 static bool has_recovered(const struct low_memory *m, const struct worker *w)
 {
     return ks_used_bytes(w->ks->shared) + LEAVE_BYTES <= m->used_bytes ||

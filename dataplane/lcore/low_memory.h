@@ -1,9 +1,9 @@
-/* What an lcore does when its arena cannot grow any more (common/reserve.h). It sets
- * WRITES_NO_MEMORY, so that commands that add data get -OOM as they do at maxmemory, and serves all
- * other commands from the reserve arena. It returns to its own arena once that has free memory
- * again, or keys were deleted. Both changes are logged.
+/* Handles an lcore whose arena cannot grow (common/reserve.h). The lcore sets WRITES_NO_MEMORY, so
+ * that commands that add data get -OOM as they do at maxmemory, and serves all other commands from
+ * the reserve arena. It returns to its own arena once that has free memory again or keys were
+ * deleted. Both transitions are logged.
  *
- * Owner: the lcore. All zero: memory is not low. */
+ * Owner: the lcore. A zeroed struct means that memory is not low. */
 #pragma once
 #include "ks_memory.h"
 #include "worker.h"
@@ -13,7 +13,7 @@ struct low_memory {
     uint64_t used_bytes; /* of the keyspace, when memory became low */
     uint64_t due_us;     /* of the next attempt to return */
     uint64_t log_due_us; /* changes are not logged before this time */
-    bool logged;         /* the last line in the log says that memory is low */
+    bool logged;         /* the low-memory state was logged, and the recovery not yet */
 };
 
 void low_memory_check(struct low_memory *m, struct worker *w);

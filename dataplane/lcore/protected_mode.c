@@ -4,7 +4,7 @@
 #include "metrics.h"
 #include "users.h"
 
-/* It begins as Redis' own: programs look for that. */
+/* The beginning matches Redis, because client libraries search for it. */
 static const char denied[] =
     "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
     "is set for the default user. In this mode connections are only accepted from this machine, "
@@ -24,7 +24,7 @@ void protected_mode_refuse(struct stream *stream)
     stream->ops->close(stream);
 }
 
-/* "10.0.0.1:4711" and "[::1]:80" without what is around the address. */
+/* Returns the peer's address without port and brackets, stored in name. */
 static const char *host_of(const struct stream *stream, char name[STREAM_NAME_SIZE])
 {
     stream->ops->name_peer(stream, name);
@@ -37,7 +37,7 @@ static const char *host_of(const struct stream *stream, char name[STREAM_NAME_SI
     return name + 1;
 }
 
-static bool is_near(const struct netif_config *net, const struct ip_addr *a)
+static bool is_on_link(const struct netif_config *net, const struct ip_addr *a)
 {
     static const struct ip_addr none;
     if (ip_addr_is4(a))
@@ -73,6 +73,6 @@ bool protected_mode_denies(const struct worker *w, const struct netif_config *ne
     if (!w->config->protected_mode || !users_get()->rows[0].rules->any_password)
         return false;
     const char *host = host_of(stream, name);
-    return !(ip_addr_parse(host, &address, NULL) && is_near(net, &address)) &&
+    return !(ip_addr_parse(host, &address, NULL) && is_on_link(net, &address)) &&
            !is_in_cluster(w->node, host) && !replicates(w->node, host);
 }

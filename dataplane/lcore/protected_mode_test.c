@@ -34,7 +34,7 @@ static void set(struct config *config, const char *name, const char *value)
     assert_true(config_set(config, slice_str(name), &word, 1, false, err));
 }
 
-static void test_only_who_is_near_is_served(void **state)
+static void test_only_local_subnets_are_served(void **state)
 {
     static struct node node;
     struct config *config = config_new();
@@ -82,8 +82,8 @@ static void test_replicas_and_cluster_are_served(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_only_who_is_near_is_served),
+        cmocka_unit_test(test_only_local_subnets_are_served),
         cmocka_unit_test(test_replicas_and_cluster_are_served),
     };
-    return cmocka_run_group_tests_name("stranger", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("protected_mode", tests, NULL, NULL);
 }

@@ -351,7 +351,8 @@ static enum resp_result parse_inline(struct sink *s, const struct resp_limits *l
     if (p->line_scanned + looked > limits->inline_max_bytes)
         return invalid(s, "too big inline request");
     if (looked && memchr(fresh, '\0', looked))
-        return invalid(s, is_tls(s->data) ? "TLS handshake on a non-TLS port" : "NUL in inline request");
+        return invalid(s, is_tls(s->data) ? "TLS handshake on a non-TLS port"
+                                          : "NUL in inline request");
     p->line_scanned += (uint32_t)looked;
     if (!lf)
         return RESP_MORE;

@@ -1,11 +1,11 @@
-/* Requests as nearly all are: an array of some short bulk strings that has come as a whole. They
- * are cut here in one go, without what resp_parse() keeps of unfinished ones. Pure. */
+/* The parser's fast path, for a complete array of short bulk strings. It parses a request in one
+ * pass, without the state that resp_parse() keeps for partial input. No I/O and no allocation. */
 #pragma once
 #include <immintrin.h>
 #include "check.h"
 #include "slice.h"
 
-#define SHORT_CRLF ('\r' | '\n' << 8) /* as two bytes are loaded */
+#define SHORT_CRLF ('\r' | '\n' << 8) /* CRLF as a little-endian 16-bit word */
 
 static inline uint32_t short_load16(const uint8_t *at)
 {
@@ -21,8 +21,8 @@ static inline uint32_t short_load32(const uint8_t *at)
     return word;
 }
 
-/* A header with its sign and one to three digits, whole. How many bytes it takes, 0: look closer,
- * and value means nothing. */
+/* Parses a complete header: sign, one to three digits, CRLF. Returns its length, or 0 if the
+ * general parser is needed; *value is then undefined. */
 static inline size_t short_header(const uint8_t *at, size_t left, uint8_t sign, uint32_t *value)
 {
     if (left < 6 || at[0] != sign)
@@ -42,20 +42,20 @@ static inline size_t short_header(const uint8_t *at, size_t left, uint8_t sign, 
                                                                                              : 0;
 }
 
-/* How the last request began: up to its second argument, whose length is a part of that. The next
- * one mostly begins in the same way. All zero: none yet. */
+/* The cached head of an earlier request: its bytes up to and including the length header of
+ * argv[1]. The next request usually has the same head. A zeroed struct is empty. */
 #define SHORT_HEAD_MIN 16
 #define SHORT_HEAD_MAX 32
 struct short_head {
     uint8_t bytes[SHORT_HEAD_MAX];
-    uint32_t len; /* 0 or from SHORT_HEAD_MIN on: compared in two overlapping parts */
+    uint32_t len; /* 0, or at least SHORT_HEAD_MIN: compared as two overlapping vectors */
     uint32_t argc;
     uint32_t name_at, name_len, second_len;
-    bool last;  /* the request that was cut last began so, and not only one before it … */
-    bool again; /* … and so did the one before that: same name, as many arguments */
+    bool last;  /* the most recently parsed request had this head */
+    bool again; /* so did the one before it: same name and argc */
 };
 
-/* at has as many bytes. */
+/* Compares the head with the len bytes at `at`, which must be readable. */
 static inline bool short_head_equal(const struct short_head *head, const uint8_t *at, uint32_t len)
 {
     const uint8_t *back = head->bytes + len - SHORT_HEAD_MIN;
@@ -66,11 +66,10 @@ static inline bool short_head_equal(const struct short_head *head, const uint8_t
     return _mm_movemask_epi8(_mm_and_si128(one, two)) == 0xffff;
 }
 
-/* The same of one that has a name and one argument, as GET, where so many bytes there are in all;
- * or a name and two, as SET: then up to the second one. It is read from head once for many
- * requests. */
+/* The layout of a request with the cached head, up to the end of argv[1]. That is the whole of a
+ * GET, or a SET without its value. It is derived from the head once for many requests. */
 struct short_pair {
-    size_t head_len, len; /* len 0: the last one was another */
+    size_t head_len, len; /* len 0: the head is empty or has another argc */
     size_t name_at, name_len, second_len;
 };
 
@@ -81,8 +80,8 @@ static inline struct short_pair short_pair_of(const struct short_head *head, uin
                                head->name_at, head->name_len, head->second_len};
 }
 
-/* The arguments of the request at at, if that is like the last one but for the bytes of its key.
- * There are pair->len bytes. */
+/* Parses argv[0] and argv[1] if the request has the cached head, and otherwise returns false.
+ * pair->len bytes must be readable. */
 static inline bool short_pair_parse(const struct short_head *head, const struct short_pair *pair,
                                     const uint8_t *at, struct slice *argv)
 {
@@ -94,8 +93,8 @@ static inline bool short_pair_parse(const struct short_head *head, const struct 
     return true;
 }
 
-/* The same with one more argument, of any length. How many bytes the request takes; 0: it is
- * another, or not whole. */
+/* The same with a third argument, whose length may vary. Returns the length of the request, or 0 if
+ * it does not match or is incomplete. */
 static inline size_t short_triple_parse(const struct short_head *head,
                                         const struct short_pair *pair, const uint8_t *at,
                                         size_t left, struct slice *argv)
@@ -111,8 +110,8 @@ static inline size_t short_triple_parse(const struct short_head *head,
     return begin + len + 2;
 }
 
-/* Its first two arguments, if it begins like those before. How many bytes there are up to the
- * third, 0: it does not, or is not whole. */
+/* Parses argv[0] and argv[1] if the request has the cached head. Returns the bytes consumed, or 0
+ * if it does not match or is incomplete. */
 static inline size_t short_head_parse(const struct short_head *head, const uint8_t *at, size_t left,
                                       struct slice *argv)
 {
@@ -141,21 +140,21 @@ static inline void short_head_set(struct short_head *head, const uint8_t *at,
     head->second_len = (uint32_t)argv[1].len;
 }
 
-/* The request at the start of data, into argv, which has room for so many arguments. How many bytes
- * it takes; 0: it is another one, or has more arguments: resp_parse() looks closer. head: of those
- * that were cut before, or NULL. */
+/* Parses the request at the start of data into argv, which has capacity elements. Returns the
+ * length of the request, or 0 if resp_parse() is needed. head caches the previous request's head
+ * and may be NULL. */
 static inline size_t short_command_parse(struct slice data, struct short_head *head,
-                                         struct slice *argv, uint32_t room, uint32_t *argc)
+                                         struct slice *argv, uint32_t capacity, uint32_t *argc)
 {
     const uint8_t *at = data.data, *end = at + data.len;
     uint32_t count = head ? head->argc : 0, len, done = 0;
-    size_t known = head && count <= room ? short_head_parse(head, at, data.len, argv) : 0;
+    size_t known = head && count <= capacity ? short_head_parse(head, at, data.len, argv) : 0;
     if (likely_true(known > 0)) {
         at += known;
         done = 2;
     } else {
         at += short_header(at, data.len, '*', &count);
-        if (at == data.data || count == 0 || count > room)
+        if (at == data.data || count == 0 || count > capacity)
             return 0;
     }
     for (uint32_t i = done; i < count; i++) {

@@ -1,4 +1,4 @@
-/* What is known of the request before makes no difference to how one is cut. */
+/* The cached head of the previous request does not change the result of parsing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include "rng.h"
 #include "short_command.h"
 
-#define ROOM 8
+#define ARGV_MAX 8
 #define REQUEST_MAX 512
 
 static const char *const names[] = {"GET", "SET", "get", "HGETALL", "X", "PEXPIREAT"};
@@ -22,7 +22,7 @@ static size_t request_make(struct rng *rng, char *to)
     for (unsigned i = 1; i < argc; i++) {
         int len = (int)(rng_below(rng, 3) ? 12 : rng_below(rng, 110));
         at += sprintf(to + at, "$%d\r\n%0*d\r\n", len, len, 7);
-        if (len == 0) /* it has printed the digit */
+        if (len == 0) /* sprintf() has printed the digit anyway */
             at += sprintf(to + at - 3, "\r\n") - 3;
     }
     if (rng_below(rng, 4) == 0)
@@ -38,7 +38,7 @@ static bool slices_same(const struct slice *a, const struct slice *b, uint32_t c
     return same == count;
 }
 
-static void those_before_make_no_difference(void **state)
+static void the_cached_head_makes_no_difference(void **state)
 {
     struct short_head head = {0};
     struct rng rng;
@@ -47,12 +47,12 @@ static void those_before_make_no_difference(void **state)
     for (unsigned i = 0; i < 300000; i++) {
         char text[REQUEST_MAX];
         size_t len = request_make(&rng, text);
-        /* In memory of its own: nothing behind its end is read. */
+        /* An exact allocation, so that AddressSanitizer detects reads past the end. */
         len -= rng_below(&rng, 5) ? 0 : rng_below(&rng, len);
         char *bytes = malloc(len ? len : 1);
         memcpy(bytes, text, len);
-        struct slice data = slice_from(bytes, len), mine[ROOM], others[ROOM], pairs[2];
-        uint32_t room = 1 + (uint32_t)rng_below(&rng, ROOM), argc = 0, other_argc = 0;
+        struct slice data = slice_from(bytes, len), mine[ARGV_MAX], others[ARGV_MAX], pairs[2];
+        uint32_t capacity = 1 + (uint32_t)rng_below(&rng, ARGV_MAX), argc = 0, other_argc = 0;
         known += short_head_parse(&head, data.data, len, mine) > 0;
         struct short_pair pair = short_pair_of(&head, 2), triple = short_pair_of(&head, 3);
         bool is_pair =
@@ -60,18 +60,18 @@ static void those_before_make_no_difference(void **state)
         struct slice triples[3];
         size_t triple_len =
             triple.len > 0 ? short_triple_parse(&head, &triple, data.data, len, triples) : 0;
-        size_t used = short_command_parse(data, &head, mine, room, &argc);
-        assert_int_equal(used, short_command_parse(data, NULL, others, room, &other_argc));
+        size_t used = short_command_parse(data, &head, mine, capacity, &argc);
+        assert_int_equal(used, short_command_parse(data, NULL, others, capacity, &other_argc));
         assert_int_equal(argc, other_argc);
         assert_true(used == 0 || slices_same(mine, others, argc));
         if (is_pair) {
-            assert_int_equal(used, room > 1 ? pair.len : 0);
-            assert_int_equal(short_command_parse(data, NULL, mine, ROOM, &argc), pair.len);
+            assert_int_equal(used, capacity > 1 ? pair.len : 0);
+            assert_int_equal(short_command_parse(data, NULL, mine, ARGV_MAX, &argc), pair.len);
             assert_int_equal(argc, 2);
             assert_true(slices_same(pairs, mine, 2));
         }
         if (triple_len > 0) {
-            assert_int_equal(short_command_parse(data, NULL, mine, ROOM, &argc), triple_len);
+            assert_int_equal(short_command_parse(data, NULL, mine, ARGV_MAX, &argc), triple_len);
             assert_int_equal(argc, 3);
             assert_true(slices_same(triples, mine, 3));
         }
@@ -88,6 +88,6 @@ static void those_before_make_no_difference(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(those_before_make_no_difference)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_cached_head_makes_no_difference)};
     return cmocka_run_group_tests_name("short_command", tests, NULL, NULL);
 }

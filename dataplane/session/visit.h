@@ -1,16 +1,17 @@
-/* Finds each lcore between two commands, by one mail to all: what they had looked up, hashed or
- * locked before is done with. Takes some 10 to 100 us, whatever the data.
+/* A visit sends one mail to every lcore, which runs it between two commands. When the visit
+ * completes, no lcore still uses a lookup, hash or lock from before it. It takes about 10 to 100
+ * us, regardless of the data size.
  *
- * While the databases move no command of a client may come between two visits: then they wait
- * (HOLD_ALL). Whoever has them wait has an exclusive claim of the whole keyspace, so there is only
- * one at a time, and writers and long readers have ended. */
+ * While databases are swapped, no client command may run between two visits, so commands are held
+ * back (HOLD_ALL). The caller must have an exclusive claim on the whole keyspace. That makes it the
+ * only holder and ensures that writers and long readers have finished. */
 #pragma once
 #include <stdbool.h>
 #include "worker.h"
 
-/* Calls run (may be NULL) on each lcore, then visited(w, arg) on the caller's. */
+/* Calls run (may be NULL) on each lcore, then visited(w, arg) on the caller's lcore. */
 void workers_visit(struct worker *w, void (*run)(struct worker *w),
                    void (*visited)(struct worker *w, void *arg), void *arg);
 
-/* Of all clients, from their next one on. */
+/* Holds back or releases the commands of all clients, starting with each client's next command. */
 void clients_hold_back(struct node *node, bool hold);

@@ -1,4 +1,4 @@
-# A whole node without network, and the tests of all modules that need one.
+# A complete node without a network, and the tests of all modules that need one.
 inc_testing = include_directories('.')
 test_node_lib = static_library('test_node', 'test_log.c', 'test_node.c', 'test_race.c',
   include_directories: inc_testing,
@@ -11,7 +11,7 @@ test_node_dep = declare_dependency(
 
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
-# The same where nearly every command takes a claim and proceeds element by element: for tests/race.
+# The same node with tiny time slices, for tests/race: nearly every command takes a claim and yields after each element.
 tiny_slices_lib = static_library('tiny_slices', exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h,
   c_args: ['-DWORK_ELEMENTS_MAX=2', '-DWORK_ARGS_MAX=2', '-DWORK_CHANGES_MAX=2', '-DWORK_WHOLE_ARGS=4', '-DWORK_SLICE=1'],
   include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands],
@@ -46,7 +46,7 @@ if cmocka.found()
   endforeach
 endif
 
-# What the fuzzer acts on is compiled into it, so that its branches guide it.
+# The code under test is compiled into the fuzzer, so that it gets coverage instrumentation.
 if get_option('fuzz')
   session_fuzz_flags = '-fsanitize=fuzzer,address,undefined'
   executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/testing/test_stream.c'),

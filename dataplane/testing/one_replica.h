@@ -1,5 +1,5 @@
-/* What tests of replicas begin with: a node of two lcores, a client on one, a replica on the other;
- * the test plays the control thread. Included once, by the test itself. */
+/* The fixture for replica tests: a node with two lcores, with a client on one and a replica on the
+ * other. The test acts as the control thread. Include it once, from the test file. */
 #pragma once
 #include <setjmp.h>
 #include <stdarg.h>
@@ -18,7 +18,7 @@ static struct test_node *node;
 static struct test_log *written;
 static struct test_client *replica, *client;
 static struct mailbox control;
-static struct replica_seat *seat; /* that has asked last */
+static struct replica_seat *seat; /* the sender of the last request */
 static unsigned asked, taken, gone;
 
 static void control_seat_run(struct replica_seat *s, struct seat_mail *mail, void *receiver)
@@ -67,7 +67,7 @@ static struct repl_log *log_of(void)
     return test_node_shared(node)->repl_log;
 }
 
-/* It has a place, as the control thread gives it. */
+/* Answers the replica's request as the control thread would, and assigns it place 0. */
 static void answer(enum replica_answer answered, uint64_t from)
 {
     static const struct repl_card card = {.host = "10.0.0.9", .port = 7000};
@@ -89,7 +89,7 @@ static void ask(const char *text)
     run();
 }
 
-/* ---- what not every test needs ---- */
+/* ---- optional helpers ---- */
 
 static inline struct byte_chain *payload_new(void)
 {
@@ -108,7 +108,7 @@ static inline void payload_complete(struct byte_chain *chain)
     run();
 }
 
-/* A second later. */
+/* Advances the clock by one second and runs the replica cron. */
 static inline void cron(void)
 {
     test_node_advance(node, 1000);

@@ -31,7 +31,7 @@ static void *lane_run(void *arg)
     atomic_fetch_add(&race->finished, 1);
     while (atomic_load(&race->finished) < race->lcores || test_lcore_run(race->node, l->lcore))
         test_lcore_run(race->node, l->lcore);
-    /* What others let in may come by mail until all have nothing left. */
+    /* Other lcores may still grant claims by mail, so keep looping until all are idle. */
     atomic_fetch_add(&race->finished, 1);
     while (atomic_load(&race->finished) < 2 * race->lcores)
         test_lcore_run(race->node, l->lcore);
@@ -72,12 +72,12 @@ char *test_await(struct test_client *c)
     while (len < end_len || strcmp(all + len - end_len, end) != 0) {
         size_t more;
         test_lcore_run(c->node, c->lcore);
-        char *piece = test_stream_take(c->stream, &more);
+        char *chunk = test_stream_take(c->stream, &more);
         all = realloc(all, len + more + 1);
         CHECK(all);
-        memcpy(all + len, piece, more + 1);
+        memcpy(all + len, chunk, more + 1);
         len += more;
-        free(piece);
+        free(chunk);
     }
     all[len - end_len] = '\0';
     return all;

@@ -1,14 +1,15 @@
-/* For tests with a thread for each lcore of a node, each with clients of its own. */
+/* Helpers for race tests, which run each lcore of a node on its own thread with its own clients. */
 #pragma once
 #include "test_node.h"
 
-/* Runs each of the lcores' racers, which lie in one array, on a thread of its own; run() loops with
- * test_lcore_run(). Then they loop on until none has anything left to do. The caller is
- * QSBR-registered; one race at a time. */
+/* Calls run() for each element of the racers array on that lcore's thread; run() drives the lcore
+ * with test_lcore_run(). The threads then keep looping until all lcores are idle. The caller must
+ * be registered with QSBR, and only one race may run at a time. */
 void test_race(struct test_node *n, unsigned lcores, void (*run)(void *racer), void *racers,
                size_t racer_size);
 
-/* On the thread of the client's lcore: something arrives, and nobody looks at it yet. */
+/* Queues input for the client without running its lcore. Call it on that lcore's thread. */
 void test_push(struct test_client *c, const char *text);
-/* The same: loops until all that was pushed is answered. The replies, which the caller frees. */
+/* Runs the client's lcore, on its thread, until all queued input is answered. Returns the replies,
+ * which the caller frees. */
 char *test_await(struct test_client *c);

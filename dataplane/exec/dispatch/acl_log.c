@@ -6,10 +6,10 @@
 #include "reserve.h"
 #include "spin.h"
 
-#define ALIKE_MS 60000
-#define LOOKED_AT_MAX 10     /* newest entries, for one that is alike */
-#define OBJECT_BYTES_MAX 512 /* of a key's name */
-#define TRIM_MAX 16          /* entries dropped per new one, at most */
+#define MERGE_WINDOW_MS 60000
+#define MERGE_SEARCH_MAX 10  /* newest entries searched for a similar one */
+#define OBJECT_BYTES_MAX 512 /* longer names are truncated */
+#define TRIM_MAX 16          /* most entries dropped per insertion */
 
 enum reason { REASON_COMMAND, REASON_KEY, REASON_CHANNEL, REASON_AUTH };
 
@@ -19,8 +19,8 @@ struct acl_entry {
     uint8_t reason, context;
     uint64_t count;
     int64_t time_ms;
-    struct slice object, user; /* in the same memory */
-    char *client;              /* a line of CLIENT LIST */
+    struct slice object, user; /* point into bytes */
+    char *client;              /* in the format of CLIENT LIST */
     uint8_t bytes[];
 };
 
@@ -76,9 +76,9 @@ static void entry_unlink(struct acl_log *log, struct acl_entry *e)
     log->len--;
 }
 
-/* ---- an entry ---- */
+/* ---- adding entries ---- */
 
-static struct slice cut(struct slice text)
+static struct slice truncated(struct slice text)
 {
     return slice_from(text.data, text.len < OBJECT_BYTES_MAX ? text.len : OBJECT_BYTES_MAX);
 }
@@ -92,8 +92,8 @@ static struct slice put(uint8_t *to, struct slice text)
 
 static struct acl_entry *entry_new(const struct call *c, struct slice object, struct slice user)
 {
-    object = cut(object);
-    user = cut(user);
+    object = truncated(object);
+    user = truncated(user);
     struct acl_entry *e = must_calloc(1, sizeof(*e) + object.len + user.len);
     atomic_init(&e->references, 1);
     e->count = 1;
@@ -104,26 +104,26 @@ static struct acl_entry *entry_new(const struct call *c, struct slice object, st
     return e;
 }
 
-static bool alike(const struct acl_entry *a, const struct acl_entry *b)
+static bool is_similar(const struct acl_entry *a, const struct acl_entry *b)
 {
     int64_t between_ms = a->time_ms - b->time_ms;
-    return a->reason == b->reason && a->context == b->context && between_ms <= ALIKE_MS &&
-           between_ms >= -ALIKE_MS && slice_equal(a->object, b->object) &&
+    return a->reason == b->reason && a->context == b->context && between_ms <= MERGE_WINDOW_MS &&
+           between_ms >= -MERGE_WINDOW_MS && slice_equal(a->object, b->object) &&
            slice_equal(a->user, b->user);
 }
 
-/* [lock held] The entry that e counts for, too; NULL: there is none. */
-static struct acl_entry *find_alike(const struct acl_log *log, const struct acl_entry *e)
+/* [lock held] Returns a recent entry that e should be merged with, or NULL. */
+static struct acl_entry *find_similar(const struct acl_log *log, const struct acl_entry *e)
 {
     struct acl_entry *at = log->newest;
-    for (unsigned i = 0; at && i < LOOKED_AT_MAX; i++, at = at->older) {
-        if (alike(at, e))
+    for (unsigned i = 0; at && i < MERGE_SEARCH_MAX; i++, at = at->older) {
+        if (is_similar(at, e))
             return at;
     }
     return NULL;
 }
 
-/* Takes e over. */
+/* Inserts e and takes ownership of it. A similar entry is replaced, and its count is added to e. */
 static void entry_add(struct worker *w, struct acl_entry *e)
 {
     struct acl_log *log = w->exec->acl_log;
@@ -131,7 +131,7 @@ static void entry_add(struct worker *w, struct acl_entry *e)
     uint64_t most = (uint64_t)w->config->acllog_max_len;
     unsigned drops = 0;
     spin_lock(&log->lock);
-    struct acl_entry *same = find_alike(log, e);
+    struct acl_entry *same = find_similar(log, e);
     if (same) {
         e->count += same->count;
         entry_unlink(log, same);
@@ -193,11 +193,11 @@ void acl_log_reply(struct call *c, uint64_t most)
 {
     struct acl_log *log = c->worker->exec->acl_log;
     spin_lock(&log->lock);
-    uint64_t room = most < log->len ? most : log->len, count = 0;
+    uint64_t capacity = most < log->len ? most : log->len, count = 0;
     spin_unlock(&log->lock);
-    struct acl_entry **entries = must_malloc((room + 1) * sizeof(struct acl_entry *));
+    struct acl_entry **entries = must_malloc((capacity + 1) * sizeof(struct acl_entry *));
     spin_lock(&log->lock);
-    for (struct acl_entry *e = log->newest; e && count < room; e = e->older) {
+    for (struct acl_entry *e = log->newest; e && count < capacity; e = e->older) {
         atomic_fetch_add_explicit(&e->references, 1, memory_order_relaxed);
         entries[count++] = e;
     }

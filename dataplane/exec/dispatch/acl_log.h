@@ -1,8 +1,9 @@
-/* What users were refused, for ACL LOG: the node's, the newest first, acllog-max-len at most. One
- * that is like an entry of the last minute counts there. It has no arguments but the key or channel
- * that was refused, and no passwords.
+/* The node's ACL LOG: denied commands and failed logins, newest first, at most acllog-max-len
+ * entries. A denial that matches a recent entry of the last minute increments that entry's count.
+ * Entries record the denied key or channel, but no other arguments and no passwords.
  *
- * Any lcore; entries never change, the list is under a lock for some steps. */
+ * Any lcore may call these functions. Entries are immutable and reference-counted; a spinlock
+ * protects the list. */
 #pragma once
 #include <stdint.h>
 #include "permit.h"
@@ -13,11 +14,11 @@ void acl_log_free(struct acl_log *log);
 
 enum acl_context { ACL_IN_NOTHING, ACL_IN_MULTI, ACL_IN_SCRIPT };
 
-/* The call was refused, because of its argument at. */
+/* Logs a denied call. at is the index of the denied key or channel in argv. */
 void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum acl_context context);
-/* Its client has said a wrong name or password. */
+/* Logs a failed login as user. */
 void acl_log_wrong_password(const struct call *c, struct slice user);
 
-/* ACL LOG: the newest ones, at most so many. */
+/* Replies to ACL LOG with the newest entries, up to `most` of them. */
 void acl_log_reply(struct call *c, uint64_t most);
 void acl_log_reset(struct worker *w);

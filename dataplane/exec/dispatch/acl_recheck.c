@@ -7,17 +7,17 @@
 #include "subscribe.h"
 #include "users.h"
 
-static bool may_hear(const void *arg, enum channel_kind kind, struct slice name)
+static bool channel_allowed(const void *arg, enum channel_kind kind, struct slice name)
 {
     return rules_allow_channel(arg, name, kind == CHANNEL_PATTERN);
 }
 
-static void follow(struct gather *g, struct session *s)
+static void recheck_client(struct gather *g, struct session *s)
 {
     const struct users_row *row = session_user(s);
     if (s->flags & SESSION_PRIMARY)
         return;
-    if (!row || (!row->rules->everything && !subscriptions_fit(s, may_hear, row->rules)))
+    if (!row || (!row->rules->everything && !subscriptions_fit(s, channel_allowed, row->rules)))
         session_close(s, true);
     else
         blocking_follow_user(s);
@@ -31,6 +31,6 @@ static void gather_free(struct gather *g)
 void clients_recheck_acl(struct worker *w)
 {
     struct gather *g = must_calloc(1, sizeof(*g));
-    *g = (struct gather){.each = follow, .free = gather_free, .gathered = gather_free};
+    *g = (struct gather){.each = recheck_client, .free = gather_free, .gathered = gather_free};
     gather_start_unasked(g, w);
 }

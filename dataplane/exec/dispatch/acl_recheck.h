@@ -1,9 +1,11 @@
-/* After users were deleted, or may do other things: clients whose user is gone are closed, as are
- * those who listen to what theirs may not hear any more, and those who wait for keys that he may
- * not touch are told. Admission looks at the rules by itself (permit.h); this is for those who say
- * nothing.
+/* Applies ACL changes to idle clients. Admission checks the current rules for every command
+ * (permit.h), but subscribers and blocked clients send no commands. After a user was deleted or
+ * changed:
+ * - clients of a deleted user are closed;
+ * - clients subscribed to a channel that is now forbidden are closed;
+ * - clients blocked on a key that is now forbidden get an error.
  *
- * Any lcore; it asks all of them (session/clients/gather.h), in pieces. */
+ * Any lcore may start the check. It runs incrementally on all lcores (session/clients/gather.h). */
 #pragma once
 #include "worker.h"
 

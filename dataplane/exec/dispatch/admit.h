@@ -1,38 +1,42 @@
-/* Whether a parsed command may run now, in Redis' order: it exists, its arguments are as many as it
- * takes, the client is authenticated, it is allowed inside MULTI and among subscriptions, memory
- * suffices, no pause holds it back; inside MULTI it is queued. Private to dispatch. */
+/* Admission decides whether a parsed command may run now. The checks are in the order of Redis: the
+ * command exists, its arity matches, the client is authenticated, the command is allowed inside
+ * MULTI and in subscriber mode, there is enough memory, and no pause applies. Inside MULTI, the
+ * command is queued. Private to dispatch. */
 #pragma once
 #include "command.h"
 
 enum admit_result {
     ADMIT_RUN,
-    ADMIT_TRACKED, /* the same, of a client with CLIENT TRACKING (call_tracking.h) */
-    ADMIT_LONG,    /* it may run, in pieces */
-    ADMIT_DONE, /* refused or queued (the reply is written), or it is held back (SESSION_PAUSED) */
+    ADMIT_TRACKED, /* as ADMIT_RUN, for a client with CLIENT TRACKING (call_tracking.h) */
+    ADMIT_LONG,    /* run it in time slices */
+    ADMIT_DONE,    /* rejected or queued (the reply is written), or postponed (SESSION_PAUSED) */
 };
 
-/* The data is a primary's, which alone changes it. */
+/* Returns true if the data is read-only for this client: the node is a read-only replica or is
+ * reloading its AOF, and the client is not the replication stream. */
 bool admit_only_reads(const struct call *c);
-/* The link to the primary is down, and replica-serve-stale-data is no. */
+/* Returns true if the link to the primary is down and replica-serve-stale-data is no. */
 bool admit_is_stale(const struct call *c);
-/* False: it would change what is a primary's, and is answered so. */
+/* admit_may_write() returns false if the call would modify read-only data. The caller then replies
+ * with admit_write_refusal(), which returns one of these errors. */
 #define ADMIT_LOADING "LOADING Redis is loading the dataset in memory"
 #define ADMIT_READONLY "READONLY You can't write against a read only replica."
 bool admit_may_write(const struct call *c);
-/* What it is told otherwise. */
 const char *admit_write_refusal(const struct call *c);
-/* A primary that loads its append-only file anew, and until then follows that. */
+/* Returns true if the node is a primary that is reloading its AOF. During the reload it applies the
+ * file as a replica applies its stream. */
 bool admit_reloads(struct node *node);
 
-/* As many as min-replicas-to-write says. */
+/* Returns true if min-replicas-to-write is satisfied, or the node is a replica. */
 bool admit_has_replicas(const struct call *c);
-/* More is in use than maxmemory and eviction cannot help, or the kernel refuses more. While
- * keys can be evicted, admit() has made a script wait for its share of the eviction. */
+/* Returns true if memory use exceeds maxmemory and eviction cannot help, or if the kernel refuses
+ * to provide more memory. While keys can be evicted, admit() has already made a script wait for its
+ * share of the eviction. */
 bool admit_is_oom(const struct call *c);
 
-/* The same for a command of a script that has changed nothing so far (after that nothing may stop
- * it): the refusal, NULL: it may run. */
+/* Admission for a command called by a script that has not written yet (after its first write, a
+ * script must not be stopped). Returns the error, or NULL if the command may run. */
 const char *admit_within(const struct call *c, bool allows_oom);
 
-/* Resolves a subcommand: c->command becomes it. */
+/* Runs the admission checks. If the command has a subcommand, c->command is set to it. */
 enum admit_result admit(struct call *c);

@@ -1,7 +1,7 @@
-/* Which of admit()'s checks apply at the moment, and which of them a fast path may replace.
+/* Which of admit()'s checks currently apply, and which of them a fast path may replace.
  *
- * admit() runs a check of the node's state only if admit_applies() says so, and the fast paths in
- * burst.h ask admit_skippable() before they run a command without admit(). Both lists below are
+ * admit() runs a check of the node's state only if admit_applies() returns true, and the fast paths
+ * in burst.h call admit_skippable() before they run a command without admit(). Both lists below are
  * allow-lists: a new check or session flag sends every command through admit() until it is added.
  *
  * Owner: the lcore. */

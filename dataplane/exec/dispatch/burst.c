@@ -9,7 +9,7 @@
 
 static uint64_t cycles_to_us(uint64_t cycles)
 {
-    /* us per cycle << 40. Whoever finds it missing stores the same value: relaxed. */
+    /* Microseconds per cycle, shifted left by 40. Relaxed: racing threads store the same value. */
     static _Atomic(uint64_t) known;
     uint64_t factor = atomic_load_explicit(&known, memory_order_relaxed);
     if (likely_false(!factor)) {
@@ -21,13 +21,13 @@ static uint64_t cycles_to_us(uint64_t cycles)
 
 static void note_slow(struct call *c, uint64_t us)
 {
-    struct slice room[REDACT_ARGS_MAX];
-    const struct slice *argv = redact_secrets(c->command, c->argv, c->argc, room);
+    struct slice redacted[REDACT_ARGS_MAX];
+    const struct slice *argv = redact_secrets(c->command, c->argv, c->argc, redacted);
     slowlog_note(c->worker, c->session, argv, c->argc, us);
 }
 
-/* Slow log and latency monitor; rarely more than one comparison each. Where several calls took that
- * time one of them did, so it is the last one's. */
+/* Feeds the latency histogram, the slow log and the latency monitor. If several calls were timed
+ * together, the slow log and the latency monitor attribute the total to the last call. */
 static void note_duration(struct call *c, uint32_t calls, uint64_t cycles)
 {
     struct worker *w = c->worker;
@@ -105,8 +105,9 @@ void command_burst_end(struct worker *w)
 
 /* ---- GETs and SETs ---- */
 
-/* NULL: it has none, or clients are not served. */
-static const struct cluster_view *usual_view(const struct worker *w)
+/* Returns the cluster view, or NULL if there is none, the cluster is down or the lease has
+ * expired. */
+static const struct cluster_view *serving_view(const struct worker *w)
 {
     struct cluster_shared *shared = w->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
@@ -114,24 +115,25 @@ static const struct cluster_view *usual_view(const struct worker *w)
 }
 
 /* The conditions of burst_counts() that concern the node. */
-static bool times_together(const struct worker *w)
+static bool may_group_timing(const struct worker *w)
 {
     return w->exec->burst.open && (uint64_t)w->config->slowlog_log_slower_than_us >= BURST_SLOW_US;
 }
 
-/* They are timed together, and with those that came right before. */
+/* Checks the node's state for the GET or SET fast path and starts timing. Preceding commands of the
+ * same kind stay in the same timing group. Returns false if the fast path does not apply. */
 static bool fast_path_begins(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
     struct burst *b = &w->exec->burst;
     if (!b->fast_path_ok) {
-        b->view = usual_view(w);
-        b->fast_path_ok = (!w->node->cluster || b->view) && times_together(w) &&
+        b->view = serving_view(w);
+        b->fast_path_ok = (!w->node->cluster || b->view) && may_group_timing(w) &&
                           admit_skippable(w, ADMIT_PATH_GET);
     }
     if (!b->fast_path_ok)
         return false;
-    if (b->command != hint->command || b->argc != hint->argc) /* the last one's are still there */
+    if (b->command != hint->command || b->argc != hint->argc) /* their arguments are still valid */
         burst_flush_stats(w);
     if (w->tsc == 0)
         w->tsc = clock_tsc();
@@ -166,8 +168,9 @@ bool burst_begins_sets(const struct command_hint *hint)
     return b->set_fast_path_ok && fast_path_begins(hint);
 }
 
-/* Its expiry time. False: it has other options, or is wrong. */
-static bool time_of(const struct command_hint *hint, int64_t *expiry_ms)
+/* Parses the EX or PX option of a SET into an absolute expiry time. Returns false for any other
+ * option and for an invalid TTL. */
+static bool parse_ttl(const struct command_hint *hint, int64_t *expiry_ms)
 {
     struct slice unit = hint->argv[3];
     bool seconds = slice_equal_word(unit, "ex");
@@ -184,7 +187,7 @@ bool burst_sets_with_ttl(const struct command_hint *hint)
     struct worker *w = s->worker;
     struct burst *b = &w->exec->burst;
     int64_t expiry_ms;
-    if (b->logs || w->write_limits || !burst_has_view(b, hint) || !time_of(hint, &expiry_ms) ||
+    if (b->logs || w->write_limits || !burst_has_view(b, hint) || !parse_ttl(hint, &expiry_ms) ||
         !ks_replace_with_expiry(w->ks, &b->replaces, &hint->first, hint->argv[2], expiry_ms))
         return false;
     reply_ok(&s->reply);
@@ -222,7 +225,7 @@ bool burst_permits(const struct command_hint *hint)
     uint32_t at;
     if (likely_true(permit_key_fast(s, hint->command, hint->first.key.name)))
         return true;
-    /* Who may do everything is to be found out by permit_check_slow(), once. */
+    /* An unrestricted user must go through permit_check_slow() once, which caches that fact. */
     row = s->flags & SESSION_AUTHENTICATED ? session_user(s) : NULL;
     return row && !row->rules->everything &&
            rules_permit(row->rules, hint->command, hint->argv, hint->argc, &at) == PERMIT_GIVEN;
@@ -238,6 +241,6 @@ uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t
     while (++gets < count && next->session == s && next->is_get);
     if (likely_true(hint->database == s->database))
         return ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
-    hint->first.seen = NULL; /* a SELECT has come between */
+    hint->first.seen = NULL; /* a SELECT has run since the prefetch */
     return 1;
 }

@@ -1,10 +1,13 @@
-/* Commands of one burst: what those that are alike have in common is done once for all of them.
+/* Fast paths for a burst: the commands that an lcore has parsed and prefetched together. Work that
+ * similar commands have in common is done once (docs/internals/fast-paths.md).
  *
- * That is, their admission (admit_checks.h has the conditions), and what they cost: their
- * statistics, the slow log, latency. A look at the clock costs as much as a tenth of a GET. So
- * quick reads, or short writes, of one kind that follow each other in a burst are timed together:
- * each counts, with its share of the time they took. Whatever comes between them, or may take
- * longer, is timed alone.
+ * That work is admission (admit_checks.h has the conditions) and accounting: statistics, the slow
+ * log and latency. Reading the clock costs a tenth of a GET, so consecutive fast reads or short
+ * writes of the same command are timed as a group, and each is charged an equal share. Any other
+ * command is timed individually.
+ *
+ * Functions that take hint, count and stride work on an array of count hints that are stride bytes
+ * apart.
  *
  * Owner: the lcore. */
 #pragma once
@@ -19,13 +22,15 @@
 #include "repl_feed.h"
 #include "session.h"
 
-#define BURST_TIMED_MAX 16  /* together: some 2 us. Runs of GETs and SETs are as long as a burst */
-#define BURST_SLOW_US 1000  /* each is timed alone where the slow log wants shorter ones */
-#define BURST_WRITE_MAX 128 /* bytes of a short write's value */
+/* Most commands in a timing group (about 2 us). The GET and SET fast paths are not limited. */
+#define BURST_TIMED_MAX 16
+/* With a lower slow log threshold, every command is timed individually. */
+#define BURST_SLOW_US 1000
+#define BURST_WRITE_MAX 128 /* largest value of a short write, in bytes */
 
-/* Counts those that were not timed yet; worker->tsc is now. */
+/* Accounts for the pending timing group, and sets worker->tsc to the current time. */
 void burst_flush_stats_slow(struct worker *w);
-/* Counts a call, and those before it that were timed with it. */
+/* Accounts for a call together with the pending timing group that it ends. */
 void burst_account(struct call *c, uint64_t cycles);
 
 static inline void burst_flush_stats(struct worker *w)
@@ -34,7 +39,7 @@ static inline void burst_flush_stats(struct worker *w)
         burst_flush_stats_slow(w);
 }
 
-/* In a cluster: the slot is this node's, and does not move. */
+/* Returns true if this node serves the slot and the slot is not migrating, or outside a cluster. */
 static inline bool burst_has_slot(const struct worker *w, uint16_t slot)
 {
     struct cluster_shared *shared = w->node->cluster;
@@ -64,7 +69,7 @@ static inline bool burst_admits(const struct call *c)
             (c->first_key && burst_has_slot(c->worker, c->first_key->slot)));
 }
 
-/* SET, INCR, APPEND … of a few bytes, without options. */
+/* Returns true for a short write: SET, INCR, APPEND etc. with a small value and no options. */
 static inline bool burst_writes(const struct call *c)
 {
     const uint32_t write = CMD_LOCK_SELF | CMD_ONE_KEY;
@@ -72,7 +77,7 @@ static inline bool burst_writes(const struct call *c)
            c->argv[c->argc - 1].len <= BURST_WRITE_MAX;
 }
 
-/* Of INCR, APPEND …; and of SET, where its expiry may stand behind it. */
+/* Returns the length of the value argument. In a SET, a TTL option may follow the value. */
 static inline size_t burst_value_len(const struct slice *argv, uint32_t argc)
 {
     return argv[argc <= 3 ? argc - 1 : 2].len;
@@ -95,7 +100,8 @@ static inline bool burst_continues(const struct session *s, const struct command
 
 /* ---- GETs and SETs ---- */
 
-/* Something else than burst_gets() and burst_sets() is about to run, which may change anything. */
+/* Discards the cached fast path conditions. Called before any command outside burst_gets() and
+ * burst_sets(), because such a command may change them. */
 static inline void burst_reset_fast_path(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
@@ -104,27 +110,29 @@ static inline void burst_reset_fast_path(struct worker *w)
     b->fresh = false;
 }
 
-/* The first one, or the first behind another command. False: something is unusual about the node.
- */
+/* Called for the first GET or SET of a burst, or the first one after another command. Both return
+ * false if the node's state rules out the fast path. */
 bool burst_begins_gets(const struct command_hint *hint);
 bool burst_begins_sets(const struct command_hint *hint);
 
-/* Its user is limited, and may have this key. */
+/* Returns true if the client's restricted ACL user may run this command on its key. */
 bool burst_permits(const struct command_hint *hint);
-/* In the place of one that has been asked: such a user's, who is asked about each key. */
+/* A sentinel for burst.reader and burst.writer: the node's state has been checked, but the client
+ * has a restricted user, so permissions are checked for every key. */
 extern const struct session burst_each_time;
 
-/* Whether nothing is unusual about a client, nor about the node. asked: reader or writer. */
-static inline bool burst_allows_fast_path(const struct session **asked,
+/* Returns true if both the client and the node qualify for the fast path. checked points to
+ * burst.reader or burst.writer, which caches the result. */
+static inline bool burst_allows_fast_path(const struct session **checked,
                                           const struct command_hint *hint,
                                           bool (*begins)(const struct command_hint *hint))
 {
     struct session *s = hint->session;
-    bool is_free = session_is_unrestricted(s);
-    if (!admit_session_is_plain(s) || (likely_false(!is_free) && !burst_permits(hint)) ||
-        (!*asked && !begins(hint)))
+    bool unrestricted = session_is_unrestricted(s);
+    if (!admit_session_is_plain(s) || (likely_false(!unrestricted) && !burst_permits(hint)) ||
+        (!*checked && !begins(hint)))
         return false;
-    *asked = is_free ? s : &burst_each_time;
+    *checked = unrestricted ? s : &burst_each_time;
     s->last_command = hint->command->id;
     return true;
 }
@@ -134,26 +142,28 @@ static inline bool burst_has_view(const struct burst *b, const struct command_hi
     return !b->view || cluster_view_entry(b->view, hint->first.key.slot) == CLUSTER_VIEW_SELF;
 }
 
-/* The next commands are another client's, who has had none run since the keys were looked up. What
- * others have changed since he may miss: he asked before they had an answer. */
+/* Called when the burst moves on to a client that has run no command since the prefetch. Its GETs
+ * may use the prefetched entries and so miss writes that other clients have made since. This is
+ * linearizable: the GETs arrived before those writes were acknowledged. */
 static inline void burst_switch_client(struct worker *w)
 {
     w->exec->burst.fresh = true;
 }
 
-/* Behind other commands of the same client: finds what stands there now, for this GET and those of
- * his that follow it, of count commands, up to one that is not there. How many. */
+/* Repeats the lookup for this GET and the client's consecutive GETs after it, because the client
+ * has run other commands since the prefetch. Stops at the first key that is not found. Returns the
+ * number of keys found, or 1 with no entry if the client has changed its database. */
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride);
 
-/* Answers a GET that burst_allows_fast_path() in, and those of the same client that follow it. How
- * many. */
+/* Replies to a GET that burst_allows_fast_path() has accepted, and to the same client's consecutive
+ * GETs after it. Returns the number of replies. */
 static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hint *hint,
                                         uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
     struct ks *ks = s->worker->ks;
     const struct command_hint *last = hint;
-    struct reply_bulks replies = {.reply = NULL}; /* not for a single one */
+    struct reply_bulks replies = {.reply = NULL}; /* not started for a single reply */
     uint32_t clock = b->clock, done = 0;
     bool more = true;
     while (more) {
@@ -184,11 +194,13 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
     return done;
 }
 
-/* Answers a GET of a string that lies in its entry, as most do, and those that follow it, of count
- * commands that lie so many bytes apart. How many; 0: command_execute() does it.
+/* The GET fast path, for strings stored inline in their entry. Replies to this GET and to the
+ * client's consecutive GETs after it. Returns their number; if it is 0, the caller uses
+ * command_execute().
  *
- * What it reads was found when the keys of the whole burst were looked up: as long as its client
- * has had only such GETs run since, they all read in that order, and nobody can tell. */
+ * The values come from the entries found by the burst's prefetch. As long as the client has run
+ * only such GETs since then, they take effect in request order at the time of the prefetch, which
+ * the client cannot distinguish from reading now. */
 static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
@@ -196,21 +208,22 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
     if (!hint->is_get)
         return 0;
     if (likely_false(!b->fresh))
-        /* Many only behind GETs and SETs: others mostly have others behind them. */
+        /* Refresh a whole run only after GETs and SETs. After another command, more commands of
+         * other kinds are likely to follow. */
         count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1, stride);
     if (likely_false(
             !hint->first.seen ||
             (b->reader != s && !burst_allows_fast_path(&b->reader, hint, burst_begins_gets)) ||
             !burst_has_view(b, hint)))
         return 0;
-    /* Who is limited is asked about each key. */
+    /* A restricted user needs a permission check for each key. */
     return burst_reply_gets(b, hint, likely_true(b->reader == s) ? count : 1, stride);
 }
 
-/* The same as ks_replace(), and tells the replication log. */
+/* As ks_replace(), and appends the command to the replication log. */
 bool burst_replaces_logged(const struct command_hint *hint);
-/* SET key value EX seconds, or PX milliseconds. False: it is another one, or command_execute() does
- * it. */
+/* The fast path for SET key value EX seconds or PX milliseconds. Returns false if the command needs
+ * command_execute(). */
 bool burst_sets_with_ttl(const struct command_hint *hint);
 
 static inline bool burst_replaces(const struct burst *b, const struct command_hint *hint)
@@ -220,9 +233,9 @@ static inline bool burst_replaces(const struct burst *b, const struct command_hi
     return ks_replace(hint->session->worker->ks, &b->replaces, &hint->first, hint->argv[2]);
 }
 
-/* Runs SET key value, where one short string takes the place of another, and those of its client
- * that follow it, of count commands that lie so many bytes apart. How many; 0: command_execute()
- * does it. */
+/* The SET fast path, for a short string that replaces another. Runs this SET and the client's
+ * consecutive SETs after it. Returns their number; if it is 0, the caller uses
+ * command_execute(). */
 static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
@@ -234,7 +247,7 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     if (likely_false(b->writer != s &&
                      !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
         return 0;
-    if (likely_false(b->writer != s)) /* who is limited is asked about each key */
+    if (likely_false(b->writer != s)) /* a restricted user is checked for each key */
         count = 1;
     if (likely_false(hint->database != s->database))
         return 0;
@@ -261,30 +274,32 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     return done;
 }
 
-/* How many commands from this one on, of count that lie so many bytes apart, were such and have
- * run: all of one client, and nothing has changed but their keys. */
+/* Tries the GET and SET fast paths. Returns the number of commands executed, starting at hint. They
+ * all belong to one client and have changed nothing except their keys. */
 static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, size_t stride)
 {
     uint32_t done = burst_gets(hint, count, stride);
     return likely_true(done > 0) ? done : burst_sets(hint, count, stride);
 }
 
-/* The next command of a burst, which command_prefetch() has looked up. */
+/* Executes one command of a burst after command_prefetch(). */
 static inline void burst_execute(struct command_hint *hint)
 {
     if (burst_serves(hint, 1, 0) == 0)
         command_execute(hint->session, hint->argv, hint->argc, hint);
 }
 
-/* ---- */
+/* ---- timing groups ---- */
 
-/* After a call. True: it will be counted with those that follow. */
+/* Called after a call. Returns true if the call has joined the pending timing group, false if the
+ * caller must account for it. */
 static inline bool burst_counts(const struct call *c)
 {
-    const uint32_t quick = CMD_FAST | CMD_LOCK_NONE | CMD_ONE_KEY;
+    const uint32_t fast_read = CMD_FAST | CMD_LOCK_NONE | CMD_ONE_KEY;
     struct burst *b = &c->worker->exec->burst;
-    if (!b->open || ((c->command->flags & quick) != quick && !burst_writes(c)) || c->nested ||
-        c->reply->failed || b->count >= BURST_TIMED_MAX - 1 || monitor_is_on(c->worker) ||
+    if (!b->open || ((c->command->flags & fast_read) != fast_read && !burst_writes(c)) ||
+        c->nested || c->reply->failed || b->count >= BURST_TIMED_MAX - 1 ||
+        monitor_is_on(c->worker) ||
         (uint64_t)c->worker->config->slowlog_log_slower_than_us < BURST_SLOW_US)
         return false;
     b->count++;

@@ -1,6 +1,5 @@
-/* Commands of several clients in one burst: replies, statistics, counters and what replicas are
- * told are the same whether like ones take the short way together or each is let in, timed and
- * counted alone. */
+/* Random bursts from several clients. Replies, statistics, counters and the replication log must be
+ * the same with the fast paths as when each command is admitted, timed and counted individually. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,12 +20,12 @@
 #define BURSTS 3000
 #define TOGETHER 24
 #define WORDS 5
-/* Behind it a length takes two bytes. */
+/* 128 bytes: the shortest value whose length takes two bytes in an entry. */
 #define LONG_VALUE                                                     \
     "................................................................" \
     "................................................................"
 
-/* What bursts are about, more often than the rest. */
+/* Commands at or near the fast paths, chosen more often than the others. */
 static const char *const quick[] = {"GET k",
                                     "GET k",
                                     "GET k",
@@ -135,7 +134,7 @@ static void words_split(struct request *r, const char *line)
     r->hint = (struct command_hint){.argv = r->argv, .argc = argc};
 }
 
-/* Mostly the same as before, by whomever. */
+/* Most requests repeat the previous one, from a random client. */
 static void requests_make(struct rng *rng, struct test_client **clients, struct request *requests)
 {
     const char *line = quick[0];
@@ -148,7 +147,8 @@ static void requests_make(struct rng *rng, struct test_client **clients, struct 
     }
 }
 
-/* As lcore/batch.c: the request, and those behind it that are answered with it. */
+/* As in lcore/batch.c: runs the request and any that a fast path serves with it. Returns their
+ * number. */
 static uint32_t requests_run(struct request *first, uint32_t count)
 {
     uint32_t served = burst_serves(&first->hint, count, sizeof(*first));
@@ -181,9 +181,9 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
         session_flush(requests[i].hint.session);
 }
 
-/* A view in which the keys' slots may be another node's, or move; now and then clients are not
- * served. */
-static void cluster_differs(struct rng *rng, struct cluster_shared *shared)
+/* Publishes a view in which the keys' slots may be remote, migrating or importing. Sometimes the
+ * cluster is down or the lease has expired. */
+static void cluster_mutate(struct rng *rng, struct cluster_shared *shared)
 {
     enum { OTHER = 2, NODES = 3 };
     const uint16_t owners[] = {CLUSTER_VIEW_SELF, CLUSTER_VIEW_SELF, OTHER,
@@ -206,8 +206,9 @@ static void cluster_differs(struct rng *rng, struct cluster_shared *shared)
     free(cluster_view_publish(shared, view));
 }
 
-/* Between two bursts: what a user may do, the default one's password, whose the data is. */
-static void node_differs(struct rng *rng, struct test_node *node, struct cluster_shared *cluster)
+/* Changes the node between two bursts: ACL rules, the default password, directives, role and
+ * loading state. */
+static void node_mutate(struct rng *rng, struct test_node *node, struct cluster_shared *cluster)
 {
     char err[USERS_ERROR_SIZE];
     struct node *shared = test_node_shared(node);
@@ -223,43 +224,44 @@ static void node_differs(struct rng *rng, struct test_node *node, struct cluster
     atomic_store(&shared->follows, rng_below(rng, 8) == 0);
     load_state_set(&shared->load, rng_below(rng, 16) == 0 ? LOAD_ALL : LOAD_NONE);
     if (cluster)
-        cluster_differs(rng, cluster);
+        cluster_mutate(rng, cluster);
 }
 
-static void counts_tell(struct test_node *node, struct text *said, const uint64_t before[3])
+static void counts_record(struct test_node *node, struct text *transcript, const uint64_t before[3])
 {
-    text_printf(said, "%llu %llu %llu\n",
+    text_printf(transcript, "%llu %llu %llu\n",
                 (unsigned long long)(metric_sum(METRIC_commands_processed) - before[0]),
                 (unsigned long long)(metric_sum(METRIC_keyspace_hits) - before[1]),
                 (unsigned long long)(metric_sum(METRIC_keyspace_misses) - before[2]));
     for (unsigned i = 0; i < command_count(); i++) {
         struct command_totals t = command_stats_sum(test_node_shared(node), command_at(i));
-        text_printf(said, "%s %llu %llu %llu\n", command_at(i)->name, (unsigned long long)t.calls,
-                    (unsigned long long)t.rejected, (unsigned long long)t.failed);
+        text_printf(transcript, "%s %llu %llu %llu\n", command_at(i)->name,
+                    (unsigned long long)t.calls, (unsigned long long)t.rejected,
+                    (unsigned long long)t.failed);
     }
 }
 
-/* Of the keys, as INFO and save points know them. */
-static void keys_tell(const struct keyspace *k, struct text *said)
+/* Records the keyspace totals that INFO and save points use. */
+static void keys_record(const struct keyspace *k, struct text *transcript)
 {
-    text_printf(said, "%llu changes, %llu bytes, %llu keys, %llu expire\n",
+    text_printf(transcript, "%llu changes, %llu bytes, %llu keys, %llu expire\n",
                 (unsigned long long)ks_changes(k), (unsigned long long)ks_used_bytes(k),
                 (unsigned long long)ks_count(k), (unsigned long long)ks_expiring_count(k));
 }
 
 enum node_kind { PLAIN, IN_CLUSTER, LOGGED };
 
-/* All that was replied, counted and logged. */
-static struct text story(uint64_t seed, enum node_kind kind, bool together)
+/* Runs all bursts. Returns a transcript of the replies, counters and replication log. */
+static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
 {
     bool in_cluster = kind == IN_CLUSTER;
     struct cluster_shared cluster = {0};
     struct test_client *clients[CLIENTS];
     struct request requests[TOGETHER];
-    struct text said = {0};
+    struct text transcript = {0};
     struct rng rng;
     struct test_node *node = test_node_new(1);
-    test_node_job_budget(node, 1000000); /* what is evicted first is a matter of time else */
+    test_node_job_budget(node, 1000000); /* otherwise eviction would depend on timing */
     const uint64_t before[] = {metric_sum(METRIC_commands_processed),
                                metric_sum(METRIC_keyspace_hits),
                                metric_sum(METRIC_keyspace_misses)};
@@ -271,17 +273,17 @@ static struct text story(uint64_t seed, enum node_kind kind, bool together)
     test_node_shared(node)->cluster = in_cluster ? &cluster : NULL;
     struct test_log *log = kind == LOGGED ? test_log_new(node) : NULL;
     for (unsigned i = 0; i < BURSTS; i++) {
-        node_differs(&rng, node, in_cluster ? &cluster : NULL);
+        node_mutate(&rng, node, in_cluster ? &cluster : NULL);
         requests_make(&rng, clients, requests);
         burst_run(test_worker(node, 0), requests, together);
         test_node_run(node);
         for (unsigned c = 0; c < CLIENTS; c++)
-            text_printf(&said, "%u.%u: %s\n", i, c, test_replies(clients[c], NULL));
+            text_printf(&transcript, "%u.%u: %s\n", i, c, test_replies(clients[c], NULL));
         if (log)
-            text_printf(&said, "%s", test_log_take(log));
-        keys_tell(test_worker(node, 0)->ks->shared, &said);
+            text_printf(&transcript, "%s", test_log_take(log));
+        keys_record(test_worker(node, 0)->ks->shared, &transcript);
     }
-    counts_tell(node, &said, before);
+    counts_record(node, &transcript, before);
     if (log)
         test_log_free(log);
     test_node_disconnect(node);
@@ -289,12 +291,12 @@ static struct text story(uint64_t seed, enum node_kind kind, bool together)
     test_node_shared(node)->cluster = NULL;
     test_node_free(node);
     free(cluster_view_publish(&cluster, NULL));
-    return said;
+    return transcript;
 }
 
 static void make_no_difference(enum node_kind kind)
 {
-    struct text together = story(1, kind, true), alone = story(1, kind, false);
+    struct text together = run_all(1, kind, true), alone = run_all(1, kind, false);
     size_t at = 0, line = 0;
     for (; together.data[at] != '\0' && together.data[at] == alone.data[at]; at++)
         line = together.data[at] == '\n' ? at + 1 : line;
@@ -309,20 +311,21 @@ static void bursts_make_no_difference(void **state)
     make_no_difference(PLAIN);
 }
 
-static void nor_do_they_in_a_cluster(void **state)
+static void bursts_make_no_difference_in_a_cluster(void **state)
 {
     make_no_difference(IN_CLUSTER);
 }
 
-static void nor_in_what_replicas_are_told(void **state)
+static void bursts_make_no_difference_to_the_replication_log(void **state)
 {
     make_no_difference(LOGGED);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(bursts_make_no_difference),
-                                       cmocka_unit_test(nor_do_they_in_a_cluster),
-                                       cmocka_unit_test(nor_in_what_replicas_are_told)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(bursts_make_no_difference),
+        cmocka_unit_test(bursts_make_no_difference_in_a_cluster),
+        cmocka_unit_test(bursts_make_no_difference_to_the_replication_log)};
     return cmocka_run_group_tests_name("burst_random", tests, NULL, NULL);
 }

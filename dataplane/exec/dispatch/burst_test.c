@@ -1,4 +1,4 @@
-/* Commands that are timed together count as if each had been timed alone. */
+/* Commands in a timing group are accounted for as if each had been timed individually. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,15 +30,15 @@ static int teardown(void **state)
     return 0;
 }
 
-static void run_by(struct test_client *who, const char *name, const char *key)
+static void run_by(struct test_client *sender, const char *name, const char *key)
 {
-    /* The end of a burst may look at its last command once more. */
+    /* Static, because the end of a burst may read the last command's arguments again. */
     static struct slice argv[2];
     argv[0] = slice_str(name), argv[1] = slice_str(key);
     /* A batch looks all of its commands up before the first one starts the clock. */
     struct worker *w = test_worker(node, 0);
     uint64_t started = w->tsc;
-    struct command_hint hint = {.session = who->stream->stream.user, .argv = argv, .argc = 2};
+    struct command_hint hint = {.session = sender->stream->stream.user, .argv = argv, .argc = 2};
     command_prefetch(&hint, 1, sizeof(hint));
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
@@ -77,7 +77,7 @@ static void each_call_counts(void **state)
     latency_summary_free(&s);
 }
 
-static void another_command_finds_them_counted(void **state)
+static void another_command_flushes_the_timing_group(void **state)
 {
     struct worker *w = test_worker(node, 0);
     command_burst_begin(w);
@@ -91,18 +91,18 @@ static void another_command_finds_them_counted(void **state)
     command_burst_end(w);
     session_flush(client->stream->stream.user);
     test_node_run(node);
-    const char *said = test_replies(client, NULL);
-    assert_non_null(strstr(said, "cmdstat_get:calls=2,"));
-    assert_non_null(strstr(said, "cmdstat_strlen:calls=1,"));
+    const char *replies = test_replies(client, NULL);
+    assert_non_null(strstr(replies, "cmdstat_get:calls=2,"));
+    assert_non_null(strstr(replies, "cmdstat_strlen:calls=1,"));
 }
 
-/* For some seconds if not NULL. */
-static void run_set_until(const char *value, const char *seconds)
+/* Runs SET, with EX seconds unless seconds is NULL. */
+static void run_set_with_ttl(const char *value, const char *seconds)
 {
-    /* As in run_by(). Those of the next one stand behind them, as in a batch. */
-    static struct slice room[32];
+    /* Static as in run_by(). The next command's arguments follow these, as in a batch. */
+    static struct slice slices[32];
     static unsigned used;
-    struct slice *argv = &room[used];
+    struct slice *argv = &slices[used];
     uint32_t argc = seconds ? 5 : 3;
     argv[0] = slice_str("set"), argv[1] = slice_str("w"), argv[2] = slice_str(value);
     if (seconds)
@@ -113,15 +113,15 @@ static void run_set_until(const char *value, const char *seconds)
     command_prefetch(&hint, 1, sizeof(hint));
     w->tsc = w->exec->burst.count > 0 ? started : 0;
     burst_execute(&hint);
-    used = (used + argc) % (count_of(room) - 5);
+    used = (used + argc) % (count_of(slices) - 5);
 }
 
 static void run_set(const char *value)
 {
-    run_set_until(value, NULL);
+    run_set_with_ttl(value, NULL);
 }
 
-/* A long value may take its time, and is timed alone. */
+/* A long value may be slow, so it is timed individually. */
 static void short_writes_count_together(void **state)
 {
     struct worker *w = test_worker(node, 0);
@@ -140,17 +140,17 @@ static void short_writes_count_together(void **state)
     command_burst_end(w);
     assert_int_equal(totals("set").calls - before, 4);
     command_burst_begin(w);
-    run_set_until("1", "100");
-    run_set_until("2", "100");
+    run_set_with_ttl("1", "100");
+    run_set_with_ttl("2", "100");
     assert_int_equal(w->exec->burst.count, 2);
-    run_set_until(value, "100");
+    run_set_with_ttl(value, "100");
     assert_int_equal(w->exec->burst.count, 0);
     command_burst_end(w);
     assert_int_equal(totals("set").calls - before, 7);
 }
 
-/* Whatever comes behind it, and does not run. */
-static void a_slow_one_is_shown_with_its_own_arguments(void **state)
+/* A later command that is rejected must not change the logged arguments. */
+static void the_slow_log_shows_the_right_arguments(void **state)
 {
     struct worker *w = test_worker(node, 0);
     slowlog_clear(w->exec->slowlog);
@@ -159,7 +159,7 @@ static void a_slow_one_is_shown_with_its_own_arguments(void **state)
     assert_int_equal(w->exec->burst.count, 1);
     w->tsc -= clock_tsc_hz();
     w->write_limits = WRITES_REFUSED;
-    run_set_until("2", "100");
+    run_set_with_ttl("2", "100");
     w->write_limits = 0;
     command_burst_end(w);
     session_flush(client->stream->stream.user);
@@ -170,7 +170,7 @@ static void a_slow_one_is_shown_with_its_own_arguments(void **state)
         strstr(test_replies(client, NULL), "*3\r\n$3\r\nset\r\n$1\r\nw\r\n$1\r\n1\r\n"));
 }
 
-static void a_write_is_refused_though_the_last_was_let_in(void **state)
+static void a_write_can_be_rejected_after_an_admitted_one(void **state)
 {
     struct worker *w = test_worker(node, 0);
     command_burst_begin(w);
@@ -186,7 +186,7 @@ static void a_write_is_refused_though_the_last_was_let_in(void **state)
     TEST_SAYS(client, "GET w\r\n", "$1\r\n2\r\n");
 }
 
-static void one_that_fails_counts_with_them(void **state)
+static void a_failed_call_is_counted_with_its_group(void **state)
 {
     struct worker *w = test_worker(node, 0);
     command_burst_begin(w);
@@ -198,7 +198,7 @@ static void one_that_fails_counts_with_them(void **state)
     assert_int_equal(totals("get").failed, 1);
 }
 
-static void the_slow_log_has_each_that_it_wants(void **state)
+static void a_low_slow_log_threshold_logs_every_call(void **state)
 {
     struct worker *w = test_worker(node, 0);
     test_node_config(node, "slowlog-log-slower-than", "0");
@@ -211,27 +211,28 @@ static void the_slow_log_has_each_that_it_wants(void **state)
     test_node_config(node, "slowlog-log-slower-than", "10000");
 }
 
-/* What lets one client in does not let in another one. */
-static void each_client_is_asked_for_the_password(void **state)
+/* The admission of one client does not carry over to another. */
+static void each_client_must_authenticate(void **state)
 {
     struct worker *w = test_worker(node, 0);
     test_node_config(node, "requirepass", "secret");
-    struct test_client *stranger = test_connect(node, 0);
+    struct test_client *unauthenticated = test_connect(node, 0);
     command_burst_begin(w);
     run("get", "k");
-    run_by(stranger, "get", "k");
+    run_by(unauthenticated, "get", "k");
     run("get", "k");
     command_burst_end(w);
     session_flush(client->stream->stream.user);
-    session_flush(stranger->stream->stream.user);
+    session_flush(unauthenticated->stream->stream.user);
     test_node_run(node);
     assert_string_equal(test_replies(client, NULL), "$1\r\nv\r\n$1\r\nv\r\n");
-    assert_string_equal(test_replies(stranger, NULL), "-NOAUTH Authentication required.\r\n");
+    assert_string_equal(test_replies(unauthenticated, NULL),
+                        "-NOAUTH Authentication required.\r\n");
     test_node_config(node, "requirepass", "");
 }
 
-/* Who is limited is asked about each key, also behind one that he may read. */
-static void a_limited_user_is_asked_about_each_key(void **state)
+/* A restricted user is checked for each key, even after a key that it may read. */
+static void a_restricted_user_is_checked_for_each_key(void **state)
 {
     struct worker *w = test_worker(node, 0);
     struct test_client *limited = test_connect(node, 0);
@@ -259,8 +260,8 @@ static void a_limited_user_is_asked_about_each_key(void **state)
                         "arguments\r\n$1\r\nv\r\n");
 }
 
-/* He is asked for once, and then not even about keys. */
-static void who_may_do_everything_is_known_by_his_first_read(void **state)
+/* An unrestricted user is checked once, and never for individual keys. */
+static void an_unrestricted_user_is_cached_on_the_first_read(void **state)
 {
     struct test_client *other = test_connect(node, 0);
     assert_false(session_is_unrestricted(other->stream->stream.user));
@@ -277,7 +278,7 @@ static unsigned fast_path_commands(void)
     run("get", "k");
     run("get", "k");
     count += w->exec->burst.reader ? w->exec->burst.count : 0;
-    run_set_until("v", NULL);
+    run_set_with_ttl("v", NULL);
     count += w->exec->burst.writer != NULL;
     command_burst_end(w);
     struct session *s = client->stream->stream.user;
@@ -307,7 +308,7 @@ static void a_new_session_flag_turns_fast_paths_off(void **state)
     s->flags &= ~unassigned;
 }
 
-/* Among subscriptions RESP3 allows reads, RESP2 does not. */
+/* In subscriber mode, RESP3 allows reads and RESP2 does not. */
 static void subscribers_differ_by_their_protocol(void **state)
 {
     struct worker *w = test_worker(node, 0);
@@ -329,7 +330,7 @@ static void subscribers_differ_by_their_protocol(void **state)
                         "QUIT / RESET are allowed in this context\r\n");
 }
 
-/* Keys of a burst are looked up before its first command runs; meanwhile others write. */
+/* Another client writes between the prefetch of a burst and its first command. */
 static void later_reads_see_nothing_older(void **state)
 {
     struct test_node *two = test_node_new(2);
@@ -344,7 +345,7 @@ static void later_reads_see_nothing_older(void **state)
     TEST_SAYS(writes, "SET second old\r\n", "+OK\r\n");
     TEST_SAYS(reads, "GET second\r\n", "$3\r\nold\r\n");
     command_prefetch(hints, 2, sizeof(hints[0]));
-    /* Without a quiescent state, which no burst has in it. */
+    /* No quiescent state here, because a burst never contains one. */
     command_execute(writes->stream->stream.user, set_second, 3, NULL);
     command_execute(writes->stream->stream.user, set_first, 3, NULL);
     command_burst_begin(s->worker);
@@ -362,15 +363,15 @@ int main(void)
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         WITH_NODE(each_call_counts),
-        WITH_NODE(another_command_finds_them_counted),
+        WITH_NODE(another_command_flushes_the_timing_group),
         WITH_NODE(short_writes_count_together),
-        WITH_NODE(a_slow_one_is_shown_with_its_own_arguments),
-        WITH_NODE(a_write_is_refused_though_the_last_was_let_in),
-        WITH_NODE(one_that_fails_counts_with_them),
-        WITH_NODE(the_slow_log_has_each_that_it_wants),
-        WITH_NODE(each_client_is_asked_for_the_password),
-        WITH_NODE(a_limited_user_is_asked_about_each_key),
-        WITH_NODE(who_may_do_everything_is_known_by_his_first_read),
+        WITH_NODE(the_slow_log_shows_the_right_arguments),
+        WITH_NODE(a_write_can_be_rejected_after_an_admitted_one),
+        WITH_NODE(a_failed_call_is_counted_with_its_group),
+        WITH_NODE(a_low_slow_log_threshold_logs_every_call),
+        WITH_NODE(each_client_must_authenticate),
+        WITH_NODE(a_restricted_user_is_checked_for_each_key),
+        WITH_NODE(an_unrestricted_user_is_cached_on_the_first_read),
         WITH_NODE(fast_paths_can_be_turned_off),
         WITH_NODE(a_new_session_flag_turns_fast_paths_off),
         WITH_NODE(subscribers_differ_by_their_protocol),

@@ -3,7 +3,7 @@
 #include "name_key.h"
 #include "session.h"
 
-/* Of a command that counts its keys, and has one. */
+/* For a command with a numkeys argument: returns true if it names exactly one key. */
 static bool counts_one_key(const struct command *cmd, const struct slice *argv, uint32_t argc)
 {
     const struct key_spec *spec = &cmd->keys[0];
@@ -13,7 +13,7 @@ static bool counts_one_key(const struct command *cmd, const struct slice *argv, 
     return count.len == 1 && *count.data == '1' && !cmd->find_keys;
 }
 
-/* Index of its first key, where that is easily told; 0: it is not. */
+/* Returns the index of the first key, or 0 if it is not cheap to find. */
 static uint32_t first_key_at(const struct command *cmd, const struct slice *argv, uint32_t argc)
 {
     const struct key_spec *spec = &cmd->keys[0];
@@ -24,42 +24,43 @@ static uint32_t first_key_at(const struct command *cmd, const struct slice *argv
     return counts_one_key(cmd, argv, argc) ? (uint32_t)(spec->begin + spec->keynum_first) : 0;
 }
 
-static void key_given(struct command_hint *hint, struct ks_lookup *look, uint32_t at, bool changes)
+static void lookup_prepare(struct command_hint *hint, struct ks_lookup *lookup, uint32_t at,
+                           bool changes)
 {
-    look->key.name = hint->argv[at];
-    look->in = hint->session->worker->ks->databases[hint->database];
-    look->use = changes ? LOOKUP_WRITE : LOOKUP_READ;
+    lookup->key.name = hint->argv[at];
+    lookup->in = hint->session->worker->ks->databases[hint->database];
+    lookup->use = changes ? LOOKUP_WRITE : LOOKUP_READ;
 }
 
-/* Those of a command that is not known to have exactly one. */
-static hot_noinline void keys_given(struct command_hint *hint)
+/* Prepares the lookups of a command without CMD_ONE_KEY. */
+static hot_noinline void lookups_prepare(struct command_hint *hint)
 {
     const struct key_spec *second = &hint->command->keys[1];
     uint32_t first = first_key_at(hint->command, hint->argv, hint->argc);
     if (first == 0)
         return;
-    key_given(hint, &hint->first, first, !(hint->command->flags & CMD_LOCK_NONE));
+    lookup_prepare(hint, &hint->first, first, !(hint->command->flags & CMD_LOCK_NONE));
     if (second->begin > 0 && (uint32_t)second->begin < hint->argc && !second->keyword)
-        key_given(hint, &hint->second, (uint32_t)second->begin, true);
+        lookup_prepare(hint, &hint->second, (uint32_t)second->begin, true);
 }
 
 static hot_noinline const struct command *lookup_renamed(const struct command_hint *hint)
 {
-    /* The arguments' table is the session's, to change. */
+    /* The argument array belongs to the session and is writable. */
     struct slice *name = (struct slice *)(uintptr_t)hint->argv;
     return command_lookup_renamed(name, (hint->session->flags & SESSION_PRIMARY) != 0);
 }
 
-/* A burst mostly has one command again and again, or one that reads and one that writes, with more
- * arguments; and all clients write its name in one way. */
-struct name_before {
-    uint64_t word; /* 0: none */
+/* Caches the last command name. A burst usually repeats one command, or mixes one read with one
+ * write that has more arguments, and clients spell a name consistently. */
+struct name_cache {
+    uint64_t word; /* 0: empty */
     size_t len;
     const struct command *command;
 };
 
 static inline const struct command *command_of(const struct command_hint *hint,
-                                               struct name_before *before)
+                                               struct name_cache *before)
 {
     struct slice name = hint->argv[0];
     before += hint->argc == 2;
@@ -69,11 +70,11 @@ static inline const struct command *command_of(const struct command_hint *hint,
     const struct command *found = command_lookup(name);
     if (likely_false(!found))
         return lookup_renamed(hint);
-    *before = (struct name_before){word, name.len, found};
+    *before = (struct name_cache){word, name.len, found};
     return found;
 }
 
-static inline void command_look(struct command_hint *hint, struct name_before *before)
+static inline void hint_fill(struct command_hint *hint, struct name_cache *before)
 {
     const struct command *cmd = command_of(hint, before);
     hint->database = hint->session->database;
@@ -83,16 +84,17 @@ static inline void command_look(struct command_hint *hint, struct name_before *b
     if (likely_false(!cmd))
         return;
     if (likely_false(!(cmd->flags & CMD_ONE_KEY))) {
-        keys_given(hint);
+        lookups_prepare(hint);
     } else if (likely_true((uint32_t)cmd->keys[0].begin < hint->argc)) {
-        key_given(hint, &hint->first, (uint32_t)cmd->keys[0].begin, !(cmd->flags & CMD_LOCK_NONE));
+        lookup_prepare(hint, &hint->first, (uint32_t)cmd->keys[0].begin,
+                       !(cmd->flags & CMD_LOCK_NONE));
         hint->is_get = cmd->role == ROLE_GET && hint->argc == 2;
     }
 }
 
-/* One more GET, which may be another client's. */
-static inline void get_look_again(struct command_hint *hint, const struct command_hint *before,
-                                  const _Atomic(struct ks_database) *databases)
+/* Fills in the hint of a repeated GET, possibly from another client, without a name lookup. */
+static inline void hint_repeat_get(struct command_hint *hint, const struct command_hint *before,
+                                   const _Atomic(struct ks_database) *databases)
 {
     hint->database = hint->session->database;
     hint->second.use = LOOKUP_NONE;
@@ -103,16 +105,16 @@ static inline void get_look_again(struct command_hint *hint, const struct comman
     hint->first.use = LOOKUP_READ;
 }
 
-/* The same for SETs of a value, without options. */
+/* Returns true for a SET without options. */
 static inline bool is_plain_set(const struct command_hint *hint)
 {
     return hint->command && hint->command->role == ROLE_SET && hint->argc == 3;
 }
 
-static inline void set_look_again(struct command_hint *hint, const struct command_hint *before,
-                                  const _Atomic(struct ks_database) *databases)
+static inline void hint_repeat_set(struct command_hint *hint, const struct command_hint *before,
+                                   const _Atomic(struct ks_database) *databases)
 {
-    get_look_again(hint, before, databases);
+    hint_repeat_get(hint, before, databases);
     hint->is_get = false;
     hint->first.use = LOOKUP_WRITE;
 }
@@ -131,8 +133,8 @@ static inline struct command_hint *hint_at(struct command_hint *first, uint32_t 
     return (struct command_hint *)(uintptr_t)((char *)first + i * stride);
 }
 
-static hot_noinline void objects_look_ahead(struct command_hint *first, uint32_t count,
-                                            size_t stride, void (*prefetch)(const struct entry *e))
+static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t count, size_t stride,
+                                          void (*prefetch)(const struct entry *e))
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct command_hint *hint = hint_at(first, i, stride);
@@ -148,32 +150,33 @@ static hot_noinline void objects_look_ahead(struct command_hint *first, uint32_t
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
 {
     struct worker *w = first->session->worker;
-    struct name_before before[2] = {0}; /* with one argument, and others: command_of() */
-    const struct command_hint *get = NULL, *set = NULL; /* the last one, if it was that */
-    bool objects = false, seconds = false;
+    struct name_cache before[2] = {0}; /* [1]: commands with one argument; [0]: all others */
+    /* the previous command, if it was a GET or SET */
+    const struct command_hint *get = NULL, *set = NULL;
+    bool objects = false, has_second_keys = false;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     for (uint32_t i = 0; i < count; i++) {
         struct command_hint *hint = hint_at(first, i, stride);
         if (get && hint->again) {
-            get_look_again(hint, get, w->ks->databases);
+            hint_repeat_get(hint, get, w->ks->databases);
             continue;
         }
         if (set && hint->again) {
-            set_look_again(hint, set, w->ks->databases);
+            hint_repeat_set(hint, set, w->ks->databases);
             continue;
         }
-        command_look(hint, before);
+        hint_fill(hint, before);
         get = hint->is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
         set = is_plain_set(hint) && hint->command == before[0].command ? hint : NULL;
         if (likely_true(hint->is_get))
             continue;
         objects |= may_have_objects(hint);
-        seconds |= hint->second.use != LOOKUP_NONE;
+        has_second_keys |= hint->second.use != LOOKUP_NONE;
     }
     ks_prefetch(w->ks, &first->first, count, stride);
-    if (likely_false(objects | seconds)) {
+    if (likely_false(objects | has_second_keys)) {
         ks_prefetch(w->ks, &first->second, count, stride);
-        objects_look_ahead(first, count, stride, ks_prefetch_object);
-        objects_look_ahead(first, count, stride, ks_prefetch_elements);
+        objects_prefetch(first, count, stride, ks_prefetch_object);
+        objects_prefetch(first, count, stride, ks_prefetch_elements);
     }
 }

@@ -1,25 +1,26 @@
-/* Commands of a burst are looked up, and their keys, before the first one of them runs: so they
- * wait for memory together. What is found are hints only (docs/internals/dataplane-rules.md, 11),
- * but for GETs (burst.h).
+/* Looks up all commands of a burst and their keys before the first one runs, so that the cache
+ * misses overlap. The results are only hints (docs/internals/dataplane-rules.md, 11), except for
+ * the GET fast path (burst.h).
  *
  * Owner: the lcore. */
 #pragma once
 #include "command.h"
 #include "prefetch.h"
 
-/* A parsed command, and what is known of it before it executes: looked up and hashed once. */
+/* A parsed command with the results of its prefetch, so that it is looked up and hashed only
+ * once. */
 struct command_hint {
-    /* Given. */
+    /* Input. */
     struct session *session;
     const struct slice *argv;
     uint32_t argc;
-    bool again; /* it is known to have the name of the one before it, and as many arguments */
-    /* Found. */
-    bool is_get;                   /* with a key, and nothing more */
-    uint16_t database;             /* that the client was in then */
+    bool again; /* known to have the same name and argc as the previous command */
+    /* Output. */
+    bool is_get;                   /* a GET with exactly one argument */
+    uint16_t database;             /* the client's database at the time of the prefetch */
     const struct command *command; /* NULL: unknown */
-    struct ks_lookup first;        /* its first key, where that is easily told */
-    struct ks_lookup second;       /* where two stand at fixed places (LMOVE, COPY) */
+    struct ks_lookup first;        /* the first key, if it is cheap to find */
+    struct ks_lookup second;       /* a second key at a fixed position (LMOVE, COPY) */
 };
 
 static inline bool command_hint_has_key(const struct command_hint *hint)
@@ -27,6 +28,6 @@ static inline bool command_hint_has_key(const struct command_hint *hint)
     return hint->first.use != LOOKUP_NONE;
 }
 
-/* At least one: the first and those behind it, which lie so many bytes apart. They are of one
- * lcore. Aggregates are on their way to the cache, too. */
+/* Prefetches for count hints (at least one) that are stride bytes apart and belong to one lcore.
+ * The objects and first elements of aggregates are prefetched too. */
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride);

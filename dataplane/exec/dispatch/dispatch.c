@@ -23,19 +23,20 @@
 /* ---- keys of one call ---- */
 
 struct call_keys {
-    struct key room[COMMAND_KEYS_INLINE];
+    struct key inline_keys[COMMAND_KEYS_INLINE];
     struct key *allocated;
 };
 
-void command_keys_find(struct call *c, struct key room[COMMAND_KEYS_INLINE], struct key **allocated)
+void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLINE],
+                       struct key **allocated)
 {
     uint32_t inline_at[COMMAND_KEYS_INLINE], *at = inline_at;
     int count = command_keys(c->command, c->argv, c->argc, at, COMMAND_KEYS_INLINE);
     struct ks_database in = c->ks->databases[c->database];
-    c->keys = room;
+    c->keys = inline_keys;
     *allocated = NULL;
     if (count <= 0)
-        return; /* the handler says what is wrong with a key count */
+        return; /* the handler reports an invalid key count */
     if (count > COMMAND_KEYS_INLINE) {
         at = must_malloc((size_t)count * sizeof(*at));
         *allocated = must_malloc((size_t)count * sizeof(**allocated));
@@ -56,18 +57,19 @@ void command_keys_find(struct call *c, struct key room[COMMAND_KEYS_INLINE], str
 static inline __attribute__((always_inline)) void keys_find(struct call *c, struct call_keys *keys,
                                                             const struct command_hint *hint)
 {
-    c->keys = keys->room;
+    c->keys = keys->inline_keys;
     keys->allocated = NULL;
-    /* A SELECT may have come between. */
+    /* A SELECT may have run since the prefetch. */
     bool known = hint && command_hint_has_key(hint) && hint->database == c->database;
     if (likely_true(c->command->flags & CMD_ONE_KEY)) {
-        keys->room[0] = known ? hint->first.key : call_key(c, c->argv[c->command->keys[0].begin]);
+        keys->inline_keys[0] =
+            known ? hint->first.key : call_key(c, c->argv[c->command->keys[0].begin]);
         c->key_count = 1;
     } else if (known && c->command->keys[0].keynum_step) { /* counts_one_key() */
-        keys->room[0] = hint->first.key;
+        keys->inline_keys[0] = hint->first.key;
         c->key_count = 1;
     } else if (c->command->keys[0].begin != 0) {
-        command_keys_find(c, keys->room, &keys->allocated);
+        command_keys_find(c, keys->inline_keys, &keys->allocated);
     }
 }
 
@@ -107,7 +109,8 @@ void command_run(struct call *c)
         if (c->command->keys_suffice && c->command->keys_suffice(c))
             run_locking_many(c);
         else
-            c->verdict = CALL_BLOCKED; /* a claim of the whole keyspace is as quick as its locks */
+            /* claiming the whole keyspace is no slower than locking it */
+            c->verdict = CALL_BLOCKED;
     } else if (likely_true(c->key_count == 1)) {
         uint16_t slot = c->keys[0].slot;
         bool claimed = ks_lock(c->ks, slot);
@@ -123,10 +126,12 @@ void command_run(struct call *c)
     }
 }
 
-/* The handler said that it is long, or somebody's claim is in the way: what it has replied does not
- * count. False: it is done. A changing handler looks at claims under its lock, whatever it met
- * before. */
-static bool put_off(struct call *c, size_t replied_before)
+/* Handles a call that has not completed: it is long, has met a claim, blocks, or has become a job.
+ * A reply written by an attempt that will be repeated is discarded. Returns false if the call turns
+ * out to be complete.
+ *
+ * met_claim only restarts lock-free readers. A writing handler checks for claims under its lock. */
+static bool call_defer(struct call *c, size_t replied_before)
 {
     burst_flush_stats(c->worker);
     if (c->verdict == CALL_FINDS) {
@@ -138,7 +143,7 @@ static bool put_off(struct call *c, size_t replied_before)
     bool met = c->ks->met_claim;
     c->ks->met_claim = false;
     if (c->nested) {
-        bool is_long = c->verdict == CALL_LONG; /* of a script, which calls it again */
+        bool is_long = c->verdict == CALL_LONG; /* the calling script retries it */
         if (is_long)
             outbuf_truncate(c->reply->out, c->reply->out->len - replied_before);
         return is_long;
@@ -162,7 +167,7 @@ static bool put_off(struct call *c, size_t replied_before)
     return true;
 }
 
-/* Alone: those that it was to be timed with are counted, too. */
+/* Times this call now, and accounts for it together with the pending timing group. */
 static void call_account(struct call *c, size_t replied_before)
 {
     uint64_t now = clock_tsc(), cycles = now - c->worker->tsc;
@@ -184,7 +189,7 @@ static inline __attribute__((always_inline)) void command_call(struct call *c)
         command_run(c);
     if (!c->nested)
         blocking_serve(w);
-    if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && put_off(c, replied_before))
+    if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && call_defer(c, replied_before))
         return;
     if (likely_false(!burst_counts(c)))
         call_account(c, replied_before);
@@ -205,7 +210,7 @@ void command_call_keyed(struct call *c)
     command_call(c);
 }
 
-/* Of a client that wants to hear when what it has read changes. */
+/* Runs a command of a client with CLIENT TRACKING. */
 static hot_noinline void run_tracked(struct call *c)
 {
     tracked_changes_begin(c);
@@ -218,7 +223,7 @@ static bool is_about_client(const struct command *cmd)
     return cmd && strncmp(cmd->full_name, "client", 6) == 0;
 }
 
-/* ASKING and CLIENT CACHING are for one command, or one transaction. */
+/* ASKING and CLIENT CACHING apply to one command or one transaction. */
 static void asking_end(const struct call *c)
 {
     struct session *s = c->session;
@@ -232,7 +237,7 @@ static void asking_end(const struct call *c)
         s->flags &= ~(uint32_t)SESSION_CACHING;
 }
 
-static uint32_t args_at_once(const struct command *command)
+static uint32_t args_unsliced_max(const struct command *command)
 {
     const uint32_t changes = CMD_WRITE | CMD_ONE_KEY;
     return (command->flags & changes) == changes ? WORK_CHANGES_MAX : WORK_ARGS_MAX;
@@ -240,12 +245,13 @@ static uint32_t args_at_once(const struct command *command)
 
 static inline bool has_many_args(const struct call *c)
 {
-    return c->argc > args_at_once(c->command) && c->command->keys[0].begin != 0;
+    return c->argc > args_unsliced_max(c->command) && c->command->keys[0].begin != 0;
 }
 
-/* What burst_continues() has let in, without questions: it locks for itself, if at all. */
-static void execute_more(struct session *s, const struct slice *argv, uint32_t argc,
-                         const struct command_hint *hint)
+/* Runs a command that burst_continues() has accepted, without admit(). The handler is lock-free or
+ * takes its own lock. */
+static void execute_repeated(struct session *s, const struct slice *argv, uint32_t argc,
+                             const struct command_hint *hint)
 {
     struct worker *w = s->worker;
     size_t replied_before = s->reply.out->len;
@@ -259,14 +265,14 @@ static void execute_more(struct session *s, const struct slice *argv, uint32_t a
         .argc = argc,
         .database = s->database,
         .first_key = &hint->first.key,
-        .keys = (struct key *)(uintptr_t)&hint->first.key, /* which stays as it is */
+        .keys = (struct key *)(uintptr_t)&hint->first.key, /* not modified */
         .key_count = 1,
     };
     s->last_command = c.command->id;
     s->reply.failed = false;
     call_handle(&c);
     blocking_serve(w);
-    if (likely_false(c.verdict != CALL_DONE || w->ks->met_claim) && put_off(&c, replied_before))
+    if (likely_false(c.verdict != CALL_DONE || w->ks->met_claim) && call_defer(&c, replied_before))
         return;
     struct burst *b = &w->exec->burst;
     if (likely_false(s->reply.failed || b->count - 1 >= BURST_TIMED_MAX - 2)) {
@@ -283,7 +289,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
 {
     burst_reset_fast_path(s->worker);
     if (likely_true(hint && burst_continues(s, hint, argv, argc))) {
-        execute_more(s, argv, argc, hint);
+        execute_repeated(s, argv, argc, hint);
         return;
     }
     struct worker *w = s->worker;
@@ -297,7 +303,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         .argc = argc,
         .database = s->database,
         .asking = (s->flags & SESSION_ASKING) != 0,
-        /* For a cluster, with one database. */
+        /* Only used in cluster mode, which has a single database. */
         .first_key = hint && command_hint_has_key(hint) ? &hint->first.key : NULL,
     };
     if (likely_false(w->exec->burst.count > 0 && w->exec->burst.command != c.command))
@@ -312,7 +318,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
     if (likely_true(admitted == ADMIT_RUN)) {
         struct call_keys keys;
         if (likely_false(has_many_args(&c)))
-            c.verdict = CALL_LONG; /* its keys are hashed in pieces, too */
+            c.verdict = CALL_LONG; /* even hashing its keys must be time-sliced */
         if (likely_false(c.verdict != CALL_DONE)) {
             burst_flush_stats(w);
             work_start(&c);

@@ -15,7 +15,8 @@ static void key_sink_add(struct key_sink *s, int index)
     s->count++;
 }
 
-/* Index of the first key (or of what a key count is relative to); 0: the keyword is not there. */
+/* Returns the index of the first key (or the base index of a numkeys spec), or 0 if the keyword is
+ * absent. */
 static int spec_begin(const struct key_spec *spec, const struct slice *argv, int argc)
 {
     if (!spec->keyword)
@@ -39,7 +40,7 @@ static int range_last(const struct key_spec *spec, int first, int argc)
     return first + (argc - first) / spec->limit + spec->last;
 }
 
-/* False: malformed. */
+/* Adds the keys of one spec to sink. Returns false if the arguments are malformed. */
 static bool spec_keys(const struct key_spec *spec, const struct slice *argv, int argc,
                       struct key_sink *sink)
 {
@@ -99,9 +100,9 @@ void command_keys_written(const struct command *cmd, const struct slice *argv, u
     }
 }
 
-/* ---- what is done to them ---- */
+/* ---- access flags of keys ---- */
 
-/* SET with GET reads too, and so does one that compares; without them it only overwrites. */
+/* SET also reads its key if it has GET or a comparison option. Otherwise it only overwrites. */
 static uint32_t set_key_flags(const struct slice *argv, uint32_t argc)
 {
     static const char *const reading[] = {"get", "ifeq", "ifne", "ifdeq", "ifdne"};
@@ -113,7 +114,7 @@ static uint32_t set_key_flags(const struct slice *argv, uint32_t argc)
     return KEY_OW | KEY_UPDATE;
 }
 
-/* BITFIELD only reads as long as there is nothing but GET. */
+/* BITFIELD is read-only if it has only GET and OVERFLOW operations. */
 static uint32_t bitfield_key_flags(const struct slice *argv, uint32_t argc)
 {
     uint32_t i = 2;
@@ -133,27 +134,28 @@ static uint32_t variable_key_flags(const struct command *cmd, const struct slice
 {
     if (cmd->acl & ACL_BITMAP)
         return bitfield_key_flags(argv, argc);
-    if (cmd->keys[0].flags & KEY_DELETE) /* DELEX, which compares if it has more arguments */
+    if (cmd->keys[0].flags & KEY_DELETE) /* DELEX, which compares the value if it has options */
         return argc > 2 ? KEY_RW | KEY_ACCESS | KEY_DELETE : KEY_RM | KEY_DELETE;
     return set_key_flags(argv, argc);
 }
 
-/* Whether a spec alone finds the argument at index. */
+/* Returns true if the spec selects the argument at index. */
 static bool spec_covers(const struct key_spec *spec, const struct slice *argv, uint32_t argc,
                         uint32_t index)
 {
-    uint32_t room[COMMAND_KEYS_INLINE];
-    struct key_sink sink = {room, COMMAND_KEYS_INLINE, 0};
+    uint32_t indexes[COMMAND_KEYS_INLINE];
+    struct key_sink sink = {indexes, COMMAND_KEYS_INLINE, 0};
     if (spec->begin == KEY_BEGIN_UNKNOWN || !spec_keys(spec, argv, (int)argc, &sink))
         return false;
     for (uint32_t i = 0; i < (uint32_t)sink.count && i < COMMAND_KEYS_INLINE; i++) {
-        if (room[i] == index)
+        if (indexes[i] == index)
             return true;
     }
     return false;
 }
 
-/* The specs know of some keys only; the last one is about those that find_keys finds besides. */
+/* Returns the flags of a key found by find_keys: those of the spec that selects it, or else those
+ * of the last spec. */
 static uint16_t found_key_flags(const struct command *cmd, const struct slice *argv, uint32_t argc,
                                 uint32_t index)
 {
@@ -168,7 +170,7 @@ static uint16_t found_key_flags(const struct command *cmd, const struct slice *a
     return flags;
 }
 
-static bool specs_are_alike(const struct command *cmd)
+static bool specs_have_same_flags(const struct command *cmd)
 {
     for (int i = 1; i < KEY_SPECS_MAX && cmd->keys[i].begin != 0; i++) {
         if ((cmd->keys[i].flags ^ cmd->keys[0].flags) & ~KEY_INCOMPLETE)
@@ -185,8 +187,9 @@ void command_keys_flags(const struct command *cmd, const struct slice *argv, uin
     uint32_t all = cmd->keys[0].flags;
     if (all & KEY_VARIABLE)
         all = variable_key_flags(cmd, argv, argc);
-    for (bool alike = specs_are_alike(cmd); done < count && (alike || cmd->find_keys); done++)
-        flags[done] = alike ? (uint16_t)all : found_key_flags(cmd, argv, argc, at[done]);
+    for (bool same_flags = specs_have_same_flags(cmd);
+         done < count && (same_flags || cmd->find_keys); done++)
+        flags[done] = same_flags ? (uint16_t)all : found_key_flags(cmd, argv, argc, at[done]);
     for (int i = 0; i < KEY_SPECS_MAX && cmd->keys[i].begin != 0 && done < count; i++) {
         if (cmd->keys[i].flags & KEY_NOT_KEY || cmd->keys[i].begin == KEY_BEGIN_UNKNOWN)
             continue;
@@ -196,5 +199,5 @@ void command_keys_flags(const struct command *cmd, const struct slice *argv, uin
             flags[done] = cmd->keys[i].flags;
     }
     for (uint32_t i = 0; i < count; i++)
-        flags[i] &= (uint16_t)~KEY_INCOMPLETE; /* find_keys makes it complete */
+        flags[i] &= (uint16_t)~KEY_INCOMPLETE; /* find_keys has found all keys */
 }

@@ -6,8 +6,8 @@
 #include "reserve.h"
 #include "rules.h"
 
-/* Open addressing over names, folded to lower case, and once more in capitals where they are short,
- * as clients write them; at most a quarter full: one probe as a rule. */
+/* An open-addressing table of lower-case command names. Short names are also stored in upper case,
+ * as clients send them. The table is at most a quarter full, so most lookups take one probe. */
 #define LOOKUP_SIZE 4096
 struct lookup_row {
     struct name_key key;
@@ -19,7 +19,7 @@ static unsigned table_count, command_ids;
 
 struct rename {
     const struct command *command;
-    char to[COMMAND_NAME_MAX + 1]; /* empty: none */
+    char to[COMMAND_NAME_MAX + 1]; /* empty: the command is disabled */
 };
 static struct rename renames[COMMAND_RENAMES_MAX];
 static unsigned rename_count;
@@ -63,7 +63,7 @@ static void lookup_add(const struct command *cmd)
         lookup_insert(cmd, &capitals);
 }
 
-/* "client|list": a subcommand's name as ACL rules, statistics and errors have it. */
+/* Returns a subcommand's full name, such as "client|list", for ACL rules, statistics and errors. */
 static const char *full_name_of(const char *parent, const char *name)
 {
     size_t size = strlen(parent) + strlen(name) + 2;
@@ -85,13 +85,13 @@ static void command_number(struct command *cmd, const char *parent)
         keys[1].begin == 0 && !(keys[0].flags & KEY_NOT_KEY) && abs(cmd->arity) > keys[0].begin &&
         !cmd->other_database)
         cmd->flags |= CMD_ONE_KEY;
-    /* Arrays of subcommands are as writable as the table. */
+    /* Subcommand arrays are writable, like the table itself. */
     for (struct command *sub = (struct command *)(uintptr_t)cmd->subcommands; sub && sub->name;
          sub++)
         command_number(sub, cmd->name);
 }
 
-/* As rules for users know them. */
+/* The command table in the form that ACL rules use. */
 static struct rules_command rules_commands[RULES_COMMANDS_MAX];
 
 static void rules_command_add(const struct command *cmd, uint16_t parent)
@@ -173,7 +173,8 @@ static struct rename *rename_find(struct slice to)
     return NULL;
 }
 
-/* Its place stays taken, for those that were put behind it, by a name that nobody has. */
+/* Leaves a tombstone with an impossible name, so that later entries of the probe sequence stay
+ * reachable. */
 static void lookup_remove(const struct command *cmd)
 {
     for (unsigned at = 0; at < LOOKUP_SIZE; at++) {
@@ -244,7 +245,7 @@ bool command_is_hidden(const struct command *cmd)
     return false;
 }
 
-/* ---- what everybody calls ---- */
+/* ---- lookup ---- */
 
 static inline const struct command *lookup_find(const struct name_key *key)
 {
@@ -256,7 +257,8 @@ static inline const struct command *lookup_find(const struct name_key *key)
     return NULL;
 }
 
-/* As it is written, in capitals or not; the other words of the key are known to be 0. */
+/* Probes once for a name shorter than 8 bytes, without case folding. The key's other words are
+ * 0. */
 static inline const struct command *lookup_short(uint64_t word, size_t len)
 {
     struct name_key key = {{word}, len};

@@ -4,29 +4,29 @@
 #include "handler.h"
 #include "reserve.h"
 
-/* The keys of a command, found when the first selector asks for them. */
-struct asked {
+/* A command being checked. Its keys are extracted when the first selector needs them. */
+struct permit_query {
     const struct command *command;
     const struct slice *argv;
     uint32_t argc;
-    struct call *paced; /* others may run between its keys; NULL: at once */
-    bool keys_later;    /* they are not looked at yet */
-    bool has_keys;      /* they are known */
+    struct call *paced; /* yields between keys; NULL: never yields */
+    bool keys_later;    /* skip the keys; they are checked later */
+    bool has_keys;      /* the keys have been extracted */
     uint32_t key_count;
-    uint32_t room[COMMAND_KEYS_INLINE], *at;
-    uint16_t flags_room[COMMAND_KEYS_INLINE], *flags;
+    uint32_t inline_at[COMMAND_KEYS_INLINE], *at;
+    uint16_t inline_flags[COMMAND_KEYS_INLINE], *flags;
 };
 
-static void find_keys(struct asked *a)
+static void find_keys(struct permit_query *a)
 {
     int count = a->command->keys[0].begin != 0
-                    ? command_keys(a->command, a->argv, a->argc, a->room, COMMAND_KEYS_INLINE)
+                    ? command_keys(a->command, a->argv, a->argc, a->inline_at, COMMAND_KEYS_INLINE)
                     : 0;
     a->has_keys = true;
-    a->at = a->room;
-    a->flags = a->flags_room;
+    a->at = a->inline_at;
+    a->flags = a->inline_flags;
     if (count <= 0)
-        return; /* the handler says what is wrong with a key count */
+        return; /* the handler reports an invalid key count */
     if (count > COMMAND_KEYS_INLINE) {
         a->at = must_malloc((size_t)count * sizeof(*a->at));
         a->flags = must_malloc((size_t)count * sizeof(*a->flags));
@@ -36,9 +36,9 @@ static void find_keys(struct asked *a)
     command_keys_flags(a->command, a->argv, a->argc, a->at, a->key_count, a->flags);
 }
 
-static void asked_free(struct asked *a)
+static void permit_query_free(struct permit_query *a)
 {
-    if (likely_true(!a->has_keys || a->at == a->room))
+    if (likely_true(!a->has_keys || a->at == a->inline_at))
         return;
     free(a->at);
     free(a->flags);
@@ -49,7 +49,7 @@ static enum rules_match match_method(void)
     return config_get()->fast_paths ? RULES_MATCH_COMPILED : RULES_MATCH_GLOB;
 }
 
-static bool allows_keys(const struct rules_selector *selector, struct asked *a, uint32_t *at)
+static bool allows_keys(const struct rules_selector *selector, struct permit_query *a, uint32_t *at)
 {
     const struct key_spec *spec = &a->command->keys[0];
     if (selector->all_keys || a->keys_later)
@@ -71,7 +71,7 @@ static bool allows_keys(const struct rules_selector *selector, struct asked *a, 
     return true;
 }
 
-static bool allows_channels(const struct rules_selector *selector, const struct asked *a,
+static bool allows_channels(const struct rules_selector *selector, const struct permit_query *a,
                             uint32_t *at)
 {
     uint32_t end = a->command->channels == CHANNELS_FIRST ? 2 : a->argc;
@@ -83,7 +83,7 @@ static bool allows_channels(const struct rules_selector *selector, const struct 
     return true;
 }
 
-static enum permit selector_permit(const struct rules_selector *selector, struct asked *a,
+static enum permit selector_permit(const struct rules_selector *selector, struct permit_query *a,
                                    uint32_t *at)
 {
     const struct command *cmd = a->command;
@@ -98,8 +98,9 @@ static enum permit selector_permit(const struct rules_selector *selector, struct
     return PERMIT_GIVEN;
 }
 
-/* The selector that allows it; NULL: *why and *at say what the last of them refuses. */
-static const struct rules_selector *selector_find(const struct rules *rules, struct asked *a,
+/* Returns the first selector that allows the command. Otherwise returns NULL and sets *why and *at
+ * to the denial that got furthest: the highest enum permit, then the highest argument index. */
+static const struct rules_selector *selector_find(const struct rules *rules, struct permit_query *a,
                                                   enum permit *why, uint32_t *at)
 {
     *why = PERMIT_NO_COMMAND;
@@ -120,7 +121,7 @@ static const struct rules_selector *selector_find(const struct rules *rules, str
 enum permit rules_permit(const struct rules *rules, const struct command *cmd,
                          const struct slice *argv, uint32_t argc, uint32_t *at)
 {
-    struct asked a;
+    struct permit_query a;
     enum permit why;
     a.command = cmd;
     a.argv = argv;
@@ -129,33 +130,34 @@ enum permit rules_permit(const struct rules *rules, const struct command *cmd,
     a.keys_later = a.has_keys = false;
     a.key_count = 0;
     bool given = selector_find(rules, &a, &why, at) != NULL;
-    asked_free(&a);
+    permit_query_free(&a);
     return given ? PERMIT_GIVEN : why;
 }
 
-/* Rules live until the next piece: a copy is looked at. */
-static enum permit look_in_pieces(struct call *c, const struct rules *rules, uint32_t *at)
+/* Checks a copy of the rules, because published rules may be freed when the fiber yields. */
+static enum permit check_time_sliced(struct call *c, const struct rules *rules, uint32_t *at)
 {
     struct rules *copy = rules_edit(rules, false);
-    struct asked a = {.command = c->command, .argv = c->argv, .argc = c->argc, .paced = c};
+    struct permit_query a = {.command = c->command, .argv = c->argv, .argc = c->argc, .paced = c};
     enum permit why;
     bool given = selector_find(copy, &a, &why, at) != NULL;
-    asked_free(&a);
+    permit_query_free(&a);
     rules_free(copy);
     return given ? PERMIT_GIVEN : why;
 }
 
-static enum permit look(struct call *c, const struct rules *rules, uint32_t *at)
+static enum permit check_rules(struct call *c, const struct rules *rules, uint32_t *at)
 {
     if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0 ||
                     c->command->flags & CMD_ONE_KEY))
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     if (c->paced)
-        return look_in_pieces(c, rules, at);
+        return check_time_sliced(c, rules, at);
     if (c->nested)
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     enum permit why;
-    struct asked a = {.command = c->command, .argv = c->argv, .argc = c->argc, .keys_later = true};
+    struct permit_query a = {
+        .command = c->command, .argv = c->argv, .argc = c->argc, .keys_later = true};
     return selector_find(rules, &a, &why, at) ? PERMIT_GIVEN : why;
 }
 
@@ -164,13 +166,13 @@ enum permit permit_check_slow(struct call *c, uint32_t *at)
     struct session *s = c->session;
     const struct users *users = users_get();
     const struct users_row *row = users_row_of(users, s->user, s->users_version);
-    bool obeyed = (s->flags & SESSION_PRIMARY) != 0;
+    bool from_primary = (s->flags & SESSION_PRIMARY) != 0;
     *at = 0;
-    if (likely_true(row && !row->rules->everything && !obeyed))
-        return look(c, row->rules, at);
-    if (!row && !obeyed)
+    if (likely_true(row && !row->rules->everything && !from_primary))
+        return check_rules(c, row->rules, at);
+    if (!row && !from_primary)
         return PERMIT_NO_COMMAND;
-    if (obeyed || !session_needs_auth(s))
+    if (from_primary || !session_needs_auth(s))
         s->users_version = users->version;
     return PERMIT_GIVEN;
 }
@@ -190,7 +192,7 @@ const char *permit_text(enum permit permit, const struct command *cmd, char text
 bool call_may_read_all(const struct call *c)
 {
     const struct users_row *row = session_user(c->session);
-    struct asked a = {.command = c->command, .argv = c->argv, .argc = c->argc};
+    struct permit_query a = {.command = c->command, .argv = c->argv, .argc = c->argc};
     bool may = session_is_unrestricted(c->session) || (row && row->rules->everything);
     for (uint32_t i = 0; row && i < row->rules->selector_count && !may; i++) {
         const struct rules_selector *selector = &row->rules->selectors[i];
@@ -198,6 +200,6 @@ bool call_may_read_all(const struct call *c)
         may =
             selector_reads_all_keys(selector) && selector_permit(selector, &a, &at) == PERMIT_GIVEN;
     }
-    asked_free(&a);
+    permit_query_free(&a);
     return may || c->session->flags & SESSION_PRIMARY;
 }

@@ -1,16 +1,16 @@
-/* Whether a client's user may run a command (common/users/rules.h), for admission, EXEC, scripts
- * and those who wait.
+/* ACL checks: whether a client's user may run a command (common/users/rules.h). Used by admission,
+ * EXEC, scripts and blocked clients.
  *
- * Owner: the lcore of the session. Without a lock: the rules are a published object. A client whose
- * user may do everything is looked at once for each version of the table; then it costs a
- * comparison. */
+ * Owner: the lcore of the session. No lock is needed, because the rules are published by RCU. A
+ * client with an unrestricted user is checked once per version of the user table; after that, a
+ * check is one comparison. */
 #pragma once
 #include "check.h"
 #include "command.h"
 #include "session.h"
 #include "users.h"
 
-/* In the order in which they are told, when several selectors refuse for different reasons. */
+/* If several selectors deny a command for different reasons, the highest value is reported. */
 enum permit {
     PERMIT_GIVEN,
     PERMIT_NO_COMMAND,
@@ -18,15 +18,16 @@ enum permit {
     PERMIT_NO_CHANNEL,
 };
 
-/* By the rules alone; *at: the argument that is refused. */
+/* Checks a command against rules, without a session. *at is set to the index of the denied
+ * argument. */
 enum permit rules_permit(const struct rules *rules, const struct command *cmd,
                          const struct slice *argv, uint32_t argc, uint32_t *at);
 
-/* The slow half. Of a command with many arguments, which is about to run in pieces, it looks at the
- * keys when it is called again there (work.c, EXEC). */
+/* The slow path of call_permit(). The keys of a command with many arguments are not checked until
+ * the function is called again from the time-sliced execution (work.c, EXEC). */
 enum permit permit_check_slow(struct call *c, uint32_t *at);
 
-/* Nothing needs to be asked: its user may do everything. */
+/* Returns true if the session's user is known to have all permissions in the current user table. */
 static inline bool session_is_unrestricted(const struct session *s)
 {
     return s->users_version == atomic_load_explicit(&users_version, memory_order_acquire);
@@ -38,8 +39,8 @@ static inline unsigned permit_key_access(uint32_t key_flags)
     return key_flags & (KEY_INSERT | KEY_DELETE | KEY_UPDATE) ? perms | RULES_WRITE : perms;
 }
 
-/* What limited users mostly do: a command on one key (CMD_ONE_KEY), which their first rules allow.
- * False: nothing is known yet. */
+/* The fast path for restricted users: returns true if the first selector allows this single-key
+ * command (CMD_ONE_KEY). False is not a denial; the full check must follow. */
 static inline bool permit_key_fast(const struct session *s, const struct command *cmd,
                                    struct slice key)
 {
@@ -47,7 +48,7 @@ static inline bool permit_key_fast(const struct session *s, const struct command
     uint32_t key_flags = cmd->keys[0].flags;
     if (!row || !(s->flags & SESSION_AUTHENTICATED))
         return false;
-    /* What varies (SET with GET) needs both rights at most. */
+    /* A command with variable flags (SET with GET) needs at most both permissions. */
     unsigned perms =
         key_flags & KEY_VARIABLE ? RULES_READ | RULES_WRITE : permit_key_access(key_flags);
     return rules_fast_allow(&row->rules->fast, cmd->id, key, perms);
@@ -67,9 +68,9 @@ static inline enum permit call_permit(struct call *c, uint32_t *at)
                : permit_check_slow(c, at);
 }
 
-/* The error for its client, in Redis' words. */
+/* Formats the NOPERM error, with the wording of Redis. */
 #define PERMIT_TEXT_SIZE 192
 const char *permit_text(enum permit permit, const struct command *cmd, char text[PERMIT_TEXT_SIZE]);
 
-/* SORT with BY and GET: it may run, and read whatever key. */
+/* For SORT with BY or GET: returns true if one selector allows the command and reading all keys. */
 bool call_may_read_all(const struct call *c);

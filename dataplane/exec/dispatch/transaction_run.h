@@ -1,14 +1,15 @@
-/* Running what MULTI has queued, as one command: at once, under the locks of all its keys, or, when
- * it takes long, in pieces under a claim of them (work.h).
+/* Runs the commands queued by MULTI atomically. A short transaction runs under the locks of all its
+ * keys. A long one runs in time slices under a claim on them (work.h).
  *
  * Owner: the lcore of the call. */
 #pragma once
 #include "handler.h"
 
-/* EXEC of a session in MULTI: replies, unless it is put off, and leaves the queue to the caller. */
+/* Runs EXEC for a session in MULTI and replies, unless the call is deferred. The caller frees the
+ * queue. */
 void transaction_run(struct call *c);
-/* UNWATCH, in pieces. */
+/* UNWATCH, with yield points between keys. */
 void call_unwatch(struct call *c);
 
-/* For the command table: the keys of the queued commands, and the watched ones. */
+/* For the command table: claims the keys of the queued commands and the watched keys. */
 extern const struct command_claims exec_claims;

@@ -8,7 +8,7 @@ uint8_t tracked_kind(const struct session *s)
     return state && state->mode & TRACKING_NOLOOP ? kind | CALL_SPARES : kind;
 }
 
-/* As in Redis: what scripts read is remembered, not what they say that they may. */
+/* As in Redis, the keys that a script reads are tracked, not the keys that it declares. */
 bool call_remembers(const struct call *c)
 {
     uint32_t flags = c->command->flags;

@@ -1,6 +1,6 @@
-/* What commands of clients with CLIENT TRACKING have to do beside their work
- * (session/tracking/tracking.h): keys that they read are remembered first, each time that a command
- * runs, since a change that came while it waited has been told already.
+/* The dispatch side of CLIENT TRACKING (session/tracking/tracking.h). A command's keys are
+ * registered before it reads them. This is repeated each time the command is retried, because a
+ * write during the wait has already consumed the earlier registration.
  *
  * Owner: the lcore of the call. */
 #pragma once
@@ -8,21 +8,21 @@
 #include "command.h"
 #include "tracking.h"
 
-/* enum call_tracks of the client's next command. */
+/* Returns the enum call_tracks flags for the client's next command. */
 uint8_t tracked_kind(const struct session *s);
-/* The slow half of call_track(). */
+/* The slow path of call_track(). */
 void call_remember(struct call *c);
 
-/* Of a command that reads, for a client that wants to know. */
+/* Returns true if the call is a read whose keys must be tracked. */
 bool call_remembers(const struct call *c);
-/* Right before the handler, with the call's keys. */
+/* Registers the call's keys. Call it immediately before the handler. */
 static inline void call_track(struct call *c)
 {
     if (likely_false(c->tracks & CALL_REMEMBERS))
         call_remember(c);
 }
 
-/* Around what the call changes in one go. */
+/* This pair brackets each uninterrupted run of a call, so that NOLOOP applies to its writes. */
 static inline void tracked_changes_begin(const struct call *c)
 {
     if (likely_false(c->tracks & CALL_SPARES))

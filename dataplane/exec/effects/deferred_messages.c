@@ -6,7 +6,7 @@
 
 struct deferred_message {
     struct deferred_message *next;
-    struct publication pub; /* of the bytes */
+    struct publication pub; /* points into bytes */
     bool own;
     uint8_t bytes[];
 };

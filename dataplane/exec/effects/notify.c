@@ -14,17 +14,17 @@
 #define PREFIX_SIZE 32 /* "__keyspace@0__:" */
 #define CHANNEL_INLINE 256
 
-static void tell(struct worker *w, const char *class, unsigned database, struct slice name,
-                 struct slice message)
+static void publish_event(struct worker *w, const char *class, unsigned database, struct slice name,
+                          struct slice message)
 {
     char prefix[PREFIX_SIZE];
     snprintf(prefix, sizeof(prefix), "__%s@%u__:", class, database);
-    uint8_t room[CHANNEL_INLINE], *channel = room;
+    uint8_t inline_channel[CHANNEL_INLINE], *channel = inline_channel;
     size_t prefix_len = strlen(prefix), len = prefix_len + name.len;
-    if (len > sizeof(room)) {
+    if (len > sizeof(inline_channel)) {
         channel = reserve_malloc(len);
         if (!channel)
-            return; /* a key name of megabytes: events are not guaranteed */
+            return; /* no memory for a huge key name; notifications are best effort */
     }
     memcpy(channel, prefix, prefix_len);
     if (name.len > 0)
@@ -34,7 +34,7 @@ static void tell(struct worker *w, const char *class, unsigned database, struct 
         deferred_messages_add(w->exec->deferred, &pub, true);
     else
         publish_own(w, &pub);
-    if (channel != room)
+    if (channel != inline_channel)
         free(channel);
 }
 
@@ -43,9 +43,9 @@ void notify_tell(struct worker *w, const char *event, const struct key *key)
     uint32_t classes = w->config->notify_events;
     unsigned database = ks_database_of(w->ks->shared, key->slot);
     if (classes & NOTIFY_KEYSPACE)
-        tell(w, "keyspace", database, key->name, slice_str(event));
+        publish_event(w, "keyspace", database, key->name, slice_str(event));
     if (classes & NOTIFY_KEYEVENT)
-        tell(w, "keyevent", database, slice_str(event), key->name);
+        publish_event(w, "keyevent", database, slice_str(event), key->name);
 }
 
 static void on_delete(void *arg, const struct key *key, int why)
@@ -53,13 +53,13 @@ static void on_delete(void *arg, const struct key *key, int why)
     struct worker *w = arg;
     bool expired = why == KS_DELETE_EXPIRED;
     struct deferred_messages *deferred = w->exec->deferred;
-    bool for_good = deferred && !deferred->has_changed(deferred->arg, key);
-    if (for_good)
+    bool permanent = deferred && !deferred->has_changed(deferred->arg, key);
+    if (permanent)
         w->exec->deferred = NULL;
     if (repl_is_on(w))
         repl_on_delete(
             w, key, expired ? w->config->lazyfree_lazy_expire : w->config->lazyfree_lazy_eviction,
-            for_good);
+            permanent);
     if (w->config->notify_events & (expired ? NOTIFY_EXPIRED : NOTIFY_EVICTED))
         notify_tell(w, expired ? "expired" : "evicted", key);
     w->exec->deferred = deferred;
@@ -84,8 +84,9 @@ static void on_change(void *arg)
     repl_on_change(arg);
 }
 
-/* Nothing may change while writes are held back: somebody waits for replicas to have it all. But a
- * write that has begun before goes on, and replicas must not find a key that it does not find. */
+/* Expiry and eviction stop while writes are paused, because the pause waits for replicas to catch
+ * up. The exception is a write that started before the pause: it must propagate the deletion of its
+ * expired keys, or replicas would apply it to a key that the primary treats as absent. */
 static bool is_paused(void *arg)
 {
     const struct worker *w = arg;

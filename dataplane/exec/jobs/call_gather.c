@@ -1,7 +1,7 @@
 #include "call_gather.h"
 #include "work.h"
 
-/* Nobody waits for it any more when the node has begun to end. */
+/* During shutdown the waiting command may be gone; the result is then freed here. */
 static void on_gathered(struct gather *g)
 {
     if (!work_answer(g->home, g))

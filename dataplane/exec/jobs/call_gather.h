@@ -1,9 +1,9 @@
-/* Asking all lcores about their clients on behalf of one (session/clients/gather.h), which waits
- * for the answer: CLIENT LIST, KILL and UNBLOCK. */
+/* Queries the clients of all lcores (session/clients/gather.h) for a command that waits for the
+ * result: CLIENT LIST, KILL and UNBLOCK. */
 #pragma once
 #include "command.h"
 #include "gather.h"
 
-/* Takes g over and replies. In EXEC, which runs on a fiber then (work.h), it has been replied on
- * return. */
+/* Takes ownership of g and replies. Inside EXEC, which then runs on a fiber (work.h), the reply has
+ * been written when the function returns. */
 void call_gather(struct call *c, struct gather *g);

@@ -3,7 +3,7 @@
 #include "visit.h"
 #include "work.h"
 
-/* Nobody waits for it any more when the node has begun to end. */
+/* During shutdown the waiting command may be gone. */
 static void visited(struct worker *w, void *work)
 {
     (void)work_answer(w, work);

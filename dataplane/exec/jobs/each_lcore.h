@@ -1,16 +1,20 @@
-/* A command that needs every lcore between two commands, once (FLUSHALL) or for a while, with no
- * client in the way (SWAPDB). Only within a command that runs in pieces, under an exclusive claim
- * of the whole keyspace: who had begun to write before that has ended behind the first visit, and
- * long readers, too; what is left are reads without a lock. How: session/visit.h.
+/* For commands that need every lcore to be between two commands, either once (FLUSHALL) or for a
+ * period in which no client command runs (SWAPDB). session/visit.h has the mechanism.
+ *
+ * The caller must be a time-sliced command with an exclusive claim on the whole keyspace. Writes
+ * and long reads that started before the claim have finished after the first visit, so only
+ * lock-free reads remain.
  *
  * Owner: the lcore of the call. */
 #pragma once
 #include "command.h"
 
-/* Commands of clients wait from now on, and those that had begun have ended. False: the node ends,
- * which was replied. */
+/* Holds back all client commands and waits until the running ones have finished. Returns false,
+ * after replying with an error, if the node is shutting down. */
 bool call_exclusive_begin(struct call *c);
-/* Within EXEC they wait on, until all of it has ended (work.c): they see nothing between. */
+/* Lets client commands run again. Inside EXEC they are held until the transaction ends (work.c), so
+ * that they see no intermediate state. */
 void call_exclusive_end(struct call *c);
-/* Between the two, or by itself: run on each lcore; NULL: only waits for them. False: as above. */
+/* Calls run on each lcore and waits for all of them; with NULL it only waits. May be used inside or
+ * outside an exclusive section. Returns false as call_exclusive_begin() does. */
 bool call_each_lcore(struct call *c, void (*run)(struct worker *w));

@@ -24,43 +24,43 @@
 #include "transaction.h"
 #include "deferred_messages.h"
 
-/* Elements between two looks at the clock. */
-#define WORK_LOOK 16
-/* Slots made ready for a change of many per piece. */
-#define SLOTS_PER_PIECE 64
+/* Elements processed between two clock checks. */
+#define CLOCK_CHECK_ELEMENTS 16
+/* Slots opened or closed for a multi-key write per time slice. */
+#define SLOTS_PER_SLICE 64
 
 struct work {
     struct job job;
-    struct mail mail; /* "granted", posted by whoever let the claim in */
+    struct mail mail; /* announces the grant; posted by the lcore that granted the claim */
     struct call call;
     struct kept_args args;
-    struct key room[COMMAND_KEYS_INLINE], *keys;
+    struct key inline_keys[COMMAND_KEYS_INLINE], *keys;
     struct claim *claim; /* NULL: the command needs none */
-    bool whole;          /* the claim is one of the whole keyspace */
+    bool whole;          /* the claim covers the whole keyspace */
     bool keys_found;
-    bool no_memory;            /* for its claim */
-    enum call_verdict verdict; /* that made it work */
+    bool no_memory;            /* the claim could not be allocated */
+    enum call_verdict verdict; /* the reason why the call was deferred */
     uint32_t swaps;            /* ks_swaps() when the claim was made */
-    bool cancelled;            /* the client has gone, the mail is still under way */
-    bool begins_anew;          /* waits for its second claim, among the jobs */
-    const void *waits_for;     /* work_wait(); NULL: nothing */
-    struct work *waiting_next, **waiting_from; /* for its claim: worker->exec->waiting */
-    struct admin_request *ahead;
-    bool handed; /* it has waited before (blocking.h) */
+    bool cancelled;            /* the client is gone, but the grant mail is still in flight */
+    bool restarting;           /* is in the job list, waiting for its second claim */
+    const void *waits_for;     /* the token of work_wait(); NULL: not waiting */
+    struct work *waiting_next, **waiting_from; /* in worker->exec->waiting */
+    struct admin_request *early_requests;
+    bool handed; /* a blocked command that was handed over (blocking.h) */
     struct fiber *fiber;
-    struct reply reply; /* aside */
+    struct reply reply; /* writes to out, not to the client's send queue */
     struct outbuf out;
-    int64_t now_ms;                     /* of the whole command */
-    uint64_t cycles, part_cycles;       /* of all, and of the command at hand in EXEC */
-    uint32_t units, looked;             /* of the piece; of them when the clock was read last */
-    struct deferred_messages *deferred; /* worker->exec->deferred, between pieces */
-    struct repl_unit repl;              /* what it has to say to replicas, between pieces */
+    int64_t now_ms;                     /* fixed for the whole command */
+    uint64_t cycles, part_cycles;       /* in total, and of the current command of an EXEC */
+    uint32_t units, units_checked;      /* cost of this slice so far, and at the last clock check */
+    struct deferred_messages *deferred; /* worker->exec->deferred, saved between slices */
+    struct repl_unit repl;              /* its replication record, saved between slices */
 };
 
 static void work_free(struct work *w)
 {
     CHECK(!w->fiber);
-    admin_ahead_drop(w->ahead);
+    admin_ahead_drop(w->early_requests);
     claim_free(w->claim);
     outbuf_clear(&w->out);
     free(w->keys);
@@ -68,12 +68,11 @@ static void work_free(struct work *w)
     free(w);
 }
 
-/* Of one that was to begin anew when the node ended: the mail that grants its claim, if that is
- * under way, frees it. */
+/* At shutdown, a restarting command may have a grant mail in flight. That mail then frees it. */
 static void work_job_free(struct job *j)
 {
     struct work *w = container_from(j, struct work, job);
-    w->cancelled = w->begins_anew && !ks_claim_cancel(w->call.ks, w->claim);
+    w->cancelled = w->restarting && !ks_claim_cancel(w->call.ks, w->claim);
     if (!w->cancelled)
         work_free(w);
 }
@@ -84,7 +83,7 @@ static void keys_find(struct work *w)
 {
     w->keys_found = true;
     if (w->call.command->keys[0].begin != 0)
-        command_keys_find(&w->call, w->room, &w->keys);
+        command_keys_find(&w->call, w->inline_keys, &w->keys);
 }
 
 static void keys_forget(struct work *w)
@@ -104,8 +103,9 @@ static struct claim *claim_whole(struct work *w, bool exclusive)
     return claim;
 }
 
-/* For one that has begun, and found out that it needs it. */
-static struct claim *claim_anew(struct work *w)
+/* Makes an exclusive claim on the whole keyspace for a command that has started and found that it
+ * needs one. */
+static struct claim *claim_for_restart(struct work *w)
 {
     struct claim *claim = claim_whole(w, true);
     if (claim)
@@ -132,7 +132,7 @@ static struct claim *claim_slot(uint16_t slot)
     return claim;
 }
 
-/* False: out of memory. */
+/* Makes the claim that the command needs, if any. Returns false when out of memory. */
 static bool claim_make(struct work *w)
 {
     struct call *c = &w->call;
@@ -143,7 +143,7 @@ static bool claim_make(struct work *w)
     if (c->waits_for_slot) {
         w->claim = claim_slot(c->other_slot);
     } else if (c->command->claims && verdict == CALL_WHOLE) {
-        w->claim = claim_anew(w);
+        w->claim = claim_for_restart(w);
     } else if (c->command->claims) {
         w->claim = c->command->claims->make(c, &w->whole);
     } else if (flags & CMD_LOCK_ALL || verdict == CALL_WHOLE ||
@@ -153,18 +153,20 @@ static bool claim_make(struct work *w)
     } else if (c->command->keys[0].begin != 0) {
         keys_find(w);
         if (c->key_count == 0)
-            return true; /* malformed: the handler says so */
+            return true; /* malformed: the handler reports the error */
         w->claim = c->key_count > KS_LOCK_MANY_MAX ? claim_whole(w, write) : claim_keys(w);
     } else {
         return true;
     }
-    /* Its ticket comes at the end, so nobody may see before what it has changed. */
+    /* The command takes its ticket at the end, so its writes must stay hidden from lock-free
+     * readers until then. */
     if (w->claim && repl_is_on(c->worker))
         claim_show(w->claim);
     return w->claim != NULL;
 }
 
-/* What is going to change, for readers. False: out of memory. */
+/* For a claim on the whole keyspace, records the slots that will be written, so that lock-free
+ * readers of those slots meet the claim. Returns false when out of memory. */
 static bool slots_note(struct work *w)
 {
     struct call *c = &w->call;
@@ -182,7 +184,7 @@ static bool slots_note(struct work *w)
 
 /* ---- running ---- */
 
-/* EXEC ends its transaction, whatever it answers. */
+/* Replies with an error. A rejected EXEC also discards its transaction. */
 static void work_refuse(struct call *c, const char *text)
 {
     if (c->command->flags & CMD_EXEC)
@@ -190,17 +192,17 @@ static void work_refuse(struct call *c, const char *text)
     reply_error(c->reply, text);
 }
 
-/* On the fiber: the command is done. */
+/* On the fiber, after the command: serves blocked clients and closes the claim. */
 static void claim_end(struct call *c)
 {
     blocking_serve_claimed(c);
-    while (!ks_claim_close(c->ks, c->work->claim, SLOTS_PER_PIECE))
+    while (!ks_claim_close(c->ks, c->work->claim, SLOTS_PER_SLICE))
         call_pace(c, WORK_SLICE);
 }
 
-/* On the fiber. A claim of the whole keyspace can be granted between a push on another lcore and
- * the service of the client that is blocked on its key. Returns true if such a client waits behind
- * the claim: it must get its element first. */
+/* On the fiber. A claim on the whole keyspace can be granted between a push on another lcore and
+ * the service of the client that is blocked on its key. Returns true if such a client is queued
+ * after the claim: it must get its element first. */
 static bool overtakes_blocked_client(struct call *c)
 {
     if (c->worker->node->lcore_count == 1 || !ks_claim_covers_all(c->ks))
@@ -225,18 +227,19 @@ static void work_main(void *arg)
         work_refuse(c, REPLY_OOM);
         return;
     }
-    /* The keys may have moved to another node meanwhile. */
+    /* The keys may have moved to another node while the command waited. */
     char text[REDIRECT_TEXT_SIZE];
     if (!redirect_check(c, text)) {
         work_refuse(c, text);
         return;
     }
-    /* So may its role: who waited behind the barrier of that writes no more. */
+    /* The node may also have become a replica, if the command waited for that write barrier. */
     if (!c->wait && !admit_may_write(c)) {
         work_refuse(c, admit_write_refusal(c));
         return;
     }
-    /* And what its user may do; of many keys it is asked only here. */
+    /* The user's permissions may have changed too. For a command with many keys, this is the only
+     * check of the keys. */
     uint32_t at;
     enum permit permit = c->wait ? PERMIT_GIVEN : call_permit(c, &at);
     if (permit != PERMIT_GIVEN) {
@@ -245,7 +248,7 @@ static void work_main(void *arg)
         work_refuse(c, permit_text(permit, c->command, refusal));
         return;
     }
-    while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_PIECE))
+    while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_SLICE))
         call_pace(c, WORK_SLICE);
     w->now_ms = ks_claim_time(c->ks);
     call_track(c);
@@ -257,8 +260,8 @@ static void work_main(void *arg)
     claim_end(c);
 }
 
-/* True if the reply to the client is the command's only result. A script uses the replies of the
- * commands that it calls, whether or not its client is still there. */
+/* Returns true if the reply to the client is the command's only result. A script uses the replies
+ * of the commands that it calls, whether or not its client is still connected. */
 static bool only_replies(const struct command *command)
 {
     return (command->flags & (CMD_READONLY | CMD_MAY_REPLICATE)) == CMD_READONLY &&
@@ -270,8 +273,8 @@ bool work_pace(struct work *w, uint32_t cost)
     const struct call *c = &w->call;
     w->units += cost;
     bool ends = w->units >= WORK_SLICE;
-    if (!ends && w->units - w->looked >= WORK_LOOK) {
-        w->looked = w->units;
+    if (!ends && w->units - w->units_checked >= CLOCK_CHECK_ELEMENTS) {
+        w->units_checked = w->units;
         ends = jobs_late(c->worker);
     }
     if (ends)
@@ -304,21 +307,22 @@ bool work_wait(struct work *w, const void *what)
     return answered;
 }
 
-#define SLEEP_LOOK_US 100000 /* whether anybody still waits for its end */
+#define SLEEP_CHECK_US 100000 /* interval of the check for a disconnect or shutdown */
 
 void work_sleep(struct work *w, uint64_t until_us)
 {
     const struct worker *worker = w->call.worker;
     while (worker->now_us < until_us && !jobs_ending(worker) &&
            !(w->call.session->flags & SESSION_CLOSING)) {
-        uint64_t look_us = worker->now_us + SLEEP_LOOK_US;
-        w->job.due_us = look_us < until_us ? look_us : until_us;
+        uint64_t check_us = worker->now_us + SLEEP_CHECK_US;
+        w->job.due_us = check_us < until_us ? check_us : until_us;
         fiber_yield(w->fiber);
     }
     w->job.due_us = 0;
 }
 
-/* The incomplete reply counts against maxmemory-clients: many commands build theirs at once. */
+/* The incomplete reply counts against maxmemory-clients, because many commands may be building
+ * replies concurrently. */
 static void reply_account(struct work *w, bool ended)
 {
     struct session *s = w->call.session;
@@ -332,13 +336,13 @@ static void reply_account(struct work *w, bool ended)
         w->reply.muted |= s->reply.muted;
 }
 
-/* One piece; true: the command has ended. */
-static bool work_piece(struct work *w)
+/* Runs one time slice. Returns true if the command has finished. */
+static bool work_run_slice(struct work *w)
 {
     struct call *c = &w->call;
     struct worker *worker = c->worker;
     uint64_t start = clock_tsc();
-    w->units = w->looked = 0;
+    w->units = w->units_checked = 0;
     worker->tsc = start - w->part_cycles;
     defer_messages(worker, w->deferred);
     metric_inc(long_command_pieces);
@@ -365,7 +369,7 @@ static bool work_piece(struct work *w)
     return ended;
 }
 
-/* The reply goes out as a whole. */
+/* Releases the claim and moves the complete reply to the client's send queue. */
 static void work_end(struct work *w)
 {
     struct call *c = &w->call;
@@ -374,7 +378,7 @@ static void work_end(struct work *w)
     else if (c->verdict == CALL_WAITS)
         blocking_park(c, true);
     if (w->whole && w->claim)
-        call_exclusive_end(c); /* nobody else can be alone meanwhile */
+        call_exclusive_end(c); /* safe: no other command can be exclusive during this claim */
     if (w->claim)
         blocking_claim_release(c->worker, w->claim);
     w->job.stays_parked = c->verdict == CALL_WAITS;
@@ -385,7 +389,8 @@ static void work_end(struct work *w)
     struct session *s = c->session;
     s->reply.failed = w->reply.failed;
     s->reply.failed_within = w->reply.failed_within;
-    if (s->stream && !(w->handed && s->reply.muted)) /* a wait's own reply is never muted */
+    /* a blocked command's own writer is never muted */
+    if (s->stream && !(w->handed && s->reply.muted))
         outbuf_splice(s->reply.out, &w->out);
     if (w->handed)
         blocking_handed_free(c);
@@ -393,8 +398,8 @@ static void work_end(struct work *w)
 
 static void work_granted(void *arg);
 
-/* It has found that it needs the whole keyspace, and has left everything as it was. */
-static void work_begin_anew(struct work *w)
+/* Restarts a command that needs the whole keyspace. It has left the data unchanged. */
+static void work_restart(struct work *w)
 {
     struct call *c = &w->call;
     c->verdict = CALL_DONE;
@@ -402,11 +407,11 @@ static void work_begin_anew(struct work *w)
     blocking_claim_release(c->worker, w->claim);
     claim_free(w->claim);
     keys_forget(w); /* SWAPDB may come before the new claim */
-    w->claim = claim_anew(w);
+    w->claim = claim_for_restart(w);
     w->no_memory = !w->claim;
     if (w->no_memory || ks_claim(c->ks, w->claim, work_granted, w))
         return;
-    w->begins_anew = true;
+    w->restarting = true;
     w->job.due_us = UINT64_MAX;
 }
 
@@ -414,7 +419,7 @@ static bool work_step(struct job *j)
 {
     struct work *w = container_from(j, struct work, job);
     struct worker *worker = w->call.worker;
-    if (likely_false(w->begins_anew)) { /* has its turn only when the node ends */
+    if (likely_false(w->restarting)) { /* only runs in this state during shutdown */
         w->call.reply = j->reply;
         work_refuse(&w->call, "ERR the node is shutting down");
         return true;
@@ -435,12 +440,12 @@ static bool work_step(struct job *j)
         w->now_ms = ks_claim_time(w->call.ks);
         fiber_start(w->fiber, work_main, w);
     }
-    if (!work_piece(w))
+    if (!work_run_slice(w))
         return false;
     job_fiber_give(worker, w->fiber);
     w->fiber = NULL;
     if (likely_false(w->call.verdict == CALL_WHOLE)) {
-        work_begin_anew(w);
+        work_restart(w);
         return false;
     }
     work_end(w);
@@ -454,7 +459,7 @@ static bool waits_for(const struct job *j, const void *what)
 
 struct admin_request **work_early_request(struct work *w)
 {
-    return &w->ahead;
+    return &w->early_requests;
 }
 
 bool work_answer(struct worker *worker, const void *what)
@@ -474,8 +479,9 @@ static void work_begin(struct work *w)
     job_add(&w->job);
 }
 
-/* SWAPDB was before it: where its keys are by now others may be at work. True: it has the claim of
- * those, or will end for want of memory. */
+/* A SWAPDB has run since the claim was made, so the keys are in other slots, which the claim does
+ * not cover. Replaces the claim. Returns true if the new one was granted immediately, or if the
+ * command will fail for lack of memory. */
 static bool claim_again(struct work *w)
 {
     struct call *c = &w->call;
@@ -513,8 +519,8 @@ static void mail_run(struct mail *mail, void *receiver)
 {
     struct work *w = container_from(mail, struct work, mail);
     waiting_remove(w);
-    if (w->begins_anew && !w->cancelled) {
-        w->begins_anew = false;
+    if (w->restarting && !w->cancelled) {
+        w->restarting = false;
         w->job.due_us = 0;
         return;
     }
@@ -529,14 +535,14 @@ static void mail_run(struct mail *mail, void *receiver)
     work_free(w);
 }
 
-/* On any lcore. */
+/* Runs on any lcore. */
 static void work_granted(void *arg)
 {
     struct work *w = arg;
     mail_post(&w->call.worker->mailbox, &w->mail);
 }
 
-/* The client goes before its command has begun. */
+/* Called when the client disconnects before its command has started. */
 static void work_cancel(struct session *s)
 {
     struct work *w = s->parked;
@@ -550,13 +556,13 @@ static void work_cancel(struct session *s)
 
 /* ---- starting ---- */
 
-/* With c's arguments, without its keys. */
+/* Copies the call, with its arguments but without its keys. */
 static void work_init(struct work *w, const struct call *c)
 {
     outbuf_init_for(&w->out, c->reply->out);
     w->call = *c;
     w->call.keys = NULL;
-    w->call.first_key = NULL; /* the burst's */
+    w->call.first_key = NULL; /* points into the burst */
     w->call.key_count = 0;
     w->call.verdict = CALL_DONE;
     w->call.found = false;
@@ -589,7 +595,7 @@ static struct work *work_new(struct call *c)
     work_init(w, c);
     w->verdict = c->verdict;
     w->call.argv = w->args.argv;
-    /* Until it has a fiber nothing can be put off: keys are found in one go. */
+    /* Without a fiber the call cannot yield, so its keys are hashed in one step. */
     w->call.paced = false;
     if (!claim_make(w)) {
         session_args_return(c->session, &w->args);
@@ -602,20 +608,22 @@ static struct work *work_new(struct call *c)
     return w;
 }
 
-/* What a script gets that has its claim already; most have ended by then. */
-#define AT_ONCE_US 50
+/* The time for which a script runs inline if its claim is granted immediately. Most scripts finish
+ * within it. */
+#define INLINE_US 50
 
-/* True: it has ended, and its client was not parked. */
-static bool work_at_once(struct work *w)
+/* Runs the command inline for up to INLINE_US. Returns true if it has finished and was freed, so
+ * that its client need not be parked. */
+static bool work_run_inline(struct work *w)
 {
     struct worker *worker = w->call.worker;
-    jobs_budget(worker, AT_ONCE_US);
+    jobs_budget(worker, INLINE_US);
     do {
         if (!work_step(&w->job))
             continue;
         session_args_return(w->call.session, &w->args);
         work_free(w);
-        worker->tsc = clock_tsc(); /* the next command's begin */
+        worker->tsc = clock_tsc(); /* the start time of the next command */
         return true;
     } while (w->fiber && w->job.due_us == 0 && !jobs_late(worker));
     return false;
@@ -630,7 +638,7 @@ void work_start(struct call *c)
     }
     metric_inc(long_commands);
     bool granted = !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
-    if (granted && c->command->keys_suffice && work_at_once(w))
+    if (granted && c->command->keys_suffice && work_run_inline(w))
         return;
     session_park(c->session, w, work_cancel);
     if (granted)
@@ -653,7 +661,8 @@ const char *work_busy(const struct node *node)
                  "SHUTDOWN NOSAVE.";
 }
 
-/* Its claim may be granted just now: then it goes on. */
+/* Rejects a command that waits for a claim. If the claim has just been granted, the command runs
+ * instead. */
 static void refuse_busy(struct work *w, const char *text)
 {
     struct call *c = &w->call;
@@ -697,7 +706,7 @@ static struct claim *claim_locked_keys(struct call *c)
     return NULL;
 }
 
-/* All that work_take_over() needs is allocated here, where the call can still be undone. */
+/* Everything that work_take_over() needs is allocated here, where the call can still be undone. */
 bool call_may_continue(struct call *c)
 {
     struct claim *claim = claim_locked_keys(c);

@@ -1,18 +1,18 @@
-/* Commands that take long, or meet another's claim: the client is parked, the command runs under a
- * claim on its keys (claim.h), in pieces (job.h) on a stack of its own (fiber.h) when it is long.
+/* Commands that are long or conflict with another command's claim. The client is parked, and the
+ * command runs under a claim on its keys (claim.h), as a job (job.h) on a fiber (fiber.h).
  *
- * A handler says call_is_long() before it has any effect, when it knows how many elements it is
- * about to look at; it is then called again, under the claim, and says call_pace() in its loops,
- * which is where a piece ends. Its reply is built aside and sent when it is complete, so nobody
- * sees a part of it, and all that was said and changed counts as one instant.
+ * A handler calls call_is_long() before any side effect, once it knows how many elements it will
+ * process. It is then called again under the claim, and each call_pace() in its loops may end a
+ * time slice. The reply is built in a separate buffer and sent when it is complete, so the whole
+ * command is atomic for other clients.
  *
- * Scripts that touch keys which they have not declared take the whole keyspace. One that gets it at
- * once runs at once, and its client is parked only if that takes long.
+ * A script that accesses undeclared keys claims the whole keyspace. If that claim is granted
+ * immediately, the script starts inline, and its client is parked only if it runs long.
  *
- * Owner: the lcore that the client lives on. Bound: one per parked session; JOB_FIBERS_MAX stacks
- * per lcore, beyond which commands take turns. A client that ends while its command waits takes it
- * along; a command that has begun goes on to its end (as Redis finishes what it began). Only a
- * read-only command outside of scripts and transactions stops at its next step. */
+ * Owner: the client's lcore. Bounds: one command per parked session, and JOB_FIBERS_MAX fibers per
+ * lcore; further commands wait for a fiber. If a client disconnects, its waiting command is
+ * cancelled, but a command that has started runs to completion, as in Redis. Only a read-only
+ * command outside scripts and transactions stops at its next yield point. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,42 +23,50 @@ struct lent;
 
 /* For call_lend(). */
 struct lent *work_lend(struct work *w, struct slice value);
-/* Stops until work_answer(what), for an answer that a command of EXEC cannot go on without; others
- * run meanwhile. False: the node ends, what belongs to nobody here any more. */
+/* Suspends the command until work_answer() is called with the same token `what`. For a command in
+ * EXEC that needs a reply from another thread; other commands run meanwhile. Returns false if the
+ * node is shutting down; the caller then no longer owns `what`. */
 bool work_wait(struct work *w, const void *what);
-/* On the same lcore; its client may have gone. False: nobody waits for that any more. */
+/* Resumes the command that waits for `what`. Call it on the command's lcore; the client may have
+ * disconnected. Returns false if no command waits for it. */
 bool work_answer(struct worker *worker, const void *what);
-/* Until then, unless its client or the node goes; others run meanwhile. */
+/* Suspends the command until until_us, or until its client disconnects or the node shuts down. */
 void work_sleep(struct work *w, uint64_t until_us);
-/* What EXEC has asked the control thread before its turn (admin_ask.h): the head of a list. */
+/* Returns the head of the list of requests that EXEC has sent to the control thread ahead of their
+ * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);
 
-/* For dispatch: takes over the call that has said CALL_LONG or CALL_BLOCKED, or has too many
- * arguments. */
+/* For dispatch: takes over a call that was deferred (CALL_LONG, CALL_WHOLE, CALL_BLOCKED) or has
+ * too many arguments. */
 void work_start(struct call *c);
-/* Any thread: the error of who would have to wait for a busy script; NULL: there is none. */
+/* Returns the BUSY error if a script has exceeded busy-reply-threshold, otherwise NULL. Any
+ * thread. */
 const char *work_busy(const struct node *node);
-/* Some times a second: while a script is busy, who waits for a claim is told so. */
+/* Called by the lcore's cron: while a script is busy, rejects the commands that wait for a
+ * claim. */
 void work_follow_busy(struct worker *w);
-/* For a parked session: a command that has waited (c->wait) runs under a claim of its keys that was
- * granted. What c points to lives as long as c->wait. */
+/* Runs the command of a parked, blocked client (c->wait) under an already granted claim on its
+ * keys. The memory that c points to lives as long as c->wait. */
 void work_start_handed(struct call *c, struct claim *claim);
-/* For a handler that began under the locks of its keys, on a stack of its own: it goes on in
- * pieces. go_on(arg, call) runs on that stack, with the call that counts from now on. */
+/* Lets a handler that started on a fiber, under the locks of its keys, continue in time slices.
+ * work_take_over() calls moved(arg, call) with the call that replaces the original one. */
 struct fiber;
 struct call_stack {
     struct fiber *fiber;
     void (*moved)(void *arg, struct call *c);
     void *arg;
-    struct work *work; /* call_may_continue() */
+    struct work *work; /* set by call_may_continue() */
 };
-/* [locked] From that stack, before it yields. False: somebody has been granted a claim of one of
- * its keys since, and waits for the locks, or FLUSHALL has come, or memory is short: undo all, and
- * end with CALL_LONG. */
+/* [locked] Called on that fiber before it first yields; claims the locked keys. Returns false if a
+ * conflicting claim has been granted since and waits for the locks, if FLUSHALL has run, or when
+ * out of memory. The handler must then undo its changes and finish with CALL_LONG. */
 bool call_may_continue(struct call *c);
-/* [locked] For dispatch: the call has said CALL_CONTINUES, and left worker->exec->stack. */
+/* [locked] For dispatch: takes over a call that returned CALL_CONTINUES and has set
+ * worker->exec->stack. */
 void work_take_over(struct call *c);
-/* At the end of what runs on that stack, if it was taken over: what belongs to it. */
+/* Called on the fiber when a call that was taken over finishes: propagates it and closes its
+ * claim. */
 void work_taken_end(struct call *c);
-/* [locked] None of the call's keys is claimed; else the verdict is CALL_BLOCKED. */
+/* [locked] Returns true if no claim conflicts with the call's keys. Otherwise sets the verdict to
+ * CALL_BLOCKED. */
 bool call_may_enter(struct call *c);

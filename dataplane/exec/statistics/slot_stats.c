@@ -8,7 +8,8 @@ struct slot_row {
 };
 
 struct slot_stats {
-    _Atomic(uint64_t) resets; /* node->exec->slot_resets as the rows count from; COUNTS_NOTHING */
+    /* The value of node->exec->slot_resets when the rows were cleared, or COUNTS_NOTHING. */
+    _Atomic(uint64_t) resets;
     struct slot_row rows[SLOTS];
 };
 #define COUNTS_NOTHING UINT64_MAX
@@ -29,7 +30,8 @@ static void rows_clear(struct slot_stats *stats, uint64_t resets)
     atomic_store_explicit(&stats->resets, resets, memory_order_release);
 }
 
-/* Once made it stays, for those who sum. */
+/* Returns the lcore's table, allocating it on first use, or NULL when out of memory. The table is
+ * kept until shutdown, because other threads read it. */
 static struct slot_stats *stats_of(struct exec_worker *e)
 {
     struct slot_stats *stats = atomic_load_explicit(&e->slot_stats_kept, memory_order_relaxed);
@@ -51,7 +53,7 @@ void slot_stats_follow(struct worker *w)
         return;
     }
     if (!e->slot_stats)
-        e->slot_stats = stats_of(e); /* without memory: the next time */
+        e->slot_stats = stats_of(e); /* when out of memory, the next call retries */
     if (e->slot_stats &&
         atomic_load_explicit(&e->slot_stats->resets, memory_order_relaxed) != resets)
         rows_clear(e->slot_stats, resets);
@@ -84,7 +86,7 @@ struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot)
     return sum;
 }
 
-/* "$3\r\n" or "*3\r\n". */
+/* Returns the length of a RESP header such as "$3" or "*3", with its CRLF. */
 static size_t head_bytes(size_t number)
 {
     size_t digits = 1;
@@ -93,7 +95,7 @@ static size_t head_bytes(size_t number)
     return digits + 3;
 }
 
-/* As RESP, however it came. */
+/* Returns the size of the request as a RESP array, even if it was an inline command. */
 static size_t request_bytes(const struct call *c)
 {
     size_t bytes = head_bytes(c->argc);

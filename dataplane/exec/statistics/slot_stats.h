@@ -1,11 +1,11 @@
-/* What commands on the keys of each slot have cost: CLUSTER SLOT-STATS. Only with
- * cluster-slot-stats-enabled, and then each command is timed alone (burst.h).
+/* Per-slot command costs for CLUSTER SLOT-STATS. They are collected only with
+ * cluster-slot-stats-enabled, which makes every command be timed individually (burst.h).
  *
- * A command counts for the slot of its first key: its time, its request and its reply. Those of a
- * transaction count one by one, those that a script calls with the script.
+ * A command's CPU time, request size and reply size are charged to the slot of its first key. The
+ * commands of a transaction are charged individually. Those of a script are charged to the script.
  *
- * Owner of the counters: their lcore (relaxed); any thread sums. A reset is seen at once, since
- * sums leave out who has not noticed it yet. */
+ * Each lcore writes its own counters (relaxed), and any thread may sum them. A reset takes effect
+ * immediately, because sums skip the lcores that have not cleared their counters yet. */
 #pragma once
 #include <stdatomic.h>
 #include "command.h"
@@ -17,17 +17,17 @@ struct slot_costs {
 
 struct slot_stats;
 
-/* Some times a second, on every lcore: begins to count, or ends it, as the configuration says. */
+/* Called by each lcore's cron: starts or stops counting as configured, and applies resets. */
 void slot_stats_follow(struct worker *w);
 void slot_stats_free(struct slot_stats *stats);
 /* CONFIG RESETSTAT. Any thread. */
 void slot_stats_reset(const struct node *node);
-/* Of all lcores. */
+/* Returns a slot's totals over all lcores. */
 struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot);
 
-/* The slow half. */
+/* The slow path of slot_stats_note(). */
 void slot_stats_add(struct call *c, uint64_t cycles, size_t replied);
-/* After a command that has run. */
+/* Charges a command that has run. */
 static inline void slot_stats_note(struct call *c, uint64_t cycles, size_t replied)
 {
     if (likely_false(c->worker->exec->slot_stats != NULL))

@@ -28,7 +28,7 @@ struct orphan {
 struct client_memory {
     _Atomic(size_t) bytes;     /* of all large clients; w: the lcore, r: any */
     _Atomic(uint64_t) classes; /* a bit for each non-empty size class; w: the lcore, r: any */
-    _Atomic(bool) mail_posted; /* acquire and release: hands over mail */
+    _Atomic(bool) mail_posted; /* acquire and release: transfers ownership of mail */
     struct mail mail;          /* asks this lcore to enforce the limit */
     struct chain_table by_id;
     struct large_client *by_class[SIZE_CLASSES];
@@ -345,8 +345,8 @@ void client_memory_update(struct session *s)
     client_memory_set_pending(s, c ? c->pending_bytes : 0);
 }
 
-/* Small clients are evicted only when no large one is left, and only those that have at least half
- * as much as the largest. Their sums are those of the previous scan. */
+/* Small clients are evicted only when no large one is left, and only if they use at least half as
+ * much memory as the largest small client. The totals are those of the previous scan. */
 static bool small_client_must_go(const struct worker *w, size_t bytes)
 {
     struct totals all = totals_of(w->node);

@@ -3,11 +3,11 @@
 #include "session_private.h"
 
 struct client_names {
-    struct client_names *next; /* while it is shared */
-    uint32_t clients;          /* that have it */
+    struct client_names *next; /* in the list of shared records */
+    uint32_t clients;          /* reference count */
     bool shared;
     uint32_t bytes;
-    uint32_t at[CLIENT_ATTRS]; /* where each begins in text; it ends with a NUL */
+    uint32_t at[CLIENT_ATTRS]; /* offset of each NUL-terminated attribute in text */
     char text[];
 };
 
@@ -16,7 +16,7 @@ const char *client_attr(const struct session *s, enum client_attr which)
     return s->names ? s->names->text + s->names->at[which] : "";
 }
 
-/* NULL: out of memory, or longer than anybody can mean. */
+/* Returns NULL when out of memory, or if the attributes exceed 4 GB. */
 static struct client_names *names_new(const struct slice words[CLIENT_ATTRS])
 {
     size_t bytes = 0;
@@ -51,7 +51,7 @@ static void names_put(struct session_list *l, struct client_names *n)
     free(n);
 }
 
-/* n, or the one that others have already said. */
+/* Returns an equal shared record and frees n, or returns n, which it shares if possible. */
 static struct client_names *names_share(struct session_list *l, struct client_names *n)
 {
     if (n->text[n->at[CLIENT_NAME]] || n->bytes > CLIENT_NAMES_SHARED_BYTES)

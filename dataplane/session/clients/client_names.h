@@ -1,10 +1,10 @@
-/* What clients say of themselves: CLIENT SETNAME and SETINFO.
+/* The client attributes set by CLIENT SETNAME and CLIENT SETINFO.
  *
- * Nearly all of them name one of a few libraries as they connect, and many have no name of their
- * own. What such clients say is there once for each lcore, so that it takes none of their memory.
+ * Most clients report one of a few libraries when they connect, and many set no name. Such clients
+ * share one record per lcore, so their attributes need no per-client memory.
  *
- * Owner: the lcore of the session. Bound: CLIENT_NAMES_SHARED of what is shared; others have their
- * own, which counts as theirs. */
+ * Owner: the lcore of the session. Bound: CLIENT_NAMES_SHARED shared records per lcore. Other
+ * clients have a private record, which counts as their memory. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -15,14 +15,16 @@ struct session;
 enum client_attr { CLIENT_NAME, CLIENT_LIB_NAME, CLIENT_LIB_VERSION, CLIENT_ATTRS };
 
 #define CLIENT_NAMES_SHARED 64
-#define CLIENT_NAMES_SHARED_BYTES 256 /* longer ones are not */
+#define CLIENT_NAMES_SHARED_BYTES 256 /* larger records are not shared */
 
-/* Empty: it has not said it. Until it says another, or ends. */
+/* Returns the attribute, or "" if it is not set. The string is valid until any attribute of the
+ * client is set or the session ends. */
 const char *client_attr(const struct session *s, enum client_attr which);
-/* word has no NUL; empty: none. False: no memory for it, nothing has changed. An empty one always
- * succeeds; without memory it takes the others along. */
+/* Sets an attribute; an empty word clears it. word must not contain NUL. Returns false, with
+ * nothing changed, when out of memory. Clearing always succeeds, but without memory it clears the
+ * other attributes too. */
 bool client_attr_set(struct session *s, enum client_attr which, struct slice word);
-/* The session ends. */
+/* Called when the session ends. */
 void client_attrs_drop(struct session *s);
-/* Memory that is this client's own. */
+/* Returns the size of the client's private record, or 0 if it has none. */
 size_t client_attrs_mem_bytes(const struct session *s);

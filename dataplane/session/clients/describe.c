@@ -22,7 +22,7 @@ size_t session_mem_bytes(const struct session *s)
     return bytes + client_attrs_mem_bytes(s);
 }
 
-/* One letter each, as Redis; "N" when there is none. */
+/* One letter per flag, as in Redis, or "N" if there is none. */
 void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE])
 {
     char *at = to;
@@ -39,7 +39,7 @@ void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE
     if (s->flags & SESSION_MULTI)
         *at++ = 'x';
     if (s->flags & (SESSION_PAUSED | SESSION_BLOCKED))
-        *at++ = 'b'; /* parked ones have their answer on its way: nobody would call that blocked */
+        *at++ = 'b'; /* a client that is only parked does not count as blocked */
     const struct tracking_state *tracking = tracking_of(s);
     if (tracking)
         *at++ = 't';
@@ -82,7 +82,7 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
     };
 }
 
-#define DESCRIBE_ROOM 1024
+#define DESCRIBE_BYTES 1024
 
 char *session_describe(const struct session *s)
 {
@@ -98,17 +98,17 @@ char *session_describe(const struct session *s)
     const char *lib_version = client_attr(s, CLIENT_LIB_VERSION);
     const struct tracking_state *tracking = tracking_of(s);
     struct slice user = session_user_name(s);
-    size_t room = DESCRIBE_ROOM + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
-    char *text = malloc(room);
-    if (!text) { /* the names are as long as the client wishes */
+    size_t size = DESCRIBE_BYTES + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
+    char *text = malloc(size);
+    if (!text) { /* the client controls the length of the names */
         name = lib = lib_version = "?";
-        user.len = user.len < DESCRIBE_ROOM ? user.len : DESCRIBE_ROOM;
-        room = DESCRIBE_ROOM + user.len;
-        text = must_malloc(room);
+        user.len = user.len < DESCRIBE_BYTES ? user.len : DESCRIBE_BYTES;
+        size = DESCRIBE_BYTES + user.len;
+        text = must_malloc(size);
     }
     uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
     snprintf(
-        text, room,
+        text, size,
         "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
         "ssub=%u multi=%d qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
         "oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%.*s redir=%lld resp=%u "

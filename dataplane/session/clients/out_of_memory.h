@@ -1,5 +1,5 @@
-/* The last resort for a client whose request cannot be served or answered for lack of memory, where
- * an error reply is impossible or would leave the client with a wrong idea of its state.
+/* The last resort for a client whose request cannot be served for lack of memory, when an error
+ * reply is impossible or would mislead the client about its state.
  *
  * Owner: the session's lcore. */
 #pragma once

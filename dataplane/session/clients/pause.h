@@ -1,18 +1,19 @@
-/* Clients whose commands wait: CLIENT PAUSE, and what the node itself holds back (enum node_holds).
- * Neither ends the other. */
+/* Pauses of client commands: CLIENT PAUSE, and the node's internal holds (enum node_holds). The two
+ * are independent; ending one does not end the other. */
 #pragma once
 #include "worker.h"
 
 enum pause_kind { PAUSE_NONE, PAUSE_WRITES, PAUSE_ALL };
 
-/* Cheap: false: there is none. */
+/* A cheap test: returns false if there is certainly no pause. */
 static inline bool pause_may_be(const struct node *n)
 {
     return (atomic_load_explicit(&n->pause_until_us, memory_order_relaxed) != 0) |
            atomic_load_explicit(&n->holds, memory_order_relaxed);
 }
 
-/* By CLIENT PAUSE, for FAILOVER or DEBUG RELOAD: not for a moment, as HOLD_ALL is. */
+/* Returns true if CLIENT PAUSE, FAILOVER or DEBUG RELOAD has stopped writes. The brief HOLD_ALL
+ * does not count. */
 static inline bool pause_stops_writes(const struct worker *w)
 {
     const struct node *n = w->node;

@@ -1,6 +1,5 @@
-/* Sessions that wait for their turn, first in, first out: in a ring beside them, so that those that
- * wait for nothing need no room for it. Grows, and never shrinks. All zero: empty. Owner: one
- * lcore. */
+/* A FIFO of sessions that are ready to run. It is a ring of pointers, so idle sessions need no list
+ * field. The ring grows and never shrinks. A zeroed queue is empty. Owner: one lcore. */
 #pragma once
 #include <stdint.h>
 #include <stdlib.h>
@@ -10,11 +9,11 @@
 
 struct session;
 
-#define SESSION_QUEUE_FIRST 256u /* a power of two, as every size */
+#define SESSION_QUEUE_FIRST 256u /* initial size; all sizes are powers of two */
 
 struct session_queue {
     struct session **at;
-    uint32_t from, to, size; /* from and to count on */
+    uint32_t from, to, size; /* from and to are free-running indexes */
 };
 
 static inline uint32_t session_queue_count(const struct session_queue *q)
@@ -42,7 +41,7 @@ static inline void session_queue_put(struct session_queue *q, struct session *s)
         q->at[q->to++ & (q->size - 1)] = s;
 }
 
-/* There is one. */
+/* Removes and returns the first session. The queue must not be empty. */
 static inline struct session *session_queue_take(struct session_queue *q)
 {
     CHECK_DEBUG(session_queue_count(q) > 0);

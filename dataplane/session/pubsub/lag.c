@@ -2,23 +2,25 @@
 #include <poll.h>
 #include "worker.h"
 
-/* Asleep with nothing to read, before and after the look. */
+/* Returns true if the lcore has no pending input and was asleep both before and after that
+ * check. */
 static bool is_idle(struct lag *lag)
 {
     struct pollfd wake = {.fd = lag->wake_fd, .events = POLLIN};
     return atomic_load(&lag->asleep) && poll(&wake, 1, 0) == 0 && atomic_load(&lag->asleep);
 }
 
-/* Who asks: an lcore, or the control thread, which is none. */
-struct asker {
+/* The waiting thread: an lcore or the control thread. */
+struct waiter {
     const struct node *node;
     struct lag_wait *wait;
-    unsigned id; /* LCORES_MAX: none */
+    unsigned id; /* LCORES_MAX: the control thread */
     uint64_t now_us;
 };
 
-/* Some lcore has not served all that came before mark_us; own: the one that asks counts, too. */
-static bool any_behind(const struct asker *a, uint64_t mark_us, bool own)
+/* Returns true if some lcore has not served all input that arrived before mark_us. own includes the
+ * calling lcore. */
+static bool any_lagging(const struct waiter *a, uint64_t mark_us, bool own)
 {
     for (unsigned i = 0; i < a->node->lcore_count; i++) {
         struct lag *lag = &a->node->workers[i]->lag;
@@ -30,8 +32,9 @@ static bool any_behind(const struct asker *a, uint64_t mark_us, bool own)
     return false;
 }
 
-/* A round does not serve all that has come before it: some is served in the next one. */
-static bool any_leaves(const struct node *node)
+/* Returns true if some lcore may leave input to a later iteration, by forwarding packets or
+ * deferring clients. */
+static bool any_defers_input(const struct node *node)
 {
     for (unsigned i = 0; i < node->lcore_count; i++) {
         const struct lag *lag = &node->workers[i]->lag;
@@ -49,16 +52,17 @@ static void wait_begin(struct lag_wait *wait, uint64_t now_us)
     wait->handed_us = 0;
 }
 
-/* Others have finished a round, but may have left something until now: the next one gets that. */
+/* Starts a second wait. The other lcores have finished an iteration, but may have left input to the
+ * next one. */
 static void wait_again(struct lag_wait *wait, uint64_t now_us)
 {
     wait->handed_us = now_us;
     wait->mark_us = UINT64_MAX;
 }
 
-/* One wait serves all who asked before it began. True: all lcores have served what came before
- * asked_us. */
-static bool all_served(const struct asker *a, uint64_t asked_us)
+/* Returns true if all lcores have served the input that arrived before asked_us. One wait covers
+ * all requests made before it began. */
+static bool all_served(const struct waiter *a, uint64_t asked_us)
 {
     struct lag_wait *wait = a->wait;
     while (wait->proven_us < asked_us) {
@@ -66,9 +70,9 @@ static bool all_served(const struct asker *a, uint64_t asked_us)
             wait_begin(wait, a->now_us);
         if (wait->mark_us == UINT64_MAX && wait->handed_us != a->now_us)
             wait->mark_us = a->now_us;
-        if (any_behind(a, wait->mark_us, wait->handed_us != 0))
+        if (any_lagging(a, wait->mark_us, wait->handed_us != 0))
             return false;
-        if (wait->handed_us == 0 && any_leaves(a->node)) {
+        if (wait->handed_us == 0 && any_defers_input(a->node)) {
             wait_again(wait, a->now_us);
             return false;
         }
@@ -78,10 +82,10 @@ static bool all_served(const struct asker *a, uint64_t asked_us)
     return true;
 }
 
-static bool holds(const struct asker *a, uint64_t *asked_us, bool surely)
+static bool holds(const struct waiter *a, uint64_t *asked_us, bool surely)
 {
     if (*asked_us == 0) {
-        if (!surely && !any_behind(a, a->now_us - LAG_US, false))
+        if (!surely && !any_lagging(a, a->now_us - LAG_US, false))
             return false;
         *asked_us = a->now_us;
     }
@@ -91,7 +95,7 @@ static bool holds(const struct asker *a, uint64_t *asked_us, bool surely)
 bool lag_holds(struct worker *w, uint64_t *asked_us, bool surely)
 {
     struct lag *own = &w->lag;
-    const struct asker a = {w->node, &own->wait, w->id, w->now_us};
+    const struct waiter a = {w->node, &own->wait, w->id, w->now_us};
     if (w->node->lcore_count == 1 || (own->passed == asked_us && own->passed_us == w->now_us))
         return false;
     if (holds(&a, asked_us, surely))
@@ -106,7 +110,7 @@ bool lag_holds(struct worker *w, uint64_t *asked_us, bool surely)
 
 bool lag_holds_cluster(struct node *node, uint64_t now_us, uint64_t *asked_us)
 {
-    const struct asker a = {node, &node->cluster_lag, LCORES_MAX, now_us};
+    const struct waiter a = {node, &node->cluster_lag, LCORES_MAX, now_us};
     return holds(&a, asked_us, false);
 }
 

@@ -26,7 +26,8 @@ static int setup(void **state)
     return 0;
 }
 
-/* Each lcore but the one that stands finishes its round, and begins another after some time. */
+/* Every lcore except `but`, which is stalled, finishes its iteration and starts the next one us
+ * later. */
 static void round_of_all(unsigned but, uint64_t us)
 {
     for (unsigned i = 0; i < LCORES; i++) {
@@ -37,7 +38,7 @@ static void round_of_all(unsigned but, uint64_t us)
     }
 }
 
-/* How many rounds a publisher is held. */
+/* Returns the number of iterations for which a publisher is held. */
 static unsigned held(bool surely)
 {
     unsigned rounds = 0;
@@ -56,8 +57,8 @@ static void a_publisher_waits_for_a_round_of_the_others(void **state)
     assert_int_equal(held(true), 2);
 }
 
-/* What came before his message may have come after the other's. */
-static void who_comes_meanwhile_waits_for_himself(void **state)
+/* Input that precedes the second publisher may have arrived after the first one began to wait. */
+static void a_later_publisher_needs_its_own_wait(void **state)
 {
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
     round_of_all(LCORES, 2 * LAG_RECEIVE_US);
@@ -65,20 +66,20 @@ static void who_comes_meanwhile_waits_for_himself(void **state)
     round_of_all(LCORES, 2 * LAG_RECEIVE_US);
     assert_false(lag_holds(&workers[OWN], &asked_us, true));
     assert_true(lag_holds(&workers[OWN], &other_us, true));
-    other_us = 0; /* his client has gone */
+    other_us = 0; /* the second publisher disconnects */
     workers[OWN].now_us += 10 * LAG_MAX_US;
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
 }
 
-/* The frame comes to this lcore's next round, or to that of a third one. */
-static void and_for_another_where_frames_are_handed_on(void **state)
+/* A forwarded packet is served in the next iteration of this lcore or of a third one. */
+static void forwarded_packets_add_a_second_wait(void **state)
 {
     atomic_store(&workers[FAR].lag.hands_on, true);
     assert_int_equal(held(true), 4);
 }
 
-/* A SUBSCRIBE may be among what it has left for its next round. */
-static void and_for_another_where_clients_had_no_turn(void **state)
+/* A deferred command may be a SUBSCRIBE. */
+static void deferred_clients_add_a_second_wait(void **state)
 {
     atomic_store(&workers[FAR].lag.has_deferred, true);
     assert_true(lag_holds(&workers[OWN], &asked_us, true));
@@ -92,7 +93,7 @@ static void and_for_another_where_clients_had_no_turn(void **state)
     assert_int_equal(held(true), 2);
 }
 
-static void scripts_wait_only_for_one_that_stands(void **state)
+static void scripts_wait_only_for_a_stalled_lcore(void **state)
 {
     for (int i = 0; i < 10; i++) {
         assert_int_equal(held(false), 0);
@@ -108,8 +109,8 @@ static void scripts_wait_only_for_one_that_stands(void **state)
     assert_in_range(held(false), 1, 2);
 }
 
-/* On a busy machine it may take that long until an lcore gets its CPU again. */
-static void one_without_a_cpu_is_waited_for(void **state)
+/* On a busy machine, an lcore may be descheduled for this long. */
+static void a_descheduled_lcore_is_waited_for(void **state)
 {
     for (uint64_t us = 0; us < 500000; us += 10 * LAG_US) {
         assert_true(lag_holds(&workers[OWN], &asked_us, true));
@@ -119,7 +120,7 @@ static void one_without_a_cpu_is_waited_for(void **state)
     assert_in_range(held(true), 1, 2);
 }
 
-static void nobody_waits_for_one_that_hangs(void **state)
+static void the_wait_for_a_hung_lcore_is_bounded(void **state)
 {
     unsigned rounds = 0;
     do
@@ -128,17 +129,16 @@ static void nobody_waits_for_one_that_hangs(void **state)
     assert_in_range(rounds * 2 * LAG_US, LAG_MAX_US, LAG_MAX_US + 20 * LAG_US);
 }
 
-/* The control thread looks now and then, and delivers once the lcores have served what came before.
- */
+/* Returns how often the control thread polls before the lcores have served their earlier input. */
 static unsigned cluster_held(void)
 {
-    unsigned looks = 0;
-    for (; lag_holds_cluster(&node, workers[OWN].now_us, &asked_us); looks++)
+    unsigned polls = 0;
+    for (; lag_holds_cluster(&node, workers[OWN].now_us, &asked_us); polls++)
         round_of_all(LCORES, 2 * LAG_RECEIVE_US);
-    return looks;
+    return polls;
 }
 
-static void messages_of_other_nodes_wait_for_one_that_stands(void **state)
+static void cluster_messages_wait_for_a_stalled_lcore(void **state)
 {
     for (int i = 0; i < 10; i++) {
         assert_int_equal(cluster_held(), 0);
@@ -154,14 +154,14 @@ static void messages_of_other_nodes_wait_for_one_that_stands(void **state)
         workers[late].now_us = now_us;
         assert_in_range(cluster_held(), 1, 3);
     }
-    /* What the late one has handed on is served as well. */
+    /* Packets that the late lcore has forwarded must be served too. */
     asked_us = 0;
     atomic_store(&workers[NEAR].lag.hands_on, true);
     for (int i = 0; i < 10; i++)
         round_of_all(NEAR, LAG_US);
     workers[NEAR].now_us = workers[OWN].now_us;
     assert_in_range(cluster_held(), 3, 5);
-    /* One that hangs is passed by. */
+    /* A hung lcore is ignored after LAG_MAX_US. */
     asked_us = 0;
     for (int i = 0; i < 10; i++)
         round_of_all(FAR, LAG_US);
@@ -190,13 +190,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(a_publisher_waits_for_a_round_of_the_others, setup),
-        cmocka_unit_test_setup(who_comes_meanwhile_waits_for_himself, setup),
-        cmocka_unit_test_setup(and_for_another_where_frames_are_handed_on, setup),
-        cmocka_unit_test_setup(and_for_another_where_clients_had_no_turn, setup),
-        cmocka_unit_test_setup(scripts_wait_only_for_one_that_stands, setup),
-        cmocka_unit_test_setup(one_without_a_cpu_is_waited_for, setup),
-        cmocka_unit_test_setup(nobody_waits_for_one_that_hangs, setup),
-        cmocka_unit_test_setup(messages_of_other_nodes_wait_for_one_that_stands, setup),
+        cmocka_unit_test_setup(a_later_publisher_needs_its_own_wait, setup),
+        cmocka_unit_test_setup(forwarded_packets_add_a_second_wait, setup),
+        cmocka_unit_test_setup(deferred_clients_add_a_second_wait, setup),
+        cmocka_unit_test_setup(scripts_wait_only_for_a_stalled_lcore, setup),
+        cmocka_unit_test_setup(a_descheduled_lcore_is_waited_for, setup),
+        cmocka_unit_test_setup(the_wait_for_a_hung_lcore_is_bounded, setup),
+        cmocka_unit_test_setup(cluster_messages_wait_for_a_stalled_lcore, setup),
         cmocka_unit_test_setup(an_lcore_may_sleep_until_something_comes, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,5 @@
-/* What clients are told of changes: from the lcore that has changed a key, by mail, to those whose
- * clients may have it, and there in bounded pieces to each of them, or to the client that it has
- * chosen for its messages, wherever that lives. */
+/* Delivery of invalidations. The lcore that modified a key mails the lcores whose clients may cache
+ * it. Each of those notifies its clients incrementally, or their redirect targets on any lcore. */
 #include <stdlib.h>
 #include "check.h"
 #include "reserve.h"
@@ -8,25 +7,25 @@
 #include "tracking_private.h"
 
 #define IN_FLIGHT_MAX (16 * 1024 * 1024)
-/* Clients told per round, or interests freed: some 100 ns each. */
-#define PIECE 512
+/* Clients notified, or interests freed, per loop iteration. Each takes about 100 ns. */
+#define UNITS_PER_ITERATION 512
 #define UNIT_BYTES 2048
 
 struct invalidation {
     struct mail mail;
     struct invalidation *next;
     struct worker *to;
-    uint64_t spared; /* whose change it is, if he wants to hear nothing of it; 0: nobody */
-    bool everything; /* no key, but all */
-    struct key key;  /* of the bytes */
+    uint64_t spared; /* id of the NOLOOP client that made the change; 0: none */
+    bool everything; /* invalidates all keys; key is unused */
+    struct key key;  /* its name points into bytes */
     uint8_t bytes[];
 };
 
-/* For the client that another one has chosen for its messages. */
+/* An invalidation on its way to a client's redirect target. */
 struct notice {
     struct mail mail;
-    struct worker *from;     /* in whose bytes it counts */
-    uint64_t from_id, to_id; /* who tracks, who is told */
+    struct worker *from;     /* charged to this lcore's in_flight_bytes */
+    uint64_t from_id, to_id; /* the tracking client and its redirect target */
     bool everything;
     size_t len;
     uint8_t key[];
@@ -37,7 +36,7 @@ struct notice {
 static void message_write(struct session *s, bool redirected, const struct slice *key)
 {
     if (s->flags & SESSION_REPLICA)
-        return; /* it gets the log, and nothing else */
+        return; /* a replica receives only the replication stream */
     struct reply r = {.out = &s->stream->out, .protocol = s->reply.protocol};
     if (r.protocol > 2) {
         reply_push(&r, 2);
@@ -47,7 +46,7 @@ static void message_write(struct session *s, bool redirected, const struct slice
         reply_bulk_str(&r, "message");
         reply_bulk_str(&r, "__redis__:invalidate");
     } else {
-        return; /* RESP2 has no messages for others than subscribers */
+        return; /* RESP2 can push messages only to subscribers */
     }
     if (key) {
         reply_array(&r, 1);
@@ -75,15 +74,16 @@ static void redirect_broke(struct tracker *c)
 
 #define HELD_BYTES_MAX (64 * 1024)
 
-/* A command that runs in pieces may have read the key before it changed: the message comes behind
- * the reply, or the client would keep what that says. Who waits for a key has read nothing. */
+/* Returns true if invalidations for s must be held. A time-sliced command may have read the key
+ * before it changed, so the invalidation must follow the reply, or the client would cache the stale
+ * value. A blocked client has not read anything yet. */
 static bool is_busy(const struct session *s)
 {
     return s->flags & SESSION_BUSY ||
            (s->flags & (SESSION_PARKED | SESSION_BLOCKED)) == SESSION_PARKED;
 }
 
-static void tell_directly(const struct tracker *c, const struct slice *key)
+static void send_directly(const struct tracker *c, const struct slice *key)
 {
     struct session *s = c->session;
     if (s->stream && !(s->flags & SESSION_CLOSING))
@@ -126,10 +126,10 @@ void tracking_catch_up(struct session *s)
     if (!c || is_busy(s))
         return;
     if (c->held_everything)
-        tell_directly(c, NULL);
+        send_directly(c, NULL);
     for (const struct held_message *m = c->held; m; m = m->next) {
         struct slice key = slice_from(m->key, m->len);
-        tell_directly(c, &key);
+        send_directly(c, &key);
     }
     held_messages_drop(c);
 }
@@ -183,15 +183,15 @@ static void notice_post(const struct tracker *c, const struct slice *key)
     mail_post(&c->state.redirect_to->mailbox, &n->mail);
 }
 
-/* Units that it took. */
-static uint32_t client_tell(struct tracker *c, const struct slice *key)
+/* Sends, forwards or holds one invalidation. Returns its cost in budget units. */
+static uint32_t client_notify(struct tracker *c, const struct slice *key)
 {
     if (c->state.redirect && c->state.redirect != c->session->id)
         notice_post(c, key);
     else if (is_busy(c->session))
         hold(c, key);
     else
-        tell_directly(c, key);
+        send_directly(c, key);
     return 1 + (uint32_t)((key ? key->len : 0) / UNIT_BYTES);
 }
 
@@ -211,7 +211,8 @@ static void begin(struct tracking *t, const struct invalidation *m)
     q->prefix = t->prefixes;
 }
 
-/* What it has read so far is forgotten with the message; what it reads from now on is not. */
+/* Invalidates all keys for the next client. Its earlier reads are dropped; later ones are tracked
+ * as usual. */
 static uint32_t step_everything(struct tracking *t)
 {
     struct tracker *c = t->queue.client;
@@ -220,10 +221,11 @@ static uint32_t step_everything(struct tracking *t)
     t->queue.client = c->next;
     reads_drop(t, c->reads);
     c->reads = reads_new(c);
-    return client_tell(c, NULL);
+    return client_notify(c, NULL);
 }
 
-/* Units that it took; 0: all have been told. */
+/* Performs one step of delivering m. Returns its cost in budget units, or 0 when all clients have
+ * been notified. */
 static uint32_t step(struct tracking *t, const struct invalidation *m)
 {
     struct invalidations *q = &t->queue;
@@ -236,7 +238,7 @@ static uint32_t step(struct tracking *t, const struct invalidation *m)
     } else if (!prefixes_next(t, m->key.name, &c) && !c) {
         return 0;
     }
-    return c && c->session->id != m->spared ? client_tell(c, &m->key.name) : 1;
+    return c && c->session->id != m->spared ? client_notify(c, &m->key.name) : 1;
 }
 
 static size_t mail_bytes(const struct invalidation *m)
@@ -254,12 +256,12 @@ static void first_done(struct tracking *t)
     free(m);
 }
 
-static void go_on(struct tracking *t)
+static void deliver_some(struct tracking *t)
 {
     struct invalidations *q = &t->queue;
     uint64_t round = t->worker->sessions->rounds;
     if (q->round != round)
-        q->units_left = PIECE;
+        q->units_left = UNITS_PER_ITERATION;
     q->round = round;
     while (q->first && q->units_left > 0) {
         if (!q->begun)
@@ -279,7 +281,7 @@ static void turn(struct mail *mail, void *receiver)
     struct tracking *t = container_from(mail, struct tracking, queue.turn);
     (void)receiver;
     t->queue.turn_posted = false;
-    go_on(t);
+    deliver_some(t);
 }
 
 void tracking_turn_post(struct tracking *t)
@@ -314,10 +316,10 @@ static void arrived(struct mail *mail, void *receiver)
         q->first = m;
     q->last = m;
     if (!waits)
-        go_on(w->tracking);
+        deliver_some(w->tracking);
 }
 
-/* ---- from the lcore of the change ---- */
+/* ---- on the lcore that made the change ---- */
 
 struct changer tracking_served_begin(struct worker *w, struct served_changes *changes)
 {
@@ -369,9 +371,9 @@ static void post(struct worker *from, struct worker *to, const struct key *key)
     post_or_keep(from->tracking->served, m);
 }
 
-/* An lcore that has not told its clients of so much need not be told more: one mail stands for all
- * that comes until it is read. Whoever finds that under way has changed its key before that is read
- * (seq_cst, here and in begin()). */
+/* When an lcore's backlog reaches IN_FLIGHT_MAX, a single "invalidate everything" mail replaces the
+ * mails for all changes that do not fit, until it is processed. A writer that finds overflowed set
+ * has modified its key before that processing starts (seq_cst, here and in begin()). */
 static void post_changed(struct worker *from, struct worker *to, const struct key *key)
 {
     struct tracking *t = to->tracking;

@@ -1,4 +1,4 @@
-/* What an lcore's clients have read, by key and by client. */
+/* The keys that an lcore's clients have read, indexed by key and by client. */
 #include <stdlib.h>
 #include "check.h"
 #include "out_of_memory.h"
@@ -50,7 +50,7 @@ static struct tracked_key *key_add(struct tracking *t, const struct key *key)
     return k;
 }
 
-/* It is in no table any more. */
+/* Frees a key that has been removed from the table. */
 static void key_free(struct tracking *t, struct tracked_key *k)
 {
     t->name_bytes -= k->len;
@@ -123,10 +123,11 @@ static void trim_post(struct tracking *t)
     mail_post(&t->worker->mailbox, &t->trim);
 }
 
-/* Whoever reads keys with names of megabytes cannot have as many of them. */
+/* Key names count against tracking-table-max-keys at one key per this many bytes, which bounds the
+ * memory of huge names. */
 #define NAME_BYTES 1024
 
-/* By how many keys the table is too large. */
+/* Returns the number of keys by which the table exceeds its limit. */
 static uint64_t over_limit(const struct tracking *t)
 {
     uint64_t most = (uint64_t)t->worker->config->tracking_table_max_keys;
@@ -138,11 +139,11 @@ static uint64_t over_limit(const struct tracking *t)
     return ((kilobytes - most) * t->keys.count + kilobytes - 1) / kilobytes;
 }
 
-/* Per round, some 50 us. */
+/* Per loop iteration; about 50 us. */
 #define TRIM_KEYS 256
 #define TRIM_SLOTS 4096
 
-/* False: there are more. */
+/* Invalidates the tracked keys of lost slots, incrementally. Returns true when it has finished. */
 static bool trim_slots(struct tracking *t)
 {
     struct worker *w = t->worker;
@@ -161,7 +162,7 @@ static bool trim_slots(struct tracking *t)
     return t->slots_left == 0;
 }
 
-/* Not at once: whoever reads may hold locks. */
+/* Runs by mail, because the read that exceeds the limit may hold locks. */
 static void trim(struct mail *mail, void *receiver)
 {
     struct tracking *t = container_from(mail, struct tracking, trim);
@@ -201,13 +202,13 @@ void tracking_read(struct session *s, const struct key *key)
     struct tracking *t = s->worker->tracking;
     struct tracker *c = tracker_find(t, s->id);
     struct tracked_key *k = key_find(t, key);
-    bool is_told = k && k->era == t->era;
+    bool is_registered = k && k->era == t->era;
     if (!k && !(k = key_add(t, key))) {
         ks_untrack(s->worker->ks, key);
-        session_out_of_memory(s, "a tracked key"); /* so that it drops its cache */
+        session_out_of_memory(s, "a tracked key"); /* closing makes the client drop its cache */
         return;
     }
-    if (!is_told) {
+    if (!is_registered) {
         k->era = t->era;
         ks_track(s->worker->ks, key);
         if (over_limit(t) > 0)
@@ -231,17 +232,17 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
 {
     struct tracked_key *k = key_find(t, key);
     struct tracker *c = spared ? tracker_find(t, spared) : NULL;
-    struct interest *his = c && k ? interest_find(t, k, c->reads) : NULL;
+    struct interest *noloop_interest = c && k ? interest_find(t, k, c->reads) : NULL;
     if (k)
         chain_table_remove(&t->keys, &k->node);
-    if (his) {
+    if (noloop_interest) {
         struct tracked_key *again;
         MUST(again = key_add(t, key));
         again->era = k->era;
-        interest_remove(t, his);
+        interest_remove(t, noloop_interest);
         interest_add(t, again, c->reads);
     } else if (spared) {
-        ks_untrack(t->worker->ks, key); /* which was kept for him */
+        ks_untrack(t->worker->ks, key); /* the registration was kept for the NOLOOP client */
     }
     return k;
 }
@@ -258,9 +259,10 @@ bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker 
     return true;
 }
 
-/* ---- the end of reads ---- */
+/* ---- freeing reads ---- */
 
-/* Its key goes with the last client that had it, unless it has changed just now. */
+/* Frees an interest. The key is freed with its last interest, unless its invalidation is being
+ * delivered. */
 static void interest_free(struct tracking *t, struct interest *i)
 {
     struct tracked_key *k = i->key;

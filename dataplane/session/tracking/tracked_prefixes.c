@@ -1,15 +1,15 @@
-/* Prefixes of keys that clients want to hear of (BCAST): which lcore has some stands in the shared
- * table of channels, as names of a kind of their own, where writers look their key's beginnings up.
- * Long prefixes stand there cut; the lcore's own list is exact. */
+/* Key prefixes for BCAST tracking. The shared channel table maps each prefix to lcores, under the
+ * kind CHANNEL_PREFIX, and writers look up the prefixes of their key there. That table truncates
+ * long prefixes; each lcore's own list is exact. */
 #include <stdlib.h>
 #include "channels.h"
 #include "check.h"
 #include "reserve.h"
 #include "tracking_private.h"
 
-#define SHARED_LEN_MAX 63 /* a bit for each length that is in use: node->prefix_lengths */
+#define SHARED_LEN_MAX 63 /* node->prefix_lengths has one bit per length in use */
 
-/* Of an lcore. */
+/* A prefix in an lcore's list. */
 struct prefix {
     struct prefix *next, *prev;
     struct prefix_client *first;
@@ -20,11 +20,11 @@ struct prefix {
 struct prefix_client {
     struct prefix *prefix;
     struct tracker *client;
-    struct prefix_client *next, *prev; /* of the prefix */
+    struct prefix_client *next, *prev; /* in the prefix's list */
     struct prefix_client *client_next;
 };
 
-/* ---- for all lcores ---- */
+/* ---- the shared table ---- */
 
 static struct slice shared_name(struct slice prefix)
 {
@@ -60,7 +60,7 @@ uint64_t prefixes_lcores(const struct node *node, struct slice key)
     return lcores;
 }
 
-/* ---- of this lcore ---- */
+/* ---- this lcore's list ---- */
 
 static struct prefix *prefix_find(const struct tracking *t, struct slice name)
 {
@@ -151,14 +151,14 @@ void tracking_prefixes(const struct session *s, void (*each)(void *arg, struct s
         each(arg, slice_from(l->prefix->name, l->prefix->len));
 }
 
-/* ---- who hears of a key ---- */
+/* ---- finding the clients for a key ---- */
 
-static bool fits(const struct prefix *p, struct slice key)
+static bool prefix_matches(const struct prefix *p, struct slice key)
 {
     return p->len <= key.len && (p->len == 0 || memcmp(p->name, key.data, p->len) == 0);
 }
 
-#define COMPARED_AT_ONCE 16
+#define PREFIXES_PER_STEP 16
 
 bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client)
 {
@@ -169,10 +169,10 @@ bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client
         q->listener = q->listener->next;
         return true;
     }
-    for (unsigned i = 0; i < COMPARED_AT_ONCE && q->prefix && !q->listener; i++) {
+    for (unsigned i = 0; i < PREFIXES_PER_STEP && q->prefix && !q->listener; i++) {
         const struct prefix *p = q->prefix;
         q->prefix = p->next;
-        if (fits(p, key))
+        if (prefix_matches(p, key))
             q->listener = p->first;
     }
     return q->listener || q->prefix;

@@ -1,22 +1,26 @@
-/* Client-side caching: clients keep what they have read, and are told when it is old (CLIENT
- * TRACKING). In its first mode a client hears of the keys that it has read, in the other (BCAST) of
- * all keys that begin with some prefix.
+/* Client-side caching (CLIENT TRACKING): clients cache values and receive an invalidation when a
+ * key changes. In the default mode a client is notified about the keys that it has read. In BCAST
+ * mode it is notified about all keys with certain prefixes.
  *
- * Owner: the lcore of the client. What its clients have read stands in tables of its own; the
- * keyspace only knows which lcores to tell (ks_track()). So a key that one client of the lcore has
- * already read costs the next one no lock, and a write to a key that thousands keep costs its lcore
- * one mail for each other lcore, which then tells its clients in pieces.
+ * Owner: the client's lcore, which records its clients' reads in its own tables. The keyspace only
+ * records which lcores to notify (ks_track()). Reading a key that the lcore already tracks
+ * therefore takes no lock, and a write to a key that thousands of clients cache costs the writer
+ * one mail per lcore. Each lcore then notifies its clients incrementally.
  *
- * Nobody misses a change. A key stands in the lcore's table as long as the keyspace will tell of
- * its next change, or that mail is on its way; after mail to forget everything it counts only once
- * the keyspace was asked again. So whoever finds it there, and then reads an old value, gets the
- * mail's message behind his reply. Who does not find it calls ks_track() first, whose header has
- * the rest. A client hears of its own changes behind the reply to its command, as in Redis, and so
- * of all that changes while a command of it runs in pieces.
+ * No change is missed. While a key is in the lcore's table, either the keyspace will report its
+ * next change or that mail is in flight. After an "invalidate everything" mail, a key in the table
+ * counts only once it has been registered with the keyspace again. So a client that finds the key
+ * in the table and then reads an old value gets the invalidation after its reply. If the key is not
+ * in the table, ks_track() is called before the read; keyspace.h has that half of the argument. As
+ * in Redis, a client's own changes are reported after the reply to its command. So are all changes
+ * made while its command runs in time slices.
  *
- * Bounds: tracking-table-max-keys, with names of 1 KB on average, over which random keys count as
- * changed; bytes of mail that an lcore has not delivered, over which its clients are told to
- * forget everything; and the same for what waits for the end of a client's command. */
+ * Bounds:
+ * - tracking-table-max-keys keys, with names of 1 KB on average. Above that, random keys are
+ *   invalidated.
+ * - The bytes of undelivered mail per lcore. Above that, its clients are sent an invalidation of
+ *   all keys.
+ * - The bytes held for a client until its command ends, with the same effect. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -30,64 +34,67 @@ enum tracking_mode {
     TRACKING_BCAST = 1,
     TRACKING_OPTIN = 2,
     TRACKING_OPTOUT = 4,
-    TRACKING_NOLOOP = 8,  /* hears nothing of its own changes */
-    TRACKING_BROKEN = 16, /* the client that its messages go to has ended */
+    TRACKING_NOLOOP = 8,  /* the client is not notified of its own changes */
+    TRACKING_BROKEN = 16, /* the redirect target has disconnected */
 };
 
-/* How a client tracks. */
+/* A client's tracking options. */
 struct tracking_state {
     uint8_t mode;      /* enum tracking_mode */
-    uint64_t redirect; /* messages go to this client, on that lcore; 0: to itself */
+    uint64_t redirect; /* id of the redirect target, on lcore redirect_to; 0: none */
     struct worker *redirect_to;
 };
 
-/* w->node->channels is set. */
+/* w->node->channels must be set. */
 struct tracking *tracking_new(struct worker *w);
-/* No session of the worker is left. */
+/* The worker must have no sessions left. */
 void tracking_free(struct tracking *t);
 
-/* From now on, or in another way than before. Prefixes come on top of those that it has. */
+/* Enables tracking or changes its options. Existing prefixes are kept. */
 void tracking_begin(struct session *s, const struct tracking_state *state);
-/* Also when the session ends; may be called for one that does not track. */
+/* Disables tracking, if it is enabled. Also called when the session ends. */
 void tracking_end(struct session *s);
-/* Its command has replied, or waits for a key now: what has changed meanwhile is told. */
+/* Sends the invalidations that were held during the client's command. Called when the command has
+ * replied or has blocked. */
 void tracking_catch_up(struct session *s);
-/* NULL: it does not track. Valid until tracking_end(). */
+/* Returns the client's options, valid until tracking_end(), or NULL if tracking is off. */
 const struct tracking_state *tracking_of(const struct session *s);
 
 /* ---- prefixes (BCAST) ---- */
-#define TRACKING_PREFIXES_MAX 256      /* of a client: each is compared with all */
-#define TRACKING_PREFIX_BYTES_MAX 4096 /* of each */
-/* Changes of keys that begin so are told to this lcore, as soon as all lcores have been visited;
- * who waits for that holds them before. The client has tracking_begin() behind it, the lcore need
- * not have one. */
+#define TRACKING_PREFIXES_MAX 256      /* per client; prefixes are compared pairwise */
+#define TRACKING_PREFIX_BYTES_MAX 4096 /* per prefix */
+/* tracking_prefix_hold() registers this lcore for changes of keys with the prefix. The registration
+ * is only certain to be in effect after all lcores have been visited, so take it before that visit;
+ * it needs no tracking client. tracking_prefix_add() adds a prefix to a client after
+ * tracking_begin(), and takes its own hold. */
 void tracking_prefix_hold(struct worker *w, struct slice prefix);
 void tracking_prefix_release(struct worker *w, struct slice prefix);
 void tracking_prefix_add(struct session *s, struct slice prefix);
-/* Calls each() for all of the client's. */
+/* Calls each() for every prefix of the client. */
 void tracking_prefixes(const struct session *s, void (*each)(void *arg, struct slice prefix),
                        void *arg);
 
 /* ---- keys ---- */
-/* What the client's next command reads is to be remembered. */
+/* Returns true if the reads of the client's next command must be tracked. */
 bool tracking_reads(const struct session *s);
-/* Before it reads the key. */
+/* Registers the key for the client. Call it before the read. Closes the client when out of
+ * memory. */
 void tracking_read(struct session *s, const struct key *key);
-/* The same for one that has waited for a key: it was read for him somewhere, with ks_track_for()
- * for this lcore. s NULL: he has gone meanwhile. */
+/* The same for a blocked client whose read ran on any lcore, after ks_track_for() for this one. s
+ * is NULL if the client has disconnected since. */
 void tracking_read_for(struct worker *w, struct session *s, const struct key *key);
-/* The lcore runs a command of s now, or (NULL) no longer: with NOLOOP what that changes is not told
- * to s. */
+/* Sets the client whose command the lcore is running, or NULL. If the client has NOLOOP, it is not
+ * notified of that command's changes. */
 void tracking_set_noloop_client(struct worker *w, const struct session *s);
 
-/* Hook of the keyspace (on_tracked); arg: the worker. */
+/* The keyspace's on_tracked hook. arg is the worker. */
 void tracking_changed(void *arg, const struct key *key, uint64_t lcores);
-/* All data has changed, or much of it: all clients are told to forget everything. Behind the
- * change. */
+/* Invalidates all keys for all clients. Call it after a change to most or all of the data. */
 void tracking_flush(struct worker *w);
 
-/* All keys of such slots count as changed: no change of them is seen here any more. Looks at the
- * cluster's slots in pieces, once no lcore still serves one of them. */
+/* Invalidates all keys in the slots for which is_lost() returns true, because this node no longer
+ * sees their changes. The slots are scanned incrementally after a grace period, when no lcore
+ * serves them any more. */
 void tracking_drop_slots(struct worker *w, bool (*is_lost)(const struct worker *w, uint16_t slot));
 
 /* Starts invalidating keys if more are tracked than tracking-table-max-keys allows. */

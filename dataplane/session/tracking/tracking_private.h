@@ -1,5 +1,5 @@
-/* What the files of client-side caching share: tracking.c (clients), tracked_keys.c (what they have
- * read), tracked_prefixes.c (BCAST), invalidate.c (what they are told). */
+/* Shared by the files of client-side caching: tracking.c (clients), tracked_keys.c (their reads),
+ * tracked_prefixes.c (BCAST) and invalidate.c (delivery). */
 #pragma once
 #include "tracking.h"
 #include "tracking_served.h"
@@ -7,64 +7,65 @@
 struct prefix;
 struct prefix_client;
 
-/* What a client may have in its cache. Outlives it, and FLUSHALL, until it is freed in pieces. */
+/* The keys that a client may have cached. It is freed incrementally, so it outlives the client and
+ * an invalidation of all keys. */
 struct reads {
-    struct tracker *client; /* NULL: nobody cares any more */
-    struct interest *first; /* … in keys */
-    struct reads *next;     /* of those that are to be freed */
+    struct tracker *client; /* NULL: dropped */
+    struct interest *first; /* its list of interests */
+    struct reads *next;     /* in tracking->dropped */
 };
 
-/* What a client is to hear behind the reply that it waits for. */
+/* An invalidation that is held until the client's pending reply has been written. */
 struct held_message {
     struct held_message *next;
     size_t len;
     uint8_t key[];
 };
 
-/* A client that tracks. */
+/* A client with tracking enabled. */
 struct tracker {
     struct chain_node by_id; /* its hash is the session's id */
     struct session *session;
     struct tracking_state state;
     struct reads *reads;
     struct prefix_client *prefixes;
-    struct tracker *next, *prev; /* all of the lcore */
+    struct tracker *next, *prev; /* in tracking->all */
     struct held_message *held, **held_end;
     size_t held_bytes;
-    bool held_everything; /* in place of all that */
+    bool held_everything; /* an invalidation of all keys replaces held */
 };
 
-/* A key that clients of the lcore may have. */
+/* A key that clients of this lcore may have cached. */
 struct tracked_key {
     struct chain_node node; /* by the key's hash */
     struct interest *first;
     uint16_t slot;
-    uint32_t era; /* tracking->era when the keyspace was last asked to tell of it */
+    uint32_t era; /* tracking->era at the last ks_track() for this key */
     size_t len;
     uint8_t name[];
 };
 
-/* One client has one key. */
+/* Records that one client has read one key. */
 struct interest {
-    struct chain_node node; /* in tracking->interests: by both */
+    struct chain_node node; /* in tracking->interests, hashed by key and reads */
     struct tracked_key *key;
     struct reads *reads;
     struct interest *key_next, *key_prev;
     struct interest *client_next, *client_prev;
 };
 
-/* Keys that changed, in the order in which the lcore heard of it: invalidate.c. */
+/* The lcore's queue of invalidations, in arrival order (invalidate.c). */
 struct invalidations {
     struct invalidation *first, *last;
-    bool begun;                     /* the first: what follows is its own */
-    struct tracked_key *key;        /* no more in the table; whom it has left is to be told */
-    struct prefix *prefix;          /* to be compared next */
-    struct prefix_client *listener; /* of one that fits, to be told next */
-    struct tracker *client;         /* of all, when everything is old */
-    uint64_t round;                 /* of the loop … */
-    uint32_t units_left;            /* … and what it may still do */
+    bool begun;              /* delivery of first has begun; the next four fields are its cursor */
+    struct tracked_key *key; /* removed from the table; its remaining interests are pending */
+    struct prefix *prefix;   /* the next prefix to compare */
+    struct prefix_client *listener; /* the next client of a matching prefix */
+    struct tracker *client;         /* the next client, when all keys are invalidated */
+    uint64_t round;                 /* the loop iteration that units_left belongs to */
+    uint32_t units_left;            /* remaining budget */
     bool turn_posted;
-    struct mail turn; /* to itself, while something is left */
+    struct mail turn; /* posted to this lcore while work is left */
 };
 
 struct tracking {
@@ -73,22 +74,22 @@ struct tracking {
     struct tracker *all;
     struct prefix *prefixes;
     struct reads *dropped; /* to be freed */
-    /* Moves when all is to be forgotten: the keyspace may have told of any key in the table, and
-     * not of it by name. */
+    /* Incremented when all keys are invalidated. After an overflow, the keyspace may have consumed
+     * the registration of any key in the table without a mail that names it. */
     uint32_t era;
     struct invalidations queue;
-    struct served_changes *served; /* of the blocked client whose command runs; NULL: none does */
-    /* Keys that nobody is told of any longer, or that are too many, are dropped in pieces. */
-    bool trims; /* mail for that is under way */
+    struct served_changes *served; /* of the blocked client being served; NULL: none */
+    /* Incremental invalidation of the keys in lost slots and the keys above the limit. */
+    bool trims; /* the trim mail is in flight */
     struct mail trim;
     uint64_t trim_round;
-    uint64_t name_bytes;      /* of the keys that stand here */
-    struct qsbr_grace *grace; /* before it nobody looks at slots: somebody may still read there */
-    uint32_t slots_left;      /* that are not looked at yet: those below */
+    uint64_t name_bytes;      /* of all names in keys */
+    struct qsbr_grace *grace; /* until it passes, other lcores may still read the lost slots */
+    uint32_t slots_left;      /* the slots below this number have not been scanned yet */
     bool (*slot_is_lost)(const struct worker *w, uint16_t slot);
     _Atomic(uint64_t) client_count, item_count;   /* w: the lcore, r: INFO */
     _Alignas(64) _Atomic(size_t) in_flight_bytes; /* of mail to this lcore; w: any */
-    _Atomic(bool) overflowed; /* mail that says "everything" is on its way, for want of room */
+    _Atomic(bool) overflowed; /* the backlog is full; a mail to invalidate all keys is in flight */
 };
 
 static inline void tracking_count(_Atomic(uint64_t) *count, int64_t delta)
@@ -100,33 +101,33 @@ static inline void tracking_count(_Atomic(uint64_t) *count, int64_t delta)
 
 /* ---- tracking.c ---- */
 struct tracker *tracker_find(const struct tracking *t, uint64_t id);
-/* NULL: it does not track. */
+/* Returns NULL if tracking is off. */
 struct tracker *tracker_of(const struct session *s);
 
 /* ---- tracked_keys.c ---- */
 struct reads *reads_new(struct tracker *client);
-/* To be freed in pieces: tracking_turn_post(). */
+/* Queues r to be freed incrementally, after tracking_turn_post(). */
 void reads_drop(struct tracking *t, struct reads *r);
-/* Frees at most budget interests, which is lowered. */
+/* Frees at most *budget interests and decrements *budget accordingly. */
 void reads_free_some(struct tracking *t, uint32_t *budget);
-/* Takes the key out of the table, since it has changed; the one client that is spared (0: none)
- * stays. NULL: nobody here has it. */
+/* Removes a changed key from the table and returns it, or NULL if it is not tracked here. The
+ * interest of the client with id spared (0: none) stays in the table. */
 struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, uint64_t spared);
-/* The next client that had the key; false: there is none, and the key is freed. client NULL: it has
- * ended. */
+/* Removes the key's next interest and sets *client to its client, or to NULL if its reads were
+ * dropped. Returns false, and frees the key, if no interest is left. */
 bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker **client);
 
 /* ---- tracked_prefixes.c ---- */
-/* Lcores with clients that may want to hear of the key. */
+/* Returns the bitmap of lcores that may have a prefix matching the key. */
 uint64_t prefixes_lcores(const struct node *node, struct slice key);
 void prefixes_drop(struct tracking *t, struct tracker *c);
-/* A step through those who are to hear of the key: true: there may be more; client NULL: nobody
- * this time. */
+/* Takes one step through the BCAST clients of the key. Sets *client to a client to notify, or to
+ * NULL if this step found none. Returns true if there may be more. */
 bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client);
 
 /* ---- invalidate.c ---- */
-/* There is something to do, or to free. */
+/* Schedules pending deliveries and frees. */
 void tracking_turn_post(struct tracking *t);
 void invalidations_drop(struct tracking *t);
-/* It will not hear them. */
+/* Discards the held invalidations without sending them. */
 void held_messages_drop(struct tracker *c);

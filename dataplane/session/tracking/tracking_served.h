@@ -12,15 +12,16 @@ struct invalidation;
 struct served_changes {
     struct worker *owner;              /* the client's lcore; NULL: the client does not track */
     uint64_t spared;                   /* the client's id if it has NOLOOP, else 0 */
-    struct invalidation *first, *last; /* kept back */
+    struct invalidation *first, *last; /* held invalidations */
 };
 
-/* Until tracking_served_end(), changes by w count as that client's, and invalidations for its lcore
- * are kept back in changes. Returns what tracking_served_end() restores. */
+/* Until tracking_served_end(), changes by w are attributed to that client, and invalidations for
+ * its lcore are held in changes. tracking_served_begin() returns the state that
+ * tracking_served_end() restores. */
 struct changer {
     uint64_t spared, keeps_tracked;
 };
 struct changer tracking_served_begin(struct worker *w, struct served_changes *changes);
 void tracking_served_end(struct worker *w, struct changer before);
-/* Posts the invalidations that were kept back. */
+/* Posts the held invalidations. */
 void tracking_served_post(struct served_changes *changes);
