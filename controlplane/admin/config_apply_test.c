@@ -141,9 +141,9 @@ static void test_what_the_cluster_can_not_be_told(void **state)
         words, FAILED("cluster-announce-hostname", "Hostnames must be less than 256 characters"));
     words[strlen(words) - 1] = '\0';
     assert_true(set(words, false, err));
-    expect_refused("cluster-announce-ip|nosuch",
-                   FAILED("cluster-announce-ip",
-                          "cluster-announce-ip is not an address that a node can have"));
+    expect_refused(
+        "cluster-announce-ip|nosuch",
+        FAILED("cluster-announce-ip", "cluster-announce-ip is not a valid node address"));
     expect_refused("cluster-bus-allow|10.0.0.0/33",
                    FAILED("cluster-bus-allow", "cluster-bus-allow: expected networks, for example "
                                                "10.0.0.0/8 fd00::/8"));
@@ -330,7 +330,7 @@ static void test_ports_leave_the_bus_alone(void **state)
     assert_true(set("port|7001", false, err));
     assert_int_equal(config_get()->port, 7001);
     expect_refused("port|17000", FAILED("port", "Unable to listen on port 17000: the cluster bus "
-                                                "has it until a restart"));
+                                                "uses it until the next restart"));
     assert_int_equal(config_get()->port, 7001);
     assert_true(set("port|17001", false, err));
     config = config_copy(config_get());
@@ -353,7 +353,7 @@ static void test_boot_refusals(void **state)
     config->dir = strdup("/no/such/folder");
     assert_false(config_apply_boot(config, err));
     assert_string_equal(err, "can't change to dir '/no/such/folder': No such file or directory; "
-                             "make it, or set another dir");
+                             "create it, or set another dir");
     free(config->dir);
     config->dir = strdup(folder.path);
     free(config->logfile);
@@ -390,19 +390,20 @@ static void test_what_the_start_would_refuse(void **state)
 {
     static const char damaged[] = "not a line of a cluster\n";
     expect_unfit("cluster-announce-ip", "redis-1",
-                 "cluster-announce-ip is not an address that a node can have");
+                 "cluster-announce-ip is not a valid node address");
     expect_unfit("port", "60000",
                  "cluster-port: port + 10000 is above 65535; choose a lower port, or set "
                  "cluster-port");
     expect_unfit("cluster-config-file", "no/nodes.conf",
-                 "cluster-config-file: no/nodes.conf: its folder can't be opened: No such file or "
+                 "cluster-config-file: no/nodes.conf: can't open the directory: No such file or "
                  "directory");
     expect_unfit("logfile", "/", "can't open logfile '/': Is a directory");
     test_file_write(test_path(&folder, "s"), "", 0);
-    expect_unfit("unixsocket", "s",
-                 "can't listen on unixsocket 's': a file with that name exists and is no socket");
+    expect_unfit(
+        "unixsocket", "s",
+        "can't listen on unixsocket 's': a file with that name exists and is not a socket");
     test_file_write(test_path(&folder, "appendonlydir"), "", 0);
-    expect_unfit("appendonly", "yes", "the folder appendonlydir cannot be opened: Not a directory");
+    expect_unfit("appendonly", "yes", "can't open appenddirname 'appendonlydir': Not a directory");
     assert_int_equal(unlink(test_path(&folder, "appendonlydir")), 0);
     test_file_write(test_path(&folder, "n.conf"), damaged, sizeof(damaged) - 1);
     char err[CONFIG_APPLY_ERROR_SIZE];

@@ -179,17 +179,16 @@ static void expect_told(const char *text, int argc, char *const *args, const cha
 static void test_who_means_both_is_told(void **state)
 {
     expect_told("ip 10.0.0.1/24\nhz 10\nip 10.0.0.2/24\n", 0, NULL,
-                "WARNING: %s, line 3: ip 10.0.0.2/24 takes the place of ip 10.0.0.1/24 in line "
+                "WARNING: %s, line 3: ip 10.0.0.2/24 overrides ip 10.0.0.1/24 in line "
                 "1" MORE);
     expect_told("floating-ip 10.0.0.8\nfloating-ip 10.0.0.9\n", 0, NULL,
-                "WARNING: %s, line 2: floating-ip 10.0.0.9 takes the place of floating-ip 10.0.0.8 "
+                "WARNING: %s, line 2: floating-ip 10.0.0.9 overrides floating-ip 10.0.0.8 "
                 "in line 1; list all addresses on one line, or add one with +ADDRESS\n");
     expect_told("vlan 5\nVLAN 6", 0, NULL,
-                "WARNING: %s, line 2: vlan 6 takes the place of vlan 5 in line 1; only one VLAN "
+                "WARNING: %s, line 2: vlan 6 overrides vlan 5 in line 1; only one VLAN "
                 "is supported\n");
     char *args[] = {"--ip6", "fd00::1/64", "--ip6", "fd00::2/64"};
-    expect_told("", 4, args,
-                "WARNING: command line: ip6 fd00::2/64 takes the place of ip6 fd00::1/64" MORE);
+    expect_told("", 4, args, "WARNING: command line: ip6 fd00::2/64 overrides ip6 fd00::1/64" MORE);
 }
 
 static void test_who_loses_nothing_is_not_told(void **state)
@@ -219,7 +218,7 @@ static void test_notes_are_bounded(void **state)
         config_trace_note(trace, "x");
     config_trace_notes(trace, count_line);
     assert_int_equal(lines_told, CONFIG_NOTES_MAX + 1);
-    assert_string_equal(last_told, "… and 5 more of the kind");
+    assert_string_equal(last_told, "... and 5 more configuration notes");
     config_trace_free(trace);
 }
 
