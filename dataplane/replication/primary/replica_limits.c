@@ -14,14 +14,19 @@
 
 /* ---- what is kept for it ---- */
 
-/* Bytes that are kept for it and for nobody else, perhaps. */
-static uint64_t bytes_behind(const struct replica_link *link)
+/* Returns the bytes of the log that the replica has not been sent yet. */
+static uint64_t log_behind(const struct replica_link *link)
 {
     const struct replica_seat *seat = link->seat;
-    uint64_t bytes = link->session->stream ? link->session->stream->out.len : 0;
-    if (link->phase != REPLICA_PHASE_ASKED && seat->log.block) /* until then it is control's */
-        bytes += repl_log_end(link->session->worker->node->repl_log) - seat->log.offset;
-    return bytes;
+    if (link->phase == REPLICA_PHASE_ASKED || !seat->log.block) /* the control thread's so far */
+        return 0;
+    return repl_log_end(link->session->worker->node->repl_log) - seat->log.offset;
+}
+
+/* Returns the bytes that count against the replica's limits: the log and the send queue. */
+static uint64_t bytes_behind(const struct replica_link *link)
+{
+    return log_behind(link) + (link->session->stream ? link->session->stream->out.len : 0);
 }
 
 /* A limit as it counts, since the backlog is kept anyway. 0: there is none. */
@@ -41,13 +46,18 @@ static uint64_t soft_limit(const struct worker *w)
     return limit_of(w, w->config->client_output_limit[CLIENT_REPLICA].soft_bytes);
 }
 
-size_t replica_limits_queue(const struct worker *w)
+size_t replica_limits_queue(const struct replica_link *link)
 {
+    const struct worker *w = link->session->worker;
     const uint64_t limits[] = {hard_limit(w), soft_limit(w)};
     uint64_t most = REPLICA_QUEUE_MAX;
     for (size_t i = 0; i < count_of(limits); i++)
         if (limits[i] && limits[i] / 4 < most)
             most = limits[i] / 4 + 1;
+    /* The snapshot's bytes count on top of the log, which may have come close to the limit. */
+    uint64_t log = log_behind(link);
+    if (link->phase == REPLICA_PHASE_PAYLOAD && log < limits[0] && (limits[0] - log) / 2 < most)
+        most = (limits[0] - log) / 2 + 1;
     return most;
 }
 

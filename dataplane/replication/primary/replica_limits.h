@@ -17,9 +17,10 @@ static inline struct repl_replica *replica_place(const struct replica_link *link
     return &link->session->worker->node->repl.replicas[link->seat->place];
 }
 
-/* How many bytes may stand in its send queue, with those under way: REPLICA_QUEUE_MAX, or a quarter
- * of client-output-buffer-limit, which counts them, if that is less. */
-size_t replica_limits_queue(const struct worker *w);
+/* Returns how many bytes the replica's send queue may hold, including those in flight: at most
+ * REPLICA_QUEUE_MAX and a quarter of client-output-buffer-limit, which counts them. While the
+ * snapshot is sent, also at most half of what the log has left of the hard limit. */
+size_t replica_limits_queue(const struct replica_link *link);
 /* Some times a second: why the link is to be cut; NULL: it is not. */
 const char *replica_limits_broken(struct replica_link *link);
 /* Each round. True: writers are held back for a replica of this lcore, which must not sleep. */

@@ -85,6 +85,42 @@ static void test_writers_are_throttled_during_full_resync(void **state)
     byte_chain_free(chain);
 }
 
+/* With a slow disk, the throttled writers have used up most of the limit when the snapshot file is
+ * ready. Sending the file must not push the replica over the limit. */
+static void test_a_late_snapshot_fits_below_the_limit(void **state)
+{
+    static const uint8_t bytes[1 << 20];
+    test_node_config(node, "repl-backlog-size", "16kb");
+    test_node_config(node, "client-output-buffer-limit", "replica 100kb 0 0");
+    ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    uint64_t from = repl_log_end(log_of());
+    struct byte_chain *chain = payload_new();
+    answer(REPLICA_FULL, from);
+    for (unsigned i = 0; i < 20000; i++) {
+        writes(2);
+        test_node_advance(node, 1);
+        if (i % 100 == 0) {
+            test_replies(replica, NULL);
+            replica_links_cron(test_worker(node, 0));
+        }
+    }
+    assert_in_range(repl_log_end(log_of()) - from, 80 << 10, 100 << 10);
+    assert_true(byte_chain_append(chain, bytes, sizeof(bytes)));
+    size_t received = 0;
+    for (unsigned i = 0; i < 2000 && received < sizeof(bytes); i++) {
+        size_t len;
+        writes(2);
+        replica_links_cron(test_worker(node, 0));
+        writes(2);
+        assert_false(test_is_closed(replica));
+        test_replies(replica, &len);
+        received += len;
+    }
+    assert_int_equal(received, sizeof(bytes));
+    test_node_advance(node, 6000); /* ends the throttling */
+    byte_chain_free(chain);
+}
+
 static void test_timeout(void **state)
 {
     test_node_config(node, "repl-timeout", "5");
@@ -218,6 +254,7 @@ int main(void)
         TEST(test_limit),
         TEST(test_payload_in_flight_stays_below_the_limit),
         TEST(test_writers_are_throttled_during_full_resync),
+        TEST(test_a_late_snapshot_fits_below_the_limit),
         TEST(test_timeout),
         TEST(test_slow_is_not_stuck),
         TEST(test_timeout_after_the_payload),

@@ -119,7 +119,7 @@ static bool send_from(struct replica_link *link, struct chain_reader *r, uint64_
         return false;
     /* As much may be under way as the path holds. */
     size_t waits = stream_unsent_bytes(stream), all = stream->out.len;
-    size_t most = replica_limits_queue(link->session->worker);
+    size_t most = replica_limits_queue(link);
     if (waits >= REPLICA_WINDOW || all >= most)
         return false;
     uint64_t max = REPLICA_WINDOW - waits;
