@@ -89,6 +89,34 @@ static void test_what_is_wrong_is_told(void **state)
             "line 2: the incremental files are out of order");
 }
 
+static unsigned failing_reallocs;
+
+void *__real_realloc(void *memory, size_t size);
+void *__wrap_realloc(void *memory, size_t size);
+
+void *__wrap_realloc(void *memory, size_t size)
+{
+    if (failing_reallocs == 0)
+        return __real_realloc(memory, size);
+    failing_reallocs--;
+    return NULL;
+}
+
+/* With appendfsync always, the node exits if a file cannot be added to the manifest. */
+static void test_adding_survives_a_failed_allocation(void **state)
+{
+    char error[AOF_ERROR_SIZE];
+    struct aof_manifest m;
+    assert_true(parse(&m, "file a seq 1 type b\nfile b seq 1 type i\n", error));
+    struct aof_file next = m.files[1];
+    next.seq = 2;
+    failing_reallocs = 1;
+    assert_true(aof_manifest_add(&m, &next));
+    assert_int_equal(failing_reallocs, 0);
+    assert_int_equal(aof_manifest_seq(&m, AOF_INCR), 2);
+    aof_manifest_free(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -96,6 +124,7 @@ int main(void)
         cmocka_unit_test(test_pairs_of_newer_versions_are_passed_over),
         cmocka_unit_test(test_a_base_comes_first),
         cmocka_unit_test(test_what_is_wrong_is_told),
+        cmocka_unit_test(test_adding_survives_a_failed_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -262,8 +262,11 @@ static void test_waitaof(void **state)
     SAYS("WAITAOF 1 0 0", ""); /* waits for the base, which contains the write */
     await_reply("*2\r\n:1\r\n:0\r\n");
     wait_info("aof_rewrite_in_progress:0\r\n");
+    /* The periodic sync follows the real clock, so it is off until the client waits. */
+    test_node_config(node, "appendfsync", "no");
     SAYS("SET b 2", OK);
-    SAYS("WAITAOF 1 0 0", ""); /* waits for the next periodic sync */
+    SAYS("WAITAOF 1 0 0", "");
+    test_node_config(node, "appendfsync", "everysec");
     await_reply("*2\r\n:1\r\n:0\r\n");
     assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), SET_B));
     test_node_config(node, "appendfsync", "no");

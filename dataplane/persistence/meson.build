@@ -17,7 +17,8 @@ persistence_dep = declare_dependency(
 if cmocka.found()
   foreach name : ['aof_manifest', 'aof_switch', 'function_header', 'functions']
     test('persistence/' + name,
-      executable('persistence_' + name + '_test', name + '_test.c', dependencies: [persistence_dep, cmocka]),
+      executable('persistence_' + name + '_test', name + '_test.c', dependencies: [persistence_dep, cmocka],
+        link_args: name == 'aof_manifest' ? ['-Wl,--wrap=realloc'] : []),
       suite: 'unit', timeout: 120)
   endforeach
   # As redis-server 7.0.15 wrote them, with and without compression.

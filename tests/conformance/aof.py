@@ -6,6 +6,7 @@ import argparse
 import os
 import random
 import shutil
+import subprocess
 import sys
 import threading
 import time
@@ -14,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from aof_node import (FOLDER, HOST, NODE, check_folder, connect, lab, last_file, restart, rewrite,  # noqa: E402
                       rewritten, stock_node)
 from cluster import Failed, expect, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
+from resp import Client, Error, encode  # noqa: E402
 from writes import some_command  # noqa: E402
 
 
@@ -161,6 +162,25 @@ def cut_off():
         check_folder()
 
 
+def unknown_subcommand():
+    """A subcommand that may write and that this node does not know must stop the start instead of being skipped."""
+    digest = connect().call("DEBUG", "DIGEST")
+    lab("kill")
+    size = os.path.getsize(last_file())
+    with open(last_file(), "ab") as f:
+        f.write(encode(("CLUSTER", "DROPSLOT", 1)))
+    try:
+        lab("start")
+    except subprocess.CalledProcessError:
+        with open(os.path.join(NODE, "slotwire.log"), errors="replace") as f:
+            expect("the log names the subcommand", "unknown subcommand 'cluster DROPSLOT'" in f.read(), True)
+    else:
+        raise Failed("the node started from an AOF with an unknown subcommand")
+    os.truncate(last_file(), size)
+    lab("start")
+    expect("the digest without the unknown subcommand", connect().call("DEBUG", "DIGEST"), digest)
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--rounds", type=int, default=2)
@@ -171,6 +191,7 @@ def main():
         read_theirs()
         kill_at_any_moment(args.kills)
         cut_off()
+        unknown_subcommand()
     except Failed as failure:
         sys.exit("aof: %s" % failure)
 

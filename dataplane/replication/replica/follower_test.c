@@ -649,7 +649,6 @@ int main(void)
         TEST(test_strings_longer_than_those_of_clients),
         TEST(test_functions_are_kept),
         TEST(test_scripts_of_older_primaries),
-        TEST(test_scripts_of_older_primaries),
         TEST(test_renamed_commands_keep_their_names),
         TEST(test_lrem_with_int64_min),
         TEST(test_unknown_commands_stop_replication),
