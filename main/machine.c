@@ -199,7 +199,7 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
         memcpy(c.tcp.secret, secret, sizeof(secret));
         m->lcores[i] = lcore_new(&c);
         if (m->lcores[i] == NULL) {
-            snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize lcore %u: out of memory", i);
+            snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize lcore %u: see the log above", i);
             return false;
         }
     }

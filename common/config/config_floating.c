@@ -139,8 +139,9 @@ bool floating_ip_set(struct config *config, const struct slice *words, int word_
     char text[TEXT_MAX], *rest, *word;
     size_t len = 0;
     for (int i = 0; i < word_count; i++) {
-        if (words[i].len >= sizeof(text) - len - 1 ||
-            (words[i].len > 0 && memchr(words[i].data, '\0', words[i].len)))
+        if (words[i].len > 0 && memchr(words[i].data, '\0', words[i].len))
+            return refuse(err, "floating-ip must not contain a NUL byte");
+        if (words[i].len >= sizeof(text) - len - 1)
             return refuse(err, "floating-ip takes at most %d addresses", FLOATING_IP_MAX);
         len += (size_t)snprintf(text + len, sizeof(text) - len, "%.*s ", (int)words[i].len,
                                 (const char *)words[i].data);
