@@ -68,14 +68,14 @@ enum repl_replica_state {
 };
 
 /* Who a replica is; immutable. */
-struct repl_card {
+struct repl_replica_info {
     char host[REPL_HOST_SIZE]; /* as it announced itself, else where it connected from */
     uint16_t port;             /* 0: not announced */
     uint64_t client_id;
 };
 
 struct repl_replica {
-    _Atomic(const struct repl_card *) card; /* w: control; NULL: the place is free */
+    _Atomic(const struct repl_replica_info *) card; /* w: control; NULL: the place is free */
     _Atomic(uint32_t) state;                /* enum repl_replica_state; w: the link's lcore */
     _Atomic(uint64_t) ack_offset;           /* w: the link's lcore */
     _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */

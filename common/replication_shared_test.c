@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-static void place_set(struct repl_replica *r, const struct repl_card *card,
+static void place_set(struct repl_replica *r, const struct repl_replica_info *card,
                       enum repl_replica_state state, uint64_t offset, uint64_t heard_s)
 {
     atomic_store(&r->state, state);
@@ -15,7 +15,7 @@ static void place_set(struct repl_replica *r, const struct repl_card *card,
 
 static void test_counts(void **state)
 {
-    static const struct repl_card card = {.host = "10.0.0.2", .port = 6379};
+    static const struct repl_replica_info card = {.host = "10.0.0.2", .port = 6379};
     struct repl_shared *shared = calloc(1, sizeof(*shared));
     assert_int_equal(repl_replicas_count(shared), 0);
     assert_int_equal(repl_replicas_acked(shared, 0), 0);

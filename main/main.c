@@ -328,7 +328,7 @@ static enum boot_load_begun data_load(struct run *run)
                                    .base_fd = -1};
     if (!boot_restore(config_get(), supervisor_busy))
         return BOOT_LOAD_FAILED;
-    aof_tell_unread(config_get());
+    aof_warn_unread(config_get());
     if (!config_get()->appendonly)
         return boot_load_begin(&run->boot);
     run->aof = (struct boot_aof){.node = &run->machine->node,

@@ -40,7 +40,7 @@ struct replica_seat {
     void (*lcore_run)(struct replica_seat *seat, struct seat_mail *mail, void *worker);
     void (*control_run)(struct replica_seat *seat, struct seat_mail *mail, void *control);
     /* With ask. */
-    struct repl_card card;
+    struct repl_replica_info card;
     char id[REPL_ID_SIZE + 1]; /* "": everything is wanted */
     int64_t offset;            /* of the first byte wanted, from 1 on */
     bool takeover;             /* our primary: it wants to follow us from now on */

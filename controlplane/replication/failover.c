@@ -21,7 +21,7 @@ enum failover_action failover_start(struct failover *f, const struct failover_or
     return FAILOVER_PAUSE;
 }
 
-bool failover_may_take(const struct failover *f, const struct repl_card *card)
+bool failover_may_take(const struct failover *f, const struct repl_replica_info *card)
 {
     return f->host[0] == '\0' || (card->port == f->port && strcmp(card->host, f->host) == 0);
 }
@@ -32,7 +32,7 @@ static enum failover_action follow(struct failover *f)
     return FAILOVER_FOLLOW;
 }
 
-enum failover_action failover_tick(struct failover *f, const struct repl_card *card,
+enum failover_action failover_tick(struct failover *f, const struct repl_replica_info *card,
                                    uint64_t now_us)
 {
     if (f->state != REPL_FAILOVER_WAIT_REPLICA)

@@ -42,10 +42,10 @@ enum failover_action failover_start(struct failover *f, const struct failover_or
                                     uint64_t now_us);
 /* From time to time while it waits. card: of a replica that may take over and has every byte, now
  * that writes stand still; NULL: there is none yet. */
-enum failover_action failover_tick(struct failover *f, const struct repl_card *card,
+enum failover_action failover_tick(struct failover *f, const struct repl_replica_info *card,
                                    uint64_t now_us);
 /* Whether this replica may take over. */
-bool failover_may_take(const struct failover *f, const struct repl_card *card);
+bool failover_may_take(const struct failover *f, const struct repl_replica_info *card);
 /* What the other one has answered. */
 enum failover_action failover_answered(struct failover *f, bool accepted);
 enum failover_action failover_abort(struct failover *f);

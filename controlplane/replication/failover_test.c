@@ -6,8 +6,8 @@
 
 #define S UINT64_C(1000000)
 
-static const struct repl_card near = {.host = "10.0.0.2", .port = 6379};
-static const struct repl_card far = {.host = "10.0.0.3", .port = 6379};
+static const struct repl_replica_info near = {.host = "10.0.0.2", .port = 6379};
+static const struct repl_replica_info far = {.host = "10.0.0.3", .port = 6379};
 
 static void test_to_the_first(void **state)
 {

@@ -89,10 +89,10 @@ static inline bool aof_is_on(const struct aof *a)
 
 /* ---- control thread, at the start, and when the data set is loaded anew ---- */
 /* Says in the log which append-only files in dir the configuration leaves aside. */
-void aof_tell_unread(const struct config *config);
+void aof_warn_unread(const struct config *config);
 /* After aof_open(): logs a warning if dbfilename was changed after the AOF's last change, other
  * than by this node's own save. */
-void aof_tell_newer_rdb(const struct aof *a);
+void aof_warn_newer_rdb(const struct aof *a);
 /* Before aof_open(): moves the AOF's files, if there are any, into the subdirectory `label` of
  * appenddirname. Returns false, with the reason in error, if that fails or a node uses them. */
 bool aof_set_aside(const struct config *config, const char *label, char error[AOF_ERROR_SIZE]);

@@ -60,7 +60,7 @@ bool aof_manifest_write(const struct aof *a)
     return good && renameat(a->folder_fd, temporary, a->folder_fd, name) == 0;
 }
 
-bool aof_folder_sync(const struct aof *a)
+bool aof_directory_sync(const struct aof *a)
 {
     return dir_sync(a->folder_fd);
 }
@@ -306,7 +306,7 @@ static bool files_begin(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
     if (has_data(a, source, error))
         return false;
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
-        aof_folder_sync(a)) {
+        aof_directory_sync(a)) {
         if (source == a->name)
             source_rename(a);
         return true;
@@ -328,7 +328,7 @@ static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
     for (size_t i = 0; i < old.count && good; i++)
         good = aof_manifest_add(&a->manifest, &old.files[i]);
     aof_manifest_free(&old);
-    if (good && aof_manifest_write(a) && aof_folder_sync(a))
+    if (good && aof_manifest_write(a) && aof_directory_sync(a))
         return true;
     snprintf(error, AOF_ERROR_SIZE, "cannot create the initial AOF base file: %s", strerror(errno));
     return false;
@@ -406,7 +406,7 @@ static bool files_set_aside(const struct aof *a, const char *label, char error[A
     each_name(a, aside_move_ours, &aside);
     aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
     aside_move(&aside, manifest);
-    if (aside.error == 0 && !aof_folder_sync(a))
+    if (aside.error == 0 && !aof_directory_sync(a))
         aside.error = errno;
     if (aside.error != 0)
         snprintf(error, AOF_ERROR_SIZE, "the files in %.128s cannot be moved to %.64s: %s",
@@ -449,7 +449,7 @@ bool aof_doubt_note(const struct aof *a)
     int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
     if (fd >= 0)
         close(fd);
-    (void)aof_folder_sync(a);
+    (void)aof_directory_sync(a);
     return fd >= 0;
 }
 
@@ -556,7 +556,7 @@ bool aof_incr_last(struct aof *a)
 {
     const struct aof_manifest *m = &a->manifest;
     if (m->count == 0 || m->files[m->count - 1].type != AOF_INCR)
-        return aof_incr_new(a) && aof_manifest_write(a) && aof_folder_sync(a);
+        return aof_incr_new(a) && aof_manifest_write(a) && aof_directory_sync(a);
     return incr_open(a, m->files[m->count - 1].name, 0);
 }
 

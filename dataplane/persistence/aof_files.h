@@ -9,7 +9,7 @@ void aof_files_close(struct aof *a);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(const struct aof *a);
 /* Then it is sure to be found. */
-bool aof_folder_sync(const struct aof *a);
+bool aof_directory_sync(const struct aof *a);
 /* A sync has failed: the next start writes a new base, unless there is one before, or all is well
  * again. False: that was known already, or cannot be noted. */
 bool aof_doubt_note(const struct aof *a);

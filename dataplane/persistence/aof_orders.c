@@ -30,7 +30,7 @@ static bool manifest_replace(struct aof *a)
 {
     if (!aof_manifest_write(a))
         return false;
-    if (!aof_folder_sync(a))
+    if (!aof_directory_sync(a))
         aof_fatal(a, "synced");
     return true;
 }

@@ -24,7 +24,7 @@ static bool is_ours(const struct config *config, const char *manifest)
            strcmp(manifest + len, ".manifest") == 0;
 }
 
-void aof_tell_unread(const struct config *config)
+void aof_warn_unread(const struct config *config)
 {
     DIR *directory = opendir(config->appenddirname);
     bool one_file = access(config->appendfilename, F_OK) == 0; /* Redis before 7.0 */
@@ -59,7 +59,7 @@ static bool is_older(const struct aof *a, const char *name, const struct stat *r
 }
 
 /* The node touches the manifest after each of its own saves (rdb_file_writer.c). */
-void aof_tell_newer_rdb(const struct aof *a)
+void aof_warn_newer_rdb(const struct aof *a)
 {
     char manifest[AOF_NAME_SIZE + 16];
     struct stat rdb;

@@ -186,18 +186,18 @@ void functions_unuse(struct functions_used *used)
     free(used->libraries);
 }
 
-static const struct function_said *functions_of(const struct function_library *library)
+static const struct function_info *functions_of(const struct function_library *library)
 {
     return atomic_load_explicit(&library->functions, memory_order_acquire);
 }
 
-void function_library_set_info(struct function_library *library, struct function_said *info)
+void function_library_set_info(struct function_library *library, struct function_info *info)
 {
-    struct function_said *none = NULL;
+    struct function_info *none = NULL;
     atomic_store_explicit(&library->looked, true, memory_order_relaxed);
     if (!atomic_compare_exchange_strong_explicit(&library->functions, &none, info,
                                                  memory_order_release, memory_order_relaxed))
-        function_said_free(info);
+        function_info_free(info);
 }
 
 bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags)
@@ -205,7 +205,7 @@ bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *fl
     bool found = false;
     pthread_mutex_lock(&p->functions_lock);
     for (const struct function_library *l = p->functions; l && !found; l = l->next)
-        for (const struct function_said *f = functions_of(l); f && !found; f = f->next) {
+        for (const struct function_info *f = functions_of(l); f && !found; f = f->next) {
             found = slice_equal_word(name, f->name);
             *flags = f->flags;
         }
@@ -220,7 +220,7 @@ struct functions_size functions_size(struct persistence_node *p)
     for (const struct function_library *f = p->functions; f; f = f->next) {
         size.libraries++;
         size.bytes += sizeof(*f) + f->len;
-        for (const struct function_said *info = functions_of(f); info; info = info->next)
+        for (const struct function_info *info = functions_of(f); info; info = info->next)
             size.functions++;
     }
     pthread_mutex_unlock(&p->functions_lock);

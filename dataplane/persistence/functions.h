@@ -48,7 +48,7 @@ void functions_unuse(struct functions_used *used);
 extern void (*functions_inspect)(struct function_library *first, bool brief);
 /* Takes ownership of the list and records it as the library's functions, or frees it if they are
  * already known. Any thread. */
-void function_library_set_info(struct function_library *library, struct function_said *info);
+void function_library_set_info(struct function_library *library, struct function_info *info);
 /* Sets *flags to the enum script_flags of a function. Returns false if no function of that name is
  * known. Any thread. */
 bool functions_flags(struct persistence_node *p, struct slice name, uint32_t *flags);

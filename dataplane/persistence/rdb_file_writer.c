@@ -94,7 +94,7 @@ static void file_finish(struct rdb_writer_thread *t)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
-    /* So the next start does not take this file for a backup: aof_tell_newer_rdb(). */
+    /* So the next start does not take this file for a backup: aof_warn_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])
         (void)utimensat(t->folder_fd, t->manifest, NULL, 0);
     if (t->fd >= 0)

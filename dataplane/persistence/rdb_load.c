@@ -20,10 +20,10 @@ struct function_library *function_library_new(struct slice code)
     return library;
 }
 
-void function_said_free(struct function_said *first)
+void function_info_free(struct function_info *first)
 {
     while (first) {
-        struct function_said *next = first->next;
+        struct function_info *next = first->next;
         free(first);
         first = next;
     }
@@ -33,7 +33,7 @@ void function_library_release(struct function_library *library)
 {
     if (atomic_fetch_sub_explicit(&library->users, 1, memory_order_acq_rel) != 1)
         return;
-    function_said_free(atomic_load_explicit(&library->functions, memory_order_relaxed));
+    function_info_free(atomic_load_explicit(&library->functions, memory_order_relaxed));
     free(library);
 }
 

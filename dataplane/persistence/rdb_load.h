@@ -30,8 +30,8 @@ struct rdb_load_options {
 };
 
 /* A function, by what its library says of it. */
-struct function_said {
-    struct function_said *next;
+struct function_info {
+    struct function_info *next;
     uint32_t flags; /* enum script_flags */
     char name[];
 };
@@ -43,7 +43,7 @@ struct function_library {
     _Atomic(bool) told; /* the log, that it does not compile */
     /* Those of its functions that can be called; set once, when its code has run first, on any
      * thread (functions.h). looked: somebody has tried. */
-    _Atomic(struct function_said *) functions;
+    _Atomic(struct function_info *) functions;
     _Atomic(bool) looked;
     struct function_header header;
     size_t len;
@@ -52,7 +52,7 @@ struct function_library {
 /* One user: the caller. NULL: out of memory. */
 struct function_library *function_library_new(struct slice code);
 void function_library_release(struct function_library *library);
-void function_said_free(struct function_said *first);
+void function_info_free(struct function_info *first);
 /* Releases all of a list. */
 void function_libraries_free(struct function_library *first);
 

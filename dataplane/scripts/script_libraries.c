@@ -269,15 +269,15 @@ static void library_drop(struct script_libraries *all, struct script_library **a
 
 static void publish_function_info(const struct script_library *library)
 {
-    struct function_said *first = NULL, **end = &first;
+    struct function_info *first = NULL, **end = &first;
     for (const struct script_function *f = library->functions; f; f = f->next) {
         const struct script *script = f->compiled.script;
-        struct function_said *info = malloc(sizeof(*info) + script->len + 1);
+        struct function_info *info = malloc(sizeof(*info) + script->len + 1);
         if (!info) { /* the next lcore that compiles the library tries again */
-            function_said_free(first);
+            function_info_free(first);
             return;
         }
-        *info = (struct function_said){.flags = script->flags};
+        *info = (struct function_info){.flags = script->flags};
         memcpy(info->name, script->text, script->len + 1);
         *end = info;
         end = &info->next;

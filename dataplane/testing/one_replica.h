@@ -70,7 +70,7 @@ static struct repl_log *log_of(void)
 /* Answers the replica's request as the control thread would, and assigns it place 0. */
 static void answer(enum replica_answer answered, uint64_t from)
 {
-    static const struct repl_card card = {.host = "10.0.0.9", .port = 7000};
+    static const struct repl_replica_info card = {.host = "10.0.0.9", .port = 7000};
     struct repl_shared *shared = &test_node_shared(node)->repl;
     seat->answered = answered;
     seat->place = 0;

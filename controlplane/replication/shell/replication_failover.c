@@ -74,13 +74,13 @@ static void act(struct repl_shell *s, enum failover_action action)
 }
 
 /* What a replica says of itself may be nonsense, or nothing. */
-static bool has_address(const struct repl_card *card)
+static bool has_address(const struct repl_replica_info *card)
 {
     return card->port > 0 && host_name_valid(slice_str(card->host));
 }
 
 /* One that has every byte, now that there are no more. */
-static const struct repl_card *replica_complete(struct repl_shell *s)
+static const struct repl_replica_info *replica_complete(struct repl_shell *s)
 {
     uint64_t end = s->host.log(s->host.arg).end;
     for (unsigned i = 0; s->writes_stand && i < REPL_REPLICAS_MAX; i++) {

@@ -180,7 +180,7 @@ static void places_tell(struct repl_shell *s)
 static void place_take(struct repl_shell *s, struct replica_seat *seat)
 {
     struct repl_replica *r = &s->host.shared->replicas[seat->place];
-    struct repl_card *card = must_malloc(sizeof(*card));
+    struct repl_replica_info *card = must_malloc(sizeof(*card));
     *card = seat->card;
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);
@@ -252,7 +252,7 @@ static void on_gone(struct repl_shell *s, struct replica_seat *seat)
         s->takeover = NULL;
     if (seat->place < REPL_REPLICAS_MAX && s->seats[seat->place] == seat) {
         struct repl_replica *r = &s->host.shared->replicas[seat->place];
-        const struct repl_card *card =
+        const struct repl_replica_info *card =
             atomic_exchange_explicit(&r->card, NULL, memory_order_acq_rel);
         repl_shell_retire(s, (void *)(uintptr_t)card);
         s->seats[seat->place] = NULL;

@@ -5,7 +5,7 @@
 
 /* Of a replica of ours, copied from its place; false: the place is free. */
 struct replica_seen {
-    const struct repl_card *card;
+    const struct repl_replica_info *card;
     enum repl_replica_state state;
     unsigned long long offset;
     int64_t lag_s;

@@ -313,7 +313,7 @@ static void seat_run(struct replica_seat *seat, struct seat_mail *mail, void *wo
 
 /* ---- what the replica says ---- */
 
-static void card_fill(const struct replica_link *link, struct repl_card *card)
+static void card_fill(const struct replica_link *link, struct repl_replica_info *card)
 {
     const struct session *s = link->session;
     char peer[STREAM_NAME_SIZE] = "";
