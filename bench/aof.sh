@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# SETs per second with each appendfsync: this node on TAP against Redis over a veth pair, same client, disk and core
+# SET throughput with each appendfsync policy: slotwire on TAP, Redis on veth, with the same client, disk and core
 . "$root/bench/lib.sh"
 
 requests=${REQUESTS:-100000}
@@ -27,17 +27,17 @@ measure() { # array host prefix...
   done
 }
 
-say "this node behind TAP ..."
+say "Measuring slotwire on TAP ..."
 declare -A node redis
 SLOTWIRE_EXTRA="save \"\"" lab up 1 bench
 measure node 10.77.0.1 lab exec
 lab down
 
-say "Redis over a veth pair between two namespaces ..."
+say "Measuring Redis on a veth pair ..."
 redis_behind_veth
 measure redis 10.78.0.1 ip netns exec swbench-b
 
-printf '\n%-22s %14s %14s %8s\n' "SET, appendfsync" "this node" "Redis" "ratio"
+printf '\n%-22s %14s %14s %8s\n' "SET/s by appendfsync" "slotwire" "Redis" "ratio"
 for mode in "${modes[@]}"; do
   for p in 1 16; do
     k=$mode$p

@@ -1,5 +1,5 @@
-/* The links of `scripts/bench tcp-links`: a round trip of 40 ms, or 300, and what goes
- * wrong on each; far and sea are those of `scripts/bench long-paths`. */
+/* Link profiles for the TCP benchmarks and tests. Most have an RTT of 40 ms and one impairment;
+ * "far" and "sea" are for `scripts/bench long-paths`. */
 #pragma once
 #include <stddef.h>
 #include <string.h>
@@ -28,7 +28,7 @@ static const struct bad_link bad_links[] = {
     {"queue-marks", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67, .mark_min = 40}},
     {"policer", {HALF_RTT, .police_bps = 20000000, .police_bytes = 100000}},
     {"few-acks", {HALF_RTT, .ack_hold_us = 10000}},
-    /* All of it at once, on a short way. */
+    /* All impairments combined, with a short RTT. */
     {"worst",
      {.delay_us = 1000,
       .jitter_us = 200,

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# The cluster bus at 10 to 2,000 nodes in simulation: convergence, bytes, CPU, by way of spreading news
-# CLUSTER_SIM_NODES="10 100" runs fewer. 1,000 nodes take 1.4 GB of memory and some five minutes for each way; 2,000 take 5 GB
-# and a quarter of an hour, ring alone an hour.
+# Simulated cluster bus with 10 to 2,000 nodes: convergence time, traffic and CPU use for each gossip mode
+# CLUSTER_SIM_NODES="10 100" selects smaller clusters. 1,000 nodes need 1.4 GB of memory and about 5 minutes per mode;
+# 2,000 nodes need 5 GB and about 15 minutes per mode, or an hour in ring mode.
 # shellcheck disable=SC2154  # sourced by scripts/bench
 
 bench=$build_dir/tests/sim/cluster-sim-bench
 [ -x "$bench" ] || die "$bench is not built"
 rows=$(mktemp)
 plot=${CLUSTER_SIM_PLOT:-$build_dir/cluster-sim.svg}
-say "node timeout 15 s, half of the nodes are replicas; CPU is that of the control plane's step, for one node"
-printf '%6s %-7s %12s %12s %12s %10s %10s %9s %8s\n' nodes mode 'half know' 'all know' 'bytes/s' \
+say "Node timeout 15 s; half of the nodes are replicas. Traffic and CPU use (of the cluster state machine) are per node."
+printf '%6s %-7s %12s %12s %12s %10s %10s %9s %8s\n' nodes mode '50% reached' 'all reached' 'bytes/s' \
   'msgs/s' 'us/msg' 'entries' 'core %'
 for nodes in ${CLUSTER_SIM_NODES:-10 100 1000 2000}; do
   seconds=8 # a whole round of probes

@@ -1,8 +1,8 @@
-"""What bench/commands.sh measures.
+"""Workload and report of bench/commands.sh.
 
-commands.py data N     a data set as RESP: small values of each type under N keys each, and one large one of some types
-commands.py list       FAMILY and command per line, for slotwire-loadgen: each '#' is a number from 1000000 on
-commands.py table      from lines "FAMILY, command, rate here, rate of Redis" with tabs between"""
+commands.py data N     print the data set as RESP: N small values of each type, and one large value of some types
+commands.py list       print FAMILY and a command per line, for slotwire-loadgen; each '#' is a number from 1000000 up
+commands.py table      print the report from tab-separated lines: family, command, slotwire's rate, Redis's rate"""
 import hashlib
 import math
 import statistics
@@ -79,7 +79,7 @@ def table(lines):
     for line in lines:
         family, command, node, redis = line.rstrip("\n").split("\t")
         rates.setdefault(family, {}).setdefault(command, []).append((float(node), float(redis)))
-    print(f"\n{'operations per second, one core':<72} {'this node':>10} {'Redis':>10} {'ratio':>6}")
+    print(f"\n{'operations per second, one core':<72} {'slotwire':>10} {'Redis':>10} {'ratio':>6}")
     families = {}
     for family, commands in rates.items():
         for command, runs in commands.items():

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Each family of commands at pipeline 16: operations per second of a core, this node and Redis, through the same client
+# Throughput per core of each command family at pipeline depth 16: slotwire and Redis with the same client
 . "$root/bench/lib.sh"
 
 # The client is slotwire-loadgen on core 1, the server has core 0. To the node it speaks by virtio-user and vhost, to Redis
@@ -40,7 +40,7 @@ rate() {
   awk -v ns=$((after - before)) '$2 == "answered" {printf "%.0f", $3 * 1e9 / ns}' "$work/out"
 }
 
-say "the node behind vhost, Redis behind TAP, $keys keys of each type ..."
+say "Measuring slotwire on vhost and Redis on TAP, $keys keys of each type ..."
 declare -A pids
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --idle adaptive --dir "$work" \
   --unixsocket "$work/node.sock"
@@ -53,7 +53,7 @@ pids[redis]=$!
 for who in node redis; do
   for ((i = 0; i < 200; i++)); do [ -S "$work/$who.sock" ] && break; sleep 0.05; done
   python3 "$root/bench/commands.py" data "$keys" | redis-cli -s "$work/$who.sock" --pipe > "$work/fill"
-  grep -q 'errors: 0,' "$work/fill" || die "$who does not take the data: $(tail -n 1 "$work/fill" "$work/$who.log")"
+  grep -q 'errors: 0,' "$work/fill" || die "cannot load the data set into $who: $(tail -n 1 "$work/fill" "$work/$who.log")"
 done
 
 python3 "$root/bench/commands.py" list | grep -E "$only" > "$work/list" ||

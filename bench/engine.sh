@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# GET and SET in the node's own loop, without NIC or client: cycles or instructions for each, also beside another build
-# builds what it needs, without root
+# Cycles or instructions per GET and SET in the lcore loop, without NIC or client; can compare two builds
+# Builds its own programs and needs no root.
 rounds=${ROUNDS:-60} other='' how=time quick='' bench=bench tls='' options=()
 while [ $# != 0 ]; do
   case $1 in
     --callgrind) how=count ;;
     --quick) quick=-quick ;;
     --tls) tls=$(mktemp -d /tmp/slotwire-engine.XXXXXX) ;;
-    --stages) bench=stages options=(--requests 2500 "${options[@]}") ;; # short: many are not interrupted
-    --against) [ $# -gt 1 ] || die "--against FOLDER: another checkout, or its build folder"; shift; other=$1 ;;
-    --rounds) [[ ${2:-} =~ ^[1-9][0-9]*$ ]] || die "--rounds N"; shift; rounds=$1 ;;
+    --stages) bench=stages options=(--requests 2500 "${options[@]}") ;; # short samples are rarely preempted
+    --against) [ $# -gt 1 ] || die "--against requires another checkout or a build directory"; shift; other=$1 ;;
+    --rounds) [[ ${2:-} =~ ^[1-9][0-9]*$ ]] || die "--rounds requires a positive integer"; shift; rounds=$1 ;;
     -h | --help) how=help ;;
     *) options+=("$1") ;;
   esac
@@ -17,50 +17,53 @@ while [ $# != 0 ]; do
 done
 [ $how != help ] || {
   cat <<'HELP'
-scripts/bench engine [OPTION...]: what a request costs an lcore, from the frame to the keyspace and back
+usage: scripts/bench engine [OPTION...]
+Measures the CPU cost of a request on an lcore, from the received packet to the transmitted reply.
 
-  --mix get,set          get, set, set-ex (with a time to live), ping, or reads and writes in percent: 90:10
-  --order uniform        which keys are asked for: uniform, zipf (exponent 0.99)
-  --pipeline 1,16        requests that a client sends before it waits for the replies, 64 at most
-  --keys 500000          how many there are
-  --connections 50       of each lcore
-  --lcores 1             each wants a CPU of its own
-  --apart                beside each node of several lcores as many nodes of one, at the same time: what the machine can do
-  --value-bytes 32
-  --tls                  clients speak TLS 1.3; what they pay for it themselves does not count
-  --cluster              the node is one of a cluster, and has all slots
-  --log                  changes go to the replication log, as with a replica
-  --script | --limiter   instead of GET an EVALSHA that does the same, or one that counts a client's requests
-  --user 'resetkeys ~key:*'   clients whose user is limited so; their keys are key:aaaaaaaa and the like
+Workload (the values shown are the defaults, except for --user):
+  --mix get,set          get, set, set-ex (SET with a TTL), ping, or a read:write percentage such as 90:10
+  --order uniform        key distribution: uniform or zipf (exponent 0.99)
+  --pipeline 1,16        pipeline depth, at most 64
+  --keys 500000          number of keys
+  --connections 50       connections per lcore
+  --lcores 1             number of lcores; each needs its own CPU
+  --value-bytes 32       value size
+  --apart                compare N lcores with N single-lcore nodes that run concurrently
+  --tls                  use TLS 1.3; the clients' encryption is not counted
+  --cluster              run in cluster mode, with all slots
+  --log                  enable the replication log, as a replica does
+  --script | --limiter   replace GET with EVALSHA of a script that runs GET, or of a rate limiter
+  --user 'resetkeys ~key:*'   apply these ACL rules to the clients' user; keys have the form key:aaaaaaaa
 
-Numbers, mixes and orders but for --value-bytes may be lists, 1,2,4; each combination is a line of the table:
-  node        cycles of an lcore for one request, the median of the rounds
-  spread      between the rounds' quartiles
-  port        cycles of the port's own clients besides, which do not count
-  M/s of CPU  millions of requests per second of the lcores' CPU time, all of them together
-  to first    that rate beside the one with the first number of keys, connections and lcores, the median of the rounds
-  to apart    that rate beside the one of nodes apart
+Measurement:
+  --against DIRECTORY    compare with another checkout or build directory; a ratio above 1 means this one is slower
+  --callgrind            count instructions instead of cycles: exact, takes minutes, separate build (-Dmarch=x86-64-v3)
+  --stages               also report cycles by stage (receive, tcp, parse, ...), including the simulated clients
+  --quick                link without LTO: builds in seconds instead of minutes and runs about 6% slower
+  --rounds 60            number of rounds; a round takes one sample of about 10 ms for each table row
+  --requests 25000       requests per lcore in one sample
 
-  --against FOLDER       another checkout, or a build folder, in the same run; ratios above 1 say that this one is slower
-  --callgrind            instructions instead of cycles: exact, some minutes, in a build of its own (-Dmarch=x86-64-v3)
-  --stages               also cycles by stage: receive, tcp, parse … (with those of the port's own clients)
-  --quick                linked without LTO: in seconds instead of minutes, and some 6 % slower
-  --rounds 60            each measures every line of the table once, some 10 ms long
-  --requests 25000       of each lcore in such a piece
+The options from --mix to --lcores accept lists, such as 1,2,4. Each combination is a table row, with these columns:
+  node        lcore cycles per request (median of the rounds)
+  spread      interquartile range, as a percentage of the median
+  port        cycles per request of the simulated clients, not included in "node"
+  M/s of CPU  million requests per second of CPU time, summed over the lcores
+  to first    that rate relative to the first values of --keys, --connections and --lcores (median of the rounds)
+  to apart    that rate relative to the single-lcore nodes of --apart
 HELP
   exit 0
 }
 
-# engine_build CHECKOUT BUILD_FOLDER: sets binary.
+# engine_build CHECKOUT BUILD_DIRECTORY: builds the benchmark and sets $binary.
 engine_build() {
   local root=$1 build_dir=$2 build_targets=("bench/engine/engine-$bench$quick") march=()
   if [ $how = count ]; then build_targets=("bench/engine/engine-count$quick") march=(-Dmarch=x86-64-v3); fi
-  say "building ${build_targets[*]} in $build_dir"
+  say "Building ${build_targets[*]} in $build_dir"
   build_node "${march[@]}"
   binary=$build_dir/${build_targets[0]}
 }
 
-# engine_copy CHECKOUT: its sources, with this benchmark in them, in build-against; the builds there stay.
+# engine_copy CHECKOUT: copies its sources and this tree's benchmark to build-against, keeping the builds there.
 engine_copy() {
   local copy=$root/build-against
   mkdir -p "$copy"
@@ -78,11 +81,11 @@ if [ -n "$tls" ]; then
   "$root/tests/lib/certificates" "$tls"
   options+=(--tls "$tls")
 fi
-folder=build
+build_name=build
 if [ $how = count ]; then
   need_packages valgrind
-  folder=build-count
-  engine_build "$root" "$root/$folder"
+  build_name=build-count
+  engine_build "$root" "$root/$build_name"
 else
   engine_build "$root" "$build_dir"
 fi
@@ -91,13 +94,13 @@ if [ -f "$other/build.ninja" ]; then
   engine_build "$root" "$other"
   binaries+=("$binary")
 elif [ -n "$other" ]; then
-  [ -f "$other/meson.build" ] || die "$other is neither a checkout nor a build folder"
+  [ -f "$other/meson.build" ] || die "$other is neither a checkout nor a build directory"
   engine_copy "$other"
-  engine_build "$root/build-against" "$root/build-against/$folder"
+  engine_build "$root/build-against" "$root/build-against/$build_name"
   binaries+=("$binary")
 fi
 if [ $how = time ]; then
   binaries=("$rounds" "${binaries[@]}")
-  busy_tell
+  warn_if_busy
 fi
 python3 "$root/bench/engine/engine.py" $how "${binaries[@]}" -- "${options[@]}"

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Kills a primary of three, again and again, and takes the time until its replica accepts a write: in turn in a cluster
-of six nodes of the laboratory, in one of six stock redis-servers, and in a mixed one, in which a node of the laboratory
-dies, another one is its replica, and both other primaries are stock: they have to notice, and to vote. bench/failover.sh
-runs it there.
+"""Repeatedly kills one of three primaries and measures the time until its replica accepts a write.
 
-Prints one line per kill: KIND TIMEOUT_MS TOTAL_MS, and for our nodes, whose logs say so, the milliseconds until FAIL,
-the request for votes, the election, and the first write."""
+It alternates between three clusters: six slotwire nodes, six Redis nodes, and a mixed one. In the mixed cluster the
+killed primary and its replica are slotwire nodes, and the two Redis primaries must detect the failure and vote.
+bench/failover.sh runs it in a lab.
+
+Prints one line per kill: KIND TIMEOUT_MS TOTAL_MS. For slotwire nodes it adds, from their logs, the milliseconds until
+FAIL, until the vote request and until the election is won."""
 import datetime
 import os
 import re

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# From kill -9 of a primary to the first write that its replica accepts, and until client libraries work again; Redis beside it
+# Failover time from kill -9 of a primary to the first accepted write, and until client libraries recover
 . "$root/bench/lib.sh"
 
 # Some 15 minutes; COUNT=1 TIMEOUTS=500 scripts/bench failover takes four. Libraries are measured at the last of the timeouts.
@@ -18,7 +18,7 @@ lab exec python3 "$root/bench/failover.py" "$count" $timeouts | tee "$work/runs"
 percentile() { sort -n | awk -v p="$1" '{v[NR] = $1} END {i = int(NR * p / 100 + 0.9999); if (i < 1) i = 1; print v[i]}'; }
 column() { awk -v kind="$1" -v timeout="$2" -v c="$3" '$1 == kind && $2 == timeout && $c != "-" {print $c}' "$work/runs"; }
 
-printf '\n%-10s %-8s %8s %8s %8s   %s\n' "timeout" "" median p95 max "median until FAIL, votes asked, elected, written"
+printf '\n%-10s %-8s %8s %8s %8s   %s\n' "timeout" "" median p95 max "median ms until FAIL, vote request, election, first write"
 for timeout in $timeouts; do
   for kind in node mixed redis; do
     steps=
@@ -55,7 +55,7 @@ clients() {
 }
 printf '\n%-10s %-22s %8s %8s %10s %11s\n' "$last ms" "median until" write BLPOP SUBSCRIBE SSUBSCRIBE
 for case in killed redis gone timeouts; do
-  printf '%-10s %-22s %8s\n' $case "the replica leads" "$(clients $case replica 3)"
+  printf '%-10s %-22s %8s\n' $case "replica promoted" "$(clients $case replica 3)"
   for library in "${libraries[@]}"; do
     printf '%-10s %-22s %8s %8s %10s %11s\n' $case "$library" "$(clients $case "$library" 3)" "$(clients $case "$library" 4)" \
       "$(clients $case "$library" 5)" "$(clients $case "$library" 6)"

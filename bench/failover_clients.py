@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
-"""A primary dies under applications of several client libraries; how long until each of them works again.
-bench/failover.sh runs it in a laboratory of four nodes.
+"""Kills a primary while applications of several client libraries use it, and measures how long each takes to recover.
+bench/failover.sh runs it in a lab of four nodes.
 
 usage: failover_clients.py COUNT TIMEOUT_MS
 
-killed   kill -9 of a node of the laboratory
-redis    of a stock redis-server, in a cluster of such
-gone     the node's machine with it: nobody answers any more
-timeouts the same, and the applications have the timeouts of tests/interop/failover_client.*
+Cases:
+killed    kill -9 of a slotwire node
+redis     kill -9 of a redis-server in a Redis cluster
+gone      the slotwire node's machine fails, so packets get no response
+timeouts  like gone, with the client timeouts of tests/interop/failover_client.*
 
-Prints one line for each library and turn: CASE LIBRARY, and the milliseconds from the death until a write, BLPOP,
-SUBSCRIBE and SSUBSCRIBE go well again; "-": not within 30 s after the replica leads, ".": not in this version."""
+Prints one line per library and run: CASE LIBRARY, then the milliseconds from the kill until a write, BLPOP, SUBSCRIBE
+and SSUBSCRIBE work again. "-" means not within 30 s of the promotion; "." means unsupported in this library version."""
 import os
 import subprocess
 import sys
@@ -22,16 +23,16 @@ sys.path[:0] = [os.path.join(HERE, "..", "tests", part) for part in ("lib", "int
 from cluster import Failed, Node, Ours, all_ok, stock_nodes, within  # noqa: E402
 from failover_apps import LIBRARIES, Applications, form  # noqa: E402
 
-PATIENCE_S = 30
+RECOVERY_TIMEOUT_S = 30
 WHATS = ["write", "pop", "message", "smessage"]
 
 
 def neighbour(node: Node, action: str, *rest: str) -> None:
-    """What the clients' kernel knows of its MAC: behind a router nobody would say that a machine has gone."""
+    """Edits the node's ARP entry. A static entry models a router, which does not report that a machine has failed."""
     subprocess.run(["ip", "neigh", action, node.host, *rest, "dev", "br0"], check=True)
 
 
-def machine_goes(node: Ours) -> None:
+def fail_machine(node: Ours) -> None:
     subprocess.run(["pkill", "-KILL", "-x", "-f", "slotwire-guard of %d" % node.pid()], check=True)
     neighbour(node, "replace", "lladdr", "02:00:00:00:99:99", "nud", "permanent")
 
@@ -39,7 +40,7 @@ def machine_goes(node: Ours) -> None:
 def run(case: str, nodes: list[Node], kill: dict, settings: str) -> None:
     with Applications(LIBRARIES, nodes, settings) as apps:
         apps.kill_primary(**kill)
-        end = apps.leads / 1000 + PATIENCE_S
+        end = apps.leads / 1000 + RECOVERY_TIMEOUT_S
         while time.time() < end and None in [apps.took_ms(app, what) for app, what in apps.each()]:
             time.sleep(0.05)
         print(case, "replica", apps.leads - apps.killed, flush=True)
@@ -48,8 +49,8 @@ def run(case: str, nodes: list[Node], kill: dict, settings: str) -> None:
             print(case, app.library, *took, flush=True)
 
 
-def come_back(nodes: list[Node]) -> None:
-    """The dead node follows the one who has taken its place, and stands in its place in the list."""
+def rejoin(nodes: list[Node]) -> None:
+    """Restarts the killed node as a replica of its successor, and swaps the two in the list."""
     nodes[2].kill()
     nodes[2].start()
     nodes[2:] = nodes[3], nodes[2]
@@ -60,8 +61,8 @@ def come_back(nodes: list[Node]) -> None:
 
 def main() -> None:
     count, timeout_ms = map(int, sys.argv[1:])
-    with tempfile.TemporaryDirectory() as folder:
-        stock = stock_nodes(range(7001, 7005), folder, timeout_ms)
+    with tempfile.TemporaryDirectory() as directory:
+        stock = stock_nodes(range(7001, 7005), directory, timeout_ms)
         try:
             ours = [Ours(i) for i in range(1, 5)]
             for nodes in ours, stock:
@@ -69,13 +70,13 @@ def main() -> None:
                 form(nodes)
             for _ in range(count):
                 run("killed", ours, {}, "default")
-                come_back(ours)
+                rejoin(ours)
                 run("redis", stock, {}, "default")
-                come_back(stock)
+                rejoin(stock)
                 for case, settings in ("gone", "default"), ("timeouts", "timeouts"):
-                    run(case, ours, {"silence": machine_goes}, settings)
+                    run(case, ours, {"silence": fail_machine}, settings)
                     neighbour(ours[2], "del")
-                    come_back(ours)
+                    rejoin(ours)
         finally:
             for node in stock:
                 node.kill()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# GET and SET through the kernel: this node on TAP against Redis over a veth pair, same client, one core each
+# GET and SET throughput through the kernel: slotwire on TAP, Redis on veth, with the same client and one core each
 . "$root/bench/lib.sh"
 
 requests=${REQUESTS:-300000}
@@ -7,7 +7,7 @@ export SLOTWIRE_LAB=bench-tap
 lab() { "$root/scripts/lab" "$@"; }
 trap 'lab down; bench_end' EXIT
 
-say "this node behind TAP ..."
+say "Measuring slotwire on TAP ..."
 lab up 1 bench
 declare -A node redis
 measure() { # array prefix...
@@ -23,12 +23,12 @@ lab exec taskset -c 1 redis-benchmark -h 10.77.0.1 -t set -n 300000 -r 100000 -P
 measure node lab exec taskset -c 1 redis-benchmark -h 10.77.0.1
 lab down
 
-say "Redis over a veth pair between two namespaces ..."
+say "Measuring Redis on a veth pair ..."
 redis_behind_veth
 ip netns exec swbench-b taskset -c 1 redis-benchmark -h 10.78.0.1 -t set -n 300000 -r 100000 -P 16 -d 32 -q > /dev/null
 measure redis ip netns exec swbench-b taskset -c 1 redis-benchmark -h 10.78.0.1
 
-printf '\n%-12s %14s %14s %8s\n' "" "this node" "Redis" "ratio"
+printf '\n%-12s %14s %14s %8s\n' "requests/s" "slotwire" "Redis" "ratio"
 for k in get1 get16 set1 set16; do
   printf '%-12s %14.0f %14.0f %8s\n' "$k" "${node[$k]}" "${redis[$k]}" "$(ratio "${node[$k]}" "${redis[$k]}")"
 done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# GET of 32 bytes over virtio-user and vhost: against testpmd's packet rate and against Redis on loopback
+# GET throughput (32-byte values) over virtio-user and vhost, compared with testpmd and with Redis on loopback
 . "$root/bench/lib.sh"
 
 # A virtual machine's cores change places on the host within seconds and everything here changes with them by half,
@@ -38,7 +38,7 @@ redis_get() { redis_bench taskset -c 1 redis-benchmark -p 7399 -t get -c $connec
 # A process that is not measured stands still: it polls.
 measured() { kill -CONT "$1"; "${@:2}"; kill -STOP "$1"; }
 
-say "the node behind vhost on core 0, its load generator behind virtio-user on core 1; Redis the same way on loopback ..."
+say "Measuring slotwire over vhost and Redis over loopback (server on core 0, load generator on core 1) ..."
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --dir "$work"
 node=$!
 for ((i = 0; i < 200; i++)); do [ -S "$socket" ] && break; sleep 0.05; done
@@ -66,7 +66,7 @@ done
 kill -CONT "$node" "$redis"
 
 of_rounds() { awk -v m="$1" '$1 == m {print $2}' "$work/rounds" | median | awk -v f="$2" '{printf f, $1}'; }
-printf '\n%-28s %14s %14s %8s\n' "medians of $rounds rounds" "this node" "peer" "ratio"
+printf '\n%-28s %14s %14s %8s\n' "medians of $rounds rounds" "slotwire" "reference" "ratio"
 printf '%-28s %14s %14s %8s\n' "GET/s P=1 : testpmd pps" "$(of_rounds node_get_p1 %.0f)" "$(of_rounds testpmd_macswap %.0f)" "$(of_rounds ratio_p1_testpmd %.3f)"
 printf '%-28s %14s %14s %8s\n' "GET/s P=1 : Redis" "$(of_rounds node_get_p1 %.0f)" "$(of_rounds redis_get_p1 %.0f)" "$(of_rounds ratio_p1_redis %.2f)"
 printf '%-28s %14s %14s %8s\n\n' "GET/s P=16: Redis" "$(of_rounds node_get_p16 %.0f)" "$(of_rounds redis_get_p16 %.0f)" "$(of_rounds ratio_p16_redis %.2f)"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Ten idle nodes on this machine: CPU that each uses, and how long a first PING takes after quiet
+# CPU use of ten idle nodes, and the latency of the first PING after an idle period
 . "$root/bench/lib.sh"
 
 nodes=${NODES:-10} seconds=${SECONDS_PER_RUN:-10}

@@ -13,7 +13,7 @@ bench_end() {
 namespaces=()
 trap bench_end EXIT
 trap 'exit 130' INT TERM
-busy_tell
+warn_if_busy
 
 # start LOG CMD...: in the background; the process id is in $!.
 start() { local log=$1; shift; "$@" > "$log" 2>&1 < /dev/null & started+=($!); }
@@ -27,7 +27,7 @@ need_hugepages() {
   all=$(awk '/HugePages_Total/ {print $2}' /proc/meminfo)
   free=$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)
   [ "$free" -ge "$1" ] || echo $((all + $1 - free)) > /proc/sys/vm/nr_hugepages
-  [ "$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)" -ge "$1" ] || die "the kernel gives no $1 hugepages of 2 MiB"
+  [ "$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)" -ge "$1" ] || die "cannot reserve $1 free hugepages of 2 MiB"
 }
 
 # ratio A B: A/B with two digits.
@@ -41,7 +41,7 @@ wait_ping() { # host port [command prefix...]
     [ "$("$@" timeout 1 redis-cli -h "$host" -p "$port" ping 2> /dev/null)" = PONG ] && return 0
     sleep 0.05
   done
-  die "no answer from $host:$port"
+  die "no reply to PING from $host:$port"
 }
 
 # redis_bench PREFIX... -- redis-benchmark's arguments: requests per second of the one test.

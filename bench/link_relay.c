@@ -1,8 +1,8 @@
-/* A bad link between two kernels: passes frames from one TAP device to the other as link_model.h
- * says, in real time, since a machine may lack the kernel's own emulator (netem).
+/* Emulates a bad link: forwards frames between two TAP devices in real time, with the impairments
+ * of link_model.h. It does not depend on netem, which some kernels lack.
  *
- * link-relay LINK DEVICE DEVICE SEED: makes the devices; the caller moves each into a namespace of
- * its own. Runs until it is killed. */
+ * link-relay LINK DEVICE DEVICE SEED creates the devices, and the caller moves each into its own
+ * namespace. Runs until it is killed. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/if_tun.h>
@@ -17,7 +17,7 @@
 #include <unistd.h>
 #include "bad_links.h"
 
-#define FRAMES_MAX 8192 /* under way; more wait in the devices */
+#define FRAMES_MAX 8192 /* in flight; more wait in the devices */
 #define FRAME_BYTES 1600
 
 struct frame {
@@ -76,7 +76,7 @@ static int device_open(const char *name)
     int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
     snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", name);
     if (fd < 0 || ioctl(fd, TUNSETIFF, &request) != 0) {
-        fprintf(stderr, "link-relay: %s: %s\n", name, strerror(errno));
+        fprintf(stderr, "link-relay: cannot create TAP device %s: %s\n", name, strerror(errno));
         exit(1);
     }
     return fd;
@@ -92,7 +92,7 @@ static void take(int from, const struct link_config *l, struct rng *rng)
             return;
         uint64_t at_us = now_us();
         bool tcp = len >= 54 && f->bytes[12] == 8 && f->bytes[13] == 0 && f->bytes[23] == 6;
-        /* Neighbours find each other without loss. */
+        /* Only TCP over IPv4 is dropped or rate-limited, so ARP always succeeds. */
         enum link_frame kind = link_frame_of(f->bytes, (uint32_t)len);
         if (link_marks(l, &ways[from], at_us))
             link_mark(f->bytes);
@@ -123,7 +123,7 @@ static void deliver(void)
         const struct frame *f = &frames[number];
         bool replaced = heap_count && replaces(&frames[heap[0]], f);
         if (!replaced && write(devices[f->to], f->bytes, f->len) < 0 && errno != EIO)
-            fprintf(stderr, "link-relay: %s\n", strerror(errno));
+            fprintf(stderr, "link-relay: cannot forward a frame: %s\n", strerror(errno));
         unused[unused_count++] = number;
     }
 }
@@ -132,7 +132,7 @@ int main(int argc, char **argv)
 {
     const struct bad_link *link = argc == 5 ? bad_link_find(argv[1]) : NULL;
     if (!link) {
-        fputs("link-relay LINK DEVICE DEVICE SEED\n", stderr);
+        fputs("usage: link-relay LINK DEVICE DEVICE SEED\n", stderr);
         return 2;
     }
     struct rng rng;

@@ -222,7 +222,7 @@ static int generator_run(void *arg)
     qsbr_register();
     metrics_attach(0);
     if (!connect_all(g)) {
-        fprintf(stderr, "loadgen: only %u of %u connections came up\n", g->load.connected,
+        fprintf(stderr, "loadgen: established only %u of %u connections\n", g->load.connected,
                 g->options->connections);
         g->failed = true;
     } else {

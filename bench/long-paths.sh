@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# How long large data takes over long paths: SET, GET and full synchronisations both ways, beside a redis-server in the node's place
-# Node or redis-server are at one end of bench/link_relay.c, a client and another redis-server at the other. Milliseconds.
-# NODE is another binary to measure, for example of an earlier version.
+# Transfer time of large values and full resyncs over high-latency links, for slotwire and Redis
+# The measured server is at one end of bench/link_relay.c; a client and another redis-server are at the other end.
+# Times are in milliseconds. NODE selects another slotwire binary.
 links=${LINKS:-far sea}
 megabytes=${MEGABYTES:-64}
 servers=${SERVERS:-node linux}
@@ -27,7 +27,7 @@ path_up() {
   done
 }
 
-# redis NAME NAMESPACE ADDRESS: a stock server there, also at the socket NAME.
+# redis NAME NAMESPACE ADDRESS: starts a redis-server, which also listens on the unix socket NAME.sock.
 redis() {
   mkdir -p "$work/$1"
   start "$work/$1.log" ip netns exec "$2" redis-server --port 6379 --bind "$3" --protected-mode no --save "" --appendonly no \
@@ -40,19 +40,19 @@ node() {
     --save "" --repl-diskless-sync-delay 0 --unixsocket "$work/$1.sock"
 }
 
-answers() { for ((i = 0; i < 400; i++)); do [ "$(redis-cli -s "$1" ping 2> /dev/null)" != PONG ] || return 0; sleep 0.05; done; die "$1: no answer"; }
+wait_ready() { for ((i = 0; i < 400; i++)); do [ "$(redis-cli -s "$1" ping 2> /dev/null)" != PONG ] || return 0; sleep 0.05; done; die "no reply to PING on $1"; }
 
-# follow SOCKET ADDRESS: how long until the server has all data of the other one. Both forget it then.
-follow() {
+# full_resync SOCKET ADDRESS: prints the milliseconds of a full resync from ADDRESS, then detaches and flushes.
+full_resync() {
   local began; began=$(date +%s%3N)
-  redis-cli -s "$1" replicaof "$2" 6379 > "$work/follow"
+  redis-cli -s "$1" replicaof "$2" 6379 > "$work/full_resync"
   until redis-cli -s "$1" info replication | grep -q master_link_status:up; do
-    [ $(($(date +%s%3N) - began)) -lt 300000 ] || die "no synchronisation"
+    [ $(($(date +%s%3N) - began)) -lt 300000 ] || die "the full resync did not finish within 300 s"
     sleep 0.05
   done
   echo $(($(date +%s%3N) - began))
-  redis-cli -s "$1" replicaof no one > "$work/follow"
-  redis-cli -s "$1" flushall > "$work/follow"
+  redis-cli -s "$1" replicaof no one > "$work/full_resync"
+  redis-cli -s "$1" flushall > "$work/full_resync"
 }
 
 # measure LINK KIND
@@ -61,16 +61,16 @@ measure() {
   local address=10.79.0.1 here=$work/here.sock there=$work/there.sock client=(python3 "$root/bench/long_paths.py")
   if [ "$2" = node ]; then address=10.79.0.3; node here "$near"; else redis here "$near" "$address"; fi
   redis there "$far" 10.79.0.2
-  answers "$here"; answers "$there"
+  wait_ready "$here"; wait_ready "$there"
   local set get in out
   set=$("${at_far[@]}" "${client[@]}" "$address:6379" set "$megabytes")
   get=$("${at_far[@]}" "${client[@]}" "$address:6379" get)
-  redis-cli -s "$here" flushall > "$work/follow"
+  redis-cli -s "$here" flushall > "$work/full_resync"
   "${client[@]}" "$there" fill "$megabytes"
-  in=$(follow "$here" 10.79.0.2)
-  redis-cli -s "$there" flushall > "$work/follow"
+  in=$(full_resync "$here" 10.79.0.2)
+  redis-cli -s "$there" flushall > "$work/full_resync"
   "${client[@]}" "$here" fill "$megabytes"
-  out=$(follow "$there" "$address")
+  out=$(full_resync "$there" "$address")
   printf '%-6s%-8s%9s%9s%12s%12s\n' "$1" "$2" "$set" "$get" "$in" "$out"
   for what in set get in out; do figure "$1_$2_$what" "${!what}" ms >> "$work/figures"; done
   for i in 1 2 3; do stop_last; done
@@ -78,6 +78,6 @@ measure() {
   namespaces=()
 }
 
-printf '%-6s%-8s%9s%9s%12s%12s\n' path server SET GET 'is replica' 'has replica'
+printf '%-6s%-8s%9s%9s%12s%12s\n' path server SET GET 'as replica' 'as primary'
 for link in $links; do for kind in $servers; do measure "$link" "$kind"; done; done
 cat "$work/figures"

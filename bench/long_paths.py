@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Large values over a slow path: long_paths.py HOST:PORT|SOCKET fill MEGABYTES | set MEGABYTES | get. Prints how many ms the
-SET of one value, or its GET, took; fill stores values of a megabyte, so many."""
+"""Transfers large values: long_paths.py HOST:PORT|SOCKET fill MEGABYTES | set MEGABYTES | get
+
+set and get print the milliseconds that the SET or GET of one value took. fill stores MEGABYTES values of 1 MB each."""
 from __future__ import annotations
 
 import os
@@ -23,7 +24,7 @@ def connect(server: str) -> socket.socket:
 def set_value(link: socket.socket, key: bytes, size: int) -> None:
     link.sendall(b"*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n" % (len(key), key, size) + os.urandom(size) + b"\r\n")
     if link.recv(64) != b"+OK\r\n":
-        raise SystemExit("long_paths.py: the SET was refused")
+        raise SystemExit("long_paths.py: SET did not return OK")
 
 
 def get_value(link: socket.socket, key: bytes) -> None:
@@ -31,10 +32,10 @@ def get_value(link: socket.socket, key: bytes) -> None:
     reply = link.makefile("rb")
     size = int(reply.readline()[1:])
     while size > 0:
-        piece = reply.read(min(size, MEGABYTE))
-        if not piece:
+        chunk = reply.read(min(size, MEGABYTE))
+        if not chunk:
             raise SystemExit("long_paths.py: the server has closed the connection")
-        size -= len(piece)
+        size -= len(chunk)
 
 
 def main() -> None:

@@ -1,7 +1,7 @@
-"""longwork.py HOST PORT ELEMENTS: commands on large values, and how long PING of another client takes meanwhile.
+"""longwork.py HOST PORT ELEMENTS: runs commands on large values and measures another client's PING latency meanwhile.
 
-Prints "NAME took_ms pings p50_us p99_us max_us long_per_thousand" per command: the last is how many rounds of the lcore took
-longer than 100 us, of a thousand that had work (0 for Redis). The pinging client is a process of its own.
+Prints "NAME took_ms pings p50_us p99_us max_us long_per_thousand" per command. The last field counts the lcore's loop
+iterations that took over 100 us, per thousand busy ones (0 for Redis). The PING client is a separate process.
 """
 import multiprocessing
 import socket

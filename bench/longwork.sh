@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# PING of one client while another runs commands on values of a million elements: this node and Redis
+# PING latency while another client runs commands on values of a million elements, for slotwire and Redis
 . "$root/bench/lib.sh"
 
 elements=${ELEMENTS:-1000000}
@@ -7,16 +7,16 @@ export SLOTWIRE_LAB=bench-longwork
 lab() { "$root/scripts/lab" "$@"; }
 trap 'lab down; bench_end' EXIT
 
-say "this node behind TAP, $elements elements ..."
+say "Measuring slotwire on TAP, $elements elements ..."
 lab up 1 standalone
 lab exec taskset -c 1 python3 "$root/bench/longwork.py" 10.77.0.1 6379 "$elements" > "$work/node"
 lab down
 
-say "Redis over a veth pair between two namespaces ..."
+say "Measuring Redis on a veth pair ..."
 redis_behind_veth
 ip netns exec swbench-b taskset -c 1 python3 "$root/bench/longwork.py" 10.78.0.1 6379 "$elements" > "$work/redis"
 
-printf '\n%-12s %44s   %31s\n' "" "this node: took  PING p99    max  long rounds" "Redis: took  PING p99    max"
+printf '\n%-12s %44s   %31s\n' "" "slotwire: time  PING p99    max   long loops" "Redis: time  PING p99    max"
 while read -r command took pings p50 p99 max long && read -r _ rtook _ rp50 rp99 rmax _ <&3; do
   printf '%-12s %12s ms %5s us %6s us %6s of 1000   %8s ms %6s us %7s us\n' "$command" "$took" "$p99" "$max" "$long" \
     "$rtook" "$rp99" "$rmax"

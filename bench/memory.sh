@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Resident bytes per key beside Redis: strings (over key and value), small hashes, lists, sets and sorted sets
+# Resident memory per key, compared with Redis: overhead of strings; small hashes, lists, sets and sorted sets
 . "$root/bench/lib.sh"
 
 # 5 million strings of 32 bytes under keys of 10; a million keys of each other type, with 5 elements of 16 bytes.
@@ -43,7 +43,7 @@ measure_node() {
   pid=$(lab node 1 pid)
   before=$(rss "$pid")
   fill "$1" lab exec redis-cli -h 10.77.0.1
-  [ "$(lab exec redis-cli -h 10.77.0.1 dbsize)" = "$(count_of "$1")" ] || die "not all keys arrived"
+  [ "$(lab exec redis-cli -h 10.77.0.1 dbsize)" = "$(count_of "$1")" ] || die "slotwire did not store all keys"
   node=$(per_key "$1" "$before" "$(rss "$pid")")
   lab down
 }
@@ -54,12 +54,12 @@ measure_redis() {
   local before
   before=$(rss "${started[-1]}")
   fill "$1" redis-cli -p 7399
-  [ "$(redis-cli -p 7399 dbsize)" = "$(count_of "$1")" ] || die "not all keys arrived at Redis"
+  [ "$(redis-cli -p 7399 dbsize)" = "$(count_of "$1")" ] || die "Redis did not store all keys"
   redis=$(per_key "$1" "$before" "$(rss "${started[-1]}")")
   stop_last
 }
 
-printf '\n%-34s %10s %10s %8s\n' "resident bytes per key" "this node" "Redis" "ratio"
+printf '\n%-34s %10s %10s %8s\n' "resident bytes per key" "slotwire" "Redis" "ratio"
 for kind in $kinds; do
   measure_node "$kind"
   measure_redis "$kind"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# How long a PING on the cluster bus, and one of a client, waits while clients saturate the lcore; Redis beside it
+# Latency of cluster bus and client PINGs while other clients saturate the server, for slotwire and Redis
 . "$root/bench/lib.sh"
 
 count=${COUNT:-10000}
@@ -24,18 +24,18 @@ measure() {
 }
 declare -A result
 
-say "this node behind TAP ..."
+say "Measuring slotwire on TAP ..."
 lab up 1 bench
 lcore=$(grep -l rte-worker "/proc/$(lab node 1 pid)/task/"*/comm | head -1 | cut -d/ -f5)
 measure node 10.77.0.1 "$lcore" lab exec
 lab down
 
-say "Redis over a veth pair between two namespaces ..."
+say "Measuring Redis on a veth pair ..."
 redis_behind_veth --cluster-enabled yes
 measure redis 10.78.0.1 "$(pgrep -f "^redis-server 10.78.0.1:6379")" ip netns exec swbench-b
 
 say
-say "us; on the right those during which the kernel left the CPU to the thread that answers, and how many they are"
+say "Latency in us. Left: all requests. Right: requests during which the server thread was not preempted, and their share."
 row='%-14s %8s %8s %8s %8s   %8s %8s %8s %8s %4s%%\n'
 # shellcheck disable=SC2059  # one format for all rows
 printf "$row" "" p50 p99 p99.9 max p50 p99 p99.9 max ""

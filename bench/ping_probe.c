@@ -76,7 +76,7 @@ static void read_reply(int fd)
         read_all(fd, (uint8_t *)line + len, 1);
     long len = line[0] == '$' ? atol(line + 1) + 2 : 0;
     if (len < 0 || len > (long)sizeof(value) || (line[0] != '$' && line[0] != '+')) {
-        fprintf(stderr, "answered with %s\n", line);
+        fprintf(stderr, "unexpected reply: %s\n", line);
         exit(1);
     }
     read_all(fd, value, (size_t)len);

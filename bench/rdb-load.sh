@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Loading at start: keys per second of CPU time, from files that Redis saved, beside Redis
-# KINDS="zsets lists" measures fewer.
+# RDB loading speed in keys per second of CPU time, compared with Redis, on files that Redis saved
+# KINDS="zsets lists" selects some of the data types.
 . "$root/bench/lib.sh"
 
 keys=${KEYS:-2000000}
@@ -9,7 +9,7 @@ cli() { timeout 300 redis-cli -p $port "$@"; }
 serve() {
   start "$work/redis.log" redis-server --port $port --save "" --appendonly no --enable-debug-command yes --dir "$work"
   for ((i = 0; i < 3000; i++)); do [ "$(cli ping 2> /dev/null)" != PONG ] || return 0; sleep 0.1; done
-  die "no answer from redis-server"
+  die "no reply to PING from redis-server"
 }
 lua() { cli eval "for i = 1, ARGV[1] do $1 end" 0 "$2" > /dev/null; }
 
@@ -21,7 +21,7 @@ fill_zsets() { lua "for m = 1, 20 do redis.call('ZADD', 'zset:' .. i, i * m % 10
 fill_lists() { lua "for m = 1, 20 do redis.call('RPUSH', 'list:' .. i, 'element:' .. i * m) end" $((keys / 40)); }
 fill_streams() { lua "for m = 1, 5 do redis.call('XADD', 'stream:' .. i, i .. '-' .. m, 'field', i * m) end" $((keys / 20)); }
 
-printf '\n%-10s %10s %14s %14s %8s\n' "" keys "this node /s" "Redis /s" ratio
+printf '\n%-10s %10s %14s %14s %8s\n' "" keys "slotwire /s" "Redis /s" ratio
 for kind in ${KINDS:-strings expiring hashes sets zsets lists streams}; do
   rm -f "$work/dump.rdb"
   serve

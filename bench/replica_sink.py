@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A replica that keeps nothing: replica_sink.py HOST PORT [--stay]
+"""A replica that discards its data: replica_sink.py HOST PORT [--stay]
 
-Takes a diskless full synchronisation and prints its bytes and seconds, from the first byte of the payload to the last.
-With --stay it then takes the stream, and acknowledges, until it is killed."""
+Receives a diskless full resync and prints its size in bytes and the seconds from its first byte to its last.
+With --stay it then reads and acknowledges the replication stream until it is killed."""
 import socket
 import sys
 import time
@@ -22,7 +22,7 @@ def payload(sock, mark):
     while tail != mark:
         count = sock.recv_into(room)
         if count == 0:
-            raise SystemExit("the link has ended")
+            raise SystemExit("the primary closed the connection")
         total += count
         tail = (tail + bytes(room[max(0, count - 40):count]))[-40:]
     return total - len(mark), time.monotonic() - begun

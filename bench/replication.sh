@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A full synchronisation, and writes with a replica attached, beside Redis; one core each, the replica keeps nothing
+# Cost of a full resync and of writes with a replica attached, compared with Redis; the replica discards its data
 . "$root/bench/lib.sh"
 
 keys=${KEYS:-10000000} size=${SIZE:-150} requests=${REQUESTS:-3000000}
@@ -63,13 +63,13 @@ lab down
 redis_behind_veth --enable-debug-command yes --repl-diskless-sync-delay 0 --client-output-buffer-limit "replica 0 0 0"
 measure redis "${started[-1]}" 10.78.0.1 6379 ip netns exec swbench-b
 
-printf '\n%-34s %12s %12s %8s\n' "" "this node" "Redis" "ratio"
+printf '\n%-34s %12s %12s %8s\n' "" "slotwire" "Redis" "ratio"
 row() { printf '%-34s %12s %12s %8s\n' "$1" "${got[node.$2]}" "${got[redis.$2]}" "$(ratio "${got[node.$2]}" "${got[redis.$2]}")"; }
-row "full synchronisation, s per GB" sync
-row "CPU for it, s per GB" ran
-row "memory for it, % of the node's" memory
-row "the same under SETs, s per GB" loaded
-row "memory, % of what they wrote" copied
+row "full resync, s per GB" sync
+row "  CPU time, s per GB" ran
+row "  extra memory, % of RSS" memory
+row "full resync under SETs, s per GB" loaded
+row "  extra memory, % of bytes written" copied
 row "fork, us" fork
 row "SET -P 16 /s, no replica" alone
 row "SET -P 16 /s, one replica" with

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A snapshot: keys per second of CPU time, beside Redis' SAVE, and how long an lcore is held at a time
+# Snapshot speed in keys per second of CPU time, compared with SAVE in Redis, and the length of its time slices
 . "$root/bench/lib.sh"
 
 keys=${KEYS:-2000000}
@@ -10,7 +10,7 @@ cpu() { cli info cpu | tr -d '\r' | awk -F: '/^used_cpu_(sys|user):/ {s += $2} E
 start "$work/redis.log" redis-server --port $port --save "" --appendonly no --enable-debug-command yes --dir "$work"
 for ((i = 0; i < 100; i++)); do [ "$(cli ping 2> /dev/null)" != PONG ] || break; sleep 0.1; done
 
-printf '\n%-12s %10s %14s %14s %8s %30s\n' "value bytes" keys "this node /s" "Redis /s" ratio "pieces us: half, 99 %, 99.9 %"
+printf '\n%-12s %10s %14s %14s %8s %30s\n' "value bytes" keys "slotwire /s" "Redis /s" ratio "time slice us: p50 p99 p99.9"
 for size in 16 100 1000; do
   cli flushall > /dev/null
   cli debug populate "$keys" key $size > /dev/null

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# GET of one client among others, while a replica is synchronised in full and while the data is saved; Redis beside it
+# GET latency under load during a full resync and during BGSAVE, for slotwire and Redis
 . "$root/bench/lib.sh"
 
 keys=${KEYS:-5000000} size=${SIZE:-150} count=${COUNT:-10000} clients=${CLIENTS:-20}
@@ -29,18 +29,18 @@ measure() {
 }
 declare -A result
 
-say "this node behind TAP, $keys keys of $size bytes ..."
+say "Measuring slotwire on TAP, $keys keys of $size bytes ..."
 lab up 1 bench
 measure node 10.77.0.1 "$(grep -l rte-worker "/proc/$(lab node 1 pid)/task/"*/comm | head -1 | cut -d/ -f5)" lab exec
 lab down
 
-say "Redis over a veth pair between two namespaces, its children on core 1 ..."
+say "Measuring Redis on a veth pair, with its child processes on core 1 ..."
 redis_behind_veth --enable-debug-command yes --repl-diskless-sync-delay 0 --client-output-buffer-limit "replica 0 0 0" \
   --bgsave_cpulist 1
 measure redis 10.78.0.1 "${started[-1]}" ip netns exec swbench-b
 
 say
-say "us; on the right those during which the kernel left the CPU to the thread that answers, and how many they are"
+say "Latency in us. Left: all requests. Right: requests during which the server thread was not preempted, and their share."
 row='%-14s %8s %8s %8s %8s   %8s %8s %8s %8s %4s%%\n'
 # shellcheck disable=SC2059  # one format for all rows
 printf "$row" "" p50 p99 p99.9 max p50 p99 p99.9 max ""

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# The node's share of a link that it shares with a connection of this machine's kernel, and Linux against Linux as the control
-# Both senders use the same congestion control, behind bench/link_relay.c. The result depends on the kernel's version and on
-# timing. Use an even number of rounds: the flow that starts first has an advantage. NODE is another binary to measure.
+# slotwire's share of a bottleneck link against a Linux TCP flow, with Linux against Linux as the control
+# Both senders use the same congestion control and send through bench/link_relay.c. The result depends on the kernel
+# version and on timing. Use an even number of rounds, because the flow that starts first has an advantage.
+# NODE selects another slotwire binary.
 link=${LINK:-queue-jitter}
 controls=${CONTROLS:-cubic bbr}
 servers=${SERVERS:-node linux}

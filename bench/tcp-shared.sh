@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Answers and PINGs of several clients behind one line, by CUBIC and by BBR, in virtual time
-# builds what it needs, without root
-# LINES_OF_CLIENTS: clients, bytes of an answer, ms of a round trip, Mbit/s, KB of the queue, loss in percent, downloads of others by CUBIC; a line each.
+# Response times of several clients that share one simulated link, with CUBIC and BBR, in virtual time
+# Builds its own programs and needs no root.
+# LINES_OF_CLIENTS has one scenario per line: clients, reply bytes, RTT in ms, Mbit/s, queue KB, loss in percent, and
+# the number of competing CUBIC downloads.
 lines=${LINES_OF_CLIENTS:-1 1000000 40 20 600 0 0
 4 1000000 40 20 100 0 0
 4 100000 40 20 100 0 0
@@ -13,7 +14,7 @@ lines=${LINES_OF_CLIENTS:-1 1000000 40 20 600 0 0
 build_targets=(bench/tcp-shared-bench)
 build_node
 
-printf '%7s%9s%5s%8s%9s%7s%8s %-6s%8s%8s%7s%7s%8s%9s\n' clients bytes ms Mbit/s 'queue KB' 'loss %' others TCP answer p95 PING p95 'twice %' 'others %'
+printf '%7s%9s%5s%8s%9s%7s%8s %-6s%8s%8s%7s%7s%8s%9s\n' clients bytes ms Mbit/s 'queue KB' 'loss %' others TCP reply p95 PING p95 'retx %' 'others %'
 while read -r clients bytes rtt mbit queue loss others; do
   for control in cubic bbr; do
     read -r answer answer95 ping ping95 twice theirs < <("$build_dir/bench/tcp-shared-bench" "$control" "$clients" "$bytes" \

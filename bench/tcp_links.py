@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Times GETs of one value: tcp_links.py HOST PORT BYTES CONNECTIONS SECONDS. Prints what tcp-links-bench prints: the
-medians in ms of the first answer of a connection, handshake included, and of later ones, and their 95th percentile. Then how
-far the median of the later ones may be off, in ms: half of its 95 % confidence interval; the two ends of that of the 95th
-percentile; the mean of the later ones and how far it may be off."""
+"""Times GETs of one value: tcp_links.py HOST PORT BYTES CONNECTIONS SECONDS
+
+Prints, in milliseconds, the three values of tcp-links-bench: the median of each connection's first reply (including the
+handshake), and the median and 95th percentile of the later replies. Then, for the later replies: the error of the
+median, the bounds of the 95th percentile, the mean, and its error. An error is half of the 95% confidence interval."""
 from __future__ import annotations
 
 import random
@@ -21,10 +22,10 @@ def answer_ms(link: socket.socket, request: bytes, expected: int, began: float) 
     link.sendall(request)
     got = 0
     while got < expected:
-        piece = link.recv(1 << 20)
-        if not piece:
+        chunk = link.recv(1 << 20)
+        if not chunk:
             raise SystemExit("tcp_links.py: the server has closed the connection")
-        got += len(piece)
+        got += len(chunk)
     return (time.monotonic() - began) * 1000
 
 
@@ -33,8 +34,8 @@ def percentile(times: list[float], percent: int) -> float:
 
 
 def interval(connections: list[list[float]], of: Callable[[list[float]], float]) -> tuple[float, float]:
-    """Where a figure of all answers lies in 19 of 20 cases. Answers of one connection are alike, since a loss leaves it a smaller window:
-    so whole connections are drawn anew (bootstrap), not answers."""
+    """Returns the 95% confidence interval of a statistic over all replies. The bootstrap resamples whole connections:
+    a loss shrinks the congestion window, so the replies of one connection are correlated."""
     rng = random.Random(1)
     seen = sorted(of([ms for link in rng.choices(connections, k=len(connections)) for ms in link]) for _ in range(DRAWS))
     return seen[DRAWS // 40], seen[DRAWS - 1 - DRAWS // 40]

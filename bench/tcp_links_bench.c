@@ -1,10 +1,11 @@
-/* How long answers take over bad links, both ends this node's TCP, in virtual time: no clock of
- * this machine is in it. The links have the names that bench/link_relay.c knows them by.
+/* Response times over bad links, with slotwire's TCP at both ends, in virtual time. The link names
+ * are those of bad_links.h.
  *
- * tcp-links-bench LINK BYTES cubic|newreno|bbr [slow]: the medians in milliseconds of the first
- * answer of a connection, with its handshake, and of later ones, and the 95th percentile of these.
- * slow: then how five such slow answers left, a line for each moment at which the server sent
- * something. */
+ * tcp-links-bench LINK BYTES cubic|newreno|bbr [slow]
+ *
+ * Prints, in milliseconds, the median of each connection's first reply (including the handshake),
+ * and the median and 95th percentile of the later replies. With "slow" it also traces the server's
+ * transmissions for five replies at the 95th percentile. */
 #include <stdio.h>
 #include <stdlib.h>
 #include "bad_links.h"
@@ -51,11 +52,11 @@ static void explain(struct sim_config *c, const struct answer *a)
 
 int main(int argc, char **argv)
 {
-    bool slow = argc == 5 && strcmp(argv[4], "slow") == 0, usual = argc == 4 || slow;
-    const struct bad_link *link = usual ? bad_link_find(argv[1]) : NULL;
-    uint64_t bytes = usual ? strtoull(argv[2], NULL, 10) : 0;
+    bool slow = argc == 5 && strcmp(argv[4], "slow") == 0, args_ok = argc == 4 || slow;
+    const struct bad_link *link = args_ok ? bad_link_find(argv[1]) : NULL;
+    uint64_t bytes = args_ok ? strtoull(argv[2], NULL, 10) : 0;
     int cc = TCP_CC_BBR;
-    while (usual && cc >= 0 && strcmp(argv[3], tcp_cc_kinds[cc]->name) != 0)
+    while (args_ok && cc >= 0 && strcmp(argv[3], tcp_cc_kinds[cc]->name) != 0)
         cc--;
     if (!link || bytes == 0 || bytes > 100000000 || cc < 0) {
         fputs("tcp-links-bench LINK BYTES cubic|newreno|bbr [slow]\n", stderr);

@@ -1,10 +1,11 @@
-/* How long answers take where several clients of a node are behind one line (a household, a radio
- * cell), both ends this node's TCP, in virtual time. Beside them one client sends PINGs, and
- * perhaps somebody else's server fills the line by CUBIC.
+/* Response times of several clients that share one link, such as a home connection or a radio cell,
+ * with slotwire's TCP at both ends, in virtual time. One more client sends PINGs, and OTHERS bulk
+ * downloads with CUBIC compete for the link.
  *
- * tcp-shared-bench cubic|bbr CLIENTS BYTES RTT_MS MBIT QUEUE_KB LOSS_PERCENT OTHERS: medians and
- * 95th percentiles in milliseconds of answers and PINGs, how much of the node's data was sent twice
- * in percent, and what the others have of the line in percent. */
+ * tcp-shared-bench cubic|bbr CLIENTS BYTES RTT_MS MBIT QUEUE_KB LOSS_PERCENT OTHERS
+ *
+ * Prints the median and 95th percentile of replies and of PINGs in milliseconds, the percentage of
+ * the node's segments that were retransmitted, and the competing flows' share in percent. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,7 @@
 #define PONG_BYTES 7
 #define PINGS 400
 #define RUNS 5
-/* What a client gets in a run. */
+/* Bytes that each client receives in a run. */
 #define CLIENT_BYTES 10000000
 #define REQUESTS_MAX 100
 
@@ -31,13 +32,14 @@ static int ascending(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
-static double part(struct times *t, uint32_t percent)
+static double percentile(struct times *t, uint32_t percent)
 {
     qsort(t->ms, t->count, sizeof(t->ms[0]), ascending);
     return t->ms[t->count * percent / 100];
 }
 
-/* Those that were asked for before until_us, in all; when the last one was there. */
+/* Records the times of the requests that started before until_us. Returns when the last of them
+ * completed. */
 static uint64_t add(struct times *t, const struct sim_result *r, uint32_t requests,
                     uint64_t until_us)
 {
@@ -97,7 +99,8 @@ int main(int argc, char **argv)
         for (uint32_t i = clients + 1; i < count; i++)
             theirs += (double)r[i].received / 1460;
     }
-    printf("%.1f %.1f %.1f %.1f %.1f %.0f\n", part(&answers, 50), part(&answers, 95),
-           part(&pings, 50), part(&pings, 95), 100 * again / sent, 100 * theirs / (theirs + sent));
+    printf("%.1f %.1f %.1f %.1f %.1f %.0f\n", percentile(&answers, 50), percentile(&answers, 95),
+           percentile(&pings, 50), percentile(&pings, 95), 100 * again / sent,
+           100 * theirs / (theirs + sent));
     return 0;
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# GET over TLS 1.3 per core, new connections, what those do to others, and memory of idle ones: this node beside Redis
+# TLS 1.3 compared with Redis: GET cost, handshake rate and its effect on other clients, memory per idle connection
 . "$root/bench/lib.sh"
 
 requests=${REQUESTS:-2000000} new=${NEW:-3000} idle=${IDLE:-10000} rounds=${ROUNDS:-5}
@@ -15,15 +15,15 @@ declare -A result
 rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
 benchmark=(timeout 600 taskset -c 1 redis-benchmark "${client[@]}" -d 32 -r 100000)
 
-# lcore_of PID: the thread of a node's first lcore; nothing for Redis.
+# lcore_of PID: prints the thread ID of a node's first lcore, or nothing for Redis.
 lcore_of() {
   local threads
   [ "$(cat "/proc/$1/comm")" != redis-server ] || return 0
   threads=$(grep -l rte-worker "/proc/$1/task/"*/comm) || die "process $1 has no lcore"
   cut -d/ -f5 <<< "$threads" | sort -n | sed -n 1p # the oldest of that name
 }
-# spent PID ADDRESS PREFIX...: nanoseconds on a CPU of the lcore, and of the other threads; seconds in which the lcore had
-# something to do, and seconds in all.
+# spent PID ADDRESS PREFIX...: prints the CPU nanoseconds of the lcore and of the other threads, the seconds that the
+# lcore was busy, and the system's uptime.
 spent() {
   local pid=$1 address=$2 lcore busy; shift 2
   lcore=$(lcore_of "$pid")
@@ -33,8 +33,8 @@ spent() {
     "/proc/$pid/task/"*/schedstat
   echo "$busy $(cut -d' ' -f1 /proc/uptime)"
 }
-# between BEFORE AFTER COUNT: microseconds for each. An lcore that polls uses all of its time, so at most that counts in which
-# it had something to do.
+# between BEFORE AFTER COUNT: prints the CPU microseconds per operation. A polling lcore uses CPU time while idle, so
+# its time is capped at its busy time.
 between() {
   awk -v a="$1" -v b="$2" -v n="$3" 'BEGIN {
     split(a, x, " "); split(b, y, " ")
@@ -42,7 +42,7 @@ between() {
     printf "%.2f\n", ((busy > 0 && busy < lcore ? busy : lcore) + y[2] - x[2]) / 1000 / n}'
 }
 
-# ---- a GET alone: the node's own loop, whose clients are part of its port, in turns with Redis on the loopback ----
+# ---- GET without the kernel: the in-process benchmark, interleaved with Redis on loopback ----
 
 measure_alone() { # PID
   local pid=$1 pipeline before count in_redis=(ip netns exec swbench-a)
@@ -62,7 +62,7 @@ measure_alone() { # PID
   done
 }
 
-# ---- through the kernel: TAP here, a veth pair for Redis ----
+# ---- through the kernel: TAP for slotwire, a veth pair for Redis ----
 
 measure_get() { # OF PID ADDRESS PREFIX...
   local of=$1 pid=$2 address=$3 before pipeline count; shift 3
@@ -74,7 +74,7 @@ measure_get() { # OF PID ADDRESS PREFIX...
   done
 }
 
-# PING's 99th percentile of a client without TLS, alone and beside as many new connections as there can be; and those.
+# Measures the handshake rate, and a plaintext client's p99 PING latency with and without handshakes at full rate.
 measure_new() { # OF PID ADDRESS PREFIX...
   local of=$1 pid=$2 address=$3 before thread; shift 3
   local load=("$@" taskset -c 1 "$build_dir/bench/slotwire-tls-load" "$address" 7000 "$work/tls")
@@ -109,20 +109,20 @@ measure() { # OF PID ADDRESS PREFIX...
   measure_idle "$@"
 }
 
-say "Redis over a veth pair between two namespaces ..."
+say "Measuring Redis on a veth pair ..."
 redis_behind_veth --tls-port 7000 --maxclients 20000 "${files[@]/#tls-/--tls-}"
 redis=${started[-1]}
 measure redis "$redis" 10.78.0.1 ip netns exec swbench-b
-say "Redis on the loopback, and this node's loop, in turns ..."
+say "Measuring Redis on loopback and slotwire in-process, interleaved ..."
 measure_alone "$redis"
 stop_last
 
-say "this node behind TAP ..."
+say "Measuring slotwire on TAP ..."
 lab up 1 bench
 measure node "$(lab node 1 pid)" 10.77.0.1 lab exec
 lab down
 
-printf '\n%-60s %10s %10s %7s\n' "" "this node" "Redis" "ratio"
+printf '\n%-60s %10s %10s %7s\n' "" "slotwire" "Redis" "ratio"
 figures=()
 row() { # NAME UNIT TEXT; less is better for times and memory
   local node=${result[node-$1]} redis=${result[redis-$1]} better
@@ -130,16 +130,16 @@ row() { # NAME UNIT TEXT; less is better for times and memory
   printf '%-60s %10s %10s %7s\n' "$3" "$node" "$redis" "$better"
   figures+=("node_$1 $node $2" "redis_$1 $redis $2" "ratio_$1 $better x")
 }
-row own1 us "GET, pipeline 1: CPU time in the node's loop; on loopback, us"
-row own16 us "GET, pipeline 16: the same"
-row get1 req/s "GET per second through TAP; veth, pipeline 1"
-row us1 us "  CPU time of the server for each, us"
+row own1 us "GET, pipeline 1: CPU us (in-process; Redis on loopback)"
+row own16 us "GET, pipeline 16: CPU us (in-process; Redis on loopback)"
+row get1 req/s "GET per second, pipeline 1 (TAP; Redis on veth)"
+row us1 us "  server CPU time per operation, us"
 row get16 req/s "GET per second, pipeline 16"
-row us16 us "  CPU time of the server for each, us"
+row us16 us "  server CPU time per operation, us"
 row new conn/s "new connections per second"
-row newus us "  CPU time of the server for each, us"
+row newus us "  server CPU time per operation, us"
 row ping us "another client's PING, 99th percentile, us"
-row storm us "  the same while new connections come at full rate"
+row storm us "  during handshakes at full rate"
 row idle bytes "memory of an idle connection, bytes"
 say
 # shellcheck disable=SC2086  # three words

@@ -1,12 +1,11 @@
-/* Clients over TLS, through the kernel's TCP, each with a whole handshake and one PING.
+/* TLS clients on the kernel's TCP. Each performs a full handshake and one PING.
  *
- *   slotwire-tls-load ADDRESS PORT FOLDER new COUNT AT_ONCE
- *   slotwire-tls-load ADDRESS PORT FOLDER hold COUNT AT_ONCE
+ *   slotwire-tls-load ADDRESS PORT CERT_DIR new|hold COUNT CONCURRENCY
  *
- * new: each ends after its answer. hold: they stay until this process is ended.
- * FOLDER has the certificates of tests/lib/certificates. Prints "done COUNT SECONDS" when all have
- * had their answers. The key exchange is the one that OpenSSL prefers by itself, X25519: with that
- * of some systems' settings it takes ten times as long as all the rest of a handshake. */
+ * With "new", each client disconnects after its reply; with "hold", they stay connected until the
+ * process is killed. CERT_DIR is the output of tests/lib/certificates. Prints "done COUNT SECONDS"
+ * after the last reply. The key exchange is fixed to X25519, OpenSSL's default: the group that some
+ * systems configure takes ten times as long as the rest of the handshake. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
@@ -24,12 +23,12 @@
 #include "clock.h"
 
 #define EVENTS_MAX 64
-#define SILENCE_MS 20000 /* of a server that has something to answer */
+#define SILENCE_MS 20000 /* timeout for any response */
 
 struct client {
     SSL *ssl;
     int fd;
-    bool asked;
+    bool ping_sent;
 };
 
 struct load {
@@ -47,18 +46,18 @@ static void give_up(const char *what)
     exit(1);
 }
 
-static SSL_CTX *context_new(const char *folder)
+static SSL_CTX *context_new(const char *dir)
 {
-    char authority[4096], certificate[4096], key[4096];
-    snprintf(authority, sizeof(authority), "%s/ca.crt", folder);
-    snprintf(certificate, sizeof(certificate), "%s/client.crt", folder);
-    snprintf(key, sizeof(key), "%s/client.key", folder);
+    char ca[4096], certificate[4096], key[4096];
+    snprintf(ca, sizeof(ca), "%s/ca.crt", dir);
+    snprintf(certificate, sizeof(certificate), "%s/client.crt", dir);
+    snprintf(key, sizeof(key), "%s/client.key", dir);
     SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
-    if (!ctx || SSL_CTX_load_verify_locations(ctx, authority, NULL) != 1 ||
+    if (!ctx || SSL_CTX_load_verify_locations(ctx, ca, NULL) != 1 ||
         SSL_CTX_use_certificate_file(ctx, certificate, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_use_PrivateKey_file(ctx, key, SSL_FILETYPE_PEM) != 1 ||
         SSL_CTX_set1_groups_list(ctx, "X25519:P-256") != 1)
-        give_up(folder);
+        give_up(dir);
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
     return ctx;
@@ -73,14 +72,14 @@ static void client_watch(const struct load *l, struct client *c, int how, uint32
 static void client_begin(struct load *l)
 {
     struct client *c = calloc(1, sizeof(*c));
-    /* No port waits for late segments of a connection that was reset. */
+    /* Close with a reset, so that TIME-WAIT does not exhaust the source ports. */
     struct linger reset = {.l_onoff = 1};
     int on = 1;
     CHECK(c);
     c->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     c->ssl = SSL_new(l->ctx);
     if (c->fd < 0 || !c->ssl || SSL_set_fd(c->ssl, c->fd) != 1)
-        give_up("no more connections");
+        give_up("cannot create a connection");
     setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
     SSL_set_connect_state(c->ssl);
@@ -104,40 +103,40 @@ static void client_end(struct load *l, struct client *c)
         client_begin(l);
 }
 
-static void client_go_on(struct load *l, struct client *c)
+static void client_continue(struct load *l, struct client *c)
 {
     static const char pong[] = "+PONG\r\n";
     char reply[sizeof(pong)];
     int done = SSL_do_handshake(c->ssl);
-    if (done == 1 && !c->asked) {
+    if (done == 1 && !c->ping_sent) {
         CHECK(SSL_write(c->ssl, "PING\r\n", 6) == 6);
-        c->asked = true;
+        c->ping_sent = true;
     }
     if (done == 1)
         done = SSL_read(c->ssl, reply, sizeof(reply));
     if (done > 0) {
         if (done != (int)sizeof(pong) - 1 || memcmp(reply, pong, (size_t)done) != 0)
-            give_up("the answer is not PONG");
+            give_up("the reply is not PONG");
         client_end(l, c);
     } else if (SSL_get_error(c->ssl, done) == SSL_ERROR_WANT_READ) {
         client_watch(l, c, EPOLL_CTL_MOD, EPOLLIN);
     } else {
-        give_up("a connection has ended");
+        give_up("a connection failed");
     }
 }
 
-static void run(struct load *l, unsigned long at_once)
+static void run(struct load *l, unsigned long concurrency)
 {
     struct epoll_event events[EVENTS_MAX];
-    while (l->begun < l->count && l->begun < at_once)
+    while (l->begun < l->count && l->begun < concurrency)
         client_begin(l);
     while (l->done < l->count) {
         int ready = epoll_wait(l->epoll, events, EVENTS_MAX, SILENCE_MS);
         if (ready == 0 || (ready < 0 && errno != EINTR))
-            give_up("the server is silent");
+            give_up("no response from the server");
         for (int i = 0; i < ready; i++) {
             ERR_clear_error();
-            client_go_on(l, events[i].data.ptr);
+            client_continue(l, events[i].data.ptr);
         }
     }
 }
@@ -145,7 +144,7 @@ static void run(struct load *l, unsigned long at_once)
 int main(int argc, char **argv)
 {
     if (argc != 7 || (strcmp(argv[4], "new") != 0 && strcmp(argv[4], "hold") != 0)) {
-        fprintf(stderr, "usage: %s ADDRESS PORT FOLDER new|hold COUNT AT_ONCE\n", argv[0]);
+        fprintf(stderr, "usage: %s ADDRESS PORT CERT_DIR new|hold COUNT CONCURRENCY\n", argv[0]);
         return 2;
     }
     struct load l = {.to = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(argv[2]))},
@@ -153,16 +152,16 @@ int main(int argc, char **argv)
                      .epoll = epoll_create1(EPOLL_CLOEXEC),
                      .hold = argv[4][0] == 'h',
                      .count = strtoul(argv[5], NULL, 10)};
-    unsigned long at_once = strtoul(argv[6], NULL, 10), most = l.hold ? l.count : at_once;
+    unsigned long concurrency = strtoul(argv[6], NULL, 10), most = l.hold ? l.count : concurrency;
     struct rlimit now, files = {.rlim_cur = most + 100, .rlim_max = most + 100};
     CHECK(getrlimit(RLIMIT_NOFILE, &now) == 0);
     if (now.rlim_cur < files.rlim_cur && setrlimit(RLIMIT_NOFILE, &files) != 0)
-        give_up("so many files");
+        give_up("cannot raise the open file limit");
     if (inet_pton(AF_INET, argv[1], &l.to.sin_addr) != 1)
         give_up(argv[1]);
     clock_init();
     uint64_t since_us = clock_now_us();
-    run(&l, at_once);
+    run(&l, concurrency);
     printf("done %lu %.3f\n", l.done, (double)(clock_now_us() - since_us) / 1e6);
     fflush(stdout);
     while (l.hold)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A look at the cluster's view, as an lcore does it for each command: nanoseconds, and atomic instructions
+# Cost of the slot ownership lookup that an lcore does for each command: nanoseconds and atomic instructions
 . "$root/bench/lib.sh"
 
 "$build_dir/bench/view-bench" > "$work/view"

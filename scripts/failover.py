@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""The quick start's cluster: three primaries and three replicas, clients that keep writing, a primary that is killed,
-and what the clients and the nodes saw of it.
+"""The quick start's demonstration: creates a cluster of three primaries and three replicas, kills a primary while
+clients write, and reports the failover.
 
-Runs inside a laboratory with six nodes in cluster mode: scripts/quickstart."""
+scripts/quickstart runs it inside a lab of six nodes in cluster mode."""
 import os
 import re
 import signal
@@ -47,7 +47,7 @@ def replica_of(nodes, primary):
 
 
 def follows(replica, primary):
-    within(60, "%r follows %r" % (replica, primary),
+    within(60, "%r replicates from %r" % (replica, primary),
            lambda: replica.call("ROLE")[:4] == [b"slave", primary.host.encode(), primary.port, b"connected"])
 
 
@@ -67,13 +67,14 @@ def picture(writers, names, killed, until):
     """A line for each shard: '#' where writes were accepted, '.' where none was."""
     begin = killed - BEFORE
     columns = int((until - begin) / COLUMN)
+    say("  Write availability, %.2f s per character (# writes accepted, . none accepted):" % COLUMN)
     for writer, name in zip(writers, names):
         seen = [False] * (columns + 1)
         for when, _ in writer.accepted:
             if begin <= when <= until:
                 seen[int((when - begin) / COLUMN)] = True
-        say("  %-28s %s" % (name, "".join("#" if s else "." for s in seen[:columns])))
-    say("  %-28s %s^ killed        (one character: %.2f s)" % ("", " " * int(BEFORE / COLUMN), COLUMN))
+        say("  %-18s %s" % (name, "".join("#" if s else "." for s in seen[:columns])))
+    say("  %-18s %s^ kill -9" % ("", " " * int(BEFORE / COLUMN)))
 
 
 class Story:
@@ -98,31 +99,31 @@ class Story:
         pid = int(subprocess.run([os.path.join(HERE, "lab"), "node", str(self.old.number), "pid"],
                                  stdout=subprocess.PIPE, check=True).stdout)
         self.old.forget()
-        say("$ kill -9 %d       # %r, a primary" % (pid, self.old))
+        say("$ kill -9 %d       # primary %r" % (pid, self.old))
         killed, wall = time.monotonic(), time.time()
         os.kill(pid, signal.SIGKILL)
         first = self.silence_until(self.new, killed)
         time.sleep(AFTER)
         until = time.monotonic()
 
-        say("\n== 5. what was seen")
-        events = [(0, "%r is killed" % self.old), (first, "the first write is accepted again")]
+        say("\n== 5. Failover timeline")
+        events = [(0, "primary %r killed" % self.old), (first, "first write accepted by the new primary")]
         events += from_log(self.new, wall, [
-            ("FAIL message received|Marking node", "the other primaries agree: it has failed"),
-            ("Starting a failover election", "%r asks them for their votes" % self.new),
-            ("election won", "%r is elected, and has the slots" % self.new)])
+            ("FAIL message received|Marking node", "a majority of the primaries marks it as failed"),
+            ("Starting a failover election", "replica %r starts an election" % self.new),
+            ("election won", "replica %r is promoted to primary" % self.new)])
         for when, text in sorted(events, key=lambda e: e[0]):
             say("  %6.3f s  %s" % (when, text))
         say()
         spans = sorted(span[:2] for span in self.new.call("CLUSTER", "SLOTS"))
-        picture(self.writers, ["writes to slots %d-%d" % tuple(span) for span in spans], killed, until)
+        picture(self.writers, ["slots %d-%d" % tuple(span) for span in spans], killed, until)
 
     def comeback(self):
         say("$ scripts/lab node %d start" % self.old.number)
         self.old.start()
         began = time.monotonic()
         follows(self.old, self.new)
-        say("  %r follows %r after %.1f s, with all its data" % (self.old, self.new, time.monotonic() - began))
+        say("  %r is a replica of %r, in sync after %.1f s" % (self.old, self.new, time.monotonic() - began))
         time.sleep(1)
 
     def handover(self):
@@ -133,7 +134,7 @@ class Story:
         follows(self.new, self.old)
         time.sleep(1)
         partial = b"sync_partial_ok:1" in self.old.call("INFO", "stats")
-        say("  %r leads, after %.0f ms without writes; %r follows, by a %s synchronisation" %
+        say("  %r is the primary again; writes paused for %.0f ms; %r is its replica after a %s resync" %
             (self.old, self.writers[0].silence(asked) * 1000, self.new, "partial" if partial else "full"))
 
     def reckoning(self):
@@ -141,9 +142,9 @@ class Story:
         for writer, primary in zip(self.writers, self.primaries):
             writer.finish()
             lost += len(writer.lost(primary))
-        say("\n%d writes were acknowledged by a replica; lost: %d" % (sum(len(w.acked) for w in self.writers), lost))
+        say("\n%d writes confirmed by WAIT, %d of them lost" % (sum(len(w.acked) for w in self.writers), lost))
         if lost:
-            raise Failed("writes were lost")
+            raise Failed("confirmed writes were lost")
 
 
 def main():
@@ -151,14 +152,14 @@ def main():
     create(nodes)
     say()
     story = Story(nodes)
-    say("\n== 4. three clients write, one to each primary; each write is followed by WAIT 1: a replica has it, too")
+    say("\n== 4. Kill a primary while three clients write (one per shard, SET followed by WAIT 1)")
     for writer in story.writers:
         writer.start()
     time.sleep(BEFORE + 1)
     story.death()
-    say("\n== 6. the old primary comes back, as a replica of the new one")
+    say("\n== 6. Restart the old primary; it rejoins as a replica")
     story.comeback()
-    say("\n== 7. and leads again, by agreement: writes stand still until it has them all")
+    say("\n== 7. Switch back with a manual failover")
     story.handover()
     story.reckoning()
 

@@ -28,18 +28,18 @@ need_root() {
 
 # exec_as_root COMMAND...: replaces this shell.
 exec_as_root() {
-  [ -z "${SLOTWIRE_ASKED:-}" ] || die "needs root, which sudo or su did not give"
+  [ -z "${SLOTWIRE_ASKED:-}" ] || die "root is required, but sudo or su did not grant it"
   local again=(env SLOTWIRE_ASKED=1) name
   for name in $(compgen -e SLOTWIRE_); do again+=("$name=${!name}"); done
   again+=("$@")
   if command -v sudo > /dev/null; then exec sudo "${again[@]}"; fi
-  [ -t 0 ] || die "needs root; there is no sudo, and no terminal on which su could ask for root's password"
-  say "$(basename "$0") needs root; su asks for root's password"
+  [ -t 0 ] || die "root is required, but sudo is not installed and su has no terminal for its password prompt; run this as root"
+  say "$(basename "$0") requires root; enter the root password for su"
   exec su -c "$(printf '%q ' "${again[@]}")"
 }
 
-# busy_tell: warns who is about to measure while others keep half of the other CPUs busy.
-busy_tell() {
+# warn_if_busy: warns before a measurement if other processes keep at least half of the other CPUs busy.
+warn_if_busy() {
   local running=0 looks=20 others=$(($(nproc) - 1)) now i
   for ((i = 0; i < looks; i++)); do
     read -r _ _ _ now _ < /proc/loadavg
@@ -47,7 +47,7 @@ busy_tell() {
     sleep 0.05
   done
   [ $((2 * running)) -lt $((looks * (others > 0 ? others : 1))) ] ||
-    say "others use this machine: $(((running + looks / 2) / looks)) programs run on $(nproc) CPUs, so figures and ratios are off" >&2
+    say "warning: the machine is busy ($(((running + looks / 2) / looks)) runnable tasks on $(nproc) CPUs); the results will be unreliable" >&2
 }
 
 installed=
@@ -60,17 +60,17 @@ need_packages() {
   done
   [ ${#missing[@]} = 0 ] && return 0
   if [ "$(id -u)" != 0 ]; then
-    say "root is needed to install: ${missing[*]}"
+    say "Root is required to install these packages: ${missing[*]}"
     (exec_as_root bash -c '. "$1"; shift; need_packages "$@"' "$0" "$root/scripts/lib.sh" "${missing[@]}") || exit
     installed=1
     return 0
   fi
-  say "installing packages: ${missing[*]}"
+  say "Installing packages: ${missing[*]}"
   local log
   log=$(mktemp /tmp/slotwire-apt.XXXXXX)
   install_packages "$log" "${missing[@]}" || {
     tail -5 "$log" >&2
-    die "packages could not be installed (see $log)"
+    die "package installation failed (see $log)"
   }
   rm -f "$log"
   installed=1
@@ -99,7 +99,7 @@ mirror() {
   local from=${SLOTWIRE_VM_MIRROR:-}
   [ -n "$from" ] || from=$(apt-get indextargets --format '$(REPO_URI) $(RELEASE)' 'Created-By: Packages' |
     awk '$2 ~ /^bookworm$|^stable$|^12/ {print $1; exit}')
-  [ -n "$from" ] || die "apt knows no mirror of bookworm: set SLOTWIRE_VM_MIRROR"
+  [ -n "$from" ] || die "no Debian 12 (bookworm) mirror in the apt sources; set SLOTWIRE_VM_MIRROR"
   echo "$from"
 }
 
@@ -125,7 +125,7 @@ build_node() {
       die "meson setup failed: see $build_dir/meson-logs/meson-log.txt"
   fi
   local log=$build_dir/build.log
-  [ ${#again[@]} != 0 ] || say "building for the first time; how far it is: tail -f $log"
+  [ ${#again[@]} != 0 ] || say "Building for the first time. To follow the progress: tail -f $log"
   if [ ${#build_suites[@]} != 0 ]; then
     ninja -C "$build_dir" build.ninja > "$log" 2>&1 || true # what meson knows of the tests may be old
     read -ra build_targets <<< "$(suite_targets "${build_suites[@]}")"

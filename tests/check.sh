@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/check in a repository of its own: it reports one bad new file for each checker, and no others.
+# Runs scripts/check in a scratch repository. Each checker must report its one bad new file and no other file.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d /tmp/slotwire-check-test.XXXXXX)
@@ -7,14 +7,14 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 failed=0
 
-# expect WHAT CODE FILE...: the exit code, and the files with findings.
+# expect CASE STATUS FILE...: checks the exit status and the list of files with findings.
 expect() {
   local what=$1 wanted="$2 ${*:3}" code=0 got
-  scripts/check > said 2>&1 || code=$?
-  got="$code $(sed -nE 's/^([^ :]+):[0-9]+:.*/\1/p' said | sort -u | xargs)"
+  scripts/check > output 2>&1 || code=$?
+  got="$code $(sed -nE 's/^([^ :]+):[0-9]+:.*/\1/p' output | sort -u | xargs)"
   [ "$got" != "$wanted" ] || return 0
   printf 'FAIL: %s: wanted %s, got %s\n' "$what" "$wanted" "$got"
-  cat said
+  cat output
   failed=1
 }
 
@@ -23,7 +23,7 @@ ugly_c() { for i in {1..9}; do printf 'int %s_%s( int a ){ return a+%s ; }\n' "$
 mkdir scripts old tests
 cp "$root"/scripts/{check,lib.sh} scripts
 cp "$root"/{.clang-format,.shellcheckrc} .
-printf '/said\n/ignored.c\n' > .gitignore
+printf '/output\n/ignored.c\n' > .gitignore
 ugly_c old > old/ugly.c
 ugly_c kept > old/kept.c
 git init -q
@@ -52,7 +52,7 @@ expect 'one for each checker' 1 new/defect.c new/format.c new/shell new/types.py
 SLOTWIRE_CHECK_SINCE=0000000000000000000000000000000000000000
 printf 'if true; then\n' > old/broken.sh
 expect 'no history' 1 old/broken.sh
-grep -q 'Without the history' said || { echo "FAIL: it does not say that the history is missing"; failed=1; }
+grep -q 'without the git history' output || { echo "FAIL: the missing history is not reported"; failed=1; }
 
 printf 'Ok: %s\nFail: %s\n' $((1 - failed)) $failed
 exit $failed

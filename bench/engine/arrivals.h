@@ -1,5 +1,5 @@
-/* When requests are due that come from many independent users: at a given rate on average, with
- * exponential gaps (a Poisson process). The same seed gives the same moments. Pure; one owner. */
+/* Request arrival times of a Poisson process: exponential gaps with a given mean. The same seed
+ * gives the same times. No I/O; one owning thread. */
 #pragma once
 #include <stdint.h>
 
@@ -8,13 +8,13 @@
 struct arrivals {
     uint64_t random;
     double next, mean_gap; /* in the caller's unit of time */
-    const float *gaps;     /* ARRIVALS_GAPS of them, with a mean of 1 */
+    const float *gaps;     /* ARRIVALS_GAPS entries with a mean of 1 */
 };
 
-/* Not by two threads at once. */
+/* Not thread-safe: it rewrites a table that all instances share. */
 void arrivals_init(struct arrivals *a, double begin, double mean_gap, uint64_t seed);
 
-/* The next moment; each is given once. */
+/* Returns the next arrival time and advances past it. */
 static inline double arrivals_take(struct arrivals *a)
 {
     double now = a->next;

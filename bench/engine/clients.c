@@ -91,7 +91,8 @@ uint64_t clients_answered(const struct clients *c)
     return c->answered;
 }
 
-/* Gives each client its place; how many places there are for that. 0: too many are needed. */
+/* Assigns each client a connection number whose flow belongs to o->lcore; with c NULL it only
+ * counts. Returns the size of the connection table, or 0 if that would exceed CLIENTS_MAX. */
 static uint32_t places(const struct clients_options *o, struct clients *c)
 {
     uint32_t number = 0;

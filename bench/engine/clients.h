@@ -1,6 +1,6 @@
-/* Clients on established connections that do no more of TCP than a node needs: their segments are
- * made from ready ones, replies are followed by their lengths. Each sends one pipeline of requests
- * and waits for its replies. They speak frames; who carries them is the caller's matter.
+/* Simulated clients with a minimal TCP: segments are built from templates, and replies are tracked
+ * by length. In each turn, a client sends one pipeline of requests and waits for the replies. The
+ * clients produce and consume Ethernet frames, which the caller transports.
  *
  * Owner: one lcore. */
 #pragma once
@@ -15,12 +15,12 @@ struct histogram;
 struct rte_mbuf;
 
 #define CLIENTS_MTU 1500
-#define CLIENTS_PORTS 40000 /* of one address */
+#define CLIENTS_PORTS 40000 /* source ports per address */
 #define CLIENTS_PORT_MIN 10000
-#define CLIENTS_PORT_MAX (65536 - CLIENTS_PORTS) /* to begin with */
-#define CLIENTS_MAX 1000000                      /* of all lcores */
-/* Frames on their way at once. More could overrun the node's buffers, and nobody here sends again
- * what was dropped. */
+#define CLIENTS_PORT_MAX (65536 - CLIENTS_PORTS) /* highest first port */
+#define CLIENTS_MAX 1000000                      /* over all lcores */
+/* Limit on frames in flight. More could overrun the node's buffers, and the clients do not
+ * retransmit. */
 #define CLIENTS_FRAMES_MAX 4096
 
 struct clients_options {
@@ -28,50 +28,54 @@ struct clients_options {
     uint32_t keys;
     uint32_t value_bytes;
     uint8_t node_mac[6], mac[6];
-    uint32_t node_ip, ip; /* IPv4; the clients' first address, they use the next ones, too */
+    uint32_t node_ip, ip; /* IPv4; ip is the first of the clients' consecutive addresses */
     uint16_t node_port;
-    /* Their first source port, CLIENTS_PORT_MIN at least. A node may still hold connections of a
-     * generator that was killed, so that the next one takes others. */
+    /* First source port, at least CLIENTS_PORT_MIN. Vary it between runs: a node may still hold the
+     * connections of a generator that was killed. */
     uint16_t port;
-    /* If given, connections are chosen so that lcore of the node owns them. */
+    /* If not NULL, only flows that the node steers to `lcore` are used. */
     const struct flow_steering *steering;
     uint16_t lcore;
     uint64_t seed;
 };
 
-/* NULL: no memory, or values that do not fit a segment. */
+/* Returns NULL if out of memory, or if a value does not fit in a segment. */
 struct clients *clients_new(const struct clients_options *options);
-/* From the next segment on, while no replies are owed; the first plan opens the connections. After
- * so many requests the clients rest. False: one request is longer than a segment. */
+/* Sets the workload for the next `requests` requests, after which the clients are idle. Call it
+ * while no replies are outstanding. The first plan opens the connections. Returns false if a
+ * request does not fit in a segment. */
 bool clients_plan(struct clients *c, const struct requests_plan *plan, uint64_t requests);
-/* So many more of the same. */
+/* Adds requests to the current plan. */
 void clients_continue(struct clients *c, uint64_t requests);
-/* Nothing more is to be sent, and nothing owed. */
+/* Returns true if nothing remains to be sent and only stalled clients await replies. */
 bool clients_are_idle(const struct clients *c);
 
-/* For those who measure latency, in the unit of now, whatever that is. Each turn is timed from its
- * begin, or with arrivals from the moment at which it was due: then turns begin as they are due,
- * whether or not earlier ones were answered, and clients_plan() asks for none. NULL, NULL: no more.
- * While the clients rest. */
+/* Starts recording latency, in the unit of clients_clock(). Without arrivals, a turn is timed from
+ * its start. With arrivals (open loop), turns become due on schedule regardless of replies and are
+ * timed from then; pass 0 requests to clients_plan(). NULL for both stops recording. Call it while
+ * the clients are idle. Returns false if out of memory. */
 bool clients_time(struct clients *c, struct histogram *latency, const struct arrivals *arrivals);
-/* Before clients_write() and clients_take(); arrivals up to then are due. */
+/* Sets the time and makes the arrivals up to it due. Call it before clients_write() and
+ * clients_take(). */
 void clients_clock(struct clients *c, uint64_t now);
-/* Nothing more is due; what was is still sent, unless it is to be dropped. */
+/* Stops scheduling turns. Arrivals that are already due are still sent unless drop is set. */
 void clients_stop(struct clients *c, bool drop);
-/* Called about once a second: counts out who has waited since the last call, for replies or for its
- * connection, so that it holds nobody up. It comes back if it is answered yet. */
+/* Marks clients as stalled if they have waited for a reply or a connection, without progress, since
+ * the previous call. Stalled clients do not block the others, and recover if the reply arrives.
+ * Call it about once a second. */
 void clients_mark_stalled(struct clients *c);
 uint32_t clients_stalled_count(const struct clients *c);
 
-/* All connections are reset, one by each frame; nothing comes in afterwards. */
+/* Makes each further frame reset one connection. Received segments are ignored from now on. */
 void clients_disconnect(struct clients *c);
-uint64_t clients_answered(const struct clients *c); /* requests so far */
+uint64_t clients_answered(const struct clients *c); /* total requests answered */
 
-/* Frames that clients_write() would write now. */
+/* Returns the number of frames that clients_write() can produce now. */
 uint32_t clients_ready(const struct clients *c);
-/* One frame into an empty buffer, with its hash, and the offloads of a good NIC. */
+/* Writes one frame into an empty mbuf, with the RSS hash and checksum flags that a NIC would
+ * set. */
 void clients_write(struct clients *c, struct rte_mbuf *m);
-/* A frame from the node; the buffer stays the caller's. False: the node has said what it should
- * not; it is on stderr. */
+/* Processes a frame from the node; the caller keeps the mbuf. Returns false, with a message on
+ * stderr, on an unexpected reply or a closed connection. */
 bool clients_take(struct clients *c, const struct rte_mbuf *m);
 void clients_free(struct clients *c);

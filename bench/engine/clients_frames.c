@@ -11,15 +11,15 @@
 #define HEADER_BYTES (TCP_AT + TCP_BYTES)
 #define WINDOW 0xffff
 #define WINDOW_SCALE 7
-#define ACK_BYTES 8000     /* of a long reply: it does not wait for the client's next turn */
-#define REPLY_SAMPLE 0x1e0 /* of the low bits of a sequence number: none may be set */
+#define ACK_BYTES 8000     /* a long reply is acknowledged after this many bytes */
+#define REPLY_SAMPLE 0x1e0 /* replies are checked when these sequence number bits are 0 */
 #define FLAG_FIN 1
 #define FLAG_SYN 2
 #define FLAG_RST 4
 #define FLAG_PSH 8
 #define FLAG_ACK 16
 
-_Static_assert(HEADER_BYTES == CLIENTS_HEADER_BYTES, "room of the header");
+_Static_assert(HEADER_BYTES == CLIENTS_HEADER_BYTES, "header size mismatch");
 
 static inline void ready_push(struct clients *c, uint32_t number)
 {
@@ -57,7 +57,7 @@ static void header_init(const struct clients *c, uint8_t *frame, uint8_t flags)
     tcp_options_put_ts(frame + TCP_AT + 20, 1, 0);
 }
 
-/* What differs between segments; the timestamp's echo is the last word of the header. */
+/* Fills in the per-segment fields. The timestamp echo is the last word of the header. */
 static inline void header_fill(struct clients *c, uint8_t *frame, uint32_t number, uint32_t len)
 {
     struct clients_connection *conn = &c->connections[number];
@@ -195,7 +195,7 @@ void clients_write(struct clients *c, struct rte_mbuf *m)
 static bool reply_wrong(const struct wire_tcp *tcp, uint32_t len)
 {
     const char *text = (const char *)tcp + (tcp->offset >> 4) * 4;
-    fprintf(stderr, "the node said what was not expected (flags %d): %.*s\n", tcp->flags, (int)len,
+    fprintf(stderr, "unexpected segment from the node (TCP flags %d): %.*s\n", tcp->flags, (int)len,
             text);
     return false;
 }
@@ -203,14 +203,14 @@ static bool reply_wrong(const struct wire_tcp *tcp, uint32_t len)
 static bool connection_lost(const struct clients *c, const struct clients_connection *conn)
 {
     if (conn->open)
-        fputs("the node has ended a connection\n", stderr);
+        fputs("the node closed a connection\n", stderr);
     else
-        fprintf(stderr, "the node refuses connections to port %u\n", c->options.node_port);
+        fprintf(stderr, "the node refused a connection to port %u\n", c->options.node_port);
     return false;
 }
 
-/* It was answered after all. */
-static inline void come_back(struct clients *c, struct clients_connection *conn)
+/* Clears the stalled mark of a client that has received a reply. */
+static inline void stalled_clear(struct clients *c, struct clients_connection *conn)
 {
     c->out_count -= conn->out;
     conn->out = false;
@@ -226,11 +226,11 @@ static bool handshake_take(struct clients *c, uint32_t number, const struct wire
     if (tcp->flags != (FLAG_SYN | FLAG_ACK) || !o.has_ts)
         return reply_wrong(tcp, 0);
     if (conn->open)
-        return true; /* it has not heard from this client for long */
+        return true; /* a retransmitted SYN-ACK */
     conn->client.ack = conn->acked = wire32(tcp->seq) + 1;
     conn->ts_echo = wire32(o.ts_val);
     conn->open = true;
-    come_back(c, conn);
+    stalled_clear(c, conn);
     ready_push(c, number);
     return true;
 }
@@ -244,9 +244,9 @@ static bool other_take(struct clients *c, const struct wire_eth *eth, uint32_t l
     return true;
 }
 
-/* Not all are looked at: that would touch every byte's cache line. What is wrong without being
- * longer than it should be shows here, or by a client that waits in vain. What the node repeats may
- * answer a request of another kind. */
+/* Checks the first bytes of a sample of the replies; checking all would load every payload cache
+ * line. A wrong reply that is not too long is detected here, or as a stalled client.
+ * Retransmissions are skipped, because they may answer a request of an earlier plan. */
 static inline bool reply_good(const struct clients *c, const struct clients_connection *conn,
                               const struct wire_tcp *tcp, uint32_t len)
 {
@@ -286,7 +286,7 @@ bool clients_take(struct clients *c, const struct rte_mbuf *m)
         c->answered += c->requests.plan.pipeline;
         if (c->latency != NULL)
             histogram_add(c->latency, c->now - c->timings[number].begun);
-        come_back(c, conn);
+        stalled_clear(c, conn);
         ready_push(c, number);
     } else if (likely_false(conn->client.ack - conn->acked > ACK_BYTES && !conn->ack_due)) {
         conn->ack_due = true;

@@ -1,5 +1,4 @@
-/* What the two halves of clients.h share: clients_frames.c writes and reads frames, clients.c does
- * the rest. */
+/* State shared by clients_frames.c, which builds and parses frames, and clients.c. */
 #pragma once
 #include "arrivals.h"
 #include "clients.h"
@@ -10,46 +9,46 @@
 
 struct clients_connection {
     struct engine_client client;
-    uint32_t ts_echo; /* the node's last timestamp, as it stood in the segment */
-    uint32_t acked;   /* of client.ack, what the node has been told */
+    uint32_t ts_echo; /* the node's last timestamp, in network byte order */
+    uint32_t acked;   /* the last client.ack that was sent to the node */
     uint32_t hash;
     bool ours, open, ack_due, out;
 };
 
-/* Of a connection, for those who measure latency. */
+/* Per-connection state for latency measurement and stall detection. */
 struct clients_timing {
-    uint64_t begun;    /* its turn */
-    uint32_t seq, ack; /* when clients_mark_stalled() last looked */
+    uint64_t begun;    /* start time of the current turn */
+    uint32_t seq, ack; /* at the last clients_mark_stalled() */
 };
 
 struct clients {
     struct clients_options options;
     struct requests requests;
-    uint8_t header[CLIENTS_HEADER_BYTES]; /* of a segment with requests, but for what differs */
+    uint8_t header[CLIENTS_HEADER_BYTES]; /* template for request segments */
     uint64_t answered;                    /* requests */
-    uint64_t turns;                       /* to be begun: a client's pipeline each */
+    uint64_t turns;                       /* pipelines still to be started */
     uint32_t frames_per_turn;
-    /* Whose turn it is; requests of it that are not sent. */
+    /* The client that is sending, and its unsent requests. */
     uint32_t turn, turn_left;
     uint32_t unopened, next_open;
     uint32_t out_count;
     uint64_t now;
-    struct histogram *latency;      /* NULL: nobody measures it */
-    struct clients_timing *timings; /* by number; NULL until somebody has */
-    bool arrive;                    /* turns are due by themselves */
-    struct arrivals due, begun;     /* the same moments: the next one to come, to be begun */
-    uint32_t arp_requested;         /* an address of ours, as on the wire; 0: none */
+    struct histogram *latency;      /* NULL if latency is not recorded */
+    struct clients_timing *timings; /* by connection number; allocated on first use */
+    bool arrive;                    /* open loop: arrivals schedule the turns */
+    struct arrivals due, begun;     /* two cursors in one schedule: next due, next to start */
+    uint32_t arp_requested;         /* address that needs an ARP reply (network order), or 0 */
     bool leaving;
-    /* Clients that wait for their turn: a ring of their numbers. */
+    /* Ring of the clients that are ready for a turn. */
     uint32_t ready_first, ready_count;
     uint32_t *ready;
     uint32_t ack_count;
     uint32_t *acks;   /* clients with ack_due */
-    uint32_t numbers; /* places in connections: those of other lcores stay empty */
+    uint32_t numbers; /* size of connections; entries of other lcores are unused */
     struct clients_connection connections[];
 };
 
-/* Of a client, by its number; the address as on the wire. */
+/* Returns a client's address in network byte order. */
 static inline uint32_t clients_ip(const struct clients *c, uint32_t number)
 {
     return wire32(c->options.ip + number / CLIENTS_PORTS);

@@ -1,5 +1,5 @@
-/* The clients against the node's own TCP, with frames lost between them. The server answers 32
- * bytes with a value, which is what it takes for a GET. */
+/* Tests the simulated clients against the node's TCP, with packet loss. The server treats every 32
+ * bytes as a GET and replies with a value. */
 #include "test_cmocka.h"
 #include <rte_mbuf.h>
 #include "arrivals.h"
@@ -17,8 +17,8 @@ static struct {
     struct tcp *tcp;
     struct clients *clients;
     uint32_t value_bytes;
-    uint32_t lose_requests, lose_replies; /* so many of the next ones with data */
-    struct rte_mbuf *first_reply;         /* the last one to the first client */
+    uint32_t lose_requests, lose_replies; /* data segments still to drop */
+    struct rte_mbuf *first_reply;         /* the latest reply to the first client */
 } t;
 
 static void server_answer(struct stream *s)
@@ -33,13 +33,13 @@ static void server_answer(struct stream *s)
 
 static void server_readable(struct stream *s)
 {
-    struct slice piece;
-    while ((piece = s->ops->peek(s)).len > 0) {
-        assert_int_equal(piece.len % REQUEST_BYTES, 0);
-        assert_memory_equal(piece.data, "*2\r\n$3\r\nGET\r\n", 13);
-        for (size_t at = 0; at < piece.len; at += REQUEST_BYTES)
+    struct slice chunk;
+    while ((chunk = s->ops->peek(s)).len > 0) {
+        assert_int_equal(chunk.len % REQUEST_BYTES, 0);
+        assert_memory_equal(chunk.data, "*2\r\n$3\r\nGET\r\n", 13);
+        for (size_t at = 0; at < chunk.len; at += REQUEST_BYTES)
             server_answer(s);
-        s->ops->consume(s, piece.len);
+        s->ops->consume(s, chunk.len);
     }
     s->ops->kick(s);
 }
@@ -121,7 +121,7 @@ static void reply_put_away(struct rte_mbuf *m)
     }
 }
 
-/* Frames both ways until nobody has any. */
+/* Passes frames in both directions until neither side has any. */
 static void exchange(void)
 {
     struct rte_mbuf *m;
@@ -146,7 +146,7 @@ static void exchange(void)
     }
 }
 
-static void ask(unsigned pipeline, uint64_t requests)
+static void send_gets(unsigned pipeline, uint64_t requests)
 {
     struct requests_plan plan = {.kind = REQUEST_GET, .pipeline = pipeline};
     assert_true(clients_plan(t.clients, &plan, requests));
@@ -159,29 +159,29 @@ static void all_are_answered(void **state)
     begin(32);
     for (unsigned i = 0; i < count_of(pipelines); i++) {
         uint64_t before = clients_answered(t.clients);
-        ask(pipelines[i], 100 * pipelines[i]);
+        send_gets(pipelines[i], 100 * pipelines[i]);
         assert_true(clients_are_idle(t.clients));
         assert_int_equal(clients_answered(t.clients) - before, 100 * pipelines[i]);
     }
     end();
 }
 
-/* They are longer than the node sends without an acknowledgement. */
+/* The replies exceed the node's congestion window, so the clients must send ACKs. */
 static void long_replies_come_whole(void **state)
 {
     begin(1400);
-    ask(64, 64 * CONNECTIONS);
+    send_gets(64, 64 * CONNECTIONS);
     assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 64 * CONNECTIONS);
     end();
 }
 
-static void lost_request_holds_nobody_up(void **state)
+static void lost_request_stalls_only_its_client(void **state)
 {
     begin(32);
-    ask(1, CONNECTIONS);
+    send_gets(1, CONNECTIONS);
     t.lose_requests = 1;
-    ask(1, 5 * CONNECTIONS);
+    send_gets(1, 5 * CONNECTIONS);
     assert_false(clients_are_idle(t.clients));
     clients_mark_stalled(t.clients);
     assert_int_equal(clients_stalled_count(t.clients), 0);
@@ -195,13 +195,13 @@ static void lost_request_holds_nobody_up(void **state)
 static void late_answer_brings_a_client_back(void **state)
 {
     begin(32);
-    ask(1, CONNECTIONS);
+    send_gets(1, CONNECTIONS);
     t.lose_replies = 1;
-    ask(1, CONNECTIONS);
+    send_gets(1, CONNECTIONS);
     clients_mark_stalled(t.clients);
     clients_mark_stalled(t.clients);
     assert_int_equal(clients_stalled_count(t.clients), 1);
-    t.net.nif->now_us += 5000000; /* the node sends it again */
+    t.net.nif->now_us += 5000000; /* the node retransmits */
     tcp_timers(t.tcp, 100);
     exchange();
     assert_int_equal(clients_stalled_count(t.clients), 0);
@@ -210,12 +210,12 @@ static void late_answer_brings_a_client_back(void **state)
     end();
 }
 
-/* One that waited for its core gets the last replies twice. */
-static void repeated_reply_is_none_to_the_next_request(void **state)
+/* A descheduled generator receives retransmissions of the last replies. */
+static void retransmitted_reply_does_not_answer_the_next_request(void **state)
 {
     struct requests_plan set = {.kind = REQUEST_SET, .pipeline = 1};
     begin(32);
-    ask(1, 14 * CONNECTIONS); /* so many that the first client's next reply is looked at */
+    send_gets(1, 14 * CONNECTIONS); /* makes the first client's next reply a sampled one */
     assert_true(clients_plan(t.clients, &set, CONNECTIONS));
     for (uint32_t i = 0; i < CONNECTIONS; i++) {
         struct rte_mbuf *m = rte_pktmbuf_alloc(t.net.port.queue.pool);
@@ -227,13 +227,13 @@ static void repeated_reply_is_none_to_the_next_request(void **state)
     end();
 }
 
-/* Whoever has to wait for the node, or for a free client, has waited since the request was due. */
+/* Latency includes the time that a due request waits for a free client. */
 static void latency_counts_from_when_it_was_due(void **state)
 {
     static struct histogram latency;
     struct arrivals arrivals, same;
     begin(32);
-    ask(1, CONNECTIONS);
+    send_gets(1, CONNECTIONS);
     arrivals_init(&arrivals, 1000, 10, 1);
     same = arrivals;
     assert_true(clients_time(t.clients, &latency, &arrivals));
@@ -260,9 +260,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_are_answered),
         cmocka_unit_test(long_replies_come_whole),
-        cmocka_unit_test(lost_request_holds_nobody_up),
+        cmocka_unit_test(lost_request_stalls_only_its_client),
         cmocka_unit_test(late_answer_brings_a_client_back),
-        cmocka_unit_test(repeated_reply_is_none_to_the_next_request),
+        cmocka_unit_test(retransmitted_reply_does_not_answer_the_next_request),
         cmocka_unit_test(latency_counts_from_when_it_was_due),
     };
     test_eal_init();

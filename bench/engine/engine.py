@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""What requests cost, from engine-bench: engine.py time ROUNDS BINARY [OTHER] [-- OPTION...]
-                                       engine.py count BINARY [OTHER] [-- OPTION...]
+"""Runs engine-bench and reports the cost per request.
 
-time: the processes take turns, piece by piece, and stand still while they wait, so that a change of the machine's speed
-meets all. count: each runs once under callgrind. --lcores, --keys and --connections may be lists: each combination is a
-process of its own. With --apart, those of several lcores are compared to as many nodes of one, at the same time.
-Prints a table, then a line for each figure."""
+engine.py time ROUNDS BINARY [OTHER] [-- OPTION...]
+engine.py count BINARY [OTHER] [-- OPTION...]
+
+time interleaves the samples of all processes, so that a change in the machine's speed affects them equally; a process
+blocks between its samples. count runs each process once under callgrind. --lcores, --keys and --connections accept
+lists, and each combination is a separate process. --apart compares a node of N lcores with N concurrent nodes of one.
+Prints a table, then one line per figure."""
 from __future__ import annotations
 
 import itertools
@@ -22,11 +24,11 @@ from typing import NamedTuple
 SIZES = {"lcores": "1", "keys": "500000", "connections": "50"}  # with engine-bench's defaults
 
 
-class Piece(NamedTuple):
+class Sample(NamedTuple):
     kind: str  # "get_p1"
     requests: int
     cycles: float  # of the node, per request
-    port: float  # beside that, of the port
+    port: float  # cycles per request of the port, not included in cycles
     hertz: float
     stages: dict[str, float]  # cycles per request, if they were counted
 
@@ -35,10 +37,10 @@ class Size(NamedTuple):
     lcores: int
     keys: int
     connections: int
-    apart: bool = False  # as many nodes of one lcore, at the same time, each on a CPU
+    apart: bool = False  # one single-lcore node per lcore, running concurrently on separate CPUs
 
     def commands(self, command: list[str]) -> list[list[str]]:
-        """The processes that are measured together."""
+        """Returns the command lines of the processes that are measured together."""
         if not self.apart:
             return [[*command, "--lcores", str(self.lcores), "--keys", str(self.keys),
                      "--connections", str(self.connections)]]
@@ -47,20 +49,20 @@ class Size(NamedTuple):
         return [["taskset", "--cpu-list", str(cpu), *one] for cpu in itertools.islice(cpus, self.lcores)]
 
 
-Pieces = dict[str, list[Piece]]  # by kind, in order
+Samples = dict[str, list[Sample]]  # by kind, in order
 
 
-def piece_read(line: str) -> Piece:
+def sample_read(line: str) -> Sample:
     words = line.split()
     if len(words) < 7 or words[0] != "engine":
         raise SystemExit("scripts/bench engine --help lists the options")
     port = float(words[5])
     stages = {name: float(cycles) for name, _, cycles in (word.partition("=") for word in words[7:])}
-    return Piece(f"{words[1]}_p{words[2]}", int(words[3]), float(words[4]) - port, port, float(words[6]) * 1e6, stages)
+    return Sample(f"{words[1]}_p{words[2]}", int(words[3]), float(words[4]) - port, port, float(words[6]) * 1e6, stages)
 
 
 def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:
-    """All combinations, and the options that are left."""
+    """Returns all combinations of sizes, and the remaining options."""
     lists, left = dict(SIZES), []
     words = iter([part for word in options for part in word.split("=", 1) if word != "--apart"])
     for word in words:
@@ -71,7 +73,7 @@ def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:
     try:
         numbers = [[int(value) for value in text.split(",")] for text in lists.values()]
     except ValueError:
-        raise SystemExit("engine.py: " + ", ".join(f"--{name}" for name in SIZES) + " take numbers: 1,2") from None
+        raise SystemExit("engine.py: " + ", ".join(f"--{name}" for name in SIZES) + " require integers, such as 1,2") from None
     sizes = [Size(*combination) for combination in itertools.product(*numbers)]
     if "--apart" in options:
         sizes = [one for size in sizes for one in ([size, size._replace(apart=True)] if size.lcores > 1 else [size])]
@@ -79,7 +81,7 @@ def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:
 
 
 def size_name(size: Size, sizes: list[Size]) -> str:
-    """What differs between the sizes: "_2lcores"."""
+    """Returns a suffix with the dimensions that vary, such as "_2lcores"."""
     names = [name for name in SIZES if len({getattr(s, name) for s in sizes}) > 1]
     return "".join(f"_{getattr(size, name)}{name}" for name in names) + "_apart" * size.apart
 
@@ -90,37 +92,37 @@ PROGRESS_S = 10
 
 
 class Progress:
-    """Long runs say on stderr how far they are."""
+    """Reports the progress of a long run on stderr."""
 
     def __init__(self, rounds: int) -> None:
         self.rounds, self.next = rounds, time.monotonic() + PROGRESS_S
 
-    def tell(self, done: int) -> None:
+    def report(self, done: int) -> None:
         if time.monotonic() >= self.next:
             self.next += PROGRESS_S
             print(f"round {done} of {self.rounds}", file=sys.stderr, flush=True)
 
 
-Engine = list[subprocess.Popen[str]]  # processes that measure a piece at the same time
+Engine = list[subprocess.Popen[str]]  # processes that measure a sample at the same time
 
 
 def engine_start(commands: list[list[str]]) -> Engine:
     return [subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for command in commands]
 
 
-def together(pieces: list[Piece]) -> Piece:
-    """As if they were lcores of one node."""
-    requests = sum(p.requests for p in pieces)
+def merge(samples: list[Sample]) -> Sample:
+    """Merges the samples as if they came from the lcores of one node."""
+    requests = sum(p.requests for p in samples)
 
     def mean(values: Iterable[float]) -> float:
-        return sum(value * piece.requests for value, piece in zip(values, pieces)) / requests
+        return sum(value * sample.requests for value, sample in zip(values, samples)) / requests
 
-    return pieces[0]._replace(requests=requests, cycles=mean(p.cycles for p in pieces), port=mean(p.port for p in pieces),
-                              stages={name: mean(p.stages[name] for p in pieces) for name in pieces[0].stages})
+    return samples[0]._replace(requests=requests, cycles=mean(p.cycles for p in samples), port=mean(p.port for p in samples),
+                              stages={name: mean(p.stages[name] for p in samples) for name in samples[0].stages})
 
 
-def step(engine: Engine) -> Piece | None:
-    """The next piece; None: all are done."""
+def step(engine: Engine) -> Sample | None:
+    """Runs the next sample and returns it, or None if all processes have finished."""
     for process in engine:
         assert process.stdin
         try:
@@ -130,43 +132,43 @@ def step(engine: Engine) -> Piece | None:
             pass
     lines = [process.stdout.readline() for process in engine if process.stdout]
     ended = not any(lines) and all(process.wait() == 0 for process in engine)
-    return None if ended else together([piece_read(line) for line in lines])
+    return None if ended else merge([sample_read(line) for line in lines])
 
 
-def measure(rounds: int, engines: list[Engine]) -> list[Pieces]:
-    """For each engine the pieces of each kind. Those that are not measured wait for a line."""
-    found: list[Pieces] = [{} for _ in engines]
+def measure(rounds: int, engines: list[Engine]) -> list[Samples]:
+    """Returns each engine's samples by kind. An engine blocks on its standard input until it is its turn."""
+    found: list[Samples] = [{} for _ in engines]
     forward, progress = True, Progress(rounds)
     while True:
         order = list(range(len(engines)))
-        pieces = [(i, step(engines[i])) for i in (order if forward else reversed(order))]
+        samples = [(i, step(engines[i])) for i in (order if forward else reversed(order))]
         forward = not forward
-        for i, piece in pieces:
-            if piece is None:
+        for i, sample in samples:
+            if sample is None:
                 return found
-            found[i].setdefault(piece.kind, []).append(piece)
-        progress.tell(len(next(iter(found[0].values()))))
+            found[i].setdefault(sample.kind, []).append(sample)
+        progress.report(len(next(iter(found[0].values()))))
 
 
 def spread(values: list[float]) -> str:
-    """Between the quartiles."""
+    """Formats the interquartile range as a percentage of the median."""
     if len(values) < 2:
         return ""
     low, middle, high = statistics.quantiles(values, n=4)
     return f"{(high - low) / middle * 100:.1f} %"
 
 
-def rate(piece: Piece, size: Size) -> float:
-    """Of all lcores, in millions per second of their time."""
-    return size.lcores * piece.hertz / piece.cycles / 1e6
+def rate(sample: Sample, size: Size) -> float:
+    """Returns million requests per second of CPU time, summed over the lcores."""
+    return size.lcores * sample.hertz / sample.cycles / 1e6
 
 
-def ratio_of(mine: list[Piece], size: Size, others: list[Piece], other_size: Size) -> float:
-    """Rate beside others', whose pieces were measured in the same rounds, as the machine was just then."""
+def ratio_of(mine: list[Sample], size: Size, others: list[Sample], other_size: Size) -> float:
+    """Returns the median ratio of the rates. Pairing samples of the same round cancels changes in machine speed."""
     return statistics.median(rate(a, size) / rate(b, other_size) for a, b in zip(mine, others))
 
 
-def time_print(sizes: list[Size], found: list[Pieces]) -> None:
+def time_print(sizes: list[Size], found: list[Samples]) -> None:
     width = max(len(kind + size_name(size, sizes)) for size in sizes for kind in found[0]) + 2
     peers = {"first": {size: sizes[0] for size in sizes[1:]},
              "apart": {size: size._replace(apart=True) for size in sizes if not size.apart and size.lcores > 1}}
@@ -175,18 +177,18 @@ def time_print(sizes: list[Size], found: list[Pieces]) -> None:
           + "".join(f"{'to ' + name:>10}" for name, of in peers.items() if of))
     lines = []
     for kind in found[0]:
-        for size, pieces in zip(sizes, found):
+        for size, samples in zip(sizes, found):
             name = kind + size_name(size, sizes)
-            cycles = statistics.median(p.cycles for p in pieces[kind])
-            print(f"{name:<{width}}{cycles:>8.0f}{spread([p.cycles for p in pieces[kind]]):>9}"
-                  f"{statistics.median(p.port for p in pieces[kind]):>7.0f}"
-                  f"{statistics.median(rate(p, size) for p in pieces[kind]):>12.2f}", end="")
+            cycles = statistics.median(p.cycles for p in samples[kind])
+            print(f"{name:<{width}}{cycles:>8.0f}{spread([p.cycles for p in samples[kind]]):>9}"
+                  f"{statistics.median(p.port for p in samples[kind]):>7.0f}"
+                  f"{statistics.median(rate(p, size) for p in samples[kind]):>12.2f}", end="")
             lines.append(f"engine {name} {cycles:.0f} cycles")
             for to, of in peers.items():
                 if size not in of:
                     print(" " * 10 * (len(of) > 0), end="")
                     continue
-                ratio = ratio_of(pieces[kind], size, found[sizes.index(of[size])][kind], of[size])
+                ratio = ratio_of(samples[kind], size, found[sizes.index(of[size])][kind], of[size])
                 print(f"{ratio:>10.2f}", end="")
                 lines.append(f"engine rate_to_{to}_{name} {ratio:.3f} x")
             print()
@@ -194,30 +196,30 @@ def time_print(sizes: list[Size], found: list[Pieces]) -> None:
     print("", *lines, sep="\n")
 
 
-def quiet(values: list[float]) -> float:
-    """The clock goes on while a thread is interrupted: what the quieter pieces took."""
+def lower_quartile(values: list[float]) -> float:
+    """Returns the lower quartile, because the TSC keeps counting while a thread is preempted."""
     return statistics.quantiles(values, n=4)[0] if len(values) > 1 else values[0]
 
 
-def stages_print(sizes: list[Size], found: list[Pieces], width: int) -> None:
+def stages_print(sizes: list[Size], found: list[Samples], width: int) -> None:
     names = list(next(iter(found[0].values()))[0].stages)
     if not names:
         return
     print(f"\n{'by stage':<{width}}" + "".join(f"{name:>9}" for name in names))
     for kind in found[0]:
-        for size, pieces in zip(sizes, found):
-            cycles = [quiet([piece.stages[name] for piece in pieces[kind]]) for name in names]
+        for size, samples in zip(sizes, found):
+            cycles = [lower_quartile([sample.stages[name] for sample in samples[kind]]) for name in names]
             print(f"{kind + size_name(size, sizes):<{width}}" + "".join(f"{value:>9.0f}" for value in cycles))
 
 
-def time_compare(sizes: list[Size], mine: list[Pieces], others: list[Pieces]) -> None:
+def time_compare(sizes: list[Size], mine: list[Samples], others: list[Samples]) -> None:
     width = max(len(kind + size_name(size, sizes)) for size in sizes for kind in mine[0]) + 2
     print(f"\n{'median cycles':<{width}}{'this':>8}{'other':>8}{'ratio':>8}{'spread':>9}")
     lines = []
     for kind in mine[0]:
-        for size, my_pieces, other_pieces in zip(sizes, mine, others):
+        for size, my_samples, other_samples in zip(sizes, mine, others):
             name = kind + size_name(size, sizes)
-            cycles, other = [p.cycles for p in my_pieces[kind]], [p.cycles for p in other_pieces[kind]]
+            cycles, other = [p.cycles for p in my_samples[kind]], [p.cycles for p in other_samples[kind]]
             ratios = [a / b for a, b in zip(cycles, other)]
             ratio = statistics.median(ratios)
             print(f"{name:<{width}}{statistics.median(cycles):>8.0f}{statistics.median(other):>8.0f}{ratio:>8.3f}"
@@ -236,10 +238,10 @@ def total(part: Path) -> int:
 
 
 def count(command: list[str], suffix: str) -> dict[str, float]:
-    """Instructions per request in the lcore's loop without its port. A part of callgrind's output ends where a piece
-    begins, the next one where it ends."""
-    with tempfile.TemporaryDirectory(prefix="slotwire-engine.") as folder:
-        out = Path(folder) / "out"
+    """Returns the instructions per request in the lcore loop, excluding the port. callgrind starts a new dump at the
+    start and at the end of each sample, so every second dump is a sample."""
+    with tempfile.TemporaryDirectory(prefix="slotwire-engine.") as directory:
+        out = Path(directory) / "out"
         run = subprocess.run(
             ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}", "--collect-atstart=no",
              "--toggle-collect=lcore_run", "--toggle-collect=engine_port_rx*", "--toggle-collect=engine_port_tx*",
@@ -247,9 +249,9 @@ def count(command: list[str], suffix: str) -> dict[str, float]:
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=False)
         if run.returncode != 0:
             raise SystemExit(run.stderr)
-        pieces = [piece_read(line) for line in run.stdout.splitlines()]
-        return {piece.kind + suffix: total(Path(f"{out}.{2 * i + 2}")) / piece.requests
-                for i, piece in enumerate(pieces)}
+        samples = [sample_read(line) for line in run.stdout.splitlines()]
+        return {sample.kind + suffix: total(Path(f"{out}.{2 * i + 2}")) / sample.requests
+                for i, sample in enumerate(samples)}
 
 
 def count_print(found: list[dict[str, float]]) -> None:
@@ -270,7 +272,7 @@ def count_print(found: list[dict[str, float]]) -> None:
 def cpus_check(sizes: list[Size]) -> None:
     most, cpus = max(size.lcores for size in sizes), len(os.sched_getaffinity(0))
     if most > cpus:
-        print(f"{most} lcores share {cpus} CPUs: their rates are not those of {most} CPUs", file=sys.stderr)
+        print(f"warning: {most} lcores share {cpus} CPUs, so the rates do not represent {most} CPUs", file=sys.stderr)
 
 
 def main() -> None:
@@ -280,7 +282,7 @@ def main() -> None:
     sizes, options = sizes_take(options)
     if words[0] == "count":
         if any(size.lcores > 1 for size in sizes):
-            raise SystemExit("engine.py: instructions are counted on one lcore")
+            raise SystemExit("engine.py: --callgrind supports only one lcore")
         counts: list[dict[str, float]] = [{} for _ in words[1:]]
         for into, binary in zip(counts, words[1:]):
             for size in sizes:

@@ -1,6 +1,6 @@
-/* What GET and SET cost the lcores, whatever a client does: the node's own loop over ports that are
- * their own clients (engine_port.h). This is the node around it; engine_samples.h says what is
- * measured and printed. */
+/* Measures the lcore cost of requests by running the node's loop on ports with built-in clients
+ * (engine_port.h). This file sets up the node; engine_samples.h describes the measurement and the
+ * output. */
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
@@ -26,7 +26,7 @@
 #include "words.h"
 
 #define NODE_IP 0x0a4d0001    /* 10.77.0.1 */
-#define CLIENTS_IP 0x0a4d0002 /* and the next ones */
+#define CLIENTS_IP 0x0a4d0002 /* first client address */
 #define NODE_PREFIX4 16
 #define NODE_PORT 6379
 #define NODE_PORT_TEXT "6379"
@@ -47,16 +47,16 @@ static void setting(struct config *config, const char *name, const char *value)
         exit(fail(err));
 }
 
-static void tls_begin(struct config *config, const char *folder)
+static void tls_begin(struct config *config, const char *dir)
 {
     char err[CONFIG_ERROR_SIZE], path[4096];
     struct tls_contexts contexts;
     setting(config, "port", "0");
     setting(config, "tls-port", NODE_PORT_TEXT);
     setting(config, "tls-auth-clients", "no");
-    snprintf(path, sizeof(path), "%s/node.crt", folder);
+    snprintf(path, sizeof(path), "%s/node.crt", dir);
     setting(config, "tls-cert-file", path);
-    snprintf(path, sizeof(path), "%s/node.key", folder);
+    snprintf(path, sizeof(path), "%s/node.key", dir);
     setting(config, "tls-key-file", path);
     if (!tls_contexts_make(config, &contexts, err))
         exit(fail(err));
@@ -78,12 +78,12 @@ static void config_begin(const struct engine_options *o)
     config_publish(config);
 }
 
-/* False: they are no rules, which was said. */
+/* Applies ACL rules to the default user. Returns false, with a message, if they are invalid. */
 static bool user_limit(const char *rules)
 {
     struct slice limited[USER_WORDS_MAX];
     struct words words = {.line = slice_str(rules)};
-    char err[USERS_ERROR_SIZE] = "too many words";
+    char err[USERS_ERROR_SIZE] = "--user has too many ACL rules";
     uint32_t count = 0;
     users_publish(users_draft());
     while (count < USER_WORDS_MAX && words_next(&words, &limited[count]) == WORDS_ONE)
@@ -154,10 +154,10 @@ static void steering_init(struct flow_steering *steering, unsigned lcores)
     flow_init(steering, (const uint8_t *)key, (uint16_t)lcores);
 }
 
-/* The view of a node that has all slots; another one beside it has none. */
+/* Publishes a cluster view in which this node owns all slots and a second node owns none. */
 static void cluster_begin(struct cluster_shared *shared)
 {
-    enum { NODES = 3 }; /* the first stands for nobody */
+    enum { NODES = 3 }; /* index 0 means no node */
     char *text;
     struct cluster_view *view = cluster_view_alloc(NODES, 0, 0, &text);
     view->version = 1;
@@ -219,20 +219,20 @@ static int bench_run(struct engine_samples *p, struct eal *eal)
 int main(int argc, char **argv)
 {
     static struct engine_options o;
-    static struct engine_samples pieces;
+    static struct engine_samples samples;
     static struct eal eal;
     char err[EAL_ERROR_SIZE], lcores[16];
     if (!engine_options_parse(argc, argv, &o))
         return EXIT_FAILURE;
     static struct requests requests;
     if (!requests_init(&requests, o.keys, o.value_bytes, 1))
-        return fail("such a value does not fit a segment");
+        return fail("--value-bytes is too large: a request must fit in one TCP segment");
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_begin(&o);
     key_hash_seed_set(1);
     qsbr_register();
-    CHECK(engine_samples_init(&pieces, &o));
+    CHECK(engine_samples_init(&samples, &o));
     struct eal_options options = eal_options_from(config_get());
     snprintf(lcores, sizeof(lcores), "%u", o.lcores);
     options.lcores = lcores;
@@ -240,7 +240,7 @@ int main(int argc, char **argv)
     if (!eal_start(&options, &eal, err))
         return fail(err);
     qsbr_offline();
-    int status = bench_run(&pieces, &eal);
+    int status = bench_run(&samples, &eal);
     eal_stop(&eal);
     return status;
 }

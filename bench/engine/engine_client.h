@@ -1,22 +1,21 @@
-/* What a client of the engine benchmark knows of its TCP connection: enough to go on sending to a
- * node whose segments are never lost. Pure. */
+/* Minimal TCP state of a benchmark client: sequence numbers and outstanding reply bytes. No I/O. */
 #pragma once
 #include <stdint.h>
 
 struct engine_client {
-    uint32_t seq;        /* of its own next byte */
-    uint32_t ack;        /* of the node's next byte */
-    uint32_t owed_bytes; /* of replies to what it has asked */
+    uint32_t seq;        /* next byte to send */
+    uint32_t ack;        /* next byte expected from the node */
+    uint32_t owed_bytes; /* reply bytes still outstanding */
 };
 
 enum engine_progress {
-    ENGINE_MORE,     /* replies are still to come, or these bytes were known */
-    ENGINE_ANSWERED, /* that was the last byte owed */
-    ENGINE_GAP,      /* bytes before these are missing: it will send them again */
-    ENGINE_WRONG,    /* more than were owed */
+    ENGINE_MORE,     /* replies are outstanding, or the segment is a duplicate */
+    ENGINE_ANSWERED, /* the last outstanding byte has arrived */
+    ENGINE_GAP,      /* earlier bytes are missing; the node will retransmit */
+    ENGINE_WRONG,    /* more bytes than were outstanding */
 };
 
-/* The node has sent len bytes from seq on; it may repeat some that it has sent before. */
+/* Accounts for len bytes at seq from the node. They may overlap bytes already received. */
 static inline enum engine_progress engine_client_take(struct engine_client *c, uint32_t seq,
                                                       uint32_t len)
 {

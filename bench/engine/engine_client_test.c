@@ -4,10 +4,10 @@
 #include <cmocka.h>
 #include "engine_client.h"
 
-static void replies_in_pieces(void **state)
+static void replies_span_segments(void **state)
 {
     struct engine_client c = {.ack = 100, .owed_bytes = 10};
-    assert_int_equal(engine_client_take(&c, 100, 0), ENGINE_MORE); /* a mere acknowledgement */
+    assert_int_equal(engine_client_take(&c, 100, 0), ENGINE_MORE); /* a pure ACK */
     assert_int_equal(engine_client_take(&c, 100, 4), ENGINE_MORE);
     assert_int_equal(engine_client_take(&c, 104, 6), ENGINE_ANSWERED);
     assert_int_equal(c.ack, 110);
@@ -45,7 +45,7 @@ static void wrong_replies_are_seen(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(replies_in_pieces),
+        cmocka_unit_test(replies_span_segments),
         cmocka_unit_test(repeated_bytes_count_once),
         cmocka_unit_test(sequence_numbers_wrap),
         cmocka_unit_test(wrong_replies_are_seen),

@@ -1,7 +1,6 @@
-/* What depends on real time, for counting instructions: it takes the places of common/clock.c and
- * common/qsbr.c. Both go by the rounds of the one lcore, so that under a simulator, which takes
- * fifty times as long, the same timers are due and the same memory is free as ever, and two runs
- * are alike. */
+/* Deterministic replacements for common/clock.c and common/qsbr.c, for instruction counts. Time and
+ * grace periods advance with the loop iterations of the single lcore. Timers and memory reclamation
+ * therefore behave the same in every run, although callgrind is about 50 times slower. */
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -9,9 +8,9 @@
 #include "clock.h"
 #include "qsbr.h"
 
-#define ROUND_US 10                     /* what 32 GETs take */
+#define ROUND_US 10                     /* about the time of 32 GETs */
 #define START_MS 1700000000000          /* some day in 2023 */
-#define TSC_HZ UINT64_C(10000000000000) /* so high that no budget of cycles is ever used up */
+#define TSC_HZ UINT64_C(10000000000000) /* so high that no cycle budget ever runs out */
 #define GRACE_ROUNDS 1
 
 /* ---- clock ---- */
@@ -54,7 +53,7 @@ int64_t clock_wall_refresh_ms(void)
 /* ---- grace periods: the lcore is the only reader while it runs ---- */
 
 struct qsbr_grace {
-    uint64_t until; /* rounds */
+    uint64_t until; /* in loop iterations */
 };
 
 static _Atomic(uint64_t) rounds;

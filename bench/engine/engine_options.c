@@ -4,7 +4,7 @@
 #include "check.h"
 #include "clients.h"
 
-/* Scripts take the place of GET. */
+/* Replaces GET with the script in every mix. */
 static void script_use(struct engine_options *o, enum request_kind script)
 {
     o->script = script;
@@ -37,7 +37,7 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
     case 'e':
     case 'l':
         if (*script != REQUEST_GET) {
-            fputs("--script and --limiter exclude each other\n", stderr);
+            fputs("--script and --limiter are mutually exclusive\n", stderr);
             return false;
         }
         *script = c == 'e' ? REQUEST_EVALSHA : REQUEST_LIMITER;
@@ -103,9 +103,10 @@ bool engine_options_parse(int argc, char **argv, struct engine_options *o)
     if (good && script != REQUEST_GET)
         script_use(o, script);
     if (good && optind < argc)
-        fprintf(stderr, "'%s' is no option\n", argv[optind]);
+        fprintf(stderr, "unexpected argument '%s'\n", argv[optind]);
     else if (good && (o->lcores > o->keys || o->connections > CLIENTS_MAX))
-        fprintf(stderr, "each lcore needs a key, and no more than %d connections\n", CLIENTS_MAX);
+        fprintf(stderr, "--keys must be at least --lcores, and --connections at most %d\n",
+                CLIENTS_MAX);
     else if (good)
         return true;
     return false;

@@ -1,19 +1,20 @@
-/* What engine-bench is asked to measure. */
+/* Command-line options of engine-bench. */
 #pragma once
 #include <stdbool.h>
 #include "request_kinds.h"
 
 struct engine_options {
     unsigned lcores, connections, keys, value_bytes, rounds, requests;
-    struct request_kinds kinds; /* a piece measures one of them, a round all */
-    enum request_kind script;   /* what is loaded first; REQUEST_GET: nothing */
-    const char *tls; /* a folder with node.crt and node.key: clients speak TLS; NULL: they do not */
-    const char *user; /* rules of the default user, whom the clients are; NULL: he may do all */
-    bool cluster;     /* the node is one of a cluster, and has all slots */
-    bool log;         /* changes go to the replication log */
+    struct request_kinds kinds; /* a sample measures one kind, a round all */
+    enum request_kind script;   /* script to load first; REQUEST_GET for none */
+    const char *tls;            /* directory with node.crt and node.key; NULL for plaintext */
+    const char *user;           /* ACL rules for the clients' (default) user; NULL for no limits */
+    bool cluster;               /* cluster mode, with all slots */
+    bool log;                   /* enable the replication log */
     bool step;
 };
 
-/* `scripts/bench engine --help` has the options. --step: waits for a line on standard input before
- * each piece. False: what is wrong is on stderr. */
+/* Parses the options listed by `scripts/bench engine --help`, and --step, which waits for a line on
+ * standard input before each sample. Returns false, with a message on stderr, if they are
+ * invalid. */
 bool engine_options_parse(int argc, char **argv, struct engine_options *o);

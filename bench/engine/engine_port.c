@@ -6,14 +6,14 @@
 #include "clock.h"
 #include "engine_tls.h"
 
-#define CALL_CYCLES_MAX 100000 /* a longer call was interrupted */
+#define CALL_CYCLES_MAX 100000 /* a longer call was preempted */
 
 struct engine_port {
     struct port_queue queue;
     struct port_info info;
     struct engine_port_options options;
     struct clients *clients;
-    struct engine_tls *tls; /* NULL: the clients speak plain text */
+    struct engine_tls *tls; /* NULL for plaintext */
     uint64_t cycles;
     bool leaving;
 };
@@ -24,7 +24,7 @@ static void cycles_book(struct engine_port *p, uint64_t since)
     p->cycles += took < CALL_CYCLES_MAX ? took : 0;
 }
 
-/* A frame costs so much that each is booked by itself. */
+/* Times each frame separately: a whole burst of TLS frames could exceed CALL_CYCLES_MAX. */
 static uint16_t tls_rx(struct engine_port *p, struct rte_mbuf **pkts, uint16_t n)
 {
     uint32_t own = engine_tls_ready(p->tls), count = own + clients_ready(p->clients);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts/bench engine works with the options that its help names. Argument: engine-bench.
+# Checks that the options in the help of scripts/bench engine work. Argument: engine-bench.
 set -euo pipefail
 engine=$1
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -8,7 +8,7 @@ runs() {
   local out lines code=0
   out=$(timeout 60 "$engine" --rounds 1 --requests 100 --keys 1000 "$@") || code=$?
   lines=$(grep -c '^engine ' <<< "$out") || true # none is 0
-  [ "$code $lines" = "0 4" ] || { echo "FAIL: $* ends with $code, and gives $lines lines of 4"; failed=1; }
+  [ "$code $lines" = "0 4" ] || { echo "FAIL: $* exited with status $code and printed $lines of 4 lines"; failed=1; }
 }
 user=$("$root/scripts/bench" engine --help | sed -n "s/^ *--user '\([^']*\)'.*/\1/p")
 [ -n "$user" ] || { echo "FAIL: the help has no example of --user"; exit 1; }
@@ -17,9 +17,9 @@ runs --mix set-ex,90:10
 runs --order zipf --log
 runs --script
 runs --limiter --cluster
-# Nodes apart are as many as the lcores that they stand for, also where they have to share a CPU.
+# --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root/bench/engine" &&
   taskset --cpu-list "$(taskset -cp $$ | sed 's/.*: \([0-9]*\).*/\1/')" \
     python3 -B -c 'import engine; print(len(engine.Size(3, 10, 1, apart=True).commands(["x"])))')
-[ "$apart" = 3 ] || { echo "FAIL: $apart nodes apart stand for 3 lcores"; failed=1; }
+[ "$apart" = 3 ] || { echo "FAIL: --apart started $apart nodes for 3 lcores"; failed=1; }
 exit $failed

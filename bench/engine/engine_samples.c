@@ -16,7 +16,7 @@ static uint64_t thread_cpu_ns(void)
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
-/* Where a profiler can tell the pieces from what is between them. */
+/* Marks the start and the end of a sample for a profiler. */
 void engine_mark(void);
 __attribute__((noinline)) void engine_mark(void)
 {
@@ -32,13 +32,13 @@ static struct engine_cost cost_now(const struct engine_lcore *s)
     return cost;
 }
 
-static void piece_begin(struct engine_lcore *s)
+static void sample_begin(struct engine_lcore *s)
 {
     engine_mark();
     s->cost = cost_now(s);
 }
 
-static void piece_end(struct engine_lcore *s)
+static void sample_end(struct engine_lcore *s)
 {
     struct engine_cost now = cost_now(s);
     engine_mark();
@@ -59,10 +59,10 @@ static void barrier_wait(struct engine_lcore *s)
 
 /* ---- lcore 0, while the others wait ---- */
 
-static void piece_print(const struct engine_samples *p, unsigned piece)
+static void sample_print(const struct engine_samples *p, unsigned sample)
 {
     const struct request_kinds *kinds = &p->options->kinds;
-    unsigned kind = piece % request_kinds_count(kinds);
+    unsigned kind = sample % request_kinds_count(kinds);
     char name[REQUEST_KIND_NAME_SIZE];
     struct engine_cost sum = {0};
     for (unsigned i = 0; i < p->options->lcores; i++) {
@@ -82,7 +82,7 @@ static void piece_print(const struct engine_samples *p, unsigned piece)
     fflush(stdout);
 }
 
-/* False: there is none. */
+/* Waits for a line on standard input. Returns false at end of file. */
 static bool line_wait(void)
 {
     int c;
@@ -94,23 +94,24 @@ static bool line_wait(void)
     return c != EOF;
 }
 
-static void between_pieces(struct engine_samples *p, unsigned piece)
+static void between_samples(struct engine_samples *p, unsigned sample)
 {
     const struct engine_options *o = p->options;
-    if (piece > 0)
-        piece_print(p, piece - 1);
-    p->ended = piece == request_kinds_count(&o->kinds) * o->rounds || (o->step && !line_wait());
+    if (sample > 0)
+        sample_print(p, sample - 1);
+    p->ended = sample == request_kinds_count(&o->kinds) * o->rounds || (o->step && !line_wait());
 }
 
 /* ---- every lcore ---- */
 
-static void give(const struct engine_lcore *s, const struct requests_plan *plan, uint64_t requests)
+static void plan_start(const struct engine_lcore *s, const struct requests_plan *plan,
+                       uint64_t requests)
 {
     CHECK(clients_plan(engine_port_clients(s->port), plan, requests));
 }
 
-/* All keys, shared among the lcores, and every client has its turn. */
-static void give_fill(const struct engine_lcore *s)
+/* Sets this lcore's share of the keys, with at least one turn per client. */
+static void plan_fill(const struct engine_lcore *s)
 {
     const struct engine_options *o = s->all->options;
     struct requests_plan plan = {.kind = REQUEST_SET,
@@ -119,30 +120,30 @@ static void give_fill(const struct engine_lcore *s)
                                  .key_step = o->lcores,
                                  .pipeline = 16};
     uint64_t keys = o->keys / o->lcores + 1, turns = (uint64_t)o->connections * plan.pipeline;
-    give(s, &plan, keys > turns ? keys : turns);
+    plan_start(s, &plan, keys > turns ? keys : turns);
 }
 
-static void give_script(const struct engine_lcore *s)
+static void plan_script(const struct engine_lcore *s)
 {
     bool limiter = s->all->options->script == REQUEST_LIMITER;
     struct requests_plan plan = {.kind = limiter ? REQUEST_LIMITER_LOAD : REQUEST_EVALSHA_LOAD,
                                  .pipeline = 1};
-    give(s, &plan, 1);
+    plan_start(s, &plan, 1);
 }
 
-static void give_piece(const struct engine_lcore *s, uint64_t requests)
+static void plan_sample(const struct engine_lcore *s, uint64_t requests)
 {
     const struct request_kinds *kinds = &s->all->options->kinds;
     struct requests_plan plan = request_kinds_plan(kinds, s->sample % request_kinds_count(kinds));
-    give(s, &plan, requests);
+    plan_start(s, &plan, requests);
 }
 
-/* The clients come to send the next piece's kind; or have nothing more to do. */
-static void next_piece(struct engine_lcore *s)
+/* Starts the warm-up of the next sample, or disconnects the clients after the last one. */
+static void next_sample(struct engine_lcore *s)
 {
     barrier_wait(s);
     if (s->lcore == 0)
-        between_pieces(s->all, s->sample);
+        between_samples(s->all, s->sample);
     barrier_wait(s);
     if (s->all->ended) {
         engine_port_disconnect(s->port);
@@ -150,33 +151,33 @@ static void next_piece(struct engine_lcore *s)
         return;
     }
     s->stage = ENGINE_STAGE_SETTLED;
-    give_piece(s, SETTLE_REQUESTS);
+    plan_sample(s, SETTLE_REQUESTS);
 }
 
-void engine_lcore_idle(void *seat)
+void engine_lcore_idle(void *arg)
 {
-    struct engine_lcore *s = seat;
+    struct engine_lcore *s = arg;
     const struct engine_options *o = s->all->options;
     switch (s->stage) {
     case ENGINE_STAGE_NEW:
         s->stage = o->script == REQUEST_GET ? ENGINE_STAGE_READY : ENGINE_STAGE_FILLED;
-        give_fill(s);
+        plan_fill(s);
         break;
     case ENGINE_STAGE_FILLED:
         s->stage = ENGINE_STAGE_READY;
-        give_script(s);
+        plan_script(s);
         break;
     case ENGINE_STAGE_READY:
-        next_piece(s);
+        next_sample(s);
         break;
     case ENGINE_STAGE_SETTLED:
         s->stage = ENGINE_STAGE_MEASURING;
-        give_piece(s, o->requests);
+        plan_sample(s, o->requests);
         barrier_wait(s);
-        piece_begin(s);
+        sample_begin(s);
         break;
     case ENGINE_STAGE_MEASURING:
-        piece_end(s);
+        sample_end(s);
         s->sample++;
         s->stage = ENGINE_STAGE_TRAILING;
         /* fall through */
@@ -184,7 +185,7 @@ void engine_lcore_idle(void *seat)
         if (atomic_load(&s->all->measured) < s->sample * o->lcores)
             clients_continue(engine_port_clients(s->port), TRAIL_REQUESTS);
         else
-            next_piece(s);
+            next_sample(s);
         break;
     }
 }

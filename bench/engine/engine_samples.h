@@ -1,14 +1,14 @@
-/* The course of the engine benchmark on its lcores: all keys are set, then piece follows piece. An
- * lcore that has measured its requests goes on sending until all have, and nobody begins the next
- * piece before that: what is measured ran beside the others. One line for each piece:
+/* Runs the engine benchmark on its lcores: sets all keys, then takes one sample after another. An
+ * lcore that has finished its sample keeps sending until all have, so every measurement runs under
+ * the load of the other lcores. Prints one line per sample:
  *
  *   engine MIX PIPELINE REQUESTS CYCLES PORT_CYCLES TSC_MHZ [STAGE=CYCLES...]
  *
- * with CYCLES per request of the lcores' CPU time, at the TSC's rate, and those of them that the
- * ports took; the mix ends in _zipf when the keys are asked for so. Stages are told by a build that
- * counts them (engine_stages.h), with the port's cycles in "receive" and "transmit".
+ * CYCLES is the lcores' CPU time per request in TSC cycles, and PORT_CYCLES the part of it spent in
+ * the ports. MIX ends in _zipf for the Zipf distribution. Only a build that counts stages
+ * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles.
  *
- * Owner: a seat belongs to its lcore; what they share are the barrier and the counters. */
+ * Owner: each struct engine_lcore belongs to its lcore; the barrier and the counters are shared. */
 #pragma once
 #include <pthread.h>
 #include <semaphore.h>
@@ -23,7 +23,7 @@ enum engine_stage {
     ENGINE_STAGE_READY,
     ENGINE_STAGE_SETTLED,
     ENGINE_STAGE_MEASURING,
-    ENGINE_STAGE_TRAILING, /* has measured, others have not */
+    ENGINE_STAGE_TRAILING, /* finished measuring; other lcores have not */
 };
 
 struct engine_cost {
@@ -44,12 +44,12 @@ struct engine_samples {
     const struct engine_options *options;
     struct engine_lcore *lcores;
     pthread_barrier_t barrier;
-    _Atomic(unsigned) measured; /* lcores, of all pieces */
+    _Atomic(unsigned) measured; /* finished samples, summed over the lcores */
     bool ended;                 /* written by lcore 0 between two barriers */
     sem_t done;                 /* posted by each lcore */
 };
 
-/* False: no memory. The seats' ports are the caller's to set. */
+/* Returns false if out of memory. The caller sets the port of each lcore. */
 bool engine_samples_init(struct engine_samples *p, const struct engine_options *options);
-/* Called when the clients of a seat rest. */
-void engine_lcore_idle(void *seat);
+/* The on_idle callback of an lcore's port; the argument is its struct engine_lcore. */
+void engine_lcore_idle(void *arg);

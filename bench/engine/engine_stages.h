@@ -1,6 +1,6 @@
-/* Where an lcore's cycles go. The node counts them by stage for itself (common/metrics.def); a
- * build of lcore/batch.c that includes this file first also tells what happens inside of a batch.
- * Each border costs some 25 cycles for up to 64 commands.
+/* An lcore's cycles by stage. The node counts the main stages (common/metrics.def). If
+ * lcore/batch.c is compiled with this file included first, it also counts the stages within a
+ * batch. Each stage boundary costs about 25 cycles per batch of up to 64 commands.
  *
  * Owner: each lcore has its own counters. */
 #pragma once
@@ -17,7 +17,7 @@ struct engine_batch_cycles {
 
 extern _Thread_local struct engine_batch_cycles engine_batch_cycles;
 
-/* What lcore/batch.c calls at the end of a stage. */
+/* Called by lcore/batch.c at the end of each stage. */
 #define BATCH_STAGE(stage)                                                         \
     do {                                                                           \
         uint64_t stage_now = clock_tsc();                                          \
@@ -27,6 +27,6 @@ extern _Thread_local struct engine_batch_cycles engine_batch_cycles;
 
 #define ENGINE_STAGES 10
 
-/* Cycles of this thread so far. */
+/* Reads the calling thread's cumulative cycles. */
 void engine_stages_now(uint64_t cycles[ENGINE_STAGES]);
 const char *engine_stage_name(unsigned stage);

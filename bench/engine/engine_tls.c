@@ -9,8 +9,8 @@
 #include "tcp_options.h"
 
 #define TCP_AT (WIRE_ETH_LEN + 20)
-#define HEADER_BYTES (TCP_AT + 20 + TCP_OPTION_TS_LEN) /* of every segment but the first */
-#define SEGMENT_BYTES 1400                             /* of a handshake */
+#define HEADER_BYTES (TCP_AT + 20 + TCP_OPTION_TS_LEN) /* all segments except the SYN */
+#define SEGMENT_BYTES 1400                             /* handshake bytes per segment */
 #define TEXT_BYTES 16384
 #define FLAG_SYN 2
 #define FLAG_ENDS 5 /* FIN, RST */
@@ -19,21 +19,21 @@
 struct tls_client {
     SSL *ssl;
     BIO *in, *out;
-    uint32_t seq, ack;   /* the next byte to the node, and of it */
-    uint32_t text_ack;   /* what the client takes for that */
-    uint32_t hash, echo; /* the node's last timestamp, as it stood in the segment */
+    uint32_t seq, ack;   /* next byte to send, and next byte expected */
+    uint32_t text_ack;   /* ack in the client's plaintext sequence space */
+    uint32_t hash, echo; /* echo is the node's last timestamp, in network byte order */
     bool open, due;
-    uint8_t header[HEADER_BYTES];   /* to the node */
-    uint8_t connected[TCP_AT + 60]; /* the node's SYN-ACK, until the client gets it */
+    uint8_t header[HEADER_BYTES];   /* template for segments to the node */
+    uint8_t connected[TCP_AT + 60]; /* the node's SYN-ACK, held until TLS is established */
 };
 
 struct engine_tls {
     struct clients_options options;
     SSL_CTX *ctx;
-    /* Clients with something of their own to send. */
+    /* Clients with handshake data or an ACK to send. */
     struct tls_client **due;
     uint32_t due_count;
-    struct rte_mbuf text; /* a frame for a client */
+    struct rte_mbuf text; /* plaintext frame for a client */
     uint8_t bytes[TCP_AT + 60 + TEXT_BYTES];
     struct tls_client *clients[CLIENTS_MAX]; /* by address and port */
 };
@@ -168,8 +168,9 @@ void engine_tls_seal(struct engine_tls *t, struct rte_mbuf *m)
 
 /* ---- from the node ---- */
 
-/* The frame in t->bytes, with so much text behind its header. */
-static bool tell(struct engine_tls *t, struct clients *clients, uint32_t header, uint32_t len)
+/* Passes the frame in t->bytes, with len bytes of plaintext after the header, to the clients. */
+static bool plaintext_deliver(struct engine_tls *t, struct clients *clients, uint32_t header,
+                              uint32_t len)
 {
     struct wire_ip4 *ip = (struct wire_ip4 *)(t->bytes + WIRE_ETH_LEN);
     ip->total_len = wire16((uint16_t)(header - WIRE_ETH_LEN + len));
@@ -177,11 +178,12 @@ static bool tell(struct engine_tls *t, struct clients *clients, uint32_t header,
     return clients_take(clients, &t->text);
 }
 
-static bool handshake_go_on(struct engine_tls *t, struct clients *clients, struct tls_client *c)
+static bool handshake_continue(struct engine_tls *t, struct clients *clients, struct tls_client *c)
 {
     int done = SSL_do_handshake(c->ssl);
     if (done != 1 && SSL_get_error(c->ssl, done) != SSL_ERROR_WANT_READ) {
-        fprintf(stderr, "a handshake failed: %s\n", ERR_reason_error_string(ERR_peek_last_error()));
+        fprintf(stderr, "TLS handshake failed: %s\n",
+                ERR_reason_error_string(ERR_peek_last_error()));
         return false;
     }
     due_set(t, c);
@@ -190,10 +192,10 @@ static bool handshake_go_on(struct engine_tls *t, struct clients *clients, struc
     c->open = true;
     memcpy(t->bytes, c->connected, sizeof(c->connected));
     const struct wire_tcp *tcp = (const struct wire_tcp *)(t->bytes + TCP_AT);
-    return tell(t, clients, TCP_AT + (tcp->offset >> 4) * 4u, 0);
+    return plaintext_deliver(t, clients, TCP_AT + (tcp->offset >> 4) * 4u, 0);
 }
 
-/* The node's new bytes of a segment. */
+/* Feeds a segment's new bytes to OpenSSL. */
 static void collect(struct tls_client *c, const struct rte_mbuf *m, uint32_t at, uint32_t len)
 {
     uint8_t bytes[65536];
@@ -214,7 +216,7 @@ static bool text_take(struct engine_tls *t, struct clients *clients, struct tls_
         tcp->seq = wire32(c->text_ack);
         c->text_ack += (uint32_t)len;
         some = true;
-        if (!tell(t, clients, header, (uint32_t)len))
+        if (!plaintext_deliver(t, clients, header, (uint32_t)len))
             return false;
     }
     if (!some)
@@ -239,16 +241,17 @@ bool engine_tls_take(struct engine_tls *t, struct clients *clients, const struct
         memcpy(c->connected, frame, header);
         c->ack = c->text_ack = wire32(tcp->seq) + 1;
         c->echo = wire32(o.ts_val);
-        return handshake_go_on(t, clients, c);
+        return handshake_continue(t, clients, c);
     }
     uint32_t len = wire16(ip->total_len) + WIRE_ETH_LEN - header, known = c->ack - wire32(tcp->seq);
     memcpy(&c->echo, frame + TCP_AT + 24, 4);
     if (known >= len) {
-        /* It sends again what was not acknowledged, as long as the client has nothing to ask. */
+        /* Acknowledge a retransmission, or the node repeats it while the client has no request to
+         * send. */
         if (len > 0)
             due_set(t, c);
         return true;
     }
     collect(c, m, header + known, len - known);
-    return c->open ? text_take(t, clients, c, frame) : handshake_go_on(t, clients, c);
+    return c->open ? text_take(t, clients, c, frame) : handshake_continue(t, clients, c);
 }

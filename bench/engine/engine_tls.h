@@ -1,7 +1,7 @@
-/* TLS 1.3 between the clients of a port (clients.h), who know nothing of it, and the node. Each
- * connection has a handshake of its own by OpenSSL, while its client still waits to be connected;
- * from then on a segment of requests becomes a record, and its client gets replies as plain text.
- * Sequence numbers differ on both sides. No frame may get lost on the way to the node or back.
+/* A transparent TLS 1.3 layer between a port's clients (clients.h) and the node. OpenSSL performs
+ * each connection's handshake before the client sees the SYN-ACK. After that, each request segment
+ * becomes one record, and replies are delivered as plaintext. The two sides use different sequence
+ * numbers. The path to and from the node must be lossless.
  *
  * Owner: the lcore that polls the port. */
 #pragma once
@@ -9,18 +9,18 @@
 #include <stdint.h>
 #include "clients.h"
 
-#define ENGINE_TLS_BYTES 22 /* a record's, beside its data */
+#define ENGINE_TLS_BYTES 22 /* overhead per record */
 
 struct engine_tls;
 
-/* options: of the clients. NULL: no memory. */
+/* Takes the clients' options. Returns NULL if out of memory. */
 struct engine_tls *engine_tls_new(const struct clients_options *options);
 void engine_tls_free(struct engine_tls *t);
-/* Frames that engine_tls_write() would write now: of handshakes, and acknowledgements. */
+/* Returns the number of handshake and ACK frames that engine_tls_write() can produce now. */
 uint32_t engine_tls_ready(const struct engine_tls *t);
-/* One of them into an empty buffer. */
+/* Writes one such frame into an empty mbuf. */
 void engine_tls_write(struct engine_tls *t, struct rte_mbuf *m);
-/* What a client has written, as the node must get it. */
+/* Encrypts a client's frame in place. */
 void engine_tls_seal(struct engine_tls *t, struct rte_mbuf *m);
-/* clients_take() for a frame of TLS. */
+/* Decrypts a frame from the node and passes it to clients_take(). Returns false on any error. */
 bool engine_tls_take(struct engine_tls *t, struct clients *clients, const struct rte_mbuf *m);

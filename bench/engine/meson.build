@@ -1,4 +1,4 @@
-# The node's loop over ports of its own, linked as the node is: scripts/bench engine builds them.
+# The lcore loop on simulated ports, linked like the node. scripts/bench engine builds these programs.
 maths = cc.find_library('m')
 clients = static_library('clients', 'arrivals.c', 'clients.c', 'clients_frames.c', 'request_kinds.c', 'requests.c',
   include_directories: '..', dependencies: [common_dep, net_dep, tcp_dep, dpdk_headers])
@@ -9,12 +9,12 @@ executable('engine-bench', engine_sources, link_args: lto_link_args, link_with: 
   dependencies: engine_deps, build_by_default: false)
 executable('engine-count', engine_sources, 'engine_exact.c', link_args: lto_link_args, link_with: [clients, histogram],
   dependencies: engine_deps, build_by_default: false)
-# Those that count cycles by stage compile lcore/batch.c anew, with a clock in it.
+# The per-stage variants recompile lcore/batch.c with cycle counters.
 stages_sources = engine_sources + files('../../dataplane/lcore/batch.c')
 stages_args = ['-include', meson.current_source_dir() / 'engine_stages.h']
 executable('engine-stages', stages_sources, c_args: stages_args, link_args: lto_link_args,
   link_with: [clients, histogram], dependencies: engine_deps, build_by_default: false)
-# Linked in seconds instead of minutes, for those who change the node and measure again and again.
+# Variants without LTO, which link in seconds instead of minutes.
 quick_deps = [engine_deps, test_program]
 engine_quick = executable('engine-bench-quick', engine_sources, link_with: [clients, histogram],
   dependencies: quick_deps, build_by_default: false)

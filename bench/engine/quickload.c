@@ -1,9 +1,8 @@
-/* A load generator that costs less than the node: its clients (clients.h) send ready segments over
- * any port that the node can use, and do no more of TCP than that takes. They set all keys, and
- * then each piece asks for one kind of requests, either as fast as the node answers or at a given
- * rate. One line for each piece; usage() says what stands in it.
+/* A load generator that needs less CPU time than the node. Its clients (clients.h) send prebuilt
+ * segments over any port type that the node supports. It sets all keys, then takes one sample per
+ * kind of request, at maximum throughput or at a fixed rate. usage() describes the output.
  *
- * One lcore, polling; EAL's main thread only waits. */
+ * One polling lcore; the EAL main thread only waits. */
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,26 +28,25 @@ static void usage(void)
     puts("slotwire-quickload --nic SPEC --ip ADDR --server ADDR [--port 6379] [--vlan 0]\n"
          "  [--lcores 1-1] [--huge] [--connections 50] [--keys 100000] [--value-bytes 32]\n"
          "  [--mix get] [--order uniform] [--pipeline 1] [--rate 0] [--seconds 2] [--rounds 1]\n"
-         "--nic: as the node's directive. The node must want no password.\n"
-         "--huge: memory in hugepages: faster, and without an IOMMU cards work with no other.\n"
-         "--lcores: the one CPU that it runs on, which should not be the node's.\n"
-         "--mix: get, set, set-ex (with a time to live), ping, or reads and writes in percent, as\n"
-         "90:10.\n"
-         "--order: which keys are asked for, uniform or zipf (exponent 0.99).\n"
-         "--mix, --order, --pipeline and --rate take lists; each combination is a piece of\n"
-         "--seconds, and all of them are a round.\n"
-         "--rate: requests per second, whether or not the node keeps up; 0: as many as it does.\n"
+         "--nic: a port, as in the node's nic directive. The node must not require a password.\n"
+         "--huge: use hugepages. Faster, and required for a NIC without an IOMMU.\n"
+         "--lcores: the one CPU to run on; it should not be one of the node's CPUs.\n"
+         "--mix: get, set, set-ex (SET with a TTL), ping, or a read:write percentage (90:10).\n"
+         "--order: the key distribution, uniform or zipf (exponent 0.99).\n"
+         "--rate: requests per second, sent even if the node falls behind; 0 for the maximum.\n"
+         "--mix, --order, --pipeline and --rate accept lists. A round takes one sample of\n"
+         "--seconds for each combination.\n"
          "\n"
-         "A line for each piece:\n"
-         "  mix, pipeline, rate   what was asked for\n"
-         "  per_second            requests that were answered\n"
-         "  p50 p99 p99.9 max     latency in microseconds, from the moment a request was due\n"
-         "  busy                  part of its time that this generator had something to do\n"
-         "  batch                 replies that it found at a time\n"
-         "  out                   clients that wait in vain, since frames were lost");
+         "Output, one line per sample:\n"
+         "  mix, pipeline, rate   the sample's settings\n"
+         "  per_second            replies per second\n"
+         "  p50 p99 p99.9 max     latency in microseconds, from the scheduled send time\n"
+         "  busy                  fraction of the time that the generator was busy\n"
+         "  batch                 average replies per poll that received packets\n"
+         "  out                   clients stalled by packet loss");
 }
 
-/* On stderr, for people: the lines on stdout are for programs, too. */
+/* The heading goes to stderr, so that stdout stays machine-readable. */
 static void columns_print(void)
 {
     fputs("          mix pipeline rate per_second p50 p99 p99.9 max busy batch out\n", stderr);
@@ -56,7 +54,7 @@ static void columns_print(void)
 
 static bool wrong(const char *option, const char *value)
 {
-    fprintf(stderr, "--%s cannot be '%s'\n", option, value);
+    fprintf(stderr, "invalid value for --%s: '%s'\n", option, value);
     return false;
 }
 
@@ -164,9 +162,9 @@ static bool parse_options(int argc, char **argv, struct options *o)
     if (o->help)
         return true;
     if (optind < argc)
-        fprintf(stderr, "'%s' is no option\n", argv[optind]);
+        fprintf(stderr, "unexpected argument '%s'\n", argv[optind]);
     else if (o->nic == NULL || o->load.ip.w[3] == 0 || o->load.server.w[3] == 0)
-        fputs("--nic, --ip and --server are needed\n", stderr);
+        fputs("--nic, --ip and --server are required\n", stderr);
     else
         return true;
     return false;
@@ -175,7 +173,7 @@ static bool parse_options(int argc, char **argv, struct options *o)
 static struct port *port_begin(const struct options *o, struct eal *eal, char err[PORT_ERROR_SIZE])
 {
     static uint8_t rss_key[RSS_KEY_SIZE];
-    char ip[IP_ADDR_TEXT_SIZE]; /* tells the MACs of software ports apart; cards have their own */
+    char ip[IP_ADDR_TEXT_SIZE]; /* a software port derives its MAC address from it */
     ip_addr_format(&o->load.ip, ip);
     struct eal_options eal_options = {.nic = o->nic,
                                       .lcores = o->lcores,
@@ -219,7 +217,7 @@ int main(int argc, char **argv)
     char err[PORT_ERROR_SIZE];
     options_begin(&options);
     if (!parse_options(argc, argv, &options)) {
-        fputs("slotwire-quickload --help lists its options\n", stderr);
+        fputs("Run slotwire-quickload --help for the options.\n", stderr);
         return 2;
     }
     if (options.help) {

@@ -1,6 +1,5 @@
-/* What the quick load generator does on its lcore: finds the node, opens the connections, sets all
- * keys, and runs piece after piece, with a line on standard output for each (quickload.c says what
- * stands in it).
+/* The lcore of slotwire-quickload: resolves the node's MAC address, opens the connections, sets all
+ * keys and takes the samples. Prints one line per sample, as described in quickload.c.
  *
  * Owner: its lcore while it runs. */
 #pragma once
@@ -30,14 +29,14 @@ struct quickload {
     struct quickload_options options;
     struct port_queue *queue;
     struct clients *clients;
-    struct rte_mbuf *frames[QUICKLOAD_BURST]; /* that wait for the port */
+    struct rte_mbuf *frames[QUICKLOAD_BURST]; /* not yet accepted by the port */
     uint16_t frame_first, frame_count;
-    uint64_t stall_check_tsc; /* when clients were last counted out */
-    uint64_t busy_tsc, polls; /* of this piece; polls that found replies */
+    uint64_t stall_check_tsc; /* time of the last stall check */
+    uint64_t busy_tsc, polls; /* in this sample; polls that received frames */
     struct histogram latency;
-    unsigned silent; /* looks at which nobody had an answer, one after the other */
+    unsigned silent; /* consecutive checks at which all clients were stalled */
     bool failed;
 };
 
-/* With queue and options set. For an EAL lcore; always 0, see failed. */
+/* The EAL lcore function. queue and options must be set. Always returns 0; see `failed`. */
 int quickload_run(void *quickload);

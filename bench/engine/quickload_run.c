@@ -10,14 +10,14 @@
 #include "rng.h"
 
 #define BURST QUICKLOAD_BURST
-#define ASK_US 100000    /* between questions for the node's address */
-#define WAIT_US 15000000 /* for its answer: a card takes seconds until its link is up */
+#define ARP_INTERVAL_US 100000 /* between ARP requests */
+#define WAIT_US 15000000       /* for the ARP reply: a NIC's link takes seconds to come up */
 #define FILL_S 600
-#define DRAIN_S 2               /* for what is left of a piece */
-#define ROUND_CYCLES_MAX 100000 /* a longer one was interrupted */
+#define DRAIN_S 2               /* for the outstanding replies of a sample */
+#define ROUND_CYCLES_MAX 100000 /* a longer iteration was preempted */
 #define LEAVE_S 0.02
-#define GIVE_UP_LOOKS 10
-#define LOOK_S 1 /* how long an answer may take */
+#define GIVE_UP_CHECKS 10
+#define STALL_S 1 /* a client that waits longer is stalled */
 
 static bool fail(const char *why)
 {
@@ -27,7 +27,7 @@ static bool fail(const char *why)
 
 /* ---- frames ---- */
 
-/* The port sums: what the stack asks of a port is asked here, too. */
+/* Requests checksum offload from the port, as the node's stack does. */
 static inline void frame_offloads(struct rte_mbuf *m)
 {
     if (unlikely(m->ol_flags == 0))
@@ -70,25 +70,25 @@ static void frames_send(struct quickload *g)
     g->frame_count = (uint16_t)(g->frame_count - sent);
 }
 
-static void look_after(struct quickload *g, uint64_t now)
+static void stalls_check(struct quickload *g, uint64_t now)
 {
-    if (now - g->stall_check_tsc < LOOK_S * clock_tsc_hz())
+    if (now - g->stall_check_tsc < STALL_S * clock_tsc_hz())
         return;
     g->stall_check_tsc = now;
     clients_mark_stalled(g->clients);
     g->silent = clients_stalled_count(g->clients) == g->options.connections ? g->silent + 1 : 0;
-    if (g->silent == GIVE_UP_LOOKS)
-        g->failed = !fail("the node does not answer any more");
+    if (g->silent == GIVE_UP_CHECKS)
+        g->failed = !fail("the node stopped replying on all connections");
 }
 
-/* Every client's frames of this moment. What it took counts while there were any. */
-static void round_once(struct quickload *g)
+/* One loop iteration: receives, then sends. It counts as busy time if frames were received. */
+static void poll_once(struct quickload *g)
 {
     uint64_t now = clock_tsc(), polls = g->polls;
     clients_clock(g->clients, now);
     frames_receive(g);
     frames_send(g);
-    look_after(g, now);
+    stalls_check(g, now);
     uint64_t took = clock_tsc() - now;
     if (g->polls != polls && took < ROUND_CYCLES_MAX)
         g->busy_tsc += took;
@@ -99,20 +99,20 @@ static uint64_t tsc_in(double seconds)
     return clock_tsc() + (uint64_t)(seconds * (double)clock_tsc_hz());
 }
 
-/* Until the clients rest; false: not in that time. */
-static bool rest(struct quickload *g, double seconds)
+/* Polls until the clients are idle. Returns false on timeout or failure. */
+static bool drain(struct quickload *g, double seconds)
 {
     for (uint64_t until = tsc_in(seconds); !clients_are_idle(g->clients) && !g->failed;) {
-        round_once(g);
+        poll_once(g);
         if (clock_tsc() > until)
             return false;
     }
     return !g->failed;
 }
 
-/* ---- who the node is ---- */
+/* ---- ARP ---- */
 
-static void neighbour_ask(struct quickload *g)
+static void arp_request_send(struct quickload *g)
 {
     struct rte_mbuf *m = rte_pktmbuf_alloc(g->queue->pool);
     if (m == NULL)
@@ -136,92 +136,93 @@ static void neighbour_ask(struct quickload *g)
         rte_pktmbuf_free(m);
 }
 
-static bool neighbour_heard(const struct quickload *g, const struct rte_mbuf *m, uint8_t mac[6])
+static bool arp_reply_parse(const struct quickload *g, const struct rte_mbuf *m, uint8_t mac[6])
 {
     const struct wire_eth *eth = rte_pktmbuf_mtod(m, const struct wire_eth *);
     const struct wire_arp *arp = (const struct wire_arp *)(eth + 1);
-    bool heard = rte_pktmbuf_data_len(m) >= sizeof(*eth) + sizeof(*arp) &&
-                 eth->type == wire16(WIRE_TYPE_ARP) && arp->op == wire16(2) &&
-                 arp->sender == g->options.server.w[3];
-    if (heard)
+    bool resolved = rte_pktmbuf_data_len(m) >= sizeof(*eth) + sizeof(*arp) &&
+                    eth->type == wire16(WIRE_TYPE_ARP) && arp->op == wire16(2) &&
+                    arp->sender == g->options.server.w[3];
+    if (resolved)
         memcpy(mac, arp->sender_mac, 6);
-    return heard;
+    return resolved;
 }
 
-/* The node may still be starting. */
+/* Resolves the node's MAC address, with retries because the node may still be starting. Returns
+ * false on timeout. */
 static bool neighbour_find(struct quickload *g, uint8_t mac[6])
 {
-    uint64_t ask_us = 0, end_us = clock_now_us() + WAIT_US;
-    for (bool heard = false; !heard;) {
+    uint64_t retry_us = 0, end_us = clock_now_us() + WAIT_US;
+    for (bool resolved = false; !resolved;) {
         struct rte_mbuf *frames[BURST];
         uint64_t now_us = clock_now_us();
         if (now_us > end_us)
             return false;
-        if (now_us >= ask_us) {
-            neighbour_ask(g);
-            ask_us = now_us + ASK_US;
+        if (now_us >= retry_us) {
+            arp_request_send(g);
+            retry_us = now_us + ARP_INTERVAL_US;
         }
         uint16_t n = g->queue->rx(g->queue, frames, BURST);
         for (uint16_t i = 0; i < n; i++)
-            heard |= neighbour_heard(g, frames[i], mac);
+            resolved |= arp_reply_parse(g, frames[i], mac);
         rte_pktmbuf_free_bulk(frames, n);
     }
     return true;
 }
 
-/* ---- pieces ---- */
+/* ---- samples ---- */
 
-struct piece {
+struct sample {
     unsigned kind;
     double rate, seconds;
     uint64_t answered;
 };
 
-static void piece_print(struct quickload *g, const struct piece *piece)
+static void sample_print(struct quickload *g, const struct sample *sample)
 {
     static const double percents[] = {50, 99, 99.9, 100};
-    double us = 1e6 / (double)clock_tsc_hz(), answered = (double)piece->answered;
+    double us = 1e6 / (double)clock_tsc_hz(), answered = (double)sample->answered;
     char name[REQUEST_KIND_NAME_SIZE];
-    request_kinds_name(&g->options.kinds, piece->kind, name);
+    request_kinds_name(&g->options.kinds, sample->kind, name);
     printf("quickload %s %u %.0f %.0f", name,
-           request_kinds_plan(&g->options.kinds, piece->kind).pipeline, piece->rate,
-           answered / piece->seconds);
+           request_kinds_plan(&g->options.kinds, sample->kind).pipeline, sample->rate,
+           answered / sample->seconds);
     for (unsigned i = 0; i < count_of(percents); i++)
         printf(" %.2f", us * (double)histogram_percentile(&g->latency, percents[i]));
-    printf(" %.2f %.1f %u\n", (double)g->busy_tsc / (double)clock_tsc_hz() / piece->seconds,
+    printf(" %.2f %.1f %u\n", (double)g->busy_tsc / (double)clock_tsc_hz() / sample->seconds,
            g->polls > 0 ? answered / (double)g->polls : 0, clients_stalled_count(g->clients));
     fflush(stdout);
 }
 
-static void piece_begin(struct quickload *g, const struct piece *piece)
+static void sample_begin(struct quickload *g, const struct sample *sample)
 {
     static struct arrivals arrivals;
-    struct requests_plan plan = request_kinds_plan(&g->options.kinds, piece->kind);
+    struct requests_plan plan = request_kinds_plan(&g->options.kinds, sample->kind);
     double now = (double)clock_tsc(), hz = (double)clock_tsc_hz();
     memset(&g->latency, 0, sizeof(g->latency));
     g->busy_tsc = g->polls = 0;
-    if (piece->rate > 0)
-        arrivals_init(&arrivals, now, hz * plan.pipeline / piece->rate, 1);
-    CHECK(clients_plan(g->clients, &plan, piece->rate > 0 ? 0 : UINT32_MAX));
-    CHECK(clients_time(g->clients, &g->latency, piece->rate > 0 ? &arrivals : NULL));
+    if (sample->rate > 0)
+        arrivals_init(&arrivals, now, hz * plan.pipeline / sample->rate, 1);
+    CHECK(clients_plan(g->clients, &plan, sample->rate > 0 ? 0 : UINT32_MAX));
+    CHECK(clients_time(g->clients, &g->latency, sample->rate > 0 ? &arrivals : NULL));
 }
 
-/* What was due while the piece lasted is answered before the next one begins, if that takes no
- * longer than the piece: the node does not keep up then. */
-static bool piece_run(struct quickload *g, struct piece *piece)
+/* Takes one sample, then drains the requests that became due during it. If that takes longer than
+ * the sample, the node is overloaded and the rest are dropped. Returns false on failure. */
+static bool sample_run(struct quickload *g, struct sample *sample)
 {
-    piece_begin(g, piece);
+    sample_begin(g, sample);
     uint64_t before = clients_answered(g->clients), begin = clock_tsc();
     for (uint64_t end = tsc_in(g->options.seconds); clock_tsc() < end && !g->failed;)
-        round_once(g);
-    piece->seconds = (double)(clock_tsc() - begin) / (double)clock_tsc_hz();
-    piece->answered = clients_answered(g->clients) - before;
+        poll_once(g);
+    sample->seconds = (double)(clock_tsc() - begin) / (double)clock_tsc_hz();
+    sample->answered = clients_answered(g->clients) - before;
     clients_stop(g->clients, false);
-    if (!rest(g, g->options.seconds))
+    if (!drain(g, g->options.seconds))
         clients_stop(g->clients, true);
-    if (!rest(g, DRAIN_S))
+    if (!drain(g, DRAIN_S))
         return false;
-    piece_print(g, piece);
+    sample_print(g, sample);
     return true;
 }
 
@@ -232,7 +233,7 @@ static bool keys_fill(struct quickload *g)
         .kind = REQUEST_SET, .order = KEYS_ALL, .key_step = 1, .pipeline = 16};
     uint64_t turns = (uint64_t)o->connections * plan.pipeline;
     CHECK(clients_plan(g->clients, &plan, o->keys > turns ? o->keys : turns));
-    return rest(g, FILL_S);
+    return drain(g, FILL_S);
 }
 
 static uint16_t port_pick(void)
@@ -255,9 +256,10 @@ static bool clients_begin(struct quickload *g)
                                       .seed = 1};
     memcpy(clients.mac, g->queue->info->mac, sizeof(clients.mac));
     if (!neighbour_find(g, clients.node_mac))
-        return fail("nobody has the server's address");
+        return fail("no ARP reply from the --server address");
     g->clients = clients_new(&clients);
-    return g->clients != NULL || fail("out of memory, or a value that does not fit a segment");
+    return g->clients != NULL ||
+           fail("out of memory, or --value-bytes is too large for one TCP segment");
 }
 
 int quickload_run(void *arg)
@@ -267,14 +269,14 @@ int quickload_run(void *arg)
     g->failed = !clients_begin(g) || !keys_fill(g);
     for (unsigned round = 0; round < o->rounds; round++) {
         for (unsigned i = 0; i < request_kinds_count(&o->kinds) * o->rate_count; i++) {
-            struct piece piece = {.kind = i / o->rate_count, .rate = o->rates[i % o->rate_count]};
-            g->failed = g->failed || !piece_run(g, &piece);
+            struct sample sample = {.kind = i / o->rate_count, .rate = o->rates[i % o->rate_count]};
+            g->failed = g->failed || !sample_run(g, &sample);
         }
     }
     if (g->clients == NULL)
         return 0;
     clients_disconnect(g->clients);
-    for (uint64_t until = tsc_in(LEAVE_S); clock_tsc() < until;) /* the port must not go before */
+    for (uint64_t until = tsc_in(LEAVE_S); clock_tsc() < until;) /* sends the resets */
         frames_send(g);
     return 0;
 }

@@ -5,11 +5,11 @@
 
 static bool wrong(const char *what, const char *value)
 {
-    fprintf(stderr, "a %s cannot be '%s'\n", what, value);
+    fprintf(stderr, "invalid %s: '%s'\n", what, value);
     return false;
 }
 
-/* Nothing but digits: strtoul() alone takes "1e6" for 1. */
+/* Accepts digits only: strtoul() alone would read "1e6" as 1. */
 bool request_number_parse(const char *text, unsigned *number)
 {
     char *end;

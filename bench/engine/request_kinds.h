@@ -1,5 +1,5 @@
-/* The kinds of requests that a benchmark's options ask for: every combination of a mix, an order of
- * keys and a pipeline, in that order. Pure. */
+/* The request kinds that a benchmark's options select: every combination of mix, key distribution
+ * and pipeline depth. The mix varies fastest, then the distribution. */
 #pragma once
 #include <stdbool.h>
 #include "requests.h"
@@ -11,7 +11,7 @@
 struct request_mix {
     char name[16];
     enum request_kind kind;
-    unsigned sets_percent; /* SETs beside kind */
+    unsigned sets_percent; /* percentage of SETs; the rest are of `kind` */
 };
 
 struct request_kinds {
@@ -23,19 +23,20 @@ struct request_kinds {
     unsigned pipeline_count;
 };
 
-/* "get,set,90:10", "uniform,zipf", "1,16": false with a sentence on stderr. The list is cut. */
+/* Parse lists such as "get,set,90:10", "uniform,zipf" and "1,16", modifying the list. They return
+ * false if it is empty or, with a message on stderr, invalid. */
 bool request_mixes_parse(struct request_kinds *k, char *list);
 bool request_orders_parse(struct request_kinds *k, char *list);
 bool request_pipelines_parse(struct request_kinds *k, char *list);
 
-/* One of them by its option's letter: 'm', 'o' or 'p'. Any other is refused without a word. */
+/* Calls the parser for option letter 'm', 'o' or 'p'. Returns false silently for other letters. */
 bool request_kinds_take(struct request_kinds *k, int letter, char *list);
-/* "25000", at least 1: false with a sentence on stderr. */
+/* Parses a positive integer. Returns false, with a message on stderr, if it is invalid. */
 bool request_number_parse(const char *text, unsigned *number);
 
 unsigned request_kinds_count(const struct request_kinds *k);
 struct requests_plan request_kinds_plan(const struct request_kinds *k, unsigned number);
-/* "90:10_zipf" */
+/* A kind's name, such as "90:10_zipf". */
 #define REQUEST_KIND_NAME_SIZE 32
 void request_kinds_name(const struct request_kinds *k, unsigned number,
                         char name[REQUEST_KIND_NAME_SIZE]);

@@ -10,7 +10,7 @@ static struct request_kinds kinds;
 
 static bool take(int letter, const char *list)
 {
-    char text[64]; /* it is cut */
+    char text[64]; /* the parser modifies it */
     snprintf(text, sizeof(text), "%s", list);
     return request_kinds_take(&kinds, letter, text);
 }

@@ -15,7 +15,7 @@
 #define KEY "$12\r\nkey:aaaaaaaa\r\n"
 #define TIME_TO_LIVE "$2\r\nEX\r\n$4\r\n3600\r\n"
 
-/* The reply to a request: its first bytes to begin, its length is returned. */
+/* Returns the length of the expected reply and stores its first bytes in begin. */
 static uint32_t reply_make(enum request_kind kind, uint32_t value_bytes, char begin[4])
 {
     char text[16] = "";
@@ -44,7 +44,7 @@ static uint32_t reply_make(enum request_kind kind, uint32_t value_bytes, char be
     return len;
 }
 
-/* False: it does not fit. */
+/* Builds the request template. Returns false if it does not fit in a segment. */
 static bool request_make(struct request *q, enum request_kind kind, uint32_t value_bytes)
 {
     static const char *const texts[] = {
@@ -78,13 +78,13 @@ static bool request_make(struct request *q, enum request_kind kind, uint32_t val
 
 #define ZIPF_EXPONENT 0.99
 
-/* From 1 to x, of x^-0.99. */
+/* Returns the integral of x^-0.99 from 1 to x. */
 static double zipf_integral(double x)
 {
     return (pow(x, 1 - ZIPF_EXPONENT) - 1) / (1 - ZIPF_EXPONENT);
 }
 
-/* The x for an integral: a hundredth power, by squares. */
+/* The inverse of zipf_integral(): a 100th power, by repeated squaring. */
 static inline double zipf_point(double integral)
 {
     double x = 1 + integral * (1 - ZIPF_EXPONENT);
@@ -99,8 +99,8 @@ static void zipf_init(struct zipf *z, uint32_t keys)
     z->close = 2 - zipf_point(zipf_integral(2.5) - pow(2, -ZIPF_EXPONENT));
 }
 
-/* Where a key was stored when all were says nothing about how often it is asked for: each rank gets
- * its own key, as the factor is a prime above all numbers of keys. */
+/* Decorrelates a key's popularity from its insertion order. The mapping is one-to-one, because the
+ * factor is a prime larger than any key count in use. */
 static inline uint32_t zipf_scatter(uint32_t rank, uint32_t keys)
 {
     return (uint32_t)(rank * UINT64_C(2654435761) % keys);

@@ -1,51 +1,51 @@
-/* What the clients of a benchmark ask: ready requests of one length each, in which only the key's
- * letters differ, several to a segment. Pure; one owner. */
+/* Benchmark requests: fixed-length templates in which only the key's letters vary, packed several
+ * to a segment. No I/O; one owning thread. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include "check.h"
 
-#define REQUESTS_SEGMENT_BYTES 1448 /* of an MTU of 1500, beside the headers */
+#define REQUESTS_SEGMENT_BYTES 1448 /* payload at an MTU of 1500 */
 
 enum request_kind {
     REQUEST_GET,
     REQUEST_SET,
-    REQUEST_SET_EX, /* with a time to live, as caches do it */
+    REQUEST_SET_EX, /* with a TTL, as caches use it */
     REQUEST_PING,
     REQUEST_EVALSHA, /* a GET by a script */
-    REQUEST_LIMITER, /* a rate limiter: INCR, and EXPIRE at the first */
+    REQUEST_LIMITER, /* a rate limiter: INCR, and EXPIRE on the first call */
     REQUEST_EVALSHA_LOAD,
     REQUEST_LIMITER_LOAD,
 };
 
 enum keys_order {
     KEYS_UNIFORM,
-    KEYS_ZIPF, /* the n-th most frequent key in proportion to n^-0.99 */
-    KEYS_ALL,  /* one after the other */
+    KEYS_ZIPF, /* the n-th most popular key has a weight of n^-0.99 */
+    KEYS_ALL,  /* sequential */
 };
 
 struct requests_plan {
     enum request_kind kind;
-    unsigned sets_percent; /* so many of the requests are SETs instead, at random */
+    unsigned sets_percent; /* random share of the requests that are SETs instead */
     enum keys_order order;
-    uint32_t first_key, key_step; /* of KEYS_ALL: several clients share the keys */
+    uint32_t first_key, key_step; /* for KEYS_ALL, to divide the keys among lcores */
     unsigned pipeline;            /* requests that a client sends before it waits for replies */
 };
 
-/* One request as it is sent; its key's letters are filled in later. */
+/* A request template; the key's letters are filled in when it is sent. */
 struct request {
     uint8_t bytes[REQUESTS_SEGMENT_BYTES];
     uint32_t len;
-    uint32_t letters_at;  /* 0: it has no key */
-    uint32_t reply_bytes; /* to one of them */
-    char reply[4];        /* what that begins with */
+    uint32_t letters_at;  /* 0 if it has no key */
+    uint32_t reply_bytes; /* length of the expected reply */
+    char reply[4];        /* first bytes of the expected reply */
 };
 
-/* Of the rejection-inversion by Hoermann and Derflinger, 1996. */
+/* State for rejection-inversion sampling (Hoermann and Derflinger, 1996). */
 struct zipf {
-    double first, last; /* the integral's values between which a number is drawn */
-    double close;       /* a guess so near to the point drawn holds without another look */
+    double first, last; /* range of the integral from which a value is drawn */
+    double close;       /* a rank this close to the drawn point is accepted untested */
 };
 
 struct requests {
@@ -53,14 +53,14 @@ struct requests {
     uint32_t keys;
     uint32_t value_bytes;
     uint32_t next_key;
-    unsigned per_segment; /* requests at most */
+    unsigned per_segment; /* maximum requests in a segment */
     uint64_t random;
     struct zipf zipf;
     struct request request, set;
-    uint8_t segment[REQUESTS_SEGMENT_BYTES]; /* per_segment of ask: what most segments begin as */
+    uint8_t segment[REQUESTS_SEGMENT_BYTES]; /* template: per_segment copies of request */
 };
 
-/* False: one such request does not fit a segment. */
+/* Both return false if a request does not fit in a segment. */
 bool requests_init(struct requests *r, uint32_t keys, uint32_t value_bytes, uint64_t seed);
 bool requests_plan(struct requests *r, const struct requests_plan *plan);
 uint32_t requests_zipf_key(struct requests *r);
@@ -97,7 +97,7 @@ struct requests_written {
     uint32_t bytes, reply_bytes;
 };
 
-/* The next count requests, at most per_segment. */
+/* Writes the next count requests; count is at most per_segment. */
 static inline struct requests_written requests_write(struct requests *r, uint8_t *to,
                                                      unsigned count)
 {

@@ -16,7 +16,7 @@ static void begin(const struct requests_plan *plan)
     assert_true(requests_plan(&r, plan));
 }
 
-/* The number behind eight letters; they are followed by \r\n. */
+/* Decodes a key's eight letters, which must be followed by CRLF. */
 static uint32_t key_read(const uint8_t *letters)
 {
     uint32_t number = 0;
@@ -96,8 +96,9 @@ static int falling(const void *a, const void *b)
     return *(const int *)b - *(const int *)a;
 }
 
-/* Of a thousand keys the first has 1 / 7.7 of all, the n-th 1 / n^0.99 of that. */
-static void zipf_is_as_uneven_as_it_should(void **state)
+/* With 1,000 keys, the most popular gets 1 / 7.7 of the requests, and the n-th 1 / n^0.99 of
+ * that. */
+static void zipf_has_the_expected_frequencies(void **state)
 {
     struct requests_plan plan = {.kind = REQUEST_GET, .order = KEYS_ZIPF, .pipeline = 1};
     static int counts[KEYS];
@@ -112,7 +113,7 @@ static void zipf_is_as_uneven_as_it_should(void **state)
     assert_in_range(counts[899], 100, 200);
 }
 
-static void what_is_too_long_is_refused(void **state)
+static void oversized_requests_are_rejected(void **state)
 {
     struct requests_plan plan = {.kind = REQUEST_SET, .pipeline = 1};
     assert_false(requests_init(&r, KEYS, 1440, 1));
@@ -129,8 +130,8 @@ int main(void)
         cmocka_unit_test(requests_without_key_stay_as_they_are),
         cmocka_unit_test(mixes_have_their_share_of_sets),
         cmocka_unit_test(sharers_set_all_keys),
-        cmocka_unit_test(zipf_is_as_uneven_as_it_should),
-        cmocka_unit_test(what_is_too_long_is_refused),
+        cmocka_unit_test(zipf_has_the_expected_frequencies),
+        cmocka_unit_test(oversized_requests_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

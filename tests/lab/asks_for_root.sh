@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A script that needs root begins anew as root, with its arguments and settings; or says what is missing.
+# A script that needs root re-executes itself as root with its arguments and settings, or reports why it cannot.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
@@ -9,20 +9,20 @@ mkdir "$work/scripts" "$work/bin"
 cp "$root/scripts/lib.sh" "$root/scripts/lab" "$work/scripts"
 failed=0
 
-# as_user WANTED: what a user without rights hears, who may run what stands in bin/, too.
+# as_user TEXT: runs scripts/lab unprivileged, with bin/ first in PATH, and expects TEXT in its output.
 as_user() {
-  local said
-  said=$(setpriv --reuid=65534 --regid=65534 --clear-groups env -i "PATH=$work/bin:/usr/bin:/bin" SLOTWIRE_LAB=mine \
+  local output
+  output=$(setpriv --reuid=65534 --regid=65534 --clear-groups env -i "PATH=$work/bin:/usr/bin:/bin" SLOTWIRE_LAB=mine \
     'SLOTWIRE_EXTRA=save "";port 1' "$work/scripts/lab" exec echo 'a  b' 2>&1 < /dev/null) || true
-  [[ $said == *"$1"* ]] || { echo "FAILED: said: $said (wanted: $1)"; failed=1; }
+  [[ $output == *"$1"* ]] || { echo "FAILED: output: $output (wanted: $1)"; failed=1; }
 }
 
-# Words in brackets, so that none can be torn.
+# This fake sudo prints each argument in brackets, which reveals word splitting.
 printf '#!/bin/sh\nprintf "[%%s]" "$@"\n' > "$work/bin/sudo"
 chmod 755 "$work/bin/sudo"
 as_user "[SLOTWIRE_EXTRA=save \"\";port 1][SLOTWIRE_LAB=mine][$work/scripts/lab][exec][echo][a  b]"
 printf '#!/bin/sh\nexec "$@"\n' > "$work/bin/sudo"
-as_user "needs root, which sudo or su did not give"
+as_user "root is required, but sudo or su did not grant it"
 rm "$work/bin/sudo"
-command -v sudo > /dev/null || as_user "needs root; there is no sudo, and no terminal"
+command -v sudo > /dev/null || as_user "root is required, but sudo is not installed and su has no terminal"
 exit $failed

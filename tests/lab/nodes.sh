@@ -49,8 +49,8 @@ echo "SIGTERM and start at once: the start waits for the end"
 kill -TERM "$(lab node 1 pid)"
 lab node 1 start
 expect PONG cli 1 ping
-[[ $(lab node 1 start 2>&1) == *"runs already"* ]] || { echo "FAIL: a second start"; exit 1; }
-[[ $(lab exec 2>&1 || true) == *'run a command inside'* ]] || { echo "FAIL: exec without a command"; exit 1; }
+[[ $(lab node 1 start 2>&1) == *"is already running"* ]] || { echo "FAIL: a second start"; exit 1; }
+[[ $(lab exec 2>&1 || true) == *'run a command in the lab'* ]] || { echo "FAIL: exec without a command"; exit 1; }
 
 echo "a small MTU takes the kernel side's IPv6 away; with the next it is there again; jumbo frames, too"
 conf=/tmp/slotwire-$SLOTWIRE_LAB/node-1/slotwire.conf
@@ -67,12 +67,12 @@ done
 lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep -q ' 0% packet loss'
 
 echo "down, by the quick start's --stop: every verb says so"
-"$root/scripts/quickstart" --stop | grep -q "'$SLOTWIRE_LAB' is gone" || { echo "FAIL: --stop ended another lab"; exit 1; }
-"$root/scripts/quickstart" --stop | grep -q "nothing to end" || { echo "FAIL: a second --stop"; exit 1; }
+"$root/scripts/quickstart" --stop | grep -q "Stopped lab '$SLOTWIRE_LAB'" || { echo "FAIL: --stop ended another lab"; exit 1; }
+"$root/scripts/quickstart" --stop | grep -q "nothing to stop" || { echo "FAIL: a second --stop"; exit 1; }
 expect "lab '$SLOTWIRE_LAB' is down" lab status
 for verb in "node 1 pid" "node 1 start" "exec true"; do
   # shellcheck disable=SC2086  # words
-  expect "lab: the lab '$SLOTWIRE_LAB' is down; 'scripts/lab up N' starts it" bash -c '"$@" 2>&1' - "$root/scripts/lab" $verb
+  expect "lab: lab '$SLOTWIRE_LAB' is down; start it with 'scripts/lab up N'" bash -c '"$@" 2>&1' - "$root/scripts/lab" $verb
 done
 
 echo "a configuration of one's own: its lcores count"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# The Debian package on a machine that has nothing else: a fresh root file system gets it with all that it depends on, a
-# node serves on the port of the configuration as it comes, and nothing is left of it in the end.
+# Installs the Debian package and its dependencies on a minimal root file system, runs a node with the packaged
+# configuration, and checks that purging the package leaves no files.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../../scripts/lib.sh"
 
-# What is mounted ends with this process.
+# A private mount namespace, so that the mounts disappear with this process.
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 work=$(mktemp -d /tmp/slotwire-debian.XXXXXX)
 tree=$work/tree netns=slotwire-package-$$ node=''
@@ -35,19 +35,19 @@ cp "$work/$deb" "$tree/"
 inside apt-get update > "$work/apt.log" 2>&1 || fail "apt-get update"
 inside apt-get install -y --no-install-recommends "/$deb" >> "$work/apt.log" 2>&1 || fail "the package cannot be installed"
 
-say "== over an earlier build of the same version"
+say "== upgrade from an earlier build of the same version"
 version=$(dpkg-deb -f "$work/$deb" Version)
 dpkg-deb -R "$work/$deb" "$work/earlier"
 sed -i "s/^Version: .*/Version: ${version%-*}/" "$work/earlier/DEBIAN/control"
 dpkg-deb --root-owner-group -Znone --build "$work/earlier" "$tree/earlier.deb" > /dev/null
 inside dpkg --install /earlier.deb >> "$work/apt.log" 2>&1 || fail "an earlier build cannot be installed"
-inside apt-get install -y --no-install-recommends "/$deb" >> "$work/apt.log" 2>&1 || fail "no upgrade"
+inside apt-get install -y --no-install-recommends "/$deb" >> "$work/apt.log" 2>&1 || fail "the upgrade failed"
 inside dpkg --status slotwire | grep -qxF "Version: $version" || fail "apt keeps the earlier build"
 files
 inside slotwire --version
 inside slotwire --test-config /etc/slotwire/slotwire.conf
 
-say "== each build that this processor runs serves"
+say "== the baseline binary and the launcher's choice serve requests"
 starts=0
 for level in x86-64-v2 ""; do
   ip netns add "$netns"
@@ -58,27 +58,27 @@ for level in x86-64-v2 ""; do
     kill -0 $node || fail "the node did not start"
     sleep 0.1
   done
-  # As the configuration says it.
+  # The host address that the packaged configuration suggests.
   ip netns exec "$netns" ip addr add 10.79.0.254/24 dev slotwire0
   cli() { ip netns exec "$netns" timeout 10 redis-cli -h 10.79.0.1 "$@"; }
-  starts=$((starts + 1)) # from the file of the node before
-  [ "$(cli incr starts)" = $starts ] || fail "it does not serve, or has lost its data"
-  cli info server | grep '^executable' | grep "${level:-x86-64-v}" || fail "another build runs"
+  starts=$((starts + 1)) # the previous run persisted the counter
+  [ "$(cli incr starts)" = $starts ] || fail "the node does not reply, or has lost its data"
+  cli info server | grep '^executable' | grep "${level:-x86-64-v}" || fail "the launcher selected the wrong binary"
   kill $node
-  wait $node || fail "it does not end in order"
+  wait $node || fail "the node did not shut down cleanly"
   node=''
   ip netns del "$netns"
 done
 
-say "== an old processor"
-said=$(qemu-x86_64 -cpu core2duo "$tree/usr/bin/slotwire" --version 2>&1) && fail "it runs on an old processor: $said"
-[[ $said == *"DPDK needs SSE4.2"* ]] || fail "an old processor hears: $said"
-qemu-x86_64 -cpu Nehalem "$tree/usr/lib/slotwire/x86-64-v2/slotwire" --help > /dev/null || fail "x86-64-v2 is not enough"
+say "== unsupported CPU"
+output=$(qemu-x86_64 -cpu core2duo "$tree/usr/bin/slotwire" --version 2>&1) && fail "the node started on an unsupported CPU: $output"
+[[ $output == *"DPDK needs SSE4.2"* ]] || fail "unexpected message on an unsupported CPU: $output"
+qemu-x86_64 -cpu Nehalem "$tree/usr/lib/slotwire/x86-64-v2/slotwire" --help > /dev/null || fail "the x86-64-v2 binary does not run on Nehalem"
 
-say "== removed, the data stays; purged, nothing does"
+say "== remove keeps data and configuration; purge deletes them"
 echo "# mine" >> "$tree/etc/slotwire/slotwire.conf"
-inside dpkg --remove slotwire > "$work/remove.log" 2>&1 || fail "it cannot be removed"
-[ ! -e "$tree/usr/bin/slotwire" ] && [ -d "$tree/var/lib/slotwire/appendonlydir" ] || fail "removed, it left or took too much"
-grep -q "# mine" "$tree/etc/slotwire/slotwire.conf" || fail "the configuration went with it"
-inside dpkg --purge slotwire >> "$work/remove.log" 2>&1 || fail "it cannot be purged"
-[ -z "$(files)" ] || fail "this is left: $(files)"
+inside dpkg --remove slotwire > "$work/remove.log" 2>&1 || fail "dpkg --remove failed"
+[ ! -e "$tree/usr/bin/slotwire" ] && [ -d "$tree/var/lib/slotwire/appendonlydir" ] || fail "removal kept the binary or deleted the data"
+grep -q "# mine" "$tree/etc/slotwire/slotwire.conf" || fail "removal deleted the configuration"
+inside dpkg --purge slotwire >> "$work/remove.log" 2>&1 || fail "dpkg --purge failed"
+[ -z "$(files)" ] || fail "files remain after the purge: $(files)"
