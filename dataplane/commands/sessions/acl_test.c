@@ -115,12 +115,12 @@ static void test_many_keys(void **state)
         assert_string_equal(test_replies(ann, NULL), bad < 0 ? ":0\r\n" : KEYS_DENIED);
         TEST_SAYS(ann, "MULTI\r\n", OK);
         test_send(ann, text, len);
-        assert_string_equal(test_replies(ann, NULL), "+QUEUED\r\n");
-        TEST_SEND(ann, "EXEC\r\n");
-        const char *reply = test_replies(ann, NULL);
-        assert_int_equal(strncmp(reply, bad < 0 ? "*1\r\n:0" : "*1\r\n-NOPERM", 6), 0);
+        assert_string_equal(test_replies(ann, NULL), bad < 0 ? "+QUEUED\r\n" : KEYS_DENIED);
+        TEST_SAYS(ann, "EXEC\r\n",
+                  bad < 0 ? "*1\r\n:0\r\n"
+                          : "-EXECABORT Transaction discarded because of previous errors.\r\n");
     }
-    /* A single key is checked when the command is queued, however many arguments follow it. */
+    /* The same for a single key with many arguments. */
     SAYS("ACL SETUSER ann +rpush", OK);
     TEST_SAYS(ann, "MULTI\r\n", OK);
     TEST_SEND(ann, "RPUSH b:0");

@@ -153,7 +153,8 @@ static enum permit check_rules(struct call *c, const struct rules *rules, uint32
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     if (c->paced)
         return check_time_sliced(c, rules, at);
-    if (c->nested)
+    /* A denial must abort the transaction. During EXEC, the other commands would still run. */
+    if (c->nested || c->session->flags & SESSION_MULTI)
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     enum permit why;
     struct permit_query a = {

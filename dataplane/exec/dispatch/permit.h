@@ -23,8 +23,8 @@ enum permit {
 enum permit rules_permit(const struct rules *rules, const struct command *cmd,
                          const struct slice *argv, uint32_t argc, uint32_t *at);
 
-/* The slow path of call_permit(). The keys of a command with many arguments are not checked until
- * the function is called again from the time-sliced execution (work.c, EXEC). */
+/* The slow path of call_permit(). Outside a transaction, the keys of a command with many arguments
+ * are not checked until the function is called again from the time-sliced execution (work.c). */
 enum permit permit_check_slow(struct call *c, uint32_t *at);
 
 /* Returns true if the session's user is known to have all permissions in the current user table. */
