@@ -66,6 +66,17 @@ class Server(Ours):
         self.call("SELECT", 0)
         return digests
 
+    def sorted_sets(self, keys):
+        """Returns the members and scores of those (database, key) pairs that are sorted sets. In Python -0.0 equals 0.0."""
+        found = {}
+        for database, key in keys:
+            self.call("SELECT", database)
+            reply = self.call("ZRANGE", key, 0, -1, "WITHSCORES")
+            if reply and not isinstance(reply, Error):
+                found[database, key] = reply[::2], [float(score) for score in reply[1::2]], self.call("PEXPIRETIME", key)
+        self.call("SELECT", 0)
+        return found
+
     def aof_is_current(self):
         now = info(self, "persistence")
         return (now["aof_rewrite_in_progress"], now["aof_rewrite_scheduled"], now["aof_last_write_status"]) == ("0", "0", "ok")
@@ -151,22 +162,35 @@ class Shard:
         except Failed:
             if self.mix.cluster:
                 self.replica.call("READONLY")
-            raise Failed("the replica differs from the primary: " + differing(self.primary.value_digests(), self.replica.value_digests())) from None
+            expect_only_signs_of_zero("the replica differs from the primary", Copy(self.primary), Copy(self.replica))
 
     def check_restart(self):
         """Stops the servers. With an AOF, each must come back from its own files alone with the primary's data."""
         if self.mix.aof:
             for server in self.servers:
                 eventually("the AOF is current", server.aof_is_current)
-        contents, values = self.primary.contents(), self.primary.value_digests()
+        before = Copy(self.primary)
         for server in reversed(self.servers):
             server.stop()
         for server in self.servers if self.mix.aof else ():
             server.start()
-            if server.contents() != contents:
-                raise Failed("node %d differs after a restart from its AOF: %s" % (server.number, differing(values, server.value_digests())))
+            if server.contents() != before.contents:
+                expect_only_signs_of_zero("node %d differs after a restart from its AOF" % server.number, before, Copy(server))
             server.stop()
 
 
-def differing(a, b):
-    return "keys %.2000r" % [(key, a.get(key), b.get(key)) for key in a.keys() | b.keys() if a.get(key) != b.get(key)]
+class Copy:
+    """What a server holds now, key by key."""
+
+    def __init__(self, server):
+        self.contents, self.values = server.contents(), server.value_digests()
+        self.sorted_sets = server.sorted_sets(self.values)
+
+
+def expect_only_signs_of_zero(what, a, b):
+    """Explains unequal digests, or fails. As in Redis, a score of -0 keeps its sign only in a skiplist, and the encoding
+    is not replicated: SORT, for one, converts a sorted set only on the server that runs it."""
+    keys = [key for key in a.values.keys() | b.values.keys() if a.values.get(key) != b.values.get(key)]
+    explained = keys and all(key in a.sorted_sets and a.sorted_sets[key] == b.sorted_sets.get(key) for key in keys)
+    if not explained or a.contents[1] != b.contents[1]:
+        raise Failed("%s: keys %.2000r" % (what, [(key, a.values.get(key), b.values.get(key)) for key in keys]))
