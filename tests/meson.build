@@ -244,7 +244,7 @@ if cmocka.found()
   subdir('race')
 endif
 
-# Who includes whom, as docs/internals/architecture.md draws it: needs nothing but the sources.
+# Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')
