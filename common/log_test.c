@@ -152,7 +152,7 @@ static void test_a_moved_log_is_made_anew(void **state)
     assert_int_equal(truncate(old, 0), 0);
     log_follow();
     log_follow();
-    expect_in(old, "a new one can't be opened: Is a directory");
+    expect_in(old, "Cannot reopen the log file after it was moved or deleted: Is a directory");
     assert_int_equal(rmdir(new), 0);
     log_follow();
     log_notice("third");
