@@ -13,7 +13,7 @@
 struct rte_mempool;
 
 #define EAL_LCORES_MAX 62
-#define EAL_ERROR_SIZE 896
+#define EAL_ERROR_SIZE 512
 
 struct eal_options {
     const char *nic;    /* the port's specification: decides about devices and buffer sizes */
