@@ -12,6 +12,7 @@ endforeach
 # The sanitizer run does not repeat them: other lab tests cover the same code.
 if get_option('b_sanitize') == 'none'
   test('manual/links', files('links.py'), suite: 'unit')
+  test('manual/messages', files('messages.py'), suite: 'unit')
   test('manual/reference', find_program('../../scripts/docs'), args: '--check', suite: 'unit')
   test('manual/registered', files('examples.py'), args: ['--registered'] + example_pages, suite: 'unit')
   test('manual/self_test', files('examples.py'), args: '--self-test', suite: 'unit', env: tests_env, depends: slotwire)
