@@ -1,7 +1,7 @@
-"""Third phase: several clients at once on the same keys, with full memory, disconnects and failing allocations.
+"""Third phase: concurrent clients on the same keys, with full memory, disconnects and failing allocations.
 
-No oracle can predict these replies. Each request must get a well-formed reply, or its connection must be closed for a cause
-that the round has; afterwards the caller compares the copies of the data."""
+No oracle can predict these replies. Each request must get a well-formed reply, unless one of the round's features
+closes its connection. Afterwards the caller compares the copies of the data."""
 import concurrent.futures
 import threading
 import time

@@ -1,11 +1,12 @@
-"""The command line of tests that send random commands to this node and to a stock server on the loopback."""
+"""Command-line options of the tests that send random commands to slotwire and to a redis-server on loopback."""
 import argparse
 
 from seed import default_seed
 
 
 def parser():
-    """OURS_HOST THEIRS_PORT [--ours-port PORT] [--seed S]; the test adds its own."""
+    """Returns a parser for OURS_HOST THEIRS_PORT [--ours-port PORT] [--seed S], to which a test adds its own
+    options."""
     p = argparse.ArgumentParser()
     p.add_argument("ours")
     p.add_argument("theirs_port", type=int)

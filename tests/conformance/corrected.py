@@ -1,5 +1,6 @@
-"""Where Redis 7.0 is wrong this node is not: most often it does as later versions. Its replies then, and what the generators
-leave out for it: commands after which the data would not be the same."""
+"""Known bugs of Redis 7.0 that slotwire does not reproduce; in most cases it behaves like later Redis versions.
+
+is_corrected() accepts the differing replies. The other functions rewrite commands that would make the data diverge."""
 import re
 
 from resp import Error
@@ -13,23 +14,24 @@ def is_number(word):
 
 
 def is_corrected(command, ours, theirs):
-    """Whether ours is the right reply, and theirs the one of 7.0."""
+    """Returns whether ours is the corrected reply and theirs is the known Redis 7.0 reply."""
     name = command[0].upper()
-    if name in (b"BITCOUNT", b"BITPOS"):  # arguments are looked at whatever the key holds, if there is one
+    if name in (b"BITCOUNT", b"BITPOS"):  # the arguments are validated before the key is read
         old = theirs in (0, -1) or isinstance(theirs, Error) and theirs.startswith(b"WRONGTYPE")
         return isinstance(ours, Error) and ours in LATER_ERRORS and old and with_sound_range(command) != command
     if ours == Error(b"ERR timeout is out of range"):
         return theirs == Error(b"ERR timeout is negative")
-    if name in (b"GETRANGE", b"SUBSTR"):  # the end lies before the first byte; -1 never does
+    if name in (b"GETRANGE", b"SUBSTR"):  # the end offset is before the first byte, which -1 never is
         return ours == b"" and isinstance(theirs, bytes) and len(theirs) == 1 and int(command[3]) < -1
-    if name == b"XREADGROUP" and isinstance(theirs, Error):  # the stream has gone, or its group, while somebody waits
+    if name == b"XREADGROUP" and isinstance(theirs, Error):  # the stream or group was deleted while blocked
         gone = theirs.startswith((b"UNBLOCKED the stream key", b"NOGROUP the consumer group this client"))
         return gone and isinstance(ours, Error) and ours.startswith((b"NOGROUP No such key", b"WRONGTYPE"))
     return False
 
 
 def with_sound_range(command):
-    """BITCOUNT and BITPOS without the arguments that 7.0 accepts for a missing key: an error ends a script."""
+    """Strips invalid BITCOUNT and BITPOS ranges, which 7.0 accepts for a missing key. The error would abort a
+    script."""
     given = {b"BITCOUNT": 2, b"BITPOS": 3}.get(command[0].upper(), len(command))
     range_ = command[given:]
     sound = all(is_number(w) for w in range_[:2]) and len(range_) <= 3 and all(w.upper() in (b"BIT", b"BYTE") for w in range_[2:])
@@ -37,12 +39,12 @@ def with_sound_range(command):
 
 
 def with_counterpart(count):
-    """LREM and LPOS refuse the one number whose negative is none; 7.0 goes on with it."""
+    """Replaces INT64_MIN, which cannot be negated: LREM and LPOS reject it, but 7.0 accepts it."""
     return b"-9223372036854775807" if count == NO_COUNTERPART else count
 
 
 def without_nan_products(command):
-    """ZINTER takes 0 times infinity for 0; 7.0 does in the first set only."""
+    """Avoids weights that produce 0 * infinity. ZINTER treats that as 0, but 7.0 does so only for the first set."""
     words = [w.upper() for w in command]
     if not words[0].startswith(b"ZINTER") or b"WEIGHTS" not in words:
         return command
@@ -51,5 +53,5 @@ def without_nan_products(command):
 
 
 def without_idle_trim(command):
-    """LTRIM that removes nothing is no change for WATCH; in 7.0 it is one."""
+    """Replaces LTRIM, because one that removes nothing invalidates WATCH in 7.0 but not in slotwire."""
     return [b"LLEN", command[1]] if command[0].upper() == b"LTRIM" and len(command) > 1 else command

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a node says of itself after certain steps: the same as redis-server 7.0, which takes the same steps.
+"""Runs the same steps on slotwire and redis-server 7.0 and compares their statistics and introspection replies.
 
 usage: counters.py OURS_HOST THEIRS_PORT"""
 import os
@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from resp import Client  # noqa: E402
 
-PATIENCE_S = 20
+TIMEOUT_S = 20
 
 
 class Server:
@@ -29,21 +29,21 @@ class Server:
         return found and found[1]
 
     def until(self, field, want):
-        """The field's value once it is that, or what it is after a while."""
-        end = time.monotonic() + PATIENCE_S
+        """Polls an INFO field until it has the wanted value or the timeout expires. Returns the last value."""
+        end = time.monotonic() + TIMEOUT_S
         while self.info(field) != want and time.monotonic() < end:
             time.sleep(0.01)
         return self.info(field)
 
 
 def expire_soon(s, count):
-    """So many keys whose time has passed, while nobody looks for them."""
+    """Creates count expired keys, with active expiry disabled."""
     s.call("DEBUG", "SET-ACTIVE-EXPIRE", "0")
     s.client.pipeline([["SET", "e%d" % i, "v", "PX", "1"] for i in range(count)])
     time.sleep(0.02)
 
 
-def statistics_begin_anew(s):
+def resetstat_clears_statistics(s):
     s.client.pipeline([["GET", "none"], ["LPUSH", "l", "1"], ["LPOP", "l"]])
     replies = s.client.pipeline([["CONFIG", "RESETSTAT"], ["INFO", "stats"], ["INFO", "commandstats"]])
     kept = re.findall(rb"(?:total_commands_processed|keyspace_misses|sync_full):\d+|cmdstat_[^:]*:calls=\d+", replies[1] + replies[2])
@@ -67,10 +67,10 @@ def only_reads_hit_or_miss(s):
 
 
 def flushed_keys_are_freed_lazily(s):
-    s.call("CONFIG", "RESETSTAT")  # what was flushed before may be freed behind it
+    s.call("CONFIG", "RESETSTAT")  # an earlier flush may still be counted after this
     s.client.pipeline([["SET", "k%d" % i, "v"] for i in range(300)])
     s.call("FLUSHALL", "ASYNC")
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + TIMEOUT_S
     while int(s.info("lazyfreed_objects")) < 300 and time.monotonic() < end:
         time.sleep(0.01)
     return int(s.info("lazyfreed_objects")) >= 300
@@ -100,13 +100,13 @@ def a_hidden_directive(s):
 
 
 def passwords_are_any_bytes(s):
-    said = []
+    results = []
     for name in "masterauth", "requirepass":
-        said += [s.call("CONFIG", "SET", name, "\0a\0b"), s.call("CONFIG", "GET", name)]
+        results += [s.call("CONFIG", "SET", name, "\0a\0b"), s.call("CONFIG", "GET", name)]
     other = s.connect()
-    said += [other.call("GET", "k"), other.call("AUTH", "\0a"), other.call("AUTH", "\0a\0b"), other.call("GET", "k")]
+    results += [other.call("GET", "k"), other.call("AUTH", "\0a"), other.call("AUTH", "\0a\0b"), other.call("GET", "k")]
     other.close()
-    return said + [s.call("CONFIG", "SET", "requirepass", "", "masterauth", "")]
+    return results + [s.call("CONFIG", "SET", "requirepass", "", "masterauth", "")]
 
 
 def scan_deletes_what_has_expired(s):
@@ -129,13 +129,13 @@ def nothing_expires_in_a_pause(s):
     s.call("CLIENT", "PAUSE", "100000", "WRITE")
     s.call("DEBUG", "SET-ACTIVE-EXPIRE", "1")
     seen = [s.call("GET", "e1"), s.call("EXISTS", "e2", "e3")]
-    time.sleep(0.3)  # several rounds of active expiry
+    time.sleep(0.3)  # several active expiry cycles
     seen += [s.call("DBSIZE"), s.info("expired_keys")]
     s.call("CLIENT", "UNPAUSE")
     return seen + [s.until("expired_keys", b"20"), s.call("DBSIZE")]
 
 
-STEPS = [statistics_begin_anew, only_reads_hit_or_miss, flushed_keys_are_freed_lazily, the_slow_log_is_switched, sleeping_is_slow_in_exec_too,
+STEPS = [resetstat_clears_statistics, only_reads_hit_or_miss, flushed_keys_are_freed_lazily, the_slow_log_is_switched, sleeping_is_slow_in_exec_too,
          a_hidden_directive, passwords_are_any_bytes, scan_deletes_what_has_expired, debug_sees_what_has_expired, nothing_expires_in_a_pause, full_synchronisations_are_counted]
 
 
@@ -143,14 +143,14 @@ def main():
     servers = Server(sys.argv[1], 6379), Server("127.0.0.1", int(sys.argv[2]))
     different = 0
     for step in STEPS:
-        said = []
+        results = []
         for s in servers:
             s.call("FLUSHALL")
-            said.append(step(s))
+            results.append(step(s))
             s.call("DEBUG", "SET-ACTIVE-EXPIRE", "1")
-        if said[0] != said[1]:
+        if results[0] != results[1]:
             different += 1
-            print("%s\n  ours   %r\n  theirs %r" % (step.__name__, *said))
+            print("%s\n  ours   %r\n  theirs %r" % (step.__name__, *results))
     print("counters: %d steps, %d different" % (len(STEPS), different))
     return different > 0
 

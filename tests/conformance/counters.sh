@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A lab with one node and a stock redis-server: both must say the same of themselves.
+# Runs counters.py in a lab with one node and a redis-server.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 WITH_REDIS=7400 exec "$here/../lib/with_lab" 1 standalone \

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""FUNCTION and FCALL: the replies of redis-server. Libraries reach replicas of either kind, and survive a reload.
+"""Compares FUNCTION and FCALL with redis-server. Libraries must replicate in both directions and survive a reload.
 
 usage: functions.py OURS_HOST REDIS_HOST REDIS_PORT"""
 import os
@@ -17,7 +17,7 @@ def register(body, name="f"):
     return f"redis.register_function('{name}', function(keys, args) {body} end)"
 
 
-# What a function does.
+# Function bodies.
 BODIES = [
     "return {#keys, #args, keys[1], args[1]}", "return redis.call('SET', keys[1], args[1])", "return redis.call('GET', 'other')",
     "return KEYS", "return ARGV", "x = 1", "return nope", "return redis.foo", "redis.x = 1", "error('a')", "error({err='MY x'})",
@@ -28,7 +28,7 @@ BODIES = [
     "local t = {} for k in pairs(_G) do t[#t + 1] = k end table.sort(t) return t",
     "local t = {} for k in pairs(redis) do t[#t + 1] = k end table.sort(t) return t",
 ]
-# What a library may do while it is loaded, which is little.
+# Library code that runs at load time, when most of the API is unavailable.
 CODES = [
     "", "nonsense", "(", "\x1bLua", "x = 1", "return _G", "error('a')", "local a = string", "redis.call('ping')", "redis.x = 1", "pcall(redis.nope)",
     "for k in redis do end", "redis.log(redis.LOG_DEBUG, 'x')", "redis.log()", "local a = ('x'):rep(3) " + register("return a"),
@@ -54,10 +54,10 @@ FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slo
 
 
 def replies():
-    """Commands whose replies are compared, in their order."""
+    """Yields the commands whose replies are compared, in order."""
     for body in BODIES:
         yield ["FUNCTION", "LOAD", "REPLACE", HEAD + register(body)]
-        for _ in range(3):  # the first time with all keys held, then with its own
+        for _ in range(3):  # the first call claims the whole keyspace, later ones only their keys
             yield ["FCALL", "f", "1", "k", "v"]
     yield ["FUNCTION", "FLUSH"]
     for code in CODES:
@@ -88,7 +88,7 @@ def compare_replies(ours, theirs):
 
 
 def monitored(host, port):
-    """What MONITOR shows of scripts, without times and addresses."""
+    """Returns the MONITOR lines of some scripts, without timestamps and addresses."""
     client, monitor = Client(host, port), Client(host, port)
     assert monitor.call("MONITOR") == b"OK"
     for words in (["FUNCTION", "LOAD", "REPLACE", HEAD + register("redis.call('SET', keys[1], 1) return redis.call('GET', keys[1])")],
@@ -111,13 +111,13 @@ def wait_for(what, check):
 
 
 def libraries(server):
-    """Name, functions and code of each, in an order of ours: both kinds of lists have none."""
+    """Returns the name, functions and code of each library, sorted, because neither server guarantees an order."""
     return sorted((name, sorted(map(repr, functions)), code)
                   for _, name, _, _, _, functions, _, code in server.call("FUNCTION", "LIST", "WITHCODE"))
 
 
 def counted(server):
-    """How many functions it knows of, before anybody asks for them by name."""
+    """Returns the number of functions from INFO, which does not look any of them up by name."""
     return int(re.search(rb"number_of_functions:(\d+)", server.call("INFO", "memory"))[1])
 
 
@@ -130,7 +130,7 @@ ON_REPLICA = [
 
 
 def follow(primary, replica, address, name):
-    """Libraries from before and from after the full synchronisation. What the replica says to ON_REPLICA."""
+    """Replicates libraries loaded before and after the full resync. Returns the replica's replies to ON_REPLICA."""
     primary.call("FUNCTION", "FLUSH")
     replica.call("FUNCTION", "FLUSH")
     primary.call("FUNCTION", "LOAD", HEAD + register("return redis.call('INCR', keys[1])"))
@@ -147,11 +147,11 @@ def follow(primary, replica, address, name):
     primary.call("FUNCTION", "LOAD", "#!lua name=r\n" + register("return redis.call('SET', keys[1], 1)", "w") +
                  " redis.register_function{function_name='r', flags={'no-writes'}, callback=function(k) return redis.call('GET', k[1]) end}")
     wait_for(f"{name}: the last library", lambda: libraries(replica) == libraries(primary))
-    said = [repr(replica.call(*words)) for words in ON_REPLICA]
+    replica_replies = [repr(replica.call(*words)) for words in ON_REPLICA]
     replica.call("REPLICAOF", "NO", "ONE")
     got = replica.call("FCALL", "f", "1", "counter")
     assert got == b"1", got
-    return said
+    return replica_replies
 
 
 def main():

@@ -1,4 +1,4 @@
-"""Commands that lead from one database to another. Most others run in the first."""
+"""Generates commands that involve several databases. Most other commands run in database 0."""
 
 
 def databases(g):

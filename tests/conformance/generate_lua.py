@@ -1,10 +1,10 @@
-"""Random scripts that call the libraries, and return what came out."""
+"""Generates random scripts that call the Lua libraries and return the results."""
 import json
 import struct
 
 
 def text(value):
-    """A string of Lua."""
+    """Returns value as a Lua string literal."""
     return "'" + "".join(c if c.isalnum() and c.isascii() else f"\\{ord(c):03d}" for c in value) + "'"
 
 
@@ -47,11 +47,11 @@ class Generator:
         count = self.rng.choice((0, 1, 2, 3, 5, 17))
         if r < 0.7:
             return "{" + ", ".join(self.value(depth + 2) for _ in range(count)) + "}"
-        # No nil: whether such a key keeps its place until it gets a value depends on the garbage collection.
+        # No nil values: whether such a key keeps its position in the table depends on garbage collection.
         return "{" + ", ".join(f"[{self.key()}] = {self.value(depth + 2)}" for _ in range(count)).replace("= nil", "= false") + "}"
 
     def key(self):
-        """Short: Redis hashes strings of 32 characters and more in its own way, so their order in a table is another."""
+        """Keys are short: Redis hashes strings of 32 or more characters differently, which changes the table order."""
         short = lambda: text(self.some("abc019 \"\\/\n\0\x7f\xe9\xff%-", 12))
         return self.rng.choice((short, short, lambda: str(self.rng.randint(-1, 25)), lambda: str(self.rng.randint(1, 6)),
                                 lambda: "true" if self.rng.random() < 0.1 else "0.5"))()
@@ -156,7 +156,7 @@ class Generator:
         return {self.some("abc", 3): self.json_value(depth + 1) for _ in range(r.randint(0, 4))}
 
     def mutated(self, data, words):
-        """Often as it is, else with a piece missing, doubled or foreign."""
+        """Returns data, often unchanged, otherwise with fragments deleted, duplicated or replaced."""
         while self.rng.random() < 0.4:
             i, j = sorted(self.rng.randint(0, len(data)) for _ in range(2))
             j = min(j, i + 4)

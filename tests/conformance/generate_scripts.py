@@ -1,6 +1,6 @@
-"""Random scripts: what they do, and the commands by which a client has them run.
+"""Generates random scripts and the commands that run them.
 
-A Request is a command of the client, with what tells whether two replies to it are the same."""
+A Request is a client command with a function that decides whether two replies to it are equivalent."""
 import hashlib
 import re
 
@@ -12,7 +12,7 @@ from normalise import equal
 from resp import Error
 
 FAMILIES = ["string", "generic", "expiry", "bits", "hash", "list", "set", "zset", "stream", "sort", "geo", "odd", "server"]
-# These wait for nobody inside a script.
+# Blocking commands, which never block inside a script.
 BLOCKING = [[b"BLPOP", b"k1", b"k2", b"0"], [b"BRPOP", b"k3", b"1"], [b"BLMOVE", b"k1", b"k3", b"LEFT", b"RIGHT", b"0"], [b"BRPOPLPUSH", b"k2", b"k1", b"0"],
             [b"BLMPOP", b"0", b"1", b"k2", b"LEFT"], [b"BZPOPMIN", b"k4", b"0"], [b"BZPOPMAX", b"k5", b"k1", b"0"], [b"BZMPOP", b"0", b"1", b"k6", b"MIN"],
             [b"XREAD", b"BLOCK", b"0", b"STREAMS", b"k7", b"$"], [b"BLPOP", b"k1", b"-1"], [b"BLPOP", b"k1", b"x"]]
@@ -20,18 +20,18 @@ ADDRESS = re.compile(rb"0x[0-9a-f]{6,}")
 
 
 def text(value):
-    """A string of Lua."""
+    """Returns value as a Lua string literal."""
     if isinstance(value, str):
         value = value.encode("latin1")
     return "'" + "".join(chr(c) if chr(c).isalnum() and c < 128 else f"\\{c:03d}" for c in value) + "'"
 
 
 def timeless(command):
-    """A script runs twice, so that GT and LT would compare the moments at which it did."""
+    """Removes GT and LT from relative expiry commands. A script runs twice, so the result would depend on timing."""
     return [w for w in command if w.upper() not in (b"GT", b"LT")] if command[0].upper() in (b"EXPIRE", b"PEXPIRE") else command
 
 
-# ---- what counts as the same ----
+# ---- reply equivalence ----
 
 def without_addresses(reply):
     if isinstance(reply, (bytes, Error)):
@@ -44,7 +44,7 @@ def same_values(ours, theirs, _apart_ms):
 
 
 class SameReplies:
-    """The script returns the replies of these commands, each in a table, or the last one, or how many there are."""
+    """Compares a script's result: the commands' replies, each in a table; the last reply; or the number of replies."""
 
     def __init__(self, commands):
         self.commands = commands
@@ -58,8 +58,8 @@ class SameReplies:
         return equal(self.commands[-1], ours, theirs, apart_ms)
 
 
-class SameInTurn:
-    """The replies of a transaction."""
+class SameInOrder:
+    """Compares the replies of a transaction one by one."""
 
     def __init__(self, parts):
         self.parts = parts
@@ -91,7 +91,7 @@ class Script:
 
 
 def script_of(rng, commands):
-    """Calls the commands, whose words are ARGV; most of their keys are declared."""
+    """Returns a script that calls the commands with their arguments from ARGV. Most of the keys are declared."""
     keys = [word for command in commands for word in command[1:3] if word in KEYS and rng.random() < 0.8]
     lines, at = ["redis.setresp(3)"] if rng.random() < 0.15 else [], 1
     lines.append("local r = {}")
@@ -104,10 +104,10 @@ def script_of(rng, commands):
     return Script("\n".join(lines), keys, [word for command in commands for word in command], SameReplies(commands))
 
 
-# ---- what scripts do ----
+# ---- script bodies ----
 
 class Values:
-    """Expressions: of all types, nested, with holes, and with the names by which tables stand for types of RESP3."""
+    """Lua expressions of all types: nested, sparse, and with the field names that map tables to RESP3 types."""
 
     def __init__(self, rng):
         self.rng = rng
@@ -136,7 +136,7 @@ class Values:
             lambda: self.rng.choice(("cjson.null", "tostring", "function() end", "redis.call", "coroutine.create(function() end)"))))()
 
     def key(self):
-        """Short: the order in a table of longer ones is another in Redis."""
+        """Keys are short, because Redis orders longer ones differently in a table."""
         r = self.rng
         return r.choice((lambda: str(r.randint(-1, 9)), lambda: str(r.randint(1, 4)), lambda: text(r.choice(("a", "b", "", "12", "\r\n"))),
                          lambda: r.choice(("true", "false", "0.5"))))()
@@ -145,7 +145,7 @@ class Values:
         return "{" + ", ".join(self.value(depth + 1) for _ in range(self.rng.choice((0, 1, 2, 3, 5)))) + "}"
 
     def table(self, depth):
-        """No nil in it: whether its key keeps a place depends on the garbage collection."""
+        """No nil values: whether such a key keeps its position depends on garbage collection."""
         count = self.rng.choice((0, 1, 2, 3, 5))
         return "{" + ", ".join(f"[{self.key()}] = {self.value(depth + 1)}" for _ in range(count)).replace("= nil", "= false") + "}"
 
@@ -195,7 +195,7 @@ class Values:
 
 
 class Statements(Values):
-    """What fails, how that is caught, and what must not be changed."""
+    """Statements that raise errors, catch them, or try to modify protected globals."""
     PROTECTED = ["x = 1", "return nope", "_G.x = 1", "KEYS = {}", "ARGV[1] = 'a' return ARGV", "KEYS.x = 1 return KEYS.x", "redis.x = 1", "redis.call = nil",
                  "string.x = 1", "rawset(_G, 'x', 1)", "rawset(redis, 'x', 1)", "setmetatable(_G, {})", "setmetatable(redis, nil)", "return getmetatable(_G)",
                  "getmetatable('').__index = nil", "return getmetatable('').__index == string", "setfenv(1, {}) return 1", "setfenv(0, {}) return 1",
@@ -209,7 +209,7 @@ class Statements(Values):
                  "return coroutine.resume(coroutine.create(function() error({err = 'X a'}) end))", "coroutine.yield(1)", "return (", "return 1 1", "goto x", "\x1bLua"]
 
     def error_value(self, is_caught):
-        """Redis does not survive a table without a text that nobody catches."""
+        """Redis crashes on an uncaught error table without a message, so those are generated only if is_caught."""
         if is_caught:
             return self.value(2)
         return self.rng.choice((self.scalar, lambda: f"{{err = {self.literal()}, [1] = {self.scalar()}}}", lambda: f"redis.error_reply({self.string()})"))()
@@ -224,7 +224,7 @@ class Statements(Values):
             lambda: f"return {self.value(2)}", lambda: f"local v = {self.value(2)} return v.x", lambda: r.choice(self.PROTECTED)))()
 
     def caught(self):
-        """What pcall() and its like give to a script."""
+        """Returns code that catches an error with pcall(), xpcall() or a coroutine."""
         r = self.rng
         inner, passed = (self.failing(is_caught) for is_caught in (True, False))
         if any(s.startswith(("return (", "return 1 1", "goto", "\x1b", "return ...")) for s in (inner, passed)):
@@ -256,9 +256,9 @@ class Generator:
 
     def script(self):
         kind = self.rng.random()
-        return self.calling() if kind < 0.4 else self.saying() if kind < 0.75 else Script(*self.short.script())
+        return self.calling() if kind < 0.4 else self.evaluating() if kind < 0.75 else Script(*self.short.script())
 
-    def saying(self):
+    def evaluating(self):
         r = self.rng
         return Script(self.statements.body(), r.sample(KEYS, r.choice((0, 0, 1, 2))), r.sample(("1", "-7.5", "", "a b", "\r\n", "0x10", "1e3"), r.choice((0, 1, 3))))
 
@@ -267,7 +267,7 @@ class Generator:
         commands = [r.choice(BLOCKING) if r.random() < 0.03 else timeless(with_sound_range(self.commands.command())) for _ in range(r.choice((1, 1, 2, 3, 5)))]
         return script_of(r, with_clear_errno(commands))
 
-    # ---- how it is run: twice, since a script that is known runs in another way than a new one ----
+    # ---- invocations: each script runs twice, because a known script takes a different path than a new one ----
 
     def header(self):
         r = self.rng
@@ -297,7 +297,7 @@ class Generator:
 
     def in_transaction(self, s):
         inner = [request for request in self.by_text(s) + self.by_text(self.script())]
-        return [Request(["MULTI"]), *inner, Request(["EXEC"], SameInTurn([request.same for request in inner]))]
+        return [Request(["MULTI"]), *inner, Request(["EXEC"], SameInOrder([request.same for request in inner]))]
 
     def odd(self):
         r = self.rng
@@ -310,7 +310,7 @@ class Generator:
         ))())]
 
     def requests(self):
-        """What a client sends, one behind the other, for one script or so."""
+        """Returns the requests that a client sends for one script, in order."""
         r = self.rng
         if r.random() < 0.03:
             return self.odd()

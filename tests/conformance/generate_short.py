@@ -1,8 +1,8 @@
-"""Random short scripts, as applications send them: they call a command or two on their keys, compare, and return."""
+"""Generates short scripts like those of applications: one or two commands on their keys, a comparison, a return."""
 from generate import KEYS
 
 WORDS = ("a", "7", "-3", "10", "", "007", "1e3", "0x10", " 5", "3.5", "x\r\ny", "123456789012345678", "-0", "v" * 700)
-# After the key: what else they take. None replies in an order of its own.
+# Command names and the arguments after the key. None of them replies in an unspecified order.
 COMMANDS = (("GET",), ("GET",), ("SET", "?"), ("SET", "?"), ("SET", "?", "NX"), ("SET", "?", "XX", "GET"), ("SETNX", "?"), ("GETSET", "?"), ("GETDEL",), ("APPEND", "?"),
             ("STRLEN",), ("INCR",), ("DECR",), ("INCRBY", "#"), ("INCRBYFLOAT", "#"), ("DEL",), ("UNLINK",), ("EXISTS",), ("TYPE",), ("PERSIST",), ("EXPIRE", "100"), ("EXPIRE", "-1"),
             ("HSET", "f", "?"), ("HSET", "?", "?"), ("HGET", "f"), ("HDEL", "f"), ("HINCRBY", "f", "#"), ("HLEN",), ("HMGET", "f", "g"), ("LPUSH", "?"), ("RPUSH", "?", "?"),
@@ -15,7 +15,7 @@ class Short:
         self.rng = rng
 
     def script(self):
-        """Its text, keys and arguments."""
+        """Returns a script's text, keys and arguments."""
         r = self.rng
         names = ["a", "b", "c"][:r.randint(0, 3)]
         lines = [f"local {name}" + (f" = {self.value(names[:i])}" if r.random() < 0.9 else "") for i, name in enumerate(names)]

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""What scripts can do without a key: the same small scripts to Lua as this node sets it up and to redis-server, equal results.
+"""Runs the same keyless scripts on slotwire's Lua environment and on redis-server, and compares the results.
 
 usage: lua_libraries.py LUA_RUN|HOST:PORT [--cases N] [--seed S] [--only NAME]
 
-LUA_RUN has Lua without a node; HOST:PORT is a node that takes EVAL."""
+LUA_RUN is the program that runs the environment without a node. HOST:PORT is a node that accepts EVAL."""
 import argparse
 import os
 import random
@@ -18,7 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import generate_lua
 from seed import default_seed
 
-# Runs ARGV[1] and returns everything about its results as text, the order in tables included, unless it is that of addresses.
+# Runs ARGV[1] and returns its results as text, including the order of table entries unless that depends on addresses.
 SCRIPT = r"""
 local function show(v, depth)
   if type(v) == 'string' then return #v .. ':' .. v end
@@ -43,14 +43,14 @@ local f, why = loadstring(ARGV[1], '@user_script')
 if not f then return why end
 return results(pcall(f))
 """
-# Scripts that are worth a line each, which is one.
+# Edge cases, one script per line.
 EDGES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "lua_edges.txt")
 BATCH = 100
 
 
 class Program:
-    def __init__(self, program, folder):
-        name = os.path.join(folder, "script.lua")
+    def __init__(self, program, directory):
+        name = os.path.join(directory, "script.lua")
         with open(name, "w", encoding="ascii") as f:
             f.write(SCRIPT)
         self.process = subprocess.Popen([program, name], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -96,10 +96,10 @@ class Node:
 
 
 class Redis(Node):
-    def __init__(self, folder):
-        path = os.path.join(folder, "redis.sock")
+    def __init__(self, directory):
+        path = os.path.join(directory, "redis.sock")
         self.process = subprocess.Popen(
-            ["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", folder, "--logfile", "log"],
+            ["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", directory, "--logfile", "log"],
             env={**os.environ, "LC_ALL": "C"})
         sock = socket.socket(socket.AF_UNIX)
         for _ in range(200):
@@ -116,9 +116,9 @@ class Redis(Node):
         self.process.wait()
 
 
-def open_ours(name, folder):
+def open_ours(name, directory):
     host, colon, port = name.rpartition(":")
-    return Node(socket.create_connection((host, int(port)), 60)) if colon else Program(name, folder)
+    return Node(socket.create_connection((host, int(port)), 60)) if colon else Program(name, directory)
 
 
 def compare(ours, theirs, texts):
@@ -140,10 +140,10 @@ def main():
     a = arguments.parse_args()
     generator = generate_lua.Generator(random.Random(a.seed), a.only)
     print(f"seed {a.seed}")
-    with tempfile.TemporaryDirectory() as folder:
-        theirs = Redis(folder)
+    with tempfile.TemporaryDirectory() as directory:
+        theirs = Redis(directory)
         try:
-            ours = open_ours(a.ours, folder)
+            ours = open_ours(a.ours, directory)
             with open(EDGES, "rb") as f:
                 different = compare(ours, theirs, f.read().splitlines())
             for done in range(0, a.cases, BATCH):

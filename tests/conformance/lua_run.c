@@ -1,7 +1,7 @@
-/* Runs a script again and again as the node does, without a node: for lua_libraries.py.
+/* Runs a script repeatedly in the node's Lua sandbox, without a node, for lua_libraries.py.
  *
- * usage: lua_run SCRIPT_FILE. Standard input has what is ARGV[1] for each run, standard output what
- * the script returns, as a string; both as four bytes of length, lowest first, and the text. */
+ * usage: lua_run SCRIPT_FILE. Standard input supplies ARGV[1] for each run, and standard output
+ * gets the script's string result. Both are framed by a 4-byte little-endian length. */
 #include "protected_calls.h"
 #include "sandbox.h"
 #include "script_pace.h"
@@ -10,7 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Everything may move while a function lets others run, so now and then it does. */
+/* In the node, a garbage collection may run whenever a library function yields. This forces one
+ * every 10,000 steps. */
 void script_pace(lua_State *L, uint32_t steps)
 {
     static uint64_t seen;
@@ -19,7 +20,7 @@ void script_pace(lua_State *L, uint32_t steps)
     seen += steps;
 }
 
-/* Lua's own serve: nobody ends a script here. */
+/* Lua's own pcall functions suffice, because no script is killed here. */
 void protected_calls_open(lua_State *L)
 {
     (void)L;
@@ -38,7 +39,7 @@ static void push_script(lua_State *L, const char *name)
     long length = file && fseek(file, 0, SEEK_END) == 0 ? ftell(file) : -1;
     if (length < 0 || fseek(file, 0, SEEK_SET) != 0 || !read_text(file, &text, (size_t)length) ||
         luaL_loadbuffer(L, text, (size_t)length, "@user_script") != 0) {
-        fprintf(stderr, "%s: no script\n", name);
+        fprintf(stderr, "cannot load the script %s\n", name);
         exit(2);
     }
     fclose(file);

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Scripts and functions while writes are refused or wait: on a replica, with too few replicas, a disk that takes
-nothing, no memory left, in CLIENT PAUSE. What they say of themselves (#!lua flags=…) decides whether they begin. This
-node and redis-server 7.0 answer the same.
+"""Compares scripts and functions with redis-server 7.0 in states that reject or delay writes: on a replica, with too
+few replicas, after a failed save, out of memory, and during CLIENT PAUSE. A script's flags (#!lua flags=...) decide
+whether it may start.
 
-Runs inside a laboratory with one node."""
+Runs in a lab with one node."""
 import os
 import sys
 
@@ -38,23 +38,24 @@ CALLS += [("EVAL", "return redis.call('ping')", "0"), ("EVAL", "#!lua flags=allo
 
 
 def queued(refused, alone):
-    """While memory is short 7.0 queues nothing. Later versions, and this node, refuse only what they refuse without MULTI."""
+    """Returns the expected MULTI replies when out of memory. Redis 7.0 queues nothing; later versions and slotwire
+    reject only the commands that they reject outside MULTI."""
     if alone == refused[1]:
         return [b"OK", refused[1], b"QUEUED", refused[3]]
     return [b"OK", b"QUEUED", b"QUEUED", [alone, b"v"]]
 
 
 class Sides:
-    """The node, and a redis-server."""
+    """The node and a redis-server."""
 
     def __init__(self, ours, theirs):
         self.both, self.differences, self.calls = (ours, theirs), [], 0
 
-    def say(self, *words):
+    def call_both(self, *words):
         return [c.call(*words) for c in self.both]
 
     def do(self, *words):
-        replies = self.say(*words)
+        replies = self.call_both(*words)
         if replies != [b"OK", b"OK"]:
             raise SystemExit("%s: %s" % (words, replies))
 
@@ -64,9 +65,9 @@ class Sides:
             self.differences.append("%s: %s\n  ours  %r\n  redis %r" % (state, " ".join(words), *replies))
 
     def check(self, state):
-        """Each by itself, and inside MULTI; twice, since the second time a script is known."""
+        """Compares each call alone and inside MULTI. It runs twice alone, because a known script takes another path."""
         for words in CALLS * 2:
-            self.compare(state, words, self.say(*words))
+            self.compare(state, words, self.call_both(*words))
         for words in CALLS:
             replies = [c.pipeline([("MULTI",), words, ("GET", "k"), ("EXEC",)]) for c in self.both]
             if state == "OOM":
@@ -75,7 +76,7 @@ class Sides:
 
 
 def waits(client, words):
-    """Whether it has no answer while the pause lasts."""
+    """Returns whether the command blocks during the pause."""
     client.send(*words)
     client.sock.settimeout(0.1)
     try:
@@ -88,7 +89,7 @@ def waits(client, words):
 
 
 def paused(sides):
-    """CLIENT PAUSE WRITE holds what may write."""
+    """CLIENT PAUSE WRITE blocks the scripts that may write."""
     for words in CALLS:
         if words[0] in ("SCRIPT", "FUNCTION"):
             continue
@@ -110,21 +111,21 @@ def connect(host, port):
     return client
 
 
-def disk_refuses(sides, folders):
-    """A folder stands where the file should be."""
-    for folder in folders:
-        os.makedirs(os.path.join(folder, "dump.rdb", "in the way"))
+def disk_refuses(sides, directories):
+    """Makes saves fail by creating a directory in place of the RDB file."""
+    for directory in directories:
+        os.makedirs(os.path.join(directory, "dump.rdb", "in the way"))
     sides.do("CONFIG", "SET", "save", "3600 1000000")
     sides.do("SET", "k", "v")
     for c in sides.both:
         c.call("BGSAVE")
         wait_for("a save that fails", lambda c=c: info(c, "persistence")["rdb_last_bgsave_status"] == "err")
-        # Each lcore hears of it a moment later.
+        # The lcores learn of the failure slightly later.
         wait_for("writes to be refused", lambda c=c: isinstance(c.call("PING"), Error))
     sides.check("MISCONF")
-    for folder in folders:
-        os.rmdir(os.path.join(folder, "dump.rdb", "in the way"))
-        os.rmdir(os.path.join(folder, "dump.rdb"))
+    for directory in directories:
+        os.rmdir(os.path.join(directory, "dump.rdb", "in the way"))
+        os.rmdir(os.path.join(directory, "dump.rdb"))
     for c in sides.both:
         c.call("BGSAVE")
         wait_for("a save", lambda c=c: info(c, "persistence")["rdb_last_bgsave_status"] == "ok")
@@ -152,7 +153,7 @@ def replica(sides):
 def main():
     with Stock(HERE, 7410) as stock:
         sides = Sides(connect(*NODE), connect(HERE, 7410))
-        sides.say("FUNCTION", "LOAD", LIBRARY)
+        sides.call_both("FUNCTION", "LOAD", LIBRARY)
         sides.check("at rest")
         paused(sides)
         sides.do("CONFIG", "SET", "min-replicas-to-write", "1")

@@ -20,7 +20,7 @@ FLUSH_EVERY = 100
 class Pair:
     def __init__(self, ours, theirs, protocol):
         self.clients = [ours, theirs]
-        self.apart_ms = 0  # at most, so far
+        self.apart_ms = 0  # upper bound of the time skew between the servers
         for c in self.clients:
             c.call("FLUSHALL")
             c.call("SCRIPT", "FLUSH")
@@ -28,7 +28,7 @@ class Pair:
             c.call("HELLO", str(protocol))
 
     def replies(self, requests):
-        """Both work at the same time."""
+        """Sends the requests to both servers concurrently. Returns (request, our reply, their reply) for each."""
         data = b"".join(encode(request.words) for request in requests)
         begin = time.monotonic()
         for c in self.clients:
@@ -38,7 +38,7 @@ class Pair:
         return zip(requests, *both)
 
     def differences(self, requests):
-        """Texts that say what differs. What a function or a digest stands for was said shortly before."""
+        """Returns a description of each difference, with the preceding requests, which define its function or SHA1."""
         return ["  after   %s\n  request %r\n    ours   %r\n    theirs %r" %
                 ("\n          ".join(repr(r.words) for r in requests[max(0, i - 4):i]), request.words, a, b)
                 for i, (request, a, b) in enumerate(self.replies(requests)) if not request.same(a, b, self.apart_ms)]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts.sh SCRIPTS PROTOCOL [SEED]: a lab with one node and a stock redis-server, and random scripts on both.
+# scripts.sh SCRIPTS PROTOCOL [SEED]: runs scripts.py in a lab with one node and a redis-server.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 count=$1 protocol=$2 seed=()

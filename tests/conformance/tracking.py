@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Client-side caching beside redis-server 7.0: the same clients on both, with CLIENT TRACKING in each of its modes, keep
-what they read; the same random commands change it. After each batch they must have been told of the same keys, must have
-the same keys left, and none that has changed. Redis also tells of keys that a command has left as they
-were (LTRIM that cuts nothing).
+"""Compares client-side caching with redis-server 7.0.
+
+Clients in each CLIENT TRACKING mode cache what they read, and the same random commands run on both servers. After each
+batch the clients must have received the same invalidations and hold the same keys, none of them stale. Redis may also
+invalidate keys that a command left unchanged, such as an LTRIM that removes nothing.
 
 usage: tracking.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--only FAMILY...]"""
 import os
@@ -18,21 +19,22 @@ from generate import Generator, KEYS  # noqa: E402
 BATCH = 10
 MARKER = b"{t}marker"
 FAMILIES = ["string", "generic", "hash", "list", "set", "odd", "bits", "geo", "stream", "zset", "sort"]
-# Redis tells of a key whichever database has changed, this node only of that one which the client has read; and of SWAPDB.
+# Redis invalidates a key name when it changes in any database. slotwire does so only for the database that the client
+# read, and also on SWAPDB.
 OTHER_DATABASES = (b"SELECT", b"SWAPDB", b"MOVE")
-# CLIENT TRACKING ON …; how each read is announced.
+# For each mode: the options of CLIENT TRACKING ON, and the command that precedes each read.
 MODES = {
     "plain": ([], None),
     "optin": ([b"OPTIN"], (b"CLIENT", b"CACHING", b"yes")),
     "optout": ([b"OPTOUT"], None),
     "bcast": ([b"BCAST", b"PREFIX", b"k1", b"PREFIX", b"{t}"], None),
     "redirect": ([], None),
-    "writes": ([], None),  # it makes changes of its own
+    "writes": ([], None),  # this client also writes
 }
 
 
 class Cache:
-    """A client that tracks, and what it has kept."""
+    """A tracking client and its cached keys."""
 
     def __init__(self, host, port, mode):
         self.mode = mode
@@ -47,16 +49,16 @@ class Cache:
         if self.client.call("CLIENT", "TRACKING", "ON", *options) != b"OK":
             raise SystemExit("CLIENT TRACKING is refused: " + mode)
         self.kept = set()
-        self.told = set()
-        self.longer = set()  # kept here, while Redis has told of it without need
+        self.invalidated = set()
+        self.longer = set()  # still cached here, but invalidated needlessly by Redis
 
-    def hear(self, keys):
+    def invalidate(self, keys):
         if keys is None:
             self.kept.clear()
-            self.told.add(None)
+            self.invalidated.add(None)
         for key in keys or ():
             self.kept.discard(key)
-            self.told.add(key)
+            self.invalidated.add(key)
 
     def call(self, *args):
         self.client.send(*args)
@@ -64,7 +66,7 @@ class Cache:
             reply = self.client.read()
             if not isinstance(reply, Push):
                 return reply
-            self.hear(reply[1])
+            self.invalidate(reply[1])
 
     def keep(self, key):
         if self.mode == "bcast" and not key.startswith((b"k1", b"{t}")):
@@ -75,15 +77,16 @@ class Cache:
         self.kept.add(key)
 
     def catch_up(self, writer, number):
-        """All that was said before is heard behind this."""
-        self.told.discard(MARKER)
+        """Reads all pending invalidations, up to that of a marker key. Returns the keys invalidated since the last
+        call."""
+        self.invalidated.discard(MARKER)
         self.keep(MARKER)
         writer.call("SET", MARKER, b"%d" % number)
-        while MARKER not in self.told:
-            self.hear(self.listener.read()[2] if self.listener else self.client.read()[1])
-        told = self.told - {MARKER}
-        self.told = set()
-        return told
+        while MARKER not in self.invalidated:
+            self.invalidate(self.listener.read()[2] if self.listener else self.client.read()[1])
+        invalidated = self.invalidated - {MARKER}
+        self.invalidated = set()
+        return invalidated
 
 
 class Side:
@@ -98,17 +101,17 @@ class Side:
 
 
 def differences(sides, number, before, flushed):
-    """flushed: all clients were told of all keys in the end."""
+    """Yields the differences after a batch. flushed means that the batch ended by invalidating all keys."""
     now = sides[0].values()
     changed = {k for k in before.keys() | now.keys() if before.get(k) != now.get(k)}
     for caches in zip(*(s.caches for s in sides)):
         mode = caches[0].mode
-        told = [c.catch_up(s.writer, number) for c, s in zip(caches, sides)]
+        invalidated = [c.catch_up(s.writer, number) for c, s in zip(caches, sides)]
         left = [c.kept - {MARKER} for c in caches]
-        here, there = told[0] - told[1] - caches[0].longer, set() if flushed else (told[1] - told[0]) & changed
-        # A client that is told of a key which it reads and changes in one transaction must read it again to hear more.
+        here, there = invalidated[0] - invalidated[1] - caches[0].longer, set() if flushed else (invalidated[1] - invalidated[0]) & changed
+        # A client that reads and changes a key in one transaction must read it again to get further invalidations.
         if mode != "writes" and (here or there):
-            yield "%s: told only here %r, only there %r" % (mode, here, there)
+            yield "%s: invalidated only here %r, only there %r" % (mode, here, there)
         caches[0].longer = left[0] - left[1]
         here, there = caches[0].longer & changed, left[1] - left[0]
         if here or there:
@@ -118,7 +121,7 @@ def differences(sides, number, before, flushed):
 
 
 def step(sides, rng, generator):
-    """Clients read; then one of them, or somebody else, makes changes."""
+    """The clients read some keys, then one of them or a separate writer runs a batch. Returns its commands."""
     for i, mode in enumerate(MODES):
         for key in rng.sample(KEYS, rng.randint(0, 6)):
             for s in sides:

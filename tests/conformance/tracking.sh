@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Client-side caching, beside a stock redis-server: tracking.sh CONFIG
+# tracking.sh CONFIG: runs tracking.py in a lab with one node and a redis-server.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 commands=10000

@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""The same users with the same random rules, here and in redis-server 7.0: they may do the same.
+"""Applies the same random ACL rules on slotwire and redis-server 7.0 and compares the permissions.
 
 usage: users.py OURS_HOST THEIRS_PORT [--rounds N] [--seed S]
 
-Each round changes a user. Then the rules must read the same (the words about commands may be others, for the servers do
-not have the same commands: they must mean the same), ACL DRYRUN must judge every command alike, and clients of all users
-must get equal replies, also inside MULTI and in scripts. ACL LOG must tell the same of it.
-"""
+Each round changes one user. ACL GETUSER must then match, except that the command rules need only be equivalent, because
+the servers have different command sets. ACL DRYRUN must agree for every command, clients of all users must get equal
+replies (also inside MULTI and scripts), and ACL LOG must have the same entries."""
 import argparse
 import os
 import random
@@ -21,7 +20,7 @@ NAMES = ["ann", "bob", "cid", "default"]
 KEYS = ["a1", "a2", "b", "k:1", "k:22", "other"]
 CHANNELS = ["n:1", "n:2", "o"]
 PATTERNS = ["a*", "b", "k:?", "*1", "[ab]*", "k:*", "o\\ther"]
-# Of the sizes of bitmaps, keys, and numbers of keys.
+# Arguments for generated commands: keys, channels, counts and keywords.
 WORDS = KEYS + CHANNELS + ["1", "2", "get", "store", "by", "streams", "keys", "0"]
 SCRIPT = "return redis.pcall(unpack(ARGV))"
 
@@ -59,20 +58,20 @@ class Rules:
         return self.selector_word()
 
     def words(self):
-        """Most begin with nothing forbidden, so that there is something to do."""
+        """Returns random rules. Most start by granting something, so that not every command is denied."""
         first = self.rng.choice([[], [], ["resetkeys", "~a*"], ["resetkeys", "+@read"], ["+@all", "resetkeys", "~k:*"]])
         return first + [self.word() for _ in range(self.rng.randrange(5))]
 
 
 def normalise(reply):
-    """Redis shows passwords in errors."""
+    """Redacts the passwords that Redis shows in errors."""
     if isinstance(reply, Error):
         return Error(re.sub(rb"modifier '[<>#!][^']*'", b"modifier '(redacted)'", reply))
     return reply
 
 
 class Pair:
-    """A client here and one there."""
+    """One client on each server."""
 
     def __init__(self, servers):
         self.clients = [Client(*server) for server in servers]
@@ -109,7 +108,7 @@ class Test:
         self.clients = {}
 
     def common_commands(self):
-        """Names of those that both have, and how many words they take."""
+        """Returns the arity of each command that both servers have."""
         found = []
         for client in self.admin.clients:
             names = [name.decode() for name in client.call("COMMAND", "LIST")]
@@ -138,7 +137,7 @@ class Test:
         return words + [self.rng.choice(WORDS) for _ in range(count - len(words))]
 
     def is_malformed(self, words):
-        """It can only fail, and the servers do not agree on its keys: ZUNIONSTORE k 0 0, GEORADIUS k 1 1 1 store k."""
+        """Returns whether the command is invalid and its keys are ambiguous, such as ZUNIONSTORE k 0 0."""
         ours, theirs = self.admin.both("COMMAND", "GETKEYS", *words)
         return isinstance(ours, Error) or ours != theirs
 
@@ -151,7 +150,7 @@ class Test:
                 sys.exit(f"{words}\n  here:  {a}\n  redis: {b}\n{rules}")
 
     def check_text(self, name):
-        """What this node says of a user gives the same one there."""
+        """A user created from slotwire's ACL LIST line must have the same permissions on both servers."""
         line = next((line for line in self.admin.clients[0].call("ACL", "LIST")
                      if line.startswith(b"user %s " % name.encode())), None)
         if line:
@@ -193,12 +192,12 @@ class Test:
         client.call("AUTH", name, "p")
 
     def check_log(self):
-        said = []
+        logs = []
         for reply in self.admin.both("ACL", "LOG", "100"):
             entries = [fields(entry) for entry in reply]
-            said.append([[e[k] for k in (b"count", b"reason", b"context", b"object", b"username")] for e in entries])
-        if said[0] != said[1]:
-            sys.exit(f"ACL LOG\n  here:  {said[0]}\n  redis: {said[1]}")
+            logs.append([[e[k] for k in (b"count", b"reason", b"context", b"object", b"username")] for e in entries])
+        if logs[0] != logs[1]:
+            sys.exit(f"ACL LOG\n  here:  {logs[0]}\n  redis: {logs[1]}")
         self.admin.call("ACL", "LOG", "RESET")
 
     def delete(self, name):
@@ -208,7 +207,7 @@ class Test:
         for one in client.clients if logged_in else []:
             try:
                 one.call("PING")
-                sys.exit(f"a client of {name}, who is deleted, goes on")
+                sys.exit(f"a client of the deleted user {name} is still connected")
             except (Closed, ConnectionError):
                 pass
         self.forget(name)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# users.sh ROUNDS [SEED]: a lab with one node and a stock redis-server, whose users may do the same.
+# users.sh ROUNDS [SEED]: runs users.py in a lab with one node and a redis-server.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 rounds=$1 seed=()

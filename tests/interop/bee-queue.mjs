@@ -1,4 +1,4 @@
-// bee-queue, which speaks through node-redis of old (3.x). usage: bee-queue.mjs HOST[:PORT]
+// bee-queue, which uses node-redis 3.x. usage: bee-queue.mjs HOST[:PORT]
 import BeeQueue from "bee-queue";
 import { assert, done, step } from "./common.mjs";
 import { servers, until } from "./servers.mjs";

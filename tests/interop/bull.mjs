@@ -1,10 +1,10 @@
-// Bull, BullMQ's forerunner. usage: bull.mjs HOST[:PORT]…: several are a cluster
+// Bull, the predecessor of BullMQ. usage: bull.mjs HOST[:PORT]... (several hosts are a cluster)
 import Bull from "bull";
 import { assert, done, step } from "./common.mjs";
 import { connectQueue, disconnect, keysLike, until } from "./servers.mjs";
 
 const numbers = (count) => Array.from({ length: count }, (_, i) => i);
-// The address is ours, not what Bull takes for one.
+// Ignores the default address that Bull passes in.
 const createClient = (type, { host, port, ...options }) => connectQueue(options);
 
 async function withQueue(name, run, options = {}) {

@@ -10,7 +10,7 @@ const connection = connectQueue();
 const options = { connection, prefix };
 const redis = connect();
 
-// One queue for each step, with all that is to be closed behind it.
+// Runs a step with its own queue, then closes everything that the step opened.
 async function withQueue(name, run, queueOptions = {}) {
   const queue = new Queue(name, { ...options, ...queueOptions });
   const open = [queue];
@@ -238,14 +238,14 @@ await step("nothing begins while a queue is paused", () => withQueue("paused", a
   assert.deepEqual(early, []);
 }));
 
-await step("as many at once as the queue allows", () => withQueue("narrow", async ({ queue, work }) => {
+await step("the global concurrency limit holds", () => withQueue("narrow", async ({ queue, work }) => {
   let now = 0, most = 0;
   await queue.setGlobalConcurrency(2);
   await queue.addBulk(numbers(20).map((n) => ({ name: "job", data: { n } })));
   for (let i = 0; i < 3; i++)
     work(async (job) => {
       most = Math.max(most, ++now);
-      if (job.data.n === 0) await until("another beside it", () => most > 1);
+      if (job.data.n === 0) await until("a concurrent job", () => most > 1);
       await sleep(5);
       now--;
     }, { concurrency: 3 });
@@ -288,14 +288,14 @@ await step("a job's data, log and steps", () => withQueue("details", async ({ qu
   assert.deepEqual(await queue.getJobLogs(job.id), { logs: ["step 0", "step 1", "step 2"], count: 3 });
 }));
 
-await step("messages reach whoever subscribes", async () => {
+await step("messages reach their subscribers", async () => {
   const relay = (nodeId) => new Relay({ connection, prefix: "{relay}", nodeId, blockTimeout: 100 });
   const here = relay("here"), there = relay("there");
   const got = [];
   const note = ({ data }) => { got.push(data.n); };
   await here.publish("weather", { n: -1 }, { retain: 60_000 });
   await there.subscribe("weather", note);
-  await until("what was said before", () => got.length === 1);
+  await until("the retained message", () => got.length === 1);
   await there.subscribe("news.>", note);
   for (const n of numbers(20)) await here.publish(n % 2 ? "news.new" : "other", { n });
   await until("ten messages", () => got.length === 11);

@@ -1,5 +1,5 @@
-// Client-side caching of node-redis: a client with a cache reads what others change, on one node, or in a cluster whose
-// slots move. usage: client_cache.mjs HOST [HOST…]: several are a cluster
+// Client-side caching in node-redis: a caching client reads keys that another client changes, on one node or in a
+// cluster with slot migration. usage: client_cache.mjs HOST... (several hosts are a cluster)
 import * as redis5 from "redis5";
 import * as redis6 from "redis6";
 import { assert, done, step } from "./common.mjs";
@@ -18,7 +18,7 @@ async function connect({ createClient, createCluster }, options = {}) {
   return client;
 }
 
-// The message is on its way. Only a test that fails waits for long.
+// Polls until the invalidation has arrived. Only a failing test reaches the timeout.
 async function becomes(read, value) {
   const end = Date.now() + 20_000;
   while ((await read()) !== value) {
@@ -28,14 +28,14 @@ async function becomes(read, value) {
 }
 
 async function moveSlot(nodes, key) {
-  const ask = (node, ...words) => node.client.sendCommand(words);
-  const slot = String(await ask(nodes[0], "CLUSTER", "KEYSLOT", key));
-  const owns = await Promise.all(nodes.map(async (n) => !/MOVED/.test(await ask(n, "TYPE", key).catch(String))));
+  const call = (node, ...words) => node.client.sendCommand(words);
+  const slot = String(await call(nodes[0], "CLUSTER", "KEYSLOT", key));
+  const owns = await Promise.all(nodes.map(async (n) => !/MOVED/.test(await call(n, "TYPE", key).catch(String))));
   const from = nodes[owns.indexOf(true)], to = nodes[owns.indexOf(false)];
-  await ask(to, "CLUSTER", "SETSLOT", slot, "IMPORTING", from.id);
-  await ask(from, "CLUSTER", "SETSLOT", slot, "MIGRATING", to.id);
-  await ask(from, "MIGRATE", to.host, String(port), key, "0", "5000");
-  for (const node of [to, from, ...nodes]) await ask(node, "CLUSTER", "SETSLOT", slot, "NODE", to.id);
+  await call(to, "CLUSTER", "SETSLOT", slot, "IMPORTING", from.id);
+  await call(from, "CLUSTER", "SETSLOT", slot, "MIGRATING", to.id);
+  await call(from, "MIGRATE", to.host, String(port), key, "0", "5000");
+  for (const node of [to, from, ...nodes]) await call(node, "CLUSTER", "SETSLOT", slot, "NODE", to.id);
 }
 
 async function caches(name, library) {
@@ -44,14 +44,14 @@ async function caches(name, library) {
   const stats = () => cached.clientSideCache.stats();
   const k = (what) => `${name}:${what}`;
 
-  await step(`${name}: the second read asks nobody`, async () => {
+  await step(`${name}: the second read is a cache hit`, async () => {
     await writer.set(k("a"), "1");
     assert.equal(await cached.get(k("a")), "1");
     const { hitCount } = stats();
     assert.equal(await cached.get(k("a")), "1");
     assert.equal(stats().hitCount, hitCount + 1);
   });
-  await step(`${name}: every kind of change is heard`, async () => {
+  await step(`${name}: every kind of change invalidates the cache`, async () => {
     const key = k("changes"), read = () => cached.get(key);
     await becomes(read, null);
     await writer.set(key, "1");

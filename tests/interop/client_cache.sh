@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# client_cache.sh: caches that node-redis keeps itself, against a node with two lcores, then in a cluster.
+# Runs client_cache.mjs against a node with two lcores, then against a cluster.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 hosts=(10.77.0.1 10.77.0.2 10.77.0.3)

@@ -44,7 +44,7 @@ redis.register_function{function_name = 'read', flags = {'no-writes'},
   callback = function(keys) return redis.call('GET', keys[1]) end}`;
 const urls = servers.map(({ host, port }) => ({ url: `redis://${host}:${port}` }));
 
-// The two releases differ in how an own command passes its arguments.
+// The two releases differ in how a custom command passes its arguments.
 const releases = {
   "node-redis 4": [isCluster ? createCluster4 : createClient4, defineScript4, (...args) => args, (result) => result],
   "node-redis 5": [isCluster ? createCluster5 : createClient5, defineScript5, null, undefined],
@@ -53,7 +53,7 @@ for (const [name, [create, defineScript, transformArguments, transformReply]] of
   const parseCommand = (parser, key, ...args) => { parser.pushKey(key); parser.push(...args); };
   const own = (NUMBER_OF_KEYS) => ({ NUMBER_OF_KEYS, FIRST_KEY_INDEX: 0, transformArguments, transformReply, parseCommand });
   const client = create({
-    // node-redis 4 takes fCallRo's function for its options, and so asks random nodes until one has the key's slot.
+    // node-redis 4 misparses the arguments of fCallRo, so it tries random nodes until one owns the key's slot.
     ...(isCluster ? { rootNodes: urls, maxCommandRedirections: 200 } : urls[0]),
     scripts: { multiply: defineScript({ ...own(1), SCRIPT: "return redis.call('GET', KEYS[1]) * ARGV[1]" }) },
     functions: { counters: { add: own(1), read: { ...own(1), IS_READ_ONLY: true } } },

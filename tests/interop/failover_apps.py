@@ -1,4 +1,4 @@
-"""Applications whose primary dies, each with another client library, and what they are sent meanwhile."""
+"""Runs one application per client library in a cluster, feeds them messages, and kills their primary."""
 import os
 import re
 import signal
@@ -25,14 +25,14 @@ def now_ms():
 
 
 class Application(threading.Thread):
-    """One of them; settings: "default", "timeouts" for what its library offers against silent nodes, or "told": as default,
-    but it does not look for the new primary where it is told."""
+    """One application process. settings is "default", "timeouts" (the library's options for unresponsive nodes), or
+    "told" (like default, but without a topology refresh on reconnect, so the server has to redirect it)."""
 
     def __init__(self, library, nodes, settings="default"):
         super().__init__(daemon=True)
         self.library = library
         self.whats = ["write", "pop", "message"] + ["smessage"] * (library not in NOT_SHARDED)
-        self.heard = {what: [] for what in self.whats}
+        self.successes = {what: [] for what in self.whats}
         script = ["node", os.path.join(os.environ["NODE_MODULES"], "failover_client.mjs")]
         programs = {"redis-py": [os.path.join(HERE, "failover_client.py")], "hiredis": [os.environ["HIREDIS_FAILOVER"]]}
         command = [*programs.get(library, script), library, settings, TAG.decode(), *map(repr, nodes)]
@@ -41,13 +41,13 @@ class Application(threading.Thread):
 
     def run(self):
         for line in self.process.stdout:
-            told = re.fullmatch(rb"@ (\w+) (\d+) (\d+)\n", line)  # libraries write there, too
-            if told:
-                self.heard[told[1].decode()].append((int(told[2]), int(told[3])))
+            match = re.fullmatch(rb"@ (\w+) (\d+) (\d+)\n", line)  # libraries also write to stdout
+            if match:
+                self.successes[match[1].decode()].append((int(match[2]), int(match[3])))
 
     def first(self, what, since):
-        """When the first thing went well that began at `since` or later; None: not yet."""
-        return next((at for at, begun in list(self.heard[what]) if begun >= since), None)
+        """Returns when the first operation that started at or after `since` succeeded, or None if none has yet."""
+        return next((at for at, begun in list(self.successes[what]) if begun >= since), None)
 
     def end(self):
         os.killpg(self.process.pid, signal.SIGKILL)
@@ -55,7 +55,7 @@ class Application(threading.Thread):
 
 
 class Feeder(threading.Thread):
-    """Ten times a second it sends every application the time, by a list and by two channels."""
+    """Sends the current time to every application ten times a second, through a list and two channels."""
 
     def __init__(self, libraries, leader, other):
         super().__init__(daemon=True)
@@ -84,7 +84,7 @@ class Feeder(threading.Thread):
 
 
 def form(nodes):
-    """Three primaries, and a replica of the last one."""
+    """Creates a cluster of three primaries and a replica of the last one."""
     tool_ok("create", *nodes[:3], "--cluster-yes")
     all_ok(nodes[:3])
     tool_ok("add-node", nodes[3], nodes[2], "--cluster-slave", "--cluster-master-id", nodes[2].id())
@@ -93,7 +93,7 @@ def form(nodes):
 
 
 def first_write(replica, seconds=60):
-    """Asks the replica without a pause worth the name; when it accepted."""
+    """Retries a write on the replica every millisecond. Returns the time at which it was accepted."""
     client, end = Client(replica.host, replica.port), time.monotonic() + seconds
     while time.monotonic() < end:
         if not isinstance(client.call("SET", b"{%s}" % TAG, "x"), Error):
@@ -112,12 +112,12 @@ def is_gone(pid):
 
 
 class Applications:
-    """All these at work in a cluster as form() makes it, until the end of a `with`. Then its last primary is killed."""
+    """A context manager that runs the applications against a cluster created by form()."""
 
     def __init__(self, libraries, nodes, settings="default"):
         self.libraries, self.nodes, self.settings = libraries, nodes, settings
         self.all, self.feeder = [], None
-        self.killed = self.dead = self.leads = None  # when it was; when the replica accepted a write
+        self.killed = self.dead = self.leads = None  # times of the kill, the exit and the first new write
 
     def __enter__(self):
         self.feeder = Feeder(self.libraries, self.nodes[2], self.nodes[0])
@@ -139,7 +139,7 @@ class Applications:
         return [(app, what) for app in self.all for what in app.whats]
 
     def kill_primary(self, silence=lambda node: None):
-        """silence: what else goes, a moment before."""
+        """Kills the last primary and waits for the failover. silence(node) runs just before the kill."""
         dying, replica = self.nodes[2:]
         pid = dying.pid()
         dying.forget()
@@ -153,6 +153,6 @@ class Applications:
         self.leads = first_write(replica)
 
     def took_ms(self, app, what):
-        """From the kill until it went well again; None: not yet."""
+        """Returns the time from the kill until the operation succeeded again, or None if it has not yet."""
         first = app.first(what, self.dead)
         return first and first - self.killed

@@ -1,21 +1,24 @@
-// An application whose primary dies: it writes, waits in BLPOP and listens to channels through one library, in its cluster
-// mode. Says what goes well: "@ WHAT NOW_MS SINCE_MS", SINCE_MS being when the write began or the message was sent.
-// usage: failover_client.mjs LIBRARY default|timeouts|told TAG HOST:PORT…: the package; its settings (told: does not look
-// for the new primary where it need not); the keys' hash tag; the nodes, of which the first is going to die
+// An application for failover tests. It writes, blocks in BLPOP and subscribes to channels, with one library in cluster
+// mode. Each success prints "@ OPERATION NOW_MS SINCE_MS", where SINCE_MS is when the write started or the message was
+// sent.
+//
+// usage: failover_client.mjs LIBRARY default|timeouts|told TAG HOST:PORT...
+// LIBRARY is the npm package, failover_apps.py describes the settings, TAG is the keys' hash tag, and the first node is
+// the one that will be killed.
 import Redis from "ioredis";
 
 const [library, settings, tag, ...nodes] = process.argv.slice(2);
 const hasTimeouts = settings === "timeouts";
 const addresses = nodes.map((node) => ({ host: node.split(":")[0], port: Number(node.split(":")[1]) }));
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-const tell = (what, since) => console.log("@", what, Date.now(), String(since));
+const report = (what, since) => console.log("@", what, Date.now(), String(since));
 
-// Each library as four functions. Each opens a client of its own, since a connection that waits takes nothing else.
+// Each library is wrapped in four functions. Each opens its own client, because a blocked connection cannot be shared.
 function ioredis({ Cluster }) {
   const redisOptions = hasTimeouts ? { connectTimeout: 1000, socketTimeout: 2000, keepAlive: 1000 } : {};
   const open = (options) => new Cluster(addresses, { redisOptions, ...options }).on("error", () => {});
-  const listen = (event, subscribe, options) => async (channel, hear) => {
-    const client = open(options).on(event, (_, message) => hear(message));
+  const listen = (event, subscribe, options) => async (channel, onMessage) => {
+    const client = open(options).on(event, (_, message) => onMessage(message));
     await client[subscribe](channel);
     return () => client.disconnect();
   };
@@ -36,9 +39,9 @@ function nodeRedis({ createCluster }) {
     await client.on("error", () => {}).connect();
     return client;
   };
-  const listen = (subscribe) => async (channel, hear) => {
+  const listen = (subscribe) => async (channel, onMessage) => {
     const client = await open();
-    await client[subscribe](channel, hear);
+    await client[subscribe](channel, onMessage);
     return () => client.destroy();
   };
   return {
@@ -51,10 +54,10 @@ function nodeRedis({ createCluster }) {
 function glide({ GlideClusterClient, GlideClusterClientConfiguration: { PubSubChannelModes } }) {
   const advancedConfiguration = hasTimeouts ? { connectionTimeout: 500 } : {};
   const open = (options) => GlideClusterClient.createClient({ addresses, advancedConfiguration, ...options });
-  const listen = (mode) => async (channel, hear) => {
+  const listen = (mode) => async (channel, onMessage) => {
     const client = await open({ pubsubSubscriptions: {
       channelsAndPatterns: { [mode]: new Set([channel]) },
-      callback: ({ message }) => hear(String(message)),
+      callback: ({ message }) => onMessage(String(message)),
     } });
     return () => client.close();
   };
@@ -67,7 +70,7 @@ function glide({ GlideClusterClient, GlideClusterClientConfiguration: { PubSubCh
 }
 const kinds = { ioredis, redis: nodeRedis, "@valkey/valkey-glide": glide };
 
-// What the application does about an error: it tries again.
+// Repeats step, ignoring errors.
 async function forever(step) {
   for (;;) {
     try {
@@ -83,20 +86,20 @@ async function write({ writer }) {
   await forever(async () => {
     const since = Date.now();
     await set(`written:{${tag}}:${library}`, "x");
-    tell("write", since);
+    report("write", since);
   });
 }
 async function pop({ popper }) {
   const blpop = await popper();
-  await forever(async () => tell("pop", await blpop(`queue:{${tag}}:${library}`)));
+  await forever(async () => report("pop", await blpop(`queue:{${tag}}:${library}`)));
 }
-// Some libraries choose any node for this; it is to be the one that dies.
+// Some libraries subscribe on a random node. Retry until the subscription is on the node that will be killed.
 async function listen({ subscribe }) {
   const channel = `news:{${tag}}:${library}`;
   const dying = new Redis(addresses[0]).on("error", () => {});
   let isThere = false;
   while (!isThere) {
-    const end = await subscribe(channel, (sent) => { if (isThere) tell("message", sent); });
+    const end = await subscribe(channel, (sent) => { if (isThere) report("message", sent); });
     await sleep(100);
     isThere = (await dying.pubsub("NUMSUB", channel))[1] > 0;
     if (!isThere) await end();
@@ -109,5 +112,5 @@ const app = kinds[name](await import(library));
 write(app);
 pop(app);
 listen(app);
-// ioredis has it since 5.7.
-if (library !== "ioredis") app.ssubscribe(`shard:{${tag}}:${library}`, (sent) => tell("smessage", sent));
+// ioredis supports sharded subscriptions from 5.7.
+if (library !== "ioredis") app.ssubscribe(`shard:{${tag}}:${library}`, (sent) => report("smessage", sent));

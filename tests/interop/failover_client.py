@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""What failover_client.mjs does, with Debian's redis-py.
+"""The equivalent of failover_client.mjs for Debian's redis-py.
 
-usage: failover_client.py redis-py default|timeouts TAG HOST:PORT…"""
+usage: failover_client.py redis-py default|timeouts TAG HOST:PORT..."""
 import os
 import sys
 import threading
@@ -17,8 +17,8 @@ def now_ms():
     return int(time.time() * 1000)
 
 
-def tell(what, since):
-    os.write(1, b"@ %s %d %d\n" % (what.encode(), now_ms(), int(since)))  # whole: other threads write, too
+def report(what, since):
+    os.write(1, b"@ %s %d %d\n" % (what.encode(), now_ms(), int(since)))  # one write: threads share stdout
 
 
 def client():
@@ -27,7 +27,7 @@ def client():
 
 
 def forever(step):
-    """The application tries again, whatever goes wrong."""
+    """Repeats step, ignoring errors."""
     while True:
         try:
             step()
@@ -43,22 +43,22 @@ def write():
     def step():
         since = now_ms()
         redis.set("written:{%s}:%s" % (TAG, NAME), "x")
-        tell("write", since)
+        report("write", since)
     forever(step)
 
 
 def pop():
     redis = client()
-    forever(lambda: tell("pop", redis.blpop("queue:{%s}:%s" % (TAG, NAME), 0)[1]))
+    forever(lambda: report("pop", redis.blpop("queue:{%s}:%s" % (TAG, NAME), 0)[1]))
 
 
 def listen():
-    """A subscription of this library stays with its node, so the application begins anew."""
-    heard = client().pubsub()
-    heard.subscribe("news:{%s}:%s" % (TAG, NAME))
-    for message in heard.listen():
+    """redis-py binds a subscription to its node, so the application subscribes again after an error."""
+    subscription = client().pubsub()
+    subscription.subscribe("news:{%s}:%s" % (TAG, NAME))
+    for message in subscription.listen():
         if message["type"] == "message":
-            tell("message", message["data"])
+            report("message", message["data"])
 
 
 for run in write, pop, lambda: forever(listen):

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A primary is killed under applications of several client libraries, each with its default settings: they write again,
-and BLPOP, SUBSCRIBE and SSUBSCRIBE come back by themselves. How soon, `scripts/bench failover` measures. node-redis 6
-looks for the new primary after five seconds only, and here never: it has to be told.
+"""Kills a primary while applications of several client libraries use it with their default settings. Writes, BLPOP,
+SUBSCRIBE and SSUBSCRIBE must recover automatically; `scripts/bench failover` measures how fast. node-redis 6 normally
+refreshes its topology after five seconds. That is disabled here, so the server has to redirect it.
 
-Runs inside a laboratory with four nodes in cluster mode."""
+Runs in a lab with four nodes in cluster mode."""
 import os
 import sys
 import time
@@ -12,8 +12,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Ours, end_with, within  # noqa: E402
 from failover_apps import LIBRARIES, Applications, form  # noqa: E402
 
-PATIENCE_S = 60  # on a busy machine: libraries look for the new primary every 5 s. Without a word it would be for ever.
-# These learn of a new primary from the old one alone, beside stock nodes, too.
+TIMEOUT_S = 60  # allows for a busy machine; libraries refresh their topology every 5 s
+# These learn of a new primary only from the old one, also with Redis nodes.
 WAIT_FOR_THE_NODE = {"redis5"}
 
 
@@ -23,7 +23,7 @@ def main():
     with Applications(LIBRARIES, nodes, "told") as apps:
         apps.kill_primary()
         print("the replica leads after %d ms" % (apps.leads - apps.killed), flush=True)
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
 
         def comes_back(app, what):
             within(max(0, end - time.monotonic()), "%s: %s" % (app.library, what), lambda: app.first(what, apps.dead))
@@ -33,7 +33,7 @@ def main():
             if app.library not in WAIT_FOR_THE_NODE:
                 comes_back(app, what)
         nodes[2].start()
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
         for app, what in apps.each():
             if app.library in WAIT_FOR_THE_NODE:
                 comes_back(app, what)

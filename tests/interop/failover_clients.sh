@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# failover_clients.sh HIREDIS_FAILOVER: applications of several client libraries get over the death of a primary.
+# failover_clients.sh HIREDIS_FAILOVER: runs failover_clients.py in a lab of four nodes.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 . "$(dirname "$0")/packages.sh"

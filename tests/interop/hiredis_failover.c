@@ -1,5 +1,5 @@
-/* What failover_client.mjs does, as a C program does it that has nothing but hiredis: it follows
- * MOVED, and asks another node when one does not answer.
+/* The equivalent of failover_client.mjs for plain hiredis. It follows MOVED, and tries another node
+ * when one does not reply.
  * usage: hiredis_failover NAME default|timeouts TAG HOST:PORT... */
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-static char **nodes; /* their addresses */
+static char **nodes; /* HOST:PORT strings */
 static int node_count;
 static int has_timeouts;
 static redisContext *context;
@@ -20,16 +20,16 @@ static long long now_ms(void)
     return now.tv_sec * 1000LL + now.tv_usec / 1000;
 }
 
-static void tell(const char *what, long long since)
+static void report(const char *what, long long since)
 {
     char line[100];
     int len = snprintf(line, sizeof(line), "@ %s %lld %lld\n", what, now_ms(), since);
-    (void)!write(STDOUT_FILENO, line, (size_t)len); /* whole: others write there, too */
+    (void)!write(STDOUT_FILENO, line, (size_t)len); /* one write: processes share stdout */
 }
 
 static void go_to(const char *address)
 {
-    struct timeval patience = {1, 0}, silence = {2, 0};
+    struct timeval connect_timeout = {1, 0}, read_timeout = {2, 0};
     char host[100];
     snprintf(host, sizeof(host), "%s", address);
     char *colon = strrchr(host, ':');
@@ -37,13 +37,14 @@ static void go_to(const char *address)
         exit(1);
     *colon = '\0';
     redisFree(context);
-    context = redisConnectWithTimeout(host, atoi(colon + 1), patience);
+    context = redisConnectWithTimeout(host, atoi(colon + 1), connect_timeout);
     if (has_timeouts && context != NULL)
-        redisSetTimeout(context, silence);
+        redisSetTimeout(context, read_timeout);
 }
 
-/* A reply that is no error, or NULL: then another node is asked next time. */
-static redisReply *ask(const char *command, const char *key)
+/* Runs a command. Returns NULL on any error, after following MOVED or, if the connection failed,
+ * connecting to the next node. */
+static redisReply *call(const char *command, const char *key)
 {
     static int next;
     redisReply *r = context == NULL || context->err ? NULL : redisCommand(context, command, key);
@@ -62,9 +63,9 @@ static void set_forever(const char *key)
 {
     for (;; usleep(10000)) {
         long long since = now_ms();
-        redisReply *r = ask("SET %s x", key);
+        redisReply *r = call("SET %s x", key);
         if (r != NULL)
-            tell("write", since);
+            report("write", since);
         freeReplyObject(r);
     }
 }
@@ -72,9 +73,9 @@ static void set_forever(const char *key)
 static void pop_forever(const char *key)
 {
     for (;;) {
-        redisReply *r = ask("BLPOP %s 0", key);
+        redisReply *r = call("BLPOP %s 0", key);
         if (r != NULL && r->elements == 2)
-            tell("pop", atoll(r->element[1]->str));
+            report("pop", atoll(r->element[1]->str));
         freeReplyObject(r);
     }
 }
@@ -82,10 +83,10 @@ static void pop_forever(const char *key)
 static void listen_forever(const char *channel)
 {
     for (;;) {
-        redisReply *r = ask("SUBSCRIBE %s", channel);
+        redisReply *r = call("SUBSCRIBE %s", channel);
         while (r != NULL) {
             if (r->elements == 3 && r->element[2]->type == REDIS_REPLY_STRING)
-                tell("message", atoll(r->element[2]->str));
+                report("message", atoll(r->element[2]->str));
             freeReplyObject(r);
             r = NULL;
             redisGetReply(context, (void **)&r);

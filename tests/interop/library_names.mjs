@@ -1,4 +1,4 @@
-// CLIENT LIST shows which library each connection is of: today's say it as they connect (CLIENT SETINFO).
+// CLIENT LIST shows each connection's library, which current libraries send with CLIENT SETINFO when they connect.
 import assert from "node:assert/strict";
 import Redis from "ioredis6";
 import { createClient } from "redis";

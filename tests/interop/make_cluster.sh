@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# make_cluster.sh HOST…: makes a cluster of them, and ends once each knows that it works. CLUSTER_TLS: by which port, where
-# they speak TLS with each other, with the certificates in TLS_FOLDER.
+# make_cluster.sh HOST...: creates a cluster and waits until every node reports cluster_state:ok. CLUSTER_TLS is the TLS
+# port if the nodes use tls-cluster, with the certificates in TLS_FOLDER.
 set -euo pipefail
 tls=()
 [ -z "${CLUSTER_TLS:-}" ] ||

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# npm_apps.sh NODES: what applications use beside a client library, and what lives on scripts: job queues, locks, rate
-# limits. On one node with two lcores, or on a cluster.
+# npm_apps.sh NODES: tests npm packages that rely on scripts (job queues, locks, rate limiters), on one node with two
+# lcores or on a cluster.
 set -euo pipefail
 
-# run APPLICATION HOST...: of one that hangs, stderr tells what the nodes know of its connections, its name, and what it
-# wrote last. The name stands at the end, for a long log is cut at its beginning.
+# run APPLICATION HOST...: if the application hangs, prints the nodes' client lists, then its name and last output line
+# to stderr. The name comes last because long logs are truncated at the start.
 run() {
   local application=$1 output=$LAB_DIR/$1.out pid host
   shift
   echo "== $application"
-  true > "$output" # before anybody reads it
+  true > "$output" # must exist before tail opens it
   node "$NODE_MODULES/$application.mjs" "$@" > "$output" &
   pid=$!
   if ! timeout 120 tail -n +1 -f -s 0.1 --pid=$pid "$output"; then
@@ -28,7 +28,7 @@ if [ "${1:-}" = inside ]; then
   shift
   applications=(client_scripts redlock rate-limiter bull bullmq)
   if [ $# = 1 ]; then
-    applications+=(bee-queue) # knows no clusters
+    applications+=(bee-queue) # has no cluster support
   else
     bash "$(dirname "$0")/make_cluster.sh" "$@"
   fi

@@ -25,7 +25,7 @@ for (const [name, client] of Object.entries(clients)) {
     assert.equal(await limit.delete("user"), true);
     assert.equal(await limit.get("user"), null);
   });
-  await step(`${name}: many at once`, async () => {
+  await step(`${name}: concurrent requests`, async () => {
     const limit = limiter({ points: 20, duration: 600 });
     const results = await Promise.allSettled(Array.from({ length: 200 }, () => limit.consume("crowd")));
     assert.equal(results.filter((r) => r.status === "fulfilled").length, 20);

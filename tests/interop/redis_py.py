@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""A current redis-py against one node, in both protocols and with what it sends by itself when it connects.
+"""Tests a current redis-py against one node, in RESP2 and RESP3, including its connection handshake.
 
-usage: redis_py.py HOST PORT: as a user with a name; with TLS_FOLDER by TLS"""
+usage: redis_py.py HOST PORT
+It authenticates as a named user, and uses TLS if TLS_FOLDER is set."""
 import os
 import sys
 import time
@@ -60,13 +61,13 @@ def check_pipelines(client):
 
 
 def check_messages(client):
-    with client.pubsub() as heard:
-        heard.subscribe("news")
-        heard.psubscribe("n*s")
-        heard.ssubscribe("shard")
-        assert [heard.get_message(timeout=20)["type"] for _ in range(3)] == ["subscribe", "psubscribe", "ssubscribe"]
+    with client.pubsub() as subscription:
+        subscription.subscribe("news")
+        subscription.psubscribe("n*s")
+        subscription.ssubscribe("shard")
+        assert [subscription.get_message(timeout=20)["type"] for _ in range(3)] == ["subscribe", "psubscribe", "ssubscribe"]
         assert client.publish("news", "one") == 2 and client.spublish("shard", "two") == 1
-        messages = [heard.get_message(timeout=20) for _ in range(3)]
+        messages = [subscription.get_message(timeout=20) for _ in range(3)]
         assert sorted((m["type"], m["data"]) for m in messages) == [
             ("message", "one"), ("pmessage", "one"), ("smessage", "two")], messages
 
@@ -81,7 +82,7 @@ def check_scripts(client):
     assert client.fcall("twice", 0, 21) == 42
 
 
-def check_fields_with_a_time(client):
+def check_field_expiry(client):
     client.delete("h")
     assert client.hsetex("h", mapping={"a": "1", "b": "2", "c": "3"}, ex=100) == 1
     assert client.hgetex("h", "a", persist=True) == ["1"]
@@ -120,12 +121,12 @@ def check_streams(client):
 
 
 def entries_of(reply):
-    """The stream's entries: RESP3 has a map, and the library another list around them."""
+    """Returns the stream's entries. In RESP3 the reply is a map, and the library wraps the entries in another list."""
     return reply["s"][0] if isinstance(reply, dict) else reply[0][1]
 
 
 def check_cache():
-    """The library keeps a cache only with servers that call themselves Redis 7.4 or later, which the node does not."""
+    """redis-py enables its cache only for servers that report Redis 7.4 or later, which slotwire does not."""
     try:
         with connect(protocol=3, cache_config=CacheConfig()) as cached:
             cached.get("v")
@@ -140,7 +141,7 @@ with redis.Redis(HOST, PORT, **tls.redis_py()) as admin:
 for version in 2, 3:
     check_connection(version)
     with connect(protocol=version) as shared:
-        for check in (check_pipelines, check_messages, check_scripts, check_fields_with_a_time,
+        for check in (check_pipelines, check_messages, check_scripts, check_field_expiry,
                       check_conditional_writes, check_streams):
             check(shared)
             print("ok   %s in RESP%d" % (check.__name__[6:].replace("_", " "), version), flush=True)

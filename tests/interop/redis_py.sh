@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# A current redis-py, with and without TLS, on one node with two lcores, then in a cluster. Beside it hiredis' own TLS, which
-# redis-benchmark and redis-cli have inside: pipelines of large replies.
+# Tests a current redis-py, with and without TLS, on one node with two lcores and then in a cluster. Also tests the TLS
+# of hiredis, through redis-benchmark and redis-cli, with pipelines of large replies.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 . "$(dirname "$0")/conda.sh"
 . "$here/tls_options.sh"
-export PYTHONWARNINGS=ignore::UserWarning # that methods are new
+export PYTHONWARNINGS=ignore::UserWarning # warnings about new methods
 export TEST_LAB=test-redis-py-$$
 # shellcheck disable=SC2016 # for the inner shell
 "$here/../lib/with_lab" 1 lcores bash -euo pipefail -c '

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""A current redis-py in a cluster, in RESP3: every node takes its wish to hear of maintenance, and its pipelines.
+"""Tests a current redis-py in a cluster, in RESP3: maintenance notifications and pipelines.
 
-usage: redis_py_cluster.py HOST PORT: with TLS_FOLDER by TLS"""
+usage: redis_py_cluster.py HOST PORT
+It uses TLS if TLS_FOLDER is set."""
 import os
 import sys
 
@@ -14,7 +15,7 @@ import tls  # noqa: E402
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 KEYS = ["key:%d" % i for i in range(300)]
 
-# True: a node that refuses is an error. By itself the library would go on without messages.
+# enabled=True makes a node's rejection an error. By default the library would continue without notifications.
 with RedisCluster(HOST, PORT, protocol=3, decode_responses=True, **tls.redis_py(),
                   maint_notifications_config=MaintNotificationsConfig(enabled=True)) as cluster:
     with cluster.pipeline() as pipe:

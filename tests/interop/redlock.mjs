@@ -45,7 +45,7 @@ await step("never two holders", async () => {
     for (let i = 0; i < 10; i++) {
       const lock = await locks.lock(key("one"), 60_000);
       most = Math.max(most, ++holders);
-      // What two at once would lose.
+      // A read-modify-write, which loses updates if there are two holders.
       const count = Number(await client.get(key("count")));
       await sleep(1);
       await client.set(key("count"), count + 1);
@@ -57,7 +57,7 @@ await step("never two holders", async () => {
   assert.equal(most, 1);
   assert.equal(await redis.get(key("count")), "80");
 });
-// Three databases stand for three servers.
+// Three databases simulate three servers.
 if (!isCluster)
   await step("most of the servers decide", async () => {
     const clients = [1, 2, 3].map((db) => connect({ db }));

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Two rtpengines share their calls through databases 1 and 2 and keyspace events: one hears of a call that the other has
-taken, and goes on with it when that one has died.
+"""Two rtpengine instances share calls through databases 1 and 2 and keyspace notifications. One learns of the other's
+call and takes it over when the other is killed.
 
-usage: rtpengine.py HOST PORT      of the Redis server; runs inside a laboratory"""
+usage: rtpengine.py HOST PORT
+Runs in a lab."""
 import os
 import signal
 import socket
@@ -28,7 +29,7 @@ def bencode(value):
 
 
 def bdecode(data, at=0):
-    """The value that begins there, and where it ends."""
+    """Returns the value that starts at offset `at`, and the offset after it."""
     kind = data[at:at + 1]
     if kind == b"i":
         end = data.index(b"e", at)
@@ -47,7 +48,7 @@ def bdecode(data, at=0):
 class Engine:
     def __init__(self, server, number, other):
         self.control = (OWN, 2220 + number)
-        self.asked = 0
+        self.sequence = 0
         first = 30000 + 1000 * number
         self.process = subprocess.Popen(
             ["rtpengine", "--config-file=none", "--foreground", "--log-stderr", "--log-level=5", "--table=-1", "--interface=" + OWN,
@@ -55,9 +56,9 @@ class Engine:
              "--port-min=%d" % first, "--port-max=%d" % (first + 999),
              "--redis=%s/%d" % (server, number), "--subscribe-keyspace=%d" % other])
 
-    def ask(self, command, **words):
-        self.asked += 1
-        cookie = b"%d_%d " % (os.getpid(), self.asked)
+    def request(self, command, **words):
+        self.sequence += 1
+        cookie = b"%d_%d " % (os.getpid(), self.sequence)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
             s.settimeout(2)
             s.sendto(cookie + bencode(dict(words, command=command)), self.control)
@@ -96,18 +97,18 @@ def share_a_call(host, port):
     first, second = (Engine("%s:%s" % (host, port), n, 3 - n) for n in (1, 2))
     try:
         for engine in (first, second):
-            within(20, "rtpengine answers", lambda e=engine: ok(e.ask("ping")))
+            within(20, "rtpengine answers", lambda e=engine: ok(e.request("ping")))
         call = {"call-id": "a call", "from-tag": "caller"}
-        offer = first.ask("offer", sdp=SDP % (OWN, OWN, 40000), **call)
+        offer = first.request("offer", sdp=SDP % (OWN, OWN, 40000), **call)
         assert ok(offer), offer
         client.call("SELECT", "1")
         within(5, "the call is in database 1", lambda: client.call("DBSIZE") > 0)
-        within(10, "the other one hears of it", lambda: ok(second.ask("query", **call)))
+        within(10, "the second instance has the call", lambda: ok(second.request("query", **call)))
         first.end(signal.SIGKILL)
-        answer = second.ask("answer", sdp=SDP % (OWN, OWN, 40002), **dict(call, **{"to-tag": "called"}))
+        answer = second.request("answer", sdp=SDP % (OWN, OWN, 40002), **dict(call, **{"to-tag": "called"}))
         assert ok(answer), answer
         assert media_port(answer) != media_port(offer)
-        assert ok(second.ask("delete", **dict(call, **{"delete-delay": 0})))
+        assert ok(second.request("delete", **dict(call, **{"delete-delay": 0})))
         within(10, "nothing is left in database 1", lambda: client.call("DBSIZE") == 0)
         print("rtpengine: the second one took the call over")
     finally:
@@ -117,8 +118,8 @@ def share_a_call(host, port):
 
 
 def main():
-    with tempfile.TemporaryDirectory(prefix="slotwire-rtpengine.") as folder:
-        os.chdir(folder)  # what they write
+    with tempfile.TemporaryDirectory(prefix="slotwire-rtpengine.") as directory:
+        os.chdir(directory)  # for the files that rtpengine writes
         share_a_call(*sys.argv[1:])
 
 

@@ -1,4 +1,4 @@
-// The servers that an application's test is given: NAME.mjs HOST[:PORT]…; several are a cluster.
+// Connections to the servers on an application test's command line: NAME.mjs HOST[:PORT]... (several are a cluster).
 import Redis from "ioredis";
 import Redis6 from "ioredis6";
 
@@ -9,7 +9,7 @@ export const servers = process.argv.slice(2).map((address) => {
 export const isCluster = servers.length > 1;
 
 const opened = [];
-// On a busy machine a client may not get to read a reply within a second, ioredis' patience with the map of slots.
+// ioredis allows one second for CLUSTER SLOTS by default, which is too short on a busy machine.
 const slotsRefreshTimeout = 20_000;
 export function connect(options = {}, { Cluster } = Redis) {
   const client = isCluster
@@ -18,15 +18,14 @@ export function connect(options = {}, { Cluster } = Redis) {
   opened.push(client);
   return client;
 }
-// Job queues disconnect to end a command that blocks, and connect again at once. In a cluster ioredis 5 then forgets
-// the new connection if the server is slow to close the old one: nobody closes it, and the process never ends.
-// ioredis 6 does not forget it.
+// Job queues disconnect to abort a blocking command and reconnect immediately. In a cluster, ioredis 5 then leaks the
+// new connection if the server is slow to close the old one, and the process never exits. ioredis 6 does not.
 export const connectQueue = (options = {}) => connect({ ...options, maxRetriesPerRequest: null }, Redis6);
 export async function disconnect() {
   await Promise.all(opened.splice(0).map((client) => client.quit()));
 }
 
-// Of all servers.
+// Returns the matching keys of all primaries.
 export async function keysLike(client, pattern) {
   const nodes = isCluster ? client.nodes("master") : [client];
   return (await Promise.all(nodes.map((node) => node.keys(pattern)))).flat();
@@ -34,7 +33,7 @@ export async function keysLike(client, pattern) {
 
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-// Until it says so. Only a test that fails waits for long.
+// Polls until the condition holds. Only a failing test reaches the timeout.
 export async function until(what, isSo) {
   const end = Date.now() + 60_000;
   while (!(await isSo())) {

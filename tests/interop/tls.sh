@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Client libraries over TLS, with names and client certificates: all steps of theirs on one node, then a cluster.
+# Tests client libraries over TLS, with hostname verification and client certificates: on one node, then in a cluster.
 set -euo pipefail
 . "$(dirname "$0")/packages.sh"
 . "$here/tls_options.sh"

@@ -1,4 +1,4 @@
-// A cluster over TLS: each client finds all nodes from one, looks at the names in their certificates, and shows its own.
+// A cluster over TLS: each client discovers all nodes from one, verifies their hostnames and presents its certificate.
 // usage: tls_cluster.mjs HOST PORT
 import Redis from "ioredis";
 import { createCluster } from "redis5";

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""redis-py in a cluster over TLS, as a user with a name: it finds all nodes from one, looks at the names in their
-certificates, and shows its own.
+"""redis-py in a cluster over TLS, as a named user: it discovers all nodes from one, verifies their hostnames and
+presents its certificate.
 
 usage: tls_cluster.py HOST PORT"""
 import os

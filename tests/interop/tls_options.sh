@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced: TLS_FOLDER with certificates, until the test ends, and SLOTWIRE_EXTRA for nodes that speak TLS on port 7000.
+# Sourced. Creates certificates in TLS_FOLDER, removed on exit, and sets SLOTWIRE_EXTRA for TLS on port 7000.
 TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)
 export TLS_FOLDER
 trap 'rm -rf "$TLS_FOLDER"' EXIT

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Users by redis-py: its own functions for ACL, and a client with a name.
+"""Tests redis-py's ACL methods and a client that authenticates as a named user.
 
-usage: users.py HOST [PORT]: with TLS_FOLDER by TLS"""
+usage: users.py HOST [PORT]
+It uses TLS if TLS_FOLDER is set."""
 import os
 import sys
 

@@ -17,7 +17,7 @@ from failing_allocator import FailingAllocator  # noqa: E402
 from resp import Client, Closed, Error, Push  # noqa: E402
 from stock import info_fields  # noqa: E402
 
-# One failure, which a second attempt gets over; and more in a row than the second attempts.
+# Consecutive failures: one, which a retry overcomes, and enough to exhaust the retries.
 RUNS = (1, 12)
 LONG = "x" * 5000
 WORDS = {"LONG": [LONG], "HUGE": [LONG * 15], "MANY": ["m%d" % i for i in range(20)],
@@ -139,19 +139,19 @@ class Sweep:
         self.attempts = 0
         self.copy_agrees = self.replica_agrees
         self.began = time.monotonic()
-        self.ask(1, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no")
-        self.ask(1, "HSET", "h", *WORDS["WIDE"])
-        WORDS["DUMPED"] = [self.ask(1, "DUMP", "h")]
+        self.admin_call(1, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no")
+        self.admin_call(1, "HSET", "h", *WORDS["WIDE"])
+        WORDS["DUMPED"] = [self.admin_call(1, "DUMP", "h")]
         self.addresses = ["10.77.0.1", "fd77::1"]
         self.follow()
 
     def follow(self):
-        """By the primary's other address: the replica tries immediately, and keeps its place in the stream."""
+        """Points the replica at the primary's other address, so it reconnects immediately and keeps its offset."""
         self.addresses.reverse()
-        self.ask(2, "REPLICAOF", self.addresses[0], 6379)
+        self.admin_call(2, "REPLICAOF", self.addresses[0], 6379)
 
-    def ask(self, node, *command):
-        """On a connection of its own, which a late effect of the failure may close once."""
+    def admin_call(self, node, *command):
+        """Runs a command on the admin connection. Retries once, because a late allocation failure may close it."""
         for last in (False, True):
             try:
                 if node not in self.clients:
@@ -167,29 +167,29 @@ class Sweep:
         """Once the replica has acknowledged a later write, its data must be the primary's."""
         self.attempts += 1
         end = time.monotonic() + 60
-        while (self.ask(1, "SET", "mark", self.attempts) != b"OK" or self.ask(1, "WAIT", 1, 20) != 1 or
-               self.ask(2, "GET", "mark") != b"%d" % self.attempts):
+        while (self.admin_call(1, "SET", "mark", self.attempts) != b"OK" or self.admin_call(1, "WAIT", 1, 20) != 1 or
+               self.admin_call(2, "GET", "mark") != b"%d" % self.attempts):
             if time.monotonic() > end:
                 raise Failed("%s: the replica does not catch up" % what)
-            if self.ask(2, "ROLE")[3:4] == [b"connect"]:
+            if self.admin_call(2, "ROLE")[3:4] == [b"connect"]:
                 self.follow()
         self.allocator.stop()
-        expect("%s: the replica's digest" % what, self.ask(2, "DEBUG", "DIGEST"), self.ask(1, "DEBUG", "DIGEST"))
+        expect("%s: the replica's digest" % what, self.admin_call(2, "DEBUG", "DIGEST"), self.admin_call(1, "DEBUG", "DIGEST"))
 
     def aof_agrees(self, what):
         def settled():
-            now = info_fields(self.ask(1, "INFO", "persistence"))
+            now = info_fields(self.admin_call(1, "INFO", "persistence"))
             return (now["aof_rewrite_in_progress"] == now["aof_rewrite_scheduled"] == "0" and
                     now["aof_last_write_status"] == "ok")
         within(60, "the AOF is complete", settled)
-        digest = self.ask(1, "DEBUG", "DIGEST")
-        expect("%s: DEBUG LOADAOF" % what, self.ask(1, "DEBUG", "LOADAOF"), b"OK")
-        expect("%s: the AOF's digest" % what, self.ask(1, "DEBUG", "DIGEST"), digest)
+        digest = self.admin_call(1, "DEBUG", "DIGEST")
+        expect("%s: DEBUG LOADAOF" % what, self.admin_call(1, "DEBUG", "LOADAOF"), b"OK")
+        expect("%s: the AOF's digest" % what, self.admin_call(1, "DEBUG", "DIGEST"), digest)
 
     def attempt(self, case, nth, run_length, on_replica):
         """Returns the replies, and whether an allocation has failed."""
         for command in parse("FLUSHALL;" + case[0]):
-            expect("preparing %s" % command[0], has_error(self.ask(1, *command)), False)
+            expect("preparing %s" % command[0], has_error(self.admin_call(1, *command)), False)
         if on_replica:
             self.replica_agrees("before %s" % case[1])
         client, before = connect(1), self.allocator.failures
@@ -205,13 +205,13 @@ class Sweep:
         return replies, self.allocator.failures > before
 
     def full_sync(self, growth):
-        """The allocations of a full synchronisation, on whichever node has the allocator."""
+        """Sweeps the allocations of a full resync, on the node that has the failing allocator."""
         for command in parse("FLUSHALL; HSET h WIDE; SET s HUGE; RPUSH l LONG; ZADD z SCORED; " + STREAM):
-            self.ask(1, *command)
+            self.admin_call(1, *command)
         nth, failed = 1, True
         while failed:
-            self.ask(2, "REPLICAOF", "NO", "ONE")
-            self.ask(2, "FLUSHALL")
+            self.admin_call(2, "REPLICAOF", "NO", "ONE")
+            self.admin_call(2, "FLUSHALL")
             before = self.allocator.failures
             self.allocator.fail(nth)
             self.follow()
@@ -220,8 +220,8 @@ class Sweep:
             nth += 1 + int(nth * growth)
 
     def with_aof(self):
-        self.ask(2, "REPLICAOF", "NO", "ONE")
-        self.ask(1, "CONFIG", "SET", "appendonly", "yes")
+        self.admin_call(2, "REPLICAOF", "NO", "ONE")
+        self.admin_call(1, "CONFIG", "SET", "appendonly", "yes")
         self.copy_agrees = self.aof_agrees
         for case in (CASES["sets"][0], CASES["sessions"][0], ("SET s 1", "~BGREWRITEAOF; SET s 2")):
             self.case(case)
@@ -258,7 +258,7 @@ def main():
                 sweep.case(case)
         print("%s: %d failed allocations so far" % (part, sweep.allocator.failures), flush=True)
     expect("allocations have failed", sweep.allocator.failures > 0, True)
-    sweep.ask(2, "REPLICAOF", "NO", "ONE")
+    sweep.admin_call(2, "REPLICAOF", "NO", "ONE")
     return 0
 
 

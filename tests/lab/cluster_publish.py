@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Bursts of messages in a cluster of our nodes and stock ones: every subscriber on every node gets every message, in
-order, whoever publishes. They are many times what a link may have waiting, and no link is cut for that. What a node that
-stands still misses is counted and logged, and holds nobody else up.
+"""Publishes bursts in a cluster of slotwire and Redis nodes. Every subscriber on every node must receive every message
+in order, from any publisher. The bursts far exceed cluster-link-sendbuf-limit, yet no link may be closed. Messages for
+a stalled node are dropped, counted and logged, without delaying other nodes.
 
-Runs inside a laboratory with four nodes in cluster mode."""
+Runs in a lab with four nodes in cluster mode."""
 import os
 import sys
 import tempfile
@@ -21,26 +21,26 @@ LONG = [b"%07d" % n + (12 << 20) * b"y" for n in range(2)]
 
 
 class Subscriber(threading.Thread):
-    """Reads messages until the last one, or until none comes any more."""
+    """Reads messages until the last one arrives or the read fails."""
 
     def __init__(self, node, command, channel, last):
         super().__init__(daemon=True)
-        self.node, self.last, self.heard = node, last, []
+        self.node, self.last, self.received = node, last, []
         self.client = Client(node.host, node.port, timeout=60)
         self.client.call(command, channel)
         self.start()
 
     def run(self):
         try:
-            while not self.heard or self.heard[-1] != self.last:
-                self.heard.append(self.client.read()[2])
+            while not self.received or self.received[-1] != self.last:
+                self.received.append(self.client.read()[2])
         except (OSError, Closed):
             pass
         self.client.close()
 
 
 def publish(node, command, channel, messages):
-    """In one pipeline."""
+    """Publishes the messages in one pipeline."""
     client = Client(node.host, node.port, timeout=120)
     sender = threading.Thread(target=client.send_raw, args=(b"".join(encode((command, channel, m)) for m in messages),))
     sender.start()
@@ -52,24 +52,24 @@ def publish(node, command, channel, messages):
     client.close()
 
 
-def all_hear(publisher, command, channel, nodes, messages):
+def all_receive(publisher, command, channel, nodes, messages):
     subscribers = [Subscriber(n, command.replace("PUBLISH", "SUBSCRIBE"), channel, messages[-1]) for n in nodes]
     publish(publisher, command, channel, messages)
     for s in subscribers:
         s.join()
-    missed = ["%r: %d" % (s.node, len(s.heard)) for s in subscribers if s.heard != messages]
+    missed = ["%r: %d" % (s.node, len(s.received)) for s in subscribers if s.received != messages]
     if missed:
         raise Failed("%s by %r: of %d messages arrive at %s" % (command, publisher, len(messages), ", ".join(missed)))
     print("%s by %r: all of %d arrive" % (command, publisher, len(messages)), flush=True)
 
 
 def channel_of(node):
-    """One whose slot this primary has. It is found without SPUBLISH, which may arrive behind the next SSUBSCRIBE."""
+    """Returns a channel in one of this primary's slots. Probing with SPUBLISH could deliver to the next SSUBSCRIBE."""
     return next(c for c in (b"c%d" % n for n in range(1000)) if node.call("EXISTS", c) == 0)
 
 
 def shards(ours, stock):
-    """Primaries with one replica each: of the other kind, or of our own."""
+    """Creates three shards with one replica each: slotwire to Redis, slotwire to slotwire, Redis to slotwire."""
     pairs = [(ours[0], stock[1]), (ours[1], ours[2]), (stock[0], ours[3])]
     tool_ok("create", *(p for p, _ in pairs), "--cluster-yes")
     all_ok([p for p, _ in pairs])
@@ -82,7 +82,7 @@ def shards(ours, stock):
 
 
 def links(node):
-    """Those that are there, by the time at which they were made."""
+    """Returns the node's bus links, identified by direction, peer and creation time."""
     found = [dict(zip(link[::2], link[1::2])) for link in node.call("CLUSTER", "LINKS")]
     return sorted((link[b"direction"], link[b"node"], link[b"create-time"]) for link in found)
 
@@ -92,41 +92,41 @@ def lost(node):
 
 
 def lines_about_lost():
-    """In the log of the first node."""
+    """Counts the first node's log lines about dropped messages."""
     with open(os.path.join(os.environ["LAB_DIR"], "node-1", "slotwire.log"), encoding="utf-8") as log:
         return log.read().count("Pub/Sub messages for other nodes were dropped")
 
 
 def bursts(ours, stock, pairs):
-    # A link that another node has opened is listed once that node has spoken on it as one that is known.
+    # An inbound link is listed only after a known node has sent a message on it.
     for node in ours:
         within(60, "%r has its links" % node, lambda n=node: len(links(n)) == 2 * (len(ours + stock) - 1))
     before = [links(node) for node in ours]
     for publisher in ours[0], stock[0]:
-        all_hear(publisher, "PUBLISH", b"news", ours + stock, BURST)
-        all_hear(publisher, "PUBLISH", b"news", ours + stock, LONG)
+        all_receive(publisher, "PUBLISH", b"news", ours + stock, BURST)
+        all_receive(publisher, "PUBLISH", b"news", ours + stock, LONG)
     for pair in pairs:
         channel = channel_of(pair[0])
         for publisher in pair:
-            all_hear(publisher, "SPUBLISH", channel, pair, BURST)
+            all_receive(publisher, "SPUBLISH", channel, pair, BURST)
     for node, links_before in zip(ours, before):
         expect("links of %r" % node, links(node), links_before)
         expect("links of %r that were cut" % node, node.info()["total_cluster_links_buffer_limit_exceeded"], "0")
         expect("messages of %r that were lost" % node, lost(node), 0)
 
 
-def one_stands_still(ours, stock):
-    publisher, still = ours[0], ours[3]
-    others = [n for n in ours + stock if n is not still]
+def one_node_stalls(ours, stock):
+    publisher, stalled = ours[0], ours[3]
+    others = [n for n in ours + stock if n is not stalled]
     publisher.call("CONFIG", "SET", "cluster-node-timeout", 2000)
-    still.pause()
-    all_hear(publisher, "PUBLISH", b"news", others, BURST)
-    within(30, "what it misses is counted", lambda: lost(publisher) > 0)
-    within(30, "the log tells of it", lambda: lines_about_lost() > 0)
+    stalled.pause()
+    all_receive(publisher, "PUBLISH", b"news", others, BURST)
+    within(30, "the dropped messages are counted", lambda: lost(publisher) > 0)
+    within(30, "the dropped messages are logged", lambda: lines_about_lost() > 0)
     expect("a few lines of the log about it", lines_about_lost() <= 5, True)
-    still.resume()
-    subscriber = Subscriber(still, "SUBSCRIBE", b"news", b"back")
-    within(40, "it hears again", lambda: publisher.call("PUBLISH", b"news", b"back") == 0 and subscriber.heard)
+    stalled.resume()
+    subscriber = Subscriber(stalled, "SUBSCRIBE", b"news", b"back")
+    within(40, "the resumed node receives messages", lambda: publisher.call("PUBLISH", b"news", b"back") == 0 and subscriber.received)
 
 
 def main():
@@ -136,7 +136,7 @@ def main():
         try:
             pairs = shards(ours, stock)
             bursts(ours, stock, pairs)
-            one_stands_still(ours, stock)
+            one_node_stalls(ours, stock)
         finally:
             end_stock(stock)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Bursts of PUBLISH and SPUBLISH in a cluster of our nodes and stock ones: every subscriber gets every message.
+# Runs cluster_publish.py in a lab of four nodes.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

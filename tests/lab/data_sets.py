@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
-"""Files that a node did not write itself: of Redis before 7.0, of Redis 8 and Valkey 9, and those that released versions
-of this node have left (tests/released). All of it is there after the start, after the files were written anew, and after
-the next start.
+"""Loads files that this version did not write: from Redis before 7.0, Redis 8, Valkey 9 and released slotwire versions
+(tests/released). The data must be complete after startup, after an AOF rewrite and after another restart.
 
-Runs inside a laboratory with one node. With names of stories: only those."""
+Runs in a lab with one node. Arguments select scenarios."""
 import hashlib
 import os
 import shutil
@@ -21,13 +20,13 @@ LIBRARY = b"#!lua name=lib\nredis.register_function('f', function() return 1 end
 
 
 def text(value):
-    """As RDB has it, up to 16 KB."""
+    """Encodes a string of up to 16 KB as in an RDB file."""
     head = bytes([len(value)]) if len(value) < 64 else bytes([0x40 | len(value) >> 8, len(value) & 255])
     return head + value
 
 
 def rdb(head, keys, functions=()):
-    """Strings of database 0, without a checksum."""
+    """Returns an RDB file with string keys in database 0 and no checksum."""
     parts = [head] + [b"\xf5" + text(code) for code in functions] + [b"\xfe\0"]
     parts += [b"\0" + text(b"key:%d" % i) + text(b"old") for i in range(keys)]
     return b"".join(parts) + b"\xff" + bytes(8)
@@ -45,7 +44,7 @@ def write(name, data):
 
 
 def start_with(files, *directives):
-    """The node, with these files and no others."""
+    """Restarts the node with only these data files. Returns a client."""
     lab("stop")
     shutil.rmtree(FOLDER, ignore_errors=True)
     for name in ("dump.rdb", "appendonly.aof", "appendonly.aof.taken", "nodes.conf"):
@@ -54,9 +53,9 @@ def start_with(files, *directives):
     for name, data in files.items():
         write(name, data)
     with open(CONFIG, encoding="ascii") as f:
-        lines = f.read().split("# of this story\n")[0]
+        lines = f.read().split("# scenario\n")[0]
     with open(CONFIG, "w", encoding="ascii") as f:
-        f.write(lines + "# of this story\n" + "".join(line + "\n" for line in directives))
+        f.write(lines + "# scenario\n" + "".join(line + "\n" for line in directives))
     lab("start")
     return connect()
 
@@ -71,7 +70,7 @@ def digest_is(client, want):
 
 
 def whole(client, keys):
-    """So many keys of which the first ten are old, and the one of database 1."""
+    """Checks the number of keys, the first (from the RDB) and the last (from a command), and the key in database 1."""
     expect("DBSIZE", client.call("DBSIZE"), keys)
     expect("the first", client.call("GET", "key:0"), b"old")
     expect("the last", client.call("GET", "key:%d" % (keys - 1)), b"new")
@@ -86,14 +85,14 @@ def stays_whole(client, keys):
     whole(restart(), keys)
 
 
-# What Redis 6.2 has in its one file: an RDB, then commands, some of which change no key.
+# The single-file AOF of Redis 6.2: an RDB preamble, then commands, some of which change no key.
 ONE_FILE = (rdb(b"REDIS0009", 10) + b"#TS:1700000000\r\n" + encode(("SELECT", "0")) +
             encode(("SCRIPT", "LOAD", "return 1")) + commands(10, 1010) +
             encode(("PUBLISH", "news", "x")) + encode(("SELECT", "1")) + encode(("SET", "one", "1")))
 
 
 def one_file():
-    """It is taken from dir, without the half command that a crash has left; a saved file beside it is older."""
+    """A single-file AOF in dir is loaded without its truncated last command, and takes precedence over dump.rdb."""
     files = {"appendonly.aof": ONE_FILE + encode(("SET", "half", "x"))[:-4], "dump.rdb": rdb(b"REDIS0009", 3)}
     stays_whole(start_with(files, "appendonly yes"), 1010)
     with open(os.path.join(NODE, "appendonly.aof.taken"), "rb") as f:
@@ -101,7 +100,7 @@ def one_file():
 
 
 def misnamed():
-    """The same file by the name of a saved one would lose what follows the RDB."""
+    """An AOF named dump.rdb is rejected, because the commands after the preamble would be lost."""
     try:
         start_with({"dump.rdb": ONE_FILE})
     except subprocess.CalledProcessError:
@@ -113,13 +112,13 @@ def misnamed():
 
 
 def upgraded():
-    """The same after a redis-server 7 has made it its base and gone on."""
+    """The same file as the base of a multi-part AOF, as Redis 7 leaves it after an upgrade."""
     manifest = b"file appendonly.aof seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
     stays_whole(start_with({"appendonlydir/appendonly.aof": ONE_FILE, "appendonlydir/appendonly.aof.manifest": manifest,
                             "appendonlydir/appendonly.aof.1.incr.aof": commands(1010, 1020)}, "appendonly yes"), 1020)
 
 
-# What Redis up to 6.2 writes of scripts: the scripts.
+# Redis up to 6.2 may write scripts to the AOF verbatim.
 COUNT = "for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], i) end return redis.call('LLEN', KEYS[1])"
 SCRIPTS = [("SELECT", "0"), ("SCRIPT", "LOAD", COUNT), ("EVALSHA", hashlib.sha1(COUNT.encode()).hexdigest(), "1", "list", "5"),
            ("EVAL", "return redis.call('SET', 'undeclared', ARGV[1])", "0", "value"),
@@ -132,7 +131,7 @@ FAILING = [("EVAL", "redis.call('SET', KEYS[1], 'text') redis.call('INCR', KEYS[
 
 
 def scripts():
-    """In a file, which a redis-server 7.0 reads to the same data."""
+    """An AOF with scripts must produce the same data as in redis-server 7.0."""
     ours = start_with({"appendonly.aof": b"".join(map(encode, FAILING + SCRIPTS))}, "appendonly yes")
     expect("the last", ours.call("GET", "last"), b"1")
     expect("LLEN", ours.call("LLEN", "list"), 30005)
@@ -144,11 +143,11 @@ def scripts():
     with stock:
         within(60, "redis-server has loaded it", lambda: stock.client.call("GET", "last") == b"1")
         expect("DEBUG DIGEST", digest, stock.client.call("DEBUG", "DIGEST"))
-    expect("DEBUG DIGEST behind a restart", restart().call("DEBUG", "DIGEST"), digest)
+    expect("DEBUG DIGEST after a restart", restart().call("DEBUG", "DIGEST"), digest)
 
 
 def newer():
-    """Heads, manifests and functions of Redis 8 and Valkey 9."""
+    """RDB headers, manifests and functions of Redis 8 and Valkey 9."""
     for head in b"REDIS0014", b"VALKEY080":
         data = rdb(head, 10, [LIBRARY])
         client = start_with({"dump.rdb": data})
@@ -167,7 +166,7 @@ def newer():
 
 
 def long_strings():
-    """proto-max-bulk-len was higher when they were written."""
+    """Strings longer than proto-max-bulk-len load if they were written under a higher limit."""
     client = start_with({}, "appendonly yes", "proto-max-bulk-len 8mb")
     expect("SET", client.call("SET", "set", "x" * 3000000), b"OK")
     expect("APPEND", client.call("APPEND", "set", "y" * 3000000), 6000000)
@@ -183,7 +182,7 @@ def long_strings():
 
 
 def restored():
-    """A backup that is copied over dbfilename is nothing to the append-only file."""
+    """With an AOF, a backup that is copied over dbfilename is ignored."""
     client = start_with({"dump.rdb": rdb(b"REDIS0010", 10)}, "appendonly yes")
     expect("DBSIZE", client.call("DBSIZE"), 10)
     write("dump.rdb", rdb(b"REDIS0010", 3))
@@ -191,7 +190,7 @@ def restored():
 
 
 def unread():
-    """What the configuration leaves aside is named in the log."""
+    """The log names AOF files that the configuration does not load."""
     manifest = b"file other.aof.1.base.rdb seq 1 type b\n"
     files = {"appendonlydir/other.aof.manifest": manifest, "appendonlydir/other.aof.1.base.rdb": rdb(b"REDIS0010", 3)}
     for value, why in ("yes", "appendfilename is appendonly.aof"), ("no", "appendonly is no"):
@@ -207,12 +206,12 @@ def unread():
 
 
 def released():
-    """What released versions stored opens whole."""
+    """The files of released versions load completely."""
     for version in sorted(os.listdir(RELEASED)):
         digest_is(start_with({"dump.rdb": released_file(version, "dump.rdb")}),
                   released_file(version, "digest").decode().strip())
-        folder = os.listdir(os.path.join(RELEASED, version, "appendonlydir"))
-        files = {"appendonlydir/" + name: released_file(version, "appendonlydir", name) for name in folder}
+        entries = os.listdir(os.path.join(RELEASED, version, "appendonlydir"))
+        files = {"appendonlydir/" + name: released_file(version, "appendonlydir", name) for name in entries}
         digest_is(start_with(files, "appendonly yes"), released_file(version, "digest-aof").decode().strip())
         for name in ("nodes-1.conf", "nodes-2.conf", "nodes-3.conf"):
             nodes = released_file(version, name)
@@ -220,11 +219,11 @@ def released():
             slots = {line.split()[0]: line.split()[8:] for line in shown.splitlines()}
             expect("%s of %s" % (name, version), slots,
                    {line.split()[0]: line.split()[8:] for line in nodes.splitlines() if b"connected" in line})
-    start_with({})  # one that looks for no others
+    start_with({})  # leaves cluster mode, so the node contacts no peers
 
 
-STORIES = [one_file, misnamed, upgraded, scripts, newer, long_strings, restored, unread, released]
-for story in STORIES:
-    if len(sys.argv) == 1 or story.__name__ in sys.argv[1:]:
-        story()
-        print("ok   %s" % story.__name__, flush=True)
+SCENARIOS = [one_file, misnamed, upgraded, scripts, newer, long_strings, restored, unread, released]
+for scenario in SCENARIOS:
+    if len(sys.argv) == 1 or scenario.__name__ in sys.argv[1:]:
+        scenario()
+        print("ok   %s" % scenario.__name__, flush=True)

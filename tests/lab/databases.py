@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Several databases in replication: from stock redis-servers 7.0 to our nodes and back, in chains, while clients write to
-all databases, exchange and empty them, and links are cut.
+"""Replicates several databases between redis-server 7.0 and slotwire, in both directions and in chains, while clients
+write to, swap and flush databases and replication links are disconnected.
 
-usage: databases.py [STORY…] [--seconds N] [--seed N]
+usage: databases.py [SCENARIO...] [--seconds N] [--seed N]
 
-Runs inside a laboratory with two nodes. Each story ends with the same data in all databases (DEBUG DIGEST), the same offset
-and the same replication id everywhere."""
+Runs in a lab with two nodes. After each scenario all servers must have the same DEBUG DIGEST, replication offset and
+replication ID."""
 import argparse
 import os
 import random
@@ -21,7 +21,7 @@ OPTIONS = ("--repl-diskless-sync-delay", "0", "--repl-backlog-size", "200mb")
 
 
 class Everywhere(Load):
-    """Random commands of all families in all databases, and what concerns whole databases; also within transactions."""
+    """Random commands of all families in all databases, plus SELECT, MOVE, COPY, SWAPDB and FLUSHDB."""
 
     def command(self, generator):
         rng, key = generator.rng, generator.key
@@ -36,12 +36,12 @@ class Everywhere(Load):
 
 
 def used(client):
-    """How many databases have keys."""
+    """Returns the number of databases that have keys."""
     return sum(name.startswith("db") for name in info(client, "keyspace"))
 
 
-def cut_links(clients, replicas, args):
-    """At random moments. What was missed is sent, nothing anew."""
+def disconnect_replicas(clients, replicas, args):
+    """Disconnects replicas at random times; each must recover by partial resync. Returns the number of disconnects."""
     rng, cuts = random.Random(args.seed), 0
     before = [counters(c)[0] for c in clients]
     until = time.monotonic() + args.seconds
@@ -55,7 +55,7 @@ def cut_links(clients, replicas, args):
 
 
 def chain(node, second, args):
-    """Stock, ours, ours, stock. Then the first of ours takes over, in whichever database the stream is."""
+    """A chain of Redis, slotwire, slotwire, Redis. Then the first slotwire node is promoted in mid-stream."""
     with Stock(HERE, 7520, *OPTIONS) as first, Stock(HERE, 7521, "--replicaof", SECOND[0], str(SECOND[1])) as last:
         with Everywhere((HERE, 7520), args.seed) as load:
             follow(node, first)
@@ -63,7 +63,7 @@ def chain(node, second, args):
             replicas = [node, second, last.client]
             for c in replicas:
                 up(c)
-            cuts = cut_links([first.client, node, second], replicas, args)
+            cuts = disconnect_replicas([first.client, node, second], replicas, args)
         for what, c in zip(("node", "second", "last"), replicas):
             offset = same(first.client, c, "chain: " + what)
         print("chain: %d commands, %d cuts, %d databases, offset %d" % (load.written, cuts, used(node), offset), flush=True)
@@ -82,15 +82,15 @@ def chain(node, second, args):
 
 
 def primary(node, second, args):
-    """Ours, and behind it both a stock replica and one of ours, which has a stock one itself."""
-    with Stock(HERE, 7522, "--replicaof", NODE[0], str(NODE[1])) as beside, \
+    """A slotwire primary with a Redis replica and a slotwire replica, which has its own Redis replica."""
+    with Stock(HERE, 7522, "--replicaof", NODE[0], str(NODE[1])) as redis_replica, \
             Stock(HERE, 7523, "--replicaof", SECOND[0], str(SECOND[1])) as last:
         with Everywhere(NODE, args.seed + 2) as load:
             expect("REPLICAOF", second.call("REPLICAOF", *NODE), b"OK")
-            replicas = [beside.client, second, last.client]
+            replicas = [redis_replica.client, second, last.client]
             for c in replicas:
                 up(c)
-            cuts = cut_links([node, second], replicas, args)
+            cuts = disconnect_replicas([node, second], replicas, args)
         for what, c in zip(("stock", "second", "last"), replicas):
             offset = same(node, c, "primary: " + what)
         print("primary: %d commands, %d cuts, %d databases, offset %d" % (load.written, cuts, used(node), offset), flush=True)
@@ -102,8 +102,8 @@ def lab(*words):
 
 
 def restart(node, second, args):
-    """The stream's database is in the file: no SELECT comes for a node that has missed some bytes. A file that does not
-    name it is no place to go on from."""
+    """A partial resync sends no SELECT, so the RDB file records the stream's database (repl-stream-db). A file without
+    that field requires a full resync."""
     file = os.path.join(os.environ["LAB_DIR"], "node-1", "dump.rdb")
     with Stock(HERE, 7524, *OPTIONS) as first:
         first.client.call("SELECT", "5")
@@ -130,27 +130,27 @@ def restart(node, second, args):
             same(first.client, node, "restart: file that %s the database" % ("names" if named else "does not name"))
             full, partial, _ = [b - a for a, b in zip(before, counters(first.client))]
             expect("restart: full and partial synchronisations", (full, partial), (0, 1) if named else (1, 0))
-        print("restart: goes on in database 5", flush=True)
+        print("restart: resumes in database 5", flush=True)
     alone(node)
     expect("CONFIG REWRITE", node.call("CONFIG", "REWRITE"), b"OK")
     node.close()
 
 
-STORIES = [chain, primary, restart]
+SCENARIOS = [chain, primary, restart]
 
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("stories", nargs="*")
+    parser.add_argument("scenarios", nargs="*")
     parser.add_argument("--seconds", type=float, default=6)
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args()
-    for story in STORIES:
-        if story.__name__ in args.stories or not args.stories:
+    for scenario in SCENARIOS:
+        if scenario.__name__ in args.scenarios or not args.scenarios:
             node, second = Client(*NODE), Client(*SECOND)
             for c in (node, second):
                 c.call("CONFIG", "SET", "repl-diskless-sync-delay", "0", "repl-backlog-size", "200mb")
-            story(node, second, args)
+            scenario(node, second, args)
             node.close()
             second.close()
 

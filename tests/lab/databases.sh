@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Several databases in replication between our nodes and stock redis-servers. Files have no checksum: one is changed.
+# Runs databases.py in a lab of two nodes. RDB checksums are off because the test edits a file.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 SLOTWIRE_EXTRA="rdbchecksum no" exec "$here/../lib/with_lab" 2 standalone python3 "$here/databases.py" "$@"

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Three primaries, one of them with a replica, and a node timeout that no part of this test waits for.
+"""Stops and kills a primary in a cluster of three primaries and one replica. The test never waits for a full node
+timeout.
 
-Runs inside a laboratory with four nodes in cluster mode."""
+Runs in a lab with four nodes in cluster mode."""
 import os
 import sys
 
@@ -9,7 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Ours, all_ok, end_with, expect, form, tool_ok, within  # noqa: E402
 from shard_writer import tag_in  # noqa: E402
 
-TIMEOUT_MS = 100000  # of the last story: ten seconds to be back
+TIMEOUT_MS = 100000  # for the last case: a dead process has 10 s to restart
 KEY = b"{%s}" % tag_in(0, 5000)
 
 
@@ -17,14 +18,14 @@ def role(node):
     return node.call("ROLE")[0]
 
 
-def told_dead(node):
-    """How often the node was told that another one's process has died."""
+def deaths_logged(node):
+    """Counts the node's log lines that report another node's dead process."""
     with open("%s/node-%d/slotwire.log" % (os.environ["LAB_DIR"], node.number), encoding="utf-8") as log:
         return log.read().count("has died")
 
 
-def goes_on(primary, replica, nodes):
-    """It is back, and nobody has asked for its place."""
+def restart_without_failover(primary, replica, nodes):
+    """Restarts the primary and checks that no election took place."""
     primary.start()
     all_ok(nodes, 60)
     expect("role", role(primary), b"master")
@@ -44,14 +45,14 @@ def main():
 
     primary.forget()
     primary.lab("stop")
-    goes_on(primary, replica, nodes)
-    expect("deaths after an end by command", [told_dead(n) for n in nodes[1:]], [0, 0, 0])
+    restart_without_failover(primary, replica, nodes)
+    expect("deaths after an end by command", [deaths_logged(n) for n in nodes[1:]], [0, 0, 0])
     print("ok   stopped, and back", flush=True)
 
     primary.kill()
     for node in nodes[1:]:
-        within(10, "%r knows of the death" % node, lambda n=node: told_dead(n) == 1)
-    goes_on(primary, replica, nodes)
+        within(10, "%r knows of the death" % node, lambda n=node: deaths_logged(n) == 1)
+    restart_without_failover(primary, replica, nodes)
     print("ok   killed, and back", flush=True)
 
     for node in nodes:

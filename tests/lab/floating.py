@@ -1,12 +1,12 @@
 #!/usr/bin/python3
-"""Two addresses, one of each family, go from node to node under load, by scripts as keepalived calls them.
+"""Moves an IPv4 and an IPv6 floating IP between two nodes under load, with the commands that keepalived would run.
 
 usage: floating.py [--rounds N]
 
-Clients of the kernel ask all the time who serves them, by short connections, by one that stays, by redis-py and by
-redis-cli, which connect anew by themselves. The addresses move, in both orders: the new holder first, and the old one first; then with a
-node that is killed, one that is shut down, and one that starts with an old file while the other has them. Prints how
-long clients had no answer."""
+Kernel clients continuously query which node serves them: with short connections, with a persistent one, and with
+redis-py and redis-cli, which reconnect automatically. The addresses move in both orders (added first, removed first),
+then after a kill and a shutdown. Finally a node starts with a stale configuration while the other holds them. Prints
+how long the clients had no reply."""
 import argparse
 import os
 import select
@@ -27,15 +27,15 @@ from stock import info  # noqa: E402
 
 FLOATING = ["10.77.0.100", "fd77::100"]
 NODES = ["1", "2"]
-BOUND_S = 20  # of a busy machine
+BOUND_S = 20  # allows for a busy machine
 
 
-def folder(node):
+def node_directory(node):
     return os.path.join(os.environ["LAB_DIR"], "node-" + node)
 
 
 def log(node):
-    with open(os.path.join(folder(node), "slotwire.log"), encoding="utf-8", errors="replace") as f:
+    with open(os.path.join(node_directory(node), "slotwire.log"), encoding="utf-8", errors="replace") as f:
         return f.read()
 
 
@@ -46,85 +46,85 @@ def lab(node, action):
 
 
 def admin(node, *words):
-    """By redis-cli through the unix socket, as the scripts do it."""
-    done = subprocess.run(["redis-cli", "-e", "-s", os.path.join(folder(node), "socket"), *words], timeout=20,
+    """Runs redis-cli through the unix socket, as the notify scripts do."""
+    done = subprocess.run(["redis-cli", "-e", "-s", os.path.join(node_directory(node), "socket"), *words], timeout=20,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     return done.returncode, done.stdout.decode().strip()
 
 
 def notify(node, state):
-    """What notify_master and notify_backup have keepalived run."""
+    """Runs the command of keepalived's notify_master or notify_backup script."""
     sign = "+" if state == "master" else "-"
     expect("notify_" + state, admin(node, "CONFIG", "SET", "floating-ip", " ".join(sign + a for a in FLOATING)), (0, "OK"))
 
 
 def held(node):
-    client = Client(os.path.join(folder(node), "socket"))
+    client = Client(os.path.join(node_directory(node), "socket"))
     value = client.call("CONFIG", "GET", "floating-ip")[1].decode()
     client.close()
     return value.split()
 
 
 class Watcher(threading.Thread):
-    """Asks again and again who serves an address, and keeps the longest time without an answer."""
+    """Repeatedly queries which node serves an address, and records the longest gap between replies."""
 
     def __init__(self, address):
         super().__init__(daemon=True)
         self.address = address
         self.over = threading.Event()
         self.gap_s = 0.0
-        self.asked_s = time.monotonic()
-        self.who = None
+        self.last_reply_s = time.monotonic()
+        self.server = None
         self.answers = 0
 
-    def answered(self, who):
+    def answered(self, server):
         now = time.monotonic()
-        self.gap_s = max(self.gap_s, now - self.asked_s)
-        self.asked_s = now
-        self.who = who.decode()
+        self.gap_s = max(self.gap_s, now - self.last_reply_s)
+        self.last_reply_s = now
+        self.server = server.decode()
         self.answers += 1
 
     def run(self):
         while not self.over.is_set():
             try:
-                self.ask()
+                self.query()
             except (OSError, Closed, redis.RedisError):
                 time.sleep(0.001)
 
 
 class Short(Watcher):
-    """A connection for each question."""
+    """One connection per request."""
 
-    def ask(self):
+    def query(self):
         client = Client(self.address, timeout=BOUND_S)
         self.answered(client.call("GET", "name"))
         client.close()
 
 
 class Staying(Watcher):
-    """One connection as long as it lasts."""
+    """One connection, for as long as it lasts."""
 
-    def ask(self):
+    def query(self):
         client = Client(self.address, timeout=BOUND_S)
         while not self.over.is_set():
             self.answered(client.call("GET", "name"))
 
 
 class Library(Watcher):
-    """redis-py as applications have it: one object for good, which connects anew by itself."""
+    """One long-lived redis-py object, which reconnects automatically."""
 
     def __init__(self, address):
         super().__init__(address)
         self.redis = redis.Redis(address, socket_timeout=BOUND_S)
 
-    def ask(self):
+    def query(self):
         self.answered(self.redis.get("name"))
 
 
 class Cli(Watcher):
-    """redis-cli, which repeats a command and connects anew by itself, unless it is refused."""
+    """redis-cli -r, which reconnects automatically unless the connection is refused."""
 
-    def ask(self):
+    def query(self):
         with subprocess.Popen(["redis-cli", "-h", self.address, "-r", "-1", "-i", "0.01", "GET", "name"],
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as cli:
             for line in cli.stdout:
@@ -149,15 +149,15 @@ class Load:
             w.join(BOUND_S)
 
     def on(self, node):
-        """All are served by that node, since now."""
+        """Waits until every watcher has new replies from that node."""
         before = [w.answers for w in self.watchers]
 
         def there():
-            return all(w.who == "node " + node and w.answers > n + 1 for w, n in zip(self.watchers, before))
+            return all(w.server == "node " + node and w.answers > n + 1 for w, n in zip(self.watchers, before))
         within(BOUND_S, "everybody is served by node " + node, there)
 
     def gap_ms(self, what, move):
-        """The longest time without an answer while the addresses move."""
+        """Runs move() and prints the longest gap between replies for each kind of client."""
         for w in self.watchers:
             w.gap_s = 0.0
         to = move()
@@ -170,7 +170,7 @@ class Load:
 
 
 def idle_clients():
-    """Who only listens: nothing but a reset tells him."""
+    """Returns subscribers, which send nothing and so notice a move only by a reset."""
     clients = [Client(a) for a in FLOATING for _ in range(100)]
     for c in clients:
         expect("SUBSCRIBE", c.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1])
@@ -178,14 +178,14 @@ def idle_clients():
 
 
 def expect_resets(clients, what, end):
-    """Ends them that way."""
+    """Calls end() and expects every client's connection to be closed."""
     begin = time.monotonic()
     end()
     waiting = {c.sock for c in clients}
     while waiting:
         ready = select.select(list(waiting), [], [], max(0, begin + BOUND_S - time.monotonic()))[0]
         if not ready:
-            raise Failed("%d of %d idle clients hear nothing" % (len(waiting), len(clients)))
+            raise Failed("%d of %d idle clients were not disconnected" % (len(waiting), len(clients)))
         for s in ready:
             try:
                 got = s.recv(100)
@@ -194,12 +194,12 @@ def expect_resets(clients, what, end):
             expect("the end", got, b"")
             waiting.remove(s)
             s.close()
-    print("%-28s %d idle clients hear it within %.0f ms" % (what, len(clients), 1000 * (time.monotonic() - begin)),
+    print("%-28s %d idle clients disconnected within %.0f ms" % (what, len(clients), 1000 * (time.monotonic() - begin)),
           flush=True)
 
 
 def mac_of(address):
-    """As the kernel learns it when it asks."""
+    """Returns the MAC address that the kernel resolves for the address, or None."""
     subprocess.run(["ip", "neigh", "flush", "to", address], check=True)
     try:
         socket.create_connection((address, 6379), 1).close()
@@ -227,21 +227,21 @@ def move(to, order):
 
 
 def kill_and_take():
-    """Node 1 has them and dies."""
+    """Kills node 1, which holds the addresses, and adds them to node 2."""
     expect_resets(idle_clients(), "killed", lambda: os.kill(int(lab("1", "pid")), signal.SIGKILL))
     notify("2", "master")
     return "2"
 
 
 def take_away_and_take():
-    """Node 1 lets go; node 2 hears of it a moment later."""
+    """Removes the addresses from node 1, then adds them to node 2."""
     expect_resets(idle_clients(), "taken away", lambda: notify("1", "backup"))
     notify("2", "master")
     return "2"
 
 
 def shut_down_and_take():
-    """Node 2 has them and ends in order; node 1 takes them."""
+    """Shuts down node 2, which holds the addresses, and adds them to node 1."""
     lab("2", "stop")
     notify("1", "master")
     return "1"
@@ -253,7 +253,7 @@ def name_nodes(*nodes):
 
 
 def taken_through_itself():
-    """Whoever has an address taken away through that very address hears that it was done; then he is reset."""
+    """A client that removes the address that it is connected to receives the reply before the reset."""
     for a in FLOATING:
         done = subprocess.run(["redis-cli", "-e", "-h", a, "CONFIG", "SET", "floating-ip", "-" + a], timeout=20,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -262,12 +262,12 @@ def taken_through_itself():
     clients = [Client(a) for a in FLOATING]
     for a, c in zip(FLOATING, clients):
         expect("CONFIG SET", c.call("CONFIG", "SET", "floating-ip", "-" + a), b"OK")
-    expect_resets(clients, "by its own word", lambda: None)
+    expect_resets(clients, "removed through itself", lambda: None)
     expect("both have gone", held("1"), [])
 
 
 def old_file():
-    """Node 1 has the addresses and writes them into its file. They move to node 2 while it is away: they stay there."""
+    """Node 1 saves the addresses in its configuration. They move to node 2 while it is down, and must stay there."""
     expect("REWRITE", admin("1", "CONFIG", "REWRITE"), (0, "OK"))
     lab("1", "stop")
     notify("2", "master")
@@ -278,7 +278,7 @@ def old_file():
 
 
 def own_file():
-    """Nobody else has them: the node that starts takes them. While it is dead its guard speaks for its own address only."""
+    """A restarted node takes its configured addresses if they are free. Its guard answers only for its own address."""
     expect("REWRITE", admin("2", "CONFIG", "REWRITE"), (0, "OK"))
     client = Client("10.77.0.2")
     lab("2", "kill")
@@ -297,10 +297,10 @@ def main():
     rounds = parser.parse_args().rounds
     name_nodes(*NODES)
     refusals()
-    expect("nobody has it", mac_of(FLOATING[0]), None)
+    expect("no node has the address", mac_of(FLOATING[0]), None)
     notify("1", "master")
-    notify("1", "master")  # keepalived says it again
-    within(BOUND_S, "the log tells", lambda: log("1").count("Floating IPs of this node: " + " ".join(FLOATING)) == 1)
+    notify("1", "master")  # keepalived may repeat a notification
+    within(BOUND_S, "the addresses are logged", lambda: log("1").count("Floating IPs of this node: " + " ".join(FLOATING)) == 1)
     taken_through_itself()
     notify("1", "master")
     with Load() as load:
@@ -321,10 +321,10 @@ def main():
         load.on("2")
     own_file()
     notify("1", "master")
-    within(BOUND_S, "a duplicate is told", lambda: "address conflict with" in log("2"))
+    within(BOUND_S, "the address conflict is logged", lambda: "address conflict with" in log("2"))
     notify("1", "backup")
     notify("2", "backup")
-    expect("nobody has it", [mac_of(a) for a in FLOATING], [None, None])
+    expect("no node has the address", [mac_of(a) for a in FLOATING], [None, None])
     expect("connections", info(Client("10.77.0.2"), "clients")["connected_clients"], "1")
 
 

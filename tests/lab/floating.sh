@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# floating.sh: addresses that move between two nodes of two lcores.
+# Runs floating.py in a lab of two nodes with two lcores each.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

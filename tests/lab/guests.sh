@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Who is served, and what may be called: bind with the kernel's loopback, protected-mode, rename-command.
+# Access control: bind on the kernel's loopback, protected-mode and rename-command.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 export SLOTWIRE_LAB=test-guests-$$
@@ -17,7 +17,7 @@ expect() { # WANTED CMD...
   [[ $got == $wanted ]] || fail "$*: wanted '$wanted', got '$got'"
   echo "ok   $* -> ${got:0:80}"
 }
-# From an address outside of the node's networks: what it answers to PING.
+# Prints the reply to a PING from an address outside the node's subnets.
 stranger() {
   lab exec python3 - << 'T'
 import socket
@@ -54,7 +54,7 @@ for _ in $(seq 200); do
 done
 expect 2 grep -c "WARNING: protected mode will reject clients" "$dir/slotwire.log"
 
-echo "renamed commands, also behind a restart"
+echo "renamed commands, also after a restart"
 expect "ERR unknown command 'SET'*" cli -h 10.77.0.1 SET k v
 expect "ERR unknown command 'flushall'*" cli -h 10.77.0.1 flushall
 expect OK cli -h 10.77.0.1 put k v
@@ -62,7 +62,7 @@ expect OK cli -h 10.77.0.1 config rewrite
 grep -q '^rename-command FLUSHALL ""' "$dir/slotwire.conf" || fail "CONFIG REWRITE has lost a rename-command"
 lab node 1 stop
 
-echo "a Redis beside it that has the port"
+echo "a redis-server already listens on the loopback port"
 lab exec redis-server --port 6379 --bind 127.0.0.1 --save "" --dir "$dir" > "$dir/redis.log" 2>&1 &
 redis=$!
 for _ in $(seq 200); do

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Hosts by name, as with Redis: a primary whose address changes, keys that go to a named host, names that have no address,
-a resolver that says nothing, and a Sentinel that knows all servers by name.
+"""Tests hostnames: a primary whose address changes, MIGRATE to a hostname, names that do not resolve, an unresponsive
+resolver, and a Sentinel that knows all servers by name.
 
-Runs inside a laboratory with two nodes, with an /etc/hosts of its own, and is the name server itself."""
+Runs in a lab with two nodes and a private /etc/hosts. The test is its own DNS server."""
 import os
 import socket
 import subprocess
@@ -20,7 +20,7 @@ NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "stock.lab"}
 
 
 class NameServer:
-    """Knows no name, and says so; to questions about mute.lab it says nothing."""
+    """Answers every query with NXDOMAIN, except that it ignores queries for mute.lab."""
 
     def __init__(self):
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -43,7 +43,7 @@ def expect(what, got, want):
 
 
 def point(name, address):
-    """Changes the file in place: it is mounted."""
+    """Maps name to address in /etc/hosts. The file is a bind mount, so it is changed in place."""
     with open("/etc/hosts", "r+", encoding="ascii") as f:
         lines = [line for line in f.read().splitlines() if not line.endswith(" " + name)]
         f.seek(0)
@@ -52,7 +52,7 @@ def point(name, address):
 
 
 def follows(client, name, port):
-    """By that name, and the link is up."""
+    """Waits until the server replicates from that hostname and the link is up."""
     def good():
         got = info(client)
         return got["master_host"] == name and got["master_port"] == str(port) and got["master_link_status"] == "up"
@@ -91,7 +91,7 @@ def primary_that_moves(one, two):
 
 
 def same_as_stock(one, two):
-    """Replies and INFO beside a stock server's."""
+    """Compares replies and INFO with a redis-server."""
     with Stock(HERE, 7530) as stock:
         for client in (one, stock.client):
             client.call("FLUSHALL")
@@ -103,17 +103,17 @@ def same_as_stock(one, two):
         for client in (one, stock.client):
             client.call("SET", "a", 1)
         got, want = [], []
-        for client, said in ((one, got), (stock.client, want)):
-            said += [client.call("MIGRATE", "none.lab", 6379, "a", 0, 5000), client.call("REPLICAOF", "none.lab", 6379)]
+        for client, results in ((one, got), (stock.client, want)):
+            results += [client.call("MIGRATE", "none.lab", 6379, "a", 0, 5000), client.call("REPLICAOF", "none.lab", 6379)]
             seen = info(client)
-            said += [seen[k] for k in ("role", "master_host", "master_port", "master_link_status")]
+            results += [seen[k] for k in ("role", "master_host", "master_port", "master_link_status")]
             client.call("REPLICAOF", "NO", "ONE")
         expect("a name without an address", got, want)
     print("host_names: as stock: %r" % got, flush=True)
 
 
 def mute_resolver(one, two, server):
-    """Neither clients nor the change of role wait for it."""
+    """An unresponsive resolver delays neither clients nor a change of role."""
     one.call("SET", "a", 1)
     before = server.unanswered
     expect("REPLICAOF", two.call("REPLICAOF", "mute.lab", 6379), b"OK")
@@ -124,23 +124,23 @@ def mute_resolver(one, two, server):
     follows(two, "one.lab", 6379)
     expect("data", two.call("GET", "a"), b"1")
     two.call("REPLICAOF", "NO", "ONE")
-    print("host_names: nobody waits for a mute resolver", flush=True)
+    print("host_names: an unresponsive resolver blocks nothing", flush=True)
 
 
 def sentinel(servers):
-    """servers: addresses; the first leads. It is ended, and comes back as a replica."""
-    with tempfile.TemporaryDirectory() as folder, Stock(
+    """servers is a list of addresses, the primary first. The primary is stopped and returns as a replica."""
+    with tempfile.TemporaryDirectory() as directory, Stock(
             *servers[0], "--replica-announce-ip", NAMES[servers[0][0]], "--repl-diskless-sync-delay", "0") as stock:
         for server in servers[1:]:
             ask(server, "CONFIG", "SET", "replica-announce-ip", NAMES[server[0]])
             ask(server, "REPLICAOF", NAMES[servers[0][0]], servers[0][1])
-        path = os.path.join(folder, "sentinel.conf")
+        path = os.path.join(directory, "sentinel.conf")
         with open(path, "w", encoding="ascii") as f:
             f.write("port %d\nbind %s\nprotected-mode no\ndir %s\nlogfile sentinel.log\n"
                     "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n"
                     "sentinel monitor lab %s %d 1\nsentinel down-after-milliseconds lab 5000\n"
                     "sentinel failover-timeout lab 3000\n"
-                    % (SENTINEL, HERE, folder, NAMES[servers[0][0]], servers[0][1]))
+                    % (SENTINEL, HERE, directory, NAMES[servers[0][0]], servers[0][1]))
         process = subprocess.Popen(["redis-server", path, "--sentinel"])
         try:
             wait_for("Sentinel", lambda: ask((HERE, SENTINEL), "PING"))
@@ -160,7 +160,8 @@ def sentinel(servers):
 
 
 def settled(servers, but):
-    """The name of the one that leads, another one than but; the others follow it by that name, and Sentinel knows them."""
+    """Waits until a server other than `but` is the primary, the others replicate from its hostname, and Sentinel knows
+    them all. Returns the primary's name."""
     ports = {NAMES[host]: str(port) for host, port in servers}
 
     def good():

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Two nodes and stock servers that know each other by name. Their files in /etc are the test's own, in a mount namespace.
+# Runs host_names.py with a private /etc/hosts and /etc/resolv.conf, in a mount namespace.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What meson install lays down, and that a node runs from there with the configuration that comes with it.
+# Checks the files of meson install, and that the installed node runs with the installed configuration.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 build=${SLOTWIRE_BUILD:-$root/build}
@@ -21,14 +21,14 @@ T
 cd "$root"
 
 binary=$work/tree/usr/local/bin/slotwire config=$work/tree/usr/local/etc/slotwire/slotwire.conf
-# Its folders are in the tree here. It has nothing without effect, which would be told before the last line.
-said=$("$binary" --test-config "$config" --dir "$work" --logfile "$work/log" --unixsocket "$work/socket") || fail "$said"
-[[ $said == "The configuration is fine."* ]] || fail "--test-config says: $said"
+# Redirect the paths into the work directory. A warning about an ignored directive would precede the verdict.
+output=$("$binary" --test-config "$config" --dir "$work" --logfile "$work/log" --unixsocket "$work/socket") || fail "$output"
+[[ $output == "The configuration is fine."* ]] || fail "--test-config printed: $output"
 
 echo "# mine" >> "$config"
 install_again
 grep -q "# mine" "$config" || fail "the operator's configuration was replaced"
-[ -f "$config.new" ] || fail "there is no new configuration beside the operator's"
+[ -f "$config.new" ] || fail "slotwire.conf.new was not installed"
 
 # shellcheck disable=SC2016
 SLOTWIRE_BINARY=$binary SLOTWIRE_EXTRA="unixsocket $work/socket" tests/lib/with_lab 1 "$config" bash -euc '

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# keepalived.sh [replica]: the real keepalived moves addresses of both families between two nodes with a password, set up
-# word for word as docs/guide/floating-ips.md says it; replica: who lacks them is the other's replica. Each keepalived has a
-# network namespace with a leg in the lab's bridge, and sees its node's files and its own configuration at the places that
-# the recipe names.
+# keepalived.sh [replica]: keepalived moves an IPv4 and an IPv6 address between two password-protected nodes, with the
+# configuration and script copied from docs/guide/floating-ips.md. With "replica", the backup node replicates from the
+# active one. Each keepalived runs in its own network namespace on the lab's bridge, and sees its node's files and its
+# own configuration at the paths that the guide uses.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if [ $# = 0 ] || [ "$1" = replica ]; then
@@ -13,8 +13,8 @@ if [ $# = 0 ] || [ "$1" = replica ]; then
   EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 2 standalone "$0" inside
 fi
 
-# beside I: what runs beside node I, in namespaces of its own.
-beside() {
+# run_keepalived I: runs the keepalived of node I; the caller has created its namespaces.
+run_keepalived() {
   mount -t tmpfs -o mode=755 none /run
   mount -t tmpfs -o mode=755 none /var/lib
   mkdir /var/lib/slotwire
@@ -28,26 +28,26 @@ beside() {
   until ip link show eth0 > /dev/null 2>&1; do sleep 0.05; done
   ip addr add "10.77.0.$((200 + $1))/24" dev eth0
   ip link set eth0 up
-  # The password is where the recipe has it, and nowhere else.
+  # An empty environment, so that the password comes only from the guide's file.
   exec env -i PATH="$PATH" keepalived --vrrp --dont-fork --log-console --no-syslog
 }
-# recipe FIRST_LINE [N]: the block of the page that begins so, or the Nth of them; with this lab's addresses.
+# recipe PATTERN [N]: prints the guide's Nth code block that starts with PATTERN, with this lab's addresses.
 recipe() {
   awk -v n="${2:-1}" "/$1/ {on = ++seen == n} /^\`\`\`/ {on = 0} on" "$here/../../docs/guide/floating-ips.md" |
     sed 's/\([+-]\)10\.1\.0\.100/\110.77.0.100 \1fd77::100/; s/10\.1\.0\.100/10.77.0.100/'
 }
-[ "$1" != beside ] || beside "$2"
+[ "$1" != run_keepalived ] || run_keepalived "$2"
 
-# keepalived_start I: beside node I.
+# keepalived_start I: starts the keepalived of node I.
 keepalived_start() {
-  unshare --net --mount "$0" beside "$1" > "$LAB_DIR/node-$1/keepalived.log" 2>&1 &
+  unshare --net --mount "$0" run_keepalived "$1" > "$LAB_DIR/node-$1/keepalived.log" 2>&1 &
   keepalived[$1]=$!
-  # Not before it has left this namespace.
+  # Wait until it is in its own network namespace.
   until [ "$(readlink "/proc/${keepalived[$1]}/ns/net")" != "$(readlink /proc/self/ns/net)" ]; do sleep 0.05; done
   ip link add "vrrp$1" type veth peer name eth0 netns "${keepalived[$1]}"
   ip link set "vrrp$1" master br0 up
 }
-# within WHAT CMD...: CMD succeeds within a busy machine's 30 s.
+# within DESCRIPTION CMD...: CMD must succeed within 30 s.
 within() {
   local what=$1 until=$((SECONDS + 30)); shift
   while [ $SECONDS -lt $until ]; do
@@ -66,11 +66,11 @@ serves() {
   local id
   id=$(run_id "10.77.0.$1") && [ "$(run_id 10.77.0.100)" = "$id" ] && [ "$(run_id fd77::100)" = "$id" ]
 }
-says() { [ "$(ask "$1" get k)" = "$2" ]; }
+has_value() { [ "$(ask "$1" get k)" = "$2" ]; }
 lab() { "$here/../../scripts/lab" "$@"; }
 
 declare -A keepalived
-# Whatever ends the test: the lab does not know them.
+# The lab does not track these processes, so stop them on any exit.
 trap 'code=$?; [ ${#keepalived[@]} = 0 ] || kill "${keepalived[@]}" 2> /dev/null || true; exit $code' EXIT
 trap 'exit 130' INT TERM
 end() {
@@ -84,18 +84,18 @@ if [ -n "$REPLICA" ]; then
   keepalived_start 1
   has 1 "the first keepalived"
   keepalived_start 2
-  within "node 2 is its replica" says 10.77.0.2 1
+  within "node 2 is its replica" has_value 10.77.0.2 1
   lab node 1 kill
   has 2 "node 1 has died"
-  says 10.77.0.100 1 && [ "$(ask 10.77.0.100 set k 2)" = OK ] || { echo "FAIL: node 2 has no data, or takes none"; exit 1; }
+  has_value 10.77.0.100 1 && [ "$(ask 10.77.0.100 set k 2)" = OK ] || { echo "FAIL: node 2 has no data, or takes none"; exit 1; }
   lab node 1 start
-  within "node 1 is back, as a replica" says 10.77.0.1 2
+  within "node 1 is back, as a replica" has_value 10.77.0.1 2
   sleep 5 # longer than an election takes
   has 2 "node 1 has the higher priority, and leaves them there"
   kill "${keepalived[2]}"
   has 1 "keepalived 2 has ended"
   [ "$(ask fd77::100 set k 3)" = OK ] || { echo "FAIL: node 1 takes no data"; exit 1; }
-  within "node 2 is its replica again" says 10.77.0.2 3
+  within "node 2 is its replica again" has_value 10.77.0.2 3
   end
   exit
 fi
@@ -110,4 +110,4 @@ kill "${keepalived[1]}"
 has 2 "keepalived 1 has ended"
 end
 [ -z "$(redis-cli -h 10.77.0.2 config get floating-ip | sed -n 2p)" ] || { echo "FAIL: node 2 keeps them"; exit 1; }
-echo "ok   keepalived 2 has ended: nobody has them"
+echo "ok   keepalived 2 has ended: no node has the addresses"

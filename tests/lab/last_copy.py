@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """A primary restarts without its data while a replica holds the last copy: the primary must not serve, and the copy
-must survive. Runs inside a laboratory with three nodes; each story restarts them with the directives that it needs."""
+must survive. Runs in a lab with three nodes; each scenario restarts them with the directives that it needs."""
 import os
 import shutil
 import subprocess
@@ -19,7 +19,7 @@ AOF = ("appendonly yes", "appendfsync always")
 
 
 class Member(Ours):
-    """A node of the laboratory whose files and directives the test controls."""
+    """A lab node whose files and directives the test controls."""
 
     def __init__(self, number):
         super().__init__(number)
@@ -66,7 +66,7 @@ class Member(Ours):
 
 
 def call(node, *words):
-    """On a connection of its own: a change of role may close connections."""
+    """Runs a command on a new connection, because a change of role may close connections."""
     return ask((node.host, node.port), *words)
 
 
@@ -137,13 +137,13 @@ def both_restart(primary, replica, replica_first):
     takes_over(replica, primary)
 
 
-def stock_node(port, folder, *options):
-    return Stock(port, folder, "--cluster-enabled", "yes", "--cluster-node-timeout", "1000", *options)
+def stock_node(port, workdir, *options):
+    return Stock(port, workdir, "--cluster-enabled", "yes", "--cluster-node-timeout", "1000", *options)
 
 
-# ---- stories in a cluster ----
+# ---- cluster scenarios ----
 
-def from_aof(nodes, folder):
+def from_aof(nodes, workdir):
     """The replica starts first, from its AOF; the primary has an empty RDB file left. Both use a restricted user."""
     primary, replica, _ = nodes
     user = ("user copy on >secret +psync +replconf +ping +info +cluster|failover", "masteruser copy", "masterauth secret")
@@ -154,7 +154,7 @@ def from_aof(nodes, folder):
     both_restart(primary, replica, replica_first=True)
 
 
-def from_rdb(nodes, folder):
+def from_rdb(nodes, workdir):
     """The primary starts first; the replica is slow to load its RDB file."""
     primary, replica, _ = nodes
     primary.fresh(CLUSTER)
@@ -165,11 +165,11 @@ def from_rdb(nodes, folder):
     both_restart(primary, replica, replica_first=False)
 
 
-def stock_replica(nodes, folder):
+def stock_replica(nodes, workdir):
     """Redis announces offset 0 after a restart from its AOF, and would follow any primary."""
     primary = nodes[0]
     primary.fresh(CLUSTER, *AOF)
-    replica = stock_node(7001, folder, "--appendonly", "yes", "--appendfsync", "always")
+    replica = stock_node(7001, workdir, "--appendonly", "yes", "--appendfsync", "always")
     try:
         shard(primary, [replica])
         both_restart(primary, replica, replica_first=True)
@@ -177,12 +177,12 @@ def stock_replica(nodes, folder):
         end_stock([replica])
 
 
-def failed_replica(nodes, folder):
+def failed_replica(nodes, workdir):
     """The replica is flagged FAIL when the primary restarts, and comes back later."""
     primary, replica, _ = nodes
     primary.fresh(CLUSTER)
     replica.fresh(CLUSTER)
-    voters = [stock_node(port, folder) for port in (7002, 7003)]
+    voters = [stock_node(port, workdir) for port in (7002, 7003)]
     try:
         shard(primary, [replica], voters)
         name = replica.id()
@@ -197,7 +197,7 @@ def failed_replica(nodes, folder):
         end_stock(voters)
 
 
-def two_copies(nodes, folder):
+def two_copies(nodes, workdir):
     """Two restarted replicas cannot be ranked, so the operator chooses."""
     primary, *replicas = nodes
     for node in nodes:
@@ -215,7 +215,7 @@ def two_copies(nodes, folder):
     takes_over(replicas[1], primary)
 
 
-def no_copy(nodes, folder):
+def no_copy(nodes, workdir):
     """A cache whose nodes all restart serves again; the operator gives up a replica that never returns."""
     primary, replica, _ = nodes
     primary.fresh(CLUSTER)
@@ -234,7 +234,7 @@ def no_copy(nodes, folder):
     within(20, "the primary serves", lambda: call(primary, "SET", "{b}1", "new") == b"OK")
 
 
-def hidden(nodes, folder):
+def hidden(nodes, workdir):
     """During a full resync a replica is left out of CLUSTER SLOTS only while it answers -LOADING."""
     primary, replica, _ = nodes
     primary.fresh(CLUSTER)
@@ -260,13 +260,13 @@ def hidden(nodes, folder):
     within(60, "the replica is listed again", is_listed)
 
 
-# ---- stories without a cluster ----
+# ---- standalone scenarios ----
 
-def restarted_replica(nodes, folder):
+def restarted_replica(nodes, workdir):
     """Our replica restarts from either kind of file, and keeps its copy from an empty Redis primary."""
     replica = nodes[1]
     follow = "replicaof %s 7004" % STOCK_IP
-    primary = Stock(7004, folder, "--repl-diskless-sync-delay", "0")
+    primary = Stock(7004, workdir, "--repl-diskless-sync-delay", "0")
     try:
         for persistence in AOF, ():
             replica.fresh(follow, *persistence)
@@ -291,10 +291,10 @@ def restarted_replica(nodes, folder):
         end_stock([primary])
 
 
-def expired_copy(nodes, folder):
+def expired_copy(nodes, workdir):
     """Keys that expired while both nodes were down are no reason to refuse the primary."""
     replica = nodes[1]
-    primary = Stock(7006, folder, "--repl-diskless-sync-delay", "0")
+    primary = Stock(7006, workdir, "--repl-diskless-sync-delay", "0")
     try:
         replica.fresh("replicaof %s 7006" % STOCK_IP, *AOF)
         fill(primary, [replica])
@@ -311,12 +311,12 @@ def expired_copy(nodes, folder):
         end_stock([primary])
 
 
-def empty_file(nodes, folder):
+def empty_file(nodes, workdir):
     """An RDB file without keys counts as no file if the replicas got keys after it was saved."""
     primary = nodes[0]
     primary.fresh()
     expect("SAVE", primary.call("SAVE"), b"OK")
-    replica = Stock(7005, folder, "--replicaof", primary.host, "6379")
+    replica = Stock(7005, workdir, "--replicaof", primary.host, "6379")
     try:
         for flushed in True, False:
             fill(primary, [replica])
@@ -333,20 +333,20 @@ def empty_file(nodes, folder):
         end_stock([replica])
 
 
-STORIES = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, hidden, restarted_replica, expired_copy,
+SCENARIOS = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, hidden, restarted_replica, expired_copy,
            empty_file)
 
 
 def main():
     nodes = [Member(i) for i in (1, 2, 3)]
-    with tempfile.TemporaryDirectory() as folder:
-        for story in STORIES:
-            if story.__name__ in sys.argv[1:] or len(sys.argv) == 1:
+    with tempfile.TemporaryDirectory() as workdir:
+        for scenario in SCENARIOS:
+            if scenario.__name__ in sys.argv[1:] or len(sys.argv) == 1:
                 for node in nodes:
                     node.kill()
-                story(nodes, folder)
-                print("ok", story.__name__, flush=True)
-    for node in nodes:  # the laboratory expects running nodes
+                scenario(nodes, workdir)
+                print("ok", scenario.__name__, flush=True)
+    for node in nodes:  # with_lab expects running nodes
         node.fresh()
         node.starter.wait()
 

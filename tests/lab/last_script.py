@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""A node that is told to end while a script runs, which may never end by itself.
+"""Shuts down a node while it runs a script that may never finish.
 
-Runs inside a laboratory with one node."""
+Runs in a lab with one node."""
 import os
 import signal
 import subprocess
@@ -21,7 +21,7 @@ WRITES = ("EVAL", "redis.call('set', KEYS[1], 'of the script') while true do end
 KEYED = "redis.call('set', KEYS[1], 'of the script') while ARGV[1] do end"
 LIBRARY = "#!lua name=l\nredis.register_function('spin', function() while true do end end)"
 FAILED = b"ERR Errors trying to SHUTDOWN. Check logs."
-FOREVER = "600"  # seconds: none of these tests waits for them
+FOREVER = "600"  # seconds; no test waits this long
 
 
 def lab(*words):
@@ -30,7 +30,7 @@ def lab(*words):
 
 
 class Log:
-    """What the node has written since its last start here."""
+    """The node's log since the start of the current case."""
     begin = 0
 
     @classmethod
@@ -61,18 +61,18 @@ def is_busy(reply):
 
 
 def begins(words, busy=True):
-    """The client whose script runs; busy: others are told so."""
+    """Starts a script and returns its client. With busy, waits until other clients get -BUSY."""
     client, other = Client(NODE, timeout=60), Client(NODE, timeout=30)
-    pieces = int(info(other, "slotwire")["long_command_pieces"])
+    slices = int(info(other, "slotwire")["long_command_pieces"])
     client.send(*words)
-    wait_for("the script", lambda: int(info(other, "slotwire")["long_command_pieces"]) > pieces + 10)
+    wait_for("the script", lambda: int(info(other, "slotwire")["long_command_pieces"]) > slices + 10)
     wait_for("it to be busy", lambda: not busy or is_busy(other.call("SET", "k", "v")))
     other.close()
     return client
 
 
 def ends(*words):
-    """By this command, without an answer."""
+    """Sends a command that must shut the node down without a reply."""
     node = Client(NODE, timeout=60)
     try:
         node.send(*words)
@@ -98,7 +98,7 @@ def kills():
 
 
 def refused():
-    """A busy script keeps the data set from being saved."""
+    """SHUTDOWN without NOSAVE is rejected while a script is busy."""
     node = node_begins(save="")
     script = begins(WRITES)
     for save in ("", "3600 1"):
@@ -110,7 +110,7 @@ def refused():
 
 
 def refused_later():
-    """It was not busy yet."""
+    """A SHUTDOWN that waits for a script is rejected when the script becomes busy."""
     for save in ("", "3600 1"):
         node = node_begins(save=save, busy_reply_threshold="1000000")
         begins(WRITES, busy=False)
@@ -119,12 +119,12 @@ def refused_later():
         Log.wait("Waiting for a script")
         expect("CONFIG SET", node.call("CONFIG", "SET", "busy-reply-threshold", "50"), b"OK")
         expect("SHUTDOWN", is_busy(waits.read()), True)
-        expect("no end is under way", node.call("SHUTDOWN", "ABORT"), b"ERR No shutdown in progress.")
+        expect("no shutdown is in progress", node.call("SHUTDOWN", "ABORT"), b"ERR No shutdown in progress.")
         ends("SHUTDOWN", "NOSAVE")
 
 
 def signalled(words, begun_by_signal):
-    """What waits for the script is overtaken by SHUTDOWN NOSAVE."""
+    """SHUTDOWN NOSAVE overrides a shutdown that waits for the script."""
     node = node_begins(save="3600 1", busy_reply_threshold="50" if begun_by_signal else "1000000")
     begins(WRITES, busy=begun_by_signal)
     if begun_by_signal:
@@ -137,7 +137,7 @@ def signalled(words, begun_by_signal):
 
 
 def aborted():
-    """The signal, and the SHUTDOWN that has joined it; then the node ends with the script."""
+    """SHUTDOWN ABORT cancels SIGTERM and a SHUTDOWN that joined it. A second SIGTERM completes after SCRIPT KILL."""
     node = node_begins(save="3600 1", busy_reply_threshold="1000000")
     script = begins(READS, busy=False)
     terminate()
@@ -146,7 +146,7 @@ def aborted():
     joins.send("SHUTDOWN")
     expect("PING", node.call("PING"), b"PONG")
     expect("ABORT", node.call("SHUTDOWN", "ABORT"), b"OK")
-    expect("who has joined", joins.read(), FAILED)
+    expect("the reply to the joined SHUTDOWN", joins.read(), FAILED)
     expect("another ABORT", node.call("SHUTDOWN", "ABORT"), b"ERR No shutdown in progress.")
     terminate()
     wait_for("a line in the log", lambda: Log.text().count("Waiting for a script") == 2)
@@ -156,12 +156,12 @@ def aborted():
     expect("it has saved", "Saving the final RDB snapshot" in Log.text(), True)
 
 
-def begins_anew():
-    """It has kept to its key for long, and then needs all of them, which the end of the node has: it is not waited for, and
-    has changed nothing."""
+def script_restarts():
+    """A long script uses an undeclared key, so it must restart with the whole keyspace, which the shutdown holds. The
+    shutdown does not wait for it, and the script changes nothing."""
     node = node_begins(save="3600 1", busy_reply_threshold="1000000")
     script = "redis.call('incr', KEYS[1]) for i = 1, ARGV[1] do end return ARGV[1] == '1' or redis.call('incr', 'other')"
-    expect("the short way", node.call("EVAL", script, "1", "n", "1"), 1)
+    expect("the script with only its declared key", node.call("EVAL", script, "1", "n", "1"), 1)
     begins(("EVAL", script, "1", "n", "15e8"), busy=False)
     terminate()
     Log.wait("Waiting for a script")
@@ -172,7 +172,7 @@ def begins_anew():
 
 
 def with_replica(replica, words, has_all):
-    """It gets what was acknowledged, and is not waited for in vain."""
+    """The replica receives all acknowledged writes, and the shutdown does not wait for the script's."""
     node_begins(save="")
     wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
     begins(words)
@@ -186,7 +186,7 @@ def with_replica(replica, words, has_all):
 
 
 def counts(acknowledged):
-    """Until the node ends."""
+    """Increments a counter until the node shuts down."""
     client = Client(NODE, timeout=60)
     try:
         while True:
@@ -195,8 +195,8 @@ def counts(acknowledged):
         pass
 
 
-def beside_others(replica):
-    """The script is known to touch only its key, so others go on writing until the end, and lose nothing."""
+def with_concurrent_writes(replica):
+    """The script is known to use only its key, so other clients write until the shutdown and lose nothing."""
     node = node_begins(save="")
     wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
     expect("the script without end", node.call("EVAL", KEYED, "1", "k"), None)
@@ -221,12 +221,12 @@ def main():
         signalled(words, True)
         signalled(words, False)
     aborted()
-    begins_anew()
+    script_restarts()
     with Stock(HERE, 7521, "--replicaof", NODE, "6379") as replica:
         for words in (READS, WRITES):
             with_replica(replica, words, True)
         with_replica(replica, WRITES, False)
-        beside_others(replica)
+        with_concurrent_writes(replica)
     node_begins()
     print("whatever script runs, the node can be ended")
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# last_script.sh: a node that is told to end (SHUTDOWN, SIGTERM) while a script runs that never ends by itself.
+# Runs last_script.py in a lab with one node.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="empty-primary-restart serve"

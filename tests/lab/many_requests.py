@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Each of thousands of clients sends a write while CLIENT PAUSE holds all of them back."""
+"""Thousands of clients each send a write while CLIENT PAUSE blocks them all."""
 import os
 import resource
 import sys
@@ -10,7 +10,7 @@ from cluster import expect  # noqa: E402
 from resp import Client  # noqa: E402
 from stock import info  # noqa: E402
 
-CLIENTS = 3000  # of 2,048 buffers half may hold requests
+CLIENTS = 3000  # requests may occupy only half of the 2,048 packet buffers
 
 
 def main():

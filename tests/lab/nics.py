@@ -1,4 +1,4 @@
-"""Every lcore of a node has its share of connections, and a megabyte comes back as it went. usage: nics.py HOST LCORES"""
+"""Checks that every lcore serves connections and that a 1 MB value is returned intact. usage: nics.py HOST LCORES"""
 import os
 import random
 import re

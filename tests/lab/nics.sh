@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# A node on each network card that the machine has for it, with as many lcores as the card has queues: every lcore
-# serves connections, and a megabyte comes back as it went. SLOTWIRE_NICS: "KIND,LCORES,ADDRESS ..." (scripts/vm sets it).
+# Runs nics.py against a node on each available NIC, with one lcore per queue.
+# SLOTWIRE_NICS is "KIND,LCORES,ADDRESS ..."; scripts/vm sets it.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
-export SLOTWIRE_LAB=test-cards-$$
-[ -n "${SLOTWIRE_NICS+set}" ] || { echo "no cards: SLOTWIRE_NICS is not set"; exit 77; }
-[ -n "$SLOTWIRE_NICS" ] || { echo "FAIL: the machine has no card for the node"; exit 1; }
+export SLOTWIRE_LAB=test-nics-$$
+[ -n "${SLOTWIRE_NICS+set}" ] || { echo "no NICs: SLOTWIRE_NICS is not set"; exit 77; }
+[ -n "$SLOTWIRE_NICS" ] || { echo "FAIL: the machine has no NIC for the node"; exit 1; }
 lab() { "$root/scripts/lab" "$@"; }
 finish() {
   local code=$?
@@ -15,13 +15,13 @@ finish() {
 }
 trap finish EXIT
 trap 'exit 130' INT TERM
-for card in $SLOTWIRE_NICS; do
-  IFS=, read -r kind lcores address <<< "$card"
+for nic in $SLOTWIRE_NICS; do
+  IFS=, read -r kind lcores address <<< "$nic"
   echo "== $kind, $lcores lcores"
   export SLOTWIRE_NIC=pci:$address SLOTWIRE_EXTRA="lcores $lcores"
   lab up 1 standalone > /dev/null
   grep -hE "flow steering|wake-up" "/tmp/slotwire-$SLOTWIRE_LAB/node-1/start.log"
-  # Buffers that were sent stay in the cards' rings: there is no number of them to come back to.
+  # Transmitted buffers stay in the NIC's rings, so there is no baseline for a leak check.
   lab exec /usr/bin/python3 "$root/tests/lab/nics.py" 10.77.0.1 "$lcores"
   lab down
 done

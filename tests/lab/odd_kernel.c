@@ -1,5 +1,5 @@
-/* Stands before the node's system calls (LD_PRELOAD) and lets them answer as other clocks, file
- * systems and disks do. What, says the file that ODD_KERNEL names, which odd_kernel.py writes. */
+/* An LD_PRELOAD module that injects clock, file system and disk faults into the node's system
+ * calls. odd_kernel.py selects the faults through the file that ODD_KERNEL names. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
@@ -16,12 +16,12 @@
 #include <unistd.h>
 
 static const struct odd {
-    _Atomic(int32_t) clock_s;      /* how far the system's clock was set */
-    _Atomic(int32_t) slept_s;      /* how long the machine was suspended, with its TSC */
-    _Atomic(int32_t) sync_fault;   /* errno of fdatasync() of the append-only file's increments */
-    _Atomic(int32_t) read_fault;   /* the same of read() */
-    _Atomic(int32_t) folder_fault; /* the same of fsync() of folders */
-    _Atomic(int32_t) nfs;          /* locks only what is open for writing */
+    _Atomic(int32_t) clock_s;         /* offset of CLOCK_REALTIME */
+    _Atomic(int32_t) slept_s;         /* time suspended, with the TSC stopped */
+    _Atomic(int32_t) sync_fault;      /* errno for fdatasync() of incremental AOF files */
+    _Atomic(int32_t) read_fault;      /* errno for read() of those files */
+    _Atomic(int32_t) directory_fault; /* errno for fsync() of directories */
+    _Atomic(int32_t) nfs;             /* flock() needs a writable descriptor */
 } * odd;
 
 __attribute__((constructor)) static void odd_map(void)
@@ -60,14 +60,14 @@ int clock_gettime(clockid_t id, struct timespec *now)
     return done;
 }
 
-/* Linux has it since 5.11, and containers' filters do not let it pass before they know it. */
+/* Linux added this call in 5.11, and older seccomp profiles reject it with EPERM. */
 int epoll_pwait2(int fd, struct epoll_event *events, int most, const struct timespec *timeout,
                  const sigset_t *signals)
 {
     return refused(EPERM);
 }
 
-/* What a full disk did not take is gone, and will not be missed. */
+/* Zeroes the unsynced part of the file: a full disk loses it, and later syncs report no error. */
 static void forget_from(int fd, off_t synced)
 {
     static const char zeros[4096];
@@ -87,7 +87,7 @@ static void forget_from(int fd, off_t synced)
 
 int fdatasync(int fd)
 {
-    static ino_t last; /* the increment that was synced, and how much of it */
+    static ino_t last; /* the last file that was synced, and its length then */
     static off_t synced;
     struct stat info;
     if (!is_increment(fd) || fstat(fd, &info) != 0)
@@ -105,8 +105,8 @@ int fdatasync(int fd)
 int fsync(int fd)
 {
     struct stat info;
-    return odd->folder_fault && fstat(fd, &info) == 0 && S_ISDIR(info.st_mode)
-               ? refused(odd->folder_fault)
+    return odd->directory_fault && fstat(fd, &info) == 0 && S_ISDIR(info.st_mode)
+               ? refused(odd->directory_fault)
                : (int)syscall(SYS_fsync, fd);
 }
 

@@ -1,4 +1,4 @@
-"""A node whose system calls answer as other kernels, file systems and disks do (odd_kernel.c)."""
+"""Runs a node whose system calls behave like those of unusual kernels, file systems and disks (odd_kernel.c)."""
 import errno
 import os
 import struct
@@ -16,27 +16,27 @@ HOUR = 3600
 
 
 class Node:
-    """One at a time in its folder; odd() says what is odd from now on."""
+    """Runs one node at a time in a directory. odd() sets the injected faults."""
 
-    def __init__(self, folder):
-        self.folder, self.process = folder, None
-        self.socket = os.path.join(folder, "socket")
-        self.log, self.page = os.path.join(folder, "node.log"), os.path.join(folder, "odd")
+    def __init__(self, directory):
+        self.directory, self.process = directory, None
+        self.socket = os.path.join(directory, "socket")
+        self.log, self.page = os.path.join(directory, "node.log"), os.path.join(directory, "odd")
         self.odd()
 
-    def odd(self, clock=0, slept=0, sync=0, read=0, folder=0, nfs=0):
+    def odd(self, clock=0, slept=0, sync=0, read=0, directory=0, nfs=0):
         with open(self.page, "r+b" if os.path.exists(self.page) else "wb") as page:
-            page.write(struct.pack("6i", clock, slept, sync, read, folder, nfs))
+            page.write(struct.pack("6i", clock, slept, sync, read, directory, nfs))
 
     def launch(self, *options):
         return subprocess.Popen(
-            [BINARY, "--nic", "tap:odd", "--ip", "10.77.0.1/24", "--dir", self.folder, "--logfile", self.log,
+            [BINARY, "--nic", "tap:odd", "--ip", "10.77.0.1/24", "--dir", self.directory, "--logfile", self.log,
              "--unixsocket", self.socket, "--packet-buffers", "8192", *options], stdout=subprocess.DEVNULL,
             env={**os.environ, "LD_PRELOAD": SHIM, "ODD_KERNEL": self.page,
                  "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
 
     def start(self, *options):
-        """Its first client; None: it has ended."""
+        """Starts the node and returns a client, or None if the node exited."""
         self.process = self.launch(*options)
         found = []
 
@@ -46,7 +46,7 @@ class Node:
             try:
                 found[:] = [Client(self.socket)]
                 return found[0].call("PING") == b"PONG"
-            except (OSError, Closed):  # nobody is there yet, or a killed one still is
+            except (OSError, Closed):  # not listening yet, or the killed node's socket remains
                 return False
         within(60, "the node answers or ends", settled)
         return found[0] if self.process.poll() is None else None
@@ -54,31 +54,31 @@ class Node:
     def end(self):
         self.process.terminate()
         code = self.process.wait(30)
-        if "ASAN_OPTIONS" not in os.environ:  # it has an opinion of what EAL leaves behind
+        if "ASAN_OPTIONS" not in os.environ:  # LeakSanitizer reports EAL's allocations
             expect("the node's exit code", code, 0)
 
-    def says(self, text):
+    def has_logged(self, text):
         with open(self.log, encoding="utf-8") as log:
             return text in log.read()
 
 
 def clock(node):
-    """Set back by an hour: keys, and their times to live, go by the new time."""
+    """The clock is set back by an hour: expiry and TTLs follow the new time."""
     client = node.start("--save", "")
     client.call("SET", "before", "1", "EX", "100")
     node.odd(clock=-HOUR)
-    within(10, "the log says so", lambda: node.says("clock was set back by "))
+    within(10, "the event is logged", lambda: node.has_logged("clock was set back by "))
     client.call("SET", "after", "1", "EXAT", int(time.time()) - HOUR + 100)
     expect("a key that expires soon by the new time", client.call("GET", "after"), b"1")
     if not HOUR < client.call("TTL", "before") <= HOUR + 100:
         raise Failed("TTL of a key from before: %s" % client.call("TTL", "before"))
     expect("CLIENT PAUSE", client.call("CLIENT", "PAUSE", "100"), b"OK")
-    expect("PING behind it", client.call("PING"), b"PONG")
+    expect("PING after the pause", client.call("PING"), b"PONG")
     node.end()
 
 
 def idle(node):
-    """Without epoll_pwait2 an idle lcore sleeps, too, and not just for moments."""
+    """An idle lcore also sleeps without epoll_pwait2, and does not wake up constantly."""
     client = node.start("--save", "")
 
     def sleeps():
@@ -91,22 +91,22 @@ def idle(node):
 
 
 def suspend(node):
-    """The machine was away, and its TSC stood still: the node sees how long, and serves again."""
+    """The machine is suspended and its TSC stops: the node detects the gap and serves again."""
     client = node.start("--save", "", "--cluster-enabled", "yes")
     expect("CLUSTER ADDSLOTSRANGE", client.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383"), b"OK")
     within(10, "the cluster is up", lambda: client.call("SET", "k", "v") == b"OK")
     node.odd(slept=HOUR)
-    within(10, "the log says so", lambda: node.says("TSC has drifted from the system clock"))
+    within(10, "the event is logged", lambda: node.has_logged("TSC has drifted from the system clock"))
     within(10, "writes are taken again", lambda: client.call("SET", "k", "w") == b"OK")
     up = int(client.call("INFO", "server").split(b"uptime_in_seconds:")[1].split()[0])
     if not HOUR <= up < HOUR + 100:
-        raise Failed("the node says that it is up for %d s" % up)
+        raise Failed("the node reports an uptime of %d s" % up)
     node.end()
 
 
-def folder(node):
-    """Folders cannot be synced, and locks want a descriptor for writing: all the same to a node."""
-    node.odd(folder=errno.EINVAL, nfs=1)
+def nfs_directory(node):
+    """The node tolerates directories that cannot be synced, and locks that need a writable descriptor (NFS)."""
+    node.odd(directory=errno.EINVAL, nfs=1)
     client = node.start("--appendonly", "yes", "--cluster-enabled", "yes")
     expect("SAVE", client.call("SAVE"), b"OK")
     expect("BGREWRITEAOF", client.call("BGREWRITEAOF"), b"Background append only file rewriting started")
@@ -117,8 +117,8 @@ def folder(node):
 
 
 def sync(node):
-    """A sync fails: the node ends, and the next one writes the file anew."""
-    aof, mark = os.path.join(node.folder, "appendonlydir"), "appendonly.aof.unsynced"
+    """fdatasync fails: the node exits, and rewrites the AOF after the restart."""
+    aof, mark = os.path.join(node.directory, "appendonlydir"), "appendonly.aof.unsynced"
     client = node.start("--appendonly", "yes")
     node.odd(sync=errno.EIO)
     client.call("SET", "k", "v")
@@ -129,17 +129,17 @@ def sync(node):
     client = node.start("--appendonly", "yes")
     expect("GET", client.call("GET", "k"), b"v")
     within(10, "a new base", lambda: mark not in os.listdir(aof))
-    expect("the log says why", node.says("An AOF rewrite is scheduled"), True)
+    expect("the cause is logged", node.has_logged("An AOF rewrite is scheduled"), True)
     client.call("SET", "k", "w")
     node.end()
     node.odd(read=errno.EIO)
     expect("a client of a node that cannot read its file", node.start("--appendonly", "yes"), None)
-    expect("the log says why", node.says("incr.aof: Input/output error"), True)
+    expect("the cause is logged", node.has_logged("incr.aof: Input/output error"), True)
 
 
 def full(node):
-    """That the disk is full shows in a sync alone, and what it has not taken is lost: it is written again."""
-    aof, mark = os.path.join(node.folder, "appendonlydir"), "appendonly.aof.unsynced"
+    """Only fdatasync reports the full disk, and the unsynced data is lost: the node writes it again."""
+    aof, mark = os.path.join(node.directory, "appendonlydir"), "appendonly.aof.unsynced"
     client = node.start("--appendonly", "yes")
     keys = ["before"]
     client.call("SET", "before", "1")
@@ -163,7 +163,7 @@ def full(node):
     node.process.wait()
     client = node.start("--appendonly", "yes")
     expect("keys", client.call("EXISTS", *keys), len(keys))
-    # Without the file it serves, whatever the disk says.
+    # With appendonly off, the node accepts writes although the disk is still full.
     node.odd(sync=errno.ENOSPC)
     within(10, "writes are refused", lambda: isinstance(client.call("SET", "k", "1"), Error))
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendonly", "no"), b"OK")
@@ -176,7 +176,7 @@ def full(node):
 
 
 def killed(node):
-    """It is started again at once, while the kernel still takes apart what the killed one had."""
+    """The node restarts immediately after SIGKILL, while the kernel is still releasing the old process's resources."""
     options = ["--appendonly", "yes", "--cluster-enabled", "yes", "--enable-debug-command", "yes"]
     client = node.start(*options)
     expect("CLUSTER ADDSLOTSRANGE", client.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383"), b"OK")
@@ -191,11 +191,11 @@ def killed(node):
 
 
 def second(node):
-    """Started twice by mistake: the second one gives up, and the first one has lost nothing."""
-    pidfile = os.path.join(node.folder, "pid")
+    """A second node with the same files exits without disturbing the first."""
+    pidfile = os.path.join(node.directory, "pid")
     client = node.start("--pidfile", pidfile)
     expect("the second one's exit code", node.launch("--pidfile", pidfile).wait(30), 1)
-    expect("the log says why", node.says("another process is listening on it"), True)
+    expect("the cause is logged", node.has_logged("another process is listening on it"), True)
     with open(pidfile, encoding="utf-8") as file:
         expect("the pid file", int(file.read()), node.process.pid)
     expect("PING", client.call("PING"), b"PONG")
@@ -204,11 +204,11 @@ def second(node):
 
 
 def main():
-    for story in (clock, idle, suspend, folder, sync, full, killed, second):
+    for scenario in (clock, idle, suspend, nfs_directory, sync, full, killed, second):
         with tempfile.TemporaryDirectory(prefix="slotwire-odd-") as place:
             node = Node(place)
             try:
-                story(node)
+                scenario(node)
             except BaseException:
                 if os.path.exists(node.log):
                     with open(node.log, encoding="utf-8") as log:
@@ -218,7 +218,7 @@ def main():
                 if node.process and node.process.poll() is None:
                     node.process.kill()
                     node.process.wait()
-        print("%s: good" % story.__name__, flush=True)
+        print("%s: good" % scenario.__name__, flush=True)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# odd_kernel.sh SHIM: a node on clocks, file systems and disks that do less than others, in a network of its own.
+# odd_kernel.sh SHIM: runs odd_kernel.py in a private network namespace.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 binary=${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$here/../../build}/main/slotwire}

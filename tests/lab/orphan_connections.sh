@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Between two nodes on memif, which lets nobody else in: one is killed, and when it runs again it resets what it had open
-# with the other, who would have noticed nothing. The two meet at the socket; they are asked through unix sockets.
+# Two nodes are connected by memif, which no other process can join. One is killed. When it restarts, it must reset its
+# old connections, which the peer still considers open. The test queries the nodes through unix sockets.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 binary=${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$root/build}/main/slotwire}
@@ -38,7 +38,7 @@ start() { # NAME ADDRESS NIC OPTION...
 }
 has_replicas() { [ "$(info stays replication connected_slaves)" = "$1" ]; }
 
-# It says nothing to its replica by itself, and does not ask how it is.
+# The primary sends its replica neither PINGs nor keepalives.
 start stays 10.99.0.1 "memif:$work/memif,server" --repl-ping-replica-period 3600 --repl-timeout 7200 --tcp-keepalive 0
 start dies 10.99.0.2 "memif:$work/memif" --replicaof 10.99.0.1 6379
 within 30 "it has a replica" has_replicas 1
@@ -46,8 +46,8 @@ sleep 1
 kill -KILL "${pids[dies]}"
 wait "${pids[dies]}" || true
 written() { [ -s "$work/dies/connections.left" ]; }
-within 10 "what was open is written down" written
+within 10 "the open connections are saved" written
 has_replicas 1 || fail "the replica is gone already: this test shows nothing"
 start dies 10.99.0.2 "memif:$work/memif"
-within 20 "the other knows when it runs again" has_replicas 0
+within 20 "the restarted node resets the old connection" has_replicas 0
 [ ! -e "$work/dies/connections.left" ] || fail "the file is still there"

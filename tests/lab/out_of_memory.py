@@ -59,7 +59,7 @@ def fill(command):
 
 
 def operator_works():
-    """With a new connection, as an operator would come."""
+    """Checks the administrative commands on a new connection, and returns it."""
     client = connect(1)
     expect("INFO", b"used_memory:" in client.call("INFO", "everything"), True)
     expect("CLIENT LIST", b"cmd=client|list" in client.call("CLIENT", "LIST"), True)
@@ -82,7 +82,7 @@ def same_data():
 
 
 def writes():
-    """Several times, since the reserve must not wear out."""
+    """Fills the memory several times, because the reserve must be replenished."""
     limit(1)
     pairs = [word for i in range(300) for word in (i, "%0200d" % i)]
     for command in (lambda i: ("SET", i, VALUE),
@@ -95,7 +95,7 @@ def writes():
             expect("keys", client.call("DBSIZE") - client.call("EXISTS", "again"), len(done))
         operator_works()
         flush_helps()
-    expect("the log tells", "Out of memory" in lab(1, "log"), True)
+    expect("the failure is logged", "Out of memory" in lab(1, "log"), True)
 
 
 def whole_or_refused(what, commands, whole):
@@ -110,7 +110,7 @@ def whole_or_refused(what, commands, whole):
 
 
 def large():
-    """Requests and replies that do not fit beside the data."""
+    """Requests and replies that do not fit in the remaining memory."""
     limit(1, SPARE + 24 * MB)
     count = len(fill(lambda i: ("RPUSH", "list", os.urandom(4000))))
     keys = ["k"] * 600000
@@ -133,7 +133,7 @@ def large():
 
 
 def copies():
-    """What is stored already, and is copied by an undo log, CLIENT LIST, UNSUBSCRIBE or MONITOR, does not fit twice."""
+    """Stored data that an undo log, CLIENT LIST, UNSUBSCRIBE or MONITOR has to copy, without memory for the copy."""
     huge, trim = b"h" * 40 * MB, ("EVAL", "return redis.call('ltrim',KEYS[1],1,-1)", 1, "list")
     named, subscriber, monitor, client = (connect(1) for _ in range(4))
     client.pipeline([("CONFIG", "SET", "client-output-buffer-limit", "pubsub 0 0 0"), trim, ("RPUSH", "list", huge, "last")])
@@ -158,7 +158,7 @@ def saves():
     client = connect(1)
     limit(1, 0)
     expect("SAVE without a thread", isinstance(client.call("SAVE"), Error), True)
-    within(10, "the log tells", lambda: "Can't save" in lab(1, "log"))
+    within(10, "the failure is logged", lambda: "Can't save" in lab(1, "log"))
     limit(1)
     within(30, "writes are accepted again", lambda: client.call("SET", "again", VALUE) == b"OK")
     fill(lambda i: ("SET", i, VALUE * 3))
@@ -194,7 +194,7 @@ def primary():
 
 
 def replica():
-    """A replica that cannot keep up says so, also one that may differ, and catches up when it has memory again."""
+    """A replica that runs out of memory logs it, even if it is writable, and catches up when memory is available."""
     client, copy = connect(1), connect(2)
     copy.call("CONFIG", "SET", "replica-read-only", "no")
     copy.call("REPLICAOF", "10.77.0.1", 6379)
@@ -222,9 +222,9 @@ def main():
         if "jemalloc" not in maps.read():
             print("skipped: a sanitizer's allocator does not work under a data limit")
             return 77
-    for story in sys.argv[1:]:
-        print(story, flush=True)
-        globals()[story]()
+    for scenario in sys.argv[1:]:
+        print(scenario, flush=True)
+        globals()[scenario]()
         for node in (1, 2):
             expect("node %d crashed" % node, "BUG REPORT" in lab(node, "log"), False)
             lab(node, "stop")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# out_of_memory.sh STORY...: see out_of_memory.py.
+# out_of_memory.sh SCENARIO...: see out_of_memory.py.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0"

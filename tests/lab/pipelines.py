@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Pipelines of many alike requests, with others between them, cut into segments anywhere: the node answers runs of GETs
-and SETs in one go, and each reply must still be that of its own request, at its place."""
+"""Sends pipelines with runs of similar requests, split into segments at random offsets. The node handles runs of GETs
+and SETs on a fast path, and each reply must still match its request, in order."""
 import os
 import random
 import sys
@@ -11,7 +11,7 @@ from resp import Client, encode  # noqa: E402
 
 PIPELINES = 2500
 LENGTHS = (1, 2, 16, 16, 64, 100, 200)
-VALUES = (0, 1, 9, 10, 32, 32, 32, 99, 100, 127, 128, 400)  # bytes: the reply's header, and ways to copy, differ
+VALUES = (0, 1, 9, 10, 32, 32, 32, 99, 100, 127, 128, 400)  # sizes with different reply headers and copy paths
 ALIKE = [b"key:%012d" % i for i in range(40)]
 KEYS = ALIKE + [b"k%d" % i for i in range(20)] + [b"{t}" + b"x" * i for i in range(30)]
 KINDS = ("GET", "GET", "GET", "SET", "SET", "get", "PING", "EXISTS", "DEL", "MGET", "STRLEN", "none")
@@ -22,7 +22,7 @@ class Model:
         self.rng, self.values = rng, {}
 
     def request(self, kind, key):
-        """A request, and the reply that is due."""
+        """Returns a request and its expected reply."""
         value = self.values.get(key)
         if kind == "SET":
             self.values[key] = bytes(self.rng.choice(b"ab$*\r\n") for _ in range(self.rng.choice(VALUES)))
@@ -38,7 +38,7 @@ class Model:
         }.get(kind, ((kind, key), value))
 
     def pipeline(self):
-        """Mostly of the same kind as the one before."""
+        """Returns a pipeline in which most requests have the same kind as the previous one."""
         kind, requests = "GET", []
         for _ in range(self.rng.choice(LENGTHS)):
             if self.rng.random() < 0.12:
@@ -47,7 +47,7 @@ class Model:
         return requests
 
 
-def send_in_pieces(client, rng, data):
+def send_fragmented(client, rng, data):
     while data:
         size = rng.choice((len(data), len(data), 1448, rng.randrange(1, 200)))
         client.send_raw(data[:size])
@@ -59,7 +59,7 @@ def main():
     model, client, count = Model(rng), Client("10.77.0.1"), 0
     for number in range(PIPELINES):
         requests = model.pipeline()
-        send_in_pieces(client, rng, b"".join(encode(request) for request, _ in requests))
+        send_fragmented(client, rng, b"".join(encode(request) for request, _ in requests))
         for request, due in requests:
             reply = client.read()
             if reply != due:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Requests that come together are answered as if each had come alone.
+# Pipelined requests get the same replies as separate ones.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 exec "$here/../lib/with_lab" 1 standalone timeout 500 python3 "$here/pipelines.py"

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A node's ports change while it runs, as in Redis: who is connected stays, who comes finds the new ones as soon as
-CONFIG SET has answered, and nobody the old ones.
+"""Changes port and tls-port at run time, as in Redis. Existing connections stay open. As soon as CONFIG SET has
+replied, the new ports accept connections and the old ones do not.
 
-Runs inside a laboratory with one node of two lcores, which has certificates and the loopback."""
+Runs in a lab with one node of two lcores, with certificates and a loopback listener."""
 import os
 import socket
 import sys
@@ -69,7 +69,7 @@ def main():
 
     with socket.create_server(("127.0.0.1", 6390)):
         change("port", 6390)
-        expect("PING beside another server", ping(HOSTS[0], 6390, False), b"PONG")
+        expect("PING while another server has the loopback port", ping(HOSTS[0], 6390, False), b"PONG")
     deadline = time.monotonic() + 10
     while True:
         try:

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""A node that dies tells everybody, as the kernel does for a stock server beside it.
+"""When a node dies, its guard process closes its connections, as the kernel does for a redis-server.
 
 usage: responder.py [--rounds N]
 
-Node 1 of two in a cluster is killed again and again, by SIGKILL and by SIGABRT. Its clients, who wait in BLPOP and
-SUBSCRIBE or do nothing, its replica, and who is connected to its bus see the end of their connections; new clients are
-refused. A second later it runs again and serves. Prints how long each had to wait, beside a redis-server's clients."""
+Node 1 of a two-node cluster is killed repeatedly, with SIGKILL and SIGABRT. Its blocked, subscribed and idle clients,
+its replica and its bus peers must see their connections close, and new connections must be refused. It restarts a
+second later. Prints the delays, compared with those of a redis-server's clients."""
 import argparse
 import os
 import select
@@ -22,8 +22,8 @@ from resp import Client  # noqa: E402
 from stock import Stock, info  # noqa: E402
 
 DYING, STAYS, HERE, STOCK_PORT = "10.77.0.1", "10.77.0.2", "10.77.0.254", 7500
-BUS = 10000  # above the clients' port
-BOUND_S = 5  # of a busy machine; without a word it would be for ever
+BUS = 10000  # offset from the client port
+BOUND_S = 5  # allows for a busy machine; without a reset the clients would wait forever
 
 
 def node(action):
@@ -33,7 +33,7 @@ def node(action):
 
 
 def waiting(host, port):
-    """Connections by what they do."""
+    """Returns a blocked, a subscribed and an idle connection, by kind."""
     clients = {}
     for kind, words in [("BLPOP", ["BLPOP", "{queue}:1", 0]), ("SUBSCRIBE", ["SUBSCRIBE", "news"]), ("idle", ["PING"])]:
         clients[kind] = Client(host, port)
@@ -44,7 +44,7 @@ def waiting(host, port):
     return {kind: client.sock for kind, client in clients.items()}
 
 
-def everybody():
+def all_clients():
     sockets = waiting(DYING, 6379)
     sockets["bus"] = socket.create_connection((DYING, 6379 + BUS), 10)
     six = Client("fd77::1")
@@ -55,8 +55,8 @@ def everybody():
 
 
 def lacks_a_message():
-    """A subscriber to whom something is under way that does not arrive: he doubts the first reset, which lies ahead of what
-    he has."""
+    """Returns a subscriber that has missed a segment. The first reset is ahead of its sequence number, so it answers
+    with a challenge ACK."""
     client = Client(DYING)
     client.call("SUBSCRIBE", "lost")
     port = ["ip", "link", "set", "sw1"]
@@ -66,16 +66,16 @@ def lacks_a_message():
     return client.sock
 
 
-def hear(sockets, kill):
-    """Milliseconds until each connection ended."""
+def time_until_closed(sockets, kill):
+    """Calls kill() and returns the milliseconds until each connection closed."""
     begin = time.monotonic()
     kill()
-    heard = {}
-    while len(heard) < len(sockets):
-        open_ = [s for kind, s in sockets.items() if kind not in heard]
+    closed_ms = {}
+    while len(closed_ms) < len(sockets):
+        open_ = [s for kind, s in sockets.items() if kind not in closed_ms]
         ready = select.select(open_, [], [], max(0, begin + BOUND_S - time.monotonic()))[0]
         if not ready:
-            raise Failed("%s hears nothing" % ", ".join(kind for kind in sockets if kind not in heard))
+            raise Failed("still connected: %s" % ", ".join(kind for kind in sockets if kind not in closed_ms))
         for kind, s in sockets.items():
             if s in ready:
                 try:
@@ -83,11 +83,11 @@ def hear(sockets, kill):
                 except ConnectionResetError:
                     got = b""
                 if got and kind == "lost":
-                    continue  # sent again before the node died
+                    continue  # retransmitted before the node died
                 expect("the end of %s" % kind, got, b"")
-                heard[kind] = 1000 * (time.monotonic() - begin)
+                closed_ms[kind] = 1000 * (time.monotonic() - begin)
                 s.close()
-    return heard
+    return closed_ms
 
 
 def refused():
@@ -117,7 +117,7 @@ def show(who, times):
 
 
 def join():
-    """Node 1 has all slots, node 2 follows it."""
+    """Gives node 1 all slots and makes node 2 its replica."""
     first, second = Client(DYING), replica()
     expect("ADDSLOTSRANGE", first.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383), b"OK")
     expect("MEET", second.call("CLUSTER", "MEET", DYING, 6379), b"OK")
@@ -134,14 +134,14 @@ def main():
     for i in range(rounds):
         within(30, "it serves", serves)
         within(30, "the replica follows", link_is("up"))
-        sockets, pid = everybody(), int(node("pid"))
-        ours.append(hear(sockets, lambda: os.kill(pid, [signal.SIGKILL, signal.SIGABRT][i % 2])))
+        sockets, pid = all_clients(), int(node("pid"))
+        ours.append(time_until_closed(sockets, lambda: os.kill(pid, [signal.SIGKILL, signal.SIGABRT][i % 2])))
         within(BOUND_S, "the replica knows", link_is("down"))
         within(BOUND_S, "new clients are refused", refused)
         time.sleep(1)
         node("start")
         with Stock(HERE, STOCK_PORT) as server:
-            stock.append(hear(waiting(HERE, STOCK_PORT), server.process.kill))
+            stock.append(time_until_closed(waiting(HERE, STOCK_PORT), server.process.kill))
     expect("RESET", replica().call("CLUSTER", "RESET"), b"OK")
     within(30, "the replica leaves", lambda: info(Client(DYING))["connected_slaves"] == "0")
     show("slotwire", ours)

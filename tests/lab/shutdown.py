@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Clients of every kind, by every way in, who stay until the node ends, and must all see that it does.
-usage: shutdown.py HOST UNIX-SOCKET (TLS_FOLDER: where certificates are); says "ready" when they are there."""
+"""Opens clients in every state over every transport. All must see their connection close when the node shuts down.
+
+usage: shutdown.py HOST UNIX-SOCKET
+TLS_FOLDER names the certificates. Prints "ready" when the clients are connected."""
 import os
 import sys
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A node ends orderly in every way, alone as well as with clients of every kind by every way in; under a sanitizer also
-# with nothing lost: on one lcore and on two, with faults on its port, with an append-only file.
+# A node shuts down cleanly by each method, with and without clients: on one and two lcores, with port faults, and with
+# an AOF. Under a sanitizer it must also leak nothing.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs a TAP port"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -12,10 +12,10 @@ inside() { ip netns exec "$netns" "$@"; }
 inside ip link set lo up
 export TLS_FOLDER=$work/certificates
 "$here/../lib/certificates" "$TLS_FOLDER"
-# What is lost may still be named by a stack of old.
+# Stale stack contents could hide a leak.
 export LSAN_OPTIONS=use_stacks=0
 
-way_of() { # NAME: how the node is told to end
+way_of() { # METHOD: requests the shutdown
   case $1 in
     TCP) inside redis-cli -h 10.77.0.1 shutdown nosave ;;
     TLS) inside redis-cli --tls --cacert "$TLS_FOLDER/ca.crt" --cert "$TLS_FOLDER/client.crt" \

@@ -1,9 +1,9 @@
 #!/usr/bin/python3
-"""Libraries go on without waiting for SUBSCRIBE's reply: what they do next, on another connection, may lead to the very
-message that they wait for. It arrives, also when other programs take the lcores' CPUs.
+"""Client libraries do not wait for the reply to SUBSCRIBE, so their next request, on another connection, may trigger
+the message that they wait for. It must arrive, also when other processes compete for the lcores' CPUs.
 
-usage: subscribers.py HOST PORT [HOST PORT]   the second is another node, of whose cluster the first becomes a part:
-                                              messages are published there"""
+usage: subscribers.py HOST PORT [HOST PORT]
+With a second node, the two form a cluster and the messages are published on the second."""
 import multiprocessing
 import sys
 import time
@@ -13,8 +13,8 @@ from resp import Client  # noqa: E402
 from stock import wait_for  # noqa: E402
 
 TIMES = 600
-TIMES_ELSEWHERE = 200  # each of them some hops between busy processes
-CONNECTIONS = 8  # on each side: some are on other lcores
+TIMES_ELSEWHERE = 200  # each takes several hops between busy processes
+CONNECTIONS = 8  # per side, so that some are on different lcores
 
 
 def busy(seconds):
@@ -24,7 +24,7 @@ def busy(seconds):
 
 
 def busy_publisher(address, seconds):
-    """Whoever publishes at the same time does not wait for the same requests."""
+    """Publishes concurrently; each publisher waits for a different set of pending requests."""
     client, until = Client(*address), time.monotonic() + seconds
     while time.monotonic() < until:
         client.call("PUBLISH", "noise", "x")
@@ -47,11 +47,11 @@ def publish_in_script(client, channel):
 
 
 def missed(address, way):
-    """How many messages found no subscriber."""
+    """Returns the number of messages that reached no subscriber."""
     subscribers = [Client(*address) for _ in range(CONNECTIONS)]
     others = [Client(*address) for _ in range(CONNECTIONS)]
     count = 0
-    for other in others:  # who runs scripts waits for other lcores once one has published
+    for other in others:  # a client's scripts wait for other lcores only after one has published
         way(other, "nobody's")
     for n in range(TIMES):
         subscriber, other = subscribers[n % CONNECTIONS], others[n // CONNECTIONS % CONNECTIONS]
@@ -59,10 +59,10 @@ def missed(address, way):
         subscriber.send("SUBSCRIBE", channel)
         receivers = way(other, channel)
         subscriber.send("UNSUBSCRIBE", channel)
-        heard = [subscriber.read()[0]]
-        while heard[-1] != b"unsubscribe":
-            heard.append(subscriber.read()[0])
-        assert heard == [b"subscribe"] + receivers * [b"message"] + [b"unsubscribe"], (receivers, heard)
+        received = [subscriber.read()[0]]
+        while received[-1] != b"unsubscribe":
+            received.append(subscriber.read()[0])
+        assert received == [b"subscribe"] + receivers * [b"message"] + [b"unsubscribe"], (receivers, received)
         count += receivers != 1
     for client in subscribers + others:
         client.close()
@@ -70,7 +70,7 @@ def missed(address, way):
 
 
 def missed_elsewhere(here, there):
-    """How many messages of another node found no subscriber. Nobody counts them there: a last one tells."""
+    """Returns the number of missed messages from another node. PUBLISH cannot count them, so a marker follows each."""
     subscribers = [Client(*here) for _ in range(CONNECTIONS)]
     others = [Client(*there) for _ in range(CONNECTIONS)]
     count = 0
@@ -81,17 +81,17 @@ def missed_elsewhere(here, there):
         publish(other, channel)
         assert subscriber.read()[0] == b"subscribe"
         publish(other, channel, "last")
-        heard = [subscriber.read()[2]]
-        while heard[-1] != b"last":
-            heard.append(subscriber.read()[2])
-        count += heard != [b"x", b"last"]
+        received = [subscriber.read()[2]]
+        while received[-1] != b"last":
+            received.append(subscriber.read()[2])
+        count += received != [b"x", b"last"]
     for client in subscribers + others:
         client.close()
     return count
 
 
 def join(here, there):
-    """Two nodes become a cluster, and have links both ways."""
+    """Joins two nodes into a cluster and waits for the links in both directions."""
     clients = [Client(*here), Client(*there)]
     clients[0].call("CLUSTER", "MEET", *there)
     for client in clients:

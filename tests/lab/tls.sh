@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tls.sh cluster|replication: nodes that speak TLS with stock ones.
+# tls.sh cluster|replication: TLS between slotwire and Redis nodes.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

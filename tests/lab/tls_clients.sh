@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Clients that speak TLS, beside those that do not: redis-cli with both protocols, large values, pipelines, messages, the
-# loopback; who may come as tls-auth-clients says; and what does not belong on either port.
+# TLS and plaintext clients: RESP2 and RESP3, large values, pipelines, Pub/Sub, the loopback listener, tls-auth-clients,
+# and the wrong protocol on either port.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 export SLOTWIRE_LAB=test-tls-clients-$$
@@ -56,17 +56,17 @@ lab exec timeout 120 redis-benchmark --tls --cacert "$certs/ca.crt" --cert "$cer
   -h 10.77.0.1 -p 7000 -q -c 50 -n 20000 -P 16 -t set,get > /dev/null || fail "redis-benchmark --tls"
 
 echo "messages and MONITOR"
-cli subscribe news > "$dir/heard" &
+cli subscribe news > "$dir/received" &
 listener=$!
 await "news 1" eval 'plain pubsub numsub news | xargs'
 expect 1 cli publish news hello
-await hello cat "$dir/heard"
+await hello cat "$dir/received"
 kill "$listener"
-cli monitor > "$dir/heard" &
+cli monitor > "$dir/received" &
 listener=$!
-await OK cat "$dir/heard"
+await OK cat "$dir/received"
 plain set seen yes > /dev/null
-await '"set" "seen" "yes"' cat "$dir/heard"
+await '"set" "seen" "yes"' cat "$dir/received"
 kill "$listener"
 listener=
 
@@ -81,13 +81,13 @@ expect OK cli migrate 10.77.0.254 7401 big 0 10000
 expect OK redis migrate 10.77.0.1 7000 big 0 10000
 cli --raw get big | head -c 20000000 | cmp - "$dir/big" || fail "other bytes came back"
 
-echo "who may come"
+echo "client certificates"
 for name in none old stranger; do
   before=$(counter tls_handshakes_failed)
   [ "$(as $name ping 2>&1)" != PONG ] || fail "a client with the certificate '$name' is served"
   await "$((before + 1))" counter tls_handshakes_failed
 done
-grep -q "TLS handshake with 10.77.0.254:.*certificate has expired" "$dir/node-1/slotwire.log" || fail "the log does not say why"
+grep -q "TLS handshake with 10.77.0.254:.*certificate has expired" "$dir/node-1/slotwire.log" || fail "the log does not give the reason"
 expect OK plain config set tls-auth-clients optional
 expect PONG as none ping
 [ "$(as old ping 2>&1)" != PONG ] || fail "a client with an expired certificate is served"
@@ -96,7 +96,7 @@ expect PONG as none ping
 expect PONG as old ping
 
 expect OK plain config set tls-auth-clients yes
-returns() { # ARG...: what openssl's client, which comes with its session of before, says of it and gets
+returns() { # ARG...: runs openssl s_client; prints "Reused" for a resumed session and "PONG" if it is served
   printf 'PING\r\nQUIT\r\n' | lab exec timeout 10 openssl s_client -connect 10.77.0.1:7000 -nocommands -ign_eof \
     -CAfile "$certs/ca.crt" -cert "$certs/client.crt" -key "$certs/client.key" "$@" 2>&1 | grep -aoE '^Reused|PONG' | xargs
 }
@@ -134,7 +134,7 @@ cli --raw get big | head -c 20000000 | cmp - "$dir/big" || fail "other bytes cam
 expect OK plain config set fast-paths yes
 await no general_only
 
-echo "each port has its own language"
+echo "each port rejects the other protocol"
 expect "ERR this port is for TLS: redis-cli --tls" lab exec timeout 10 redis-cli -h 10.77.0.1 -p 7000 ping
 expect 1 counter tls_plain_text
 before=$(counter protocol_errors)

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""A cluster over TLS of our nodes and stock ones: redis-cli creates it, moves slots both ways and checks it, replicas
-take over both ways, and clients are sent to the ports that speak as they do. Others without a good certificate, or
-without TLS, are shown the door, and nobody waits for them.
+"""A TLS cluster of slotwire and Redis nodes. redis-cli creates, reshards and checks it, replicas of both kinds are
+promoted, and clients are redirected to the TLS or plaintext port that matches their connection. Bus peers without TLS
+or a valid certificate are rejected without delaying the cluster.
 
-Runs inside a laboratory with three nodes in cluster mode, all with tls-cluster."""
+Runs in a lab with three nodes in cluster mode, all with tls-cluster."""
 import os
 import socket
 import ssl
@@ -23,7 +23,7 @@ KEYS = [b"key:%d" % i for i in range(3000)]
 started = time.monotonic()
 
 
-def say(what):
+def report(what):
     print("%6.1f s  ok   %s" % (time.monotonic() - started, what), flush=True)
 
 
@@ -46,30 +46,30 @@ def by_tls(node, *words):
 def verify(nodes, what):
     for key, value in zip(KEYS, on_owners(nodes, [(k, "GET", k) for k in KEYS])):
         expect("%s: %r" % (what, key), value, b"v" + key)
-    say(what)
+    report(what)
 
 
-def slots_shown(ask):
-    return {(n[0].decode(), n[1]) for r in ask("CLUSTER", "SLOTS") for n in r[2:]}
+def slots_shown(query):
+    return {(n[0].decode(), n[1]) for r in query("CLUSTER", "SLOTS") for n in r[2:]}
 
 
 def clients_find_their_ports(nodes):
-    """Whatever node is asked, and of whatever kind the others are."""
+    """Every node, of either kind, must report the ports that match the client's connection."""
     plain = {(n.host, n.port) for n in nodes}
     secure = {(n.host, tls_port(n)) for n in nodes}
     for node in nodes:
-        for ask, want in ((node.call, plain), (lambda *words, at=node: by_tls(at, *words), secure)):
-            # A new replica is shown once gossip has told that it has data.
-            within(20, "%r shows all in CLUSTER SLOTS" % node, lambda a=ask, w=want: slots_shown(a) == w)
-            lines = [line.split() for line in ask("CLUSTER", "NODES").decode().splitlines()]
+        for query, want in ((node.call, plain), (lambda *words, at=node: by_tls(at, *words), secure)):
+            # A new replica is listed once gossip reports that it has data.
+            within(20, "%r shows all in CLUSTER SLOTS" % node, lambda a=query, w=want: slots_shown(a) == w)
+            lines = [line.split() for line in query("CLUSTER", "NODES").decode().splitlines()]
             shown = {tuple(line[1].split("@")[0].rsplit(":", 1)) for line in lines}
             expect("%r: CLUSTER NODES" % node, shown, {(h, str(p)) for h, p in want})
-            moved = [r for r in (ask("GET", k) for k in KEYS[:20]) if isinstance(r, Error)]
+            moved = [r for r in (query("GET", k) for k in KEYS[:20]) if isinstance(r, Error)]
             expect("%r: MOVED" % node, {(m.split()[2].decode().split(":")[0], int(m.split(b":")[-1])) for m in moved} <= want
                    and len(moved) > 0, True)
         shards = str(node.call("CLUSTER", "SHARDS"))
         expect("%r: CLUSTER SHARDS" % node, "b'tls-port', %d" % TLS_PORT in shards and "b'port', 6379" in shards, True)
-    say("clients are sent to the ports that speak as they do")
+    report("clients are redirected to the ports of their own protocol")
 
 
 def reshard(source, target, nodes):
@@ -81,7 +81,7 @@ def reshard(source, target, nodes):
 
 
 def fail_over(primary, replica, nodes):
-    """The replica gets the slots of a primary that is killed, which comes back as its replica."""
+    """Kills the primary, waits for the replica's promotion, and restarts the old primary as a replica."""
     replica_id = replica.id()
     primary.kill()
     within(40, "%r leads" % replica, lambda: replica.call("ROLE")[0] == b"master")
@@ -95,7 +95,7 @@ def fail_over(primary, replica, nodes):
 
 
 def switched(nodes, tls_too):
-    """A running cluster, node by node."""
+    """Changes tls-cluster on a running cluster, one node at a time."""
     for node in nodes:
         expect("%r: tls-cluster" % node, node.call("CONFIG", "SET", "tls-cluster", tls_too), b"OK")
     all_ok(nodes)
@@ -106,7 +106,7 @@ def switched(nodes, tls_too):
 
 
 def hello(port, context, host="10.77.0.1"):
-    """A handshake and a PING. With TLS 1.3 the client is done before the other side has seen its certificate."""
+    """Sends a handshake and a PING. In TLS 1.3 the client finishes before the server has verified its certificate."""
     try:
         with socket.create_connection((host, port), 10) as plain:
             with context.wrap_socket(plain, server_hostname=host) as s:
@@ -117,7 +117,7 @@ def hello(port, context, host="10.77.0.1"):
 
 
 def strangers_are_refused(nodes):
-    """On the bus: plain text, no certificate, one of another authority, an expired one, and silence."""
+    """Connects to the bus port with plaintext, with no, an untrusted or an expired certificate, and without sending."""
     before = [n.info()["cluster_stats_messages_received"] for n in nodes]
 
     def refused():
@@ -135,22 +135,22 @@ def strangers_are_refused(nodes):
             count = refused()
             hello(TLS_PORT + 10000, tls.context(name))
             within(10, "certificate %s is refused" % name, lambda n=count: refused() > n)
-    within(10, "all go on talking", lambda: all(n.info()["cluster_stats_messages_received"] > b and
+    within(10, "bus traffic continues", lambda: all(n.info()["cluster_stats_messages_received"] > b and
                                                 n.info()["cluster_state"] == "ok" for n, b in zip(nodes, before)))
     for s in silent:
         s.close()
-    say("strangers on the bus are refused")
+    report("strangers on the bus are refused")
 
 
 def main():
     ours = [Ours(i) for i in (1, 2, 3)]
-    with tempfile.TemporaryDirectory() as folder:
-        stock = [Stock(port, folder, "--cluster-enabled", "yes", "--cluster-node-timeout", "5000",
+    with tempfile.TemporaryDirectory() as directory:
+        stock = [Stock(port, directory, "--cluster-enabled", "yes", "--cluster-node-timeout", "5000",
                        "--cluster-allow-replica-migration", "no", "--cluster-port", str(port + 10000),
                        *tls.server(port + 100)) for port in (7501, 7502, 7503)]
         nodes = ours + stock
         try:
-            # Primaries: ours, ours, stock; replicas: stock, stock, ours.
+            # Primaries: slotwire, slotwire, Redis. Replicas: Redis, Redis, slotwire.
             primaries, replicas = [ours[0], ours[1], stock[0]], [stock[1], stock[2], ours[2]]
             tool_ok("create", *map(tls_name, primaries), "--cluster-yes", *tls.cli())
             for primary, replica in zip(primaries, replicas):
@@ -160,7 +160,7 @@ def main():
             check_clean(nodes[0])
             for replica in replicas:
                 within(30, "%r follows" % replica, lambda r=replica: r.call("ROLE")[3] == b"connected")
-            say("redis-cli --tls --cluster create and add-node")
+            report("redis-cli --tls --cluster create and add-node")
             on_owners(nodes, [(k, "SET", k, b"v" + k) for k in KEYS])
             clients_find_their_ports(nodes)
             reshard(ours[0], stock[0], nodes)

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Replication over TLS between our nodes and stock servers, both ways, with a user of its own; a stock Sentinel that
-fails over by TLS; primaries with a certificate that nobody trusts, or without TLS; certificates that are renewed.
+"""Replication over TLS between slotwire and Redis, in both directions and with a dedicated user. Also tests certificate
+renewal, primaries without TLS or a trusted certificate, and a Redis Sentinel failover over TLS.
 
-Runs inside a laboratory with two nodes, both with tls-replication."""
+Runs in a lab with two nodes, both with tls-replication."""
 import os
 import subprocess
 import sys
@@ -21,7 +21,7 @@ COPY = ["ACL", "SETUSER", "copy", "on", ">hush-hush", "+psync", "+replconf", "+p
 started = time.monotonic()
 
 
-def say(what):
+def report(what):
     print("%6.1f s  ok   %s" % (time.monotonic() - started, what), flush=True)
 
 
@@ -35,7 +35,7 @@ def follows(client, seconds=30):
 
 
 def same_data(primary, *replicas):
-    """What is written now arrives: other values each time, so that a link that is gone already cannot pass."""
+    """Writes new values and waits until they are replicated, so that a broken link cannot pass."""
     now = b"%d:" % time.monotonic_ns()
     primary.pipeline([[b"SET", b"key:%d" % i, now + b"%d" % i * 50] for i in range(5000)])
     want = primary.call("DEBUG", "DIGEST")
@@ -44,7 +44,7 @@ def same_data(primary, *replicas):
 
 
 def both_ways(ours, stock):
-    """Ours follows the stock one, then the stock one ours."""
+    """slotwire replicates from Redis, then Redis from slotwire."""
     for client in (*ours, stock.client):
         expect("a user for replicas", client.call(*COPY), b"OK")
     for client in ours:
@@ -57,7 +57,7 @@ def both_ways(ours, stock):
     same_data(stock.client, *ours)
     line = info(stock.client)["slave0"]
     expect("the port that it names: " + line, "port=%d," % TLS_PORT in line and "state=online" in line, True)
-    say("a stock primary, a replica of ours, and its replica")
+    report("a stock primary, a replica of ours, and its replica")
     ours[0].call("REPLICAOF", "NO", "ONE")
     stock.client.call("REPLICAOF", NODES[0], TLS_PORT)
     follows(stock.client)
@@ -66,11 +66,11 @@ def both_ways(ours, stock):
     follows(ours[1])
     follows(stock.client)
     same_data(ours[0], ours[1], stock.client)
-    say("a primary of ours, with a stock replica and one of ours, also after their links were cut")
+    report("a primary of ours, with a stock replica and one of ours, also after their links were cut")
 
 
 def renewed(ours, stock):
-    """The files are read anew; connections go on; one that does not fit changes nothing."""
+    """A new certificate applies without closing connections. One that does not match its key is rejected."""
     cut = info(ours[0], "stats")["total_connections_received"]
     files = ["CONFIG", "SET", "tls-cert-file", tls.path("client.crt"), "tls-key-file", tls.path("client.key")]
     refused = ours[0].call(*files[:4])
@@ -83,37 +83,37 @@ def renewed(ours, stock):
     subject = dict(pair[0] for pair in client.sock.getpeercert()["subject"])
     expect("the new certificate", subject["commonName"], "client")
     client.close()
-    say("certificates are renewed while replicas follow")
+    report("certificates are renewed while replicas follow")
 
 
 def bad_primaries(ours):
-    """The link does not come up, the log says why, and clients are served meanwhile."""
+    """The link stays down, the log gives the reason, and clients are still served."""
     log = os.path.join(os.environ["LAB_DIR"], "node-2", "slotwire.log")
 
-    def told(port, why):
+    def logged(port, why):
         with open(log, encoding="utf-8") as lines:
             return any("TLS handshake with %s:%d failed" % (HERE, port) in line and why in line for line in lines)
 
-    # A port without TLS says nothing, or something that is no TLS.
+    # A plaintext port may send nothing or non-TLS data, so any reason is accepted.
     for name, port, why in (("stranger", PLAIN + 101, "unable to get local issuer certificate"),
                             ("old", PLAIN + 101, "certificate has expired"), ("node", PLAIN + 1, "")):
         with Stock(HERE, PLAIN + 1, *tls.server(PLAIN + 101, name)):
             ours[1].call("REPLICAOF", HERE, port)
-            wait_for("the end of a handshake: " + why, lambda: ours[1].call("PING") == b"PONG" and told(port, why))
+            wait_for("the end of a handshake: " + why, lambda: ours[1].call("PING") == b"PONG" and logged(port, why))
             expect("the link", info(ours[1])["master_link_status"], "down")
-    say("primaries that cannot be trusted are not followed")
+    report("primaries that cannot be trusted are not followed")
 
 
 def sentinel(ours):
-    """Over TLS alone: it sees both nodes by their TLS ports."""
+    """A TLS-only Sentinel monitors both nodes on their TLS ports."""
     ours[1].call("REPLICAOF", NODES[0], TLS_PORT)
     follows(ours[1])
-    with tempfile.TemporaryDirectory() as folder:
-        path = os.path.join(folder, "sentinel.conf")
+    with tempfile.TemporaryDirectory() as directory:
+        path = os.path.join(directory, "sentinel.conf")
         options = tls.server(SENTINEL)
         lines = ["%s %s" % (n[2:], v) for n, v in zip(options[::2], options[1::2])]
         with open(path, "w", encoding="ascii") as f:
-            f.write("\n".join(["port 0", "bind " + HERE, "dir " + folder, "logfile sentinel.log", *lines,
+            f.write("\n".join(["port 0", "bind " + HERE, "dir " + directory, "logfile sentinel.log", *lines,
                                "sentinel monitor lab %s %d 1" % (NODES[0], TLS_PORT),
                                "sentinel down-after-milliseconds lab 2000", ""]))
         process = subprocess.Popen(["redis-server", path, "--sentinel"])
@@ -123,19 +123,19 @@ def sentinel(ours):
                     return Client(HERE, SENTINEL, tls=tls.context())
                 except OSError:
                     return None
-            asked = wait_for("Sentinel", watcher)
+            sentinel_client = wait_for("Sentinel", watcher)
             wait_for("the replica", lambda: [dict(zip(r[::2], r[1::2]))[b"port"] for r in
-                                             asked.call("SENTINEL", "REPLICAS", "lab")] == [b"%d" % TLS_PORT])
-            wait_for("a failover", lambda: asked.call("SENTINEL", "FAILOVER", "lab") == b"OK")
+                                             sentinel_client.call("SENTINEL", "REPLICAS", "lab")] == [b"%d" % TLS_PORT])
+            wait_for("a failover", lambda: sentinel_client.call("SENTINEL", "FAILOVER", "lab") == b"OK")
             wait_for("another primary", lambda: standing(NODES[1]).get("role") == "master" and
                      standing(NODES[0]).get("master_link_status") == "up", 60)
             same_data(*[Client(host) for host in reversed(NODES)])
-            expect("where clients are sent", asked.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "lab"),
+            expect("where clients are sent", sentinel_client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "lab"),
                    [NODES[1].encode(), b"%d" % TLS_PORT])
         finally:
             process.kill()
             process.wait()
-    say("a stock Sentinel fails over by TLS")
+    report("a stock Sentinel fails over by TLS")
 
 
 def main():

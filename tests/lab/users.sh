@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Users of running nodes: kept over a restart, in the configuration file and in a file of their own; a damaged one; a
-# replica and MIGRATE that log in by name, beside a stock server; and no password anywhere.
+# ACL users: persistence in the configuration file and in aclfile, a damaged aclfile, and authentication of replicas and
+# MIGRATE as a named user, also with a redis-server. No password may appear in a log.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 export SLOTWIRE_LAB=test-users-$$
@@ -65,13 +65,13 @@ lab node 2 start
 true > "$file"
 expect OK cli 2 acl load
 tail -n 2 "$dir/node-2/slotwire.log" | grep -q "WARNING: any client can connect as the default user without a password" ||
-  fail "an empty aclfile opens the node, and the log does not say so"
+  fail "an empty aclfile opens the node, and the log does not warn of it"
 cp "$file.good" "$file"
 expect OK cli 2 acl load
 expect OK cli 2 config rewrite
 ! grep -q '^user ' "$dir/node-2/slotwire.conf" || fail "users are in two files"
 
-echo "a replica logs in by name, here and at a stock server; what its primary sends does not ask its own users"
+echo "replicas authenticate as a named user, also with Redis; the replication stream bypasses the replica's ACL"
 expect OK cli 2 acl setuser copy on '>hush-hush' +psync +replconf +ping
 expect OK cli 1 config set masteruser copy masterauth hush-hush
 expect OK cli 1 replicaof 10.77.0.2 6379

@@ -1,4 +1,4 @@
-"""vlan.py FILE ID: whether a capture has TCP of a node in both directions, every frame with the tag of that VLAN."""
+"""vlan.py FILE ID: checks that a capture has TCP in both directions, and that every such frame has the VLAN tag ID."""
 import sys
 
 from scapy.all import TCP, Dot1Q, rdpcap

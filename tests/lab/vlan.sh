@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Nodes in VLANs, on ports of several kinds: a replica finds its primary in VLAN 100 over IPv4 and IPv6, not from another
-# VLAN nor without one; a capture has the tag both ways; a node that dies closes its connections there, too.
+# VLANs on several port types: a replica reaches its primary in VLAN 100 over IPv4 and IPv6, but not from another VLAN
+# or untagged. A capture shows the tag in both directions, and a dead node's connections are reset in the VLAN too.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 binary=${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$root/build}/main/slotwire}
@@ -11,7 +11,7 @@ finish() {
   local code=$?
   [ $code = 0 ] || tail -n 20 "$work"/*/*.log || true
   for pid in "${pids[@]}"; do kill -KILL "$pid" 2> /dev/null || true; done
-  # With the guards of nodes that were killed, which would speak on for minutes.
+  # This includes the guard processes of killed nodes, which would run for minutes.
   ip netns pids "$netns" 2> /dev/null | xargs -r kill -KILL 2> /dev/null || true
   ip netns del "$netns" 2> /dev/null || true
   rm -rf "$work"
@@ -89,11 +89,11 @@ link_is bare down || fail "the primary is reached without a tag"
 stop other
 stop bare
 stop primary
-within 5 "the replica hears that its primary has died" link_is replica down
+within 5 "the replica detects its primary's death" link_is replica down
 stop replica
 
 pair af_packet:left af_packet:right
 stop primary
-within 5 "the replica hears that its primary has died" link_is replica down
+within 5 "the replica detects its primary's death" link_is replica down
 stop replica
 pair af_xdp:left af_xdp:right

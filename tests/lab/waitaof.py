@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""WAITAOF over two nodes: a write is on the disks of both before the answer comes.
+"""WAITAOF replies only when the write is on the disks of both nodes.
 
-usage: waitaof.py [REDIS_SERVER]: a stock server of 7.2 or later, that is then a replica, and a primary, too
+usage: waitaof.py [REDIS_SERVER]
+REDIS_SERVER is a Redis 7.2 or later binary, which is also tested as replica and as primary.
 
-Runs inside a laboratory with two nodes."""
+Runs in a lab with two nodes."""
 import os
 import subprocess
 import sys
@@ -27,7 +28,7 @@ def follow(node, primary):
 
 
 def waits(client, replicas):
-    """On the replicas' disks, and on its own."""
+    """Checks that writes reach the local disk and those of the replicas."""
     for i in range(3):
         expect("SET", client.call("SET", "key", i), b"OK")
         expect("WAITAOF", client.call("WAITAOF", 1, replicas, 20000), [1, replicas])
@@ -42,9 +43,9 @@ def connected(address):
 
 
 def stock(server, primary, replica):
-    """Roles change: ours is its primary, then one of ours follows it."""
-    with tempfile.TemporaryDirectory() as folder:
-        process = subprocess.Popen([server, "--bind", HERE[0], "--port", str(HERE[1]), "--dir", folder, "--appendonly", "yes",
+    """Tests a redis-server as slotwire's replica, then as its primary."""
+    with tempfile.TemporaryDirectory() as directory:
+        process = subprocess.Popen([server, "--bind", HERE[0], "--port", str(HERE[1]), "--dir", directory, "--appendonly", "yes",
                                     "--save", "", "--protected-mode", "no"], stdout=subprocess.DEVNULL)
         try:
             client = wait_for("the stock server", lambda: connected(HERE))

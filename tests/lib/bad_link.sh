@@ -1,12 +1,12 @@
-# shellcheck shell=bash disable=SC2154  # sourced, behind lone_node.sh, by a test that has set relay_binary
-# Sourced: a node behind a bad line, and the kernel at both of its ends: 10.88.0.2 in the namespace $near, where the node is
-# 10.88.0.1, and 10.88.0.254 in $far.
+# shellcheck shell=bash disable=SC2154  # sourced after lone_node.sh, by a test that has set relay_binary
+# Sourced. Runs a node at one end of an emulated link. The namespace $near has the node (10.88.0.1) and a kernel address
+# (10.88.0.2); $far has a kernel address (10.88.0.254).
 near=test-near-$$ far=test-far-$$ between=test-line-$$ relay='' server=''
-# Whatever ends the test: these two outlive their namespaces. server is the test's own.
+# These processes outlive their namespaces, so kill them on any exit. The test may set $server.
 trap 'code=$?; set +e; kill $relay $server 2> /dev/null; (exit $code); finish' EXIT
 
-# line_start KIND OPTION...: KIND as in bench/bad_links.h, the options are the node's.
-line_start() {
+# link_start PROFILE OPTION...: starts the relay with a profile of bench/bad_links.h, and the node with the options.
+link_start() {
   namespaces=("$near" "$far" "$between")
   for netns in "${namespaces[@]}"; do ip netns add "$netns"; done
   ip netns exec "$between" "$relay_binary" "$1" sw0 sw1 1 > "$work/relay.log" 2>&1 &
@@ -21,7 +21,7 @@ line_start() {
   node_start "$near" --nic af_packet:sw0 --ip 10.88.0.1/24 "${@:2}"
 }
 
-line_end() {
+link_end() {
   node_stop
   kill "$relay"
   relay=''

@@ -1,4 +1,4 @@
-"""Random writes while a test does something to the servers. Needs tests/conformance among Python's paths."""
+"""Random background writes for replication tests. Needs tests/conformance in the import path."""
 import random
 import threading
 
@@ -7,15 +7,14 @@ from generate_scripts import script_of
 from resp import Client
 from stock import untold
 
-# They would stop the load itself, the server, or the connection.
+# These would block or disrupt the load, the server or the connection.
 NOT_LOAD = {b"CLIENT", b"CONFIG", b"DEBUG", b"FLUSHALL", b"FLUSHDB", b"MONITOR", b"QUIT", b"RESET", b"HELLO", b"AUTH",
             b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE", b"BLPOP", b"BRPOP", b"BLMOVE", b"BRPOPLPUSH", b"BLMPOP",
             b"BZPOPMIN", b"BZPOPMAX", b"BZMPOP", b"XREAD", b"XREADGROUP", b"SHUTDOWN", b"WAIT", b"MULTI", b"WATCH"}
 
 
 class Load:
-    """Clients that write: random commands of all families, some of them in MULTI and EXEC, some in scripts. They begin
-    and end with the context."""
+    """A context manager that runs clients with random commands of all families, some in transactions or scripts."""
 
     def __init__(self, address, seed, clients=2, but=()):
         self.address, self.left_out = address, NOT_LOAD.union(but)

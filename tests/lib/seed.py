@@ -1,7 +1,7 @@
-"""What random tests begin with when they get no --seed."""
+"""The seed of random tests that are run without --seed."""
 import os
 
 
 def default_seed():
-    """SLOTWIRE_SEED, so that a run can be repeated whole; without it a new one."""
+    """Returns SLOTWIRE_SEED, which makes a whole run repeatable, or a random seed if that is empty or unset."""
     return int(os.environ.get("SLOTWIRE_SEED") or int.from_bytes(os.urandom(4), "big"))

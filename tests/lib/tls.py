@@ -1,16 +1,16 @@
-"""Certificates of tests/lib/certificates, in the folder that TLS_FOLDER names, for whoever speaks TLS in a test."""
+"""TLS settings for tests, with the certificates that tests/lib/certificates created in TLS_FOLDER."""
 import os
 import ssl
 
-FOLDER = os.environ.get("TLS_FOLDER", "")
+DIRECTORY = os.environ.get("TLS_FOLDER", "")
 
 
 def path(name):
-    return os.path.join(FOLDER, name)
+    return os.path.join(DIRECTORY, name)
 
 
 def context(name="client"):
-    """For resp.Client: shows that certificate (None: none), and looks at the name that the other side's is for."""
+    """Returns a context for resp.Client that presents the named certificate, if any, and verifies the hostname."""
     made = ssl.create_default_context(cafile=path("ca.crt"))
     if name:
         made.load_cert_chain(path(name + ".crt"), path(name + ".key"))
@@ -18,19 +18,19 @@ def context(name="client"):
 
 
 def cli(name="client"):
-    """Options of redis-cli."""
+    """Returns the TLS options of redis-cli."""
     return ["--tls", "--cacert", path("ca.crt"), "--cert", path(name + ".crt"), "--key", path(name + ".key")]
 
 
 def server(port, name="node"):
-    """Options of a redis-server that speaks TLS with everybody, its clients on this port."""
+    """Returns redis-server options for TLS on this client port, in replication and on the cluster bus."""
     return ["--tls-port", str(port), "--tls-replication", "yes", "--tls-cluster", "yes", "--tls-cert-file",
             path(name + ".crt"), "--tls-key-file", path(name + ".key"), "--tls-ca-cert-file", path("ca.crt")]
 
 
 def redis_py():
-    """Options of redis-py's clients; none where a test goes without TLS."""
-    if not FOLDER:
+    """Returns the TLS options of a redis-py client, or none if TLS_FOLDER is not set."""
+    if not DIRECTORY:
         return {}
     return {"ssl": True, "ssl_ca_certs": path("ca.crt"), "ssl_certfile": path("client.crt"),
             "ssl_keyfile": path("client.key"), "ssl_check_hostname": True}

@@ -1,5 +1,5 @@
-/* Clients that mix commands in their pipelines, many in one burst: each reads what it has written,
- * and never something older than what it has read before. */
+/* Clients send pipelines of mixed commands, several clients per burst. Each must read its own
+ * writes, and its reads must be monotonic. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,19 +14,19 @@
 #define CLIENTS 6
 #define TURNS 1500
 #define PIPELINE_MAX 20
-#define KEYS 3      /* of each client's own */
-#define COMMAND 128 /* bytes of one, or of its reply, at most */
+#define KEYS 3      /* private keys per client */
+#define COMMAND 128 /* maximum bytes of a command or its reply */
 
 struct client {
     struct peer *peer;
     unsigned number;
-    char values[KEYS][24]; /* "": there is none */
-    unsigned read;         /* of the key that all read */
+    char values[KEYS][24]; /* "" if the key does not exist */
+    unsigned read;         /* last value read from the shared key */
     char request[PIPELINE_MAX * COMMAND], reply[PIPELINE_MAX * COMMAND];
     size_t request_len, reply_len;
 };
 
-static void says(struct client *c, const char *const *words)
+static void request_add(struct client *c, const char *const *words)
 {
     unsigned count = 0;
     while (words[count])
@@ -37,16 +37,16 @@ static void says(struct client *c, const char *const *words)
                                           strlen(words[i]), words[i]);
 }
 
-static void hears(struct client *c, const char *reply)
+static void reply_expect(struct client *c, const char *reply)
 {
     c->reply_len += (size_t)sprintf(c->reply + c->reply_len, "%s", reply);
 }
 
-static void hears_value(struct client *c, const char *value)
+static void value_expect(struct client *c, const char *value)
 {
     char reply[COMMAND];
     sprintf(reply, "$%zu\r\n%s\r\n", strlen(value), value);
-    hears(c, *value ? reply : "$-1\r\n");
+    reply_expect(c, *value ? reply : "$-1\r\n");
 }
 
 static void sets(struct client *c, struct rng *rng, const char *key, char *value)
@@ -54,54 +54,54 @@ static void sets(struct client *c, struct rng *rng, const char *key, char *value
     const char *name = rng_below(rng, 8) ? "SET" : "set";
     sprintf(value, "%0*u", rng_below(rng, 2) ? 7 : 20, (unsigned)rng_below(rng, 1000000));
     if (rng_below(rng, 6) == 0)
-        says(c, (const char *[]){name, key, value, "EX", "1000", NULL});
+        request_add(c, (const char *[]){name, key, value, "EX", "1000", NULL});
     else
-        says(c, (const char *[]){name, key, value, NULL});
-    hears(c, "+OK\r\n");
+        request_add(c, (const char *[]){name, key, value, NULL});
+    reply_expect(c, "+OK\r\n");
 }
 
-static void asks_own(struct client *c, struct rng *rng)
+static void private_key_command(struct client *c, struct rng *rng)
 {
     unsigned number = (unsigned)rng_below(rng, KEYS);
     char key[COMMAND], *value = c->values[number];
     sprintf(key, "client:%u:%u", c->number, number);
     uint64_t dice = rng_below(rng, 20);
     if (dice < 12) {
-        says(c, (const char *[]){rng_below(rng, 8) ? "GET" : "get", key, NULL});
-        hears_value(c, value);
+        request_add(c, (const char *[]){rng_below(rng, 8) ? "GET" : "get", key, NULL});
+        value_expect(c, value);
     } else if (dice < 17) {
         sets(c, rng, key, value);
     } else if (dice < 18) {
-        says(c, (const char *[]){"GETSET", key, "7", NULL});
-        hears_value(c, value);
+        request_add(c, (const char *[]){"GETSET", key, "7", NULL});
+        value_expect(c, value);
         strcpy(value, "7");
     } else if (dice < 19) {
-        says(c, (const char *[]){"DEL", key, NULL});
-        hears(c, *value ? ":1\r\n" : ":0\r\n");
+        request_add(c, (const char *[]){"DEL", key, NULL});
+        reply_expect(c, *value ? ":1\r\n" : ":0\r\n");
         *value = '\0';
     } else {
-        says(c, (const char *[]){"PING", NULL});
-        hears(c, "+PONG\r\n");
+        request_add(c, (const char *[]){"PING", NULL});
+        reply_expect(c, "+PONG\r\n");
     }
 }
 
-/* The first client counts up; nobody can tell which number another one will see. */
-static void asks_common(struct client *c, struct rng *rng, unsigned *number)
+/* Client 0 increments the shared key. The value that another client reads is unpredictable. */
+static void shared_key_command(struct client *c, struct rng *rng, unsigned *number)
 {
     char value[8];
     bool counts = c->number == 0 && rng_below(rng, 2);
     *number += counts;
     sprintf(value, "%06u", *number % 1000000);
     if (!counts) {
-        says(c, (const char *[]){"GET", "common:key", NULL});
-        hears_value(c, c->number == 0 ? value : "??????");
+        request_add(c, (const char *[]){"GET", "common:key", NULL});
+        value_expect(c, c->number == 0 ? value : "??????");
         return;
     }
-    says(c, (const char *[]){"SET", "common:key", value, NULL});
-    hears(c, "+OK\r\n");
+    request_add(c, (const char *[]){"SET", "common:key", value, NULL});
+    reply_expect(c, "+OK\r\n");
 }
 
-/* known: what had been set and answered before it asked. */
+/* known is the shared key's last acknowledged value before the requests were sent. */
 static void reply_check(struct client *c, unsigned known)
 {
     const char *got = peer_bytes(c->peer, c->reply_len);
@@ -134,9 +134,9 @@ static void each_reads_what_it_has_written(void **state)
             c->request_len = c->reply_len = 0;
             for (uint64_t left = 1 + rng_below(&rng, most); left > 0; left--) {
                 if (rng_below(&rng, 4) == 0)
-                    asks_common(c, &rng, &number);
+                    shared_key_command(c, &rng, &number);
                 else
-                    asks_own(c, &rng);
+                    private_key_command(c, &rng);
             }
             peer_send(c->peer, c->request, c->request_len);
         }

@@ -1,5 +1,5 @@
-/* Whole lcores behind network cards of every kind, made up (drivers/testing/test_nic.h): every
- * lcore gets the frames of its flows, also those that answer what it opened itself. */
+/* Runs complete lcores on simulated NICs of each kind (drivers/testing/test_nic.h). Every lcore
+ * must receive the frames of its flows, including those of connections that it opened. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,10 +15,10 @@
 
 enum { BUFFERS = 8192, CLIENTS = 48 };
 
-static const struct card {
+static const struct nic_model {
     struct test_nic is;
-    unsigned spreads; /* as the stack does, over up to so many lcores: none hands frames on */
-} cards[] = {
+    unsigned spreads; /* most lcores for which RSS needs no software steering */
+} models[] = {
     {{.like = "X520", .key_size = 40, .reta_size = 128}, NODE_LCORES_MAX},
     {{.like = "XL710, E810", .key_size = 52, .reta_size = 512}, NODE_LCORES_MAX},
     {{.like = "their VFs", .key_size = 52, .reta_size = 64}, NODE_LCORES_MAX},
@@ -50,7 +50,7 @@ static void carry(struct port_queue *wire)
     }
 }
 
-static struct node_fixture *node_new(const struct card *card, unsigned lcores)
+static struct node_fixture *node_new(const struct nic_model *nic_model, unsigned lcores)
 {
     char err[PORT_ERROR_SIZE] = "";
     struct eal few = *test_eal(NODE_LCORES_MAX, BUFFERS);
@@ -59,16 +59,16 @@ static struct node_fixture *node_new(const struct card *card, unsigned lcores)
                                    .mac = "02:00:00:00:09:01", /* the fixture's node */
                                    .mtu = 1500,
                                    .rss_key = node_rss_key};
-    struct node_port behind = {.lcore_count = lcores, .carry = carry};
+    struct node_port attached = {.lcore_count = lcores, .carry = carry};
     void *node = NULL;
     few.lcore_count = (int)lcores;
-    test_nic_insert(&card->is);
+    test_nic_insert(&nic_model->is);
     port = port_open(&options, &few, err);
     if (port == NULL)
-        fail_msg("%s: %s", card->is.like, err);
+        fail_msg("%s: %s", nic_model->is.like, err);
     for (unsigned i = 0; i < lcores; i++)
-        behind.queue[i] = port_queue_get(port, (int)i);
-    assert_int_equal(node_setup_behind(&node, &behind), 0);
+        attached.queue[i] = port_queue_get(port, (int)i);
+    assert_int_equal(node_setup_behind(&node, &attached), 0);
     return node;
 }
 
@@ -82,9 +82,9 @@ static void node_end(struct node_fixture *node, struct peer **clients)
     test_nic_remove();
 }
 
-static void card_check(const struct card *card, unsigned lcores)
+static void model_check(const struct nic_model *nic_model, unsigned lcores)
 {
-    struct node_fixture *node = node_new(card, lcores);
+    struct node_fixture *node = node_new(nic_model, lcores);
     struct peer *clients[CLIENTS];
     uint64_t steered = metric_sum(METRIC_rx_steered);
     for (unsigned i = 0; i < lcores; i++)
@@ -98,15 +98,16 @@ static void card_check(const struct card *card, unsigned lcores)
         assert_true(node_connects(node, i));
     }
     steered = metric_sum(METRIC_rx_steered) - steered;
-    assert_int_equal(steered == 0, lcores <= card->spreads);
+    assert_int_equal(steered == 0, lcores <= nic_model->spreads);
     node_end(node, clients);
 }
 
-/* A request goes into a device that has died; the answer comes once it is set up again. */
+/* Requests sent to a failed device are answered after the device is reset. */
 static void test_reset(void **state)
 {
-    static const struct card card = {{.like = "a VF", .key_size = 40, .reta_size = 64}, 0};
-    struct node_fixture *node = node_new(&card, NODE_LCORES_MAX);
+    static const struct nic_model nic_model = {{.like = "a VF", .key_size = 40, .reta_size = 64},
+                                               0};
+    struct node_fixture *node = node_new(&nic_model, NODE_LCORES_MAX);
     struct peer *clients[CLIENTS];
     for (unsigned i = 0; i < CLIENTS; i++)
         clients[i] = peer_open(node);
@@ -124,15 +125,15 @@ static void test_reset(void **state)
 static void test_nic(void **state)
 {
     for (unsigned lcores = 1; lcores <= NODE_LCORES_MAX; lcores++)
-        card_check(*state, lcores);
+        model_check(*state, lcores);
 }
 
 int main(void)
 {
-    struct CMUnitTest tests[count_of(cards) + 1] = {[count_of(cards)] =
-                                                        cmocka_unit_test(test_reset)};
-    for (unsigned i = 0; i < count_of(cards); i++)
+    struct CMUnitTest tests[count_of(models) + 1] = {[count_of(models)] =
+                                                         cmocka_unit_test(test_reset)};
+    for (unsigned i = 0; i < count_of(models); i++)
         tests[i] = (struct CMUnitTest){
-            .name = cards[i].is.like, .test_func = test_nic, .initial_state = (void *)&cards[i]};
+            .name = models[i].is.like, .test_func = test_nic, .initial_state = (void *)&models[i]};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
-/* FLUSHALL and FLUSHDB while others write: whatever comes before them here comes before them in the
- * replication log, too, so that another node has the same keys after each round. For the thread
- * sanitizer too. */
+/* FLUSHALL and FLUSHDB concurrent with writes. A write that precedes the flush in the keyspace must
+ * precede it in the replication log, so a node that replays the log has the same keys after each
+ * round. Also runs under ThreadSanitizer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ struct writer {
     pthread_t thread;
     struct test_node *node;
     struct test_client *client;
-    const char *flush; /* in the middle of what it does, or NULL */
+    const char *flush; /* sent in the middle of the writes, or NULL */
     unsigned lcore, round;
     struct rng rng;
     struct disturb disturb;
@@ -31,7 +31,7 @@ struct writer {
     atomic_uint *finished;
 };
 
-/* No key is written twice, so what is lost or left over shows. */
+/* No key is written twice, so a lost or surviving write changes the digest. */
 static void burst_push(const struct writer *r)
 {
     char text[128];
@@ -67,7 +67,7 @@ static void *writer_main(void *arg)
     return NULL;
 }
 
-static void write_at_once(struct writer *writers)
+static void write_concurrently(struct writer *writers)
 {
     atomic_uint finished = 0;
     pthread_barrier_t start;
@@ -90,17 +90,17 @@ static void digest_take(struct test_client *c, char digest[64])
     snprintf(digest, 64, "%s", test_replies(c, NULL));
 }
 
-/* What the log said in a round, and the keys behind it. */
-struct told {
+/* A round's replication stream, and the keyspace digest after it. */
+struct round_log {
     uint8_t *bytes;
     size_t len;
     char digest[64];
 };
 
-static void race(const char *flush, struct told *told)
+static void race(const char *flush, struct round_log *logs)
 {
     struct test_node *n = test_node_new(LCORES);
-    struct test_client *asker = test_connect(n, 0);
+    struct test_client *admin = test_connect(n, 0);
     struct test_log *log = test_log_new(n);
     struct writer writers[LCORES];
     for (unsigned i = 0; i < LCORES; i++) {
@@ -114,14 +114,14 @@ static void race(const char *flush, struct told *told)
     for (unsigned round = 0; round < rounds; round++) {
         for (unsigned i = 0; i < LCORES; i++)
             writers[i].round = round;
-        write_at_once(writers);
+        write_concurrently(writers);
         test_node_run(n);
-        digest_take(asker, told[round].digest);
+        digest_take(admin, logs[round].digest);
         struct slice bytes = test_log_bytes(log);
-        told[round].bytes = malloc(bytes.len);
-        assert_non_null(told[round].bytes);
-        memcpy(told[round].bytes, bytes.data, bytes.len);
-        told[round].len = bytes.len;
+        logs[round].bytes = malloc(bytes.len);
+        assert_non_null(logs[round].bytes);
+        memcpy(logs[round].bytes, bytes.data, bytes.len);
+        logs[round].len = bytes.len;
     }
     test_log_free(log);
     test_node_free(n);
@@ -129,23 +129,23 @@ static void race(const char *flush, struct told *told)
 
 static void run_rounds(const char *flush)
 {
-    struct told *told = calloc(rounds, sizeof(*told));
-    assert_non_null(told);
-    race(flush, told);
+    struct round_log *logs = calloc(rounds, sizeof(*logs));
+    assert_non_null(logs);
+    race(flush, logs);
     struct test_node *n = test_node_new(1);
     struct test_client *c = test_connect(n, 0);
     test_node_config(n, "enable-debug-command", "yes");
     unsigned different = 0;
     for (unsigned round = 0; round < rounds; round++) {
         char digest[64];
-        test_send_pieces(c, told[round].bytes, told[round].len, 16384);
+        test_send_pieces(c, logs[round].bytes, logs[round].len, 16384);
         test_replies(c, NULL);
         digest_take(c, digest);
-        different += strcmp(digest, told[round].digest) != 0;
-        free(told[round].bytes);
+        different += strcmp(digest, logs[round].digest) != 0;
+        free(logs[round].bytes);
     }
     test_node_free(n);
-    free(told);
+    free(logs);
     assert_int_equal(different, 0);
 }
 

@@ -3,8 +3,8 @@
 #include <string.h>
 #include "check.h"
 
-/* ARGV has each command as the number of its words, and these. Behind each one a script may take so
- * long (%u) that others have their turn. */
+/* ARGV holds each command as its argument count followed by the arguments. After each command the
+ * script may loop (%u) long enough to yield. */
 #define BODY                                                              \
     "local r, at = {}, 1 while ARGV[at] do local n = tonumber(ARGV[at]) " \
     "r[table.getn(r) + 1] = redis.pcall(unpack(ARGV, at + 1, at + n)) "   \
@@ -12,7 +12,7 @@
 #define LOOPS(number) ((number) % 4 ? 0u : 20000u)
 #define TEXT_SIZE 512
 
-static void say_library(struct lane *l, unsigned number)
+static void library_load_send(struct lane *l, unsigned number)
 {
     char line[TEXT_SIZE];
     snprintf(line, sizeof(line),
@@ -29,7 +29,7 @@ static void take_library(struct lane *l)
 
 void scripted_load(struct lane *l)
 {
-    say_library(l, 0);
+    library_load_send(l, 0);
     lane_ask(l);
     take_library(l);
 }
@@ -41,7 +41,7 @@ void scripted_send(struct lane *l, const struct operation *o)
     char text[TEXT_SIZE], key_count[8], counts[OPERATION_COMMANDS_MAX][8];
     unsigned n = 3;
     if (o->loads)
-        say_library(l, o->script);
+        library_load_send(l, o->script);
     snprintf(text, sizeof(text), "-- %u\n" BODY, o->script, LOOPS(o->script));
     words[0] = o->function ? "FCALL" : "EVAL";
     words[1] = o->function ? "f" : text;

@@ -1,13 +1,12 @@
-/* Operations whose commands a script calls, in the place of MULTI and EXEC. All these scripts do
- * the same, but each number makes one of its own, of which nobody knows yet what it touches: it
- * runs with the whole keyspace at first, then with the keys that it declares, and begins anew when
- * it reaches for another one. */
+/* Runs an operation's commands in a script instead of MULTI and EXEC. All scripts behave alike, but
+ * each number gives a distinct one whose key usage the node has yet to learn. It first runs with
+ * the whole keyspace, then with its declared keys, and restarts if it uses another key. */
 #pragma once
 #include "lane.h"
 
-/* Asks for o, which has a script. */
+/* Queues the request for o, which must be a scripted operation. */
 void scripted_send(struct lane *l, const struct operation *o);
-/* Takes what is replied before o's own reply. */
+/* Consumes the replies that precede o's own reply. */
 void scripted_take(struct lane *l, const struct operation *o);
-/* Any function may be called from now on. */
+/* Loads the function library. Call it before any operation that uses FCALL. */
 void scripted_load(struct lane *l);

@@ -1,5 +1,5 @@
-"""The tasks of celery.sh's worker. SERVER is host:port of the Redis server, VISIBLE after how many seconds a message
-that nobody has acknowledged is given to another worker."""
+"""Tasks for celery_worker.py. SERVER is the server's host:port. VISIBLE is the visibility timeout in seconds, after
+which an unacknowledged message is redelivered."""
 import os
 import time
 
@@ -40,7 +40,7 @@ def never_lucky(self):
 
 @app.task(bind=True, acks_late=True)
 def slow_at_first(self, seconds):
-    """Only the worker that gets it first takes its time."""
+    """Sleeps on the first delivery only."""
     if not self.request.delivery_info["redelivered"]:
         self.update_state(state="BEGUN")
         time.sleep(seconds)

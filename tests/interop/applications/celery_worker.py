@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""A Celery worker with a Redis server as broker and for results: tasks now, later, again, together, taken back, and taken
-over from a worker that died.
+"""Runs Celery with the node as broker and result backend: immediate, delayed, retried, grouped and revoked tasks, and
+redelivery after a worker dies.
 
 usage: celery_worker.py HOST PORT"""
 import os
@@ -58,7 +58,7 @@ def together():
     print("groups, chains and chords give one result")
 
 
-def taken_back():
+def revoked():
     ident = uuid()
     assert tasks.app.control.revoke(ident, reply=True, limit=1, timeout=60)
     assert fails(tasks.add.apply_async((1, 1), task_id=ident), TaskRevokedError)
@@ -66,15 +66,15 @@ def taken_back():
     wait_for("the task begins", lambda: running.state == "BEGUN", 60)
     running.revoke(terminate=True)
     assert fails(running, TaskRevokedError)
-    print("tasks are taken back, before they run and while they do")
+    print("tasks are revoked, both queued and running")
 
 
-def left_behind(first):
-    """A task whose worker dies while it runs."""
+def orphaned_task(first):
+    """Kills the worker during a task and returns that task."""
     left = tasks.slow_at_first.delay(1000)
     wait_for("the task begins", lambda: left.state == "BEGUN", 60)
     first.kill()
-    time.sleep(1)  # a worker looks for what others have left when it begins, and then seldom
+    time.sleep(1)  # a worker restores unacknowledged tasks at startup, and rarely afterwards
     return left
 
 
@@ -84,11 +84,11 @@ def main():
         now_and_later()
         again()
         together()
-        left = left_behind(first)
+        left = orphaned_task(first)
     with worker("second", VISIBLE="1"):
         assert get(left) == "done"
         print("a second worker takes over what the first one had not finished")
-        taken_back()
+        revoked()
 
 
 main()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Kamailio with its users' addresses in Redis: who has registered is found, also by a Kamailio that starts anew, until the
-registration is taken back or runs out.
+"""Runs Kamailio with its registrations in the node. They must survive a Kamailio restart and last until they are
+removed or expire.
 
 usage: kamailio.py HOST PORT"""
 import os
@@ -16,44 +16,44 @@ SIP = ("127.0.0.1", 5060)
 
 
 class Phone:
-    """Who calls, and where: sip:NAME@lab at an address of its own."""
+    """A SIP user agent, sip:NAME@lab, with its own UDP port."""
 
     def __init__(self, name):
-        self.name, self.asked = name, 0
+        self.name, self.sequence = name, 0
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(("127.0.0.1", 0))
         self.socket.settimeout(1)
         self.address = "sip:%s@127.0.0.1:%d" % (name, self.socket.getsockname()[1])
 
-    def ask(self, method, user, *headers):
-        """The answer's code and the addresses in it. Datagrams may be lost, so it is asked again for a while."""
-        self.asked += 1
+    def request(self, method, user, *headers):
+        """Sends a request and returns the status code and the contact addresses. Retries, because UDP is unreliable."""
+        self.sequence += 1
         to = "sip:%s@lab" % user
         text = "\r\n".join([
             "%s %s SIP/2.0" % (method, "sip:lab" if method == "REGISTER" else to),
-            "Via: SIP/2.0/UDP %s:%d;branch=z9hG4bK%s%d" % (*self.socket.getsockname(), self.name, self.asked),
+            "Via: SIP/2.0/UDP %s:%d;branch=z9hG4bK%s%d" % (*self.socket.getsockname(), self.name, self.sequence),
             "From: <sip:%s@lab>;tag=%s" % (self.name, self.name), "To: <%s>" % to, "Call-ID: %s" % self.name,
-            "CSeq: %d %s" % (self.asked, method), "Max-Forwards: 70", *headers, "Content-Length: 0", "", ""])
+            "CSeq: %d %s" % (self.sequence, method), "Max-Forwards: 70", *headers, "Content-Length: 0", "", ""])
         for _ in range(30):
             self.socket.sendto(text.encode(), SIP)
             try:
                 answer = self.socket.recv(65536).decode()
             except (socket.timeout, ConnectionRefusedError):
                 continue
-            if "CSeq: %d %s" % (self.asked, method) in answer:
+            if "CSeq: %d %s" % (self.sequence, method) in answer:
                 return int(answer.split()[1]), re.findall(r"<?(sip:[^>;\s]+)", "".join(re.findall("Contact:.*", answer)))
         raise SystemExit("FAIL: no answer to %s" % method)
 
     def register(self, seconds):
-        code, addresses = self.ask("REGISTER", self.name, "Contact: <%s>" % self.address, "Expires: %d" % seconds)
+        code, addresses = self.request("REGISTER", self.name, "Contact: <%s>" % self.address, "Expires: %d" % seconds)
         assert code == 200
         return addresses
 
     def call(self, user):
-        return self.ask("INVITE", user)
+        return self.request("INVITE", user)
 
     def finds(self, other):
-        """Asks again while it is not so, and prints what was answered instead."""
+        """Calls other until the registrar redirects to its address. Prints any other response."""
         def found():
             answer = self.call(other.name)
             if answer != (302, [other.address]):
@@ -63,8 +63,8 @@ class Phone:
 
 
 def kamailio(server):
-    folder = os.path.dirname(os.path.abspath(__file__))
-    return Started("kamailio", "-DD", "-f", os.path.join(folder, "kamailio.cfg"), "-Y", folder, "-A", 'SERVER="redis://%s/5"' % server)
+    directory = os.path.dirname(os.path.abspath(__file__))
+    return Started("kamailio", "-DD", "-f", os.path.join(directory, "kamailio.cfg"), "-Y", directory, "-A", 'SERVER="redis://%s/5"' % server)
 
 
 def main():
@@ -87,7 +87,7 @@ def main():
         assert carl.call("bert") == (404, [])
         carl.register(1)
         wait_for("a registration runs out", lambda: anna.call("carl") == (404, []))
-        # Kamailio itself no longer gives it out, and deletes it a moment later.
+        # Kamailio stops returning an expired registration slightly before it deletes it.
         wait_for("only anna is left", lambda: len(client.call("KEYS", "location:entry::*")) == 1)
         assert second.end() == 0
     print("after a restart, too, until the registration is taken back or runs out")

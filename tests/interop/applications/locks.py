@@ -1,7 +1,9 @@
 #!/usr/bin/python3
-"""Locks of redis-py and Django: processes that contend for one count lose nothing, and a dead holder's lock runs out.
+"""Tests the locks of redis-py and Django: contending processes lose no update, and a dead holder's lock expires.
 
-usage: locks.py HOST PORT [cluster]      cluster: of three nodes, which this makes of them first. Slots go round in it"""
+usage: locks.py HOST PORT [cluster]
+
+With "cluster", it first creates a cluster of three nodes, and migrates the locks' slot during the test."""
 import logging
 import multiprocessing
 import os
@@ -16,7 +18,7 @@ from redis.exceptions import LockError
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 CLUSTER = ["10.77.0.%d" % i for i in (1, 2, 3)] if sys.argv[3:] == ["cluster"] else []
 PROCESSES, ROUNDS = 4, 50
-TAG = "{afps}"  # slot 0: the first one to go when a cluster moves some
+TAG = "{afps}"  # slot 0, the first that a reshard moves
 
 
 def connect():
@@ -36,7 +38,7 @@ def by_django():
 
 
 def count_up(new_lock, enough, done):
-    """What only a lock makes right: its holder reads, and then writes."""
+    """Increments a counter by read-modify-write, which is correct only under the lock."""
     client, lock = connect(), new_lock()
     while done.value < ROUNDS or not enough.is_set():
         with lock:
@@ -47,7 +49,7 @@ def count_up(new_lock, enough, done):
 
 
 def contend(new_lock, meanwhile=lambda: None):
-    """Until each process has had its rounds, and meanwhile() is over."""
+    """Runs the processes until each has done ROUNDS increments and meanwhile() has returned."""
     client = connect()
     client.delete(key("count"))
     enough, done = multiprocessing.Event(), [multiprocessing.Value("i") for _ in range(PROCESSES)]
@@ -84,7 +86,7 @@ def one_holder():
     mine.release()
     assert not other.locked() and refuses(mine.release)
     assert other.acquire(blocking=False)
-    client.delete(name)  # as if it had run out
+    client.delete(name)  # as if it had expired
     assert refuses(other.extend, 5) and refuses(other.reacquire) and refuses(other.release)
     print("a lock is extended and released by its holder alone")
 
@@ -135,7 +137,7 @@ def cached():
 
 
 def move_slots():
-    """The first five, with all keys of this test, to each node in turn."""
+    """Moves the first five slots, which hold all keys of this test, to each node in turn."""
     ids = [redis.Redis(host=host).execute_command("CLUSTER MYID").decode() for host in CLUSTER]
     for source, target in zip(ids, ids[1:] + ids[:1]):
         subprocess.run(["redis-cli", "--cluster", "reshard", HOST + ":6379", "--cluster-from", source, "--cluster-to", target,
@@ -144,7 +146,7 @@ def move_slots():
 
 def main():
     if CLUSTER:
-        logging.disable()  # redis-py tells each redirect
+        logging.disable()  # redis-py logs each redirect
         subprocess.run([os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "make_cluster.sh"), *CLUSTER], check=True)
     one_holder()
     dead_holder()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""What collectors of log lines do (Logstash's redis input): several take a list's lines in batches by a script, which they
-send by its hash, and each line comes to one of them.
+"""Imitates log collectors such as Logstash's redis input: several pop batches from a list with EVALSHA, and each line
+must reach exactly one of them.
 
 usage: log_batches.py HOST PORT"""
 import multiprocessing
@@ -25,7 +25,7 @@ def ship(shipper):
 
 
 def collect(_):
-    """Its lines, in the order in which they came. An empty list is waited for."""
+    """Returns this collector's lines in arrival order. Blocks while the list is empty."""
     client, lines = redis.Redis(host=HOST, port=PORT), []
     take = client.register_script(TAKE)
     while collected.value < SHIPPERS * LINES:

@@ -1,13 +1,13 @@
 <?php
-// The page of php_sessions.py: counts how often a visitor has come. ?do=forget ends the session, ?do=die the process, which leaves
-// its lock behind.
+// The page for php_sessions.py, which counts a visitor's requests. ?do=forget destroys the session. ?do=die kills the
+// process, which leaves the session lock set.
 $what = $_GET["do"] ?? "";
 if ($what == "die") {
     ini_set("redis.session.lock_expire", "1"); // seconds
 }
 session_start();
 $count = $_SESSION["count"] ?? 0;
-usleep(1000); // in which another request would read the same count
+usleep(1000); // widens the race between concurrent requests
 $_SESSION["count"] = $count + 1;
 if ($what == "forget") {
     session_destroy();

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""PHP's sessions, locked while a request has them: requests at once count up without a loss, and a lock goes with its
-request, or runs out.
+"""Tests PHP sessions with locking: concurrent requests lose no update, and a lock is released or expires.
 
 usage: php_sessions.py HOST PORT"""
 import http.client
@@ -53,7 +52,7 @@ def main():
             counts = list(pool.map(lambda visitor: visit(visitor), VISITS * visitors))
         for i in range(VISITORS):
             assert sorted(counts[i::VISITORS]) == list(range(1, VISITS + 1)), counts[i::VISITORS]
-        print("%d requests at once are all counted" % len(counts))
+        print("%d concurrent requests are all counted" % len(counts))
 
         assert client.call("KEYS", "*_LOCK") == []
         assert 900 < client.call("TTL", "PHPREDIS_SESSION:visitor0") <= 1000

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# run.sh TEST [cluster]: the application in a laboratory, with one node of two lcores or a cluster of three nodes.
+# run.sh TEST [cluster]: runs an application test in a lab with one node of two lcores, or with three cluster nodes.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 lab=$here/../../lib/with_lab

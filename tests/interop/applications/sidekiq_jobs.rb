@@ -1,9 +1,9 @@
-# The jobs of sidekiq_worker.rb's worker, which counts them in the Redis server that REDIS_URL names.
+# Jobs for sidekiq_worker.rb. They count their runs on the server at REDIS_URL.
 require "sidekiq"
 
-Redis.silence_deprecations = true # of Sidekiq itself
+Redis.silence_deprecations = true # Sidekiq itself uses deprecated calls
 
-Sidekiq.options[:poll_interval_average] = 0.5 # seconds between two looks at what is due
+Sidekiq.options[:poll_interval_average] = 0.5 # seconds between polls for scheduled jobs
 
 class Job
   include Sidekiq::Worker
@@ -15,7 +15,7 @@ end
 
 class SecondTimeLucky
   include Sidekiq::Worker
-  sidekiq_retry_in { 1000 } # seconds, unless somebody says sooner
+  sidekiq_retry_in { 1000 } # seconds; the test reschedules the retry
 
   def perform(name)
     tries = Sidekiq.redis { |redis| redis.incr("tries:#{name}") }

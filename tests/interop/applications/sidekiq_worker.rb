@@ -1,5 +1,5 @@
 #!/usr/bin/ruby
-# Sidekiq with a worker process: jobs now, later and again, and those of a worker that is ended go to the next one.
+# Runs Sidekiq: immediate, scheduled and retried jobs, and the handover of a job when its worker shuts down.
 #
 # usage: sidekiq_worker.rb HOST PORT
 ENV["REDIS_URL"] = "redis://#{ARGV[0]}:#{ARGV[1]}/3"
@@ -20,7 +20,7 @@ def done(name)
   Sidekiq.redis { |redis| redis.get("done:#{name}").to_i }
 end
 
-# A worker process for as long as the block runs. A job that is not done a second after SIGTERM goes back to its queue.
+# Runs a worker process during the block. A job that is unfinished one second after SIGTERM is requeued.
 def worker(threads)
   log = Tempfile.new("sidekiq")
   pid = spawn("/usr/bin/sidekiq", "-r", File.join(__dir__, "sidekiq_jobs.rb"), "-c", threads.to_s, "-t", "1", %i[out err] => log.path)
@@ -66,11 +66,11 @@ def again
 end
 
 def figures
-  told = Sidekiq::Stats.new
-  [told.processed, told.failed]
+  stats = Sidekiq::Stats.new
+  [stats.processed, stats.failed]
 end
 
-# One thread: another would still wait for jobs when its process ends, and take back what this one gives away.
+# One thread only: an idle thread could fetch the requeued job again while the process shuts down.
 def handed_over
   worker(1) do
     SlowAtFirst.perform_async("slow")
@@ -84,6 +84,6 @@ Sidekiq.redis(&:flushdb)
 worker(5) do
   now_and_later
   again
-  wait_for("the worker's figures, which it tells every few seconds") { figures == [500 + 20 + 2 * 10 + 1, 10 + 1] }
+  wait_for("the worker's periodic statistics") { figures == [500 + 20 + 2 * 10 + 1, 10 + 1] }
 end
 handed_over

@@ -1,4 +1,4 @@
-"""The processes that the tests here start; and makes what all tests share (tests/lib) known to Python."""
+"""Child processes of the application tests. Importing this module also adds tests/lib to the import path."""
 import os
 import signal
 import subprocess
@@ -9,29 +9,25 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 
 class Started:
-    """A program with what it starts itself, in a process group of its own. It ends with the context, and shows what it
-    has said when the test fails.
-
-    with Started("celery", "worker") as worker:
-        worker.kill()
-    """
+    """A context manager that runs a program in its own process group and kills the group on exit. Prints the program's
+    output if the test fails."""
 
     def __init__(self, *command, **environment):
         self.command = command
-        self.said = tempfile.TemporaryFile()
+        self.log = tempfile.TemporaryFile()
         self.process = subprocess.Popen(
-            command, stdout=self.said, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, start_new_session=True,
+            command, stdout=self.log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, start_new_session=True,
             env=dict(os.environ, **environment))
 
     def runs(self):
         return self.process.poll() is None
 
     def output(self):
-        self.said.seek(0)
-        return self.said.read().decode(errors="replace")
+        self.log.seek(0)
+        return self.log.read().decode(errors="replace")
 
     def kill(self):
-        """All of it at once, with no word."""
+        """Sends SIGKILL to the whole process group."""
         try:
             os.killpg(self.process.pid, signal.SIGKILL)
         except ProcessLookupError:
@@ -39,7 +35,7 @@ class Started:
         self.process.wait()
 
     def end(self, seconds=100):
-        """As an administrator does; its exit code."""
+        """Sends SIGTERM and returns the exit status."""
         self.process.terminate()
         return self.process.wait(seconds)
 
@@ -50,4 +46,4 @@ class Started:
         self.kill()
         if kind:
             print("--- %s\n%s" % (" ".join(self.command), "\n".join(self.output().splitlines()[-40:])), flush=True)
-        self.said.close()
+        self.log.close()
