@@ -1,0 +1,38 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: debian:12
+      # The tests create network namespaces, TAP devices and mounts. --init reaps orphaned node processes.
+      options: --privileged --init
+    steps:
+      # Without git, the checkout action downloads a tarball that has no history.
+      - name: Install git
+        run: |
+          apt-get update -q
+          apt-get install -y -q --no-install-recommends git ca-certificates
+
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # scripts/check compares the tree with its baseline commit
+          persist-credentials: false
+
+      # Runs scripts/test and scripts/test --full, which install their own dependencies.
+      - name: Run the quick and full tiers
+        run: .ci/run
