@@ -47,6 +47,7 @@ lab_tests = {
   'orphan_connections': [files('lab/orphan_connections.sh')],
   'save': [files('lab/save.sh')],
   'bad_bus': [files('lab/bad_bus.sh')],
+  'bad_member': [files('lab/bad_member.sh')],
   'bad_nodes_conf': [files('lab/bad_nodes_conf.sh')],
   'bad_frames': [files('lab/bad_frames.sh')],
   'sentinel': [files('lab/sentinel.sh')],
