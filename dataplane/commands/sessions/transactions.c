@@ -59,6 +59,10 @@ void cmd_exec(struct call *c)
         reply_error(c->reply, "ERR EXEC without MULTI");
         return;
     }
+    /* A redirection takes precedence over EXECABORT, and admission checks only the first keys. */
+    if (s->flags & SESSION_MULTI_FAILED && c->worker->node->cluster &&
+        call_is_long(c, s->transaction->arg_count))
+        return;
     if (s->flags & SESSION_MULTI_FAILED)
         reply_error(c->reply, "EXECABORT Transaction discarded because of previous errors.");
     else

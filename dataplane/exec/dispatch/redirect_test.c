@@ -388,6 +388,25 @@ static void test_asking_lives_until_a_long_command_runs(void **state)
               "+QUEUED\r\n*1\r\n:2200\r\n-MOVED 3300 10.0.0.2:6379\r\n");
 }
 
+/* As for a short transaction, the error about the slots takes precedence over EXECABORT. */
+static void test_a_long_failed_transaction_checks_its_slots(void **state)
+{
+    struct fixture *f = *state;
+    f->view->slots[SLOT_B] = CLUSTER_VIEW_SELF;
+    for (int crosses = 0; crosses < 2; crosses++) {
+        TEST_SAYS(f->client, "MULTI\r\n", "+OK\r\n");
+        send_many(f->client, true, 1100, -1);
+        assert_string_equal(test_replies(f->client, NULL), "+QUEUED\r\n");
+        if (crosses)
+            TEST_SAYS(f->client, "SET a 1\r\n", "+QUEUED\r\n");
+        TEST_SAYS(f->client, "GET\r\n", "-ERR wrong number of arguments for 'get' command\r\n");
+        TEST_SAYS(f->client, "EXEC\r\n",
+                  crosses ? "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
+                          : "-EXECABORT Transaction discarded because of previous errors.\r\n");
+        TEST_SAYS(f->client, "EXISTS b\r\nEXEC\r\n", ":0\r\n-ERR EXEC without MULTI\r\n");
+    }
+}
+
 static void hold_granted(void *arg)
 {
     *(bool *)arg = true;
@@ -552,6 +571,7 @@ int main(void)
         TEST(test_sharded_channels),
         TEST(test_slots_and_their_keys),
         TEST(test_asking_lives_until_a_long_command_runs),
+        TEST(test_a_long_failed_transaction_checks_its_slots),
         TEST(test_asking_lives_until_a_busy_key_is_free),
         TEST(test_a_key_on_its_way_is_waited_for),
         TEST(test_many_keys_are_checked_in_pieces),
