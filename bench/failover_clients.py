@@ -62,23 +62,23 @@ def rejoin(nodes: list[Node]) -> None:
 def main() -> None:
     count, timeout_ms = map(int, sys.argv[1:])
     with tempfile.TemporaryDirectory() as directory:
-        stock = stock_nodes(range(7001, 7005), directory, timeout_ms)
+        redis = stock_nodes(range(7001, 7005), directory, timeout_ms)
         try:
             ours = [Ours(i) for i in range(1, 5)]
-            for nodes in ours, stock:
+            for nodes in ours, redis:
                 nodes[0].call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
                 form(nodes)
             for _ in range(count):
                 run("killed", ours, {}, "default")
                 rejoin(ours)
-                run("redis", stock, {}, "default")
-                rejoin(stock)
+                run("redis", redis, {}, "default")
+                rejoin(redis)
                 for case, settings in ("gone", "default"), ("timeouts", "timeouts"):
                     run(case, ours, {"silence": fail_machine}, settings)
                     neighbour(ours[2], "del")
                     rejoin(ours)
         finally:
-            for node in stock:
+            for node in redis:
                 node.kill()
 
 

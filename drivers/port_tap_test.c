@@ -327,7 +327,7 @@ static void test_report(void **state)
     assert_non_null(strstr(text, "checksums in software"));
     assert_non_null(strstr(text, "no hugepages"));
     assert_non_null(strstr(text, "2047 buffers of 2048 bytes"));
-    assert_non_null(strstr(text, "lcores: 1: 0 on CPU "));
+    assert_non_null(strstr(text, "lcores: 1 in total; lcore 0 on CPU "));
     free(text);
     port_close(port);
 }

@@ -50,11 +50,11 @@ void report_write(struct port *port, const struct eal *eal, FILE *out)
     report_offloads(info->caps, out);
     report_memory(eal, out);
     if (info->numa_node >= 0)
-        fprintf(out, "NUMA: the port is on node %d\n", info->numa_node);
+        fprintf(out, "NUMA: the port is on NUMA node %d\n", info->numa_node);
     else
-        fprintf(out, "NUMA: the port's node is unknown\n");
-    fprintf(out, "lcores: %d:", eal->lcore_count);
+        fprintf(out, "NUMA: the port's NUMA node is unknown\n");
+    fprintf(out, "lcores: %d in total;", eal->lcore_count);
     for (int i = 0; i < eal->lcore_count; i++)
-        fprintf(out, " %d on CPU %d (node %d)%s", i, eal->lcore[i].cpu, eal->lcore[i].numa_node,
-                i + 1 < eal->lcore_count ? "," : "\n");
+        fprintf(out, " lcore %d on CPU %d (NUMA node %d)%s", i, eal->lcore[i].cpu,
+                eal->lcore[i].numa_node, i + 1 < eal->lcore_count ? "," : "\n");
 }

@@ -26,7 +26,7 @@ const char doctor_usage[] =
     "  user  the node will not start as the current user\n"
     "  slow  the node will start, with lower performance\n"
     "\n"
-    "Exit status: 0 no findings, 1 findings, 2 invalid usage or configuration.\n";
+    "Exit status: 0 no findings, 1 findings, 2 invalid argument or directive.\n";
 
 /* All state of one doctor run. */
 struct run {

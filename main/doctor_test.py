@@ -242,8 +242,8 @@ def server(m: Machine) -> None:
     m.finds(config + "hugepages no\n", ("disables hugepages", "hugepages auto"))
 
     with m.without("/sys/devices/system/cpu/isolated", "\n"):
-        m.finds(config, ("other programs can run on the lcores' CPUs (10-13)", "isolcpus=12-15 "))
-    m.finds(config.replace("lcores 10-13", "lcores 9-12"), ("other programs can run on the lcores' CPUs (9)", "lcores 10-13"))
+        m.finds(config, ("lcores run on CPUs 10-13, which", "isolcpus=12-15 "))
+    m.finds(config.replace("lcores 10-13", "lcores 9-12"), ("lcores run on CPU 9, which", "lcores 10-13"))
     with m.without("/sys/devices/system/cpu/cpu12/cpufreq/scaling_governor", "powersave\n"):
         m.finds(config, ('CPUs 12 use the "powersave" governor', "echo performance"))
     m.hugepages(0, 500, 500)
@@ -252,14 +252,14 @@ def server(m: Machine) -> None:
             ("the NIC is on NUMA node 1, but lcores run on another NUMA node (CPUs 2-3)", "lcores 12-13"))
 
     # The requested number of CPUs, on the NIC's NUMA node.
-    m.finds(config.replace("lcores 10-13", "lcores 3"), ("lcores' CPUs (8-9,14)", "lcores 11-13"))
+    m.finds(config.replace("lcores 10-13", "lcores 3"), ("lcores run on CPUs 8-9,14, which", "lcores 11-13"))
     m.finds(config.replace(NIC, MATE), (f"there is no device {MATE}; available NICs: {NIC}", "slotwire doctor"))
 
 
 def two_nodes(m: Machine) -> None:
     """All lcores fit on the second NUMA node, and the port has no NUMA affinity."""
     m.computer(2, 2, "", "0-3")
-    m.finds("nic tap:sw0\nlcores 2\n", ("lcores' CPUs (0-1)", "isolcpus=2-3 "))
+    m.finds("nic tap:sw0\nlcores 2\n", ("lcores run on CPUs 0-1, which", "isolcpus=2-3 "))
 
 
 def second_threads(m: Machine) -> None:
@@ -268,22 +268,22 @@ def second_threads(m: Machine) -> None:
     for cpu in range(8):
         m.write(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list", f"{cpu % 4},{cpu % 4 + 4}\n")
     config = "nic tap:sw0\nlcores "
-    m.finds(config + "2\n", ("lcores' CPUs (0-1)", "isolcpus=2-3,6-7 nohz_full=2-3,6-7 "))
-    m.finds(config + "2\n", ("lcores' CPUs (0-1)", '# then set "lcores 2-3"'))
+    m.finds(config + "2\n", ("lcores run on CPUs 0-1, which", "isolcpus=2-3,6-7 nohz_full=2-3,6-7 "))
+    m.finds(config + "2\n", ("lcores run on CPUs 0-1, which", '# then set "lcores 2-3"'))
     with m.without("/sys/devices/system/cpu/isolated", "2-3\n"):
         m.finds(config + "2-3\n", ("lcores' SMT siblings (CPUs 6-7)", "isolcpus=2-3,6-7 "))
     with m.without("/sys/devices/system/cpu/isolated", "2-3,6-7\n"):
         m.finds(config + "2-3\n")
         m.finds(config + "2-3,6-7\n")
-        m.finds(config + "1-2\n", ("lcores' CPUs (1)", 'set "lcores 2-3" in the configuration'))
+        m.finds(config + "1-2\n", ("lcores run on CPU 1, which", 'set "lcores 2-3" in the configuration'))
     # A whole core is left to the system, with fewer lcores where it must be.
     for used, others in ("4-7", "1-3"), ("0-3", "4-7"):
         with m.without("/sys/devices/system/cpu/isolated", used + "\n"):
             m.finds(config + used + "\n", (f"lcores' SMT siblings (CPUs {others})", "isolcpus=1-3,5-7 "))
             m.finds(config + used + "\n", ("SMT siblings", '# then set "lcores 1-3"'))
-    m.finds(config + "7\n", ("lcores' CPUs (0-6)", "isolcpus=1-3,5-7 "))
+    m.finds(config + "7\n", ("lcores run on CPUs 0-6, which", "isolcpus=1-3,5-7 "))
     # The kernel honours only the first isolcpus.
-    m.finds(config + "2\n", ("lcores' CPUs (0-1)", "     Fix: mkdir -p /etc/default/grub.d; "))
+    m.finds(config + "2\n", ("lcores run on CPUs 0-1, which", "     Fix: mkdir -p /etc/default/grub.d; "))
     with m.without("/sys/devices/system/cpu/isolated", "2-3\n"):
         m.finds(config + "2-3\n", ("SMT siblings", "first remove the existing isolcpus, nohz_full and rcu_nocbs from "))
     # No finding if the only sibling is CPU 0, which is never isolated.
@@ -458,7 +458,7 @@ def virtual_machines(m: Machine) -> None:
     with m.without("/proc/stat", "cpu  1000 0 1000 7700 0 0 0 300 0 0\n"):
         m.finds(config, ("taken 3.0% of this virtual machine's CPU time", "virsh vcpupin"))
     with m.without("/sys/devices/system/cpu/isolated", "\n"):
-        m.finds(config, ("lcores' CPUs (1)", "isolcpus=1-1 nohz_full=1-1 rcu_nocbs=1-1"))
+        m.finds(config, ("lcores run on CPU 1, which", "isolcpus=1-1 nohz_full=1-1 rcu_nocbs=1-1"))
     m.finds("nic tap:sw0\nlcores 2\n", ("2 lcores on 2 CPUs leave no CPU", "lcores 1"))
 
 

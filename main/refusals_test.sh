@@ -147,6 +147,7 @@ rm b.conf
 "$node" --test-config a.conf --pidfile /no/such/folder/pid | grep -q "can't write pidfile '/no/such/folder/pid': No such" ||
   { echo "FAILED: a pidfile without a folder"; failed=1; }
 "$node" --help | grep -q maxmemory || { echo "FAILED: --help"; failed=1; }
+[[ $("$node" --help) == *"Values: no yes clients"* ]] || { echo "FAILED: --help lists no enum values"; failed=1; }
 "$node" --version | grep -q slotwire || { echo "FAILED: --version"; failed=1; }
 # The stock configuration of Redis, as its package installs it, and what it says of itself.
 stock=/etc/redis/redis.conf

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "config.h"
+#include "reserve.h"
 
 #define COLUMNS 80
 #define INDENT "      "
@@ -11,7 +12,8 @@ static const char introduction[] =
     "Usage: slotwire [FILE] [--directive value ...]\n"
     "       slotwire --test-config [FILE] [--directive value ...]\n"
     "       slotwire doctor [FILE] [--directive value ...]\n"
-    "       slotwire --help | --version\n"
+    "       slotwire [doctor] --help\n"
+    "       slotwire --version\n"
     "\n"
     "Runs a Redis-compatible server or Redis Cluster node on a DPDK port.\n"
     "\n"
@@ -28,6 +30,9 @@ static const char introduction[] =
     "Examples:\n"
     "  slotwire --nic tap:sw0 --ip 10.77.0.1/24\n"
     "  slotwire /etc/slotwire/slotwire.conf --loglevel debug\n"
+    "\n"
+    "The directives include, user and rename-command are not listed below; see\n"
+    "docs/reference/directives.md.\n"
     "\n"
     "Directives (CONFIG SET cannot change those marked \"startup only\"):\n";
 
@@ -49,6 +54,18 @@ static void print_wrapped(const char *text, size_t column)
     putchar('\n');
 }
 
+/* Prints the values "a|b|c" of an enum directive as "Values: a b c". */
+static void print_choices(const char *choices)
+{
+    static const char start[] = INDENT "Values:";
+    char *words = must_strndup(choices, strlen(choices));
+    for (char *bar = strchr(words, '|'); bar != NULL; bar = strchr(bar, '|'))
+        *bar = ' ';
+    fputs(start, stdout);
+    print_wrapped(words, strlen(start));
+    free(words);
+}
+
 static void print_directive(const struct config *defaults, int index)
 {
     int flags = config_option_flags(index);
@@ -60,6 +77,9 @@ static void print_directive(const struct config *defaults, int index)
     const char *start = flags & ACCEPTED ? INDENT "Accepted without effect:" : &INDENT[1];
     fputs(start, stdout);
     print_wrapped(config_option_help(index), strlen(start));
+    const char *choices = config_option_choices(index);
+    if (choices != NULL)
+        print_choices(choices);
 }
 
 void usage_print(void)

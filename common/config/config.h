@@ -141,6 +141,8 @@ int config_option_count(void);
 const char *config_option_name(int index);
 int config_option_flags(int index);
 const char *config_option_help(int index);
+/* Returns the allowed values of an enum directive as "a|b|c", or NULL for any other directive. */
+const char *config_option_choices(int index);
 /* What helps who gives two values and means both, of which the last one counts; NULL: of this
  * directive nobody means two. */
 const char *config_option_more(int index);

@@ -73,6 +73,12 @@ const char *config_option_help(int index)
     return option_row(index)->help;
 }
 
+const char *config_option_choices(int index)
+{
+    const struct option *option = option_resolve(index);
+    return option->kind == OPTION_ENUM ? option->text : NULL;
+}
+
 #define MORE_ADDRESSES "use floating-ip for additional addresses"
 
 const char *config_option_more(int index)

@@ -150,7 +150,8 @@ static void check_iommu(const struct doctor_machine *m, struct doctor_findings *
              "%s in the BIOS or UEFI settings first",
              m->intel ? "VT-d" : "the IOMMU");
     snprintf(found->remedy, sizeof(found->remedy),
-             DOCTOR_GRUB "%siommu=pt" DOCTOR_GRUB_END("iommu"), m->intel ? "intel_iommu=on " : "");
+             DOCTOR_GRUB "%siommu=pt" DOCTOR_GRUB_END("iommu") "   # then reboot the machine",
+             m->intel ? "intel_iommu=on " : "");
 }
 
 static void check_firmware(const struct doctor_device *d, struct doctor_findings *findings)

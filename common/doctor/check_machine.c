@@ -168,6 +168,14 @@ static const char *lcores_write(const struct doctor_cpus *cpus, char text[DOCTOR
     return text;
 }
 
+/* Returns the explanation to append to a suggested lcores directive for one CPU, or "". */
+static const char *lcores_hint(const struct doctor_cpus *cpus)
+{
+    return doctor_cpus_count(cpus) == 1
+               ? " (N-N selects CPU N; a single number is a count of lcores)"
+               : "";
+}
+
 /* The kernel honours only the first isolcpus parameter, so an existing one must be removed. */
 static void suggest_isolation(const struct doctor_machine *m, const struct proposal *proposal,
                               struct doctor_finding *found)
@@ -177,11 +185,11 @@ static void suggest_isolation(const struct doctor_machine *m, const struct propo
     lcores_write(&proposal->apart, all);
     snprintf(found->remedy, sizeof(found->remedy),
              "%s" DOCTOR_GRUB "isolcpus=%s nohz_full=%s rcu_nocbs=%s" DOCTOR_GRUB_END(
-                 "cpus") "   # then set \"lcores %s\"",
+                 "cpus") "   # then set \"lcores %s\"%s and reboot the machine",
              again ? "first remove the existing isolcpus, nohz_full and rcu_nocbs from "
                      "/etc/default/grub and /etc/default/grub.d, then run: "
                    : "",
-             all, all, all, lcores_write(&proposal->lcores, ours));
+             all, all, all, lcores_write(&proposal->lcores, ours), lcores_hint(&proposal->lcores));
 }
 
 /* Checks that the SMT siblings of isolated lcore CPUs are isolated too: a busy sibling takes half
@@ -235,13 +243,14 @@ static void check_isolation(const struct doctor_machine *m, const struct doctor_
     if (!propose_apart(m, device, needs->lcore_count, &proposal))
         proposal.lcores = proposal.apart = cpus_propose(m, device, needs->lcore_count);
     struct doctor_cpus rest = doctor_cpus_minus(&proposal.apart, &m->isolated);
+    bool one = doctor_cpus_count(&shared) == 1;
     snprintf(found->what, sizeof(found->what),
-             "other programs can run on the lcores' CPUs (%s), which are not isolated",
-             doctor_cpus_write(&shared, now));
+             "lcores run on %s %s, which %s not isolated from other programs", one ? "CPU" : "CPUs",
+             doctor_cpus_write(&shared, now), one ? "is" : "are");
     if (doctor_cpus_count(&rest) == 0)
         snprintf(found->remedy, sizeof(found->remedy),
-                 "set \"lcores %s\" in the configuration to use isolated CPUs",
-                 lcores_write(&proposal.lcores, text));
+                 "set \"lcores %s\" in the configuration to use isolated CPUs%s",
+                 lcores_write(&proposal.lcores, text), lcores_hint(&proposal.lcores));
     else
         suggest_isolation(m, &proposal, found);
 }
@@ -279,8 +288,8 @@ static void check_numa(const struct doctor_machine *m, const struct doctor_devic
     snprintf(found->what, sizeof(found->what),
              "the NIC is on NUMA node %d, but lcores run on another NUMA node (CPUs %s)",
              device->numa_node, doctor_cpus_write(&away, far));
-    snprintf(found->remedy, sizeof(found->remedy), "set \"lcores %s\" in the configuration",
-             lcores_write(&chosen, text));
+    snprintf(found->remedy, sizeof(found->remedy), "set \"lcores %s\" in the configuration%s",
+             lcores_write(&chosen, text), lcores_hint(&chosen));
 }
 
 static void check_steal(const struct doctor_machine *m, struct doctor_findings *findings)
@@ -315,7 +324,8 @@ static void check_kernel(const struct doctor_machine *m, const struct doctor_dev
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_KERNEL, false);
     snprintf(found->what, sizeof(found->what), "Linux %d.%d %s", m->linux_major, m->linux_minor,
              lacks);
-    snprintf(found->remedy, sizeof(found->remedy), "apt install linux-image-amd64; reboot");
+    snprintf(found->remedy, sizeof(found->remedy),
+             "apt install linux-image-amd64   # then reboot the machine");
 }
 
 static void check_lock(const struct doctor_machine *m, const struct doctor_needs *needs,

@@ -98,7 +98,7 @@ const struct doctor_device *doctor_check(const struct doctor_machine *machine,
 
 /* Wrap kernel parameters in a command that applies them from the next boot. */
 #define DOCTOR_GRUB "mkdir -p /etc/default/grub.d; echo 'GRUB_CMDLINE_LINUX=\"$GRUB_CMDLINE_LINUX "
-#define DOCTOR_GRUB_END(file) "\"' > /etc/default/grub.d/" file ".cfg; update-grub; reboot"
+#define DOCTOR_GRUB_END(file) "\"' > /etc/default/grub.d/" file ".cfg; update-grub"
 
 /* For the check_*.c files: appends a finding, which the caller fills in. */
 struct doctor_finding *doctor_add_finding(struct doctor_findings *findings, enum doctor_topic topic,

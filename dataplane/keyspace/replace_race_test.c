@@ -114,7 +114,7 @@ static void *reader_main(void *arg)
         CHECK(first == second || first == second + 1);
         CHECK(second >= last[writer]);
         last[writer] = second;
-        struct key key = key_at(filler, SLOT_ONE, "beside", i % FILLER_KEYS);
+        struct key key = key_at(filler, SLOT_ONE, "filler", i % FILLER_KEYS);
         if (i / FILLER_KEYS % 2 == 0)
             store(ks, &key, slice_str("x"));
         else

@@ -149,7 +149,7 @@ static void replaced_entries_are_freed_after_one_iteration(void **state)
 static void slot_grow(struct ks *ks, uint16_t slot)
 {
     for (unsigned i = 0; i < 1000; i++)
-        test_set(ks, test_key_in(slot, "beside:%u", i), "x", EXPIRY_NONE);
+        test_set(ks, test_key_in(slot, "filler:%u", i), "x", EXPIRY_NONE);
 }
 
 /* The prefetched position is only a hint: the key may have been moved, deleted or recreated

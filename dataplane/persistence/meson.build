@@ -22,8 +22,8 @@ if cmocka.found()
       suite: 'unit', timeout: 120)
   endforeach
   # As redis-server 7.0.15 wrote them, with and without compression.
-  rdb_folder = meson.current_source_dir() / 'testing/rdb_file_fuzz_seeds'
-  rdb_files = [rdb_folder / 'all', rdb_folder / 'plain']
+  rdb_dir = meson.current_source_dir() / 'testing/rdb_file_fuzz_seeds'
+  rdb_files = [rdb_dir / 'all', rdb_dir / 'plain']
   test('persistence/rdb_load',
     executable('persistence_rdb_load_test', 'rdb_load_test.c', dependencies: [persistence_dep, cmocka]),
     args: rdb_files + rdb_seeds, suite: 'unit', timeout: 120)

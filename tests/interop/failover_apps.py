@@ -26,7 +26,7 @@ def now_ms():
 
 class Application(threading.Thread):
     """One application process. settings is "default", "timeouts" (the library's options for unresponsive nodes), or
-    "told" (like default, but without a topology refresh on reconnect, so the server has to redirect it)."""
+    "redirect" (like default, but without a topology refresh on reconnect, so the server has to redirect it)."""
 
     def __init__(self, library, nodes, settings="default"):
         super().__init__(daemon=True)

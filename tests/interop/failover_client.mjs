@@ -2,7 +2,7 @@
 // mode. Each success prints "@ OPERATION NOW_MS SINCE_MS", where SINCE_MS is when the write started or the message was
 // sent.
 //
-// usage: failover_client.mjs LIBRARY default|timeouts|told TAG HOST:PORT...
+// usage: failover_client.mjs LIBRARY default|timeouts|redirect TAG HOST:PORT...
 // LIBRARY is the npm package, failover_apps.py describes the settings, TAG is the keys' hash tag, and the first node is
 // the one that will be killed.
 import Redis from "ioredis";
@@ -30,7 +30,7 @@ function ioredis({ Cluster }) {
   };
 }
 function nodeRedis({ createCluster }) {
-  const options = settings === "told" ? { topologyRefreshOnReconnectionAttemptStrategy: false } : !hasTimeouts ? {} : {
+  const options = settings === "redirect" ? { topologyRefreshOnReconnectionAttemptStrategy: false } : !hasTimeouts ? {} : {
     defaults: { pingInterval: 1000, socket: { connectTimeout: 1000, socketTimeout: 2000, reconnectStrategy: 500 } },
     topologyRefreshOnReconnectionAttemptStrategy: 1000, // of version 6
   };

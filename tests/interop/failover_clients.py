@@ -20,7 +20,7 @@ WAIT_FOR_THE_NODE = {"redis5"}
 def main():
     nodes = [Ours(i) for i in range(1, 5)]
     form(nodes)
-    with Applications(LIBRARIES, nodes, "told") as apps:
+    with Applications(LIBRARIES, nodes, "redirect") as apps:
         apps.kill_primary()
         print("the replica leads after %d ms" % (apps.leads - apps.killed), flush=True)
         end = time.monotonic() + TIMEOUT_S

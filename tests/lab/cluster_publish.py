@@ -68,14 +68,14 @@ def channel_of(node):
     return next(c for c in (b"c%d" % n for n in range(1000)) if node.call("EXISTS", c) == 0)
 
 
-def shards(ours, stock):
+def shards(ours, redis):
     """Creates three shards with one replica each: slotwire to Redis, slotwire to slotwire, Redis to slotwire."""
-    pairs = [(ours[0], stock[1]), (ours[1], ours[2]), (stock[0], ours[3])]
+    pairs = [(ours[0], redis[1]), (ours[1], ours[2]), (redis[0], ours[3])]
     tool_ok("create", *(p for p, _ in pairs), "--cluster-yes")
     all_ok([p for p, _ in pairs])
     for primary, replica in pairs:
         tool_ok("add-node", replica, pairs[0][0], "--cluster-slave", "--cluster-master-id", primary.id())
-    all_ok(ours + stock)
+    all_ok(ours + redis)
     for primary, replica in pairs:
         within(40, "%r follows %r" % (replica, primary), lambda r=replica: r.call("ROLE")[3] == b"connected")
     return pairs
@@ -97,14 +97,14 @@ def lines_about_lost():
         return log.read().count("Pub/Sub messages for other nodes were dropped")
 
 
-def bursts(ours, stock, pairs):
+def bursts(ours, redis, pairs):
     # An inbound link is listed only after a known node has sent a message on it.
     for node in ours:
-        within(60, "%r has its links" % node, lambda n=node: len(links(n)) == 2 * (len(ours + stock) - 1))
+        within(60, "%r has its links" % node, lambda n=node: len(links(n)) == 2 * (len(ours + redis) - 1))
     before = [links(node) for node in ours]
-    for publisher in ours[0], stock[0]:
-        all_receive(publisher, "PUBLISH", b"news", ours + stock, BURST)
-        all_receive(publisher, "PUBLISH", b"news", ours + stock, LONG)
+    for publisher in ours[0], redis[0]:
+        all_receive(publisher, "PUBLISH", b"news", ours + redis, BURST)
+        all_receive(publisher, "PUBLISH", b"news", ours + redis, LONG)
     for pair in pairs:
         channel = channel_of(pair[0])
         for publisher in pair:
@@ -115,9 +115,9 @@ def bursts(ours, stock, pairs):
         expect("messages of %r that were lost" % node, lost(node), 0)
 
 
-def one_node_stalls(ours, stock):
+def one_node_stalls(ours, redis):
     publisher, stalled = ours[0], ours[3]
-    others = [n for n in ours + stock if n is not stalled]
+    others = [n for n in ours + redis if n is not stalled]
     publisher.call("CONFIG", "SET", "cluster-node-timeout", 2000)
     stalled.pause()
     all_receive(publisher, "PUBLISH", b"news", others, BURST)
@@ -132,13 +132,13 @@ def one_node_stalls(ours, stock):
 def main():
     ours = [Ours(i) for i in range(1, 5)]
     with tempfile.TemporaryDirectory() as directory:
-        stock = stock_nodes([7500, 7501], directory, TIMEOUT_MS)
+        redis = stock_nodes([7500, 7501], directory, TIMEOUT_MS)
         try:
-            pairs = shards(ours, stock)
-            bursts(ours, stock, pairs)
-            one_node_stalls(ours, stock)
+            pairs = shards(ours, redis)
+            bursts(ours, redis, pairs)
+            one_node_stalls(ours, redis)
         finally:
-            end_stock(stock)
+            end_stock(redis)
 
 
 end_with(main)

@@ -16,7 +16,7 @@ from resp import Client  # noqa: E402
 from stock import Stock, ask, info, standing, wait_for  # noqa: E402
 
 HERE, SENTINEL = "10.77.0.254", 26401
-NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "stock.lab"}
+NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "redis.lab"}
 
 
 class NameServer:
@@ -65,17 +65,17 @@ def lab(node, action):
 
 
 def primary_that_moves(one, two):
-    with Stock(HERE, 6379, "--repl-diskless-sync-delay", "0") as stock:
-        stock.client.call("SET", "from", "stock")
+    with Stock(HERE, 6379, "--repl-diskless-sync-delay", "0") as redis:
+        redis.client.call("SET", "from", "redis")
         one.call("SET", "from", "one")
         point("moves.lab", HERE)
         expect("REPLICAOF", two.call("REPLICAOF", "moves.lab", 6379), b"OK")
         follows(two, "moves.lab", 6379)
         expect("REPLICAOF again", two.call("REPLICAOF", "MOVES.lab", 6379), b"OK Already connected to specified master")
-        expect("data", two.call("GET", "from"), b"stock")
+        expect("data", two.call("GET", "from"), b"redis")
         expect("ROLE", two.call("ROLE")[1], b"moves.lab")
         point("moves.lab", "10.77.0.1")
-        stock.client.call("CLIENT", "KILL", "TYPE", "replica")
+        redis.client.call("CLIENT", "KILL", "TYPE", "replica")
         wait_for("data of the new address", lambda: two.call("GET", "from") == b"one")
         follows(two, "moves.lab", 6379)
         expect("CONFIG REWRITE", two.call("CONFIG", "REWRITE"), b"OK")
@@ -92,24 +92,24 @@ def primary_that_moves(one, two):
 
 def same_as_stock(one, two):
     """Compares replies and INFO with a redis-server."""
-    with Stock(HERE, 7530) as stock:
-        for client in (one, stock.client):
+    with Stock(HERE, 7530) as redis:
+        for client in (one, redis.client):
             client.call("FLUSHALL")
             client.call("MSET", "a", 1, "b", 2)
         for port, key in ((6379, "a"), (6379, "b"), (6379, "c")):
             words = ["MIGRATE", "two.lab", port, key, 0, 5000, "REPLACE"]
-            expect("%r" % words, one.call(*words), stock.client.call(*words))
+            expect("%r" % words, one.call(*words), redis.client.call(*words))
         expect("keys that went", two.call("EXISTS", "a", "b"), 2)
-        for client in (one, stock.client):
+        for client in (one, redis.client):
             client.call("SET", "a", 1)
         got, want = [], []
-        for client, results in ((one, got), (stock.client, want)):
+        for client, results in ((one, got), (redis.client, want)):
             results += [client.call("MIGRATE", "none.lab", 6379, "a", 0, 5000), client.call("REPLICAOF", "none.lab", 6379)]
             seen = info(client)
             results += [seen[k] for k in ("role", "master_host", "master_port", "master_link_status")]
             client.call("REPLICAOF", "NO", "ONE")
         expect("a name without an address", got, want)
-    print("host_names: as stock: %r" % got, flush=True)
+    print("host_names: same as Redis: %r" % got, flush=True)
 
 
 def mute_resolver(one, two, server):
@@ -130,7 +130,7 @@ def mute_resolver(one, two, server):
 def sentinel(servers):
     """servers is a list of addresses, the primary first. The primary is stopped and returns as a replica."""
     with tempfile.TemporaryDirectory() as directory, Stock(
-            *servers[0], "--replica-announce-ip", NAMES[servers[0][0]], "--repl-diskless-sync-delay", "0") as stock:
+            *servers[0], "--replica-announce-ip", NAMES[servers[0][0]], "--repl-diskless-sync-delay", "0") as redis:
         for server in servers[1:]:
             ask(server, "CONFIG", "SET", "replica-announce-ip", NAMES[server[0]])
             ask(server, "REPLICAOF", NAMES[servers[0][0]], servers[0][1])
@@ -145,9 +145,9 @@ def sentinel(servers):
         try:
             wait_for("Sentinel", lambda: ask((HERE, SENTINEL), "PING"))
             settled(servers, None)
-            stock.end()
+            redis.end()
             settled(servers[1:], NAMES[servers[0][0]])
-            stock.start()
+            redis.start()
             leader = settled(servers, None)
             wait_for("Sentinel to fail over", lambda: ask((HERE, SENTINEL), "SENTINEL", "FAILOVER", "lab") == b"OK")
             last = settled(servers, leader)

@@ -145,13 +145,13 @@ def strangers_are_refused(nodes):
 def main():
     ours = [Ours(i) for i in (1, 2, 3)]
     with tempfile.TemporaryDirectory() as directory:
-        stock = [Stock(port, directory, "--cluster-enabled", "yes", "--cluster-node-timeout", "5000",
+        redis = [Stock(port, directory, "--cluster-enabled", "yes", "--cluster-node-timeout", "5000",
                        "--cluster-allow-replica-migration", "no", "--cluster-port", str(port + 10000),
                        *tls.server(port + 100)) for port in (7501, 7502, 7503)]
-        nodes = ours + stock
+        nodes = ours + redis
         try:
             # Primaries: slotwire, slotwire, Redis. Replicas: Redis, Redis, slotwire.
-            primaries, replicas = [ours[0], ours[1], stock[0]], [stock[1], stock[2], ours[2]]
+            primaries, replicas = [ours[0], ours[1], redis[0]], [redis[1], redis[2], ours[2]]
             tool_ok("create", *map(tls_name, primaries), "--cluster-yes", *tls.cli())
             for primary, replica in zip(primaries, replicas):
                 tool_ok("add-node", tls_name(replica), tls_name(primary), "--cluster-slave", "--cluster-master-id",
@@ -163,17 +163,17 @@ def main():
             report("redis-cli --tls --cluster create and add-node")
             on_owners(nodes, [(k, "SET", k, b"v" + k) for k in KEYS])
             clients_find_their_ports(nodes)
-            reshard(ours[0], stock[0], nodes)
-            reshard(stock[0], ours[1], nodes)
+            reshard(ours[0], redis[0], nodes)
+            reshard(redis[0], ours[1], nodes)
             reshard(ours[1], ours[0], nodes)
             strangers_are_refused(nodes)
-            fail_over(stock[0], ours[2], nodes)
-            fail_over(ours[0], stock[1], nodes)
+            fail_over(redis[0], ours[2], nodes)
+            fail_over(ours[0], redis[1], nodes)
             verify(nodes, "all keys")
             switched(nodes, "no")
             switched(nodes, "yes")
         finally:
-            end_stock(stock)
+            end_stock(redis)
 
 
 if __name__ == "__main__":

@@ -43,33 +43,33 @@ def same_data(primary, *replicas):
         wait_for("the same data", lambda r=replica: r.call("DEBUG", "DIGEST") == want)
 
 
-def both_ways(ours, stock):
+def both_ways(ours, redis):
     """slotwire replicates from Redis, then Redis from slotwire."""
-    for client in (*ours, stock.client):
+    for client in (*ours, redis.client):
         expect("a user for replicas", client.call(*COPY), b"OK")
     for client in ours:
         expect("its name", client.call("CONFIG", "SET", "masteruser", "copy", "masterauth", "hush-hush"), b"OK")
-    stock.client.call("SET", "big", b"x" * 20000000)
+    redis.client.call("SET", "big", b"x" * 20000000)
     ours[0].call("REPLICAOF", HERE, PLAIN + 100)
     ours[1].call("REPLICAOF", NODES[0], TLS_PORT)
     follows(ours[0])
     follows(ours[1])
-    same_data(stock.client, *ours)
-    line = info(stock.client)["slave0"]
+    same_data(redis.client, *ours)
+    line = info(redis.client)["slave0"]
     expect("the port that it names: " + line, "port=%d," % TLS_PORT in line and "state=online" in line, True)
-    report("a stock primary, a replica of ours, and its replica")
+    report("a Redis primary with a chain of two slotwire replicas")
     ours[0].call("REPLICAOF", "NO", "ONE")
-    stock.client.call("REPLICAOF", NODES[0], TLS_PORT)
-    follows(stock.client)
-    same_data(ours[0], ours[1], stock.client)
+    redis.client.call("REPLICAOF", NODES[0], TLS_PORT)
+    follows(redis.client)
+    same_data(ours[0], ours[1], redis.client)
     ours[0].call("CLIENT", "KILL", "TYPE", "REPLICA")
     follows(ours[1])
-    follows(stock.client)
-    same_data(ours[0], ours[1], stock.client)
-    report("a primary of ours, with a stock replica and one of ours, also after their links were cut")
+    follows(redis.client)
+    same_data(ours[0], ours[1], redis.client)
+    report("a slotwire primary with a Redis and a slotwire replica, also after a disconnect")
 
 
-def renewed(ours, stock):
+def renewed(ours, redis):
     """A new certificate applies without closing connections. One that does not match its key is rejected."""
     cut = info(ours[0], "stats")["total_connections_received"]
     files = ["CONFIG", "SET", "tls-cert-file", tls.path("client.crt"), "tls-key-file", tls.path("client.key")]
@@ -77,7 +77,7 @@ def renewed(ours, stock):
     expect("a certificate without its key: %r" % refused,
            isinstance(refused, Error) and b"does not match the certificate in tls-cert-file" in refused, True)
     expect("both", ours[0].call(*files), b"OK")
-    same_data(ours[0], ours[1], stock.client)
+    same_data(ours[0], ours[1], redis.client)
     expect("connections", info(ours[0], "stats")["total_connections_received"], cut)
     client = Client(NODES[0], TLS_PORT, tls=tls.context())
     subject = dict(pair[0] for pair in client.sock.getpeercert()["subject"])
@@ -135,14 +135,14 @@ def sentinel(ours):
         finally:
             process.kill()
             process.wait()
-    report("a stock Sentinel fails over by TLS")
+    report("Redis Sentinel fails over with TLS")
 
 
 def main():
     ours = [Client(host) for host in NODES]
-    with Stock(HERE, PLAIN, *tls.server(PLAIN + 100), *USER) as stock:
-        both_ways(ours, stock)
-        renewed(ours, stock)
+    with Stock(HERE, PLAIN, *tls.server(PLAIN + 100), *USER) as redis:
+        both_ways(ours, redis)
+        renewed(ours, redis)
     bad_primaries(ours)
     sentinel(ours)
     for host in NODES:

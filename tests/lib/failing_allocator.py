@@ -33,7 +33,7 @@ class FailingAllocator:
         os.close(fd)
 
     def variables(self):
-        # AddressSanitizer refuses to start unless it is the first library or is told not to check.
+        # AddressSanitizer refuses to start unless it is the first library or that check is disabled.
         asan = ":".join(filter(None, [os.environ.get("ASAN_OPTIONS"), "verify_asan_link_order=0"]))
         return {"LD_PRELOAD": self.module, "FAILING_ALLOCATOR": self.path, "ASAN_OPTIONS": asan}
 

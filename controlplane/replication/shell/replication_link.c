@@ -149,8 +149,8 @@ static void on_eof(struct stream *stream)
 static void on_ended(struct stream *stream, enum stream_end why)
 {
     static const char *const words[] = {
-        [STREAM_END_CLOSED] = "closed",
-        [STREAM_END_RESET] = "closed by the primary",
+        [STREAM_END_CLOSED] = "closed by the primary",
+        [STREAM_END_RESET] = "reset by the primary",
         [STREAM_END_DIED] = "the primary's process has died",
         [STREAM_END_TIMEOUT] = "Connection timed out",
         [STREAM_END_REFUSED] = "Connection refused",

@@ -108,9 +108,9 @@ static void test_log_reset_disconnects(void **state)
 /* The request to turn the log off was made before the replica attached. */
 static void test_the_log_stays_on_for_a_replica(void **state)
 {
-    static const struct repl_replica_info card = {.host = "10.0.0.9", .port = 7000};
+    static const struct repl_replica_info replica_info = {.host = "10.0.0.9", .port = 7000};
     struct repl_shared *shared = &test_node_shared(node)->repl;
-    atomic_store(&shared->replicas[0].card, &card);
+    atomic_store(&shared->replicas[0].card, &replica_info);
     atomic_store(&shared->places, 1);
     replica_log_off_order(test_worker(node, 0));
     run();

@@ -56,11 +56,29 @@ static void on_eof(struct stream *s)
     f->eof = true;
 }
 
+static const char *end_reason(enum stream_end why)
+{
+    switch (why) {
+    case STREAM_END_CLOSED:
+        return "closed by the primary";
+    case STREAM_END_RESET:
+        return "reset by the primary";
+    case STREAM_END_DIED:
+        return "the primary's process has died";
+    case STREAM_END_TIMEOUT:
+        return "timed out";
+    case STREAM_END_ABORTED:
+        return "aborted by this node";
+    default:
+        return "the primary is unreachable";
+    }
+}
+
 static void on_ended(struct stream *s, enum stream_end why)
 {
     struct follower *f = s->user;
     f->tcp = NULL;
-    follower_fail(f, FOLLOWER_GOES_ON, why == STREAM_END_TIMEOUT ? "timed out" : "closed");
+    follower_fail(f, FOLLOWER_GOES_ON, "%s", end_reason(why));
 }
 
 static const struct stream_user_ops tcp_user_ops = {
@@ -202,7 +220,7 @@ void follower_take(void *arg, void *worker, struct stream *stream, struct slice 
     }
     early_keep(f, unused);
     if (!stream)
-        follower_fail(f, FOLLOWER_GOES_ON, "closed");
+        follower_fail(f, FOLLOWER_GOES_ON, "the connection ended right after the handshake");
     else if (link->full)
         follower_load_begin(f);
     else

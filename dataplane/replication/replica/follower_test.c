@@ -172,7 +172,7 @@ static void test_incomplete_transaction(void **state)
     test_stream_reset(tcp);
     run();
     assert_int_equal(gone, 1);
-    assert_string_equal(link.why, "closed");
+    assert_string_equal(link.why, "reset by the primary");
     assert_false(link.stuck);
     end();
     assert_int_equal(applied(), 27);
