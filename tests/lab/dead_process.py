@@ -21,7 +21,7 @@ def role(node):
 def deaths_logged(node):
     """Counts the node's log lines that report another node's dead process."""
     with open("%s/node-%d/slotwire.log" % (os.environ["LAB_DIR"], node.number), encoding="utf-8") as log:
-        return log.read().count("has died")
+        return log.read().count("The process of node ")
 
 
 def restart_without_failover(primary, replica, nodes):
