@@ -247,8 +247,8 @@ static void test_certificates_change_as_a_whole(void **state)
 
     snprintf(words, sizeof(words), "timeout|77|tls-cert-file|%s", test_path(&folder, "b.crt"));
     snprintf(why, sizeof(why),
-             FAILED("tls-cert-file", "Unable to update TLS configuration: tls-key-file '%s' is not "
-                                     "the key of tls-cert-file"),
+             FAILED("tls-cert-file", "Unable to update TLS configuration: tls-key-file '%s' does "
+                                     "not match the certificate in tls-cert-file"),
              test_path(&folder, "a.key"));
     expect_refused(words, why);
     assert_string_equal(name_shown(), "first");

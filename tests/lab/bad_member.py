@@ -41,7 +41,7 @@ def form(one, two, members):
         within(20, "%r is ok" % node, lambda: node.info()["cluster_state"] == "ok" and len(state(node)) == 5 and
                b"handshake" not in node.call("CLUSTER", "NODES"))
     expect("REPLICATE", two.call("CLUSTER", "REPLICATE", one.id()), b"OK")
-    within(20, "it follows", lambda: two.call("ROLE")[3] == b"connected")
+    within(20, "it follows", lambda: two.call("ROLE")[3:4] == [b"connected"])
     within(10, "both know", lambda: b"slave" in one.call("CLUSTER", "NODES"))
 
 
