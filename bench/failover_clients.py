@@ -55,7 +55,7 @@ def rejoin(nodes: list[Node]) -> None:
     nodes[2].start()
     nodes[2:] = nodes[3], nodes[2]
     within(60, "%r follows" % nodes[3], lambda: nodes[3].call("ROLE")[0] == b"slave" and
-           nodes[3].call("ROLE")[3] == b"connected")
+           nodes[3].call("ROLE")[3:4] == [b"connected"])
     all_ok(nodes)
 
 

@@ -89,7 +89,7 @@ def form(nodes):
     all_ok(nodes[:3])
     tool_ok("add-node", nodes[3], nodes[2], "--cluster-slave", "--cluster-master-id", nodes[2].id())
     all_ok(nodes)
-    within(30, "the replica follows", lambda: nodes[3].call("ROLE")[3] == b"connected")
+    within(30, "the replica follows", lambda: nodes[3].call("ROLE")[3:4] == [b"connected"])
 
 
 def first_write(replica, seconds=60):

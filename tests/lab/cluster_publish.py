@@ -77,7 +77,7 @@ def shards(ours, redis):
         tool_ok("add-node", replica, pairs[0][0], "--cluster-slave", "--cluster-master-id", primary.id())
     all_ok(ours + redis)
     for primary, replica in pairs:
-        within(40, "%r follows %r" % (replica, primary), lambda r=replica: r.call("ROLE")[3] == b"connected")
+        within(40, "%r follows %r" % (replica, primary), lambda r=replica: r.call("ROLE")[3:4] == [b"connected"])
     return pairs
 
 

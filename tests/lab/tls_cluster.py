@@ -89,7 +89,7 @@ def fail_over(primary, replica, nodes):
     within(20, "all see it", lambda: all(n.info()["cluster_state"] == "ok" for n in rest))
     verify(rest, "%r has taken over from %r" % (replica, primary))
     primary.start()
-    within(40, "%r follows" % primary, lambda: primary.call("ROLE")[0] == b"slave" and primary.call("ROLE")[3] == b"connected")
+    within(40, "%r follows" % primary, lambda: primary.call("ROLE")[0] == b"slave" and primary.call("ROLE")[3:4] == [b"connected"])
     expect("its primary", replica_id in primary.call("CLUSTER", "NODES").decode(), True)
     all_ok(nodes)
 
@@ -159,7 +159,7 @@ def main():
             all_ok(nodes)
             check_clean(nodes[0])
             for replica in replicas:
-                within(30, "%r follows" % replica, lambda r=replica: r.call("ROLE")[3] == b"connected")
+                within(30, "%r follows" % replica, lambda r=replica: r.call("ROLE")[3:4] == [b"connected"])
             report("redis-cli --tls --cluster create and add-node")
             on_owners(nodes, [(k, "SET", k, b"v" + k) for k in KEYS])
             clients_find_their_ports(nodes)
