@@ -74,6 +74,9 @@ engine_copy() {
   grep -q "subdir('engine')" "$copy/bench/meson.build" || echo "subdir('engine')" >> "$copy/bench/meson.build"
 }
 
+if [ $how = count ] && [[ " ${options[*]} " =~ \ --(script|limiter)\  ]]; then
+  say "Warning: callgrind misses most of the instructions of scripts. Compare cycles instead."
+fi
 need_packages "${build_packages[@]}"
 if [ -n "$tls" ]; then
   trap 'rm -r "$tls"' EXIT
