@@ -4,6 +4,7 @@
 #include "families.h"
 #include "hll.h"
 #include "notify.h"
+#include "propagate.h"
 #include "string_value.h"
 
 static const char corrupt[] = "INVALIDOBJ Corrupted HLL object detected";
@@ -79,6 +80,7 @@ static struct entry *entry_of(struct call *c, const struct hll *h, const struct 
 struct pfadd {
     uint32_t cost;   /* of an element */
     bool is_corrupt; /* out: as was found when some elements were in already */
+    uint32_t end;    /* out: index into argv after the last element that was processed */
 };
 
 /* Index into argv of the first element that changes old; argc: none does. */
@@ -104,6 +106,7 @@ static bool pfadd_elements(struct call *c, struct pfadd *add, struct hll *h, uin
         enum hll_result result = hll_raise(h, hll_element(c->argv[i]), sparse_max);
         add->is_corrupt = result == HLL_CORRUPT;
         added |= result == HLL_CHANGED;
+        add->end = add->is_corrupt ? i : i + 1;
         call_pace(c, add->cost);
     }
     return added;
@@ -155,6 +158,9 @@ void cmd_pfadd(struct call *c)
     if (call_is_long(c, (uint64_t)(c->argc - 2) * add.cost) ||
         !string_update(c, &c->keys[0], "pfadd", pfadd_build, &add))
         return;
+    /* A replica stops at a write that fails, so it gets only the elements that were added. */
+    if (add.is_corrupt && repl_is_on(c->worker))
+        repl_command(c->worker, c->argv, add.end);
     if (add.is_corrupt)
         reply_error(c->reply, corrupt);
     else

@@ -59,6 +59,17 @@ static int teardown(void **state)
         assert_string_equal(test_log_take(f->log), want); \
     } while (0)
 
+/* A replica stops at a write that fails, so it gets only the part that succeeded. */
+static void test_pfadd_that_meets_corruption(void **state)
+{
+    struct fixture *f = *state;
+    /* The sparse encoding now covers only the first 8,192 registers: that of i, not of g. */
+    TEST_SAYS(f->c, "PFADD k\r\nSETRANGE k 16 _\r\n", ":1\r\n:18\r\n");
+    test_log_take(f->log);
+    TEST_SAYS(f->c, "PFADD k i g\r\n", "-INVALIDOBJ Corrupted HLL object detected\r\n");
+    assert_string_equal(test_log_take(f->log), "PFADD k i\n");
+}
+
 static void test_as_it_came(void **state)
 {
     struct fixture *f = *state;
@@ -447,6 +458,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_renamed, setup, teardown),
         cmocka_unit_test_setup_teardown(test_exec, setup, teardown),
