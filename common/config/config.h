@@ -100,7 +100,9 @@ enum {
     POLICY_ALLKEYS_LRU,
     POLICY_ALLKEYS_LFU,
     POLICY_ALLKEYS_RANDOM,
-    POLICY_NOEVICTION
+    POLICY_NOEVICTION,
+    POLICY_VOLATILE_S3FIFO,
+    POLICY_ALLKEYS_S3FIFO
 };
 
 /* A copy to change, free or publish; new = the defaults. */

@@ -66,7 +66,8 @@ static void test_what_has_no_meaning_is_accepted(void **state)
              "oom-score-adj-values: the node does not change its OOM score");
     /* What guides and charts set. */
     accepted("oom-score-adj yes", "oom-score-adj: the node does not change its OOM score");
-    accepted("activedefrag yes", "activedefrag: memory is not defragmented");
+    accepted("active-defrag-max-scan-fields 500",
+             "active-defrag-max-scan-fields: values of any size are defragmented in time slices");
     accepted("syslog-enabled yes", "syslog-enabled: the log goes to logfile or standard output");
     accepted("set-max-listpack-entries 128",
              "set-max-listpack-entries: sets are encoded as intsets or hash tables, never as "
