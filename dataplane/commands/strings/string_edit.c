@@ -149,7 +149,7 @@ static struct entry *counter_build(struct call *c, const struct entry *old, void
 static void counter_add(struct call *c, int64_t by)
 {
     struct counter counter = {.by = by};
-    if (string_update(c, &c->keys[0], "incrby", counter_build, &counter))
+    if (string_update_locked(c, &c->keys[0], "incrby", counter_build, &counter))
         reply_i64(c->reply, counter.value);
 }
 

@@ -239,6 +239,18 @@ static void update_put(struct call *c, const struct key *key, struct entry *e, c
         call_notify(c, NOTIFY_STRING, event, key);
 }
 
+bool string_update_locked(struct call *c, const struct key *key, const char *event,
+                          string_build build, void *arg)
+{
+    if (!call_enter(c))
+        return false;
+    struct entry *e = build(c, ks_find(c->ks, key, KS_READ_NO_STATS), arg);
+    if (e)
+        update_put(c, key, e, event);
+    call_leave(c);
+    return e != NULL;
+}
+
 bool string_update(struct call *c, const struct key *key, const char *event, string_build build,
                    void *arg)
 {
@@ -263,11 +275,5 @@ bool string_update(struct call *c, const struct key *key, const char *event, str
             return true;
         ks_entry_discard(ks, e);
     }
-    if (!call_enter(c))
-        return false;
-    struct entry *e = build(c, ks_find(ks, key, KS_READ_NO_STATS), arg);
-    if (e)
-        update_put(c, key, e, event);
-    call_leave(c);
-    return e != NULL;
+    return string_update_locked(c, key, event, build, arg);
 }
