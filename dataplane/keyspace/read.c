@@ -47,7 +47,9 @@ hot_flatten struct key key_in(struct ks_database in, struct slice name)
 
 hot_noinline void changes_show_slowly(const struct ks *ks)
 {
-    atomic_thread_fence(memory_order_seq_cst);
+    /* A single lcore sees its own stores in order. All handles exist before any lcore runs. */
+    if (atomic_load_explicit(&ks->shared->lcores, memory_order_relaxed) > 1)
+        atomic_thread_fence(memory_order_seq_cst);
     ks->p->changes_shown = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
 }
 
