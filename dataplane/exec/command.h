@@ -66,7 +66,7 @@ struct call {
     uint16_t database; /* of its keys */
     bool asking;       /* ASKING came before it; remembered, since the command may have to wait */
     uint8_t tracks;    /* enum call_tracks; the same */
-    const struct key *first_key; /* hashed already; NULL: not known before keys are */
+    const struct key *first_key; /* hashed already, and all keys are in its slot; or NULL */
     struct key *keys;            /* hashed keys in order of appearance */
     uint32_t key_count;
     /* How it runs, for exec/ alone: handlers say and ask by handler.h. */

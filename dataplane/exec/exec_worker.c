@@ -3,6 +3,7 @@
 #include "acl_log.h"
 #include "blocking.h"
 #include "command.h"
+#include "command_prefetch.h"
 #include "field_expiry.h"
 #include "job.h"
 #include "latency.h"
@@ -49,13 +50,14 @@ bool exec_worker_new(struct worker *w)
     e->jobs = jobs_new();
     e->field_expiry = field_expiry_new();
     e->slots_found = malloc(sizeof(*e->slots_found));
+    e->lookups = malloc(COMMAND_PREFETCH_KEYS * sizeof(*e->lookups));
     e->command_stats = command_stats_new();
     e->slowlog = w->node->exec->slowlog;
     e->latency = w->node->exec->latency;
     e->acl_log = w->node->exec->acl_log;
     notify_init(w);
     w->databases_moved = databases_moved;
-    return e->blocking && e->jobs && e->field_expiry && e->slots_found;
+    return e->blocking && e->jobs && e->field_expiry && e->slots_found && e->lookups;
 }
 
 void exec_worker_free(struct worker *w)
@@ -67,6 +69,7 @@ void exec_worker_free(struct worker *w)
     field_expiry_free(e->field_expiry);
     blocking_free(e->blocking);
     free(e->slots_found);
+    free(e->lookups);
     command_stats_free(e->command_stats);
     slot_stats_free(e->slot_stats_kept);
     free(e);

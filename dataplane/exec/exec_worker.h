@@ -37,6 +37,7 @@ struct burst {
     bool fast_path_ok;     /* the node's state was checked, and no other command has run since */
     bool set_fast_path_ok; /* the same for the additional conditions of SET */
     const struct cluster_view *view; /* at the time of that check; NULL: not in a cluster */
+    unsigned owner;                  /* the view's entry for the slots that may be served */
     uint32_t clock;                  /* ks_clock_now() */
     bool fresh;                      /* the current client has run only GETs since the prefetch */
     bool logs;                       /* SETs go to the replication log */
@@ -49,6 +50,7 @@ struct exec_worker {
     struct call_stack *stack;  /* work.h: of the call that returned CALL_CONTINUES */
     struct field_expiry *field_expiry;
     struct slots_found *slots_found;
+    struct ks_lookup *lookups;                    /* command_prefetch.h */
     struct command_stats *command_stats;          /* stats.h; by command id; w: the lcore, r: any */
     struct slowlog *slowlog;                      /* shared by the node */
     struct latency *latency;                      /* shared by the node */

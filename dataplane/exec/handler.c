@@ -33,10 +33,8 @@ bool call_enter_many(struct call *c)
 {
     uint16_t slots[KS_LOCK_MANY_MAX];
     CHECK(c->key_count <= KS_LOCK_MANY_MAX);
-    for (uint32_t i = 0; i < c->key_count; i++) {
-        ks_prefetch_entry(c->ks, &c->keys[i]);
+    for (uint32_t i = 0; i < c->key_count; i++)
         slots[i] = c->keys[i].slot;
-    }
     if (likely_true(!ks_lock_many(c->ks, slots, c->key_count, false)) || call_may_enter(c))
         return true;
     ks_unlock_many(c->ks);

@@ -60,10 +60,13 @@ static inline struct entry *lookup_once(const struct slot_read *reads, uint32_t 
     return likely_true(is_it) ? word_entry(word) : NULL;
 }
 
+/* Bytes at the start of an entry that are fetched before its length is known. */
+#define ENTRY_FETCHED 48
+
 static inline void entry_fetch(const void *entry)
 {
     __builtin_prefetch(entry);
-    __builtin_prefetch((const char *)entry + 47); /* a small entry may span two cache lines */
+    __builtin_prefetch((const char *)entry + ENTRY_FETCHED - 1); /* possibly the next line */
 }
 
 const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key)
@@ -135,7 +138,13 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
     struct key_place place = key_place(lookup->key.name);
     lookup->key.hash = place.hash;
     lookup->key.slot = (uint16_t)(lookup->in.first + (place.slot & lookup->in.mask));
-    ks_prefetch_slot(ks, &lookup->key, lookup->use == LOOKUP_WRITE);
+    __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
+    if (likely_true(lookup->use == LOOKUP_READ))
+        return;
+    if (lookup->use == LOOKUP_WRITE)
+        prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
+    else
+        __builtin_prefetch(&ks->shared->writes[lookup->key.slot]);
 }
 
 /* After a TLB miss, a prefetch starts with a page table walk, and later instructions cannot retire
@@ -181,6 +190,45 @@ static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *fir
         entry_fetch(lines[i]);
 }
 
+/* Beyond this many bytes, the CPU's own prefetcher follows the copy. */
+#define VALUE_FETCHED 640u
+
+/* Returns the length of an entry that holds a string inline, and otherwise 0. */
+static inline size_t inline_bytes(const struct entry *e)
+{
+    if (!e || !head_is_inline(entry_head(e)))
+        return 0;
+    struct entry_parts parts = entry_split(e);
+    return (size_t)(parts.value + parts.value_len - (const uint8_t *)e);
+}
+
+static hot_noinline void values_fetch(struct ks_lookup *first, uint32_t count, size_t stride)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const char *entry = (const char *)lookup_at(first, i, stride)->seen;
+        size_t bytes = inline_bytes((const struct entry *)entry);
+        if (bytes <= ENTRY_FETCHED)
+            continue;
+        if (bytes > VALUE_FETCHED)
+            bytes = VALUE_FETCHED;
+        for (size_t at = CACHE_LINE; at < bytes; at += CACHE_LINE)
+            __builtin_prefetch(entry + at);
+        __builtin_prefetch(entry + bytes - 1);
+    }
+}
+
+/* Guesses from the first entry that was found whether the burst has long ones. Checking them all
+ * would slow down bursts of short values. */
+static inline bool has_long_entries(struct ks_lookup *first, uint32_t count, size_t stride)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct entry *e = lookup_at(first, i, stride)->seen;
+        if (e)
+            return inline_bytes(e) > CACHE_LINE;
+    }
+    return false;
+}
+
 hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count,
                              size_t stride)
 {
@@ -197,6 +245,8 @@ hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint3
     for (uint32_t i = 0; i < count; i += GROUP)
         entries_fetch(ks->shared, lookup_at(first, i, stride),
                       count - i < GROUP ? count - i : GROUP, stride);
+    if (count > 1 && has_long_entries(first, count, stride))
+        values_fetch(first, count, stride);
 }
 
 hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,

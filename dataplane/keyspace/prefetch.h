@@ -1,15 +1,16 @@
 /* Batched key lookups, which overlap the cache misses of many keys.
  *
  * There are three passes, each using the cache lines that the previous one prefetched: slots,
- * buckets and entries. The results are only hints (docs/internals/dataplane-rules.md, 11), except
- * for ks_prefetched_value(). */
+ * buckets and entries. A fourth fetches the rest of long entries. The results are only hints
+ * (docs/internals/dataplane-rules.md, 11), except for ks_prefetched_value(). */
 #pragma once
 #include "keyspace.h"
 
 enum ks_lookup_use {
     LOOKUP_NONE, /* there is no key */
     LOOKUP_READ,
-    LOOKUP_WRITE, /* the slot's lock will be taken */
+    LOOKUP_READ_MANY, /* ks_get_many() will also read the slot's version */
+    LOOKUP_WRITE,     /* the slot's lock will be taken */
 };
 
 struct ks_lookup {

@@ -10,6 +10,8 @@
 #pragma once
 #include "prefetch.h"
 
+#define KS_REPLACE_VALUE_MAX 127 /* bytes; longer values always need ks_put() */
+
 struct ks_replaces {
     uint32_t clock; /* LRU clock for the new entries */
     bool may_grow;  /* maxmemory is not set, so an entry may move to a larger size class */

@@ -31,10 +31,8 @@ static void discard_all(struct call *c, struct entry **e, uint32_t count)
  * reply. */
 static bool mset_prepare(struct call *c, struct mset_request *q)
 {
-    for (uint32_t i = 0; i < c->key_count; i++)
-        ks_prefetch_slot(c->ks, &c->keys[i], true);
     for (uint32_t i = 0; i < c->key_count; i++) {
-        ks_prefetch_bucket(c->ks, &c->keys[i]);
+        ks_prefetch_bucket(c->ks, &c->keys[i]); /* a time-sliced call has no burst prefetch */
         q->e[i] = string_entry(c, &c->keys[i], mset_value(q, i), q->expiry_ms);
         if (!q->e[i]) {
             discard_all(c, q->e, i);

@@ -201,6 +201,17 @@ static enum admit_result check_protected(struct call *c)
                      "this option in the configuration file, and then restart the server.");
 }
 
+/* The usual case in a cluster: all keys are in one slot, which this node owns and is not migrating.
+ */
+static inline bool is_in_own_slot(const struct call *c)
+{
+    struct cluster_shared *shared = c->worker->node->cluster;
+    const struct cluster_view *view = cluster_view_get(shared);
+    return c->first_key && view && view->ok && c->worker->config->fast_paths &&
+           cluster_view_entry(view, c->first_key->slot) == CLUSTER_VIEW_SELF &&
+           cluster_lease_holds(shared, c->worker->now_us);
+}
+
 /* Unlike other refusals this one leaves no EXECABORT behind: EXEC itself is redirected. */
 static enum admit_result check_redirect(struct call *c)
 {
@@ -545,20 +556,34 @@ bool admit_may_write(const struct call *c)
     return likely_true(!admit_only_reads(c)) || !(effective_flags(c) & CMD_WRITE);
 }
 
+static bool copy_is_stale(const struct worker *w)
+{
+    const struct repl_view *view = repl_view_get(&w->node->repl);
+    return view && view->role == REPL_ROLE_REPLICA && view->link != REPL_LINK_CONNECTED &&
+           !w->config->replica_serve_stale_data;
+}
+
+static bool copy_lags(const struct worker *w)
+{
+    uint64_t max_lag_ms = (uint64_t)w->config->replica_max_lag_ms;
+    return max_lag_ms > 0 && repl_lag_ms(&w->node->repl, w->now_us) > max_lag_ms;
+}
+
 bool admit_is_stale(const struct call *c)
 {
-    if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
-        return false;
-    const struct repl_view *view = repl_view_get(&c->worker->node->repl);
-    return view && view->role == REPL_ROLE_REPLICA && view->link != REPL_LINK_CONNECTED &&
-           !c->worker->config->replica_serve_stale_data;
+    return likely_false(admit_applies(c->worker, ADMIT_CHECK_IS_REPLICA)) &&
+           copy_is_stale(c->worker);
+}
+
+bool admit_copy_is_readable(const struct worker *w)
+{
+    return !copy_is_stale(w) && !copy_lags(w);
 }
 
 /* The data is a copy, and may be an old one. */
 static enum admit_result check_copy(struct call *c)
 {
     struct node *node = c->worker->node;
-    const struct config *config = c->worker->config;
     if (effective_flags(c) & CMD_WRITE && is_taking_over(node))
         return refuse(c, "CLUSTERDOWN The cluster is down and only accepts read commands");
     if (!admit_may_write(c))
@@ -566,9 +591,7 @@ static enum admit_result check_copy(struct call *c)
     if (admit_is_stale(c) && !bears_old_data(c))
         return refuse(c, "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set "
                          "to 'no'.");
-    uint64_t max_lag_ms = (uint64_t)config->replica_max_lag_ms;
-    if (max_lag_ms > 0 && effective_flags(c) & CMD_READONLY &&
-        repl_lag_ms(&node->repl, c->worker->now_us) > max_lag_ms)
+    if (copy_lags(c->worker) && effective_flags(c) & CMD_READONLY)
         return refuse(c, "MASTERDOWN The data of this replica may be older than "
                          "'replica-max-lag-ms' allows.");
     return ADMIT_RUN;
@@ -612,7 +635,7 @@ enum admit_result admit(struct call *c)
     if (likely_false(!session_is_unrestricted(s)))
         TRY(check_user(c));
     /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
-    if (likely_false(admit_applies(w, ADMIT_CHECK_CLUSTER)))
+    if (admit_applies(w, ADMIT_CHECK_CLUSTER) && !is_in_own_slot(c))
         TRY(check_redirect(c));
     if (admit_applies(w, ADMIT_CHECK_MEMORY))
         TRY(check_memory(c));

@@ -17,6 +17,9 @@ enum admit_result {
 bool admit_only_reads(const struct call *c);
 /* Returns true if the link to the primary is down and replica-serve-stale-data is no. */
 bool admit_is_stale(const struct call *c);
+/* Returns true if a replica may serve reads: its data is neither stale in that sense nor older than
+ * replica-max-lag-ms. */
+bool admit_copy_is_readable(const struct worker *w);
 /* admit_may_write() returns false if the call would modify read-only data. The caller then replies
  * with admit_write_refusal(), which returns one of these errors. */
 #define ADMIT_LOADING "LOADING Redis is loading the dataset in memory"

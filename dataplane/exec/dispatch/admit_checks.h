@@ -67,19 +67,14 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 /* These never stop a read. */
 #define ADMIT_WRITES_ONLY \
     (ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG) | ADMIT_BIT(REPLICAS) | ADMIT_BIT(EVENTS))
-/* These give the same answer for the same command throughout a burst. */
-#define ADMIT_PER_COMMAND \
-    (ADMIT_BIT(IS_REPLICA) | ADMIT_BIT(MONITOR) | ADMIT_BIT(LOADING) | ADMIT_BIT(PAUSE))
 
 /* The checks that may apply while a fast path runs. Each path verifies that this node owns the
  * slot, and that the user has the permission. */
 enum admit_path {
-    ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_WRITES_ONLY,
+    /* On a replica, admit_copy_is_readable() replaces the replica's check. */
+    ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(IS_REPLICA) | ADMIT_WRITES_ONLY,
     /* ks_replaces_begin() and burst_sets() check memory, burst_replaces_logged() the log. */
     ADMIT_PATH_SET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG),
-    /* admit() has let the same command pass earlier in this burst. */
-    ADMIT_PATH_READ_AGAIN = ADMIT_BIT(CLUSTER) | ADMIT_PER_COMMAND | ADMIT_WRITES_ONLY,
-    ADMIT_PATH_WRITE_AGAIN = ADMIT_BIT(CLUSTER) | ADMIT_PER_COMMAND,
 };
 
 static inline bool admit_session_is_plain(const struct session *s)

@@ -1,5 +1,7 @@
 #include "burst.h"
+#include "admit.h"
 #include "clock.h"
+#include "hot.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "redact.h"
@@ -120,6 +122,16 @@ static bool may_group_timing(const struct worker *w)
     return w->exec->burst.open && (uint64_t)w->config->slowlog_log_slower_than_us >= BURST_SLOW_US;
 }
 
+/* For a replica: returns true if its data is recent enough to be read. In a cluster, it also
+ * selects the primary's slots. */
+static hot_noinline bool replica_serves_reads(struct worker *w)
+{
+    struct burst *b = &w->exec->burst;
+    if (b->view && !b->view->primary)
+        b->owner = b->view->self_primary;
+    return b->owner != CLUSTER_VIEW_NONE && admit_copy_is_readable(w);
+}
+
 /* Checks the node's state for the GET or SET fast path and starts timing. Preceding commands of the
  * same kind stay in the same timing group. Returns false if the fast path does not apply. */
 static bool fast_path_begins(const struct command_hint *hint)
@@ -128,8 +140,10 @@ static bool fast_path_begins(const struct command_hint *hint)
     struct burst *b = &w->exec->burst;
     if (!b->fast_path_ok) {
         b->view = serving_view(w);
+        b->owner = CLUSTER_VIEW_SELF;
         b->fast_path_ok = (!w->node->cluster || b->view) && may_group_timing(w) &&
-                          admit_skippable(w, ADMIT_PATH_GET);
+                          admit_skippable(w, ADMIT_PATH_GET) &&
+                          (!admit_applies(w, ADMIT_CHECK_IS_REPLICA) || replica_serves_reads(w));
     }
     if (!b->fast_path_ok)
         return false;
@@ -165,7 +179,7 @@ bool burst_begins_sets(const struct command_hint *hint)
     struct burst *b = &w->exec->burst;
     if (!b->set_fast_path_ok)
         b->set_fast_path_ok = set_fast_path_begins(w);
-    return b->set_fast_path_ok && fast_path_begins(hint);
+    return b->set_fast_path_ok && fast_path_begins(hint) && b->owner == CLUSTER_VIEW_SELF;
 }
 
 /* Parses the EX or PX option of a SET into an absolute expiry time. Returns false for any other
@@ -229,6 +243,21 @@ bool burst_permits(const struct command_hint *hint)
     row = s->flags & SESSION_AUTHENTICATED ? session_user(s) : NULL;
     return row && !row->rules->everything &&
            rules_permit(row->rules, hint->command, hint->argv, hint->argc, &at) == PERMIT_GIVEN;
+}
+
+uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride)
+{
+    enum { AHEAD_MAX = 32 }; /* the checks are wasted if an earlier GET leaves the fast path */
+    const struct session *s = hint->session;
+    const struct rules_fast *rules = permit_fast_rules(s);
+    unsigned command = hint->command->id, permitted = 1;
+    for (; rules && permitted < count && permitted < AHEAD_MAX; permitted++) {
+        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
+        if (hint->session != s || !hint->is_get || !hint->first.seen ||
+            !rules_fast_allow(rules, command, hint->first.key.name, RULES_READ))
+            break;
+    }
+    return permitted;
 }
 
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)

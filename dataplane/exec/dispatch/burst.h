@@ -2,9 +2,9 @@
  * similar commands have in common is done once (docs/internals/fast-paths.md).
  *
  * That work is admission (admit_checks.h has the conditions) and accounting: statistics, the slow
- * log and latency. Reading the clock costs a tenth of a GET, so consecutive fast reads or short
- * writes of the same command are timed as a group, and each is charged an equal share. Any other
- * command is timed individually.
+ * log and latency. Reading the clock costs a tenth of a GET, so consecutive short calls of the
+ * same fast command are timed as a group, and each is charged an equal share. Any other command is
+ * timed individually.
  *
  * Functions that take hint, count and stride work on an array of count hints that are stride bytes
  * apart.
@@ -26,7 +26,10 @@
 #define BURST_TIMED_MAX 16
 /* With a lower slow log threshold, every command is timed individually. */
 #define BURST_SLOW_US 1000
-#define BURST_WRITE_MAX 128 /* largest value of a short write, in bytes */
+/* A command in a timing group has at most this many arguments, and a value and a reply of at most
+ * this many bytes. */
+#define BURST_ARGS_MAX 6
+#define BURST_WRITE_MAX 1024
 
 /* Accounts for the pending timing group, and sets worker->tsc to the current time. */
 void burst_flush_stats_slow(struct worker *w);
@@ -37,65 +40,6 @@ static inline void burst_flush_stats(struct worker *w)
 {
     if (likely_false(w->exec->burst.count > 0))
         burst_flush_stats_slow(w);
-}
-
-/* Returns true if this node serves the slot and the slot is not migrating, or outside a cluster. */
-static inline bool burst_has_slot(const struct worker *w, uint16_t slot)
-{
-    struct cluster_shared *shared = w->node->cluster;
-    if (likely_true(!shared))
-        return true;
-    const struct cluster_view *view = cluster_view_get(shared);
-    return view && view->ok && cluster_view_entry(view, slot) == CLUSTER_VIEW_SELF &&
-           cluster_lease_holds(shared, w->now_us);
-}
-
-/* Returns true if the previous command of this burst was the same one, with as many arguments, from
- * a client in the same plain state. Changes to the node's state wait until bursts have ended. */
-static inline bool burst_repeats(const struct session *s, const struct command *command,
-                                 uint32_t argc)
-{
-    const struct burst *b = &s->worker->exec->burst;
-    return b->count > 0 && b->command == command && b->argc == argc &&
-           b->session->flags == s->flags && admit_session_is_plain(s) && session_is_unrestricted(s);
-}
-
-/* Returns true if the call repeats an admitted read, and so does not need admit(). */
-static inline bool burst_admits(const struct call *c)
-{
-    return burst_repeats(c->session, c->command, c->argc) && c->command->flags & CMD_LOCK_NONE &&
-           admit_skippable(c->worker, ADMIT_PATH_READ_AGAIN) &&
-           (!c->worker->node->cluster ||
-            (c->first_key && burst_has_slot(c->worker, c->first_key->slot)));
-}
-
-/* Returns true for a short write: SET, INCR, APPEND etc. with a small value and no options. */
-static inline bool burst_writes(const struct call *c)
-{
-    const uint32_t write = CMD_LOCK_SELF | CMD_ONE_KEY;
-    return (c->command->flags & write) == write && c->argc <= 3 &&
-           c->argv[c->argc - 1].len <= BURST_WRITE_MAX;
-}
-
-/* Returns the length of the value argument. In a SET, a TTL option may follow the value. */
-static inline size_t burst_value_len(const struct slice *argv, uint32_t argc)
-{
-    return argv[argc <= 3 ? argc - 1 : 2].len;
-}
-
-/* Returns true if the command repeats an admitted quick read or short write with a known key, and
- * so needs neither admit() nor burst_counts(). */
-static inline bool burst_continues(const struct session *s, const struct command_hint *hint,
-                                   const struct slice *argv, uint32_t argc)
-{
-    const struct worker *w = s->worker;
-    if (!burst_repeats(s, hint->command, argc) || !command_hint_has_key(hint) ||
-        hint->database != s->database || !burst_has_slot(w, hint->first.key.slot))
-        return false;
-    if (hint->command->flags & CMD_LOCK_NONE)
-        return admit_skippable(w, ADMIT_PATH_READ_AGAIN);
-    return burst_value_len(argv, argc) <= BURST_WRITE_MAX &&
-           admit_skippable(w, ADMIT_PATH_WRITE_AGAIN);
 }
 
 /* ---- GETs and SETs ---- */
@@ -117,6 +61,9 @@ bool burst_begins_sets(const struct command_hint *hint);
 
 /* Returns true if the client's restricted ACL user may run this command on its key. */
 bool burst_permits(const struct command_hint *hint);
+/* For a restricted user that may run the GET at hint: returns how many of the client's consecutive
+ * GETs it may run, that one included. */
+uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride);
 /* A sentinel for burst.reader and burst.writer: the node's state has been checked, but the client
  * has a restricted user, so permissions are checked for every key. */
 extern const struct session burst_each_time;
@@ -132,6 +79,9 @@ static inline bool burst_allows_fast_path(const struct session **checked,
     if (!admit_session_is_plain(s) || (likely_false(!unrestricted) && !burst_permits(hint)) ||
         (!*checked && !begins(hint)))
         return false;
+    if (likely_false(s->worker->exec->burst.owner != CLUSTER_VIEW_SELF) &&
+        !(s->flags & SESSION_READONLY))
+        return false; /* a replica in a cluster redirects this client */
     *checked = unrestricted ? s : &burst_each_time;
     s->last_command = hint->command->id;
     return true;
@@ -139,7 +89,7 @@ static inline bool burst_allows_fast_path(const struct session **checked,
 
 static inline bool burst_has_view(const struct burst *b, const struct command_hint *hint)
 {
-    return !b->view || cluster_view_entry(b->view, hint->first.key.slot) == CLUSTER_VIEW_SELF;
+    return !b->view || cluster_view_entry(b->view, hint->first.key.slot) == b->owner;
 }
 
 /* Called when the burst moves on to a client that has run no command since the prefetch. Its GETs
@@ -216,8 +166,9 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
             (b->reader != s && !burst_allows_fast_path(&b->reader, hint, burst_begins_gets)) ||
             !burst_has_view(b, hint)))
         return 0;
-    /* A restricted user needs a permission check for each key. */
-    return burst_reply_gets(b, hint, likely_true(b->reader == s) ? count : 1, stride);
+    if (likely_false(b->reader != s))
+        count = burst_permitted_gets(hint, count, stride);
+    return burst_reply_gets(b, hint, count, stride);
 }
 
 /* As ks_replace(), and appends the command to the replication log. */
@@ -242,13 +193,12 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     struct worker *w = s->worker;
     struct burst *b = &w->exec->burst;
     uint32_t done = 0;
-    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5))
+    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5) ||
+        !hint->first.seen || hint->argv[2].len > KS_REPLACE_VALUE_MAX)
         return 0;
     if (likely_false(b->writer != s &&
                      !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
         return 0;
-    if (likely_false(b->writer != s)) /* a restricted user is checked for each key */
-        count = 1;
     if (likely_false(hint->database != s->database))
         return 0;
     if (likely_false(hint->argc == 5))
@@ -257,7 +207,8 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     while (likely_true(!w->write_limits && burst_has_view(b, next)) && burst_replaces(b, next)) {
         last = next;
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
-        if (++done == count || next->session != s || !next->again)
+        if (++done == count || next->session != s || !next->again ||
+            (likely_false(b->writer != s) && !burst_permits(next)))
             break;
     }
     if (likely_false(done == 0))
@@ -293,12 +244,14 @@ static inline void burst_execute(struct command_hint *hint)
 
 /* Called after a call. Returns true if the call has joined the pending timing group, false if the
  * caller must account for it. */
-static inline bool burst_counts(const struct call *c)
+static inline bool burst_counts(const struct call *c, size_t reply_bytes)
 {
-    const uint32_t fast_read = CMD_FAST | CMD_LOCK_NONE | CMD_ONE_KEY;
     struct burst *b = &c->worker->exec->burst;
-    if (!b->open || ((c->command->flags & fast_read) != fast_read && !burst_writes(c)) ||
-        c->nested || c->reply->failed || b->count >= BURST_TIMED_MAX - 1 ||
+    uint32_t flags = c->command->flags;
+    bool is_short = flags & CMD_ONE_KEY && flags & (CMD_FAST | CMD_LOCK_SELF) &&
+                    c->argc <= BURST_ARGS_MAX && reply_bytes <= BURST_WRITE_MAX &&
+                    (c->argc < 3 || c->argv[2].len + c->argv[c->argc - 1].len <= BURST_WRITE_MAX);
+    if (!b->open || !is_short || c->nested || c->reply->failed || b->count >= BURST_TIMED_MAX - 1 ||
         monitor_is_on(c->worker) ||
         (uint64_t)c->worker->config->slowlog_log_slower_than_us < BURST_SLOW_US)
         return false;

@@ -75,6 +75,13 @@ static const char *const others[] = {"MULTI",
                                      "AUTH default d",
                                      "CLIENT REPLY ON",
                                      "MGET k n",
+                                     "MGET k {k}1 k",
+                                     "MSET k 1 {k}1 2",
+                                     "EXISTS n {n}1",
+                                     "COPY k {k}1 REPLACE",
+                                     "MOVE k 1",
+                                     "READWRITE",
+                                     "READONLY",
                                      "PING",
                                      "CLIENT REPLY SKIP",
                                      "READONLY",
@@ -115,6 +122,8 @@ static const char *const options[][2] = {{"notify-keyspace-events", "KEA"},
                                          {"maxmemory", "0"},
                                          {"maxmemory-policy", "allkeys-lfu"},
                                          {"maxmemory-policy", "noeviction"},
+                                         {"replica-serve-stale-data", "no"},
+                                         {"replica-serve-stale-data", "yes"},
                                          {"min-replicas-to-write", "1"},
                                          {"min-replicas-to-write", "0"}};
 
@@ -148,13 +157,14 @@ static void requests_make(struct rng *rng, struct test_client **clients, struct 
 }
 
 /* As in lcore/batch.c: runs the request and any that a fast path serves with it. Returns their
- * number. */
-static uint32_t requests_run(struct request *first, uint32_t count)
+ * number. Unless together is set, the request runs alone and without its prefetched keys. */
+static uint32_t requests_run(struct request *first, uint32_t count, bool together)
 {
-    uint32_t served = burst_serves(&first->hint, count, sizeof(*first));
+    uint32_t served = together ? burst_serves(&first->hint, count, sizeof(*first)) : 0;
     if (served > 0)
         return served;
-    command_execute(first->hint.session, first->hint.argv, first->hint.argc, &first->hint);
+    command_execute(first->hint.session, first->hint.argv, first->hint.argc,
+                    together ? &first->hint : NULL);
     return 1;
 }
 
@@ -173,7 +183,7 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
         if (requests[i].hint.session->flags & (over | waits))
             i++;
         else
-            i += requests_run(&requests[i], together ? TOGETHER - i : 1);
+            i += requests_run(&requests[i], TOGETHER - i, together);
     }
     if (together)
         command_burst_end(w);
@@ -182,7 +192,7 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
 }
 
 /* Publishes a view in which the keys' slots may be remote, migrating or importing. Sometimes the
- * cluster is down or the lease has expired. */
+ * node is a replica, the cluster is down or the lease has expired. */
 static void cluster_mutate(struct rng *rng, struct cluster_shared *shared)
 {
     enum { OTHER = 2, NODES = 3 };
@@ -193,10 +203,10 @@ static void cluster_mutate(struct rng *rng, struct cluster_shared *shared)
     char *text;
     struct cluster_view *view = cluster_view_alloc(NODES, count_of(keys), 0, &text);
     view->ok = rng_below(rng, 16) > 0;
-    view->primary = true;
-    view->self_primary = CLUSTER_VIEW_SELF;
+    view->primary = rng_below(rng, 4) > 0;
+    view->self_primary = view->primary ? CLUSTER_VIEW_SELF : OTHER;
     for (unsigned slot = 0; slot < SLOTS; slot++)
-        view->slots[slot] = CLUSTER_VIEW_SELF;
+        view->slots[slot] = view->self_primary;
     for (unsigned i = 0; i < count_of(keys); i++) {
         uint16_t slot = key_slot(slice_str(keys[i]));
         view->slots[slot] = owners[rng_below(rng, count_of(owners))];
@@ -221,7 +231,11 @@ static void node_mutate(struct rng *rng, struct test_node *node, struct cluster_
         const char *const(*option)[2] = &options[rng_below(rng, count_of(options))];
         test_node_config(node, (*option)[0], (*option)[1]);
     }
-    atomic_store(&shared->follows, rng_below(rng, 8) == 0);
+    static const struct repl_view links[] = {
+        {.role = REPL_ROLE_REPLICA, .link = REPL_LINK_CONNECTED}, {.role = REPL_ROLE_REPLICA}};
+    bool follows = rng_below(rng, 4) == 0;
+    atomic_store(&shared->follows, follows);
+    (void)repl_view_publish(&shared->repl, follows ? &links[rng_below(rng, 2)] : NULL);
     load_state_set(&shared->load, rng_below(rng, 16) == 0 ? LOAD_ALL : LOAD_NONE);
     if (cluster)
         cluster_mutate(rng, cluster);

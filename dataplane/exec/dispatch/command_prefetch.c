@@ -1,47 +1,45 @@
 #include "command_prefetch.h"
+#include "exec_worker.h"
+#include "handler.h"
 #include "hot.h"
 #include "name_key.h"
 #include "session.h"
 
-/* For a command with a numkeys argument: returns true if it names exactly one key. */
-static bool counts_one_key(const struct command *cmd, const struct slice *argv, uint32_t argc)
-{
-    const struct key_spec *spec = &cmd->keys[0];
-    if ((uint32_t)(spec->begin + spec->keynum_first) >= argc || cmd->keys[1].begin != 0)
-        return false;
-    struct slice count = argv[spec->begin + spec->keynum_index];
-    return count.len == 1 && *count.data == '1' && !cmd->find_keys;
-}
-
-/* Returns the index of the first key, or 0 if it is not cheap to find. */
-static uint32_t first_key_at(const struct command *cmd, const struct slice *argv, uint32_t argc)
-{
-    const struct key_spec *spec = &cmd->keys[0];
-    if (spec->begin <= 0 || spec->keyword || (uint32_t)spec->begin >= argc)
-        return 0;
-    if (likely_true(!spec->keynum_step))
-        return (uint32_t)spec->begin;
-    return counts_one_key(cmd, argv, argc) ? (uint32_t)(spec->begin + spec->keynum_first) : 0;
-}
-
 static void lookup_prepare(struct command_hint *hint, struct ks_lookup *lookup, uint32_t at,
-                           bool changes)
+                           enum ks_lookup_use use)
 {
     lookup->key.name = hint->argv[at];
     lookup->in = hint->session->worker->ks->databases[hint->database];
-    lookup->use = changes ? LOOKUP_WRITE : LOOKUP_READ;
+    lookup->use = (uint8_t)use;
 }
 
-/* Prepares the lookups of a command without CMD_ONE_KEY. */
-static hot_noinline void lookups_prepare(struct command_hint *hint)
+/* The lookups of a burst's multi-key commands. */
+struct key_pool {
+    struct ks_lookup *lookups; /* [COMMAND_PREFETCH_KEYS] */
+    uint32_t count;
+};
+
+/* Prepares the lookups of a command without CMD_ONE_KEY. A command that will be time-sliced gets
+ * none, because it runs after the burst. */
+static hot_noinline void lookups_prepare(struct command_hint *hint, struct key_pool *pool)
 {
-    const struct key_spec *second = &hint->command->keys[1];
-    uint32_t first = first_key_at(hint->command, hint->argv, hint->argc);
-    if (first == 0)
+    const struct command *cmd = hint->command;
+    uint32_t at[WORK_ARGS_MAX];
+    if (cmd->keys[0].begin == 0 || hint->argc > WORK_ARGS_MAX ||
+        !command_arity_fits(cmd, hint->argc))
         return;
-    lookup_prepare(hint, &hint->first, first, !(hint->command->flags & CMD_LOCK_NONE));
-    if (second->begin > 0 && (uint32_t)second->begin < hint->argc && !second->keyword)
-        lookup_prepare(hint, &hint->second, (uint32_t)second->begin, true);
+    int count = command_keys(cmd, hint->argv, hint->argc, at, WORK_ARGS_MAX);
+    enum ks_lookup_use use = cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ_MANY : LOOKUP_WRITE;
+    if (count == 1)
+        lookup_prepare(hint, &hint->first, at[0], use);
+    if (count <= 1 || count > WORK_ARGS_MAX || pool->count + count > COMMAND_PREFETCH_KEYS)
+        return;
+    struct ks_lookup *lookups = &pool->lookups[pool->count];
+    for (int i = 0; i < count; i++)
+        lookup_prepare(hint, &lookups[i], at[i], use);
+    hint->several = lookups;
+    hint->several_count = (uint32_t)count;
+    pool->count += (uint32_t)count;
 }
 
 static hot_noinline const struct command *lookup_renamed(const struct command_hint *hint)
@@ -74,20 +72,22 @@ static inline const struct command *command_of(const struct command_hint *hint,
     return found;
 }
 
-static inline void hint_fill(struct command_hint *hint, struct name_cache *before)
+static inline void hint_fill(struct command_hint *hint, struct name_cache *before,
+                             struct key_pool *pool)
 {
     const struct command *cmd = command_of(hint, before);
     hint->database = hint->session->database;
-    hint->first.use = hint->second.use = LOOKUP_NONE;
+    hint->first.use = LOOKUP_NONE;
+    hint->several_count = 0;
     hint->is_get = false;
     hint->command = cmd;
     if (likely_false(!cmd))
         return;
     if (likely_false(!(cmd->flags & CMD_ONE_KEY))) {
-        lookups_prepare(hint);
+        lookups_prepare(hint, pool);
     } else if (likely_true((uint32_t)cmd->keys[0].begin < hint->argc)) {
         lookup_prepare(hint, &hint->first, (uint32_t)cmd->keys[0].begin,
-                       !(cmd->flags & CMD_LOCK_NONE));
+                       cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ : LOOKUP_WRITE);
         hint->is_get = cmd->role == ROLE_GET && hint->argc == 2;
     }
 }
@@ -97,7 +97,6 @@ static inline void hint_repeat_get(struct command_hint *hint, const struct comma
                                    const _Atomic(struct ks_database) *databases)
 {
     hint->database = hint->session->database;
-    hint->second.use = LOOKUP_NONE;
     hint->is_get = true;
     hint->command = before->command;
     hint->first.key.name = hint->argv[1];
@@ -142,8 +141,10 @@ static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t c
             continue;
         if (hint->first.seen)
             prefetch(hint->first.seen);
-        if (hint->second.seen)
-            prefetch(hint->second.seen);
+        for (uint32_t key = 0; key < hint->several_count; key++) {
+            if (hint->several[key].seen)
+                prefetch(hint->several[key].seen);
+        }
     }
 }
 
@@ -153,7 +154,8 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     struct name_cache before[2] = {0}; /* [1]: commands with one argument; [0]: all others */
     /* the previous command, if it was a GET or SET */
     const struct command_hint *get = NULL, *set = NULL;
-    bool objects = false, has_second_keys = false;
+    struct key_pool pool = {.lookups = w->exec->lookups};
+    bool objects = false;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     for (uint32_t i = 0; i < count; i++) {
         struct command_hint *hint = hint_at(first, i, stride);
@@ -165,17 +167,17 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
             hint_repeat_set(hint, set, w->ks->databases);
             continue;
         }
-        hint_fill(hint, before);
+        hint_fill(hint, before, &pool);
         get = hint->is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
         set = is_plain_set(hint) && hint->command == before[0].command ? hint : NULL;
         if (likely_true(hint->is_get))
             continue;
         objects |= may_have_objects(hint);
-        has_second_keys |= hint->second.use != LOOKUP_NONE;
     }
     ks_prefetch(w->ks, &first->first, count, stride);
-    if (likely_false(objects | has_second_keys)) {
-        ks_prefetch(w->ks, &first->second, count, stride);
+    if (likely_false(pool.count > 0))
+        ks_prefetch(w->ks, pool.lookups, pool.count, sizeof(pool.lookups[0]));
+    if (objects) {
         objects_prefetch(first, count, stride, ks_prefetch_object);
         objects_prefetch(first, count, stride, ks_prefetch_elements);
     }

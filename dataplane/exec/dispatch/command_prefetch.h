@@ -19,9 +19,15 @@ struct command_hint {
     bool is_get;                   /* a GET with exactly one argument */
     uint16_t database;             /* the client's database at the time of the prefetch */
     const struct command *command; /* NULL: unknown */
-    struct ks_lookup first;        /* the first key, if it is cheap to find */
-    struct ks_lookup second;       /* a second key at a fixed position (LMOVE, COPY) */
+    struct ks_lookup first;        /* the key of a command that has exactly one */
+    /* Valid only without such a key: all keys in order, or 0 if they were not looked up. The array
+     * belongs to the lcore and is overwritten by its next command_prefetch(). */
+    const struct ks_lookup *several;
+    uint32_t several_count;
 };
+
+/* The most keys of multi-key commands that one burst looks up. */
+#define COMMAND_PREFETCH_KEYS 1024
 
 static inline bool command_hint_has_key(const struct command_hint *hint)
 {

@@ -54,23 +54,52 @@ void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLIN
         c->command->other_database(c);
 }
 
+/* Takes the keys of a multi-key command from its prefetch. */
+static void keys_copy(struct call *c, struct call_keys *keys, const struct command_hint *hint)
+{
+    if (hint->several_count > COMMAND_KEYS_INLINE)
+        c->keys = keys->allocated = must_malloc(hint->several_count * sizeof(*c->keys));
+    for (uint32_t i = 0; i < hint->several_count; i++)
+        c->keys[i] = hint->several[i].key;
+    c->key_count = hint->several_count;
+}
+
 static inline __attribute__((always_inline)) void keys_find(struct call *c, struct call_keys *keys,
                                                             const struct command_hint *hint)
 {
+    const struct command *command = c->command;
     c->keys = keys->inline_keys;
     keys->allocated = NULL;
     /* A SELECT may have run since the prefetch. */
-    bool known = hint && command_hint_has_key(hint) && hint->database == c->database;
-    if (likely_true(c->command->flags & CMD_ONE_KEY)) {
-        keys->inline_keys[0] =
-            known ? hint->first.key : call_key(c, c->argv[c->command->keys[0].begin]);
-        c->key_count = 1;
-    } else if (known && c->command->keys[0].keynum_step) { /* counts_one_key() */
+    bool known = hint && hint->database == c->database &&
+                 (command->flags & CMD_ONE_KEY || !command->other_database);
+    if (likely_true(known && command_hint_has_key(hint))) {
         keys->inline_keys[0] = hint->first.key;
         c->key_count = 1;
-    } else if (c->command->keys[0].begin != 0) {
+    } else if (command->flags & CMD_ONE_KEY) {
+        keys->inline_keys[0] = call_key(c, c->argv[command->keys[0].begin]);
+        c->key_count = 1;
+    } else if (known && hint->several_count > 0) {
+        keys_copy(c, keys, hint);
+    } else if (command->keys[0].begin != 0) {
         command_keys_find(c, keys->inline_keys, &keys->allocated);
     }
+}
+
+/* Returns a prefetched key of the command if all its keys are in that key's slot, and otherwise
+ * NULL. Only used in cluster mode, which has a single database. */
+static inline const struct key *key_for_routing(const struct worker *w,
+                                                const struct command_hint *hint)
+{
+    if (likely_true(command_hint_has_key(hint)))
+        return &hint->first.key;
+    if (!w->node->cluster || hint->several_count == 0)
+        return NULL;
+    for (uint32_t i = 1; i < hint->several_count; i++) {
+        if (hint->several[i].key.slot != hint->several[0].key.slot)
+            return NULL;
+    }
+    return &hint->several[0].key;
 }
 
 /* ---- running ---- */
@@ -191,7 +220,7 @@ static inline __attribute__((always_inline)) void command_call(struct call *c)
         blocking_serve(w);
     if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && call_defer(c, replied_before))
         return;
-    if (likely_false(!burst_counts(c)))
+    if (likely_false(!burst_counts(c, c->reply->out->len - replied_before)))
         call_account(c, replied_before);
 }
 
@@ -248,50 +277,10 @@ static inline bool has_many_args(const struct call *c)
     return c->argc > args_unsliced_max(c->command) && c->command->keys[0].begin != 0;
 }
 
-/* Runs a command that burst_continues() has accepted, without admit(). The handler is lock-free or
- * takes its own lock. */
-static void execute_repeated(struct session *s, const struct slice *argv, uint32_t argc,
-                             const struct command_hint *hint)
-{
-    struct worker *w = s->worker;
-    size_t replied_before = s->reply.out->len;
-    struct call c = {
-        .worker = w,
-        .session = s,
-        .ks = w->ks,
-        .reply = &s->reply,
-        .command = hint->command,
-        .argv = argv,
-        .argc = argc,
-        .database = s->database,
-        .first_key = &hint->first.key,
-        .keys = (struct key *)(uintptr_t)&hint->first.key, /* not modified */
-        .key_count = 1,
-    };
-    s->last_command = c.command->id;
-    s->reply.failed = false;
-    call_handle(&c);
-    blocking_serve(w);
-    if (likely_false(c.verdict != CALL_DONE || w->ks->met_claim) && call_defer(&c, replied_before))
-        return;
-    struct burst *b = &w->exec->burst;
-    if (likely_false(s->reply.failed || b->count - 1 >= BURST_TIMED_MAX - 2)) {
-        call_account(&c, replied_before);
-        return;
-    }
-    b->count++;
-    b->session = s;
-    b->argv = argv;
-}
-
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
                      const struct command_hint *hint)
 {
     burst_reset_fast_path(s->worker);
-    if (likely_true(hint && burst_continues(s, hint, argv, argc))) {
-        execute_repeated(s, argv, argc, hint);
-        return;
-    }
     struct worker *w = s->worker;
     struct call c = {
         .worker = w,
@@ -303,18 +292,13 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         .argc = argc,
         .database = s->database,
         .asking = (s->flags & SESSION_ASKING) != 0,
-        /* Only used in cluster mode, which has a single database. */
-        .first_key = hint && command_hint_has_key(hint) ? &hint->first.key : NULL,
+        .first_key = hint ? key_for_routing(w, hint) : NULL,
     };
     if (likely_false(w->exec->burst.count > 0 && w->exec->burst.command != c.command))
         burst_flush_stats(w);
     if (!hint)
         w->tsc = 0;
-    enum admit_result admitted = ADMIT_RUN;
-    if (likely_true(burst_admits(&c)))
-        s->last_command = c.command->id;
-    else
-        admitted = admit(&c);
+    enum admit_result admitted = admit(&c);
     if (likely_true(admitted == ADMIT_RUN)) {
         struct call_keys keys;
         if (likely_false(has_many_args(&c)))

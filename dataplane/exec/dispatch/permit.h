@@ -39,19 +39,26 @@ static inline unsigned permit_key_access(uint32_t key_flags)
     return key_flags & (KEY_INSERT | KEY_DELETE | KEY_UPDATE) ? perms | RULES_WRITE : perms;
 }
 
+/* Returns the first selector of the session's user, or NULL if the client is not authenticated. */
+static inline const struct rules_fast *permit_fast_rules(const struct session *s)
+{
+    const struct users_row *row = users_row_of(users_get(), s->user, s->users_version);
+    return row && s->flags & SESSION_AUTHENTICATED ? &row->rules->fast : NULL;
+}
+
 /* The fast path for restricted users: returns true if the first selector allows this single-key
  * command (CMD_ONE_KEY). False is not a denial; the full check must follow. */
 static inline bool permit_key_fast(const struct session *s, const struct command *cmd,
                                    struct slice key)
 {
-    const struct users_row *row = users_row_of(users_get(), s->user, s->users_version);
+    const struct rules_fast *rules = permit_fast_rules(s);
     uint32_t key_flags = cmd->keys[0].flags;
-    if (!row || !(s->flags & SESSION_AUTHENTICATED))
+    if (!rules)
         return false;
     /* A command with variable flags (SET with GET) needs at most both permissions. */
     unsigned perms =
         key_flags & KEY_VARIABLE ? RULES_READ | RULES_WRITE : permit_key_access(key_flags);
-    return rules_fast_allow(&row->rules->fast, cmd->id, key, perms);
+    return rules_fast_allow(rules, cmd->id, key, perms);
 }
 
 static inline bool permit_check_fast(const struct call *c)

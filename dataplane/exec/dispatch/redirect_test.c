@@ -10,6 +10,7 @@
 #include "blocking.h"
 #include "claim.h"
 #include "cluster_view.h"
+#include "exec_worker.h"
 #include "follow_view.h"
 #include "test_node.h"
 
@@ -243,6 +244,24 @@ static void test_reads_on_a_replica(void **state)
     TEST_SAYS(f->client, "READWRITE\r\nGET b\r\n", "+OK\r\n-MOVED 3300 10.0.0.2:6379\r\n");
     TEST_SAYS(f->client, "READONLY\r\nRESET\r\nGET b\r\n",
               "+OK\r\n+RESET\r\n-MOVED 3300 10.0.0.2:6379\r\n");
+}
+
+/* A replica's GETs take the fast path under the same conditions as admission. */
+static void test_pipelined_gets_on_a_replica(void **state)
+{
+    struct fixture *f = *state;
+    const struct burst *burst = &test_worker(f->node, 0)->exec->burst;
+    f->view->slots[SLOT_B] = CLUSTER_VIEW_SELF;
+    TEST_SAYS(f->client, "SET a 1\r\nSET b 2\r\n", "+OK\r\n+OK\r\n");
+    f->view->primary = false;
+    f->view->self_primary = f->view->slots[SLOT_B] = OTHER;
+    f->view->slots[SLOT_A] = THIRD;
+    atomic_store(&test_node_shared(f->node)->follows, true);
+    TEST_SAYS(f->client, "GET b\r\n", "-MOVED 3300 10.0.0.2:6379\r\n");
+    TEST_SAYS(f->client, "READONLY\r\nGET b\r\nGET b\r\n", "+OK\r\n$1\r\n2\r\n$1\r\n2\r\n");
+    assert_non_null(burst->reader);
+    TEST_SAYS(f->client, "GET b\r\nGET a\r\nSET b 3\r\n",
+              "$1\r\n2\r\n-MOVED 15495 10.0.0.3:6379\r\n-MOVED 3300 10.0.0.2:6379\r\n");
 }
 
 /* What was written there a second ago may be missing here. */
@@ -566,6 +585,7 @@ int main(void)
         TEST(test_transactions),
         TEST(test_transactions_of_several_slots),
         TEST(test_reads_on_a_replica),
+        TEST(test_pipelined_gets_on_a_replica),
         TEST(test_old_copies_are_not_read),
         TEST(test_unbalanced_streams),
         TEST(test_sharded_channels),
