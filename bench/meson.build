@@ -18,6 +18,7 @@ executable('view-bench', 'view_bench.c', link_args: lto_link_args, dependencies:
 executable('rdb-load-bench', 'rdb_load_bench.c', dependencies: persistence_dep)
 executable('snapshot-bench', 'snapshot_bench.c', dependencies: test_node_dep)
 executable('log-bench', 'log_bench.c', dependencies: test_node_dep)
+subdir('workloads')
 subdir('engine')
 if cmocka.found()
   executable('tcp-links-bench', 'tcp_links_bench.c', dependencies: tcp_test_dep)

@@ -1,0 +1,4 @@
+# The cache workloads, and their client on kernel sockets. scripts/bench workloads runs it.
+workload_dep = declare_dependency(include_directories: '.', dependencies: [common_dep, cc.find_library('m')],
+  link_with: static_library('workload', 'workload.c', 'workload_replies.c', dependencies: common_dep))
+executable('slotwire-workload', 'workload_client.c', 'user_time.c', dependencies: workload_dep)

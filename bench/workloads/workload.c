@@ -1,0 +1,428 @@
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+#include "workload_private.h"
+
+#define SESSION_FIELDS 8
+#define RECORD_FIELDS 10
+#define MGET_KEYS 10
+#define MGET_GROUP 100 /* keys per hash tag */
+
+struct definition {
+    const char *name;
+    /* Each writes one request. fill returns false instead if the connection's fill is complete. */
+    bool (*fill)(struct workload *w, struct connection *c);
+    void (*run)(struct workload *w, struct connection *c);
+    uint32_t keys;
+    uint32_t value_bytes; /* the median if sigma is set */
+    double sigma;         /* of log-normal value sizes */
+    double zipf;          /* exponent of the keys' popularity; 0 is uniform */
+    uint32_t write_one_in;
+    uint32_t warm_requests; /* that fill a cache of 128 MB; 0 if the workload does not evict */
+};
+
+/* ---- Random numbers ---- */
+
+static double random_unit(struct workload *w)
+{
+    return ((double)(rng_next(&w->rng) >> 11) + 0.5) / 0x1p53;
+}
+
+static uint32_t random_below(struct workload *w, uint32_t bound)
+{
+    return (uint32_t)((rng_next(&w->rng) >> 32) * bound >> 32);
+}
+
+static double zipf_integral(double x, double exponent)
+{
+    return pow(x, 1 - exponent) / (1 - exponent);
+}
+
+/* Rejection-inversion sampling (Hoermann and Derflinger, 1996). */
+static uint32_t random_key(struct workload *w)
+{
+    double s = w->definition->zipf;
+    if (s == 0)
+        return random_below(w, w->options.keys);
+    for (;;) {
+        double area = w->zipf_first + random_unit(w) * (w->zipf_last - w->zipf_first);
+        double x = pow(area * (1 - s), 1 / (1 - s)), rank = fmax(1, floor(x + 0.5));
+        /* For exponents below 1, only points within 0.1 of a rank's lower edge can be rejected. */
+        if (rank - x <= 0.4 || area >= zipf_integral(rank + 0.5, s) - pow(rank, -s))
+            return (uint32_t)fmin(rank, w->options.keys) - 1;
+    }
+}
+
+/* ---- Parts of requests ---- */
+
+static void put(struct workload *w, const void *bytes, size_t len)
+{
+    memcpy(w->out, bytes, len);
+    w->out += len;
+}
+
+#define PUT(w, literal) put(w, literal, sizeof(literal) - 1)
+
+static void put_digits(struct workload *w, uint32_t number, unsigned digits)
+{
+    for (unsigned i = digits; i-- > 0; number /= 10)
+        w->out[i] = (uint8_t)('0' + number % 10);
+    w->out += digits;
+}
+
+static void put_key(struct workload *w, uint32_t key)
+{
+    PUT(w, "$14\r\nkey:");
+    put_digits(w, key, 10);
+    PUT(w, "\r\n");
+}
+
+/* A key of the same length, for requests with several keys. */
+static void put_grouped_key(struct workload *w, uint32_t key)
+{
+    if (!w->options.cluster) {
+        put_key(w, key);
+        return;
+    }
+    PUT(w, "$14\r\nkey:{");
+    put_digits(w, key / MGET_GROUP, 6);
+    PUT(w, "}");
+    put_digits(w, key % MGET_GROUP, 2);
+    PUT(w, "\r\n");
+}
+
+static void put_value(struct workload *w, uint32_t key)
+{
+    w->out = line_write(w->out, '$', value_size(w, key));
+    put(w, value_bytes(w, key), value_size(w, key));
+    PUT(w, "\r\n");
+}
+
+static void put_field(struct workload *w, uint32_t field)
+{
+    PUT(w, "$6\r\nfield");
+    put_digits(w, field, 1);
+    PUT(w, "\r\n");
+}
+
+static void expect(struct connection *c, enum reply_kind kind, uint32_t key, uint32_t count)
+{
+    c->expected[c->sent++] = (struct expected){kind, key, count};
+}
+
+/* ---- Commands ---- */
+
+static void send_get(struct workload *w, struct connection *c, uint32_t key, enum reply_kind kind)
+{
+    PUT(w, "*2\r\n$3\r\nGET\r\n");
+    put_key(w, key);
+    expect(c, kind, key, 0);
+}
+
+static void send_set(struct workload *w, struct connection *c, uint32_t key)
+{
+    PUT(w, "*3\r\n$3\r\nSET\r\n");
+    put_key(w, key);
+    put_value(w, key);
+    expect(c, REPLY_OK, key, 0);
+}
+
+static void send_set_ex(struct workload *w, struct connection *c, uint32_t key)
+{
+    PUT(w, "*5\r\n$3\r\nSET\r\n");
+    put_key(w, key);
+    put_value(w, key);
+    PUT(w, "$2\r\nEX\r\n$4\r\n3600\r\n");
+    expect(c, REPLY_OK, key, 0);
+}
+
+static void send_incr(struct workload *w, struct connection *c, uint32_t key)
+{
+    PUT(w, "*2\r\n$4\r\nINCR\r\n");
+    put_key(w, key);
+    expect(c, REPLY_COUNTER, key, 0);
+}
+
+static void send_new_hash(struct workload *w, struct connection *c, uint32_t key, uint32_t fields)
+{
+    w->out = line_write(w->out, '*', 2 + 2 * fields);
+    PUT(w, "$4\r\nHSET\r\n");
+    put_key(w, key);
+    for (uint32_t field = 0; field < fields; field++) {
+        put_field(w, field);
+        put_value(w, key + field);
+    }
+    expect(c, REPLY_INTEGER, key, fields);
+}
+
+static void send_hgetall(struct workload *w, struct connection *c, uint32_t key, uint32_t fields)
+{
+    PUT(w, "*2\r\n$7\r\nHGETALL\r\n");
+    put_key(w, key);
+    expect(c, REPLY_HASH, key, fields);
+}
+
+static void send_expire(struct workload *w, struct connection *c, uint32_t key)
+{
+    PUT(w, "*3\r\n$6\r\nEXPIRE\r\n");
+    put_key(w, key);
+    PUT(w, "$4\r\n3600\r\n");
+    expect(c, REPLY_INTEGER, key, 1);
+}
+
+/* ---- Workloads ---- */
+
+/* The n-th key of those that only this connection creates. */
+static uint32_t own_key(const struct workload *w, const struct connection *c, uint32_t n)
+{
+    return n * w->options.connections + c->id;
+}
+
+static bool next_to_fill(const struct workload *w, const struct connection *c, uint32_t *key)
+{
+    *key = own_key(w, c, c->filled);
+    return *key < w->options.keys;
+}
+
+static bool is_write(struct workload *w)
+{
+    return w->definition->write_one_in > 0 && random_below(w, w->definition->write_one_in) == 0;
+}
+
+static bool fill_strings(struct workload *w, struct connection *c)
+{
+    uint32_t key;
+    if (!next_to_fill(w, c, &key))
+        return false;
+    send_set(w, c, key);
+    return true;
+}
+
+static void run_strings(struct workload *w, struct connection *c)
+{
+    if (is_write(w))
+        send_set(w, c, random_key(w));
+    else
+        send_get(w, c, random_key(w), REPLY_VALUE);
+}
+
+static bool fill_counters(struct workload *w, struct connection *c)
+{
+    uint32_t key;
+    if (!next_to_fill(w, c, &key))
+        return false;
+    send_incr(w, c, key);
+    return true;
+}
+
+static void run_counters(struct workload *w, struct connection *c)
+{
+    send_incr(w, c, random_key(w));
+}
+
+static bool fill_mget(struct workload *w, struct connection *c)
+{
+    uint32_t key;
+    if (!next_to_fill(w, c, &key))
+        return false;
+    PUT(w, "*3\r\n$3\r\nSET\r\n");
+    put_grouped_key(w, key);
+    put_value(w, key);
+    expect(c, REPLY_OK, key, 0);
+    return true;
+}
+
+static void run_mget(struct workload *w, struct connection *c)
+{
+    uint32_t range = w->options.cluster ? MGET_GROUP : w->options.keys;
+    uint32_t first = random_below(w, w->options.keys / range) * range;
+    w->out = line_write(w->out, '*', 1 + MGET_KEYS);
+    PUT(w, "$4\r\nMGET\r\n");
+    for (unsigned i = 0; i < MGET_KEYS; i++)
+        put_grouped_key(w, first + random_below(w, range));
+    expect(c, REPLY_VALUES, first, MGET_KEYS);
+}
+
+/* Each connection has its own sessions, so every reply is known in advance. */
+static uint32_t live_sessions(const struct workload *w)
+{
+    return w->options.keys / w->options.connections;
+}
+
+static bool fill_sessions(struct workload *w, struct connection *c)
+{
+    if (c->filled / 2 == live_sessions(w))
+        return false;
+    uint32_t key = own_key(w, c, c->filled / 2);
+    if (c->filled % 2 == 0)
+        send_new_hash(w, c, key, SESSION_FIELDS);
+    else
+        send_expire(w, c, key);
+    return true;
+}
+
+static void run_sessions(struct workload *w, struct connection *c)
+{
+    uint32_t oldest = c->step / 5, field = random_below(w, SESSION_FIELDS);
+    uint32_t newest = own_key(w, c, oldest + live_sessions(w));
+    uint32_t any = own_key(w, c, oldest + random_below(w, live_sessions(w)));
+    switch (c->step % 5) {
+    case 0:
+        send_new_hash(w, c, newest, SESSION_FIELDS);
+        break;
+    case 1:
+        send_expire(w, c, newest);
+        break;
+    case 2:
+        PUT(w, "*3\r\n$4\r\nHGET\r\n");
+        put_key(w, any);
+        put_field(w, field);
+        expect(c, REPLY_VALUE, any + field, 0);
+        break;
+    case 3:
+        send_hgetall(w, c, any, SESSION_FIELDS);
+        break;
+    default:
+        PUT(w, "*2\r\n$3\r\nDEL\r\n");
+        put_key(w, own_key(w, c, oldest));
+        expect(c, REPLY_INTEGER, 0, 1);
+    }
+}
+
+static void run_cache_aside(struct workload *w, struct connection *c)
+{
+    if (c->misses > 0)
+        send_set_ex(w, c, c->missed[--c->misses]);
+    else
+        send_get(w, c, random_key(w), REPLY_CACHED);
+}
+
+static void run_inserts(struct workload *w, struct connection *c)
+{
+    send_set_ex(w, c, own_key(w, c, c->filled + c->step));
+}
+
+/* A cache is filled by its own workload, which leaves it close to its steady state. */
+static bool fill_by_running(struct workload *w, struct connection *c)
+{
+    const struct definition *d = w->definition;
+    if (own_key(w, c, c->filled) >= (uint64_t)d->warm_requests * w->options.keys / d->keys)
+        return false;
+    d->run(w, c);
+    return true;
+}
+
+static bool fill_records(struct workload *w, struct connection *c)
+{
+    uint32_t key;
+    if (!next_to_fill(w, c, &key))
+        return false;
+    send_new_hash(w, c, key, RECORD_FIELDS);
+    return true;
+}
+
+static void run_records(struct workload *w, struct connection *c)
+{
+    uint32_t key = random_key(w);
+    if (!is_write(w)) {
+        send_hgetall(w, c, key, RECORD_FIELDS);
+        return;
+    }
+    uint32_t field = random_below(w, RECORD_FIELDS);
+    PUT(w, "*4\r\n$4\r\nHSET\r\n");
+    put_key(w, key);
+    put_field(w, field);
+    put_value(w, key + field + c->step);
+    expect(c, REPLY_INTEGER, key, 0);
+}
+
+static const struct definition definitions[] = {
+    {"get", fill_strings, run_strings, .keys = 100000, .value_bytes = 32},
+    {"set", fill_strings, run_strings, .keys = 100000, .value_bytes = 32, .write_one_in = 1},
+    {"incr", fill_counters, run_counters, .keys = 100000},
+    {"sessions", fill_sessions, run_sessions, .keys = 100000, .value_bytes = 24},
+    {"mget", fill_mget, run_mget, .keys = 100000, .value_bytes = 32},
+    {"cache-aside", fill_by_running, run_cache_aside, .keys = 5000000, .value_bytes = 200,
+     .sigma = 1, .zipf = 0.9, .warm_requests = 1400000},
+    {"inserts", fill_by_running, run_inserts, .keys = 650000, .value_bytes = 200,
+     .warm_requests = 650000},
+    {"memtier", fill_strings, run_strings, .keys = 3000000, .value_bytes = 512, .write_one_in = 11},
+    {"ycsb-a", fill_records, run_records, .keys = 100000, .value_bytes = 100, .zipf = 0.99,
+     .write_one_in = 2},
+    {"ycsb-b", fill_records, run_records, .keys = 100000, .value_bytes = 100, .zipf = 0.99,
+     .write_one_in = 20},
+};
+
+const char *workload_name(unsigned index)
+{
+    return index < sizeof(definitions) / sizeof(*definitions) ? definitions[index].name : NULL;
+}
+
+static void values_init(struct workload *w)
+{
+    const struct definition *d = w->definition;
+    for (size_t i = 0; i < sizeof(w->letters); i++)
+        w->letters[i] = (uint8_t)('a' + random_below(w, 26));
+    for (size_t i = 0; i < VALUE_VARIANTS; i++) {
+        double radius = sqrt(-2 * log(random_unit(w))); /* Box-Muller transform */
+        double normal = radius * cos(2 * M_PI * random_unit(w));
+        w->sizes[i] = (uint16_t)fmin(d->value_bytes * exp(d->sigma * normal), VALUE_MAX);
+    }
+}
+
+struct workload *workload_new(const struct workload_options *options)
+{
+    unsigned index = 0;
+    while (workload_name(index) != NULL && strcmp(workload_name(index), options->name) != 0)
+        index++;
+    if (workload_name(index) == NULL)
+        return NULL;
+    const struct definition *d = &definitions[index];
+    uint32_t keys = options->keys > 0 ? options->keys : d->keys;
+    if (options->pipeline == 0 || options->pipeline > WORKLOAD_PIPELINE_MAX ||
+        options->connections == 0 || keys < options->connections || keys < MGET_GROUP)
+        return NULL;
+    struct workload *w = calloc(1, sizeof(*w) + options->connections * sizeof(*w->connections));
+    if (w == NULL)
+        return NULL;
+    w->definition = d;
+    w->options = *options;
+    w->options.keys = keys;
+    rng_seed(&w->rng, options->seed);
+    w->zipf_first = zipf_integral(1.5, d->zipf) - 1;
+    w->zipf_last = zipf_integral(keys + 0.5, d->zipf);
+    values_init(w);
+    for (uint32_t i = 0; i < options->connections; i++)
+        w->connections[i].id = i;
+    return w;
+}
+
+void workload_free(struct workload *w)
+{
+    free(w);
+}
+
+bool workload_evicts(const struct workload *w)
+{
+    return w->definition->warm_requests > 0;
+}
+
+void workload_set_phase(struct workload *w, enum workload_phase phase)
+{
+    w->phase = phase;
+}
+
+size_t workload_write(struct workload *w, uint32_t connection, uint8_t *to)
+{
+    struct connection *c = &w->connections[connection];
+    c->sent = c->answered = 0;
+    w->out = to;
+    if (w->phase == WORKLOAD_FILL) {
+        while (c->sent < w->options.pipeline && w->definition->fill(w, c))
+            c->filled++;
+    } else {
+        for (; c->sent < w->options.pipeline; c->step++)
+            w->definition->run(w, c);
+    }
+    return (size_t)(w->out - to);
+}
