@@ -2,6 +2,7 @@
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
+#include "one_lcore.h"
 
 /* Fetches a cache line in exclusive state, so that a line modified by another lcore is transferred
  * once instead of twice. __builtin_prefetch() emits prefetchw only if -march allows it; older CPUs
@@ -143,7 +144,7 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
         return;
     if (lookup->use == LOOKUP_WRITE)
         prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
-    else
+    else if (!keyspace_has_one_lcore(ks->shared))
         __builtin_prefetch(&ks->shared->writes[lookup->key.slot]);
 }
 

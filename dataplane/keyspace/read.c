@@ -3,6 +3,7 @@
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
+#include "one_lcore.h"
 
 #define READ_TRIES 3
 #define VERSIONS_MAX (1u << 20) /* more keys are read under the locks */
@@ -47,8 +48,7 @@ hot_flatten struct key key_in(struct ks_database in, struct slice name)
 
 hot_noinline void changes_show_slowly(const struct ks *ks)
 {
-    /* A single lcore sees its own stores in order. All handles exist before any lcore runs. */
-    if (atomic_load_explicit(&ks->shared->lcores, memory_order_relaxed) > 1)
+    if (!keyspace_has_one_lcore(ks->shared)) /* an lcore sees its own stores in order */
         atomic_thread_fence(memory_order_seq_cst);
     ks->p->changes_shown = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
 }
@@ -214,12 +214,29 @@ static uint32_t slot_version(const struct keyspace *k, uint16_t slot)
     return atomic_load_explicit(&k->writes[slot].version, memory_order_acquire);
 }
 
+/* With a single lcore, nothing changes between the lookups. Only a time-sliced write of several keys
+ * can be in progress, and each lookup detects that. The slots' versions, which would cost a cache
+ * miss each, are not needed. */
+static bool read_many_alone(struct keyspace *k, const struct key *keys, unsigned n,
+                            const struct entry **out)
+{
+    for (unsigned i = 0; i < n; i++) {
+        struct entry *e;
+        if (read_try(k, &keys[i], &e) == READ_DISTURBED)
+            return false;
+        out[i] = e;
+    }
+    return keyspace_has_one_lcore(k); /* a test may have created another handle meanwhile */
+}
+
 /* All lookups lie between two readings of all versions; if nothing moved, there was an instant at
  * which all of them held. */
 static bool read_many_try(struct ks *ks, const struct key *keys, unsigned n,
                           const struct entry **out)
 {
     struct keyspace *k = ks->shared;
+    if (keyspace_has_one_lcore(k))
+        return read_many_alone(k, keys, n, out);
     uint32_t *versions = ks->p->versions;
     uint32_t epoch = ks_epoch(k);
     for (unsigned i = 0; i < n; i++) {
@@ -268,7 +285,7 @@ static bool many_held(const struct ks *ks, const struct key *keys, unsigned n)
     return true;
 }
 
-void ks_get_many(struct ks *ks, const struct key *keys, unsigned n, const struct entry **out,
+hot_flatten void ks_get_many(struct ks *ks, const struct key *keys, unsigned n, const struct entry **out,
                  unsigned flags)
 {
     bool read = false;

@@ -50,7 +50,10 @@ void cmd_strlen(struct call *c)
 
 static void reply_if_string(struct call *c, const struct entry *e)
 {
-    if (e && entry_type(e) == OBJ_STRING)
+    struct slice value;
+    if (likely_true(e && entry_string_inside(e, &value)))
+        reply_bulk(c->reply, value);
+    else if (e && entry_type(e) == OBJ_STRING)
         string_reply(c, e);
     else
         reply_null(c->reply);
@@ -70,7 +73,7 @@ static bool many_are_long(struct call *c, const struct call_entries *found)
     return string_reply_is_long(c, big, len);
 }
 
-void cmd_mget(struct call *c)
+hot_flatten void cmd_mget(struct call *c)
 {
     struct call_entries found;
     if (!call_get_all(c, &found, 0))
