@@ -13,7 +13,9 @@
 #define BATCH_COMMANDS 64
 #define BATCH_AHEAD_MORE 4 /* than had their turn in the round before, if some had none */
 #define BATCH_SLICES 1024
-#define BATCH_SLICES_FULL (BATCH_SLICES - 16) /* a short command has room behind that */
+/* A burst also ends after this many arguments, so that the keys that it has prefetched are still in
+ * the cache when they are used. The rest of the table is for its last command. */
+#define BATCH_SLICES_FULL (3 * BATCH_COMMANDS)
 #define BATCH_SESSIONS 64
 #define BATCH_SESSION_COMMANDS 128
 /* Per round of the loop, all sessions: so many commands, and no further one after such a time. Then
