@@ -1,5 +1,5 @@
 #include "entry.h"
-#include "entry_layout.h"
+#include "entry_clock.h"
 #include "bigstr.h"
 #include "check.h"
 #include "config.h"
@@ -254,8 +254,15 @@ uint64_t entry_idle_s(const struct entry *e, int64_t now_ms)
     return clock_lru_idle_s(entry_head(e) >> HEAD_CLOCK_SHIFT, now_ms);
 }
 
+static bool uses_s3fifo(void)
+{
+    return eviction_is_s3fifo(config_get()->maxmemory_policy);
+}
+
 uint8_t entry_frequency(const struct entry *e, int64_t now_ms)
 {
+    if (uses_s3fifo())
+        return (uint8_t)clock_s3fifo_frequency(entry_clock(e));
     return clock_lfu_counter(entry_head(e) >> HEAD_CLOCK_SHIFT, now_ms);
 }
 
@@ -305,16 +312,21 @@ uint32_t clock_lfu_touch(uint32_t clock, int64_t now_ms, uint64_t random)
 
 void entry_idle_set(struct entry *e, int64_t now_ms, uint64_t idle_s)
 {
+    if (uses_s3fifo()) /* the clock holds the tag of the entry's queue record */
+        return;
     uint32_t idle = idle_s < HEAD_CLOCK_MASK ? (uint32_t)idle_s : HEAD_CLOCK_MASK;
     entry_clock_set(e, (clock_lru(now_ms) - idle) & HEAD_CLOCK_MASK);
 }
 
 void entry_frequency_set(struct entry *e, int64_t now_ms, uint8_t frequency)
 {
+    if (uses_s3fifo())
+        return;
     entry_clock_set(e, lfu_minutes(now_ms) << 8 | frequency);
 }
 
 void entry_past_copy(struct entry *e, const struct entry *from)
 {
-    entry_clock_set(e, entry_head(from) >> HEAD_CLOCK_SHIFT);
+    uint32_t mask = (uses_s3fifo() ? S3FIFO_FREQUENCY_MAX : HEAD_CLOCK_MASK) << HEAD_CLOCK_SHIFT;
+    head_change(e, mask, entry_head(from) & mask);
 }

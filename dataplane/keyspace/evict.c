@@ -25,11 +25,6 @@ enum evict_result {
     EVICT_SEARCHING, /* there is one, but it is not found yet */
 };
 
-static bool policy_is_volatile(int policy)
-{
-    return policy <= POLICY_VOLATILE_TTL;
-}
-
 static uint64_t entry_score(struct ks *ks, const struct entry *e, int policy)
 {
     int64_t now_ms = ks_now(ks);
@@ -81,7 +76,7 @@ static bool pool_has(const struct ks_private *p, uint64_t word)
 /* The eligible keys of one chain; how many. */
 static uint32_t chain_sample(struct ks *ks, const struct bucket *b, uint16_t slot, int policy)
 {
-    uint64_t wanted = policy_is_volatile(policy) ? WORD_VOLATILE : 0;
+    uint64_t wanted = eviction_is_volatile(policy) ? WORD_VOLATILE : 0;
     uint32_t sampled = 0;
     for (; b; b = bucket_next(b)) {
         ks->p->evict_steps--;
@@ -104,7 +99,7 @@ static void sums_take(struct ks *ks, int policy)
     uint64_t sum = 0;
     for (unsigned i = 0; i < ks->shared->database_count; i++) {
         struct ks_size size = range_size_live(ks->shared, i);
-        p->evict_sums[i] = sum += policy_is_volatile(policy) ? size.expiring : size.keys;
+        p->evict_sums[i] = sum += eviction_is_volatile(policy) ? size.expiring : size.keys;
     }
     p->evict_summed = true;
 }
@@ -131,7 +126,7 @@ static struct slot_span span_pick(struct ks *ks, int policy)
 static void pool_fill(struct ks *ks, int policy)
 {
     struct keyspace *k = ks->shared;
-    _Atomic(uint64_t) *map = policy_is_volatile(policy) ? k->volatiles : k->occupied;
+    _Atomic(uint64_t) *map = eviction_is_volatile(policy) ? k->volatiles : k->occupied;
     uint32_t samples = (uint32_t)config_get()->maxmemory_samples;
     uint32_t sampled = 0;
     uint16_t slot;
@@ -160,7 +155,7 @@ static bool candidate_evict(struct ks *ks, const struct evict_candidate *candida
             uint64_t word = bucket_word(place.at, place.index);
             if ((word & WORD_POINTER) != (candidate->word & WORD_POINTER) || !word_is_entry(word))
                 continue;
-            if (policy_is_volatile(policy) && !(word & WORD_VOLATILE))
+            if (eviction_is_volatile(policy) && !(word & WORD_VOLATILE))
                 continue;
             struct key key = key_of_entry(word_entry(word), candidate->slot);
             entry_drop(ks, &key, &place, DROP_EVICTED);
@@ -180,7 +175,7 @@ static enum evict_result slot_search(struct ks *ks, int policy)
 {
     struct keyspace *k = ks->shared;
     struct ks_private *p = ks->p;
-    _Atomic(uint64_t) *map = policy_is_volatile(policy) ? k->volatiles : k->occupied;
+    _Atomic(uint64_t) *map = eviction_is_volatile(policy) ? k->volatiles : k->occupied;
     if (p->search_left == 0 || !bitmap_has(map, p->search_slot)) {
         if (!slot_pick(ks, map, (struct slot_span){0, k->slots}, &p->search_slot))
             return EVICT_NONE;

@@ -3,7 +3,7 @@
 #include "claim_queue.h"
 #include "clock.h"
 #include "directory.h"
-#include "entry_layout.h"
+#include "entry_clock.h"
 #include "keyspace.h"
 #include "ks_memory.h"
 #include "metrics.h"
@@ -436,7 +436,6 @@ static inline void miss_count(struct ks *ks, const struct key *key)
     if (ks->on_miss && !ks->met_claim)
         ks->on_miss(ks->hook_arg, key);
 }
-bool policy_is_lfu(void);
 /* Before a look without a lock: others see by now what this lcore has changed. A processor stores
  * late, and giving up a lock does not wait for it. So of two lcores that each change a key and then
  * read the other's, both could find the old value. */
@@ -447,7 +446,7 @@ static inline void changes_show(const struct ks *ks)
     if (likely_false(changes != ks->p->changes_shown))
         changes_show_slowly(ks);
 }
-/* LRU or LFU of an access, by the policy in force. */
+/* Records an access in the entry's clock, as the eviction policy requires. */
 void entry_touch(struct ks *ks, struct entry *e);
 uint32_t entry_clock_new(int64_t now_ms);
 

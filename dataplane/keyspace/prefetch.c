@@ -268,7 +268,7 @@ hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *fi
 
 uint32_t ks_clock_now(struct ks *ks)
 {
-    return policy_is_lfu() ? KS_CLOCK_COUNTS : clock_lru(ks_now(ks));
+    return clock_counts_accesses() ? KS_CLOCK_COUNTS : clock_lru(ks_now(ks));
 }
 
 /* Returns true and sets *value if e is an inline string for name with a TTL that has not

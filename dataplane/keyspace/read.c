@@ -11,15 +11,10 @@
 /* What a lock-free lookup found out. */
 enum read_result { READ_FOUND, READ_ABSENT, READ_DISTURBED };
 
-bool policy_is_lfu(void)
-{
-    int policy = config_get()->maxmemory_policy;
-    return policy == POLICY_VOLATILE_LFU || policy == POLICY_ALLKEYS_LFU;
-}
-
 uint32_t entry_clock_new(int64_t now_ms)
 {
-    return policy_is_lfu() ? clock_lfu_new(now_ms) : clock_lru(now_ms);
+    bool lfu = eviction_is_lfu(config_get()->maxmemory_policy);
+    return lfu ? clock_lfu_new(now_ms) : clock_lru(now_ms);
 }
 
 static hot_noinline uint32_t clock_after_use(struct ks *ks, uint32_t clock)
@@ -30,8 +25,10 @@ static hot_noinline uint32_t clock_after_use(struct ks *ks, uint32_t clock)
 void entry_touch(struct ks *ks, struct entry *e)
 {
     uint32_t head = entry_head(e);
-    uint32_t clock = likely_false(policy_is_lfu()) ? clock_after_use(ks, head >> HEAD_CLOCK_SHIFT)
-                                                   : clock_lru(ks_now(ks));
+    int policy = config_get()->maxmemory_policy;
+    uint32_t clock = eviction_is_s3fifo(policy) ? clock_s3fifo_touch(head >> HEAD_CLOCK_SHIFT)
+                     : eviction_is_lfu(policy)  ? clock_after_use(ks, head >> HEAD_CLOCK_SHIFT)
+                                                : clock_lru(ks_now(ks));
     if (head >> HEAD_CLOCK_SHIFT == clock || ks->keeps_clocks)
         return;
     /* One attempt: whoever came between has stored as good a value, or changed the encoding. */

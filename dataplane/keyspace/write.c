@@ -187,7 +187,7 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
     bool plain = old && !taken && head_is_inline(entry_head(old)) && head_is_inline(entry_head(e));
     if (likely_true(plain)) {
         stock_release(&p->stock);
-        if (same_value || policy_is_lfu())
+        if (same_value || clock_counts_accesses())
             entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
         plain_replace(ks, key, &place, old, e);
     } else if (!old) {
@@ -200,7 +200,7 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
         stock_release(&p->stock);
         if (same_value && entry_type(e) != OBJ_STRING && entry_type(old) == entry_type(e))
             entry_object_bytes_set(e, entry_object_bytes(old));
-        if (same_value || policy_is_lfu())
+        if (same_value || clock_counts_accesses())
             entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
         entry_account(ks, key->slot, e);
         index_replace(&place, key->hash, e);
@@ -233,7 +233,7 @@ static inline bool plain_put(struct ks *ks, const struct key *key, struct entry 
     size_t old_size = (size_t)(value.data + value.len - (const uint8_t *)old);
     section_change(ks, key->slot);
     stock_release(&p->stock);
-    if (likely_false(policy_is_lfu()))
+    if (likely_false(clock_counts_accesses()))
         entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
     if (size != old_size)
         ks_used_add(ks, (int64_t)ks_mem_usable(size) - (int64_t)ks_mem_usable(old_size));

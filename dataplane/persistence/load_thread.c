@@ -9,6 +9,7 @@
 #include "check.h"
 #include "clock.h"
 #include "config.h"
+#include "eviction_policy.h"
 #include "functions.h"
 #include "ks_memory.h"
 #include "log.h"
@@ -167,7 +168,7 @@ static void load_begin(struct load *l)
         .limits = type_limits_of(config),
         .keep_expired = l->options.keep_expired,
         .followed = l->options.followed,
-        .lfu = policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU,
+        .lfu = eviction_is_lfu(policy),
     };
     rdb_load_init(&l->load, &options);
     l->told_us = clock_now_us();

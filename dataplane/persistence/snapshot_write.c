@@ -5,6 +5,7 @@
 #include <time.h>
 #include "check.h"
 #include "clock.h"
+#include "eviction_policy.h"
 #include "persistence_worker.h"
 #include "rdb_crc.h"
 #include "rdb_format.h"
@@ -119,10 +120,10 @@ void snapshot_select(const struct snapshot *s, struct outbuf *out, unsigned *at,
 static void write_past(struct worker *w, struct rdb_writer *out, const struct entry *e)
 {
     int policy = w->config->maxmemory_policy;
-    if (policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU) {
+    if (eviction_is_lru(policy)) {
         rdb_write_byte(out, RDB_IDLE);
         rdb_write_length(out, entry_idle_s(e, w->now_ms));
-    } else if (policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU) {
+    } else if (eviction_is_lfu(policy)) {
         rdb_write_byte(out, RDB_FREQUENCY);
         rdb_write_byte(out, entry_frequency(e, w->now_ms));
     }

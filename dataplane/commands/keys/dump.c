@@ -5,6 +5,7 @@
 #include "bigstr.h"
 #include "blocking.h"
 #include "dump_payload.h"
+#include "eviction_policy.h"
 #include "families.h"
 #include "propagate.h"
 #include "rdb_format.h"
@@ -230,8 +231,7 @@ static struct entry *restore_entry(struct call *c, const struct restore *r,
 /* As Redis: the policy says which of the two counts. */
 static void restore_past(struct call *c, const struct restore *r, struct entry *e)
 {
-    int policy = c->worker->config->maxmemory_policy;
-    bool lfu = policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU;
+    bool lfu = eviction_is_lfu(c->worker->config->maxmemory_policy);
     uint8_t frequency = r->frequency >= 0 ? (uint8_t)r->frequency : FREQUENCY_OF_NEW_KEY;
     if (lfu) /* also without FREQ: it must not inherit the counter of a key that it replaces */
         entry_frequency_set(e, c->ks->now_ms, frequency);

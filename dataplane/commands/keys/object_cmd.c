@@ -1,20 +1,11 @@
 /* OBJECT: how a value is held. */
+#include "eviction_policy.h"
 #include "families.h"
 #include "metrics.h"
 #include "numbers.h"
 
 #define SHARED_INTEGERS \
     10000 /* Redis shares one object per small number, and says INT_MAX references */
-
-static bool policy_is_lfu(int64_t policy)
-{
-    return policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU;
-}
-
-static bool policy_is_lru(int64_t policy)
-{
-    return policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU;
-}
 
 /* NULL: replied. Counts as a read, but a miss sends no event. */
 static const struct entry *object_find(struct call *c)
@@ -42,8 +33,8 @@ void cmd_object_refcount(struct call *c)
     if (!e)
         return;
     const struct config *config = c->worker->config;
-    bool may_share = config->maxmemory_bytes == 0 || !(policy_is_lru(config->maxmemory_policy) ||
-                                                       policy_is_lfu(config->maxmemory_policy));
+    bool may_share = config->maxmemory_bytes == 0 || !(eviction_is_lru(config->maxmemory_policy) ||
+                                                       eviction_is_lfu(config->maxmemory_policy));
     int64_t value;
     bool shared = may_share && entry_type(e) == OBJ_STRING && entry_encoding(e) == ENC_INT &&
                   parse_i64(entry_string(e), &value) && value >= 0 && value < SHARED_INTEGERS;
@@ -55,11 +46,15 @@ void cmd_object_idletime(struct call *c)
     const struct entry *e = object_find(c);
     if (!e)
         return;
-    if (policy_is_lfu(c->worker->config->maxmemory_policy)) {
+    if (eviction_is_lfu(c->worker->config->maxmemory_policy)) {
         reply_error(c->reply,
                     "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note "
                     "that when switching between policies at runtime LRU and LFU data will take "
                     "some time to adjust.");
+        return;
+    }
+    if (eviction_is_s3fifo(c->worker->config->maxmemory_policy)) {
+        reply_error(c->reply, "ERR An S3-FIFO maxmemory policy is selected, idle time not tracked.");
         return;
     }
     reply_i64(c->reply, (int64_t)entry_idle_s(e, c->ks->now_ms));
@@ -70,7 +65,7 @@ void cmd_object_freq(struct call *c)
     const struct entry *e = object_find(c);
     if (!e)
         return;
-    if (!policy_is_lfu(c->worker->config->maxmemory_policy)) {
+    if (!eviction_counts_accesses(c->worker->config->maxmemory_policy)) {
         reply_error(c->reply,
                     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. "
                     "Please note that when switching between policies at runtime LRU and LFU data "
@@ -86,7 +81,7 @@ void cmd_object_help(struct call *c)
         "ENCODING <key>",
         "    Return the internal encoding of the value of <key>.",
         "FREQ <key>",
-        "    Return the access frequency counter of <key>. Requires an LFU maxmemory-policy.",
+        "    Return the access frequency counter of <key>. Requires an LFU or S3-FIFO policy.",
         "IDLETIME <key>",
         "    Return the seconds since the last access to <key>. Not available with an LFU",
         "    maxmemory-policy.",

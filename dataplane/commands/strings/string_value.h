@@ -1,6 +1,7 @@
 /* String values as handlers use them: inside the entry, or in chunks. Owner: the calling lcore;
  * entries live until the next quiescent state. */
 #pragma once
+#include "eviction_policy.h"
 #include "handler.h"
 
 /* The value as a bulk reply; chunks of large values are queued by reference, in pieces where the
@@ -71,7 +72,6 @@ bool string_update_locked(struct call *c, const struct key *key, const char *eve
 /* Storing over a key uses it, which only LFU remembers. */
 static inline void string_note_use(struct call *c, const struct key *key)
 {
-    int64_t policy = c->worker->config->maxmemory_policy;
-    if (likely_false(policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU))
+    if (likely_false(eviction_is_lfu(c->worker->config->maxmemory_policy)))
         ks_find(c->ks, key, KS_READ_NO_STATS);
 }

@@ -5,6 +5,7 @@
 #include "admit_checks.h"
 #include "check.h"
 #include "cluster_view.h"
+#include "eviction_policy.h"
 #include "exec_worker.h"
 #include "log.h"
 #include "metrics.h"
@@ -367,7 +368,7 @@ static bool has_key_to_evict(const struct call *c)
     int64_t policy = c->worker->config->maxmemory_policy;
     if (policy == POLICY_NOEVICTION || !ks_deletes_expired(c->ks))
         return false;
-    return (policy <= POLICY_VOLATILE_TTL ? ks_expiring_count : ks_count)(c->ks->shared) > 0;
+    return (eviction_is_volatile(policy) ? ks_expiring_count : ks_count)(c->ks->shared) > 0;
 }
 
 bool admit_is_oom(const struct call *c)
