@@ -35,6 +35,10 @@ Workload (the values shown are the defaults, except for --user):
   --script | --limiter   replace GET with EVALSHA of a script that runs GET, or of a rate limiter
   --user 'resetkeys ~key:*'   apply these ACL rules to the clients' user; keys have the form key:aaaaaaaa
 
+Cache workloads, as in scripts/bench workloads (one lcore, 16 connections, pipeline depth 32):
+  --workload NAME        replace --mix with get, set, incr, sessions, mget, cache-aside, inserts, memtier, ycsb-a or ycsb-b
+  --policy allkeys-lru   eviction policy of cache-aside and inserts, which run with maxmemory 128mb
+
 Measurement:
   --against DIRECTORY    compare with another checkout or build directory; a ratio above 1 means this one is slower
   --callgrind            count instructions instead of cycles: exact, takes minutes, separate build (-Dmarch=x86-64-v3)
@@ -69,9 +73,10 @@ engine_copy() {
   mkdir -p "$copy"
   find "$copy" -mindepth 1 -maxdepth 1 ! -name 'build*' -exec rm -r {} +
   tar -C "$1" --exclude=./.git --exclude='./build*' --exclude=node_modules -cf - . | tar -C "$copy" -xf -
-  rm -rf "$copy/bench/engine"
-  cp -a "$root/bench/engine" "$copy/bench/engine"
+  rm -rf "$copy/bench/engine" "$copy/bench/workloads"
+  cp -a "$root/bench/engine" "$root/bench/workloads" "$copy/bench"
   grep -q "subdir('engine')" "$copy/bench/meson.build" || echo "subdir('engine')" >> "$copy/bench/meson.build"
+  grep -q "subdir('workloads')" "$copy/bench/meson.build" || sed -i "/subdir('engine')/i subdir('workloads')" "$copy/bench/meson.build"
 }
 
 if [ $how = count ] && [[ " ${options[*]} " =~ \ --(script|limiter)\  ]]; then

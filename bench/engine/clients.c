@@ -122,7 +122,8 @@ struct clients *clients_new(const struct clients_options *options)
     struct clients *c = calloc(1, sizeof(*c) + numbers * sizeof(struct clients_connection));
     uint32_t *lists = calloc(options->connections, 2 * sizeof(*lists));
     if (c == NULL || lists == NULL ||
-        !requests_init(&c->requests, options->keys, options->value_bytes, options->seed)) {
+        !requests_init(&c->requests, options->keys, options->value_bytes, options->seed) ||
+        (options->workload != NULL && !(c->workload = clients_workload_new(options->workload)))) {
         free(c);
         free(lists);
         return NULL;
@@ -140,6 +141,7 @@ struct clients *clients_new(const struct clients_options *options)
 
 void clients_free(struct clients *c)
 {
+    clients_workload_free(c->workload);
     free(c->timings);
     free(c->ready);
     free(c);

@@ -13,6 +13,7 @@ struct clients;
 struct flow_steering;
 struct histogram;
 struct rte_mbuf;
+struct workload_options;
 
 #define CLIENTS_MTU 1500
 #define CLIENTS_PORTS 40000 /* source ports per address */
@@ -37,6 +38,8 @@ struct clients_options {
     const struct flow_steering *steering;
     uint16_t lcore;
     uint64_t seed;
+    /* If not NULL, the clients run this workload instead of plans. It requires a single lcore. */
+    const struct workload_options *workload;
 };
 
 /* Returns NULL if out of memory, or if a value does not fit in a segment. */
@@ -47,6 +50,10 @@ struct clients *clients_new(const struct clients_options *options);
 bool clients_plan(struct clients *c, const struct requests_plan *plan, uint64_t requests);
 /* Adds requests to the current plan. */
 void clients_continue(struct clients *c, uint64_t requests);
+/* For clients with a workload, instead of clients_plan(): they run its fill, or the given number of
+ * its requests. */
+void clients_workload_fill(struct clients *c);
+void clients_workload_run(struct clients *c, uint64_t requests);
 /* Returns true if nothing remains to be sent and only stalled clients await replies. */
 bool clients_are_idle(const struct clients *c);
 

@@ -163,6 +163,21 @@ static inline void turn_write(struct clients *c, struct rte_mbuf *m)
     c->turn_left -= count;
 }
 
+static void workload_turn_write(struct clients *c, struct rte_mbuf *m)
+{
+    if (c->turn_left == 0) {
+        c->turn = ready_pop(c);
+        c->turns--;
+    }
+    struct clients_connection *conn = &c->connections[c->turn];
+    uint8_t *frame = rte_pktmbuf_mtod(m, uint8_t *);
+    memcpy(frame, c->header, HEADER_BYTES);
+    uint32_t len = clients_workload_write(c, frame + HEADER_BYTES);
+    header_fill(c, frame, c->turn, HEADER_BYTES + len);
+    frame_end(m, HEADER_BYTES + len, conn->hash);
+    conn->client.seq += len;
+}
+
 uint32_t clients_ready(const struct clients *c)
 {
     uint32_t others = (c->arp_requested != 0) + c->unopened + c->ack_count;
@@ -186,6 +201,8 @@ void clients_write(struct clients *c, struct rte_mbuf *m)
         ack_write(c, m);
     else if (likely_false(c->leaving))
         bare_write(c, m, ready_pop(c), FLAG_RST | FLAG_ACK);
+    else if (likely_false(c->workload != NULL))
+        workload_turn_write(c, m);
     else
         turn_write(c, m);
 }
@@ -260,6 +277,20 @@ static inline bool reply_good(const struct clients *c, const struct clients_conn
            memcmp(text, r->request.reply, sizeof(r->request.reply)) == 0;
 }
 
+/* Like engine_client_take(), for replies whose length is not known in advance. */
+static enum engine_progress workload_segment_take(struct clients *c, uint32_t number,
+                                                  const struct rte_mbuf *m, uint32_t seq,
+                                                  uint32_t len)
+{
+    struct engine_client *client = &c->connections[number].client;
+    uint32_t known = client->ack - seq;
+    if (known > INT32_MAX)
+        return ENGINE_GAP;
+    len = len > known ? len - known : 0;
+    client->ack += len;
+    return clients_workload_take(c, number, m, len);
+}
+
 bool clients_take(struct clients *c, const struct rte_mbuf *m)
 {
     const struct wire_eth *eth = rte_pktmbuf_mtod(m, const struct wire_eth *);
@@ -275,9 +306,11 @@ bool clients_take(struct clients *c, const struct rte_mbuf *m)
     if (likely_false(tcp->flags & (FLAG_SYN | FLAG_FIN | FLAG_RST)))
         return handshake_take(c, number, tcp);
     uint32_t len = wire16(ip->total_len) - IP4_BYTES - (tcp->offset >> 4) * 4u;
-    if (likely_false(!reply_good(c, conn, tcp, len)))
+    if (likely_false(c->workload == NULL && !reply_good(c, conn, tcp, len)))
         return reply_wrong(tcp, len);
-    enum engine_progress progress = engine_client_take(&conn->client, wire32(tcp->seq), len);
+    enum engine_progress progress = likely_false(c->workload != NULL)
+                                        ? workload_segment_take(c, number, m, wire32(tcp->seq), len)
+                                        : engine_client_take(&conn->client, wire32(tcp->seq), len);
     if (likely_false(progress >= ENGINE_GAP))
         return progress == ENGINE_GAP || reply_wrong(tcp, len);
     memcpy(&conn->ts_echo, (const uint8_t *)tcp + 24, 4);

@@ -24,6 +24,7 @@ struct clients_timing {
 struct clients {
     struct clients_options options;
     struct requests requests;
+    struct clients_workload *workload;    /* NULL if the requests come from templates */
     uint8_t header[CLIENTS_HEADER_BYTES]; /* template for request segments */
     uint64_t answered;                    /* requests */
     uint64_t turns;                       /* pipelines still to be started */
@@ -58,6 +59,17 @@ static inline uint16_t clients_port(const struct clients_options *o, uint32_t nu
 {
     return (uint16_t)(o->port + number % CLIENTS_PORTS);
 }
+
+/* ---- clients_workload.c ---- */
+/* Returns NULL if the options are invalid or memory is exhausted. */
+struct clients_workload *clients_workload_new(const struct workload_options *options);
+void clients_workload_free(struct clients_workload *w);
+/* Writes the next segment's payload for the client c->turn and returns its length. Sets
+ * c->turn_left to 1 if more segments follow, otherwise to 0. */
+uint32_t clients_workload_write(struct clients *c, uint8_t *to);
+/* Verifies the last len bytes of a frame, which continue the client's replies. */
+enum engine_progress clients_workload_take(struct clients *c, uint32_t number,
+                                           const struct rte_mbuf *m, uint32_t len);
 
 /* Writes c->header. */
 void clients_header_init(struct clients *c);

@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 SIZES = {"lcores": "1", "keys": "500000", "connections": "50"}  # with engine-bench's defaults
+WORKLOAD_SIZES = {**SIZES, "keys": "0", "connections": "16"}  # 0 keys: the workload's own number
 
 
 class Sample(NamedTuple):
@@ -42,7 +43,7 @@ class Size(NamedTuple):
     def commands(self, command: list[str]) -> list[list[str]]:
         """Returns the command lines of the processes that are measured together."""
         if not self.apart:
-            return [[*command, "--lcores", str(self.lcores), "--keys", str(self.keys),
+            return [[*command, "--lcores", str(self.lcores), *(["--keys", str(self.keys)] if self.keys else []),
                      "--connections", str(self.connections)]]
         one = self._replace(lcores=1, apart=False).commands(command)[0]
         cpus = itertools.cycle(sorted(os.sched_getaffinity(0)))
@@ -63,7 +64,7 @@ def sample_read(line: str) -> Sample:
 
 def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:
     """Returns all combinations of sizes, and the remaining options."""
-    lists, left = dict(SIZES), []
+    lists, left = dict(WORKLOAD_SIZES if any(word.startswith("--workload") for word in options) else SIZES), []
     words = iter([part for word in options for part in word.split("=", 1) if word != "--apart"])
     for word in words:
         if word.removeprefix("--") in lists and word.startswith("--"):

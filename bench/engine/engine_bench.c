@@ -63,6 +63,18 @@ static void tls_begin(struct config *config, const char *dir)
     tls_contexts_publish(&contexts);
 }
 
+static void workload_begin(struct config *config, const struct engine_options *o)
+{
+    struct workload *w = workload_new(&o->workload);
+    if (w == NULL)
+        exit(fail("unknown --workload, or too few --keys for it"));
+    if (workload_evicts(w)) {
+        setting(config, "maxmemory", "128mb");
+        setting(config, "maxmemory-policy", o->policy);
+    }
+    workload_free(w);
+}
+
 static void config_begin(const struct engine_options *o)
 {
     char clients[16];
@@ -75,6 +87,8 @@ static void config_begin(const struct engine_options *o)
     }
     if (o->tls != NULL)
         tls_begin(config, o->tls);
+    if (o->workload.name != NULL)
+        workload_begin(config, o);
     config_publish(config);
 }
 
@@ -116,6 +130,8 @@ static struct engine_port *port_new(struct engine_lcore *s, const struct engine_
                                        .tls = o->tls != NULL,
                                        .on_idle = engine_lcore_idle,
                                        .arg = s};
+    if (o->workload.name != NULL)
+        port.clients.workload = &o->workload;
     return engine_port_new(&port);
 }
 

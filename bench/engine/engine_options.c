@@ -19,6 +19,39 @@ static void script_use(struct engine_options *o, enum request_kind script)
     }
 }
 
+/* Makes the workload the only kind of request. Returns false, with a message, on a conflict. */
+static bool workload_use(struct engine_options *o)
+{
+    if (o->lcores > 1 || o->tls != NULL || o->script != REQUEST_GET || o->kinds.pipeline_count > 1) {
+        fputs("--workload requires one lcore and one pipeline depth, without TLS or scripts\n",
+              stderr);
+        return false;
+    }
+    o->workload.connections = o->connections;
+    o->workload.pipeline = o->kinds.pipelines[0];
+    o->workload.keys = o->keys;
+    o->workload.cluster = o->cluster;
+    o->kinds.mix_count = o->kinds.order_count = 1;
+    o->kinds.orders[0] = KEYS_UNIFORM;
+    snprintf(o->kinds.mixes[0].name, sizeof(o->kinds.mixes[0].name), "%s", o->workload.name);
+    return true;
+}
+
+/* Sets the options that were not given and whose defaults depend on --workload. */
+static void defaults_apply(struct engine_options *o)
+{
+    bool workload = o->workload.name != NULL;
+    if (o->connections == 0)
+        o->connections = workload ? 16 : 50;
+    if (o->keys == 0 && !workload)
+        o->keys = 500000;
+    if (o->kinds.pipeline_count == 0) {
+        o->kinds.pipelines[0] = workload ? 32 : 1;
+        o->kinds.pipelines[1] = 16;
+        o->kinds.pipeline_count = workload ? 1 : 2;
+    }
+}
+
 static bool option_take(int c, struct engine_options *o, enum request_kind *script)
 {
     switch (c) {
@@ -54,6 +87,12 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
     case 'g':
         o->log = true;
         return true;
+    case 'w':
+        o->workload.name = optarg;
+        return true;
+    case 'P':
+        o->policy = optarg;
+        return true;
     case 's':
         o->step = true;
         return true;
@@ -80,21 +119,20 @@ bool engine_options_parse(int argc, char **argv, struct engine_options *o)
                                           {"cluster", 0, 0, 'C'},
                                           {"log", 0, 0, 'g'},
                                           {"step", 0, 0, 's'},
+                                          {"workload", 1, 0, 'w'},
+                                          {"policy", 1, 0, 'P'},
                                           {0, 0, 0, 0}};
     enum request_kind script = REQUEST_GET;
     *o = (struct engine_options){
         .lcores = 1,
-        .connections = 50,
-        .keys = 500000,
         .value_bytes = 32,
         .rounds = 60,
         .requests = 25000,
         .kinds = {.mixes = {{"get", REQUEST_GET, 0}, {"set", REQUEST_SET, 0}},
                   .mix_count = 2,
                   .orders = {KEYS_UNIFORM},
-                  .order_count = 1,
-                  .pipelines = {1, 16},
-                  .pipeline_count = 2},
+                  .order_count = 1},
+        .policy = "allkeys-lru",
         .script = REQUEST_GET};
     int c;
     bool good = true;
@@ -102,9 +140,12 @@ bool engine_options_parse(int argc, char **argv, struct engine_options *o)
         good = option_take(c, o, &script);
     if (good && script != REQUEST_GET)
         script_use(o, script);
+    defaults_apply(o);
+    if (good && o->workload.name != NULL)
+        good = workload_use(o);
     if (good && optind < argc)
         fprintf(stderr, "unexpected argument '%s'\n", argv[optind]);
-    else if (good && (o->lcores > o->keys || o->connections > CLIENTS_MAX))
+    else if (good && ((o->keys > 0 && o->lcores > o->keys) || o->connections > CLIENTS_MAX))
         fprintf(stderr, "--keys must be at least --lcores, and --connections at most %d\n",
                 CLIENTS_MAX);
     else if (good)

@@ -2,6 +2,7 @@
 #pragma once
 #include <stdbool.h>
 #include "request_kinds.h"
+#include "workload.h"
 
 struct engine_options {
     unsigned lcores, connections, keys, value_bytes, rounds, requests;
@@ -12,6 +13,8 @@ struct engine_options {
     bool cluster;               /* cluster mode, with all slots */
     bool log;                   /* enable the replication log */
     bool step;
+    struct workload_options workload; /* replaces the mixes unless its name is NULL */
+    const char *policy;               /* maxmemory-policy for a workload that evicts */
 };
 
 /* Parses the options listed by `scripts/bench engine --help`, and --step, which waits for a line on

@@ -54,6 +54,20 @@ static void tls_tx(struct engine_port *p, struct rte_mbuf **pkts, uint16_t n)
     }
 }
 
+/* A turn's number of frames is known only once it has been written. */
+static uint16_t workload_rx(struct engine_port *p, struct rte_mbuf **pkts, uint16_t n)
+{
+    uint16_t count = 0;
+    while (count < n && clients_ready(p->clients) > 0) {
+        uint64_t start = clock_tsc();
+        if ((pkts[count] = rte_pktmbuf_alloc(p->queue.pool)) == NULL)
+            break;
+        clients_write(p->clients, pkts[count++]);
+        cycles_book(p, start);
+    }
+    return count;
+}
+
 static uint16_t engine_port_rx(struct port_queue *q, struct rte_mbuf **pkts, uint16_t n)
 {
     struct engine_port *p = container_from(q, struct engine_port, queue);
@@ -61,6 +75,8 @@ static uint16_t engine_port_rx(struct port_queue *q, struct rte_mbuf **pkts, uin
         p->options.on_idle(p->options.arg);
     if (p->tls != NULL)
         return tls_rx(p, pkts, n);
+    if (p->options.clients.workload != NULL)
+        return workload_rx(p, pkts, n);
     uint64_t start = clock_tsc();
     uint32_t count = clients_ready(p->clients);
     count = count < n ? count : n;
@@ -81,6 +97,10 @@ static uint16_t engine_port_tx(struct port_queue *q, struct rte_mbuf **pkts, uin
     for (uint16_t i = 0; p->tls == NULL && i < n; i++) {
         if (likely_false(!clients_take(p->clients, pkts[i])))
             exit(EXIT_FAILURE);
+        if (likely_false(p->options.clients.workload != NULL)) {
+            cycles_book(p, start); /* verifying a whole burst could exceed CALL_CYCLES_MAX */
+            start = clock_tsc();
+        }
     }
     rte_pktmbuf_free_bulk(pkts, n);
     cycles_book(p, start);

@@ -17,6 +17,12 @@ runs --mix set-ex,90:10
 runs --order zipf --log
 runs --script
 runs --limiter --cluster
+# The workloads verify every reply.
+for workload in sessions 'mget --cluster' 'cache-aside --log' ycsb-a; do
+  # shellcheck disable=SC2086  # a name and its options
+  out=$(timeout 60 "$engine" --rounds 1 --requests 1000 --keys 2000 --workload $workload) || out=''
+  [[ $out = "engine ${workload%% *} 32 "* ]] || { echo "FAIL: --workload $workload"; failed=1; }
+done
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root/bench/engine" &&
   taskset --cpu-list "$(taskset -cp $$ | sed 's/.*: \([0-9]*\).*/\1/')" \

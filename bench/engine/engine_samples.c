@@ -114,6 +114,10 @@ static void plan_start(const struct engine_lcore *s, const struct requests_plan 
 static void plan_fill(const struct engine_lcore *s)
 {
     const struct engine_options *o = s->all->options;
+    if (o->workload.name != NULL) {
+        clients_workload_fill(engine_port_clients(s->port));
+        return;
+    }
     struct requests_plan plan = {.kind = REQUEST_SET,
                                  .order = KEYS_ALL,
                                  .first_key = s->lcore,
@@ -135,7 +139,10 @@ static void plan_sample(const struct engine_lcore *s, uint64_t requests)
 {
     const struct request_kinds *kinds = &s->all->options->kinds;
     struct requests_plan plan = request_kinds_plan(kinds, s->sample % request_kinds_count(kinds));
-    plan_start(s, &plan, requests);
+    if (s->all->options->workload.name != NULL)
+        clients_workload_run(engine_port_clients(s->port), requests);
+    else
+        plan_start(s, &plan, requests);
 }
 
 /* Starts the warm-up of the next sample, or disconnects the clients after the last one. */
