@@ -60,7 +60,7 @@ await() {
 server_start() {
   local server=$1 i=$2 cpu=$3 dir=$work/server-$2
   mkdir "$dir"
-  printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' "${@:4}" > "$dir/conf"
+  printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' 'shutdown-timeout 0' "${@:4}" > "$dir/conf"
   if [ "$server" = valkey ]; then
     ip -n "$ns-$i" addr add "10.79.0.$i/24" dev eth0
     start "$dir/log" ip netns exec "$ns-$i" taskset -c "$cpu" "$valkey" "$dir/conf"
@@ -77,8 +77,7 @@ server_start() {
 }
 
 servers_stop() {
-  for pid in "${started[@]}"; do kill -KILL "$pid"; wait "$pid" || true; done 2> /dev/null
-  started=()
+  while [ ${#started[@]} != 0 ]; do stop_last; done
   for i in 1 2; do ip -n "$ns-$i" addr flush dev eth0; done
   ip -n "$ns" neigh flush dev br0
   rm -rf "$work"/server-*
@@ -151,7 +150,6 @@ servers=(slotwire) pids=() running=''
 [ -z "$profile" ] || mkdir -p "$profile"
 mapfile -t rows < <(printf '%s\n' "${rows[@]}" | grep -E "$only")
 [ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
-trap 'servers_stop 2> /dev/null || true; bench_end' EXIT
 network_up
 for config in $configs; do
   [[ $config =~ ^(plain|production)$ ]] || die "unknown configuration '$config' in CONFIGS"

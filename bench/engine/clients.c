@@ -121,8 +121,9 @@ struct clients *clients_new(const struct clients_options *options)
         return NULL;
     struct clients *c = calloc(1, sizeof(*c) + numbers * sizeof(struct clients_connection));
     uint32_t *lists = calloc(options->connections, 2 * sizeof(*lists));
+    uint32_t keys = options->workload != NULL ? 1 : options->keys; /* for the templates */
     if (c == NULL || lists == NULL ||
-        !requests_init(&c->requests, options->keys, options->value_bytes, options->seed) ||
+        !requests_init(&c->requests, keys, options->value_bytes, options->seed) ||
         (options->workload != NULL && !(c->workload = clients_workload_new(options->workload)))) {
         free(c);
         free(lists);

@@ -241,7 +241,7 @@ int main(int argc, char **argv)
     if (!engine_options_parse(argc, argv, &o))
         return EXIT_FAILURE;
     static struct requests requests;
-    if (!requests_init(&requests, o.keys, o.value_bytes, 1))
+    if (o.workload.name == NULL && !requests_init(&requests, o.keys, o.value_bytes, 1))
         return fail("--value-bytes is too large: a request must fit in one TCP segment");
     clock_init();
     metrics_attach(LCORES_MAX - 1);
