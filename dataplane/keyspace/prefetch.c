@@ -61,13 +61,10 @@ static inline struct entry *lookup_once(const struct slot_read *reads, uint32_t 
     return likely_true(is_it) ? word_entry(word) : NULL;
 }
 
-/* Bytes at the start of an entry that are fetched before its length is known. */
-#define ENTRY_FETCHED 48
-
 static inline void entry_fetch(const void *entry)
 {
     __builtin_prefetch(entry);
-    __builtin_prefetch((const char *)entry + ENTRY_FETCHED - 1); /* possibly the next line */
+    __builtin_prefetch((const char *)entry + 47); /* a small entry may span two cache lines */
 }
 
 const struct entry *ks_prefetch_entry(const struct ks *ks, const struct key *key)
@@ -191,45 +188,6 @@ static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *fir
         entry_fetch(lines[i]);
 }
 
-/* Beyond this many bytes, the CPU's own prefetcher follows the copy. */
-#define VALUE_FETCHED 640u
-
-/* Returns the length of an entry that holds a string inline, and otherwise 0. */
-static inline size_t inline_bytes(const struct entry *e)
-{
-    if (!e || !head_is_inline(entry_head(e)))
-        return 0;
-    struct entry_parts parts = entry_split(e);
-    return (size_t)(parts.value + parts.value_len - (const uint8_t *)e);
-}
-
-static hot_noinline void values_fetch(struct ks_lookup *first, uint32_t count, size_t stride)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        const char *entry = (const char *)lookup_at(first, i, stride)->seen;
-        size_t bytes = inline_bytes((const struct entry *)entry);
-        if (bytes <= ENTRY_FETCHED)
-            continue;
-        if (bytes > VALUE_FETCHED)
-            bytes = VALUE_FETCHED;
-        for (size_t at = CACHE_LINE; at < bytes; at += CACHE_LINE)
-            __builtin_prefetch(entry + at);
-        __builtin_prefetch(entry + bytes - 1);
-    }
-}
-
-/* Guesses from the first entry that was found whether the burst has long ones. Checking them all
- * would slow down bursts of short values. */
-static inline bool has_long_entries(struct ks_lookup *first, uint32_t count, size_t stride)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        const struct entry *e = lookup_at(first, i, stride)->seen;
-        if (e)
-            return inline_bytes(e) > CACHE_LINE;
-    }
-    return false;
-}
-
 hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count,
                              size_t stride)
 {
@@ -246,8 +204,6 @@ hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint3
     for (uint32_t i = 0; i < count; i += GROUP)
         entries_fetch(ks->shared, lookup_at(first, i, stride),
                       count - i < GROUP ? count - i : GROUP, stride);
-    if (count > 1 && has_long_entries(first, count, stride))
-        values_fetch(first, count, stride);
 }
 
 hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
@@ -264,6 +220,18 @@ hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *fi
         seen++;
     }
     return seen;
+}
+
+hot_noinline void ks_prefetch_value(const struct entry *e)
+{
+    enum { BYTES_MAX = 1024 }; /* beyond this, the CPU's own prefetcher follows the copy */
+    if (!e || !head_is_inline(entry_head(e)))
+        return;
+    struct entry_parts parts = entry_split(e);
+    size_t bytes = parts.value_len < BYTES_MAX ? parts.value_len : BYTES_MAX;
+    for (size_t at = 0; at < bytes; at += CACHE_LINE)
+        __builtin_prefetch(parts.value + at);
+    __builtin_prefetch(parts.value + bytes - 1);
 }
 
 uint32_t ks_clock_now(struct ks *ks)

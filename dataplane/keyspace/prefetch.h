@@ -1,7 +1,7 @@
 /* Batched key lookups, which overlap the cache misses of many keys.
  *
  * There are three passes, each using the cache lines that the previous one prefetched: slots,
- * buckets and entries. A fourth fetches the rest of long entries. The results are only hints
+ * buckets and entries. The results are only hints
  * (docs/internals/dataplane-rules.md, 11), except for ks_prefetched_value(). */
 #pragma once
 #include "keyspace.h"
@@ -31,6 +31,13 @@ void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count, s
  * finds no entry. Returns the number of entries found. */
 uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
                            size_t stride);
+
+/* ks_prefetch() fetches only the start of an entry, because a CPU drops prefetches when too many
+ * are outstanding. Code that copies a value of more than KS_VALUE_PREFETCHED bytes calls this for
+ * the entry KS_VALUES_AHEAD places later. e may be NULL or of any type. */
+#define KS_VALUE_PREFETCHED 48
+#define KS_VALUES_AHEAD 2
+void ks_prefetch_value(const struct entry *e);
 
 /* Returns the value of lookup->seen if that entry is an unexpired inline string with the right key.
  * Otherwise data is NULL, which means unknown. A successful call is equivalent to ks_get() without

@@ -5,6 +5,7 @@
 #include "hot.h"
 #include "keyhash.h"
 #include "notify.h"
+#include "prefetch.h"
 #include "propagate.h"
 #include "string_match.h"
 #include "string_value.h"
@@ -48,15 +49,19 @@ void cmd_strlen(struct call *c)
         reply_i64(c->reply, e ? (int64_t)entry_string_len(e) : 0);
 }
 
-static void reply_if_string(struct call *c, const struct entry *e)
+/* ahead: an entry whose value will be replied soon, or NULL. */
+static void reply_if_string(struct call *c, const struct entry *e, const struct entry *ahead)
 {
     struct slice value;
-    if (likely_true(e && entry_string_inside(e, &value)))
+    if (likely_true(e && entry_string_inside(e, &value))) {
+        if (value.len > KS_VALUE_PREFETCHED)
+            ks_prefetch_value(ahead);
         reply_bulk(c->reply, value);
-    else if (e && entry_type(e) == OBJ_STRING)
+    } else if (e && entry_type(e) == OBJ_STRING) {
         string_reply(c, e);
-    else
+    } else {
         reply_null(c->reply);
+    }
 }
 
 static bool many_are_long(struct call *c, const struct call_entries *found)
@@ -80,8 +85,10 @@ hot_flatten void cmd_mget(struct call *c)
         return;
     if (!many_are_long(c, &found)) {
         reply_array(c->reply, c->key_count);
-        for (uint32_t i = 0; i < c->key_count && call_pace(c, 1); i++)
-            reply_if_string(c, found.at[i]);
+        for (uint32_t i = 0; i < c->key_count && call_pace(c, 1); i++) {
+            uint32_t ahead = i + KS_VALUES_AHEAD;
+            reply_if_string(c, found.at[i], ahead < c->key_count ? found.at[ahead] : NULL);
+        }
     }
     call_entries_free(&found);
 }

@@ -120,6 +120,10 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
         struct slice value = ks_prefetched_value(ks, &hint->first, clock);
         if (likely_false(!value.data))
             break;
+        if (likely_false(value.len > KS_VALUE_PREFETCHED) && done + KS_VALUES_AHEAD < count) {
+            const void *ahead = (const char *)hint + KS_VALUES_AHEAD * stride;
+            ks_prefetch_value(((const struct command_hint *)ahead)->first.seen);
+        }
         last = hint;
         hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
         more = ++done < count && hint->session == s && hint->is_get && hint->first.seen &&
