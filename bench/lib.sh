@@ -30,6 +30,17 @@ need_hugepages() {
   [ "$(awk '/HugePages_Free/ {print $2}' /proc/meminfo)" -ge "$1" ] || die "cannot reserve $1 free hugepages of 2 MiB"
 }
 
+# find_valkey: sets $valkey to the path of valkey-server, unless it is set already.
+find_valkey() {
+  [ -z "$valkey" ] || return 0
+  valkey=$(command -v valkey-server) && return 0
+  valkey=$build_dir/valkey/bin/valkey-server
+  [ ! -x "$valkey" ] || return 0
+  command -v micromamba > /dev/null || die "valkey-server is not in PATH; set VALKEY to its path or to 'no', or install micromamba"
+  HOME=$work micromamba create --yes --quiet --root-prefix "$work/conda" --prefix "$build_dir/valkey" \
+    --override-channels -c conda-forge valkey-server=9.1 > /dev/null || die "cannot install valkey-server from conda-forge"
+}
+
 # ratio A B: A/B with two digits.
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN {printf "%.2f", (b > 0 ? a / b : 0)}'; }
 figure() { printf '%s %s %s %s\n' "$name" "$1" "$2" "$3"; }

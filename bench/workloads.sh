@@ -22,16 +22,6 @@ ns=swbench-$$
 in_ns() { ip netns exec "$ns" "$@"; }
 cli() { in_ns redis-cli -h "$@"; }
 
-find_valkey() {
-  [ -z "$valkey" ] || return 0
-  valkey=$(command -v valkey-server) && return 0
-  valkey=$build_dir/valkey/bin/valkey-server
-  [ ! -x "$valkey" ] || return 0
-  command -v micromamba > /dev/null || die "valkey-server is not in PATH; set VALKEY to its path or to 'no', or install micromamba"
-  HOME=$work micromamba create --yes --quiet --root-prefix "$work/conda" --prefix "$build_dir/valkey" \
-    --override-channels -c conda-forge valkey-server=9.1 > /dev/null || die "cannot install valkey-server from conda-forge"
-}
-
 # The client's namespace has a bridge. slotwire joins it with a TAP device, Valkey with a veth pair.
 network_up() {
   ip netns add "$ns"
