@@ -114,20 +114,35 @@ __attribute__((naked, noinline)) static void stack_switch(void **save, void *oth
             "ret");
 }
 
-/* What a stack's first switch returns to: calls r13 with r12. */
-__attribute__((naked, noinline)) static void stack_entry(void)
+/* As stack_switch(), but calls entry(f) on the empty stack that ends at top, and then switches to
+ * the stack that entry() returns. For a fiber that never yields, calls and returns are paired, so
+ * the CPU predicts this return and those of the callers. The two zero words keep the stack aligned
+ * and stop an unwinder. */
+__attribute__((naked, noinline)) static void stack_call(struct fiber *f, void **save, void *top,
+                                                        void *(*entry)(struct fiber *f))
 {
-    __asm__("movq %r12, %rdi\n\tcallq *%r13\n\tud2");
+    __asm__("pushq %rbp\n\tpushq %rbx\n\tpushq %r12\n\tpushq %r13\n\tpushq %r14\n\tpushq %r15\n\t"
+            "movq %rsp, (%rsi)\n\t"
+            "movq %rdx, %rsp\n\t"
+            "xorl %ebp, %ebp\n\tpushq %rbp\n\tpushq %rbp\n\t"
+            "callq *%rcx\n\t"
+            "movq %rax, %rsp\n\t"
+            "popq %r15\n\tpopq %r14\n\tpopq %r13\n\tpopq %r12\n\tpopq %rbx\n\tpopq %rbp\n\t"
+            "ret");
 }
 
-static void fiber_main(struct fiber *f)
+/* Returns the stack of the latest fiber_resume(). */
+static void *fiber_main(struct fiber *f)
 {
-    void *never;
     switch_end(f, NULL, true);
     f->run(f->arg);
     f->ended = true;
     switch_begin(f, NULL, false);
-    stack_switch(&never, f->outside);
+#if defined(FIBER_ASAN) || defined(FIBER_TSAN)
+    /* An instrumented return would be charged to the stack that has just been announced. */
+    stack_switch(&f->inside, f->outside);
+#endif
+    return f->outside;
 }
 
 void fiber_start(struct fiber *f, void (*run)(void *arg), void *arg)
@@ -136,21 +151,19 @@ void fiber_start(struct fiber *f, void (*run)(void *arg), void *arg)
     f->run = run;
     f->arg = arg;
     f->ended = f->begun = false;
-    /* As stack_switch() leaves it; above the address there are 16 bytes of zeros, where an unwinder
-     * stops, and which keep the stack aligned. */
-    uintptr_t first[] = {0, 0, (uintptr_t)fiber_main, (uintptr_t)f, 0, 0, (uintptr_t)stack_entry,
-                         0, 0};
-    f->inside = f->memory + f->memory_bytes - sizeof(first);
-    memcpy(f->inside, first, sizeof(first));
 }
 
 bool fiber_resume(struct fiber *f)
 {
     void *saved = NULL;
     CHECK(!f->ended);
+    bool begun = f->begun;
     f->begun = true;
     switch_begin(f, &saved, true);
-    stack_switch(&f->outside, f->inside);
+    if (begun)
+        stack_switch(&f->outside, f->inside);
+    else
+        stack_call(f, &f->outside, f->memory + f->memory_bytes, fiber_main);
     switch_end(f, saved, false);
     return f->ended;
 }
