@@ -80,6 +80,25 @@ static uint32_t batch_execute_one(struct lcore *l, struct batch *b, struct batch
     return 0;
 }
 
+/* Sets the length of the next burst. Commands that are late must be parsed and prefetched again, so
+ * a burst has only as many as are expected to run in time. */
+static void batch_ahead_set(struct batch *b, uint64_t commands)
+{
+    if (commands < BATCH_AHEAD_MIN)
+        commands = BATCH_AHEAD_MIN;
+    b->ahead = commands < BATCH_COMMANDS ? (uint32_t)commands : BATCH_COMMANDS;
+}
+
+/* Expects the rest of the iteration to run at the rate of the burst that ended at end_tsc, which is
+ * 0 if no command has read the clock. */
+static void batch_ahead_follow(struct batch *b, uint32_t executed, uint64_t end_tsc)
+{
+    if (b->late || executed == 0 || end_tsc <= b->burst_tsc)
+        return;
+    batch_ahead_set(b, (b->until_tsc - end_tsc) * executed / (end_tsc - b->burst_tsc) + 1);
+    b->burst_tsc = end_tsc;
+}
+
 static uint32_t batch_execute(struct lcore *l, struct batch *b)
 {
     uint32_t executed = 0;
@@ -112,6 +131,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
     }
     command_burst_end(&l->worker);
     b->late |= l->worker.tsc > b->until_tsc;
+    batch_ahead_follow(b, executed, l->worker.tsc);
     b->item_count = 0;
     b->slice_count = 0;
     heads_forget_last(b); /* no item is left that another could be like */
@@ -233,7 +253,8 @@ uint32_t batch_run(struct lcore *l)
     uint32_t waiting =
         session_queue_count(&l->ready); /* sessions that become ready meanwhile wait a round */
     uint32_t executed = 0;
-    b->until_tsc = clock_tsc() + BATCH_ROUND_US * clock_tsc_hz() / 1000000;
+    b->burst_tsc = clock_tsc();
+    b->until_tsc = b->burst_tsc + BATCH_ROUND_US * clock_tsc_hz() / 1000000;
     b->until_changes = ks_own_changes(l->worker.ks) + BATCH_ROUND_CHANGES;
     if (!b->cut)
         b->commands_left = BATCH_ROUND_COMMANDS;
@@ -258,9 +279,6 @@ uint32_t batch_run(struct lcore *l)
     else
         atomic_store_explicit(&l->worker.lag.has_deferred, waiting > 0 || b->has_deferred,
                               memory_order_relaxed);
-    /* Who is late is parsed again: where few have their turn, few more than those are parsed. */
-    b->ahead = BATCH_COMMANDS;
-    if (b->late && executed + BATCH_AHEAD_MORE < BATCH_COMMANDS)
-        b->ahead = executed + BATCH_AHEAD_MORE;
+    batch_ahead_set(b, b->late ? executed : BATCH_COMMANDS);
     return executed;
 }

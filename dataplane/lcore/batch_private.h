@@ -33,6 +33,7 @@ struct batch {
     unsigned head;              /* index of the head used last */
     uint32_t item_count, slice_count, input_count;
     uint64_t until_tsc, until_changes; /* this iteration's limits (BATCH_ROUND_*) */
+    uint64_t burst_tsc;                /* when parsing of the current burst began */
     uint32_t commands_left;            /* command budget of this iteration and its continuations */
     bool cut; /* ended at BATCH_ROUND_CHANGES; the next iteration continues it */
     /* the last session that ran a command outside the GET and SET fast paths */
