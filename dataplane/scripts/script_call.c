@@ -35,15 +35,16 @@
  * which is marked as already counted in the error statistics. */
 static bool push_reply(struct script_run *run, lua_State *L)
 {
+    struct outbuf *out = run->reply.out;
     lua_settop(L, 0);
-    if (likely_false(run->out.failed)) {
-        outbuf_clear(&run->out);
-        outbuf_init(&run->out); /* so that the error itself cannot fail */
+    if (likely_false(out->failed)) {
+        outbuf_clear(out);
+        outbuf_init(out); /* so that the error itself cannot fail */
         reply_error(&run->reply,
                     "OOM the command was executed, but there is no memory for its reply");
-        run->out.may_fail = true;
+        out->may_fail = true;
     }
-    bool failed = lua_push_reply(L, &run->out);
+    bool failed = lua_push_reply(L, out);
     if (failed) {
         lua_pushboolean(L, true);
         lua_setfield(L, -2, "ignore_error_stats_update");
@@ -73,6 +74,16 @@ static bool reject(struct script_run *run, lua_State *L, const struct command *c
 
 /* ---- arguments ---- */
 
+/* Formats a number as "%.17g" does, and returns the length. Integers, the usual case, avoid
+ * snprintf(), which takes longer than most commands. Zero may have a sign, which is printed. */
+static size_t number_format(char text[NUMBER_TEXT_SIZE], lua_Number number)
+{
+    if (fabs(number) < 1e17 && number == (lua_Number)(int64_t)number &&
+        (number != 0 || !signbit(number)))
+        return format_i64(text, (int64_t)number);
+    return (size_t)snprintf(text, NUMBER_TEXT_SIZE, "%.17g", number);
+}
+
 /* Reads the argument at that stack index, converting a number to a string in place, with full
  * precision. Returns false if it is neither a string nor a number. */
 static bool argument(lua_State *L, int at, struct slice *out)
@@ -80,10 +91,8 @@ static bool argument(lua_State *L, int at, struct slice *out)
     size_t len;
     int type = lua_type(L, at);
     if (type == LUA_TNUMBER) {
-        char text[40];
-        lua_Number number = lua_tonumber(L, at);
-        int used = snprintf(text, sizeof(text), "%.17g", number);
-        lua_pushlstring(L, text, (size_t)used);
+        char text[NUMBER_TEXT_SIZE];
+        lua_pushlstring(L, text, number_format(text, lua_tonumber(L, at)));
         lua_replace(L, at);
     } else if (type != LUA_TSTRING) {
         return false;
@@ -364,8 +373,8 @@ static void run_command(struct script_run *run, struct call *call)
     struct worker *w = call->worker;
     uint64_t start_tsc = w->tsc;
     bool muted = run->muted && repl_is_on(call->worker);
-    if (likely_false(run->out.len > 0)) /* left over from a Lua error */
-        outbuf_reuse(&run->out);
+    if (likely_false(run->reply.out->len > 0)) /* left over from a Lua error */
+        outbuf_reuse(run->reply.out);
     if (muted)
         repl_mute(call->worker, true);
     w->tsc = clock_tsc();

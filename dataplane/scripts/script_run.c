@@ -29,13 +29,17 @@ struct arguments {
     struct script_run *run;
 };
 
+/* Elements of KEYS or ARGV between two calls of script_pace(), and the cost of each. */
+enum { ITEMS_PER_SLICE = 16, STEPS_PER_ITEM = 8 };
+
 static void push_list(lua_State *L, const struct slice *items, uint32_t count)
 {
     lua_createtable(L, (int)count, 0);
     for (uint32_t i = 0; i < count; i++) {
         lua_pushlstring(L, (const char *)items[i].data, items[i].len);
         lua_rawseti(L, -2, (int)i + 1);
-        script_pace(L, 8);
+        if (likely_false(i % ITEMS_PER_SLICE == ITEMS_PER_SLICE - 1))
+            script_pace(L, ITEMS_PER_SLICE * STEPS_PER_ITEM);
     }
 }
 
@@ -75,33 +79,32 @@ static int reply_failure(lua_State *L)
 #define KEYS_NAME lua_upvalueindex(1)
 #define ARGV_NAME lua_upvalueindex(2)
 #define GLOBALS lua_upvalueindex(3)
-#define RECORD lua_upvalueindex(4) /* script_yield.h */
 
-/* Each run gets new tables: a script may store anything in them. */
-static void global_list_set(lua_State *L, int field, const struct slice *items, uint32_t count)
+static void global_list_set(lua_State *L, int name, int list)
 {
-    lua_pushvalue(L, field == THREAD_KEYS ? KEYS_NAME : ARGV_NAME);
-    push_list(L, items, count);
-    lua_pushvalue(L, -1);
-    lua_rawseti(L, RECORD, field);
+    lua_pushvalue(L, name);
+    lua_pushvalue(L, list);
     lua_rawset(L, GLOBALS);
 }
 
 /* Pushes the function to call and its arguments, and returns their number. A library function
- * receives the keys and arguments as two tables; an EVAL script finds them in its globals. */
-static int push_function(lua_State *L, const struct arguments *a)
+ * receives the keys and arguments as two tables; an EVAL script finds them in its globals. Each run
+ * gets new tables: a script may store anything in them. */
+static int push_function(lua_State *L, const struct arguments *a, lua_Debug *frame)
 {
-    if (script_run_has_globals(a->run)) {
-        global_list_set(L, THREAD_KEYS, a->argv, a->key_count);
-        global_list_set(L, THREAD_ARGV, a->argv + a->key_count, a->argc - a->key_count);
-        lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
-        return 0;
-    }
-    lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
     push_list(L, a->argv, a->key_count);
     push_list(L, a->argv + a->key_count, a->argc - a->key_count);
-    lua_getfenv(L, -3);
+    lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
+    if (script_run_has_globals(a->run)) {
+        global_list_set(L, KEYS_NAME, FRAME_KEYS);
+        global_list_set(L, ARGV_NAME, FRAME_ARGV);
+        lua_getstack(L, 0, frame);
+        a->run->frame = frame;
+        return 0;
+    }
+    lua_getfenv(L, -1);
     lua_replace(L, LUA_GLOBALSINDEX);
+    lua_insert(L, FRAME_KEYS);
     return 2;
 }
 
@@ -111,7 +114,8 @@ static int run_protected(lua_State *L)
 {
     struct arguments *a = lua_touserdata(L, 1);
     struct script_run *run = a->run;
-    int count = push_function(L, a);
+    lua_Debug frame;
+    int count = push_function(L, a, &frame);
     run->may_move = true;
     script_yield_begin(L);
     lua_call(L, count, 1);
@@ -133,15 +137,11 @@ enum { HANDLER = 1, RUN, FAILURE, BOTTOM = FAILURE };
 static int thread_new(lua_State *L)
 {
     lua_State *thread = lua_newthread(L);
-    lua_createtable(L, THREAD_FIELDS, 0);
-    lua_insert(L, -2);
-    lua_rawseti(L, -2, THREAD_ITSELF);
     lua_pushcfunction(L, caught_error);
     lua_pushliteral(L, "KEYS");
     lua_pushliteral(L, "ARGV");
     sandbox_push_globals(L);
-    lua_pushvalue(L, 2);
-    lua_pushcclosure(L, run_protected, 4);
+    lua_pushcclosure(L, run_protected, 3);
     lua_pushcfunction(L, reply_failure);
     lua_xmove(L, thread, BOTTOM);
     registry_set(L, thread);
@@ -236,22 +236,28 @@ void script_run_show(struct script_run *run, const struct call *called)
         publish_monitor_lines(run);
 }
 
-/* Borrows the state's cached buffer for the replies of redis.call(). */
+/* Borrows the state's buffer for the replies of redis.call(), unless a suspended run has it. */
 static void replies_begin(struct script_run *run)
 {
-    run->out = run->state->out;
-    run->out.may_fail = true; /* see push_reply() in script_call.c */
-    run->out.failed = false;
-    outbuf_init(&run->state->out);
-    run->reply =
-        (struct reply){.out = &run->out, .protocol = 2, .errors = run->call->reply->errors};
+    struct script_state *state = run->state;
+    struct outbuf *out = state->out_borrowed ? &run->own_out : &state->out;
+    state->out_borrowed = true;
+    out->may_fail = true; /* see push_reply() in script_call.c */
+    out->failed = false;
+    run->reply.out = out;
+    run->reply.protocol = 2;
+    run->reply.errors = run->call->reply->errors;
 }
 
 static void replies_end(struct script_run *run)
 {
-    outbuf_clear(&run->state->out);
-    outbuf_reuse(&run->out);
-    run->state->out = run->out;
+    struct outbuf *out = run->reply.out;
+    if (likely_false(out == &run->own_out)) {
+        outbuf_clear(out);
+        return;
+    }
+    outbuf_reuse(out);
+    run->state->out_borrowed = false;
 }
 
 static void note_keys(const struct script_run *run)
@@ -289,6 +295,7 @@ static void run_script(struct script_run *run, struct arguments *a)
     lua_pushvalue(run->thread, RUN);
     lua_pushlightuserdata(run->thread, a);
     int error = lua_pcall(run->thread, 1, 0, HANDLER);
+    run->frame = NULL;
     if (likely_false(error))
         lua_sethook(run->thread, NULL, 0, 0);
     struct call *c = run->call;

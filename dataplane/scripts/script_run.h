@@ -40,6 +40,9 @@ struct script_run {
     bool held;             /* holds a reference to script: script_run_hold() */
     struct script_library *loading;
     lua_State *thread;
+    /* The stack frame of thread that holds KEYS and ARGV (script_yield.h); NULL if there is none.
+     */
+    const lua_Debug *frame;
     uint16_t database;
     uint16_t slot; /* cluster mode: the slot that all its keys must be in */
     bool has_slot; /* slot has been set, from the first key */
@@ -48,12 +51,12 @@ struct script_run {
     struct script_running running;
     bool muted; /* redis.set_repl() has turned propagation off */
     bool read_only;
-    bool reached;       /* accessed an undeclared key */
-    bool waits;         /* the restart claims only its keys, not the whole keyspace */
-    uint8_t end;        /* enum script_end */
-    uint32_t steps;     /* not yet passed to call_pace(); under locks, the total so far */
-    struct reply reply; /* receives the reply of each redis.call() */
-    struct outbuf out;
+    bool reached;          /* accessed an undeclared key */
+    bool waits;            /* the restart claims only its keys, not the whole keyspace */
+    uint8_t end;           /* enum script_end */
+    uint32_t steps;        /* not yet passed to call_pace(); under locks, the total so far */
+    struct reply reply;    /* receives the reply of each redis.call() */
+    struct outbuf own_out; /* its buffer, if another run has borrowed the state's */
     struct lua_result result;
     struct script_undo *undo;
     struct scratch undo_scratch; /* memory of the undo records */

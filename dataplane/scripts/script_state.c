@@ -5,6 +5,7 @@
 #include "check.h"
 #include "collector.h"
 #include "handler.h"
+#include "hot.h"
 #include "log.h"
 #include "redis_api.h"
 #include "registry.h"
@@ -18,10 +19,11 @@
 #define LONG_BYTES ((size_t)1 << 20)
 
 /* Below this heap size, the collector pauses longer between cycles: marking the live objects costs
- * the same, however little garbage there is. */
+ * the same, however little garbage there is. With a still longer pause, the garbage of short
+ * scripts would leave the L2 cache before it is swept and reused. */
 #define SMALL_HEAP_BYTES ((size_t)512 << 10)
 #define PAUSE_DEFAULT 200 /* percent of the memory in use after the last cycle */
-#define PAUSE_SMALL_HEAP 1000
+#define PAUSE_SMALL_HEAP 400
 
 /* Tunes the collector to the heap size. Lua 5.1 takes at most one step per allocation, however
  * large, and does not collect when an allocation fails. So steps grow as the limit approaches: to
@@ -55,9 +57,9 @@ static void collector_tune(struct script_state *state)
         collector_retune(state);
 }
 
-static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
+static hot_noinline void *allocate_slow(struct script_state *state, void *old, size_t old_bytes,
+                                        size_t bytes)
 {
-    struct script_state *state = arg;
     if (bytes == 0) {
         small_blocks_free(&state->small, old, old_bytes);
         state->used_bytes -= old_bytes;
@@ -83,6 +85,23 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
         script_yield_soon(state->running);
     collector_tune(state);
     return memory;
+}
+
+/* Lua's allocator. The shortest script calls it ten times, so the common case, a small block within
+ * the limit and the collector's current range, calls no other function. */
+static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
+{
+    struct script_state *state = arg;
+    size_t used = state->used_bytes - old_bytes + bytes;
+    if (likely_true(used >= state->level_from && used < state->level_until &&
+                    used <= state->limit_bytes)) {
+        void *memory = old ? NULL : small_blocks_take(&state->small, bytes);
+        if (memory || (bytes == 0 && small_blocks_keep(&state->small, old, old_bytes))) {
+            state->used_bytes = used;
+            return memory;
+        }
+    }
+    return allocate_slow(state, old, old_bytes, bytes);
 }
 
 /* Handles an error outside any protected call. Lua raises one on a suspended coroutine if it cannot
@@ -217,10 +236,8 @@ static bool collect_some(struct script_state *state, struct collector *collector
     return good;
 }
 
-void script_state_collect(struct script_state *state, struct call *c)
+static hot_noinline void collect_all(struct script_state *state, struct call *c)
 {
-    if (state->used_bytes < state->collect_at_bytes && !state->refused)
-        return;
     /* Compiled scripts can be recompiled from the store. */
     compiled_forget(state);
     for (; state->forgotten.count > 0; call_pace(c, WORK_SLICE))
@@ -234,6 +251,12 @@ void script_state_collect(struct script_state *state, struct call *c)
     state->refused = false;
     size_t half = state->limit_bytes / 2;
     state->collect_at_bytes = half + (state->used_bytes < half ? 0 : state->used_bytes / 2);
+}
+
+void script_state_collect(struct script_state *state, struct call *c)
+{
+    if (likely_false(state->used_bytes >= state->collect_at_bytes || state->refused))
+        collect_all(state, c);
 }
 
 void script_state_free(struct script_state *state)
@@ -287,30 +310,50 @@ static uint64_t sha_hash(const char *sha)
     return hash * UINT64_C(0x9e3779b97f4a7c15) >> 16;
 }
 
+/* Compares by words, because the compiler calls memcmp() for this length. */
+static bool sha_equal(const char *a, const char *b)
+{
+    uint64_t differs = 0;
+#pragma GCC unroll 8
+    for (size_t at = 0; at < SCRIPT_SHA_LEN; at += sizeof(differs)) {
+        uint64_t x, y;
+        memcpy(&x, a + at, sizeof(x));
+        memcpy(&y, b + at, sizeof(y));
+        differs |= x ^ y;
+    }
+    return differs == 0;
+}
+
 struct compiled_script *script_compiled(const struct script_state *state, const char *sha)
 {
     for (struct chain_node *n = chain_first(&state->compiled, sha_hash(sha)); n;
          n = chain_next(n)) {
         struct compiled_script *c = container_from(n, struct compiled_script, node);
-        if (memcmp(c->script->sha, sha, SCRIPT_SHA_LEN) == 0)
+        if (sha_equal(c->script->sha, sha))
             return c;
     }
     return NULL;
 }
 
-struct compiled_script *script_compiled_sha(struct script_state *state, struct slice sha)
+static hot_noinline struct compiled_script *
+compiled_sha_remember(struct script_state *state, struct slice sha, struct compiled_script **recent)
 {
     char lower[SCRIPT_SHA_LEN];
-    if (sha.len != SCRIPT_SHA_LEN)
-        return NULL;
-    struct compiled_script **recent = &state->recent_sha[sha.data[0] % SCRIPTS_RECENT];
-    if (likely_true(*recent && memcmp((*recent)->script->sha, sha.data, SCRIPT_SHA_LEN) == 0))
-        return *recent;
     script_sha_lower(sha, lower);
     struct compiled_script *c = script_compiled(state, lower);
     if (c)
         *recent = c;
     return c;
+}
+
+struct compiled_script *script_compiled_sha(struct script_state *state, struct slice sha)
+{
+    if (sha.len != SCRIPT_SHA_LEN)
+        return NULL;
+    struct compiled_script **recent = &state->recent_sha[sha.data[0] % SCRIPTS_RECENT];
+    if (likely_true(*recent && sha_equal((*recent)->script->sha, (const char *)sha.data)))
+        return *recent;
+    return compiled_sha_remember(state, sha, recent);
 }
 
 struct compiled_script *script_compiled_text(struct script_state *state, struct slice text)

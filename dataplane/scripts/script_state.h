@@ -23,8 +23,9 @@ struct script_run;
 struct script_state {
     lua_State *L;
     lua_State *thread;           /* cached for the next run; NULL if taken */
-    struct outbuf out;           /* empty reply buffer, cached for the next run's redis.call() */
-    struct scratch undo_scratch; /* cached likewise, for undo records (script_undo.h) */
+    struct outbuf out;           /* for the replies of redis.call(); keeps a block between runs */
+    bool out_borrowed;           /* a run uses out */
+    struct scratch undo_scratch; /* cached for the next run's undo records (script_undo.h) */
     struct script_run *running;  /* the active run, whose KEYS and ARGV are installed; or NULL */
     struct chain_table compiled;
     /* Lookup caches for compiled, indexed by the digest's first character and by the text's

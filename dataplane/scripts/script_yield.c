@@ -1,12 +1,12 @@
 #include "script_yield.h"
 #include <inttypes.h>
+#include "check.h"
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
 #include "job.h"
 #include "log.h"
 #include "lua_values.h"
-#include "registry.h"
 #include "sandbox.h"
 #include "script_pace.h"
 #include "script_run.h"
@@ -30,19 +30,24 @@ bool script_run_has_globals(const struct script_run *run)
     return run->script && !(run->script->flags & SCRIPT_FUNCTION);
 }
 
+/* L is the run's thread or one of its coroutines. */
+static void global_list_restore(const struct script_run *run, lua_State *L, int list,
+                                const char *name)
+{
+    CHECK(lua_getlocal(run->thread, run->frame, list));
+    lua_xmove(run->thread, L, 1);
+    sandbox_set_global(L, name);
+}
+
 void script_run_resumed(struct script_run *run, lua_State *L)
 {
     if (likely_true(run->state->running == run))
         return;
     run->state->running = run;
-    if (!script_run_has_globals(run))
+    if (!run->frame)
         return;
-    registry_get(L, run->thread);
-    lua_rawgeti(L, -1, THREAD_KEYS);
-    sandbox_set_global(L, "KEYS");
-    lua_rawgeti(L, -1, THREAD_ARGV);
-    sandbox_set_global(L, "ARGV");
-    lua_pop(L, 1);
+    global_list_restore(run, L, FRAME_KEYS, "KEYS");
+    global_list_restore(run, L, FRAME_ARGV, "ARGV");
 }
 
 /* Steps that a script may take under locks: about 50 us. */

@@ -11,10 +11,9 @@
 
 struct script_run;
 
-/* The registry has a record for each Lua thread that runs scripts, keyed by the thread's address.
- * It keeps the thread alive, and saves the run's KEYS and ARGV while other scripts use the
+/* Indexes in script_run.frame. The run's KEYS and ARGV stay there while other scripts use the
  * globals. */
-enum { THREAD_ITSELF = 1, THREAD_KEYS, THREAD_ARGV, THREAD_FIELDS = THREAD_ARGV };
+enum { FRAME_KEYS = 2, FRAME_ARGV };
 
 /* Installs the count hook on L. Remove it with lua_sethook(L, NULL, 0, 0). */
 void script_yield_begin(lua_State *L);

@@ -3,6 +3,7 @@
  *
  * Owner: the lcore of the state. Bound: SMALL_KEPT_BYTES; further blocks return to the heap. */
 #pragma once
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include "check.h"
@@ -30,29 +31,43 @@ static inline size_t small_block_size(size_t bytes)
     return (bytes + SMALL_STEP - 1) / SMALL_STEP * SMALL_STEP;
 }
 
-/* bytes must be above 0. Returns NULL if out of memory. */
-static inline void *small_blocks_alloc(struct small_blocks *b, size_t bytes)
+/* Returns a kept block for that size, or NULL if there is none. */
+static inline void *small_blocks_take(struct small_blocks *b, size_t bytes)
 {
     size_t size = small_block_size(bytes);
     struct small_block *block = size <= SMALL_BYTES_MAX ? b->free[size / SMALL_STEP] : NULL;
     if (likely_false(!block))
-        return malloc(size);
+        return NULL;
     b->free[size / SMALL_STEP] = block->next;
+    __builtin_prefetch(block->next, 1); /* it was freed up to a collection cycle ago */
     b->kept_bytes -= size;
     return block;
 }
 
-static inline void small_blocks_free(struct small_blocks *b, void *memory, size_t bytes)
+/* Keeps a block for reuse. Returns false if the caller must free it instead. */
+static inline bool small_blocks_keep(struct small_blocks *b, void *memory, size_t bytes)
 {
     size_t size = small_block_size(bytes);
     struct small_block *block = memory;
-    if (likely_false(!block || size > SMALL_BYTES_MAX || b->kept_bytes + size > SMALL_KEPT_BYTES)) {
-        free(memory);
-        return;
-    }
+    if (likely_false(!block || size > SMALL_BYTES_MAX || b->kept_bytes + size > SMALL_KEPT_BYTES))
+        return false;
     block->next = b->free[size / SMALL_STEP];
     b->free[size / SMALL_STEP] = block;
     b->kept_bytes += size;
+    return true;
+}
+
+/* bytes must be above 0. Returns NULL if out of memory. */
+static inline void *small_blocks_alloc(struct small_blocks *b, size_t bytes)
+{
+    void *memory = small_blocks_take(b, bytes);
+    return memory ? memory : malloc(small_block_size(bytes));
+}
+
+static inline void small_blocks_free(struct small_blocks *b, void *memory, size_t bytes)
+{
+    if (!small_blocks_keep(b, memory, bytes))
+        free(memory);
 }
 
 static inline void small_blocks_clear(struct small_blocks *b)

@@ -164,6 +164,32 @@ static void test_a_refused_call_continues_as_itself(void **state)
     assert_string_equal(test_replies(limited, NULL), "*3\r\n$3\r\nOOM\r\n$4\r\nmine\r\n" NIL);
 }
 
+/* Two scripts take turns, in the script itself, in nested calls and in coroutines. Each keeps its
+ * own KEYS and ARGV, with its changes to them, and its own replies. */
+static void test_suspended_scripts_keep_their_arguments(void **state)
+{
+    static const char code[] = "local key, wrong = KEYS[1], 0 ARGV.mark = key "
+                               "local function check() for i = 1, 2000 do "
+                               "if KEYS[1] ~= key or ARGV[1] ~= key or ARGV.mark ~= key or "
+                               "redis.call('get', key) ~= key then wrong = wrong + 1 end end end "
+                               "check() pcall(pcall, check) "
+                               "coroutine.wrap(function() check() coroutine.wrap(check)() end)() "
+                               "return {wrong, ARGV[1]}";
+    struct test_client *clients[] = {client, test_connect(node, 0)};
+    SAYS("MSET a a b b", OK);
+    /* After its first run, the script no longer needs the whole keyspace. */
+    assert_string_equal(request(client, "EVAL \"%s\" 1 a a", code), "*2\r\n:0\r\n" ONE("a"));
+    test_node_job_budget(node, 0);
+    for (int i = 0; i < 2; i++) {
+        char text[512];
+        int len = snprintf(text, sizeof(text), "EVAL \"%s\" 1 %c %c\r\n", code, 'a' + i, 'a' + i);
+        test_stream_push(clients[i]->stream, text, (size_t)len);
+    }
+    test_node_run(node);
+    assert_string_equal(test_replies(clients[0], NULL), "*2\r\n:0\r\n" ONE("a"));
+    assert_string_equal(test_replies(clients[1], NULL), "*2\r\n:0\r\n" ONE("b"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -172,6 +198,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_error_handler_takes_any_arguments, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_refused_call_continues_as_itself, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_suspended_scripts_keep_their_arguments, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

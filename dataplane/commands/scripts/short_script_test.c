@@ -155,12 +155,30 @@ static void test_arguments_do_not_reach_the_next_script(void **state)
     }
 }
 
+/* The script returns the first number that a command does not receive as "%.17g". */
+static void test_numbers_are_passed_with_full_precision(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SAYS(
+        f->c,
+        "EVAL \"local numbers = {0, 0.1, 1.5, 1e16, 1e17 - 16, 1e17, 1e17 + 16, 1e300, 1e-300, "
+        "1 / 0, 0 / 0} "
+        "for i = 0, 65 do for d = -1, 1 do numbers[#numbers + 1] = 2 ^ i + d end end "
+        "for _, n in ipairs(numbers) do for _, m in ipairs({n, -n}) do "
+        "local text = string.format('%.17g', m) "
+        "if redis.call('echo', m) ~= text then return text end end end "
+        "return #numbers\" 0\r\n",
+        ":209\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_each_run_gives_the_same, setup, teardown),
         cmocka_unit_test_setup_teardown(test_negative_zero_is_no_integer, setup, teardown),
         cmocka_unit_test_setup_teardown(test_arguments_do_not_reach_the_next_script, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_numbers_are_passed_with_full_precision, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
