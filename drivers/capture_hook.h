@@ -18,6 +18,9 @@ struct rte_mbuf;
 struct capture_hook {
     struct capture_queue *queue; /* atomic; NULL: off. w: the capture's thread, r: lcore */
     bool inside;                 /* atomic; w: lcore, r: the capture's thread */
+    /* Called by the capture's thread before it attaches and after it detaches; may be NULL. */
+    void (*follow)(void *arg, bool capturing);
+    void *follow_arg;
 };
 
 /* The queue's lcore, only while a capture runs; capture_rx() and capture_tx() call them. */

@@ -132,12 +132,16 @@ void capture_tx_taken(struct capture_hook *hook, uint16_t n)
 
 void capture_attach(struct capture_hook *hook, struct capture_queue *queue)
 {
+    if (hook->follow != NULL)
+        hook->follow(hook->follow_arg, true);
     __atomic_store_n(&hook->queue, queue, __ATOMIC_SEQ_CST);
 }
 
 void capture_detach(struct capture_hook *hook)
 {
     __atomic_store_n(&hook->queue, NULL, __ATOMIC_SEQ_CST);
+    if (hook->follow != NULL)
+        hook->follow(hook->follow_arg, false);
 }
 
 bool capture_left(const struct capture_hook *hook)

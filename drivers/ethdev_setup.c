@@ -13,6 +13,7 @@
 #include "eal_args.h"
 #include "ethdev_error.h"
 #include "ethdev_filters.h"
+#include "ethdev_tap.h"
 #include "log.h"
 #include "port_device.h"
 #include "port_probe.h"
@@ -74,8 +75,10 @@ static bool plug_vdev(struct ethdev_port *port, char *name, size_t size, char *e
 {
     static int number; /* device names are the process's, not the node's */
     char args[512];
-    struct port_device device = {
-        .mac = port->info.mac, .queue_count = port->queue_count, .mtu = port->info.mtu};
+    struct port_device device = {.mac = port->info.mac,
+                                 .queue_count = port->queue_count,
+                                 .mtu = port->info.mtu,
+                                 .large_segments = port->large_segments};
     size_t locked = port_spec_locked_bytes(&port->spec, &device);
     if (!queues_suffice(port, err))
         return false;
@@ -83,7 +86,12 @@ static bool plug_vdev(struct ethdev_port *port, char *name, size_t size, char *e
         return locks_refused(port, "the packet rings must be locked in memory", locked, err);
     CHECK(port_spec_devargs(&port->spec, &device, args, sizeof(args)));
     snprintf(name, size, "%s%d", port->kind->vdev, number++);
+    int first = -1;
+    if (port->spec.kind == PORT_KIND_TAP && (first = ethdev_tap_prepare(port)) < 0)
+        return ethdev_fail(port, err, "cannot open the TAP interface", strerror(errno));
     int code = rte_eal_hotplug_add("vdev", name, args);
+    if (first >= 0)
+        close(first);
     return code == 0 || ethdev_fail_code(port, err, "the driver cannot open the device", code);
 }
 
@@ -144,6 +152,8 @@ static bool bring_up(struct ethdev_port *port, char *err)
     port->info.numa_node = rte_eth_dev_socket_id(port->port_id);
     if (!start(port, err))
         return false;
+    if (port->spec.kind == PORT_KIND_TAP && !ethdev_tap_attach(port))
+        return ethdev_fail(port, err, "cannot set up the TAP queues", strerror(errno));
     for (int i = 0; i < port->queue_count; i++)
         if (!ethdev_wake_open(&port->queue[i]))
             return ethdev_fail(port, err, "cannot set up RX interrupts",
@@ -186,6 +196,7 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
     port->queue_count = eal->lcore_count;
     port->info.mtu = options->mtu;
     port->vlan.id = options->vlan;
+    port->large_segments = options->large_segments;
     port->info.queue_count = (uint16_t)eal->lcore_count;
     port->info.rss_entries = RSS_ENTRIES_MAX;
     snprintf(port->info.name, sizeof(port->info.name), "%s:%.*s", port->kind->word,

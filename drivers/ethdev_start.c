@@ -34,6 +34,16 @@ static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
     return wanted;
 }
 
+/* virtio reports scattered RX if the host has mergeable receive buffers, without which a large
+ * segment would not fit into an mbuf. */
+static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offered)
+{
+    const uint64_t all =
+        RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER;
+    bool wanted = port->large_segments && port->spec.kind == PORT_KIND_VIRTIO_USER;
+    return wanted && (offered & all) == all ? all : 0;
+}
+
 static uint64_t tx_offloads_wanted(const struct ethdev_port *port)
 {
     uint64_t wanted = RTE_ETH_TX_OFFLOAD_MULTI_SEGS | RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE;
@@ -86,6 +96,7 @@ static bool configure(struct ethdev_port *port, char *err)
         return ethdev_fail(port, err, "too many lcores", why);
     }
     conf.rxmode.offloads = rx_offloads_wanted(port) & dev.rx_offload_capa;
+    conf.rxmode.offloads |= rx_offloads_large(port, dev.rx_offload_capa);
     conf.txmode.offloads = tx_offloads_wanted(port) & dev.tx_offload_capa;
     port->rss =
         !port->kind->software_tx && !port->rss_refused && ethdev_rss_configure(port, &dev, &conf);
@@ -184,7 +195,11 @@ static void caps_set(struct ethdev_port *port)
         caps |= PORT_RX_SCATTER;
     if (port->rss && ethdev_rss_set_reta(port))
         caps |= PORT_RX_STEERED;
-    port->info.caps = caps;
+    /* On vhost, TSO follows the peer, which may have connected already. */
+    if (port->spec.kind == PORT_KIND_VHOST)
+        __atomic_fetch_or(&port->info.caps, caps, __ATOMIC_RELAXED);
+    else
+        port->info.caps = caps;
 }
 
 static void offload_init(struct ethdev_port *port, struct offload *offload)

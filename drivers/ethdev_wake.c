@@ -14,7 +14,6 @@
 
 #define IDLE_MAX_US 500              /* longest sleep without RX interrupts */
 #define IDLE_MAX_WAKEABLE_US 1000000 /* with RX interrupts, in case a driver loses one */
-#define TAP_DRIVER_MTU_MAX 1500
 
 static struct ethdev_queue *queue_of(struct port_queue *q)
 {
@@ -83,12 +82,6 @@ static bool wake_epoll_open(struct ethdev_queue *q, int driver_fd)
            epoll_ctl(q->base.wake_fd, EPOLL_CTL_ADD, driver_fd, &edge) == 0;
 }
 
-static uint16_t frames_send_tap(void *arg, struct rte_mbuf **frames, uint16_t count)
-{
-    struct ethdev_queue *q = arg;
-    return tap_tx_burst(&q->tap, frames, count);
-}
-
 /* Returns true if this queue can rely on its RX interrupt. A driver may not implement interrupt
  * control. If several queues share an interrupt, disabling it affects all of them, so only the
  * first queue uses it and the others poll. */
@@ -134,11 +127,6 @@ bool ethdev_wake_open(struct ethdev_queue *q)
     int fd = rte_eth_dev_rx_intr_ctl_q_get_fd(port->port_id, q->base.id);
     if (fd < 0 || (port->kind->vdev == NULL && !device_wakes(q, fd)))
         return true;
-    if (port->spec.kind == PORT_KIND_TAP &&
-        !(port->eal.capture_secondary && port->info.mtu <= TAP_DRIVER_MTU_MAX)) {
-        q->tap.fd = fd;
-        q->stage.send = frames_send_tap;
-    }
     if (port->kind->wake == PORT_WAKE_FD) {
         q->base.wake_fd = fd;
         q->base.wake_arm = wake_fd_arm;

@@ -3,7 +3,7 @@ inc_drivers = include_directories('.')
 
 drivers_lib = static_library('drivers',
   'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_af_xdp.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
-  'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
+  'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
   'report.c', 'rss_hash.c', 'tx_stage.c',

@@ -106,7 +106,8 @@ static void checksums_fill(const struct offload *offload, struct rte_mbuf *frame
     uint64_t kind = flags & L4_MASK;
     if (kind != RTE_MBUF_F_TX_TCP_CKSUM && kind != RTE_MBUF_F_TX_UDP_CKSUM)
         return;
-    if (hardware & RTE_MBUF_F_TX_TCP_CKSUM) {
+    /* hardware may have changed since the frame was left to the port for segmentation. */
+    if ((hardware & RTE_MBUF_F_TX_TCP_CKSUM) || is_tso(frame)) {
         if (offload->prepare)
             rte_net_intel_cksum_prepare(frame);
         return;
@@ -293,7 +294,8 @@ uint16_t offload_frame(struct offload *offload, struct rte_mbuf *frame, struct r
     }
     uint16_t count = 1;
     out[0] = frame;
-    if (is_tso(frame) && !(offload->hardware & RTE_MBUF_F_TX_TCP_SEG))
+    if (is_tso(frame) &&
+        !(__atomic_load_n(&offload->hardware, __ATOMIC_RELAXED) & RTE_MBUF_F_TX_TCP_SEG))
         count = cut(offload, frame, out);
     uint16_t good = 0;
     for (uint16_t i = 0; i < count; i++) {

@@ -17,7 +17,7 @@ struct rte_mempool;
 
 struct offload {
     /* RTE_MBUF_F_TX_* that the port does: IP_CKSUM, TCP_CKSUM, TCP_SEG. The one field that another
-     * thread may write (relaxed), when a vhost peer comes. */
+     * thread may write (relaxed), when a vhost peer comes or a capture starts on TAP. */
     uint64_t hardware;
     bool multi_seg;           /* the port takes chains */
     bool prepare;             /* fill in the pseudo header where the port does the rest */

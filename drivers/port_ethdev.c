@@ -21,9 +21,11 @@
 #include "ethdev_reset.h"
 #include "ethdev_rss.h"
 #include "ethdev_setup.h"
+#include "ethdev_tap.h"
 #include "log.h"
 
 #define ALARMS_RUN_OUT_US 20000
+#define VHOST_BURST_MBUFS 64u
 
 static struct ethdev_queue *queue_of(struct port_queue *q)
 {
@@ -56,12 +58,31 @@ static uint16_t ethdev_tx(struct port_queue *base, struct rte_mbuf **pkts, uint1
     return tx_stage_take(&queue_of(base)->stage, pkts, n);
 }
 
+/* The vhost driver copies what it receives, and a burst of large segments would take as long as a
+ * thousand frames. The frames of one burst therefore set the length of the next. */
+static uint16_t vhost_rx_burst(struct ethdev_queue *q, struct rte_mbuf **pkts, uint16_t n)
+{
+    if (n > q->rx_limit)
+        n = q->rx_limit;
+    uint16_t count = rte_eth_rx_burst(q->port->port_id, q->base.id, pkts, n);
+    uint32_t mbufs = 0;
+    for (uint16_t i = 0; i < count; i++)
+        mbufs += pkts[i]->nb_segs;
+    if (unlikely(mbufs > count))
+        q->rx_limit = (uint16_t)RTE_MAX(VHOST_BURST_MBUFS * count / mbufs, 1u);
+    else if (count > 0)
+        q->rx_limit = VHOST_BURST_MBUFS;
+    return count;
+}
+
 static uint16_t ethdev_rx(struct port_queue *base, struct rte_mbuf **pkts, uint16_t n)
 {
     struct ethdev_queue *q = queue_of(base);
     if (unlikely(q->stage.count > 0))
         tx_stage_retry(&q->stage);
-    uint16_t count = rte_eth_rx_burst(q->port->port_id, base->id, pkts, n);
+    uint16_t count = q->rx_limit != 0 ? vhost_rx_burst(q, pkts, n)
+                     : q->tap.header  ? tap_rx_burst(&q->tap, base->pool, pkts, n)
+                                      : rte_eth_rx_burst(q->port->port_id, base->id, pkts, n);
     capture_rx(&q->stage.capture, pkts, count);
     return count;
 }
@@ -143,6 +164,8 @@ void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_
                  : port->kind->vdev == NULL             ? ethdev_rx_watched
                                                         : ethdev_rx;
     q->base.tx = ethdev_tx;
+    if (port->spec.kind == PORT_KIND_VHOST && port->large_segments)
+        q->rx_limit = VHOST_BURST_MBUFS;
     if (port->vlan.id != 0) {
         q->base.rx = ethdev_rx_vlan;
         q->base.tx = ethdev_tx_vlan;
@@ -168,14 +191,22 @@ static bool link_read(const struct ethdev_port *port)
 
 /* A vhost peer that takes no half-done checksums has the driver sum in software: with
  * rte_raw_cksum_mbuf, which is wrong for chains of odd lengths. Ours is right, and leaves nothing
- * to do. */
+ * to do. Large segments that are still queued for a previous peer are segmented in software. */
 static void vhost_follow_peer(struct ethdev_port *port)
 {
+    const uint64_t large = 1ull << VIRTIO_NET_F_GUEST_TSO4 | 1ull << VIRTIO_NET_F_GUEST_TSO6 |
+                           1ull << VIRTIO_NET_F_MRG_RXBUF;
     uint64_t features = 0;
     int vid = rte_eth_vhost_get_vid_from_port_id(port->port_id);
     bool takes = vid >= 0 && rte_vhost_get_negotiated_features(vid, &features) == 0 &&
                  (features & 1ull << VIRTIO_NET_F_GUEST_CSUM) != 0;
     uint64_t hardware = takes ? RTE_MBUF_F_TX_TCP_CKSUM : 0;
+    if (takes && port->large_segments && (features & large) == large) {
+        hardware |= RTE_MBUF_F_TX_TCP_SEG;
+        __atomic_fetch_or(&port->info.caps, PORT_TX_TSO, __ATOMIC_RELAXED);
+    } else {
+        __atomic_fetch_and(&port->info.caps, ~(uint32_t)PORT_TX_TSO, __ATOMIC_RELAXED);
+    }
     for (int i = 0; i < port->queue_count; i++)
         __atomic_store_n(&port->queue[i].stage.offload.hardware, hardware, __ATOMIC_RELAXED);
 }
@@ -296,9 +327,13 @@ bool ethdev_stats(const struct ethdev_port *port, struct port_stats *stats)
                                  .tx_errors = s.oerrors};
     for (int i = 0; i < port->queue_count; i++) {
         const struct ethdev_queue *q = &port->queue[i];
-        stats->tx_packets += q->tap.packets;
-        stats->tx_bytes += q->tap.bytes;
-        stats->tx_errors += q->tap.errors + q->stage.offload.dropped;
+        stats->rx_packets += q->tap.rx.packets;
+        stats->rx_bytes += q->tap.rx.bytes;
+        stats->rx_errors += q->tap.rx.errors;
+        stats->rx_no_buffer += q->tap.rx_no_buffer;
+        stats->tx_packets += q->tap.tx.packets;
+        stats->tx_bytes += q->tap.tx.bytes;
+        stats->tx_errors += q->tap.tx.errors + q->stage.offload.dropped;
     }
     return true;
 }
@@ -355,6 +390,8 @@ void ethdev_close(struct ethdev_port *port)
         return;
     if (port->callbacks)
         ethdev_callbacks_set(port, false);
+    if (port->spec.kind == PORT_KIND_TAP)
+        ethdev_tap_detach(port);
     if (port->plugged) {
         struct rte_eth_dev_info info;
         bool known = rte_eth_dev_info_get(port->port_id, &info) == 0;

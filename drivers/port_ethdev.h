@@ -21,7 +21,8 @@ struct ethdev_queue {
     struct port_queue base;
     struct ethdev_port *port;
     struct tx_stage stage;
-    struct tap_tx tap; /* TAP only */
+    struct tap_queue tap; /* TAP only */
+    uint16_t rx_limit;    /* frames of the next burst, if a peer may send large segments; else 0 */
     /* PORT_WAKE_INTERRUPT: base.wake_fd is an epoll set of our own over the driver's descriptor, by
      * edge since nobody reads it, and poke_fd, written when the link changes. */
     int poke_fd;
@@ -44,6 +45,7 @@ struct ethdev_port {
     bool wakes;       /* the driver accepted receive interrupts */
     bool promiscuous; /* frames for another MAC than the device's must arrive */
     bool rss;         /* the device was asked for RSS under our key */
+    bool large_segments; /* as in struct port_options */
     bool rss_refused; /* and did not come up with it, or is not to be asked */
     /* Padded to what devices take; drivers read it whenever they start. */
     _Alignas(8) uint8_t rss_key[UINT8_MAX + 1];

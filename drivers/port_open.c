@@ -31,7 +31,8 @@ struct port_options port_options_from(const struct config *config, const uint8_t
                                  .floating_ip = or_empty(config->floating_ip),
                                  .mtu = (uint16_t)config->mtu,
                                  .vlan = (uint16_t)config->vlan,
-                                 .rss_key = rss_key};
+                                 .rss_key = rss_key,
+                                 .large_segments = true};
 }
 
 static uint64_t real_now_us(void *arg)
@@ -66,7 +67,9 @@ struct port *port_open(const struct port_options *options, const struct eal *eal
         snprintf(err, PORT_ERROR_SIZE, "nic: out of memory");
         return NULL;
     }
-    port->ethdev = ethdev_open(options, &spec, eal, err);
+    struct port_options effective = *options;
+    effective.large_segments &= !fault_spec_any(&fault);
+    port->ethdev = ethdev_open(&effective, &spec, eal, err);
     if (port->ethdev == NULL) {
         free(port);
         return NULL;

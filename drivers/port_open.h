@@ -24,6 +24,9 @@ struct port_options {
     uint16_t mtu;           /* at most: port_info.mtu is less where the device has less */
     uint16_t vlan;          /* 0: none */
     const uint8_t *rss_key; /* RSS_KEY_SIZE bytes */
+    /* Exchange TCP segments of up to 64 KB with a peer on the same machine (TAP, vhost,
+     * virtio-user); they arrive as chains. Ignored with a fault, which applies to wire frames. */
+    bool large_segments;
 };
 
 struct capture_hook;

@@ -298,8 +298,8 @@ bool port_spec_devargs(const struct port_spec *spec, const struct port_device *d
                        spec->target, mac, queues, spec->server);
         break;
     case PORT_KIND_VHOST:
-        len = snprintf(out, size, "iface=%s,queues=%d,client=%d", spec->target, queues,
-                       !spec->server);
+        len = snprintf(out, size, "iface=%s,queues=%d,client=%d%s", spec->target, queues,
+                       !spec->server, device->large_segments ? ",tso=1" : "");
         break;
     case PORT_KIND_MEMIF:
         len = snprintf(out, size, "id=%u,role=%s,socket=%s,socket-abstract=no,mac=%s,rsize=10",

@@ -69,6 +69,7 @@ struct port_device {
     const uint8_t *mac; /* the stack's, for kinds with own_mac */
     int queue_count;
     uint16_t mtu;
+    bool large_segments; /* vhost offers TSO to its peer */
 };
 /* Memory that its rings lock (`ulimit -l`). */
 size_t port_spec_locked_bytes(const struct port_spec *spec, const struct port_device *device);

@@ -14,26 +14,12 @@
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <unistd.h>
+#include "port_tap.h"
 
 #define DISMISS_WAIT_S 1
 #define MACS_BYTES 12
 #define TAG_BYTES 4
 #define VLAN_ID 0x0fff
-
-/* Opens a queue with the driver's flags (port_tap.h) and immediately detaches it, so that it
- * receives no frames. */
-static int tap_open(const char *name)
-{
-    struct ifreq attach = {.ifr_flags = IFF_TAP | IFF_MULTI_QUEUE};
-    struct ifreq detach = {.ifr_flags = IFF_DETACH_QUEUE};
-    int fd = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    memcpy(attach.ifr_name, name, IFNAMSIZ); /* port_spec_parse() checked the length */
-    if (fd >= 0 && ioctl(fd, TUNSETIFF, &attach) == 0 && ioctl(fd, TUNSETQUEUE, &detach) == 0)
-        return fd;
-    if (fd >= 0)
-        close(fd);
-    return -1;
-}
 
 /* A packet socket with protocol 0 can send but receives nothing. */
 static int packet_open(const char *name)
@@ -51,7 +37,7 @@ int port_standby_open(const struct port_spec *spec)
 {
     port_standby_dismiss(spec); /* the guard of a node that died while this one was starting */
     if (spec->kind == PORT_KIND_TAP)
-        return tap_open(spec->target);
+        return tap_open_detached(spec->target, true);
     return port_kind_get(spec->kind)->netdev ? packet_open(spec->target) : -1;
 }
 
@@ -96,27 +82,32 @@ bool port_standby_take(struct port_standby *standby, int fd)
     socklen_t len = sizeof(from);
     standby->fd = fd;
     standby->is_tap = getsockname(fd, (struct sockaddr *)&from, &len) != 0;
-    return standby->is_tap ? ioctl(fd, TUNSETQUEUE, &attach) == 0 : packet_take(fd, &from);
+    standby->prefix_bytes = standby->is_tap ? tap_prefix_bytes(fd) : 0;
+    if (!standby->is_tap)
+        return packet_take(fd, &from);
+    (void)tap_receive_offloads_set(fd, false); /* the dead node has left them on */
+    return ioctl(fd, TUNSETQUEUE, &attach) == 0;
 }
 
 void port_standby_send(const struct port_standby *standby, const uint8_t *frame, size_t len)
 {
-    struct tun_pi info = {0};
+    uint8_t prefix[TAP_PREFIX_BYTES_MAX] = {0};
     uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(standby->vlan >> 8), (uint8_t)standby->vlan};
     uint8_t *bytes = (void *)(uintptr_t)frame;
-    struct iovec part[] = {{&info, sizeof(info)},
+    struct iovec part[] = {{prefix, standby->prefix_bytes},
                            {bytes, MACS_BYTES},
                            {tag, standby->vlan == 0 ? 0 : TAG_BYTES},
                            {bytes + MACS_BYTES, len - MACS_BYTES}};
     /* If the queue is full the frame is dropped, as on a real link. */
-    (void)!writev(standby->fd, part + !standby->is_tap, standby->is_tap ? 4 : 3);
+    (void)!writev(standby->fd, part, 4);
 }
 
-static ssize_t tap_read(int fd, uint8_t *frame, size_t size)
+static ssize_t tap_read(const struct port_standby *standby, uint8_t *frame, size_t size)
 {
-    struct tun_pi info;
-    struct iovec part[] = {{&info, sizeof(info)}, {frame, size}};
-    return readv(fd, part, 2) - (ssize_t)sizeof(info);
+    uint8_t prefix[TAP_PREFIX_BYTES_MAX];
+    struct iovec part[] = {{prefix, standby->prefix_bytes}, {frame, size}};
+    ssize_t len = readv(standby->fd, part, 2) - (ssize_t)standby->prefix_bytes;
+    return len < (ssize_t)size ? len : (ssize_t)size;
 }
 
 /* On a packet socket, the kernel usually strips the VLAN tag and reports it as auxiliary data. */
@@ -156,7 +147,7 @@ size_t port_standby_receive(const struct port_standby *standby, uint8_t *frame, 
 {
     for (;;) {
         uint16_t vlan = 0;
-        ssize_t len = standby->is_tap ? tap_read(standby->fd, frame, size)
+        ssize_t len = standby->is_tap ? tap_read(standby, frame, size)
                                       : packet_read(standby->fd, frame, size, &vlan);
         if (len <= 0)
             return 0;

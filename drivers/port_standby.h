@@ -24,6 +24,7 @@ int port_standby_node_queues(const struct port_spec *spec, int fds[PORT_TAP_QUEU
 struct port_standby {
     int fd;
     bool is_tap;
+    size_t prefix_bytes; /* before each frame */
     uint16_t vlan; /* the node's VLAN or 0; set by the caller, whose frames are untagged */
 };
 

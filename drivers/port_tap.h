@@ -1,16 +1,58 @@
-/* Sending on a TAP queue with writev of our own: the driver of DPDK 22.11 refuses frames above its
- * idea of the MTU (1500, it cannot be raised) for ever, and copies headers to sum them again. */
+/* Reads and writes the queues of a TAP interface directly. DPDK's driver still creates the queues
+ * and manages the interface, but in 22.11 it has no virtio-net header, and therefore no offloads,
+ * and it refuses frames above 1500 bytes (ADR 21).
+ *
+ * With the header, the kernel accepts and delivers TCP segments of up to 64 KB whose checksums
+ * nobody has to compute. Owner: a queue belongs to its lcore; the control thread sets it up. */
 #pragma once
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 struct rte_mbuf;
+struct rte_mempool;
 
-struct tap_tx {
-    int fd; /* the queue's, non-blocking; owned by the driver */
+/* Enough mbufs of 2 KB for the largest IP packet and its link-layer headers. */
+#define TAP_RX_MBUFS 33
+/* A receive burst ends at this size, which takes some 30 us to read. */
+#define TAP_RX_BURST_BYTES (128u << 10)
+#define TAP_PREFIX_BYTES_MAX 14
+
+struct tap_counters {
     uint64_t packets;
     uint64_t bytes;
-    uint64_t errors; /* frames the kernel refused for good, the interface being down among others */
+    uint64_t errors;
 };
 
-/* How many frames were taken and freed; fewer than n when the kernel has no room now. */
-uint16_t tap_tx_burst(struct tap_tx *tx, struct rte_mbuf **frames, uint16_t n);
+struct tap_queue {
+    int fd;      /* non-blocking; owned by the driver */
+    bool header; /* frames have the virtio-net header, so the driver cannot read or write them */
+    struct tap_counters rx; /* errors: frames that exceed the buffers */
+    struct tap_counters tx; /* errors: frames that the kernel refused, as when the link is down */
+    uint64_t rx_no_buffer;
+    unsigned missing; /* the first entries of ready that have no mbuf */
+    struct rte_mbuf *ready[TAP_RX_MBUFS];
+    struct iovec parts[1 + TAP_RX_MBUFS]; /* the prefix, then the data rooms of ready */
+};
+
+/* Opens a detached queue, which receives nothing; creates the interface if necessary. The first
+ * queue of an interface decides whether all of them have the virtio-net header. Returns the
+ * descriptor, or -1 with errno set. name has IFNAMSIZ bytes. */
+int tap_open_detached(const char *name, bool header);
+/* Returns the number of bytes that precede each frame on this queue. */
+size_t tap_prefix_bytes(int fd);
+/* Lets the kernel deliver large segments and partial checksums on all queues, or forbids it. The
+ * setting outlives the process if the interface is persistent. May block. */
+bool tap_receive_offloads_set(int fd, bool on);
+
+/* Takes over a queue of the driver. Returns false, with errno set, on failure. */
+bool tap_queue_init(struct tap_queue *tap, int fd);
+/* Frees the receive buffers. Accepts a zeroed queue. */
+void tap_queue_fini(struct tap_queue *tap);
+/* Reads at most n frames into mbufs of pool and returns their number. Requires tap->header. */
+uint16_t tap_rx_burst(struct tap_queue *tap, struct rte_mempool *pool, struct rte_mbuf **frames,
+                      uint16_t n);
+/* Returns how many frames were taken and freed; fewer than n if the kernel has no memory now. TCP
+ * checksum and segmentation flags require tap->header. */
+uint16_t tap_tx_burst(struct tap_queue *tap, struct rte_mbuf **frames, uint16_t n);

@@ -4,16 +4,22 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
+#include <net/if.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <rte_mbuf.h>
+#include "capture_hook.h"
 #include "check.h"
 #include "port_open.h"
 #include "port_probe.h"
@@ -45,6 +51,8 @@ static struct rte_mbuf *receive(struct port_queue *q)
             if (rte_pktmbuf_data_len(got) >= 14 && bytes[12] == 0x88 && bytes[13] == 0xb5)
                 return got;
             if (rte_pktmbuf_data_len(got) >= 54 && bytes[12] == 0x08 && bytes[23] == 6)
+                return got;
+            if (rte_pktmbuf_data_len(got) >= 74 && bytes[12] == 0x86 && bytes[20] == 6)
                 return got;
             rte_pktmbuf_free(got);
         }
@@ -225,6 +233,157 @@ static void test_node_to_node(void **state)
     assert_int_equal(eal_buffers_used(eal), baseline);
 }
 
+#define LARGE_BYTES 60000
+#define LARGE_MSS 1400
+
+static struct port *port_large(const char *nic, const char *fault, uint16_t vlan)
+{
+    char err[PORT_ERROR_SIZE] = "";
+    struct port_options options = {
+        .nic = nic, .fault = fault, .mac = "", .mtu = 1500, .vlan = vlan, .large_segments = true};
+    struct port *port = port_open(&options, eal, err);
+    assert_string_equal(err, "");
+    return port;
+}
+
+/* Sends one large segment and checks its payload at the receiver. Returns the number of frames
+ * that arrived. With summed, each must have complete checksums. */
+static int large_pass(struct port *from, struct port *to, bool ip6, bool summed)
+{
+    struct port_queue *tx = port_queue_get(from, 0), *rx = port_queue_get(to, 0);
+    const uint32_t headers = ip6 ? 74 : 54;
+    struct test_frame options = {.pool = tx->pool,
+                                 .ip6 = ip6,
+                                 .payload_len = LARGE_BYTES,
+                                 .from = tx->info->mac,
+                                 .to = rx->info->mac};
+    struct rte_mbuf *frame = test_frame_new(&options);
+    uint8_t *sent = test_frame_bytes(frame);
+    int frames = 0;
+    frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
+    frame->tso_segsz = LARGE_MSS;
+    assert_int_equal(tx->tx(tx, &frame, 1), 1);
+    for (uint32_t at = 0; at < LARGE_BYTES; frames++) {
+        struct rte_mbuf *got = receive(rx);
+        assert_non_null(got);
+        uint8_t *bytes = test_frame_bytes(got);
+        uint32_t len = got->pkt_len - headers;
+        assert_in_range(len, 1, LARGE_BYTES - at);
+        assert_memory_equal(bytes + headers, sent + headers + at, len);
+        assert_false(got->ol_flags & RTE_MBUF_F_RX_VLAN);
+        if (summed)
+            assert_true(test_frame_valid(got));
+        else
+            assert_int_equal(got->ol_flags & RTE_MBUF_F_RX_L4_CKSUM_MASK,
+                             RTE_MBUF_F_RX_L4_CKSUM_NONE);
+        at += len;
+        free(bytes);
+        rte_pktmbuf_free(got);
+    }
+    free(sent);
+    return frames;
+}
+
+static void bridge_make(void)
+{
+    test_run("ip link add swbr type bridge && ip link set swbr up");
+    test_run("ip link set swt0 master swbr && ip link set swt1 master swbr");
+}
+
+static void bridge_end(struct port *a, struct port *b)
+{
+    port_close(a);
+    port_close(b);
+    test_run("ip link del swbr");
+    assert_int_equal(eal_buffers_used(eal), 0);
+}
+
+enum { WIRE_FRAMES = (LARGE_BYTES + LARGE_MSS - 1) / LARGE_MSS };
+
+static void test_large_segments_cross_a_bridge(void **state)
+{
+    struct port *a = port_large("tap:swt0", "", 0), *b = port_large("tap:swt1", "", 0);
+    const uint32_t caps = PORT_TX_CHECKSUM | PORT_TX_TSO | PORT_RX_SCATTER;
+    struct port_stats stats;
+    bridge_make();
+    assert_int_equal(port_info_get(a)->caps & caps, caps);
+    for (int ip6 = 0; ip6 < 2; ip6++)
+        assert_int_equal(large_pass(a, b, ip6, false), 1);
+    assert_true(port_stats_get(b, &stats));
+    assert_true(stats.rx_packets >= 2 && stats.rx_bytes > 2 * LARGE_BYTES);
+    /* While b captures, it has wire frames in both directions. */
+    struct capture_hook *hook = port_capture_hook(b, 0);
+    hook->follow(hook->follow_arg, true);
+    assert_int_equal(large_pass(a, b, false, true), WIRE_FRAMES);
+    assert_int_equal(large_pass(b, a, false, true), WIRE_FRAMES);
+    hook->follow(hook->follow_arg, false);
+    assert_int_equal(large_pass(a, b, false, false), 1);
+    assert_int_equal(large_pass(b, a, false, false), 1);
+    bridge_end(a, b);
+}
+
+/* The kernel segments for a receiver without offloads, starting from the sender's partial checksum.
+ */
+static void test_a_port_with_faults_has_wire_frames(void **state)
+{
+    for (uint16_t vlan = 0; vlan <= 100; vlan += 100) {
+        struct port *a = port_large("tap:swt0", "", vlan);
+        struct port *b = port_large("tap:swt1", "delay=1ms", vlan);
+        bridge_make();
+        assert_false(port_info_get(b)->caps & (PORT_TX_TSO | PORT_TX_GSO | PORT_TX_CHECKSUM));
+        for (int ip6 = 0; ip6 < 2; ip6++)
+            assert_int_equal(large_pass(a, b, ip6, true), WIRE_FRAMES);
+        bridge_end(a, b);
+    }
+}
+
+static bool kernel_sends_large(const char *interface)
+{
+    struct ethtool_value tso = {.cmd = ETHTOOL_GTSO};
+    struct ifreq request = {.ifr_data = (char *)&tso};
+    int fd = socket(AF_INET, SOCK_DGRAM, 0);
+    snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", interface);
+    assert_int_equal(ioctl(fd, SIOCETHTOOL, &request), 0);
+    close(fd);
+    return tso.data != 0;
+}
+
+static void test_a_persistent_interface_is_left_without_offloads(void **state)
+{
+    test_run("ip tuntap add swt0 mode tap multi_queue");
+    struct port *port = port_large("tap:swt0", "", 0);
+    assert_true(kernel_sends_large("swt0"));
+    port_close(port);
+    assert_false(kernel_sends_large("swt0"));
+    test_run("ip link del swt0");
+}
+
+static void test_frames_wait_while_the_pool_is_empty(void **state)
+{
+    static struct rte_mbuf *held[2048];
+    struct port *port = port_large("tap:swt0", "", 0);
+    struct port_queue *q = port_queue_get(port, 0);
+    struct port_stats stats;
+    struct rte_mbuf *got;
+    uint8_t frame[100];
+    unsigned count = 0;
+    int raw = test_raw_open("swt0");
+    while ((held[count] = rte_pktmbuf_alloc(q->pool)) != NULL)
+        count++;
+    experiment(frame, sizeof(frame), q->info->mac, 7);
+    test_raw_send(raw, frame, sizeof(frame));
+    assert_int_equal(q->rx(q, &got, 1), 0);
+    assert_true(port_stats_get(port, &stats));
+    assert_int_equal(stats.rx_no_buffer, 1);
+    rte_pktmbuf_free_bulk(held, count);
+    assert_non_null(got = receive(q));
+    assert_memory_equal(rte_pktmbuf_mtod(got, void *), frame, sizeof(frame));
+    rte_pktmbuf_free(got);
+    close(raw);
+    port_close(port);
+    assert_int_equal(eal_buffers_used(eal), 0);
+}
+
 static void test_link(void **state)
 {
     struct port *port = port_new("tap:swt0", 1500);
@@ -402,6 +561,10 @@ int main(void)
         cmocka_unit_test(test_cut_on_the_way),
         cmocka_unit_test(test_jumbo),
         cmocka_unit_test(test_node_to_node),
+        cmocka_unit_test(test_large_segments_cross_a_bridge),
+        cmocka_unit_test(test_a_port_with_faults_has_wire_frames),
+        cmocka_unit_test(test_a_persistent_interface_is_left_without_offloads),
+        cmocka_unit_test(test_frames_wait_while_the_pool_is_empty),
         cmocka_unit_test(test_link),
         cmocka_unit_test(test_errors),
         cmocka_unit_test(test_faults),

@@ -127,6 +127,66 @@ static void test_exchange(void **state)
     assert_int_equal(eal_buffers_used(eal), 0);
 }
 
+static struct port *port_large(const char *kind, bool large)
+{
+    char nic[128], err[PORT_ERROR_SIZE] = "";
+    snprintf(nic, sizeof(nic), "%s:%s", kind, path);
+    struct port_options options = {
+        .nic = nic, .fault = "", .mac = "", .mtu = 1500, .large_segments = large};
+    struct port *port = port_open(&options, eal, err);
+    assert_string_equal(err, "");
+    return port;
+}
+
+/* Sends a segment of 60,000 bytes, checks the payload, and returns how many frames arrived. */
+static int exchange_large(struct port_queue *from, struct port_queue *to, bool ip6)
+{
+    const uint32_t headers = ip6 ? 74 : 54, all = 60000;
+    struct rte_mbuf *frame =
+        test_frame_new(&(struct test_frame){.pool = from->pool, .ip6 = ip6, .payload_len = 60000});
+    uint8_t *sent = test_frame_bytes(frame);
+    int frames = 0;
+    frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
+    frame->tso_segsz = 1000;
+    assert_int_equal(from->tx(from, &frame, 1), 1);
+    for (uint32_t at = 0; at < all; frames++) {
+        struct rte_mbuf *got = receive(to);
+        assert_non_null(got);
+        assert_true(acceptable(got));
+        uint8_t *bytes = test_frame_bytes(got);
+        assert_in_range(got->pkt_len - headers, 1, all - at);
+        assert_memory_equal(bytes + headers, sent + headers + at, got->pkt_len - headers);
+        at += got->pkt_len - headers;
+        free(bytes);
+        rte_pktmbuf_free(got);
+    }
+    free(sent);
+    from->tx_flush(from);
+    return frames;
+}
+
+static void test_large_segments_follow_the_peer(void **state)
+{
+    struct port *vhost = port_large("vhost", true);
+    struct port_queue *v = port_queue_get(vhost, 0);
+    assert_false(v->info->caps & PORT_TX_TSO);
+    for (int large = 1; large >= 0; large--) {
+        struct port *user = port_large("virtio-user", large);
+        struct port_queue *u = port_queue_get(user, 0);
+        assert_true(link_wait(vhost, true) && link_wait(user, true));
+        assert_int_equal((v->info->caps & PORT_TX_TSO) != 0, large);
+        assert_true(u->info->caps & PORT_TX_TSO);
+        for (int ip6 = 0; ip6 < 2; ip6++) {
+            assert_int_equal(exchange_large(u, v, ip6), 1);
+            assert_int_equal(exchange_large(v, u, ip6), large ? 1 : 60);
+        }
+        port_close(user);
+        assert_true(link_wait(vhost, false));
+    }
+    port_close(vhost);
+    assert_int_equal(eal_buffers_used(eal), 0);
+}
+
 static void test_jumbo(void **state)
 {
     struct port *vhost = port_new("vhost", 9000);
@@ -387,6 +447,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_exchange),
         cmocka_unit_test(test_jumbo),
+        cmocka_unit_test(test_large_segments_follow_the_peer),
         cmocka_unit_test(test_wake),
         cmocka_unit_test(test_reconnect),
         cmocka_unit_test(test_reconnect_while_arming),

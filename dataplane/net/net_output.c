@@ -43,6 +43,7 @@ void netif_flush(struct netif *n)
 {
     uint16_t sent = burst(n);
     n->stats->tx_frames += sent;
+    n->tx_refused = sent != n->tx_count;
     if (likely(sent == n->tx_count)) {
         n->tx_count = 0;
         return;
@@ -53,6 +54,7 @@ void netif_flush(struct netif *n)
         memmove(n->tx, n->tx + sent, n->tx_count * sizeof n->tx[0]);
     } else if (n->now_us - n->tx_progress_us >= NET_TX_STALL_US) {
         drop_from(n, 0);
+        n->tx_refused = false;
     }
 }
 

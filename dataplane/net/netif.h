@@ -95,6 +95,7 @@ struct netif {
     uint32_t fragment_id;      /* of the last datagram sent in fragments */
     uint16_t tx_count;
     uint64_t tx_progress_us; /* when the port last took a frame, or the first one began to wait */
+    bool tx_refused;         /* the last netif_flush() left frames that the port had no room for */
     struct net_stats *stats;
     struct rte_mbuf *tx[NET_TX_QUEUE_MAX];
     struct floating floating; /* floating.h */

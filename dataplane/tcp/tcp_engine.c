@@ -70,10 +70,10 @@ static void port_limits_init(struct tcp *t)
     uint32_t caps = q->info->caps;
     t->frame_room = (uint16_t)(rte_pktmbuf_data_room_size(q->pool) - RTE_PKTMBUF_HEADROOM);
     t->reply_bytes_max = t->frame_room - 60u;
-    if ((caps & (PORT_TX_TSO | PORT_TX_GSO)) && (caps & PORT_TX_MULTI_SEG))
+    if (caps & PORT_TX_MULTI_SEG) {
         t->tso_bytes_max = large_bytes(q->info->tx_segments, t->frame_room);
-    if (caps & PORT_TX_MULTI_SEG)
         t->frame_room = UINT16_MAX;
+    }
     t->flush_bytes_max = caps & PORT_SLOW ? TCP_FLUSH_SLOW_BYTES_MAX : TCP_FLUSH_ALL_BYTES_MAX;
     t->rx_mbufs_max = q->pool->size / TCP_RX_POOL_SHARE;
 }

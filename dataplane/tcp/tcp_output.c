@@ -136,6 +136,17 @@ static void resend_lost(struct tcp *t, struct tcp_conn *c, struct quota *q)
 
 /* --- new data --- */
 
+/* Returns the largest payload of one frame. TSO comes and goes with the peer of a vhost port. */
+static uint32_t frame_bytes_max(const struct tcp *t, const struct tcp_conn *c)
+{
+    uint32_t caps = __atomic_load_n(&t->nif->queue->info->caps, __ATOMIC_RELAXED);
+    uint32_t mss = tcp_payload_max(c);
+    /* CWR belongs in one segment, and segmentation would repeat it. */
+    bool large = (caps & (PORT_TX_TSO | PORT_TX_GSO)) && t->tso_bytes_max &&
+                 mss >= TCP_TSO_MSS_MIN && !c->ecn_reduced;
+    return large ? t->tso_bytes_max : mss;
+}
+
 /* How much of avail may leave now. Whole segments or all that there is; less only where the window,
  * not cwnd, is the limit and half of the largest window is free (RFC 9293, 3.8.6.2.1; Nagle is
  * off). */
@@ -156,9 +167,7 @@ static uint32_t send_len(struct tcp *t, struct tcp_conn *c, uint32_t avail)
         c->flags |= TCPF_CWND_LIMITED;
         if (avail > mss && (!(c->flags & TCPF_TAIL_TIMER) || pipe <= mss))
             tcp_rack_tail_watch(t, c);
-        /* CWR stands in one segment: a cut frame would repeat it. */
-        bool large = t->tso_bytes_max && mss >= TCP_TSO_MSS_MIN && !c->ecn_reduced;
-        uint32_t most = large ? t->tso_bytes_max : mss;
+        uint32_t most = frame_bytes_max(t, c);
         if (len > most)
             len = most;
         return len == avail ? len : len - len % mss;
@@ -242,6 +251,12 @@ static void output_data(struct tcp *t, struct tcp_conn *c, struct quota *q)
         uint32_t avail = unsent(c);
         if (avail == 0)
             return;
+        /* Large frames that queue for a full port would use up the mbufs: retry in the next flush. */
+        if (likely_false(t->nif->tx_refused) && avail > tcp_payload_max(c) &&
+            frame_bytes_max(t, c) > tcp_payload_max(c)) {
+            q->bytes = 0;
+            return;
+        }
         uint32_t len = send_len(t, c, avail);
         if (len > t->frame_room - 60u)
             len = t->frame_room - 60u;
@@ -401,7 +416,9 @@ static inline bool output_reply(struct tcp *t, struct tcp_conn *c)
 static void output_pace(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
     uint32_t room = tcp_pace_begin(t, c, unsent(c)), mss = tcp_payload_max(c);
-    uint32_t share = q->bytes < mss ? mss : q->bytes - q->bytes % mss;
+    uint32_t frame = frame_bytes_max(t, c); /* a slow port's share is less than one large frame */
+    uint32_t share = q->bytes < frame ? frame : q->bytes;
+    share -= share % mss;
     q->bytes = room < share ? room : share;
 }
 
