@@ -40,11 +40,16 @@ bool resp_parser_idle(const struct resp_parser *p)
     return p->phase == PHASE_START;
 }
 
-uint64_t resp_parser_command_bytes(const struct resp_parser *p)
+uint64_t resp_parser_bulk_end(const struct resp_parser *p)
 {
-    if (p->phase != PHASE_BULKS || p->args_left != 1 || p->bulk_left < 0)
+    if (p->phase != PHASE_BULKS || p->bulk_left < 0)
         return 0;
     return p->scanned + (uint64_t)p->bulk_left + 2;
+}
+
+uint64_t resp_parser_command_bytes(const struct resp_parser *p)
+{
+    return p->args_left == 1 ? resp_parser_bulk_end(p) : 0;
 }
 
 bool resp_parser_lends(const struct resp_parser *p)

@@ -74,6 +74,8 @@ enum resp_result resp_parse(struct resp_parser *p, struct slice data,
 bool resp_parser_idle(const struct resp_parser *p);
 /* Length of the unfinished command, when its last argument is being read; else 0. */
 uint64_t resp_parser_command_bytes(const struct resp_parser *p);
+/* Length of the unfinished command up to the end of the argument that is being read; else 0. */
+uint64_t resp_parser_bulk_end(const struct resp_parser *p);
 /* True: the last RESP_COMMAND lent memory of the parser's own, so it must be executed before the
  * next resp_parse(). */
 bool resp_parser_lends(const struct resp_parser *p);

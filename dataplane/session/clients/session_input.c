@@ -14,7 +14,15 @@
 /* Bytes moved into the query buffer in one go, so that one client cannot hold the loop: with as
  * many arguments as fit in them some 50 µs. */
 #define INPUT_BURST_BYTES (8 * 1024)
+/* Further bytes of one large argument, which are only copied. At least what a receive burst
+ * brings, so that the mbufs are freed while they are still in the CPU cache. */
+#define INPUT_BULK_BYTES (128 * 1024)
 #define QUERY_SIZE_FIRST 512
+/* A client that has sent this much gets room for all of the argument that it has announced. */
+#define QUERY_TRUST_MIN 4096
+/* So few arguments after a value up to this size are taken to be options, as in SET ... EX. */
+#define QUERY_OPTIONS_MAX 5
+#define QUERY_OPTIONS_AFTER_MAX ((size_t)2 << 20)
 /* Up to here the buffer doubles and moves. Then it gets address space for all that the client may
  * send, and memory as the bytes come. */
 #define QUERY_MOVE_MAX (64 * 1024)
@@ -73,7 +81,10 @@ size_t session_query_mem_bytes(const struct session *s)
 static size_t query_reserve_size(const struct session *s)
 {
     size_t limit = s->worker->config->client_query_buffer_limit_bytes;
-    size_t command = resp_parser_command_bytes(&s->input->parser);
+    const struct resp_parser *p = &s->input->parser;
+    size_t command = resp_parser_command_bytes(p);
+    if (p->args_left <= 1 + QUERY_OPTIONS_MAX && resp_parser_bulk_end(p) <= QUERY_OPTIONS_AFTER_MAX)
+        command = resp_parser_bulk_end(p);
     if (limit > QUERY_RESERVE_MAX)
         limit = QUERY_RESERVE_MAX;
     return (command && command < limit ? command : limit) + QUERY_MOVE_MAX;
@@ -86,6 +97,9 @@ static bool query_grow(struct session *s, size_t need)
     while (doubled < need)
         doubled *= 2;
     size_t size = doubled, reserve = query_reserve_size(s);
+    size_t announced = need > QUERY_TRUST_MIN ? resp_parser_bulk_end(&s->input->parser) : 0;
+    while (size < announced && size <= QUERY_MOVE_MAX)
+        size *= 2;
     if (size > QUERY_MOVE_MAX && size < reserve)
         size = reserve;
     uint8_t *query = realloc(s->input->query, size);
@@ -141,6 +155,20 @@ static struct slice query_rest(const struct session *s)
                       s->input->query_len - s->input->query_pos);
 }
 
+/* Returns the number of bytes to move into the query buffer now. The limit is checked only
+ * afterwards, so the part of a large argument stays below it. */
+static size_t query_burst_bytes(const struct session *s)
+{
+    size_t limit = s->worker->config->client_query_buffer_limit_bytes;
+    size_t end = resp_parser_bulk_end(&s->input->parser);
+    if (end > limit)
+        end = limit;
+    size_t bulk = end > s->input->query_len ? end - s->input->query_len : 0;
+    if (bulk <= INPUT_BURST_BYTES)
+        return INPUT_BURST_BYTES;
+    return bulk < INPUT_BULK_BYTES ? bulk : INPUT_BULK_BYTES;
+}
+
 /* An unfinished command goes on in the next pieces. */
 static void query_fill(struct session *s)
 {
@@ -150,8 +178,8 @@ static void query_fill(struct session *s)
         memmove(s->input->query, s->input->query + s->input->query_pos, s->input->query_len);
         s->input->query_pos = 0;
     }
-    size_t moved = 0;
-    while (moved < INPUT_BURST_BYTES && !(s->flags & SESSION_CLOSING)) {
+    size_t moved = 0, burst = query_burst_bytes(s);
+    while (moved < burst && !(s->flags & SESSION_CLOSING)) {
         struct slice piece = s->stream->ops->peek(s->stream);
         if (piece.len == 0)
             break;
