@@ -11,6 +11,9 @@
 #define NUMBER_FIRST 1000000 /* so that it has no leading zeros */
 #define NUMBERS_MAX 64
 #define TEMPLATE_BYTES_MAX 4000
+#define VALUE_BYTES_MAX (512u << 20)
+#define VALUE_COPY_MAX 4096 /* longer values are queued by reference */
+#define MAIL_BURST 64
 
 /* One encoded command, and where its numbers stand. */
 struct load_template {
@@ -31,7 +34,7 @@ struct load_client {
 bool load_plan_valid(const struct load_plan *p)
 {
     return p->pipeline >= 1 && p->pipeline <= PIPELINE_MAX && p->keys >= 1 && p->keys <= 9999999 &&
-           p->value_bytes <= 8000;
+           p->value_bytes <= VALUE_BYTES_MAX;
 }
 
 static size_t word_encoded_len(const char *word, size_t len)
@@ -81,6 +84,33 @@ static struct load_template *template_new(const char *words)
     return t;
 }
 
+static bool tls_init(struct load *l)
+{
+    if (!mailbox_init(&l->mailbox))
+        return false;
+    l->tls = tls_new(&(struct tls_options){.home = &l->mailbox, .now_us = &l->now_us});
+    l->tls_context = SSL_CTX_new(TLS_client_method());
+    return l->tls != NULL && l->tls_context != NULL &&
+           SSL_CTX_set_min_proto_version(l->tls_context, TLS1_3_VERSION) == 1;
+}
+
+void load_flush(struct load *l)
+{
+    if (l->tls == NULL)
+        return;
+    mailbox_run(&l->mailbox, l, MAIL_BURST);
+    tls_flush(l->tls);
+}
+
+void load_fini(struct load *l)
+{
+    if (l->tls == NULL)
+        return;
+    tls_free(l->tls);
+    SSL_CTX_free(l->tls_context);
+    mailbox_fini(&l->mailbox);
+}
+
 bool load_init(struct load *l, const struct load_plan *plan, unsigned clients)
 {
     l->plan = *plan;
@@ -90,7 +120,7 @@ bool load_init(struct load *l, const struct load_plan *plan, unsigned clients)
     l->client_max = clients;
     l->clients = calloc(clients, sizeof(*l->clients));
     l->value = malloc(plan->value_bytes + 1);
-    if (l->clients == NULL || l->value == NULL)
+    if (l->clients == NULL || l->value == NULL || (plan->tls && !tls_init(l)))
         return false;
     memset(l->value, 'v', plan->value_bytes);
     if (l->plan.command == LOAD_WORDS)
@@ -150,7 +180,10 @@ static void queue_command(struct load *l, struct outbuf *out)
         char length[24];
         int n = snprintf(length, sizeof(length), "$%u\r\n", l->plan.value_bytes);
         outbuf_append(out, length, (size_t)n);
-        outbuf_append(out, l->value, l->plan.value_bytes);
+        if (l->plan.value_bytes <= VALUE_COPY_MAX)
+            outbuf_append(out, l->value, l->plan.value_bytes);
+        else
+            outbuf_append_ref(out, l->value, l->plan.value_bytes, NULL, NULL);
         outbuf_append(out, "\r\n", 2);
     }
 }
@@ -191,6 +224,7 @@ static void client_readable(struct stream *s)
             s->ops->abort(s);
             return;
         }
+        l->reply_bytes += piece.len;
         s->ops->consume(s, piece.len);
     }
     l->replies += c->replies.replies - before;
@@ -231,6 +265,18 @@ bool load_client_open(struct load *l, struct tcp *tcp, const struct ip_addr *ser
     c->stream = tcp_connect(tcp, server, port, 0, &client_ops, c);
     if (c->stream == NULL)
         return false;
+    if (l->tls != NULL) {
+        CHECK(SSL_CTX_up_ref(l->tls_context) == 1);
+        struct stream *secured = tls_connect(l->tls, c->stream, l->tls_context, NULL);
+        if (secured == NULL) {
+            c->stream->ops->abort(c->stream);
+            l->broken++;
+            return false;
+        }
+        secured->user_ops = &client_ops;
+        secured->user = c;
+        c->stream = secured;
+    }
     l->client_count++;
     return true;
 }
@@ -264,6 +310,7 @@ void load_print(const struct load *l)
     double seconds = (double)(l->stop_us - l->start_us) / 1e6;
     printf("loadgen requests %.0f req/s\n", seconds > 0 ? (double)l->replies / seconds : 0);
     printf("loadgen answered %lu requests\n", l->replies);
+    printf("loadgen received %lu bytes\n", l->reply_bytes);
     printf("loadgen p50 %lu us\n", histogram_percentile(&l->latency_us, 50));
     printf("loadgen p99 %lu us\n", histogram_percentile(&l->latency_us, 99));
     printf("loadgen p99.9 %lu us\n", histogram_percentile(&l->latency_us, 99.9));

@@ -5,9 +5,11 @@
 #include <stdint.h>
 #include "histogram.h"
 #include "ip_addr.h"
+#include "mailbox.h"
 #include "reply_count.h"
 #include "rng.h"
 #include "tcp.h"
+#include "tls_stream.h"
 
 enum load_command { LOAD_GET, LOAD_SET, LOAD_PING, LOAD_WORDS };
 
@@ -16,7 +18,8 @@ struct load_plan {
     const char *words; /* of LOAD_WORDS: a command, each '#' in it a number from 1000000 on */
     unsigned pipeline; /* 1 … 1024 commands in flight per connection */
     unsigned keys;     /* "key:0000000" …, chosen at random; with fill each once, in order */
-    unsigned value_bytes;
+    unsigned value_bytes; /* at most 512 MB */
+    bool tls;             /* TLS 1.3 without certificate checks */
     bool fill; /* SET every key once, then finish */
     bool hold; /* open, send nothing */
 };
@@ -33,16 +36,23 @@ struct load {
     unsigned resting; /* clients that have nothing left to do */
     bool running;
     struct reply_count counted; /* sums over all clients */
-    uint64_t replies;
+    uint64_t replies, reply_bytes;
     struct histogram latency_us;
     uint8_t *value;
     struct load_template *template; /* of LOAD_WORDS */
+    struct tls *tls;                /* NULL without plan.tls */
+    SSL_CTX *tls_context;
+    struct mailbox mailbox; /* handshake steps return through it */
 };
 
 bool load_plan_valid(const struct load_plan *plan);
 bool load_init(struct load *l, const struct load_plan *plan, unsigned clients);
 /* Opens one connection; false: not now. */
 bool load_client_open(struct load *l, struct tcp *tcp, const struct ip_addr *server, uint16_t port);
+/* Advances TLS; call in each loop iteration, before TCP transmits. */
+void load_flush(struct load *l);
+/* Call after all TCP connections have ended. */
+void load_fini(struct load *l);
 /* All clients begin; the clock of the result starts. */
 void load_start(struct load *l);
 void load_stop(struct load *l);

@@ -31,7 +31,8 @@
 struct options {
     const char *nic, *ip, *server, *lcores;
     uint16_t port;
-    unsigned seconds, connections, addresses;
+    double seconds;
+    unsigned connections, addresses;
     bool huge;
     struct load_plan plan;
 };
@@ -60,7 +61,7 @@ static void usage(void)
     fputs(
         "slotwire-loadgen --nic SPEC --ip ADDR/PREFIX --server ADDR [--port 6379] [--lcores 1-1]\n"
         "  [--connections 50] [--pipeline 1] [--seconds 5] [--command get|set|ping|'WORDS']\n"
-        "  [--keys 100000] [--value-bytes 32] [--fill | --hold] [--huge] [--addresses 1]\n"
+        "  [--keys 100000] [--value-bytes 32] [--fill | --hold] [--huge] [--addresses 1] [--tls]\n"
         "WORDS are any command, such as 'HSET hash:# field value'; each # is a random number.\n"
         "--fill sets every key once instead of running for a time; --hold opens the connections\n"
         "and leaves them idle; --addresses N spreads them over N source addresses from --ip on.\n",
@@ -87,7 +88,8 @@ static bool parse_options(int argc, char **argv, struct options *o)
                                           {"command", 1, 0, 'm'},     {"keys", 1, 0, 'k'},
                                           {"value-bytes", 1, 0, 'v'}, {"fill", 0, 0, 'f'},
                                           {"huge", 0, 0, 'h'},        {"hold", 0, 0, 'o'},
-                                          {"addresses", 1, 0, 'a'},   {0, 0, 0, 0}};
+                                          {"addresses", 1, 0, 'a'},   {"tls", 0, 0, 'T'},
+                                          {0, 0, 0, 0}};
     int c;
     while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
         switch (c) {
@@ -113,7 +115,7 @@ static bool parse_options(int argc, char **argv, struct options *o)
             o->plan.pipeline = (unsigned)atoi(optarg);
             break;
         case 't':
-            o->seconds = (unsigned)atoi(optarg);
+            o->seconds = atof(optarg);
             break;
         case 'k':
             o->plan.keys = (unsigned)atoi(optarg);
@@ -126,6 +128,9 @@ static bool parse_options(int argc, char **argv, struct options *o)
             break;
         case 'h':
             o->huge = true;
+            break;
+        case 'T':
+            o->plan.tls = true;
             break;
         case 'o':
             o->plan.hold = true;
@@ -141,7 +146,7 @@ static bool parse_options(int argc, char **argv, struct options *o)
         }
     }
     return o->nic != NULL && o->ip != NULL && o->server != NULL && o->connections > 0 &&
-           o->seconds > 0 && o->addresses > 0 && o->addresses <= ADDRESSES_MAX &&
+           o->seconds > 0 && o->seconds < 1e9 && o->addresses > 0 && o->addresses <= ADDRESSES_MAX &&
            load_plan_valid(&o->plan);
 }
 
@@ -197,6 +202,7 @@ static void round_once(struct generator *g)
         tcp_timers(h->tcp, 256);
         netif_tick(h->net);
         tcp_deliver(h->tcp);
+        load_flush(&g->load);
         tcp_flush(h->tcp);
         if (h->net->tx_count > 0)
             netif_flush(h->net);
@@ -230,7 +236,7 @@ static int generator_run(void *arg)
         fflush(stdout);
         if (!g->options->plan.hold)
             load_start(&g->load);
-        g->end_us = clock_now_us() + (uint64_t)g->options->seconds * 1000000;
+        g->end_us = clock_now_us() + (uint64_t)(g->options->seconds * 1e6);
         while (!load_finished(&g->load) && g->load.broken == 0 &&
                (g->options->plan.fill || clock_now_us() < g->end_us))
             round_once(g);
@@ -240,6 +246,7 @@ static int generator_run(void *arg)
         tcp_free(g->hosts[i].tcp);
         netif_flush(g->hosts[i].net);
     }
+    load_fini(&g->load);
     qsbr_unregister();
     return 0;
 }
@@ -304,8 +311,12 @@ int main(int argc, char **argv)
                                       .hugepages = o.huge ? HUGEPAGES_YES : HUGEPAGES_NO};
     uint8_t rss_key[RSS_KEY_SIZE];
     random_secret(rss_key, sizeof(rss_key));
-    struct port_options port_options = {
-        .nic = o.nic, .fault = "", .mac = "02:00:00:00:10:01", .mtu = 1500, .rss_key = rss_key};
+    struct port_options port_options = {.nic = o.nic,
+                                        .fault = "",
+                                        .mac = "02:00:00:00:10:01",
+                                        .mtu = 1500,
+                                        .rss_key = rss_key,
+                                        .large_segments = true};
     struct port *port = NULL;
     g.options = &o;
     if (!eal_start(&eal_options, &eal, err) ||
