@@ -287,6 +287,17 @@ void outbuf_copy(const struct outbuf *out, struct outbuf_cursor *cursor, uint8_t
     }
 }
 
+void outbuf_skip(const struct outbuf *out, struct outbuf_cursor *cursor, size_t len)
+{
+    *cursor = cursor_resolve(out, cursor);
+    while (cursor->block->len == cursor->block_offset) {
+        cursor->block = cursor->block->next;
+        cursor->block_offset = 0;
+    }
+    CHECK(len <= cursor->block->len - cursor->block_offset);
+    cursor->block_offset += (uint32_t)len;
+}
+
 struct slice outbuf_peek(const struct outbuf *out, const struct outbuf_cursor *cursor)
 {
     struct outbuf_cursor place = cursor_resolve(out, cursor);

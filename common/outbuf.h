@@ -134,6 +134,8 @@ void outbuf_truncate(struct outbuf *out, size_t len);
 void outbuf_cursor_reset(const struct outbuf *out, struct outbuf_cursor *cursor);
 /* Copies len bytes from the cursor and advances it. The bytes must be there. */
 void outbuf_copy(const struct outbuf *out, struct outbuf_cursor *cursor, uint8_t *dst, size_t len);
+/* Advances the cursor by len > 0 bytes, which must be contiguous (outbuf_peek()). */
+void outbuf_skip(const struct outbuf *out, struct outbuf_cursor *cursor, size_t len);
 /* Moves at most max bytes from the front to dst; how many. For a queue without a transport's
  * cursor.
  */

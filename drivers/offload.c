@@ -259,12 +259,26 @@ static int cut_tcp4(struct offload *offload, struct rte_mbuf *frame, struct rte_
     return rte_gso_segment(frame, &context, out, OFFLOAD_FRAMES_MAX);
 }
 
+static bool has_external(const struct rte_mbuf *frame)
+{
+    for (const struct rte_mbuf *seg = frame; seg != NULL; seg = seg->next)
+        if (RTE_MBUF_HAS_EXTBUF(seg))
+            return true;
+    return false;
+}
+
 /* Frames in out, each still to be finished; the original is gone. 0: dropped. */
 static uint16_t cut(struct offload *offload, struct rte_mbuf *frame, struct rte_mbuf **out)
 {
     uint64_t checksum = RTE_MBUF_F_TX_TCP_CKSUM;
     int count = 0;
-    if (rte_pktmbuf_pkt_len(frame) > header_bytes(frame) + frame->tso_segsz)
+    /* The owner of an external buffer may move it while the frame waits, and knows of no clones. */
+    if (has_external(frame)) {
+        struct rte_mbuf *copy = copy_own(offload, frame);
+        count = copy == NULL ? -1 : 0;
+        frame = copy == NULL ? frame : copy;
+    }
+    if (count == 0 && rte_pktmbuf_pkt_len(frame) > header_bytes(frame) + frame->tso_segsz)
         count = (frame->ol_flags & RTE_MBUF_F_TX_IPV4) ? cut_tcp4(offload, frame, out)
                                                        : cut_tcp6(offload, frame, out);
     if (count < 0) {

@@ -130,13 +130,11 @@ static bool lcore_receive(struct lcore *l)
 static void lcore_transmit(struct lcore *l)
 {
     bool may_block = (l->config.queue->info->caps & PORT_TX_MAY_BLOCK) != 0;
-    uint64_t sent = l->net->stats->tx_frames;
     if (may_block)
         qsbr_offline();
     netif_flush(l->net);
     if (may_block)
         lcore_online(l);
-    metric_add(tx_packets, l->net->stats->tx_frames - sent);
     stage_end(l, cycles_tx);
 }
 
@@ -152,6 +150,7 @@ static void lcore_send_first(struct worker *w)
 static void lcore_send(struct lcore *l, bool work)
 {
     uint64_t bytes_out = tcp_stats(l->tcp)->bytes_out;
+    uint64_t frames = l->net->stats->tx_frames; /* tcp_flush() may transmit, too */
     aof_wait(&l->worker);
     if (likely_false(l->worker.sends_first))
         lcore_send_first(&l->worker);
@@ -161,6 +160,8 @@ static void lcore_send(struct lcore *l, bool work)
         stage_end(l, cycles_tcp_out);
     if (l->net->tx_count > 0)
         lcore_transmit(l);
+    if (l->net->stats->tx_frames != frames)
+        metric_add(tx_packets, l->net->stats->tx_frames - frames);
 }
 
 /* Switches and neighbours learn where we are when the link comes up, at start and later. */

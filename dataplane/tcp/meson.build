@@ -6,7 +6,7 @@ tcp_sources = files(
   'tcp_isn.c', 'tcp_orphan.c', 'tcp_listen.c', 'tcp_ooo.c', 'tcp_options.c', 'tcp_output.c', 'tcp_pace.c',
   'tcp_prr.c', 'tcp_rack.c', 'tcp_rate.c', 'tcp_report.c', 'tcp_rtt.c', 'tcp_rx.c',
   'tcp_stream.c', 'tcp_sweep.c', 'tcp_table.c', 'tcp_time_wait.c', 'tcp_timer.c', 'tcp_fast_path.c', 'tcp_validate.c',
-  'tcp_wheel.c', 'tcp_window.c')
+  'tcp_wheel.c', 'tcp_window.c', 'tcp_zero_copy.c')
 
 tcp_lib = static_library('tcp', tcp_sources,
   include_directories: inc_tcp,

@@ -1,8 +1,10 @@
 /* One segment: header, options and payload into a fresh mbuf. Every transmission copies from
- * stream.out, so that an mbuf that the driver still holds is never sent twice. */
+ * stream.out (but see tcp_zero_copy.h), so that an mbuf that the driver still holds is never sent
+ * twice. */
 #include <string.h>
 #include "metrics.h"
 #include "tcp_engine.h"
+#include "tcp_zero_copy.h"
 
 #define HEADER_LEN 20
 #define HEADER_MAX (HEADER_LEN + TCP_OPTIONS_MAX)
@@ -113,9 +115,10 @@ static void again_note(struct rte_mbuf *m, uint8_t again)
     m->tx_offload |= (uint64_t)again << PORT_AGAIN_AT;
 }
 
-/* Copies payload behind the header, into further mbufs when the first is full. */
+/* Copies the payload after the header, into further mbufs when the first is full. With zero_copy,
+ * long runs of contiguous bytes become external segments instead, which have no tailroom. */
 static bool payload_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
-                        const struct tcp_emit *e)
+                        const struct tcp_emit *e, bool zero_copy)
 {
     struct outbuf_cursor own, *cursor = e->cursor;
     if (!cursor) {
@@ -125,16 +128,24 @@ static bool payload_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
     }
     struct rte_mbuf *at = m;
     for (uint32_t left = e->len; left != 0;) {
-        uint32_t room = rte_pktmbuf_tailroom(at);
-        if (room == 0) {
+        uint32_t piece = left;
+        if (zero_copy)
+            piece = (uint32_t)RTE_MIN((size_t)left, outbuf_peek(&c->stream.out, cursor).len);
+        bool external = zero_copy && piece >= TCP_ZERO_COPY_BYTES_MIN;
+        if (external || rte_pktmbuf_tailroom(at) == 0) {
             at->next = mbuf_take(t);
             if (!at->next)
                 return false;
             at = at->next;
             m->nb_segs++;
+        }
+        if (external) {
+            tcp_zero_copy_attach(t, at, &c->stream.out, cursor, piece);
+            left -= piece;
             continue;
         }
-        uint32_t piece = left < room ? left : room;
+        if (piece > rte_pktmbuf_tailroom(at))
+            piece = rte_pktmbuf_tailroom(at);
         outbuf_copy(&c->stream.out, cursor, rte_pktmbuf_mtod_offset(at, uint8_t *, at->data_len),
                     piece);
         at->data_len = (uint16_t)(at->data_len + piece);
@@ -172,8 +183,10 @@ bool tcp_emit(struct tcp *t, struct tcp_conn *c, const struct tcp_emit *e)
                          .flags = e->flags | FLAG_ACK};
     header_put(m, &b,
                options_put(t, c, rte_pktmbuf_mtod_offset(m, uint8_t *, HEADER_LEN), e->len == 0));
+    bool zero_copy = likely_false(e->len >= TCP_ZERO_COPY_BYTES_MIN) &&
+                     e->len > tcp_payload_max(c) && tcp_zero_copy_begin(t);
     if (e->len) {
-        if (!payload_put(t, c, m, e)) {
+        if (!payload_put(t, c, m, e, zero_copy)) {
             rte_pktmbuf_free(m);
             c->flags &= ~(uint32_t)TCPF_CURSOR;
             return false;
@@ -193,6 +206,8 @@ bool tcp_emit(struct tcp *t, struct tcp_conn *c, const struct tcp_emit *e)
     if (all)
         acknowledged(c);
     send(t, c, m);
+    if (zero_copy)
+        tcp_zero_copy_end(t);
     return true;
 }
 

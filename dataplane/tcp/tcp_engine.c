@@ -4,6 +4,7 @@
 #include <string.h>
 #include <rte_mempool.h>
 #include "tcp_orphan.h"
+#include "tcp_zero_copy.h"
 
 /* Twice the connections: compacting frees at least half of it. */
 bool tcp_queue_init(struct tcp_queue *q, uint32_t conns_max)
@@ -44,6 +45,7 @@ static bool storage_init(struct tcp *t)
 static void storage_free(struct tcp *t)
 {
     tcp_copies_end(t);
+    tcp_zero_copy_free(t);
     free(t->deliver.at);
     free(t->flush.at);
     free(t->buckets);

@@ -110,6 +110,7 @@ struct tcp {
     uint32_t rx_mbufs_max; /* of the port; from there on segments are copied out of them */
     struct tcp_copies copies;
     uint32_t tso_bytes_max; /* payload of one frame while the port has TSO or GSO; 0: never */
+    struct tcp_zero_copy *zero_copy; /* NULL until it is first used */
     uint32_t flush_bytes_max;
     uint32_t reply_bytes_max; /* payload that fits one mbuf behind all headers */
     uint16_t frame_room; /* payload and TCP header that a frame without a chain holds */

@@ -117,6 +117,168 @@ static void test_large_frames_have_as_many_mbufs_as_the_port_takes(void **state)
     assert_true(longest > 13 * 2048);
 }
 
+/* As on vhost, where each peer negotiates its own features. */
+static void test_large_frames_follow_the_ports_capabilities(void **state)
+{
+    tcp_test_start(PORT_TX_MULTI_SEG);
+    OPEN();
+    T.net.port.info.caps |= PORT_TX_TSO;
+    WRITE_PATTERN(3 * MSS);
+    EXPECT(.seq = 1, .ack = 1, .len = 3 * MSS);
+    T.net.port.info.caps &= ~(uint32_t)PORT_TX_TSO;
+    WRITE_PATTERN(2 * MSS);
+    EXPECT(.seq = 1 + 3 * MSS, .ack = 1, .len = MSS);
+    EXPECT(.seq = 1 + 4 * MSS, .ack = 1, .len = MSS);
+}
+
+static void test_large_frames_do_not_queue_for_a_full_port(void **state)
+{
+    tcp_test_start(PORT_TX_TSO | PORT_TX_MULTI_SEG);
+    OPEN();
+    T.net.port.accept_max = 0;
+    WRITE_PATTERN(3 * MSS);
+    WRITE_PATTERN(4 * MSS);
+    ROUND();
+    assert_int_equal(T.net.nif->tx_count, 1);
+    assert_true(tcp_flush_pending(T.tcp));
+    T.net.port.accept_max = UINT16_MAX;
+    ROUND();
+    ROUND();
+    EXPECT(.seq = 1, .ack = 1, .len = 3 * MSS);
+    EXPECT(.seq = 1 + 3 * MSS, .ack = 1, .len = 4 * MSS);
+    assert_false(tcp_flush_pending(T.tcp));
+}
+
+/* Records the bytes that BBR has sent after each millisecond, with one ACK per 40 ms. Returns the
+ * payload of the longest frame. */
+static uint32_t paced_run(uint32_t caps, uint32_t sent_by[120])
+{
+    uint32_t sent = 0, longest = 0;
+    T.config.cc = TCP_CC_BBR;
+    T.peer.rtt_ms = 40;
+    tcp_test_start(caps);
+    OPEN();
+    WRITE_PATTERN(100 * MSS);
+    for (int ms = 0; ms < 120; ms++) {
+        if (ms > 0 && ms % 40 == 0)
+            SEND(.seq = 1, .ack = 1 + sent);
+        for (int flushes = 0; flushes < 10; flushes++)
+            ROUND();
+        for (struct rte_mbuf *m; (m = test_port_take(&T.net.port)) != NULL; rte_pktmbuf_free(m)) {
+            sent += m->pkt_len - 54;
+            longest = m->pkt_len - 54 > longest ? m->pkt_len - 54 : longest;
+        }
+        sent_by[ms] = sent;
+        ADVANCE(1);
+    }
+    return longest;
+}
+
+/* The pacing budget limits a frame, not the small flush limit of a slow port. */
+static void test_large_frames_are_paced_like_segments(void **state)
+{
+    uint32_t segments[120], frames[120];
+    assert_int_equal(paced_run(0, segments), MSS);
+    tcp_test_stop();
+    tcp_test_defaults();
+    assert_true(paced_run(PORT_SLOW | PORT_TX_TSO | PORT_TX_MULTI_SEG, frames) >= 10 * MSS);
+    assert_true(segments[119] > 30 * MSS);
+    for (int ms = 0; ms < 120; ms++)
+        assert_int_equal(frames[ms], segments[ms]);
+}
+
+static void test_only_the_lost_part_of_a_large_frame_is_resent(void **state)
+{
+    T.peer.sack_on = true;
+    tcp_test_start(PORT_SLOW | PORT_TX_TSO | PORT_TX_MULTI_SEG);
+    OPEN();
+    WRITE_PATTERN(10 * MSS);
+    EXPECT(.seq = 1, .ack = 1, .len = 10 * MSS);
+    SEND(.seq = 1, .ack = 1 + 2 * MSS, .sack_count = 1, .sack = {{1 + 3 * MSS, 1 + 10 * MSS}});
+    ADVANCE(1);
+    EXPECT(.seq = 1 + 2 * MSS, .ack = 1, .len = MSS);
+    EXPECT_NONE();
+    SEND(.seq = 1, .ack = 1 + 10 * MSS);
+    assert_true(INFO().cwnd_bytes < 10 * MSS);
+}
+
+/* A peer fills the window with large segments while the user reads nothing. */
+static void test_large_segments_stay_within_the_receive_limits(void **state)
+{
+    const uint32_t large = 60000;
+    uint32_t sent = 0;
+    T.peer.scale_on = true;
+    tcp_test_start(PORT_RX_SCATTER);
+    OPEN();
+    T.user.hold = true;
+    T.tcp->rx_mbufs_max = 100;
+    for (; INFO().rcv_wnd >= large; sent += large) {
+        SEND(.seq = 1 + sent, .ack = 1, .len = large);
+        EXPECT(.seq = 1, .ack = 1 + sent + large);
+        assert_true(test_port_buffers_used(&T.net.port) <= 100);
+        assert_true(sent < TCP_RX_WINDOW);
+    }
+    assert_true(sent > TCP_RX_WINDOW - 2 * large);
+    assert_int_equal(STAT(rx_memory_drops), 0);
+    T.user.hold = false;
+    SEND(.seq = 1 + sent, .ack = 1, .len = 1);
+    RECEIVED(sent + 1);
+}
+
+static void value_spoil(void *value)
+{
+    memset(value, 0xee, 3 * MSS);
+}
+
+/* Queues the pattern from seq on: a few copied bytes, then a value by reference, which its release
+ * overwrites. */
+static void value_write(uint8_t value[3 * MSS], uint32_t seq)
+{
+    uint8_t head[10];
+    tcp_test_pattern(head, seq, sizeof(head));
+    tcp_test_pattern(value, seq + 10, 3 * MSS);
+    outbuf_append(&T.user.stream->out, head, sizeof(head));
+    outbuf_append_ref(&T.user.stream->out, value, 3 * MSS, value_spoil, value);
+    T.user.stream->ops->kick(T.user.stream);
+    ROUND();
+}
+
+static void value_check(struct rte_mbuf *m, uint32_t seq, bool external)
+{
+    uint8_t expected[10 + 3 * MSS], room[sizeof(expected)];
+    assert_non_null(m);
+    assert_int_equal(m->pkt_len, 54 + sizeof(expected));
+    assert_int_equal(RTE_MBUF_HAS_EXTBUF(m->next) != 0, external);
+    tcp_test_pattern(expected, seq, sizeof(expected));
+    assert_memory_equal(rte_pktmbuf_read(m, 54, sizeof(room), room), expected, sizeof(expected));
+}
+
+/* This port keeps what it is given, like one whose ring is full. */
+static void test_a_zero_copy_frame_outlives_its_value_and_the_engine(void **state)
+{
+    static uint8_t values[3][3 * MSS];
+    const uint32_t len = 10 + 3 * MSS;
+    struct rte_mbuf *frames[3];
+    tcp_test_start(PORT_TX_TSO | PORT_TX_MULTI_SEG | PORT_TX_EXTBUF);
+    OPEN();
+    for (uint32_t i = 0; i < 2; i++) {
+        value_write(values[i], 1 + i * len);
+        frames[i] = test_port_take(&T.net.port);
+    }
+    SEND(.seq = 1, .ack = 1 + 2 * len);
+    assert_int_equal(values[0][0], 0xee);
+    value_check(frames[0], 1, true);
+    value_check(frames[1], 1 + len, false); /* the spill buffer was in use */
+    rte_pktmbuf_free_bulk(frames, 2);
+    value_write(values[2], 1 + 2 * len);
+    frames[2] = test_port_take(&T.net.port);
+    tcp_free(T.tcp);
+    T.tcp = NULL;
+    value_check(frames[2], 1 + 2 * len, true);
+    rte_pktmbuf_free(frames[2]);
+    test_net_fini(&T.net);
+}
+
 static void test_no_large_frames_without_chains(void **state)
 {
     tcp_test_start(PORT_TX_TSO);
@@ -316,6 +478,12 @@ int main(void)
         TCP_TEST(test_large_frames_have_room_for_timestamps),
         TCP_TEST(test_small_segments_are_not_left_to_the_port),
         TCP_TEST(test_large_frames_have_as_many_mbufs_as_the_port_takes),
+        TCP_TEST(test_large_frames_follow_the_ports_capabilities),
+        TCP_TEST(test_large_frames_do_not_queue_for_a_full_port),
+        TCP_TEST(test_large_frames_are_paced_like_segments),
+        TCP_TEST(test_only_the_lost_part_of_a_large_frame_is_resent),
+        TCP_TEST(test_large_segments_stay_within_the_receive_limits),
+        TCP_TEST(test_a_zero_copy_frame_outlives_its_value_and_the_engine),
         TCP_TEST(test_no_large_frames_without_chains),
         TCP_TEST(test_jumbo_frames),
         TCP_TEST(test_jumbo_frames_without_chains_fit_one_mbuf),
