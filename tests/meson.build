@@ -54,6 +54,7 @@ lab_tests = {
   'subscribers': [files('lab/subscribers.sh')],
   'many_requests': [files('lab/many_requests.sh')],
   'pipelines': [files('lab/pipelines.sh')],
+  'large_values': [files('lab/large_values.sh')],
   'sync_kill': [files('lab/sync_kill.sh')],
   'bad_resp': [files('lab/bad_resp.sh')],
   'bytes': [files('lab/bytes.sh')],
