@@ -29,7 +29,7 @@ static bool key_expire(struct ks *ks, const struct entry *e, uint16_t slot)
 
 struct chain_expired chain_expire(struct ks *ks, const struct bucket *b, uint16_t slot)
 {
-    struct chain_expired n = {0};
+    struct chain_expired n = {.first_ms = INT64_MAX};
     int64_t now_ms = ks_now(ks);
     for (unsigned i = 0; i < BUCKET_WORDS; i++)
         if (bucket_word(b, i) & WORD_VOLATILE)
@@ -40,12 +40,15 @@ struct chain_expired chain_expire(struct ks *ks, const struct bucket *b, uint16_
             if (!(word & WORD_VOLATILE))
                 continue;
             n.seen++;
-            if (!entry_expired(word_entry(word), now_ms)) {
-                n.ttl_ms += (double)entry_expiry_ms(word_entry(word)) - (double)now_ms;
-                continue;
-            }
-            n.stale++;
-            n.deleted += key_expire(ks, word_entry(word), slot);
+            int64_t expiry_ms = entry_expiry_ms(word_entry(word));
+            if (expiry_ms >= now_ms)
+                n.ttl_ms += (double)expiry_ms - (double)now_ms;
+            else
+                n.stale++;
+            if (expiry_ms < now_ms && key_expire(ks, word_entry(word), slot))
+                n.deleted++;
+            else if (expiry_ms < n.first_ms)
+                n.first_ms = expiry_ms;
         }
     }
     return n;

@@ -1,4 +1,5 @@
 #include "ks_internal.h"
+#include "s3fifo.h"
 
 #define FILL_BURST 32
 
@@ -107,5 +108,6 @@ void ks_replace_all(struct ks *ks, struct keyspace *from)
     for (uint32_t slot = 0; slot < from->slots; slot++)
         slot_take(ks, from, (uint16_t)slot);
     databases_take(ks->shared, from);
+    s3fifo_rescan(ks->shared->s3fifo);
     ks_used_add(ks, sum_take(from, offsetof(struct ks_share, used_bytes)));
 }

@@ -3,6 +3,7 @@
 #include <sys/mman.h>
 #include "config.h"
 #include "ks_internal.h"
+#include "s3fifo.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
 #define RANGE_BITS_MAX 8
@@ -67,7 +68,8 @@ struct keyspace *keyspace_new(const struct object_ops *const ops[OBJ_TYPES], uns
         return NULL;
     bool laid = databases_lay(k, databases);
     k->due_ms = pages_new(k->slots * sizeof(*k->due_ms));
-    if (!slots_new(k) || !laid || !k->due_ms) {
+    k->s3fifo = s3fifo_new(k->slots);
+    if (!slots_new(k) || !laid || !k->due_ms || !k->s3fifo) {
         keyspace_free(k);
         return NULL;
     }
@@ -98,6 +100,7 @@ void keyspace_free(struct keyspace *k)
         munmap(k->timed, k->database_count * sizeof(*k->timed));
     if (k->mean_ttl_ms)
         munmap(k->mean_ttl_ms, k->database_count * sizeof(*k->mean_ttl_ms));
+    s3fifo_free(k->s3fifo);
     munmap(k, sizeof(*k));
 }
 
@@ -194,7 +197,11 @@ struct ks *ks_new(struct keyspace *k, unsigned index, uint64_t seed)
     CHECK(index < LCORES_MAX);
     struct ks *ks = calloc(1, sizeof(*ks));
     struct ks_private *p = calloc(1, sizeof(*p));
-    if (!ks || !p || !retire_init(&p->retire)) {
+    struct evict_pool *pool = evict_pool_new();
+    struct s3fifo_lcore *s3fifo = s3fifo_lcore_new();
+    if (!ks || !p || !pool || !s3fifo || !retire_init(&p->retire)) {
+        free(pool);
+        free(s3fifo);
         free(ks);
         free(p);
         return NULL;
@@ -205,6 +212,8 @@ struct ks *ks_new(struct keyspace *k, unsigned index, uint64_t seed)
     ks->cut = &k->cut;
     ks->p = p;
     p->k = k;
+    p->evict_pool = pool;
+    p->s3fifo = s3fifo;
     p->share = &k->shares[index];
     p->tallies = &k->tallies[index * k->tally_stride];
     p->index = index;
@@ -227,6 +236,8 @@ void ks_free(struct ks *ks)
     retire_fini(ks);
     stock_fini(&p->stock);
     free(p->versions);
+    free(p->evict_pool);
+    free(p->s3fifo);
     free(p);
     free(ks);
 }

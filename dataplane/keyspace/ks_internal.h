@@ -51,11 +51,13 @@ struct keyspace {
     unsigned tally_stride;
     struct ks_tally *tallies; /* [LCORES_MAX][tally_stride] */
     const struct object_ops *ops[OBJ_TYPES];
+    struct s3fifo *s3fifo;
     _Alignas(CACHE_LINE) _Atomic(uint32_t) epoch; /* of FLUSHALL; w: any lcore (rare), r: all */
     /* Claims of the whole keyspace, queued or granted; w: under claims.lock, r: all, a hint. */
     _Atomic(uint32_t) claims_all;
     _Atomic(uint32_t) tells;      /* TELL_CHANGES, and TELL_KEYS for each that asked; r: all */
     _Atomic(bool) follows;        /* ks_follow(); relaxed */
+    _Atomic(uint8_t) s3fifo_mode; /* s3fifo.h */
     _Atomic(uint32_t) lcores;     /* one above the highest index in use */
     uint64_t retired_cap_bytes;   /* set at start */
     _Atomic(struct ks_cut *) cut; /* w: in a write barrier, r: all; cut.h */
@@ -87,14 +89,6 @@ struct keyspace {
 
 #define ACCOUNT_SAMPLES 64 /* elements looked at to account a new object */
 #define NO_SLOT (-1)
-#define EVICT_POOL 16
-
-struct evict_candidate {
-    uint64_t score; /* the higher the better to evict */
-    uint64_t hash;
-    uint64_t word; /* compared only, never followed */
-    uint16_t slot;
-};
 
 /* Slots as a set, walked in ascending order. */
 struct slot_set {
@@ -160,16 +154,13 @@ struct ks_private {
     uint32_t met_alive, met_stale; /* there in this tick, with an expiry … */
     double met_ttl_ms;             /* … those alive, together */
 
-    struct evict_candidate pool[EVICT_POOL];
-    uint32_t pool_count;
-    int pool_policy;
-    uint16_t search_slot;   /* searched for eligible keys … */
-    uint64_t search_prefix; /* … from this hash on; */
-    uint64_t search_left;   /* 0: none is */
+    struct evict_pool *evict_pool;
+    struct s3fifo_lcore *s3fifo;
+    int64_t none_expired_ms; /* when expired_first_step() last had nothing to do */
     int64_t evict_credit;   /* evicted while over maxmemory, less what was let in since */
     int64_t evict_expected; /* share->used_bytes with what was let in; 0: not known */
     int32_t evict_steps;    /* left of the round's */
-    bool evict_summed;      /* in this round: evict_sums */
+    bool evict_summed;      /* the pool has counted the keys in this round */
     int64_t evict_again_ms; /* not on our own before that */
     uint32_t dropped_seen;  /* k->dropped_parts, over maxmemory … */
     int64_t dropped_ms;     /* … and since when it is that */
@@ -177,9 +168,6 @@ struct ks_private {
     int64_t stall_since_ms; /* retired bytes are near their bound and no fewer since; 0: they are
                                not */
     uint64_t stall_bytes;
-
-    /* Keys that may be evicted, of all databases up to one, as they lie. */
-    uint64_t evict_sums[KS_DATABASES_MAX];
 };
 
 static inline int64_t ks_now(const struct ks *ks)
@@ -388,6 +376,7 @@ struct chain_expired {
     uint32_t seen; /* with an expiry */
     uint32_t stale, deleted;
     double ttl_ms; /* of the others, together */
+    int64_t first_ms; /* earliest expiry time of the keys that remain, or INT64_MAX */
 };
 struct chain_expired chain_expire(struct ks *ks, const struct bucket *b, uint16_t slot);
 /* The same for a reader that has met one, unless a lock is held: deleting takes one. */

@@ -3,6 +3,7 @@
 #include "hot.h"
 #include "ks_internal.h"
 #include "plain.h"
+#include "s3fifo.h"
 
 struct key key_of_entry(const struct entry *e, uint16_t slot)
 {
@@ -170,6 +171,16 @@ static bool expires_first(struct ks *ks, const struct key *key, struct entry *ol
            entry_drop(ks, key, place, DROP_EXPIRED);
 }
 
+/* [locked] Sets the clock of e, which is about to replace old or, if old is NULL, to add a key. */
+static inline void entry_clock_store(struct ks *ks, const struct key *key, struct entry *e,
+                                     const struct entry *old, bool same_value)
+{
+    if (likely_false(s3fifo_is_on(ks->shared)))
+        s3fifo_store(ks, key, e, old);
+    else if (old && (same_value || likely_false(clock_counts_accesses())))
+        entry_clock_set(e, entry_clock(old));
+}
+
 enum put_kind { PUT_NEW, PUT_SAME_VALUE, PUT_BACK };
 
 static hot_noinline void put(struct ks *ks, const struct key *key, struct entry *e, enum put_kind kind)
@@ -184,11 +195,10 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
         old = NULL;
     section_change(ks, key->slot);
     bool taken = cut_lives(ks->shared) && cut_change(ks, key, same_value ? NULL : old);
+    entry_clock_store(ks, key, e, old, same_value);
     bool plain = old && !taken && head_is_inline(entry_head(old)) && head_is_inline(entry_head(e));
     if (likely_true(plain)) {
         stock_release(&p->stock);
-        if (same_value || clock_counts_accesses())
-            entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
         plain_replace(ks, key, &place, old, e);
     } else if (!old) {
         index_make_room(ks, key->slot, key->hash);
@@ -200,8 +210,6 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
         stock_release(&p->stock);
         if (same_value && entry_type(e) != OBJ_STRING && entry_type(old) == entry_type(e))
             entry_object_bytes_set(e, entry_object_bytes(old));
-        if (same_value || clock_counts_accesses())
-            entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
         entry_account(ks, key->slot, e);
         index_replace(&place, key->hash, e);
     }
@@ -233,8 +241,7 @@ static inline bool plain_put(struct ks *ks, const struct key *key, struct entry 
     size_t old_size = (size_t)(value.data + value.len - (const uint8_t *)old);
     section_change(ks, key->slot);
     stock_release(&p->stock);
-    if (likely_false(clock_counts_accesses()))
-        entry_clock_set(e, entry_head(old) >> HEAD_CLOCK_SHIFT);
+    entry_clock_store(ks, key, e, old, false);
     if (size != old_size)
         ks_used_add(ks, (int64_t)ks_mem_usable(size) - (int64_t)ks_mem_usable(old_size));
     bucket_store(place.head, place.at, place.index, word_with_entry(place.word, e));

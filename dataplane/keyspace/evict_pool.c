@@ -1,0 +1,260 @@
+/* Eviction by sampling, as in Redis: random keys that the policy allows enter a pool of the best
+ * candidates so far, and the best one is evicted.
+ *
+ * Samples are taken for several evictions at a time, so that their cache misses overlap. A sample
+ * keeps its entry's address only for comparison, because the key may be gone and the address reused
+ * by the time it is evicted.
+ *
+ * Volatile policies sample only slots and bucket words that are marked as having a TTL, so they
+ * find eligible keys even if nearly all others are not. */
+#include <stdlib.h>
+#include "evict.h"
+
+#define POOL_SIZE 16
+#define BATCH_CHAINS 16
+#define BATCH_SAMPLES 160
+#define BATCHES_PER_EVICTION 4
+#define STEPS_PER_CHAIN 2
+/* With so few keys, most slots are empty and slot_pick() has to count its bitmap. */
+#define SPARSE_KEYS (SLOTS / 2)
+#define STEPS_PER_SPARSE_PICK 8
+
+struct sample {
+    uint64_t score;  /* the highest is evicted first */
+    uint64_t entry;  /* address; never dereferenced after the batch */
+    uint32_t prefix; /* upper half of a hash that leads to its bucket */
+    uint16_t slot;
+    bool ends_chain;
+};
+
+struct evict_pool {
+    int policy;
+    struct sample best[POOL_SIZE]; /* in ascending order of score */
+    unsigned best_count;
+    struct sample batch[BATCH_SAMPLES];
+    unsigned batch_next, batch_count;
+    bool searching; /* slot_search() has not finished its slot */
+    uint16_t search_slot;
+    uint64_t search_prefix;
+    uint64_t sums[KS_DATABASES_MAX]; /* running totals of eligible keys, by slot range */
+};
+
+struct evict_pool *evict_pool_new(void)
+{
+    return calloc(1, sizeof(struct evict_pool));
+}
+
+static inline uint64_t entry_score(struct ks *ks, const struct entry *e, int policy)
+{
+    if (eviction_is_lru(policy))
+        return ((uint64_t)ks_now(ks) / 1000 - entry_clock(e)) & HEAD_CLOCK_MASK;
+    if (eviction_is_lfu(policy))
+        return 255u - clock_lfu_counter(entry_clock(e), ks_now(ks));
+    if (policy == POLICY_VOLATILE_TTL)
+        return UINT64_MAX - (uint64_t)entry_expiry_ms(e);
+    return rng_next(&ks->p->rng);
+}
+
+static _Atomic(uint64_t) *eligible_slots(struct keyspace *k, int policy)
+{
+    return eviction_is_volatile(policy) ? k->volatiles : k->occupied;
+}
+
+/* Adds the eligible keys of a chain to the batch, and prefetches them. */
+static void chain_sample(struct evict_pool *pool, const struct bucket *b, struct sample where)
+{
+    uint64_t wanted = eviction_is_volatile(pool->policy) ? WORD_VOLATILE : 0;
+    unsigned n = pool->batch_count;
+    for (; b && n + BUCKET_WORDS <= BATCH_SAMPLES; b = bucket_next(b)) {
+        for (unsigned i = 0; i < BUCKET_WORDS; i++) { /* without branches, which would be random */
+            uint64_t word = bucket_word(b, i);
+            pool->batch[n] = where;
+            pool->batch[n].entry = word & WORD_POINTER;
+            n += (word != 0) & ((word & (WORD_CHAIN | wanted)) == wanted);
+        }
+    }
+    for (unsigned i = pool->batch_count; i < n; i++)
+        __builtin_prefetch(word_entry(pool->batch[i].entry));
+    if (n > pool->batch_count)
+        pool->batch[n - 1].ends_chain = true;
+    pool->batch_count = n;
+}
+
+static void batch_score(struct ks *ks, struct evict_pool *pool)
+{
+    for (unsigned i = 0; i < pool->batch_count; i++)
+        pool->batch[i].score = entry_score(ks, word_entry(pool->batch[i].entry), pool->policy);
+    ks->p->evict_steps -= (int32_t)pool->batch_count;
+}
+
+/* Returns the number of eligible keys, as of the first call in this loop iteration. */
+static uint64_t sums_update(struct ks *ks, struct evict_pool *pool)
+{
+    const struct keyspace *k = ks->shared;
+    uint64_t sum = 0;
+    for (unsigned i = 0; !ks->p->evict_summed && i < k->database_count; i++) {
+        struct ks_size size = range_size_live(k, i);
+        pool->sums[i] = sum += eviction_is_volatile(pool->policy) ? size.expiring : size.keys;
+    }
+    ks->p->evict_summed = true;
+    return pool->sums[k->database_count - 1];
+}
+
+/* Chooses a database by its number of keys, not of slots, and returns its slots. */
+static struct slot_span span_pick(struct ks *ks, const struct evict_pool *pool, uint64_t keys)
+{
+    const struct keyspace *k = ks->shared;
+    if (likely_true(pool->sums[0] == keys))
+        return (struct slot_span){0, SLOTS};
+    uint64_t nth = rng_below(&ks->p->rng, keys);
+    unsigned range = 0;
+    while (pool->sums[range] <= nth)
+        range++;
+    if (range == 0)
+        return (struct slot_span){0, SLOTS};
+    uint32_t first = SLOTS + ((range - 1) << k->range_bits);
+    return (struct slot_span){first, first + (1u << k->range_bits)};
+}
+
+/* Replaces the batch with the keys of random chains. Each loop prefetches for the next one. */
+static void batch_fill(struct ks *ks, struct evict_pool *pool)
+{
+    struct keyspace *k = ks->shared;
+    struct sample picks[BATCH_CHAINS];
+    const struct bucket *chains[BATCH_CHAINS];
+    uint64_t keys = sums_update(ks, pool);
+    unsigned n = 0;
+    for (uint16_t slot; n < BATCH_CHAINS; n++) {
+        if (!slot_pick(ks, eligible_slots(k, pool->policy), span_pick(ks, pool, keys), &slot))
+            break;
+        picks[n] = (struct sample){.slot = slot, .prefix = (uint32_t)rng_next(&ks->p->rng)};
+        __builtin_prefetch(&k->reads[slot]);
+    }
+    for (unsigned i = 0; i < n; i++) {
+        uint64_t root = slot_root_at(k, picks[i].slot, ks_epoch(k));
+        unsigned depth;
+        chains[i] = root ? index_locate(root, (uint64_t)picks[i].prefix << 32, &depth) : NULL;
+        __builtin_prefetch(chains[i]);
+    }
+    pool->batch_next = pool->batch_count = 0;
+    for (unsigned i = 0; i < n; i++)
+        chain_sample(pool, chains[i], picks[i]);
+    batch_score(ks, pool);
+    ks->p->evict_steps -= (int32_t)n * (keys < SPARSE_KEYS ? STEPS_PER_SPARSE_PICK : STEPS_PER_CHAIN);
+}
+
+/* Inserts a sample into the pool, unless it is there already. A full pool loses its worst. */
+static void pool_add(struct ks *ks, struct evict_pool *pool, const struct sample *sample)
+{
+    struct sample *best = pool->best;
+    unsigned at = 0;
+    bool known = false;
+    for (unsigned i = 0; i < pool->best_count; i++) {
+        known |= best[i].entry == sample->entry;
+        at += best[i].score <= sample->score;
+    }
+    if (known)
+        return;
+    if (pool->best_count == POOL_SIZE)
+        memmove(best, best + 1, --at * sizeof(*best));
+    else
+        memmove(best + at + 1, best + at, (pool->best_count++ - at) * sizeof(*best));
+    best[at] = *sample;
+    __builtin_prefetch(&ks->shared->writes[sample->slot], 1);
+}
+
+/* Offers whole chains to the pool until maxmemory-samples keys have been considered. */
+static void pool_fill(struct ks *ks, struct evict_pool *pool)
+{
+    int64_t wanted = config_get()->maxmemory_samples;
+    for (unsigned batches = 0;; batches++) {
+        while (pool->batch_next < pool->batch_count) {
+            const struct sample *sample = &pool->batch[pool->batch_next++];
+            if (pool->best_count < POOL_SIZE || sample->score > pool->best[0].score)
+                pool_add(ks, pool, sample);
+            if ((--wanted <= 0) & sample->ends_chain)
+                return;
+        }
+        if (batches == BATCHES_PER_EVICTION)
+            return;
+        batch_fill(ks, pool);
+    }
+}
+
+/* [locked] Returns the candidate's entry, or NULL if it is no longer there or eligible. */
+static struct entry *candidate_find(struct ks *ks, const struct sample *candidate, int policy,
+                                    struct place *place)
+{
+    uint64_t root = section_root(ks, candidate->slot);
+    uint64_t wanted = eviction_is_volatile(policy) ? WORD_VOLATILE : 0;
+    if (root == 0)
+        return NULL;
+    place->head = index_locate(root, (uint64_t)candidate->prefix << 32, &place->depth);
+    for (place->at = place->head; place->at; place->at = bucket_next(place->at)) {
+        for (place->index = 0; place->index < BUCKET_WORDS; place->index++) {
+            uint64_t word = bucket_word(place->at, place->index);
+            if ((word & (WORD_POINTER | WORD_CHAIN | wanted)) == (candidate->entry | wanted))
+                return word_entry(word);
+        }
+    }
+    return NULL;
+}
+
+/* Returns false if the candidate has gone, is claimed, or has been used since it was sampled. */
+static bool candidate_evict(struct ks *ks, const struct sample *candidate, int policy)
+{
+    struct place place;
+    ks_lock(ks, candidate->slot);
+    struct entry *e = candidate_find(ks, candidate, policy, &place);
+    bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
+    bool evicted = e && (!ranks_by_use || entry_score(ks, e, policy) >= candidate->score);
+    if (evicted) {
+        struct key key = key_of_entry(e, candidate->slot);
+        evicted = entry_drop(ks, &key, &place, DROP_EVICTED);
+    }
+    ks_unlock(ks, candidate->slot);
+    ks->p->evict_steps -= evicted ? STEPS_PER_EVICTION : STEPS_PER_EVICTION / 2;
+    return evicted;
+}
+
+/* Where eligible keys are too rare for sampling, searches a slot that has some bucket by bucket,
+ * and leaves them in the batch. A long search continues in the next call. */
+static enum evict_result slot_search(struct ks *ks, struct evict_pool *pool)
+{
+    struct keyspace *k = ks->shared;
+    _Atomic(uint64_t) *map = eligible_slots(k, pool->policy);
+    if (!pool->searching || !bitmap_has(map, pool->search_slot)) {
+        if (!slot_pick(ks, map, (struct slot_span){0, k->slots}, &pool->search_slot))
+            return EVICT_NONE;
+        pool->search_prefix = 0;
+    }
+    pool->batch_next = pool->batch_count = 0;
+    do {
+        ks->p->evict_steps -= STEPS_PER_CHAIN;
+        uint64_t root = slot_root_at(k, pool->search_slot, ks_epoch(k));
+        struct sample where = {.slot = pool->search_slot,
+                               .prefix = (uint32_t)(pool->search_prefix >> 32)};
+        unsigned depth = 0;
+        if (root)
+            chain_sample(pool, index_locate(root, pool->search_prefix, &depth), where);
+        pool->search_prefix = prefix_after(pool->search_prefix, depth);
+        pool->searching = pool->search_prefix != 0;
+    } while (pool->searching && pool->batch_count == 0 && ks->p->evict_steps > 0);
+    batch_score(ks, pool);
+    return EVICT_AGAIN;
+}
+
+enum evict_result evict_pool_step(struct ks *ks, int policy)
+{
+    struct evict_pool *pool = ks->p->evict_pool;
+    if (pool->policy != policy) {
+        pool->best_count = pool->batch_count = 0;
+        pool->policy = policy;
+    }
+    pool_fill(ks, pool);
+    if (pool->best_count == 0)
+        return slot_search(ks, pool);
+    while (pool->best_count > 0 && !candidate_evict(ks, &pool->best[--pool->best_count], policy)) {
+    }
+    return EVICT_AGAIN;
+}

@@ -1,0 +1,121 @@
+#include "ghost.h"
+#include <sys/mman.h>
+
+#define WAYS 16
+#define PAGE_BYTES 4096u
+#define TOUCH_PAGES 8
+#define UNMAP_PAGES 64
+#define CAPACITY_MIN 768 /* one page */
+/* A time stamp wraps after 32 to 64 times the capacity, long after its cell has been reused. */
+#define STAMPS_PER_CAPACITY 2048
+
+/* A cell: fingerprint 15 | from the main queue 1 | time stamp 16. It is 0 if empty. */
+#define CELL_STAMP 0xffffu
+#define CELL_MAIN 0x10000u
+#define CELL_FINGERPRINT 0xfffe0000u
+
+struct ghost_set {
+    uint32_t cells[WAYS];
+};
+
+bool ghost_map(struct ghost *g, uint64_t keys)
+{
+    uint64_t capacity = keys > CAPACITY_MIN ? keys : CAPACITY_MIN;
+    size_t bytes = (capacity * 4 / 3 * sizeof(uint32_t) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+    void *sets = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (sets == MAP_FAILED)
+        return false;
+    /* Clearing a huge page would take longer than a time slice. */
+    (void)madvise(sets, bytes, MADV_NOHUGEPAGE);
+    *g = (struct ghost){.sets = sets, .bytes = bytes, .capacity = capacity};
+    while (capacity >> g->stamp_shift > STAMPS_PER_CAPACITY)
+        g->stamp_shift++;
+    return true;
+}
+
+bool ghost_touch_some(struct ghost *g)
+{
+    for (unsigned i = 0; i < TOUCH_PAGES && g->touched_bytes < g->bytes; i++) {
+        ((volatile char *)g->sets)[g->touched_bytes] = 0;
+        g->touched_bytes += PAGE_BYTES;
+    }
+    return g->touched_bytes == g->bytes;
+}
+
+bool ghost_unmap_some(struct ghost *g)
+{
+    size_t bytes = g->bytes < UNMAP_PAGES * PAGE_BYTES ? g->bytes : UNMAP_PAGES * PAGE_BYTES;
+    g->bytes -= bytes;
+    if (bytes > 0)
+        munmap((char *)g->sets + g->bytes, bytes);
+    if (g->bytes > 0)
+        return false;
+    *g = (struct ghost){0};
+    return true;
+}
+
+bool ghost_suits(const struct ghost *g, uint64_t keys)
+{
+    return keys > 0 && keys <= g->capacity + g->capacity / 4 &&
+           (keys >= g->capacity / 2 || g->capacity == CAPACITY_MIN);
+}
+
+static uint64_t id_mix(uint64_t id)
+{
+    return id * UINT64_C(0x9e3779b97f4a7c15);
+}
+
+static struct ghost_set *set_of(const struct ghost *g, uint64_t id)
+{
+    return &g->sets[(id_mix(id) >> 32) * (g->bytes / sizeof(struct ghost_set)) >> 32];
+}
+
+static uint32_t fingerprint_of(uint64_t id)
+{
+    uint32_t fingerprint = ((uint32_t)id_mix(id) ^ (uint32_t)(id >> 32) << 17) & CELL_FINGERPRINT;
+    return fingerprint ? fingerprint : CELL_FINGERPRINT;
+}
+
+static uint32_t stamp_now(const struct ghost *g, bool from_main)
+{
+    return (uint32_t)(g->evictions[from_main] >> g->stamp_shift) & CELL_STAMP;
+}
+
+void ghost_prefetch(const struct ghost *g, uint64_t id)
+{
+    __builtin_prefetch(set_of(g, id), 1);
+}
+
+/* The loops over a set are reductions without branches, which the compiler vectorizes. */
+void ghost_add(struct ghost *g, uint64_t id, bool from_main)
+{
+    struct ghost_set *set = set_of(g, id);
+    g->evictions[from_main]++;
+    uint32_t small_now = stamp_now(g, false), main_now = stamp_now(g, true), oldest = 0;
+    for (uint32_t i = 0; i < WAYS; i++) {
+        uint32_t cell = set->cells[i];
+        uint32_t small_age = (small_now - cell) & CELL_STAMP;
+        uint32_t main_age = ((main_now - cell) & CELL_STAMP) * GHOST_MAIN_AGING;
+        uint32_t age = (cell & CELL_MAIN ? main_age : small_age) | (uint32_t)(cell == 0) << 24;
+        uint32_t rank = age * WAYS + i;
+        oldest = rank > oldest ? rank : oldest;
+    }
+    set->cells[oldest % WAYS] = fingerprint_of(id) | (from_main ? CELL_MAIN | main_now : small_now);
+}
+
+bool ghost_take(struct ghost *g, uint64_t id, struct ghost_hit *hit)
+{
+    struct ghost_set *set = set_of(g, id);
+    uint32_t fingerprint = fingerprint_of(id), found = 0;
+    for (uint32_t i = 0; i < WAYS; i++) {
+        uint32_t way = (i + 1) * ((set->cells[i] & CELL_FINGERPRINT) == fingerprint);
+        found = way > found ? way : found;
+    }
+    if (found == 0)
+        return false;
+    uint32_t cell = set->cells[found - 1];
+    set->cells[found - 1] = 0;
+    hit->from_main = cell & CELL_MAIN;
+    hit->age = (uint64_t)((stamp_now(g, hit->from_main) - cell) & CELL_STAMP) << g->stamp_shift;
+    return true;
+}

@@ -1,0 +1,168 @@
+#include "s3fifo_queues.h"
+#include <stdlib.h>
+#include "expired_first.h"
+
+struct s3fifo *s3fifo_new(uint32_t slots)
+{
+    struct s3fifo *s = aligned_alloc(CACHE_LINE, sizeof(*s));
+    struct expired_first *expired = expired_first_new(slots);
+    if (!s || !expired) {
+        free(s);
+        free(expired);
+        return NULL;
+    }
+    *s = (struct s3fifo){.expired = expired};
+    return s;
+}
+
+void s3fifo_free(struct s3fifo *s)
+{
+    if (!s)
+        return;
+    while (record_queue_drop_chunk(&s->queues[ROUTE_SMALL]) ||
+           record_queue_drop_chunk(&s->queues[ROUTE_MAIN]) || !ghost_unmap_some(&s->ghost) ||
+           !ghost_unmap_some(&s->upkeep.rising) || !ghost_unmap_some(&s->upkeep.fading)) {
+    }
+    free(s->expired);
+    free(s);
+}
+
+struct s3fifo_lcore *s3fifo_lcore_new(void)
+{
+    return calloc(1, sizeof(struct s3fifo_lcore));
+}
+
+void s3fifo_rescan(struct s3fifo *s)
+{
+    atomic_store_explicit(&s->rescan, true, memory_order_relaxed);
+}
+
+static uint64_t queued_count(const struct s3fifo *s)
+{
+    return s->queues[ROUTE_SMALL].count + s->queues[ROUTE_MAIN].count;
+}
+
+static int64_t queued_bytes(const struct s3fifo *s)
+{
+    return (int64_t)(s->queues[ROUTE_SMALL].bytes + s->queues[ROUTE_MAIN].bytes);
+}
+
+static uint64_t record_id(uint64_t record)
+{
+    return record & ~UINT64_C(0xff00);
+}
+
+/* Returns the queue for a new key, and adapts the small queue's target.
+ *
+ * With a fixed tenth, S3-FIFO loses to LRU where keys are reused soon after they leave the small
+ * queue. Such a miss raises the target, and a miss on a key that has recently left the main queue
+ * lowers it. The main queue's window is wider, so that a tie leaves the target at a tenth. */
+static enum record_route route_new(struct s3fifo *s, uint64_t record)
+{
+    struct ghost_hit hit;
+    if (!s->ghost.sets || !ghost_take(&s->ghost, record_id(record), &hit))
+        return ROUTE_SMALL;
+    uint64_t tenth = queued_count(s) / 10;
+    if (hit.from_main) {
+        s->small_extra -= hit.age < GHOST_MAIN_AGING * tenth && s->small_extra > 0;
+        return ROUTE_SMALL;
+    }
+    s->small_extra += hit.age < tenth;
+    return hit.age < 9 * tenth ? ROUTE_MAIN : ROUTE_SMALL;
+}
+
+static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route route)
+{
+    if (route == ROUTE_NEW)
+        route = route_new(s, record);
+    if (route < QUEUES) {
+        if (likely_false(!record_queue_push(&s->queues[route], record)))
+            s3fifo_rescan(s);
+    } else if (s->ghost.sets) {
+        ghost_add(&s->ghost, record_id(record), route == ROUTE_EVICTED_MAIN);
+    } else {
+        s->wants_ghost = true;
+    }
+}
+
+static int64_t small_excess(struct s3fifo *s, const struct s3fifo_lcore *l)
+{
+    const struct s3fifo_incoming *small = &l->incoming[ROUTE_SMALL];
+    uint64_t tenth = queued_count(s) / 10;
+    if (s->small_extra > 8 * tenth)
+        s->small_extra = 8 * tenth;
+    return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) -
+           (int64_t)(tenth + s->small_extra);
+}
+
+/* Delivers the outgoing records, and refills the incoming batch of a queue unless it is QUEUES. */
+static void queues_exchange(struct ks *ks, unsigned queue)
+{
+    struct s3fifo *s = ks->shared->s3fifo;
+    struct s3fifo_lcore *l = ks->p->s3fifo;
+    slot_lock(&s->lock);
+    int64_t bytes = queued_bytes(s);
+    /* The queues are drained under this lock after the mode has changed, and must stay empty. */
+    unsigned count = s3fifo_is_on(ks->shared) ? l->outgoing_count : 0;
+    for (unsigned i = 0; s->ghost.sets && i < count; i++)
+        if (l->routes[i] >= QUEUES)
+            ghost_prefetch(&s->ghost, record_id(l->outgoing[i]));
+    for (unsigned i = 0; i < count; i++)
+        record_deliver(s, l->outgoing[i], l->routes[i]);
+    l->outgoing_count = 0;
+    if (queue < QUEUES) {
+        struct s3fifo_incoming *in = &l->incoming[queue];
+        in->next = 0;
+        in->count = record_queue_take(&s->queues[queue], in->records, INCOMING_BATCH);
+    }
+    l->small_excess = small_excess(s, l);
+    l->upkeep_due |= s->wants_ghost;
+    ks_account(ks, queued_bytes(s) - bytes);
+    slot_unlock(&s->lock);
+}
+
+void queues_flush(struct ks *ks)
+{
+    queues_exchange(ks, QUEUES);
+}
+
+/* Each loop prefetches what the next one reads, so the cache misses of a batch overlap. */
+static void incoming_prefetch(const struct keyspace *k, const struct s3fifo_incoming *in)
+{
+    const struct bucket *buckets[INCOMING_BATCH];
+    unsigned depths[INCOMING_BATCH];
+    for (unsigned i = 0; i < in->count; i++) {
+        __builtin_prefetch(&k->reads[record_slot(in->records[i])]);
+        __builtin_prefetch(&k->writes[record_slot(in->records[i])], 1);
+    }
+    for (unsigned i = 0; i < in->count; i++) {
+        uint64_t root = slot_root_at(k, record_slot(in->records[i]), ks_epoch(k));
+        buckets[i] = root ? index_locate(root, in->records[i], &depths[i]) : NULL;
+        __builtin_prefetch(buckets[i]);
+    }
+    for (unsigned i = 0; i < in->count; i++) {
+        if (!buckets[i])
+            continue;
+        unsigned found = bucket_marked(buckets[i], hash_mark(in->records[i], depths[i]));
+        uint64_t word = bucket_word(buckets[i], found ? (unsigned)__builtin_ctz(found) : BUCKET_LAST);
+        if (word != 0) /* the entry, or else the next bucket of the chain */
+            entry_header_prefetch(word_entry(word));
+    }
+}
+
+bool queues_take(struct ks *ks, enum record_route queue, uint64_t *record)
+{
+    struct s3fifo_lcore *l = ks->p->s3fifo;
+    struct s3fifo_incoming *in = &l->incoming[queue];
+    if (in->next == in->count) {
+        queues_exchange(ks, queue);
+        if (in->count == 0)
+            return false;
+        incoming_prefetch(ks->shared, in);
+    } else if (l->outgoing_count >= OUTGOING_BATCH) {
+        queues_flush(ks);
+    }
+    *record = in->records[in->next++];
+    l->small_excess -= queue == ROUTE_SMALL;
+    return true;
+}

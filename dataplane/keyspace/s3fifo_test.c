@@ -1,0 +1,428 @@
+/* The S3-FIFO policies: which keys they evict, and the upkeep of their queues. */
+#include "claim.h"
+#include "ks_test.h"
+#include "s3fifo_queues.h"
+
+enum { KEYS = 4000 };
+#define VALUE "a value that is long enough to outweigh its key and its share of the index"
+#define HOUR_MS 3600000
+
+static struct key key_at(unsigned i)
+{
+    return test_key("key:%u", i);
+}
+
+static void limit_set(uint64_t bytes)
+{
+    char text[32];
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)bytes);
+    test_config("maxmemory", text);
+}
+
+/* Runs loop iterations until eviction and upkeep are done. Returns their number. */
+static unsigned settle(struct ks *ks)
+{
+    unsigned rounds = 1;
+    ks->now_ms++;
+    for (; ks_evict(ks); rounds++) {
+        assert_true(rounds < 10000);
+        (void)ks_reclaim(ks, true, 1000);
+        qsbr_quiescent();
+    }
+    test_drain(ks);
+    return rounds;
+}
+
+static struct ks *start(void **state, const char *policy)
+{
+    struct ks *ks = ((struct ks_fixture *)*state)->ks;
+    test_config("maxmemory-policy", policy);
+    metrics_reset();
+    settle(ks);
+    return ks;
+}
+
+static void store(struct ks *ks, unsigned first, unsigned end, int64_t expiry_ms)
+{
+    for (unsigned i = first; i < end; i++)
+        test_set(ks, key_at(i), VALUE, expiry_ms);
+}
+
+static unsigned count_found(struct ks *ks, unsigned first, unsigned end, unsigned flags)
+{
+    unsigned found = 0;
+    for (unsigned i = first; i < end; i++) {
+        struct key key = key_at(i);
+        found += ks_get(ks, &key, flags) != NULL;
+    }
+    return found;
+}
+
+static unsigned present(struct ks *ks, unsigned first, unsigned end)
+{
+    return count_found(ks, first, end, KS_READ_NO_TOUCH);
+}
+
+/* Reads every fourth of the first KEYS keys. Returns the number of hits. */
+static unsigned use_quarter(struct ks *ks)
+{
+    unsigned hits = 0;
+    for (unsigned i = 0; i < KEYS; i += 4)
+        hits += count_found(ks, i, i + 1, 0);
+    return hits;
+}
+
+static void shrink_to_percent(struct ks *ks, unsigned percent)
+{
+    uint64_t limit = ks_used_bytes(ks->shared) * percent / 100;
+    limit_set(limit);
+    settle(ks);
+    assert_true(ks_used_bytes(ks->shared) <= limit);
+}
+
+/* Stores a key as a command does. The write must never be refused. */
+static void admit_and_store(struct ks *ks, unsigned i)
+{
+    enum ks_room room;
+    for (unsigned rounds = 0; (room = ks_make_room(ks, 100)) == KS_ROOM_LATER; rounds++) {
+        assert_true(rounds < 100);
+        settle(ks);
+    }
+    assert_int_equal(room, KS_ROOM_FREE);
+    store(ks, i, i + 1, EXPIRY_NONE);
+}
+
+static uint64_t records(const struct ks *ks)
+{
+    const struct s3fifo *s = ks->shared->s3fifo;
+    const struct s3fifo_incoming *in = ks->p->s3fifo->incoming;
+    uint64_t count = 0;
+    for (unsigned i = 0; i < QUEUES; i++)
+        count += s->queues[i].count + in[i].count - in[i].next;
+    return count;
+}
+
+static uint8_t frequency_of(struct ks *ks, unsigned i)
+{
+    struct key key = key_at(i);
+    return entry_frequency(ks_get(ks, &key, KS_READ_NO_TOUCH), ks->now_ms);
+}
+
+static void test_a_scan_leaves_the_used_keys(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    use_quarter(ks);
+    shrink_to_percent(ks, 100);
+    for (unsigned i = KEYS; i < 5 * KEYS; i++)
+        admit_and_store(ks, i);
+    assert_int_equal(use_quarter(ks), KEYS / 4);
+    assert_int_equal(present(ks, 0, KEYS), KEYS / 4);
+}
+
+static void test_an_overwrite_keeps_record_and_frequency(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    for (unsigned hits = 1; hits <= 5; hits++) {
+        count_found(ks, 7, 8, 0);
+        assert_int_equal(frequency_of(ks, 7), hits < 3 ? hits : 3);
+    }
+    store(ks, 0, 40, EXPIRY_NONE);
+    store(ks, 0, 40, ks->now_ms + HOUR_MS);
+    settle(ks);
+    assert_int_equal(records(ks), KEYS);
+    assert_int_equal(frequency_of(ks, 7), 3);
+    shrink_to_percent(ks, 50);
+    assert_int_equal(present(ks, 0, 40), 40);
+    assert_int_equal(present(ks, 40, KEYS / 2), 0);
+}
+
+/* RENAME and RESTORE set the clock of an entry that is already queued. */
+static void test_a_copied_clock_keeps_the_record(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    struct key last = key_at(KEYS - 1);
+    const struct entry *from = ks_get(ks, &last, KS_READ_NO_TOUCH);
+    for (unsigned i = 0; i < 100; i++) {
+        struct key key = key_at(i);
+        ks_lock(ks, key.slot);
+        struct entry *e = ks_find(ks, &key, KS_READ_NO_TOUCH);
+        entry_past_copy(e, from);
+        entry_idle_set(e, ks->now_ms, i);
+        entry_frequency_set(e, ks->now_ms, (uint8_t)i);
+        ks_unlock(ks, key.slot);
+    }
+    shrink_to_percent(ks, 90);
+    assert_int_equal(present(ks, 0, 100), 0);
+}
+
+/* Cache-aside on a number of objects instead of bytes. */
+static double replay(struct ks *ks, unsigned (*next)(struct rng *rng, unsigned i))
+{
+    enum { OBJECTS = 2000, ACCESSES = 100000 };
+    struct rng rng;
+    rng_seed(&rng, 1);
+    unsigned hits = 0;
+    for (unsigned i = 0; i < ACCESSES; i++) {
+        unsigned n = next(&rng, i);
+        if (count_found(ks, n, n + 1, 0)) {
+            hits++;
+            continue;
+        }
+        while (ks_count(ks->shared) >= OBJECTS)
+            assert_true(s3fifo_evict_step(ks));
+        store(ks, n, n + 1, EXPIRY_NONE);
+        ks_evict(ks);
+        (void)ks_reclaim(ks, false, 1000);
+        qsbr_quiescent();
+    }
+    return (double)hits / ACCESSES;
+}
+
+static unsigned next_in_loop(struct rng *rng, unsigned i)
+{
+    return i % 2500;
+}
+
+/* LRU has no hits here, and S3-FIFO without its ghost set has none either. */
+static void test_a_loop_larger_than_the_cache(void **state)
+{
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_loop) > 0.57);
+}
+
+/* Every other access repeats a key that was new a little earlier. */
+static unsigned next_recent(struct rng *rng, unsigned i)
+{
+    return 10000 + i / 2 - (i % 2 ? (unsigned)rng_below(rng, 1000) : 0);
+}
+
+/* Just under half of the accesses can hit. A small queue of a tenth holds a fifth of the window. */
+static void test_the_small_queue_grows_for_recent_keys(void **state)
+{
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_recent) > 0.47);
+}
+
+static void test_writes_do_not_wait_for_a_full_pass(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, 10 * KEYS, EXPIRY_NONE);
+    count_found(ks, 0, 10 * KEYS, 0);
+    for (unsigned steps = 0; steps < 3 * KEYS; steps++)
+        assert_true(s3fifo_evict_step(ks));
+    assert_in_range(metric_sum(METRIC_evicted_keys), 10, 100);
+}
+
+static void test_volatile_follows_the_ttl(void **state)
+{
+    struct ks *ks = start(state, "volatile-s3fifo");
+    store(ks, 0, KEYS / 2, EXPIRY_NONE);
+    store(ks, KEYS / 2, KEYS, ks->now_ms + HOUR_MS);
+    for (unsigned i = KEYS / 4; i < KEYS * 3 / 4; i++) {
+        struct key key = key_at(i);
+        ks_lock(ks, key.slot);
+        assert_true(ks_set_expiry(ks, &key, i < KEYS / 2 ? ks->now_ms + HOUR_MS : EXPIRY_NONE));
+        ks_unlock(ks, key.slot);
+    }
+    while (s3fifo_evict_step(ks)) { /* without the fallback to sampling */
+    }
+    assert_int_equal(ks_count(ks->shared), KEYS / 2);
+    assert_int_equal(present(ks, 0, KEYS / 4) + present(ks, KEYS / 2, KEYS * 3 / 4), KEYS / 2);
+    limit_set(1);
+    settle(ks);
+    assert_int_equal(ks_make_room(ks, 100), KS_ROOM_NONE);
+    store(ks, KEYS / 2, KEYS / 2 + 1, ks->now_ms + HOUR_MS);
+    while (s3fifo_evict_step(ks)) {
+    }
+    assert_int_equal(ks_count(ks->shared), KEYS / 2 - 1);
+}
+
+/* The expired keys are a fiftieth of those with a TTL, have had hits, and were stored last. */
+static void test_expired_keys_go_first(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, 5 * KEYS, ks->now_ms + HOUR_MS);
+    store(ks, 5 * KEYS, 5 * KEYS + KEYS / 10, ks->now_ms + 1000);
+    count_found(ks, 5 * KEYS, 6 * KEYS, 0);
+    ks->now_ms += 2000;
+    settle(ks);
+    shrink_to_percent(ks, 99);
+    assert_int_equal(metric_sum(METRIC_evicted_keys), 0);
+    shrink_to_percent(ks, 95);
+    assert_int_equal(metric_sum(METRIC_expired_keys), KEYS / 10);
+    assert_int_not_equal(metric_sum(METRIC_evicted_keys), 0);
+}
+
+static void test_stale_records_are_bounded(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    for (unsigned i = 0; i < 20 * KEYS; i++) {
+        unsigned n = KEYS + i / KEYS; /* one key many times, so that its tags repeat */
+        store(ks, n, n + 1, EXPIRY_NONE);
+        test_del(ks, key_at(n));
+        if (i % 64 == 0) {
+            ks->now_ms++;
+            ks_evict(ks);
+            assert_true(records(ks) < 2 * KEYS);
+        }
+    }
+    settle(ks);
+    shrink_to_percent(ks, 50);
+    assert_int_equal(present(ks, 0, KEYS / 4), 0); /* compaction has kept the order */
+    assert_int_equal(present(ks, KEYS * 3 / 4, KEYS), KEYS / 4);
+    ks_flush_all(ks);
+    settle(ks);
+    assert_int_equal(ks_used_bytes(ks->shared), 0);
+}
+
+static void test_switching_on_and_off(void **state)
+{
+    struct ks *ks = start(state, "allkeys-lru");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    uint64_t data_bytes = ks_used_bytes(ks->shared);
+    test_config("maxmemory-policy", "allkeys-s3fifo");
+    assert_true(settle(ks) > 20);
+    assert_int_equal(records(ks), KEYS);
+    assert_in_range(ks_used_bytes(ks->shared) - data_bytes, 8 * KEYS, 9 * KEYS);
+    use_quarter(ks);
+    shrink_to_percent(ks, 50);
+    assert_int_equal(use_quarter(ks), KEYS / 4);
+    test_config("maxmemory-policy", "allkeys-lru");
+    struct key key = key_at(0);
+    assert_in_range(entry_idle_s(ks_get(ks, &key, KS_READ_NO_TOUCH), ks->now_ms), 0, 512);
+    settle(ks);
+    assert_int_equal(s3fifo_mode(ks->shared), S3FIFO_OFF);
+    assert_int_equal(atomic_load(&ks->p->share->account_bytes), 0);
+}
+
+static void test_keys_without_records_are_evicted_and_queued(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    for (uint64_t record; queues_take(ks, ROUTE_SMALL, &record);) {
+    }
+    shrink_to_percent(ks, 90);
+    assert_int_equal(records(ks), 0);
+    ks->now_ms += 1000;
+    limit_set(0);
+    settle(ks);
+    assert_int_equal(records(ks), ks_count(ks->shared));
+}
+
+static void test_a_loaded_data_set_is_queued(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, KEYS, 2 * KEYS, EXPIRY_NONE);
+    struct keyspace *loaded = keyspace_new(toy_ops, 16);
+    struct ks *loader = ks_new(loaded, 0, 1);
+    store(loader, 0, KEYS, EXPIRY_NONE);
+    ks_free(loader);
+    ks_lock_many(ks, NULL, 0, true);
+    ks_replace_all(ks, loaded);
+    ks_unlock_many(ks);
+    keyspace_free(loaded);
+    ks->now_ms += 1000;
+    settle(ks);
+    assert_int_equal(records(ks), KEYS);
+    use_quarter(ks);
+    shrink_to_percent(ks, 50);
+    assert_int_equal(use_quarter(ks), KEYS / 4);
+}
+
+static void test_a_replica_keeps_its_queues_for_promotion(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    ks_follow(ks->shared, true);
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    limit_set(ks_used_bytes(ks->shared) / 2);
+    settle(ks);
+    assert_int_equal(use_quarter(ks), KEYS / 4);
+    ks_follow(ks->shared, false);
+    settle(ks);
+    assert_in_range(ks_count(ks->shared), KEYS / 3, KEYS / 2);
+    assert_int_equal(use_quarter(ks), KEYS / 4);
+}
+
+static void test_databases_share_the_queues(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    for (unsigned i = 0; i < 2 * KEYS; i++) {
+        struct key key = key_at(i % KEYS);
+        key_move(&key, ks->databases[i < KEYS ? 5 : 0]);
+        test_set(ks, key, VALUE, EXPIRY_NONE);
+    }
+    ks_swap(ks->shared, 5, 6);
+    shrink_to_percent(ks, 80);
+    assert_in_range(ks_size(ks->shared, 6).keys, 1, KEYS * 3 / 4);
+    assert_int_equal(ks_size(ks->shared, 0).keys, KEYS);
+}
+
+static void test_a_claimed_key_stays_queued(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    struct claim *claim = claim_new(1);
+    struct key key = key_at(0);
+    claim_add_key(claim, &key, true);
+    assert_true(ks_claim(ks, claim, NULL, NULL));
+    shrink_to_percent(ks, 50);
+    ks_claim_release(ks, claim);
+    claim_free(claim);
+    assert_int_equal(present(ks, 0, KEYS / 4), 1);
+    while (s3fifo_evict_step(ks)) {
+    }
+    assert_int_equal(ks_count(ks->shared), 0);
+}
+
+static void test_the_ghost_set_knows_queue_and_age(void **state)
+{
+    enum { CAPACITY = 100000 };
+    struct ghost g;
+    struct ghost_hit hit = {0};
+    struct rng rng;
+    assert_true(ghost_map(&g, CAPACITY));
+    while (!ghost_touch_some(&g)) {
+    }
+    rng_seed(&rng, 1);
+    for (unsigned i = 0; i < 3 * CAPACITY; i++)
+        ghost_add(&g, rng_next(&rng), i % 4 == 0);
+    rng_seed(&rng, 1);
+    unsigned old = 0, recent = 0;
+    for (unsigned i = 0; i < 3 * CAPACITY; i++) {
+        bool found = ghost_take(&g, rng_next(&rng), &hit), from_main = i % 4 == 0;
+        int64_t error = (int64_t)hit.age - (3 * CAPACITY - i) * (from_main ? 1 : 3) / 4;
+        old += i < CAPACITY / 2 && found;
+        recent += i >= 2 * CAPACITY && found && hit.from_main == from_main && llabs(error) < 100;
+    }
+    assert_in_range(old, 0, CAPACITY / 100);
+    assert_in_range(recent, CAPACITY * 95 / 100, CAPACITY);
+    while (!ghost_unmap_some(&g)) {
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup, ks_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_scan_leaves_the_used_keys),
+        TEST(test_an_overwrite_keeps_record_and_frequency),
+        TEST(test_a_copied_clock_keeps_the_record),
+        TEST(test_a_loop_larger_than_the_cache),
+        TEST(test_the_small_queue_grows_for_recent_keys),
+        TEST(test_writes_do_not_wait_for_a_full_pass),
+        TEST(test_volatile_follows_the_ttl),
+        TEST(test_expired_keys_go_first),
+        TEST(test_stale_records_are_bounded),
+        TEST(test_switching_on_and_off),
+        TEST(test_keys_without_records_are_evicted_and_queued),
+        TEST(test_a_loaded_data_set_is_queued),
+        TEST(test_a_replica_keeps_its_queues_for_promotion),
+        TEST(test_databases_share_the_queues),
+        TEST(test_a_claimed_key_stays_queued),
+        cmocka_unit_test(test_the_ghost_set_knows_queue_and_age),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
