@@ -3,6 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "hot.h"
+
+#define PREFETCH_BYTES 512 /* ahead of a short append */
 
 /* Outlives the chain. */
 struct chain_shared {
@@ -149,14 +152,14 @@ static struct chain_block *blocks_for(const struct byte_chain *c, size_t len, ui
     return first;
 }
 
-bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
+hot_noinline static bool append_across_blocks(struct byte_chain *c, const void *data, size_t len)
 {
     const uint8_t *from = data;
     uint64_t end = atomic_load_explicit(&c->end, memory_order_relaxed);
     uint32_t used = atomic_load_explicit(&c->tail->len, memory_order_relaxed);
     size_t room = c->block_bytes - used;
-    struct chain_block *more = NULL;
-    if (len > room && (more = blocks_for(c, len - room, end + room)) == NULL)
+    struct chain_block *more = blocks_for(c, len - room, end + room);
+    if (more == NULL)
         return false;
     for (size_t left = len; left > 0;) {
         size_t part = left < room ? left : room;
@@ -172,6 +175,22 @@ bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
             room = c->block_bytes;
         }
     }
+    atomic_store_explicit(&c->end, end + len, memory_order_release);
+    return true;
+}
+
+bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
+{
+    struct chain_block *b = c->tail;
+    uint32_t used = atomic_load_explicit(&b->len, memory_order_relaxed);
+    if (likely_false(len > b->size - used))
+        return append_across_blocks(c, data, len);
+    uint64_t end = atomic_load_explicit(&c->end, memory_order_relaxed);
+    if (len + PREFETCH_BYTES < b->size - used)
+        __builtin_prefetch(b->data + used + len + PREFETCH_BYTES, 1);
+    if (len > 0)
+        memcpy(b->data + used, data, len);
+    atomic_store_explicit(&b->len, used + (uint32_t)len, memory_order_release);
     atomic_store_explicit(&c->end, end + len, memory_order_release);
     return true;
 }

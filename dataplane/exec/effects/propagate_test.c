@@ -70,6 +70,21 @@ static void test_pfadd_that_meets_corruption(void **state)
     assert_string_equal(test_log_take(f->log), "PFADD k i\n");
 }
 
+/* The lengths have one to four digits, and the records cross several blocks of the log. */
+static void test_every_argument_length(void **state)
+{
+    struct fixture *f = *state;
+    char request[1200];
+    for (int len = 0; len <= 1100; len++) {
+        int size = snprintf(request, sizeof(request),
+                            "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%*s\r\n", len, len, "");
+        test_send(f->c, request, (size_t)size);
+        struct slice logged = test_log_bytes(f->log);
+        assert_int_equal(logged.len, size);
+        assert_memory_equal(logged.data, request, logged.len);
+    }
+}
+
 static void test_as_it_came(void **state)
 {
     struct fixture *f = *state;
@@ -458,6 +473,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_every_argument_length, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_renamed, setup, teardown),

@@ -1,6 +1,7 @@
 #include "repl_feed.h"
 #include <stdlib.h>
 #include "bytes_copy.h"
+#include "hot.h"
 #include "numbers.h"
 #include "repl_record.h"
 
@@ -76,14 +77,10 @@ static struct repl_block *full_take(struct repl_feed *f)
     return b;
 }
 
-/* A block with room for a small record. NULL: out of memory. */
-static struct repl_block *block_with_room(struct repl_feed *f, size_t bytes)
+/* Replaces the block that is being filled with an empty one. Returns NULL if out of memory. */
+hot_noinline static struct repl_block *block_next(struct repl_feed *f)
 {
     struct repl_block *b = f->filling;
-    if (b && b->used > 0 && block_is_merged(b))
-        block_reset(b);
-    if (b && BLOCK_BYTES - b->used >= bytes)
-        return b;
     if (b) {
         *f->full_end = b;
         f->full_end = &b->next;
@@ -101,6 +98,15 @@ static struct repl_block *block_with_room(struct repl_feed *f, size_t bytes)
     return b;
 }
 
+/* A block with room for a small record. NULL: out of memory. */
+static struct repl_block *block_with_room(struct repl_feed *f, size_t bytes)
+{
+    struct repl_block *b = f->filling;
+    if (b && b->used > 0 && block_is_merged(b))
+        block_reset(b);
+    return likely_true(b && BLOCK_BYTES - b->used >= bytes) ? b : block_next(f);
+}
+
 static size_t align(size_t bytes)
 {
     return (bytes + 15) & ~(size_t)15;
@@ -109,7 +115,7 @@ static size_t align(size_t bytes)
 /* ---- units ---- */
 
 /* In memory of its own. NULL: there is none, and old is freed. */
-static struct repl_record *record_grow(struct repl_record *old, size_t size)
+hot_noinline static struct repl_record *record_grow(struct repl_record *old, size_t size)
 {
     bool in_block = old && old->block;
     struct repl_record *r = realloc(in_block ? NULL : old, sizeof(*r) + size);
@@ -147,18 +153,35 @@ static uint8_t *unit_room(struct repl_feed *f, struct repl_unit *u, size_t len)
     return u->record ? u->record->bytes + used : NULL;
 }
 
-static inline uint8_t *write_count(uint8_t *to, char mark, uint64_t value)
+hot_noinline static uint8_t *write_large_count(uint8_t *to, uint64_t value)
 {
-    *to++ = (uint8_t)mark;
-    if (likely_false(value >= 100)) {
-        to += format_u64((char *)to, value);
-    } else {
-        if (value >= 10)
-            *to++ = (uint8_t)('0' + value / 10);
-        *to++ = (uint8_t)('0' + value % 10);
-    }
+    to += format_u64((char *)to, value);
     memcpy(to, "\r\n", 2);
     return to + 2;
+}
+
+/* Stores a little-endian word, of which len bytes count. */
+static inline uint8_t *write_word(uint8_t *to, uint64_t word, size_t len)
+{
+    memcpy(to, &word, sizeof(word));
+    return to + len;
+}
+
+/* Writes a line such as "$32\r\n" and returns its end. It may overwrite 8 bytes at to. With one
+ * branch per length, the position of the next argument does not wait for a division. */
+static inline uint8_t *write_count(uint8_t *to, uint8_t mark, uint64_t value)
+{
+    uint64_t n = (uint16_t)value, tens = (uint32_t)n / 10, hundreds = (uint32_t)n / 100;
+    if (value < 10)
+        return write_word(to, 0x0a0d3000 | n << 8 | mark, 4);
+    if (value < 100)
+        return write_word(to, 0x0a0d303000 | (n - 10 * tens) << 16 | tens << 8 | mark, 5);
+    if (value < 1000) {
+        uint64_t digits = (n - 10 * tens) << 16 | (tens - 10 * hundreds) << 8 | hundreds;
+        return write_word(to, 0x0a0d30303000 | digits << 8 | mark, 6);
+    }
+    *to = mark;
+    return write_large_count(to + 1, value);
 }
 
 /* That it takes at most: each count has a mark, ten digits and a line's end, an argument one more.
@@ -174,18 +197,17 @@ static size_t command_most(const struct slice *argv, uint32_t argc)
 #define COPY_PART (64 * 1024)
 
 /* Large arguments in parts; the unit may be put aside in between, its record stays where it is. */
-static uint8_t *argument_write(const struct repl_unit *u, uint8_t *to, struct slice from)
+hot_noinline static void argument_write(const struct repl_unit *u, uint8_t *to, struct slice from)
 {
     void (*pace)(void *arg, size_t bytes) = u->pace;
     void *pace_arg = u->pace_arg;
-    while (likely_false(from.len > COPY_PART) && pace) {
+    while (from.len > COPY_PART && pace) {
         memcpy(to, from.data, COPY_PART);
         to += COPY_PART;
         from = slice_from(from.data + COPY_PART, from.len - COPY_PART);
         pace(pace_arg, COPY_PART);
     }
-    bytes_copy(to, from.data, from.len);
-    return to + from.len;
+    memcpy(to, from.data, from.len);
 }
 
 /* Its end. */
@@ -194,10 +216,14 @@ static uint8_t *command_write(const struct repl_unit *u, uint8_t *to, const stru
 {
     to = write_count(to, '*', argc);
     for (uint32_t i = 0; i < argc; i++) {
-        to = write_count(to, '$', argv[i].len);
-        to = argument_write(u, to, argv[i]);
-        *to++ = '\r';
-        *to++ = '\n';
+        struct slice argument = argv[i];
+        to = write_count(to, '$', argument.len);
+        if (likely_false(argument.len > COPY_PART))
+            argument_write(u, to, argument);
+        else
+            bytes_copy(to, argument.data, argument.len);
+        memcpy(to + argument.len, "\r\n", 2);
+        to += argument.len + 2;
     }
     return to;
 }
@@ -215,16 +241,20 @@ static void command_add(struct repl_feed *f, struct repl_unit *u, const struct s
     u->commands++;
 }
 
-/* The first SELECT is the log's to add: it knows where the stream is. */
-static void unit_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
-                     const struct slice *argv, uint32_t argc)
+hot_noinline static void select_add(struct repl_feed *f, struct repl_unit *u, uint16_t database)
 {
-    if (likely_false(u->commands > 0 && u->record && u->record->last_database != database)) {
-        char text[NUMBER_TEXT_SIZE];
-        const struct slice select[] = {slice_str("SELECT"),
-                                       slice_from(text, format_u64(text, database))};
-        command_add(f, u, select, 2);
-    }
+    char text[NUMBER_TEXT_SIZE];
+    const struct slice select[] = {slice_str("SELECT"),
+                                   slice_from(text, format_u64(text, database))};
+    command_add(f, u, select, 2);
+}
+
+/* The first SELECT is the log's to add: it knows where the stream is. */
+hot_flatten static void unit_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
+                                 const struct slice *argv, uint32_t argc)
+{
+    if (likely_false(u->commands > 0 && u->record && u->record->last_database != database))
+        select_add(f, u, database);
     command_add(f, u, argv, argc);
     if (u->lost)
         return;
@@ -281,7 +311,7 @@ void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc)
     u->told = false;
 }
 
-uint64_t repl_end(struct worker *w)
+hot_flatten uint64_t repl_end(struct worker *w)
 {
     struct repl_feed *f = w->repl;
     struct repl_unit *u = &f->unit;

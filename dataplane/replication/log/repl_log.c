@@ -2,6 +2,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "hot.h"
 #include "keyspace.h"
 #include "log.h"
 #include "metrics.h"
@@ -12,6 +13,8 @@
 /* Per call: some 50 us. */
 #define MERGE_RECORDS_MAX 1024
 #define MERGE_BYTES_MAX (256 * 1024)
+
+#define CELLS_AHEAD 8 /* two cache lines */
 
 #define SELECT_SIZE 48 /* "*2\r\n$6\r\nSELECT\r\n$3\r\n768\r\n" */
 
@@ -83,6 +86,12 @@ static void chain_unlock(struct repl_log *l)
     atomic_store_explicit(&l->lock, false, memory_order_release);
 }
 
+/* An exchange, not a store: it acquires the records of the threads that found the flag set. */
+static void merging_end(struct repl_log *l)
+{
+    (void)atomic_exchange_explicit(&l->merging, false, memory_order_seq_cst);
+}
+
 /* By who has the flag `merging`. */
 static void chain_replace(struct repl_log *l, struct byte_chain *chain, uint64_t offset)
 {
@@ -107,7 +116,7 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database)
         sched_yield();
     chain_replace(l, chain, offset);
     atomic_store_explicit(&l->database, database, memory_order_release);
-    atomic_store_explicit(&l->merging, false, memory_order_seq_cst);
+    merging_end(l);
     repl_log_merge(l); /* what came meanwhile */
 }
 
@@ -213,7 +222,9 @@ void repl_ticket_commit(struct repl_log *l, uint64_t ticket, struct repl_record 
     /* The older ones belong to lcores that need no lock any more to hand theirs in. */
     while (likely_false(ticket > repl_log_merged(l) + REPL_TICKETS))
         repl_log_merge(l);
-    atomic_store_explicit(&cell_of(l, ticket)->record, record, memory_order_seq_cst);
+    atomic_store_explicit(&cell_of(l, ticket)->record, record, memory_order_release);
+    /* The cells do not fit in the cache, and the next atomic operation would wait for a miss. */
+    __builtin_prefetch(cell_of(l, ticket + CELLS_AHEAD), 1);
 }
 
 void repl_log_append(struct repl_log *l, struct slice raw, uint16_t database)
@@ -251,7 +262,7 @@ static bool append(struct repl_log *l, const void *data, size_t len)
 }
 
 /* Before MULTI, as in Redis 7.0. */
-static bool append_select(struct repl_log *l, const struct repl_record *r)
+hot_noinline static bool append_select(struct repl_log *l, const struct repl_record *r)
 {
     char text[SELECT_SIZE], number[8];
     int digits = snprintf(number, sizeof(number), "%u", r->first_database);
@@ -271,7 +282,9 @@ enum merged { MERGED_ALL, MERGED_PART, MERGED_NO_MEMORY };
 static void record_done(struct repl_log *l, struct repl_record *r)
 {
     if (r->block) {
-        atomic_fetch_add_explicit(&r->block->taken, 1, memory_order_release);
+        /* Only the holder of the flag counts, so no atomic addition is needed. */
+        uint32_t taken = atomic_load_explicit(&r->block->taken, memory_order_relaxed);
+        atomic_store_explicit(&r->block->taken, taken + 1, memory_order_release);
         return;
     }
     atomic_fetch_sub_explicit(&l->large_bytes, record_bytes(r), memory_order_relaxed);
@@ -279,7 +292,7 @@ static void record_done(struct repl_log *l, struct repl_record *r)
 }
 
 /* The rest of it; or there is none, since there was no memory when it was to be written. */
-static enum merged record_lose(struct repl_log *l, struct repl_record *r)
+hot_noinline static enum merged record_lose(struct repl_log *l, struct repl_record *r)
 {
     uint64_t bytes = repl_record_lost_bytes(r);
     if (!give_up(l, bytes ? bytes : r->len))
@@ -371,7 +384,7 @@ static enum merged merge_some(struct repl_log *l)
 static bool next_is_there(const struct repl_log *l)
 {
     uint64_t next = atomic_load_explicit(&l->merged, memory_order_relaxed) + 1;
-    return atomic_load_explicit(&cell_of(l, next)->record, memory_order_seq_cst) != NULL;
+    return atomic_load_explicit(&cell_of(l, next)->record, memory_order_relaxed) != NULL;
 }
 
 bool repl_log_merge(struct repl_log *l)
@@ -381,7 +394,7 @@ bool repl_log_merge(struct repl_log *l)
         if (atomic_exchange_explicit(&l->merging, true, memory_order_seq_cst))
             return false;
         result = merge_some(l);
-        atomic_store_explicit(&l->merging, false, memory_order_seq_cst);
+        merging_end(l);
     } while (result == MERGED_ALL && next_is_there(l));
     return result == MERGED_PART;
 }

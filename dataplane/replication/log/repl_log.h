@@ -9,9 +9,10 @@
  *
  * Memory ordering. A record is written, then its cell stored with release; whoever merges loads the
  * cell with acquire. merged is stored with release after a cell was emptied, and loaded with
- * acquire by who fills it again. Merging is done by whoever gets the flag `merging`; a ticket that
- * was handed in while somebody else merges is seen by that one, who looks again after giving the
- * flag back (both sides seq_cst: the cell or the flag is seen).
+ * acquire by who fills it again. Merging is done by whoever gets the flag `merging`. A thread that
+ * has committed a record calls repl_log_merge() later. If the flag is set then, its holder finds
+ * the record when it checks again after clearing the flag: both change the flag with an exchange,
+ * so the holder's exchange acquires what the other thread's has released.
  *
  * Bounds. REPL_TICKETS records at most wait for an older one, whose lcore may be descheduled;
  * writers are held back long before (repl_feed_holds()).
