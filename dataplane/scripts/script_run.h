@@ -40,9 +40,7 @@ struct script_run {
     bool held;             /* holds a reference to script: script_run_hold() */
     struct script_library *loading;
     lua_State *thread;
-    /* The stack frame of thread that holds KEYS and ARGV (script_yield.h); NULL if there is none.
-     */
-    const lua_Debug *frame;
+    const lua_Debug *frame; /* of thread; holds KEYS and ARGV (script_yield.h). NULL: none */
     uint16_t database;
     uint16_t slot; /* cluster mode: the slot that all its keys must be in */
     bool has_slot; /* slot has been set, from the first key */
