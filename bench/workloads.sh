@@ -7,16 +7,17 @@
 # AGAINST is a second slotwire binary to measure. VALKEY is the path of valkey-server, or "no" to skip it; by default it
 # is taken from PATH or installed from conda-forge with micromamba.
 # POLICY is the eviction policy of cache-aside and inserts. KEYS replaces each workload's number of keys.
+# With several ROUNDS, each figure is from the round with the median CPU time.
 # EXTRA holds further directives for slotwire, separated by ';'.
 # PROFILE is a directory for "perf record" data of slotwire's measured phases; PROFILE_FLAGS are passed to perf.
 . "$root/bench/lib.sh"
 
-only=${ONLY:-.} configs=${CONFIGS:-plain production} seconds=${SECONDS_PER_RUN:-1.5} keys=${KEYS:-0}
+only=${ONLY:-.} configs=${CONFIGS:-plain production} seconds=${SECONDS_PER_RUN:-1.5} rounds=${ROUNDS:-1} keys=${KEYS:-0}
 against=${AGAINST:-} valkey=${VALKEY:-} policy=${POLICY:-allkeys-lru} extra=${EXTRA:-}
 profile=${PROFILE:-} profile_flags=${PROFILE_FLAGS:--e cpu-clock:u}
 client=$build_dir/bench/workloads/slotwire-workload
-rows=(get set incr sessions mget cache-aside cache-aside-s3fifo inserts inserts-s3fifo memtier-1 memtier-10 ycsb-a ycsb-b
-  replica-get)
+rows=(get replica-get set incr sessions mget cache-aside cache-aside-s3fifo inserts inserts-s3fifo memtier-1 memtier-10
+  ycsb-a ycsb-b)
 primary=10.79.0.1 replica=10.79.0.2
 ns=swbench-$$
 in_ns() { ip netns exec "$ns" "$@"; }
@@ -134,6 +135,18 @@ measure() {
   say "  $row, $config, $server: ${result%% *} ns" >&2
 }
 
+# measure_group SERVER CONFIG GROUP: a group is one row, or both memtier rows. Only slotwire runs the S3-FIFO rows.
+measure_group() {
+  local row
+  for row in "${rows[@]}"; do
+    [[ ${row/#memtier-*/memtier} = "$3" && ($1 = slotwire || $row != *-s3fifo) ]] || continue
+    measure "$1" "$2" "$row"
+  done
+}
+
+for config in $configs; do
+  [[ $config =~ ^(plain|production)$ ]] || die "unknown configuration '$config' in CONFIGS"
+done
 servers=(slotwire) pids=() running=''
 [ -z "$against" ] || servers+=(against)
 [ "$valkey" = no ] || { find_valkey; servers+=(valkey); }
@@ -141,15 +154,11 @@ servers=(slotwire) pids=() running=''
 mapfile -t rows < <(printf '%s\n' "${rows[@]}" | grep -E "$only")
 [ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
 network_up
-for config in $configs; do
-  [[ $config =~ ^(plain|production)$ ]] || die "unknown configuration '$config' in CONFIGS"
-  # The servers take turns row by row, because the machine's speed drifts.
-  for group in $(printf '%s\n' "${rows[@]}" | sed 's/^memtier.*/memtier-/' | uniq); do
-    for server in "${servers[@]}"; do
-      for row in "${rows[@]}"; do
-        [[ ${row/#memtier-*/memtier-} = "$group" && ($server = slotwire || $row != *-s3fifo) ]] || continue
-        measure "$server" "$config" "$row"
-      done
+# The machine's speed drifts, so the figures of one row are measured one after the other.
+for ((round = 0; round < rounds; round++)); do
+  for group in $(printf '%s\n' "${rows[@]/#memtier-*/memtier}" | uniq); do
+    for config in $configs; do
+      for server in "${servers[@]}"; do measure_group "$server" "$config" "$group"; done
     done
   done
 done

@@ -22,8 +22,11 @@ Results = dict[tuple[str, str, str], Result]  # by configuration, row and server
 
 
 def read() -> Results:
-    return {(config, row, server): Result(float(ns), float(polling), float(rate), hits)
-            for config, row, server, ns, polling, rate, hits in map(str.split, sys.stdin)}
+    """Returns each figure from the round with the median CPU time."""
+    rounds: dict[tuple[str, str, str], list[Result]] = {}
+    for config, row, server, ns, polling, rate, hits in map(str.split, sys.stdin):
+        rounds.setdefault((config, row, server), []).append(Result(float(ns), float(polling), float(rate), hits))
+    return {key: sorted(found)[len(found) // 2] for key, found in rounds.items()}
 
 
 def other(results: Results, config: str, row: str, server: str) -> Optional[Result]:
