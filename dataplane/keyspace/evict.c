@@ -10,6 +10,17 @@
 #define STEPS_PER_ROUND 2000
 #define NONE_AGAIN_MS 100 /* after a look that found nothing to evict */
 
+bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
+{
+    /* The next writes reuse a small entry's memory. Fetching it now keeps their stores from missing
+     * the cache, which would stall the atomic instruction of their slot lock. */
+    const struct entry *e = word_entry(bucket_word(place->at, place->index));
+    size_t bytes = entry_alloc_bytes(e);
+    for (size_t at = CACHE_LINE; bytes <= KS_MEM_SMALL_MAX && at < bytes + CACHE_LINE; at += CACHE_LINE)
+        __builtin_prefetch((const char *)e + (at < bytes ? at : bytes - 1), 1);
+    return entry_drop(ks, key, place, DROP_EVICTED);
+}
+
 static enum evict_result evict_one(struct ks *ks, int policy)
 {
     if (eviction_is_s3fifo(policy) && s3fifo_is_on(ks->shared) && s3fifo_evict_step(ks))
@@ -25,7 +36,8 @@ static enum ks_room evict_some(struct ks *ks, uint64_t max, int policy, uint64_t
     *freed = 0;
     while (p->evict_steps > 0) {
         /* What is evicted only changes its name to "retired" before readers are through. */
-        if (ks_crowded(ks))
+        int64_t retired = atomic_load_explicit(&p->share->retired_bytes, memory_order_relaxed);
+        if (likely_false(retired >= p->retired_quota / RETIRED_HALF) && ks_crowded(ks))
             return KS_ROOM_LATER;
         int64_t before = atomic_load_explicit(&p->share->used_bytes, memory_order_relaxed);
         if (evict_one(ks, policy) == EVICT_NONE)

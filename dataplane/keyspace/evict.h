@@ -19,6 +19,9 @@ struct evict_pool *evict_pool_new(void);
 /* Evicts at most one key, the best of a sample. No lock may be held. */
 enum evict_result evict_pool_step(struct ks *ks, int policy);
 
+/* [locked] Evicts the entry at place. Returns false if its key is claimed. */
+bool entry_evict(struct ks *ks, const struct key *key, struct place *place);
+
 /* Prefetches the part of an entry that holds its clock, its expiry time and a short key. */
 static inline void entry_header_prefetch(const struct entry *e)
 {

@@ -24,7 +24,6 @@ struct sample {
     uint64_t entry;  /* address; never dereferenced after the batch */
     uint32_t prefix; /* upper half of a hash that leads to its bucket */
     uint16_t slot;
-    bool ends_chain;
 };
 
 struct evict_pool {
@@ -44,12 +43,12 @@ struct evict_pool *evict_pool_new(void)
     return calloc(1, sizeof(struct evict_pool));
 }
 
-static inline uint64_t entry_score(struct ks *ks, const struct entry *e, int policy)
+static inline uint64_t entry_score(struct ks *ks, const struct entry *e, uint32_t clock, int policy)
 {
     if (eviction_is_lru(policy))
-        return ((uint64_t)ks_now(ks) / 1000 - entry_clock(e)) & HEAD_CLOCK_MASK;
+        return ((uint64_t)ks_now(ks) / 1000 - clock) & HEAD_CLOCK_MASK;
     if (eviction_is_lfu(policy))
-        return 255u - clock_lfu_counter(entry_clock(e), ks_now(ks));
+        return 255u - clock_lfu_counter(clock, ks_now(ks));
     if (policy == POLICY_VOLATILE_TTL)
         return UINT64_MAX - (uint64_t)entry_expiry_ms(e);
     return rng_next(&ks->p->rng);
@@ -60,7 +59,7 @@ static _Atomic(uint64_t) *eligible_slots(struct keyspace *k, int policy)
     return eviction_is_volatile(policy) ? k->volatiles : k->occupied;
 }
 
-/* Adds the eligible keys of a chain to the batch, and prefetches them. */
+/* Adds the eligible keys of a chain to the batch. */
 static void chain_sample(struct evict_pool *pool, const struct bucket *b, struct sample where)
 {
     uint64_t wanted = eviction_is_volatile(pool->policy) ? WORD_VOLATILE : 0;
@@ -73,17 +72,16 @@ static void chain_sample(struct evict_pool *pool, const struct bucket *b, struct
             n += (word != 0) & ((word & (WORD_CHAIN | wanted)) == wanted);
         }
     }
-    for (unsigned i = pool->batch_count; i < n; i++)
-        __builtin_prefetch(word_entry(pool->batch[i].entry));
-    if (n > pool->batch_count)
-        pool->batch[n - 1].ends_chain = true;
     pool->batch_count = n;
 }
 
 static void batch_score(struct ks *ks, struct evict_pool *pool)
 {
+    /* Loads, not prefetches: a CPU drops prefetches when it has many cache misses outstanding. */
     for (unsigned i = 0; i < pool->batch_count; i++)
-        pool->batch[i].score = entry_score(ks, word_entry(pool->batch[i].entry), pool->policy);
+        pool->batch[i].score = entry_clock(word_entry(pool->batch[i].entry));
+    for (struct sample *s = pool->batch; s < pool->batch + pool->batch_count; s++)
+        s->score = entry_score(ks, word_entry(s->entry), (uint32_t)s->score, pool->policy);
     ks->p->evict_steps -= (int32_t)pool->batch_count;
 }
 
@@ -128,14 +126,18 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
         if (!slot_pick(ks, eligible_slots(k, pool->policy), span_pick(ks, pool, keys), &slot))
             break;
         picks[n] = (struct sample){.slot = slot, .prefix = (uint32_t)rng_next(&ks->p->rng)};
-        __builtin_prefetch(&k->reads[slot]);
+    }
+    for (unsigned i = 0; i < n; i++) {
+        __builtin_prefetch(&k->reads[picks[i].slot]);
+        __builtin_prefetch(&k->writes[picks[i].slot]); /* most chains yield a victim */
     }
     for (unsigned i = 0; i < n; i++) {
         uint64_t root = slot_root_at(k, picks[i].slot, ks_epoch(k));
         unsigned depth;
         chains[i] = root ? index_locate(root, (uint64_t)picks[i].prefix << 32, &depth) : NULL;
-        __builtin_prefetch(chains[i]);
     }
+    for (unsigned i = 0; i < n; i++)
+        __builtin_prefetch(chains[i]);
     pool->batch_next = pool->batch_count = 0;
     for (unsigned i = 0; i < n; i++)
         chain_sample(pool, chains[i], picks[i]);
@@ -144,7 +146,7 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
 }
 
 /* Inserts a sample into the pool, unless it is there already. A full pool loses its worst. */
-static void pool_add(struct ks *ks, struct evict_pool *pool, const struct sample *sample)
+static void pool_add(struct evict_pool *pool, const struct sample *sample)
 {
     struct sample *best = pool->best;
     unsigned at = 0;
@@ -160,10 +162,9 @@ static void pool_add(struct ks *ks, struct evict_pool *pool, const struct sample
     else
         memmove(best + at + 1, best + at, (pool->best_count++ - at) * sizeof(*best));
     best[at] = *sample;
-    __builtin_prefetch(&ks->shared->writes[sample->slot], 1);
 }
 
-/* Offers whole chains to the pool until maxmemory-samples keys have been considered. */
+/* Offers maxmemory-samples keys to the pool. */
 static void pool_fill(struct ks *ks, struct evict_pool *pool)
 {
     int64_t wanted = config_get()->maxmemory_samples;
@@ -171,8 +172,8 @@ static void pool_fill(struct ks *ks, struct evict_pool *pool)
         while (pool->batch_next < pool->batch_count) {
             const struct sample *sample = &pool->batch[pool->batch_next++];
             if (pool->best_count < POOL_SIZE || sample->score > pool->best[0].score)
-                pool_add(ks, pool, sample);
-            if ((--wanted <= 0) & sample->ends_chain)
+                pool_add(pool, sample);
+            if (--wanted == 0)
                 return;
         }
         if (batches == BATCHES_PER_EVICTION)
@@ -207,10 +208,10 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     ks_lock(ks, candidate->slot);
     struct entry *e = candidate_find(ks, candidate, policy, &place);
     bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
-    bool evicted = e && (!ranks_by_use || entry_score(ks, e, policy) >= candidate->score);
+    bool evicted = e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy) >= candidate->score);
     if (evicted) {
         struct key key = key_of_entry(e, candidate->slot);
-        evicted = entry_drop(ks, &key, &place, DROP_EVICTED);
+        evicted = entry_evict(ks, &key, &place);
     }
     ks_unlock(ks, candidate->slot);
     ks->p->evict_steps -= evicted ? STEPS_PER_EVICTION : STEPS_PER_EVICTION / 2;

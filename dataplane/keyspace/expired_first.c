@@ -46,11 +46,18 @@ static bool bound_has_passed(const _Atomic(int64_t) *bound, int64_t now_ms)
     return atomic_load_explicit(bound, memory_order_relaxed) > INT64_MAX - now_ms;
 }
 
-void expired_first_note(struct expired_first *x, uint16_t slot, int64_t expiry_ms)
+static void slot_note(struct expired_first *x, uint16_t slot, int64_t expiry_ms)
 {
     int64_t value = INT64_MAX - (expiry_ms > 0 ? expiry_ms : 0);
     if (bound_raise(&x->slots[slot], value))
         bound_raise(&x->groups[slot / GROUP_SLOTS], value);
+}
+
+void expired_first_flush(struct expired_first *x, struct expired_first_lcore *l)
+{
+    for (unsigned i = 0; i < l->count; i++)
+        slot_note(x, l->slots[i], l->expiry_ms[i]);
+    l->count = 0;
 }
 
 static void group_renew(struct expired_first *x, uint32_t group)
@@ -106,7 +113,7 @@ static void chain_search(struct ks *ks, struct expired_first *x)
     unsigned depth = 0;
     if (root)
         found = chain_expire(ks, index_locate(root, x->prefix, &depth), x->slot);
-    expired_first_note(x, x->slot, found.first_ms);
+    slot_note(x, x->slot, found.first_ms);
     x->credit += (int64_t)found.deleted * CREDIT_PER_DELETION - found.seen - 1;
     ks->p->evict_steps -= (int32_t)(STEPS_PER_CHAIN + found.seen + found.stale * STEPS_PER_EVICTION);
     x->prefix = prefix_after(x->prefix, depth);
@@ -134,10 +141,11 @@ static bool step_locked(struct ks *ks, struct expired_first *x)
     return true;
 }
 
-bool expired_first_step(struct ks *ks, struct expired_first *x)
+bool expired_first_step(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
 {
-    if (likely_true(ks->p->none_expired_ms == ks_now(ks)))
+    if (likely_true(l->idle_ms == ks_now(ks)))
         return false;
+    expired_first_flush(x, l);
     if (!slot_try_lock(&x->lock)) { /* another lcore is making room */
         ks->p->evict_steps -= STEPS_PER_EVICTION;
         return true;
@@ -145,6 +153,6 @@ bool expired_first_step(struct ks *ks, struct expired_first *x)
     bool advanced = step_locked(ks, x);
     slot_unlock(&x->lock);
     if (!advanced)
-        ks->p->none_expired_ms = ks_now(ks);
+        l->idle_ms = ks_now(ks);
     return advanced;
 }

@@ -10,15 +10,36 @@
  *
  * Memory ordering: a writer lowers the slot's bound and then the group's. The searcher clears the
  * group's bound and then reads those of its slots. All of these accesses are seq_cst, so one of the
- * two restores the group's bound. A slot's bound is cleared under the slot lock, so a new key is
- * either noted afterwards or found by the search. */
+ * two restores the group's bound. A key is noted under its slot lock or later, and the slot's
+ * bound is cleared under that lock, so the key lowers the new bound or is found by the search. */
 #pragma once
 #include "keyspace.h"
 
+#define EXPIRY_NOTES 32
+
+/* An lcore's state; initially zero. Notes are applied in batches to overlap their cache misses. */
+struct expired_first_lcore {
+    int64_t expiry_ms[EXPIRY_NOTES];
+    uint16_t slots[EXPIRY_NOTES];
+    unsigned count;
+    int64_t idle_ms; /* when expired_first_step() last had nothing to do */
+};
+
 /* Returns NULL when out of memory; free() releases it. */
 struct expired_first *expired_first_new(uint32_t slots);
-/* [locked] A key with this expiry time is being stored in the slot. */
-void expired_first_note(struct expired_first *x, uint16_t slot, int64_t expiry_ms);
+/* Applies the lcore's notes. */
+void expired_first_flush(struct expired_first *x, struct expired_first_lcore *l);
+
+/* [locked] Notes that a key with this expiry time is being stored in the slot. */
+static inline void expired_first_note(struct expired_first *x, struct expired_first_lcore *l,
+                                      uint16_t slot, int64_t expiry_ms)
+{
+    l->expiry_ms[l->count] = expiry_ms;
+    l->slots[l->count] = slot;
+    if (++l->count == EXPIRY_NOTES)
+        expired_first_flush(x, l);
+}
+
 /* Deletes the expired keys of one bucket chain, at the cost of eviction steps. Returns false if no
  * key can have expired, or if the credit is used up. No lock may be held. */
-bool expired_first_step(struct ks *ks, struct expired_first *x);
+bool expired_first_step(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l);

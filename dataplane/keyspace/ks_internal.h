@@ -156,7 +156,6 @@ struct ks_private {
 
     struct evict_pool *evict_pool;
     struct s3fifo_lcore *s3fifo;
-    int64_t none_expired_ms; /* when expired_first_step() last had nothing to do */
     int64_t evict_credit;   /* evicted while over maxmemory, less what was let in since */
     int64_t evict_expected; /* share->used_bytes with what was let in; 0: not known */
     int32_t evict_steps;    /* left of the round's */

@@ -1,5 +1,4 @@
 #include "s3fifo.h"
-#include "expired_first.h"
 #include "hot.h"
 #include "s3fifo_queues.h"
 
@@ -47,7 +46,8 @@ void s3fifo_enqueue(struct ks *ks, const struct key *key, struct entry *e, enum 
 void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const struct entry *old)
 {
     if (entry_has_expiry(e))
-        expired_first_note(ks->shared->s3fifo->expired, key->slot, entry_expiry_ms(e));
+        expired_first_note(ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries, key->slot,
+                           entry_expiry_ms(e));
     if (!old) {
         s3fifo_enqueue(ks, key, e, ROUTE_NEW, 0);
         return;
@@ -110,7 +110,7 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
     } else if (frequency > 0 && l->spared < SPARED_MAX) {
         l->spared++;
         s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, queue == ROUTE_MAIN ? frequency - 1 : 0);
-    } else if (entry_drop(ks, &key, &place, DROP_EVICTED)) {
+    } else if (entry_evict(ks, &key, &place)) {
         l->spared -= l->spared < SPARED_PER_EVICTION ? l->spared : SPARED_PER_EVICTION;
         ks->p->evict_steps -= STEPS_PER_EVICTION;
         queues_put(ks, record, queue == ROUTE_MAIN ? ROUTE_EVICTED_MAIN : ROUTE_EVICTED_SMALL);
@@ -122,7 +122,7 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
 
 hot_flatten bool s3fifo_evict_step(struct ks *ks)
 {
-    if (expired_first_step(ks, ks->shared->s3fifo->expired))
+    if (expired_first_step(ks, ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries))
         return true;
     enum record_route queue = ks->p->s3fifo->small_excess >= 0 ? ROUTE_SMALL : ROUTE_MAIN;
     uint64_t record;

@@ -1,6 +1,5 @@
 #include "s3fifo_queues.h"
 #include <stdlib.h>
-#include "expired_first.h"
 
 struct s3fifo *s3fifo_new(uint32_t slots)
 {
@@ -131,6 +130,7 @@ static void incoming_prefetch(const struct keyspace *k, const struct s3fifo_inco
 {
     const struct bucket *buckets[INCOMING_BATCH];
     unsigned depths[INCOMING_BATCH];
+    uint64_t words[INCOMING_BATCH];
     for (unsigned i = 0; i < in->count; i++) {
         __builtin_prefetch(&k->reads[record_slot(in->records[i])]);
         __builtin_prefetch(&k->writes[record_slot(in->records[i])], 1);
@@ -138,16 +138,19 @@ static void incoming_prefetch(const struct keyspace *k, const struct s3fifo_inco
     for (unsigned i = 0; i < in->count; i++) {
         uint64_t root = slot_root_at(k, record_slot(in->records[i]), ks_epoch(k));
         buckets[i] = root ? index_locate(root, in->records[i], &depths[i]) : NULL;
-        __builtin_prefetch(buckets[i]);
     }
+    for (unsigned i = 0; i < in->count; i++)
+        __builtin_prefetch(buckets[i]);
     for (unsigned i = 0; i < in->count; i++) {
+        words[i] = 0;
         if (!buckets[i])
             continue;
         unsigned found = bucket_marked(buckets[i], hash_mark(in->records[i], depths[i]));
-        uint64_t word = bucket_word(buckets[i], found ? (unsigned)__builtin_ctz(found) : BUCKET_LAST);
-        if (word != 0) /* the entry, or else the next bucket of the chain */
-            entry_header_prefetch(word_entry(word));
+        words[i] = bucket_word(buckets[i], found ? (unsigned)__builtin_ctz(found) : BUCKET_LAST);
     }
+    for (unsigned i = 0; i < in->count; i++)
+        if (words[i] != 0) /* the entry, or else the next bucket of the chain */
+            entry_header_prefetch(word_entry(words[i]));
 }
 
 bool queues_take(struct ks *ks, enum record_route queue, uint64_t *record)

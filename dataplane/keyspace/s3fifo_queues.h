@@ -4,6 +4,7 @@
  * One spinlock protects the queues and the ghost set. An lcore takes it once per batch, possibly
  * under a slot lock, and takes no other lock under it. Their memory counts as used memory. */
 #pragma once
+#include "expired_first.h"
 #include "ghost.h"
 #include "record_queue.h"
 #include "s3fifo.h"
@@ -72,6 +73,7 @@ struct s3fifo_lcore {
     int64_t small_excess; /* estimate of the small queue's length above its target */
     unsigned spared;      /* keys queued again, less an allowance for each eviction */
     uint32_t tag_state;
+    struct expired_first_lcore expiries;
     /* Background work runs once per millisecond, after a change of policy, and while it is due. */
     int64_t upkeep_ms;
     int upkeep_policy;

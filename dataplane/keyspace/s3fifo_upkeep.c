@@ -1,6 +1,5 @@
 /* S3-FIFO's background work, in slices of about 15 us on one lcore at a time: following the
  * policy, queueing keys that have no record, dropping stale records, and sizing the ghost set. */
-#include "expired_first.h"
 #include "s3fifo_queues.h"
 
 #define WALK_STEPS 600
@@ -54,7 +53,8 @@ static int chain_enqueue(struct ks *ks, const struct bucket *b, uint16_t slot)
             struct entry *e = word_entry(bucket_word(b, i));
             struct key key = key_of_entry(e, slot);
             if (entry_has_expiry(e))
-                expired_first_note(ks->shared->s3fifo->expired, slot, entry_expiry_ms(e));
+                expired_first_note(ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries, slot,
+                                   entry_expiry_ms(e));
             s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, 0);
             steps += STEPS_PER_KEY;
         }
@@ -205,7 +205,10 @@ bool s3fifo_upkeep(struct ks *ks)
     bool due = l->upkeep_ms != ks->now_ms || l->upkeep_policy != policy || l->upkeep_due;
     if (l->outgoing_count > 0 && (due || l->outgoing_count >= OUTGOING_BATCH))
         queues_flush(ks);
-    if (likely_true(!due) || !slot_try_lock(&s->upkeep.lock))
+    if (likely_true(!due))
+        return false;
+    expired_first_flush(s->expired, &l->expiries);
+    if (!slot_try_lock(&s->upkeep.lock))
         return false;
     /* Read again under the lock, so that the mode never returns to an older policy. */
     l->upkeep_policy = config_get()->maxmemory_policy;

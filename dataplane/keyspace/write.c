@@ -55,6 +55,15 @@ static void entry_retire(struct ks *ks, struct entry *e, bool with_value, size_t
     retire_item(ks, kind, (uint64_t)(uintptr_t)e, size, bytes);
 }
 
+/* Retires an inline string on the path that returns its memory soonest, for the write that its
+ * eviction makes room for. */
+static void entry_recycle(struct ks *ks, struct entry *e)
+{
+    size_t size = entry_string_bytes(e);
+    ks_used_add(ks, -(int64_t)ks_mem_usable(size));
+    retire_replaced(ks, &ks->p->retire, e, size);
+}
+
 bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason)
 {
     struct entry *e = word_entry(bucket_word(place->at, place->index));
@@ -85,7 +94,11 @@ bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum 
                 reason == DROP_EXPIRED   ? WATCH_EXPIRED
                 : reason == DROP_EVICTED ? WATCH_EVICTED
                                          : WATCH_CHANGED);
-    if (likely_true(!taken))
+    if (likely_false(taken))
+        return true;
+    if (reason == DROP_EVICTED && head_is_inline(entry_head(e)))
+        entry_recycle(ks, e);
+    else
         entry_retire(ks, e, reason != DROP_DETACH, 0);
     return true;
 }
