@@ -25,7 +25,7 @@ struct port_standby {
     int fd;
     bool is_tap;
     size_t prefix_bytes; /* before each frame */
-    uint16_t vlan; /* the node's VLAN or 0; set by the caller, whose frames are untagged */
+    uint16_t vlan;       /* the node's VLAN or 0; set by the caller, whose frames are untagged */
 };
 
 /* Detaches the dead node's queues, so that they receive no more frames. */

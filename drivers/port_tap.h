@@ -8,13 +8,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/uio.h>
 
 struct rte_mbuf;
 struct rte_mempool;
+struct tap_buffer;
 
-/* Enough mbufs of 2 KB for the largest IP packet and its link-layer headers. */
-#define TAP_RX_MBUFS 33
+/* A large TCP segment is received into one of these buffers of 64 KB, and passed on as a single mbuf
+ * with an external buffer, which any lcore may free. The last buffer is never passed on: while all
+ * others are in use, segments are copied from it into chains of ordinary mbufs. */
+#define TAP_RX_BUFFERS 17
 /* A receive burst ends at this size, which takes some 30 us to read. */
 #define TAP_RX_BURST_BYTES (128u << 10)
 #define TAP_PREFIX_BYTES_MAX 14
@@ -28,12 +30,11 @@ struct tap_counters {
 struct tap_queue {
     int fd;      /* non-blocking; owned by the driver */
     bool header; /* frames have the virtio-net header, so the driver cannot read or write them */
-    struct tap_counters rx; /* errors: frames that exceed the buffers */
+    struct tap_counters rx; /* errors: frames that were too long, or found no mbufs */
     struct tap_counters tx; /* errors: frames that the kernel refused, as when the link is down */
     uint64_t rx_no_buffer;
-    unsigned missing; /* the first entries of ready that have no mbuf */
-    struct rte_mbuf *ready[TAP_RX_MBUFS];
-    struct iovec parts[1 + TAP_RX_MBUFS]; /* the prefix, then the data rooms of ready */
+    struct rte_mbuf *ready; /* for the next frame; may be NULL */
+    struct tap_buffer *buffers[TAP_RX_BUFFERS];
 };
 
 /* Opens a detached queue, which receives nothing; creates the interface if necessary. The first
@@ -48,7 +49,8 @@ bool tap_receive_offloads_set(int fd, bool on);
 
 /* Takes over a queue of the driver. Returns false, with errno set, on failure. */
 bool tap_queue_init(struct tap_queue *tap, int fd);
-/* Frees the receive buffers. Accepts a zeroed queue. */
+/* Releases the receive buffers; one that an mbuf still uses is freed with that mbuf. Accepts a
+ * zeroed queue. */
 void tap_queue_fini(struct tap_queue *tap);
 /* Reads at most n frames into mbufs of pool and returns their number. Requires tap->header. */
 uint16_t tap_rx_burst(struct tap_queue *tap, struct rte_mempool *pool, struct rte_mbuf **frames,

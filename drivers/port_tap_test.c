@@ -23,6 +23,7 @@
 #include "check.h"
 #include "port_open.h"
 #include "port_probe.h"
+#include "port_tap.h"
 #include "test_eal.h"
 #include "test_netns.h"
 
@@ -322,6 +323,39 @@ static void test_large_segments_cross_a_bridge(void **state)
     bridge_end(a, b);
 }
 
+/* Frames that are kept, even beyond the port's end, stay intact and do not stop the port. */
+static void test_more_large_segments_are_held_than_there_are_buffers(void **state)
+{
+    enum { HELD = TAP_RX_BUFFERS + 3 };
+    struct port *a = port_large("tap:swt0", "", 0), *b = port_large("tap:swt1", "", 0);
+    struct port_queue *tx = port_queue_get(a, 0), *rx = port_queue_get(b, 0);
+    struct rte_mbuf *held[HELD];
+    bridge_make();
+    for (int i = 0; i < HELD; i++) {
+        struct test_frame options = {.pool = tx->pool,
+                                     .payload_len = LARGE_BYTES,
+                                     .fill = (uint8_t)i,
+                                     .from = tx->info->mac,
+                                     .to = rx->info->mac};
+        struct rte_mbuf *frame = test_frame_new(&options);
+        frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
+        frame->tso_segsz = LARGE_MSS;
+        assert_int_equal(tx->tx(tx, &frame, 1), 1);
+        assert_non_null(held[i] = receive(rx));
+        assert_int_equal(held[i]->nb_segs == 1, i < TAP_RX_BUFFERS - 1);
+    }
+    port_close(b);
+    for (int i = 0; i < HELD; i++) {
+        uint8_t *bytes = test_frame_bytes(held[i]);
+        assert_int_equal(held[i]->pkt_len, 54 + LARGE_BYTES);
+        for (int at = 0; at < LARGE_BYTES; at++)
+            assert_int_equal(bytes[54 + at], (uint8_t)(i + at * 7));
+        free(bytes);
+        rte_pktmbuf_free(held[i]);
+    }
+    bridge_end(a, NULL);
+}
+
 /* The kernel segments for a receiver without offloads, starting from the sender's partial checksum.
  */
 static void test_a_port_with_faults_has_wire_frames(void **state)
@@ -335,6 +369,20 @@ static void test_a_port_with_faults_has_wire_frames(void **state)
             assert_int_equal(large_pass(a, b, ip6, true), WIRE_FRAMES);
         bridge_end(a, b);
     }
+}
+
+/* A secondary process sees only frames that pass through the driver. */
+static void test_capture_secondary_has_wire_frames(void **state)
+{
+    struct port *a = port_large("tap:swt0", "", 0);
+    eal->capture_secondary = true;
+    struct port *b = port_large("tap:swt1", "", 0);
+    eal->capture_secondary = false;
+    bridge_make();
+    assert_false(port_info_get(b)->caps & (PORT_TX_TSO | PORT_TX_CHECKSUM));
+    assert_int_equal(large_pass(a, b, false, true), WIRE_FRAMES);
+    assert_int_equal(large_pass(b, a, false, true), WIRE_FRAMES);
+    bridge_end(a, b);
 }
 
 static bool kernel_sends_large(const char *interface)
@@ -562,7 +610,9 @@ int main(void)
         cmocka_unit_test(test_jumbo),
         cmocka_unit_test(test_node_to_node),
         cmocka_unit_test(test_large_segments_cross_a_bridge),
+        cmocka_unit_test(test_more_large_segments_are_held_than_there_are_buffers),
         cmocka_unit_test(test_a_port_with_faults_has_wire_frames),
+        cmocka_unit_test(test_capture_secondary_has_wire_frames),
         cmocka_unit_test(test_a_persistent_interface_is_left_without_offloads),
         cmocka_unit_test(test_frames_wait_while_the_pool_is_empty),
         cmocka_unit_test(test_link),
