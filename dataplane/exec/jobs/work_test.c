@@ -399,7 +399,9 @@ static void test_arguments_in_pieces(void **state)
             test_lcore_run(*state, 0);
         }
         test_stream_push(c->stream, t.bytes + 7000, t.len - 7000);
-        for (int i = 0; i < 3; i++)
+        while (c->stream->stream.ops->peek(&c->stream->stream).len > 0)
+            test_lcore_run(*state, 0);
+        for (int i = 0; i < 2; i++)
             test_lcore_run(*state, 0);
         test_stream_reset(c->stream);
         test_node_run(*state);

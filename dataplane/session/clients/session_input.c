@@ -80,14 +80,15 @@ size_t session_query_mem_bytes(const struct session *s)
 /* All of the command, or what the limit lets through at most: it is looked at after each burst. */
 static size_t query_reserve_size(const struct session *s)
 {
-    size_t limit = s->worker->config->client_query_buffer_limit_bytes;
     const struct resp_parser *p = &s->input->parser;
-    size_t command = resp_parser_command_bytes(p);
-    if (p->args_left <= 1 + QUERY_OPTIONS_MAX && resp_parser_bulk_end(p) <= QUERY_OPTIONS_AFTER_MAX)
-        command = resp_parser_bulk_end(p);
+    size_t limit = s->worker->config->client_query_buffer_limit_bytes;
+    size_t command = resp_parser_command_bytes(p), bulk_end = resp_parser_bulk_end(p);
     if (limit > QUERY_RESERVE_MAX)
         limit = QUERY_RESERVE_MAX;
-    return (command && command < limit ? command : limit) + QUERY_MOVE_MAX;
+    if (!command && bulk_end && bulk_end <= QUERY_OPTIONS_AFTER_MAX &&
+        p->args_left <= 1 + QUERY_OPTIONS_MAX)
+        command = bulk_end + 2 * INPUT_BURST_BYTES;
+    return command && command < limit ? command : limit + QUERY_MOVE_MAX;
 }
 
 /* False: out of memory, the session was closed. */
@@ -100,7 +101,9 @@ static bool query_grow(struct session *s, size_t need)
     size_t announced = need > QUERY_TRUST_MIN ? resp_parser_bulk_end(&s->input->parser) : 0;
     while (size < announced && size <= QUERY_MOVE_MAX)
         size *= 2;
-    if (size > QUERY_MOVE_MAX && size < reserve)
+    /* A buffer that outgrows its first reservation at least doubles. */
+    bool reserved = s->input->query_size > QUERY_MOVE_MAX;
+    if (size > QUERY_MOVE_MAX && reserve >= (reserved ? size : need))
         size = reserve;
     uint8_t *query = realloc(s->input->query, size);
     if (!query) { /* no address space for all of it */
@@ -155,18 +158,21 @@ static struct slice query_rest(const struct session *s)
                       s->input->query_len - s->input->query_pos);
 }
 
-/* Returns the number of bytes to move into the query buffer now. The limit is checked only
- * afterwards, so the part of a large argument stays below it. */
+/* Returns the number of bytes to move into the query buffer now. A large command is not followed
+ * by the next one, which is parsed where it lies. The limit is checked only afterwards, so the part
+ * of a large argument stays below it. */
 static size_t query_burst_bytes(const struct session *s)
 {
+    const struct resp_parser *p = &s->input->parser;
     size_t limit = s->worker->config->client_query_buffer_limit_bytes;
-    size_t end = resp_parser_bulk_end(&s->input->parser);
+    size_t end = resp_parser_bulk_end(p), len = s->input->query_len;
     if (end > limit)
         end = limit;
-    size_t bulk = end > s->input->query_len ? end - s->input->query_len : 0;
-    if (bulk <= INPUT_BURST_BYTES)
-        return INPUT_BURST_BYTES;
-    return bulk < INPUT_BULK_BYTES ? bulk : INPUT_BULK_BYTES;
+    size_t bulk = end > len ? end - len : 0;
+    if (bulk > INPUT_BULK_BYTES)
+        return INPUT_BULK_BYTES;
+    bool ends_command = bulk > 0 && end > INPUT_BURST_BYTES && end == resp_parser_command_bytes(p);
+    return ends_command || bulk > INPUT_BURST_BYTES ? bulk : INPUT_BURST_BYTES;
 }
 
 /* An unfinished command goes on in the next pieces. */
@@ -183,6 +189,8 @@ static void query_fill(struct session *s)
         struct slice piece = s->stream->ops->peek(s->stream);
         if (piece.len == 0)
             break;
+        if (piece.len > burst - moved)
+            piece.len = burst - moved;
         query_append(s, piece);
         s->stream->ops->consume(s->stream, piece.len);
         metric_add(net_input_bytes, piece.len);
