@@ -26,6 +26,7 @@
 #define RX_BURST 32
 #define CONNECT_BURST 64 /* connections opened per round: a listener's backlog is finite */
 #define CONNECT_WAIT_US 60000000
+#define LINK_SETTLE_US 50000
 #define ADDRESSES_MAX 8 /* each has its own ports: some 28,000 connections */
 
 struct options {
@@ -213,6 +214,9 @@ static void round_once(struct generator *g)
 static bool connect_all(struct generator *g)
 {
     uint64_t until_us = clock_now_us() + CONNECT_WAIT_US;
+    /* A vhost peer drops its ARP reply until it has seen the link come up; a retry takes 1 s. */
+    for (uint64_t from_us = clock_now_us(); clock_now_us() - from_us < LINK_SETTLE_US;)
+        round_once(g);
     while (g->load.connected < g->options->connections) {
         open_some(g);
         round_once(g);
