@@ -1,0 +1,33 @@
+#!/usr/bin/env bash
+# Resident memory of a full cache whose value sizes shift, with activedefrag: slotwire and Valkey
+#
+# Each server runs twice. After the shift, one instance is idle and the other keeps receiving writes.
+# WAIT is the number of seconds from the end of the shift to the last measurement.
+# VALKEY is the path of valkey-server, or "no" to skip it; by default it is taken from PATH or installed from
+# conda-forge with micromamba. EXTRA holds further directives for slotwire, separated by ';'.
+. "$root/bench/lib.sh"
+
+wait_s=${WAIT:-60} maxmemory_mb=${MAXMEMORY_MB:-100} activedefrag=${ACTIVEDEFRAG:-yes}
+valkey=${VALKEY:-} extra=${EXTRA:-}
+export SLOTWIRE_LAB=bench-defrag
+lab() { "$root/scripts/lab" "$@"; }
+trap 'lab down; bench_end' EXIT
+
+settings=("maxmemory ${maxmemory_mb}mb" 'maxmemory-policy allkeys-lru' "activedefrag $activedefrag")
+SLOTWIRE_EXTRA=$(printf '%s\n' "${settings[@]}" "${extra//;/$'\n'}") lab up 2 bench > /dev/null
+servers=("slotwire,idle,10.77.0.1,6379" "slotwire,busy,10.77.0.2,6379")
+
+if [ "$valkey" != no ]; then
+  find_valkey
+  port=7400
+  for load in idle busy; do
+    port=$((port + 1))
+    # Valkey's default ignores 100 MB of waste; this is slotwire's default.
+    printf '%s\n' "${settings[@]}" 'active-defrag-ignore-bytes 4mb' "port $port" 'bind 127.0.0.1' 'save ""' "dir $work" \
+      > "$work/$load.conf"
+    start "$work/$load.log" lab exec "$valkey" "$work/$load.conf"
+    wait_ping 127.0.0.1 $port lab exec
+    servers+=("valkey,$load,127.0.0.1,$port")
+  done
+fi
+lab exec python3 "$root/bench/defrag.py" "$maxmemory_mb" "$wait_s" "${servers[@]}"
