@@ -29,7 +29,7 @@ static void stats_ask(struct allocator_stats *out);
 /* The last sample; w: the sampling thread, r: any (relaxed). */
 static struct {
     _Atomic(uint64_t) due_us;
-    _Atomic(size_t) allocated, active, resident, process_resident, system_total;
+    _Atomic(size_t) allocated, active, slab_free, resident, process_resident, system_total;
     _Atomic(size_t) data, peak, startup;
 } sampled;
 
@@ -58,6 +58,7 @@ void allocator_stats_sample(uint64_t now_us, size_t data)
     set(&sampled.data, data);
     set(&sampled.allocated, now.allocated);
     set(&sampled.active, now.active);
+    set(&sampled.slab_free, now.slab_free);
     set(&sampled.resident, now.resident);
     set(&sampled.process_resident, now.process_resident);
     set(&sampled.system_total, now.system_total);
@@ -72,6 +73,7 @@ void allocator_stats_read(struct allocator_stats *out, size_t data)
         .startup = of(&sampled.startup),
         .allocated = of(&sampled.allocated),
         .active = of(&sampled.active),
+        .slab_free = of(&sampled.slab_free),
         .resident = of(&sampled.resident),
         .process_resident = of(&sampled.process_resident),
         .system_total = of(&sampled.system_total),
@@ -106,10 +108,24 @@ char *allocator_report(size_t *len)
 
 #include <jemalloc/jemalloc.h>
 
+#define TEXT_OF(x) #x
+#define NUMBER_TEXT(x) TEXT_OF(x)
+#define ALL_ARENAS "stats.arenas." NUMBER_TEXT(MALLCTL_ARENAS_ALL)
+
 static size_t stat_of(const char *name)
 {
     size_t value = 0, size = sizeof(value);
     return mallctl(name, &value, &size, NULL, 0) == 0 ? value : 0;
+}
+
+/* jemalloc adds a page to each large block, to randomise its offset. */
+static size_t large_padding(void)
+{
+    bool pads = false;
+    size_t size = sizeof(pads);
+    (void)mallctl("config.cache_oblivious", &pads, &size, NULL, 0);
+    size_t blocks = stat_of(ALL_ARENAS ".large.nmalloc") - stat_of(ALL_ARENAS ".large.ndalloc");
+    return pads ? blocks * stat_of("arenas.page") : 0;
 }
 
 static void stats_ask(struct allocator_stats *out)
@@ -121,10 +137,9 @@ static void stats_ask(struct allocator_stats *out)
     out->allocated = stat_of("stats.allocated");
     out->active = stat_of("stats.active");
     out->resident = stat_of("stats.resident");
+    size_t needed = out->allocated + large_padding();
+    out->slab_free = out->active > needed ? out->active - needed : 0;
 }
-
-#define TEXT_OF(x) #x
-#define NUMBER_TEXT(x) TEXT_OF(x)
 
 const char *allocator_name(void)
 {

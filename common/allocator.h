@@ -12,6 +12,7 @@ struct allocator_stats {
     size_t startup;          /* of the first sample, without data */
     size_t allocated;        /* bytes that the program asked for, rounded to size classes */
     size_t active;           /* of pages with any allocation */
+    size_t slab_free;        /* of active: free blocks in slabs, which moves can reduce */
     size_t resident;         /* of physical pages held */
     size_t process_resident; /* of the whole process, as the kernel counts */
     size_t system_total;     /* of the machine */

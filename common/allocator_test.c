@@ -37,6 +37,35 @@ static void test_stats_follow_an_allocation(void **state)
     allocator_purge();
 }
 
+static size_t slab_free_now(void)
+{
+    static uint64_t now_us = 100 * ALLOCATOR_STATS_AGE_US;
+    struct allocator_stats stats;
+    allocator_stats_sample(now_us += ALLOCATOR_STATS_AGE_US, 0);
+    allocator_stats_read(&stats, 0);
+    return stats.slab_free;
+}
+
+static void test_only_holes_in_slabs_count_as_free(void **state)
+{
+    enum { COUNT = 4096, MB = 1 << 20 };
+    static void *volatile large[COUNT], *volatile small[COUNT];
+    if (strcmp(allocator_name(), "libc") == 0)
+        skip();
+    for (unsigned i = 0; i < COUNT; i++) {
+        large[i] = malloc(16384);
+        small[i] = malloc(2048); /* two in a slab */
+    }
+    assert_in_range(slab_free_now(), 0, MB);
+    for (unsigned i = 0; i < COUNT; i += 2)
+        free(small[i]);
+    assert_in_range(slab_free_now(), 3 * MB, 5 * MB);
+    for (unsigned i = 0; i < COUNT; i++) {
+        free(large[i]);
+        free(i % 2 ? small[i] : NULL);
+    }
+}
+
 static void test_report_names_the_allocator(void **state)
 {
     size_t len;
@@ -52,6 +81,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_stats_follow_an_allocation),
+        cmocka_unit_test(test_only_holes_in_slabs_count_as_free),
         cmocka_unit_test(test_report_names_the_allocator),
     };
     return cmocka_run_group_tests_name("allocator", tests, NULL, NULL);

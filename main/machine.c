@@ -8,6 +8,7 @@
 #include "clock.h"
 #include "command.h"
 #include "control.h"
+#include "defrag_status.h"
 #include "keyspace.h"
 #include "orphan_file.h"
 #include "log.h"
@@ -390,6 +391,7 @@ void machine_watch(struct machine *m, uint64_t now_us)
     machine_info_sample(m, now_us);
     rates_sample(now_us);
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
+    defrag_status_watch(now_us);
     for (unsigned i = 0; i < m->lcore_count; i++) {
         uint64_t beat =
             atomic_load_explicit(&m->lcores[i]->worker.lag.served_us, memory_order_relaxed);

@@ -36,6 +36,7 @@ lab_tests = {
   'host_names': [files('lab/host_names.sh')],
   'follower': [files('lab/follower.sh')],
   'databases': [files('lab/databases.sh')],
+  'defrag': [files('lab/defrag.sh')],
   'last_writes': [files('lab/last_writes.sh')],
   'last_script': [files('lab/last_script.sh')],
   'data_sets': [files('lab/data_sets.sh')],

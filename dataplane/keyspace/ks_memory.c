@@ -91,6 +91,24 @@ void ks_mem_tidy(void)
 {
 }
 
+struct ks_mem_shelf *ks_mem_uncached_begin(void)
+{
+    return NULL;
+}
+
+void ks_mem_uncached_end(struct ks_mem_shelf *shelves)
+{
+}
+
+void ks_mem_purge_soon(bool soon)
+{
+}
+
+bool ks_mem_malloc_is_jemalloc(void)
+{
+    return false;
+}
+
 size_t ks_mem_usable(size_t size)
 {
     return usable(size);
@@ -109,6 +127,7 @@ size_t ks_mem_usable(size_t size)
 /* How long freed pages are kept: long, since what is evicted or overwritten now is allocated again
  * soon, and giving pages back costs system calls and page faults. */
 #define DECAY_MS 30000
+#define DECAY_SOON_MS 1000 /* ks_mem_purge_soon() */
 
 /* Read by jemalloc when the process starts.
  *
@@ -126,6 +145,7 @@ __attribute__((used, visibility("default"))) const char *malloc_conf =
 /* malloc() is jemalloc's, and much quicker than mallocx(); unless another one was preloaded, whose
  * memory ks_mem_free() could not free. */
 static bool malloc_is_ours;
+static _Thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
 
 #define SHELF_BYTES_MAX (256u << 10)
 #define SHELF_TIDY 64 /* pieces of a class that go back in one go */
@@ -163,12 +183,22 @@ void ks_mem_init(void)
     (void)mallctl("background_thread", NULL, NULL, &on, sizeof(on));
 }
 
+bool ks_mem_malloc_is_jemalloc(void)
+{
+    return malloc_is_ours;
+}
+
+static void arena_decay_set(unsigned arena, ssize_t decay_ms)
+{
+    char name[64];
+    snprintf(name, sizeof(name), "arena.%u.dirty_decay_ms", arena);
+    (void)mallctl(name, NULL, NULL, &decay_ms, sizeof(decay_ms));
+}
+
 static void arena_pages_keep(unsigned arena)
 {
     char name[64];
-    ssize_t decay_ms = DECAY_MS;
-    snprintf(name, sizeof(name), "arena.%u.dirty_decay_ms", arena);
-    (void)mallctl(name, NULL, NULL, &decay_ms, sizeof(decay_ms));
+    arena_decay_set(arena, DECAY_MS);
     /* Else whoever frees the last of 8 MB in a row gives the pages back himself, at once: 0.5 ms
      * of an lcore, 35 ms for 512 MB. */
     size_t never = SIZE_MAX;
@@ -184,6 +214,7 @@ static struct {
     extent_hooks_t *plain, hooks;
     /* 0 and NULL: none yet; they outlive their lcore, the next takes them up. */
     unsigned made[LCORES_MAX];
+    bool keeps_none[LCORES_MAX]; /* arena_pages_keep_none() was called */
     _Atomic(unsigned) reserve; /* shared by the lcores whose own arena is exhausted */
     struct ks_mem_shelf *shelves[LCORES_MAX];
     _Atomic(unsigned) lcores; /* one above the highest index */
@@ -321,12 +352,33 @@ static bool arena_has_room(unsigned arena, size_t bytes)
 
 /* jemalloc merges the free pages of small objects only when it purges them, and an arena that
  * cannot grow has no other source of large blocks. So it purges at each free from now on. */
-static void arena_pages_keep_none(unsigned arena)
+static void arena_pages_keep_none(unsigned index)
 {
-    char name[64];
-    ssize_t decay_ms = 0;
-    snprintf(name, sizeof(name), "arena.%u.dirty_decay_ms", arena);
-    (void)mallctl(name, NULL, NULL, &decay_ms, sizeof(decay_ms));
+    pthread_mutex_lock(&arenas.lock);
+    arenas.keeps_none[index] = true;
+    pthread_mutex_unlock(&arenas.lock);
+    arena_decay_set(arenas.made[index], 0);
+    arena_decay_set(arenas.reserve, 0);
+}
+
+void ks_mem_purge_soon(bool soon)
+{
+    static bool was_soon;
+    if (!soon && !was_soon)
+        return;
+    pthread_mutex_lock(&arenas.lock);
+    for (unsigned i = 0; i < LCORES_MAX; i++) {
+        char name[64];
+        if (arenas.made[i] == 0 || arenas.keeps_none[i])
+            continue;
+        if (soon != was_soon)
+            arena_decay_set(arenas.made[i], soon ? DECAY_SOON_MS : DECAY_MS);
+        /* Wakes the background thread, which may have planned its sleep for the longer time. */
+        snprintf(name, sizeof(name), "arena.%u.decay", arenas.made[i]);
+        (void)mallctl(name, NULL, NULL, NULL, 0);
+    }
+    pthread_mutex_unlock(&arenas.lock);
+    was_soon = soon;
 }
 
 bool ks_mem_has_room(unsigned index, size_t bytes)
@@ -334,8 +386,7 @@ bool ks_mem_has_room(unsigned index, size_t bytes)
     if (arena_has_room(arenas.made[index], bytes))
         return true;
     (void)mallctl("thread.tcache.flush", NULL, NULL, NULL, 0);
-    arena_pages_keep_none(arenas.made[index]);
-    arena_pages_keep_none(arenas.reserve);
+    arena_pages_keep_none(index);
     return arena_has_room(arenas.made[index], bytes);
 }
 
@@ -401,7 +452,21 @@ void ks_mem_free(void *memory, size_t size)
             return;
         }
     }
-    sdallocx(memory, size, 0);
+    sdallocx(memory, size, free_flags);
+}
+
+struct ks_mem_shelf *ks_mem_uncached_begin(void)
+{
+    struct ks_mem_shelf *shelves = ks_mem_shelves;
+    ks_mem_shelves = NULL;
+    free_flags = MALLOCX_TCACHE_NONE;
+    return shelves;
+}
+
+void ks_mem_uncached_end(struct ks_mem_shelf *shelves)
+{
+    ks_mem_shelves = shelves;
+    free_flags = 0;
 }
 
 void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class)

@@ -90,5 +90,14 @@ void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class);
 /* Some of what the calling lcore keeps and has not wanted since the last call goes back to the
  * heap: some times a second. */
 void ks_mem_tidy(void);
+/* Between these two calls, ks_mem_free() returns blocks directly to their slabs instead of caching
+ * them. The result of the first is the argument of the second. */
+struct ks_mem_shelf *ks_mem_uncached_begin(void);
+void ks_mem_uncached_end(struct ks_mem_shelf *shelves);
+/* While soon is true, the lcores' arenas keep free pages for 1 s instead of 30 s. jemalloc's
+ * background thread does the purging. Control thread, several times per second. */
+void ks_mem_purge_soon(bool soon);
+/* Returns false in sanitizer builds, and if another malloc() was preloaded. After ks_mem_init(). */
+bool ks_mem_malloc_is_jemalloc(void);
 /* What an allocation of size takes from the heap. */
 size_t ks_mem_usable(size_t size);

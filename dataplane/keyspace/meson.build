@@ -5,6 +5,7 @@ keyspace_lib = static_library('keyspace',
   'evict_pool.c', 'expire.c', 'expired_first.c', 'fill.c', 'flush.c', 'ghost.c', 'record_queue.c', 's3fifo.c', 's3fifo_queues.c', 's3fifo_upkeep.c',
   'keyspace.c', 'ks_memory.c', 'lent.c', 'prefetch.c', 'read.c', 'recycle.c', 'replace.c', 'retire.c', 'sample.c', 'scan.c', 'segment.c',
   'slot.c', 'slot_lock.c', 'stock.c', 'track.c', 'validate.c', 'waiting.c', 'watch.c', 'write.c',
+  'bigstr_defrag.c', 'defrag.c', 'defrag_status.c', 'mover.c',
   include_directories: inc_keyspace,
   dependencies: common_dep)
 
@@ -21,4 +22,7 @@ if cmocka.found()
         dependencies: [keyspace_dep, cmocka]),
       suite: name in ['claim', 'due', 'keyspace_race', 'replace_race', 'retire', 's3fifo_race', 'slot', 'track_race'] ? ['unit', 'race-tsan'] : 'unit', timeout: 120)
   endforeach
+  test('keyspace/defrag',
+    executable('defrag_test', 'defrag_test.c', link_with: ks_test_lib, dependencies: [keyspace_dep, cmocka]),
+    suite: ['unit', 'race-tsan'], timeout: 120)
 endif

@@ -147,6 +147,7 @@ struct lcore *lcore_new(const struct lcore_config *config)
     l->config = *config;
     l->config.net.lcore = (uint16_t)config->id;
     l->config.net.steering = l->config.tcp.steering = config->steering;
+    defrag_cycle_init(&l->defrag);
     session_wake = lcore_wake_session;
     char name[RTE_RING_NAMESIZE];
     snprintf(name, sizeof(name), "steered%u", config->id);

@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include "defrag_cycle.h"
 #include "flow.h"
 #include "low_memory.h"
 #include "netif.h"
@@ -59,6 +60,7 @@ struct lcore {
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
     struct low_memory low_memory;
+    struct defrag_cycle defrag;
     uint64_t cron_due_us;
     bool cron_goes_on; /* with the sessions of this background round */
     uint64_t wall_read_us;

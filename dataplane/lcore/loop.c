@@ -232,6 +232,7 @@ static bool lcore_cron(struct lcore *l)
     blocking_follow_view(&l->worker);
     work_follow_busy(&l->worker);
     slot_stats_follow(&l->worker);
+    defrag_cycle_cron(&l->defrag, l->worker.ks, l->config.id, l->worker.now_us);
     if (!paused &&
         !atomic_load_explicit(&l->worker.node->active_expire_off, memory_order_relaxed)) {
         l->expire_due_us = 0;
@@ -288,6 +289,18 @@ static bool lcore_snapshot(struct lcore *l, uint64_t start, bool work)
     return snapshot_run(&l->worker, (uint32_t)budget_us);
 }
 
+/* A pass pauses while too much memory is retired, because moves add to it, and while the lcore
+ * allocates from the reserve arena, which must hold no data. */
+static bool lcore_defrag(struct lcore *l)
+{
+    struct worker *w = &l->worker;
+    if (likely_true(w->now_us < l->defrag.due_us))
+        return false;
+    bool paused = w->ks->crowded || (w->write_limits & WRITES_NO_MEMORY);
+    defrag_cycle_slice(&l->defrag, w->ks, w->now_us, paused);
+    return !paused;
+}
+
 bool lcore_round(struct lcore *l)
 {
     uint64_t start = l->stage_tsc = clock_tsc();
@@ -327,6 +340,7 @@ bool lcore_round(struct lcore *l)
     lcore_send(l, work);
     work |= lcore_jobs(l, start);
     work |= lcore_snapshot(l, start, work);
+    work |= lcore_defrag(l);
     work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
     qsbr_quiescent();
@@ -359,6 +373,7 @@ uint64_t lcore_deadline_us(const struct lcore *l)
     wait = replica_waits_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;
     deadline = l->expire_due_us < deadline ? l->expire_due_us : deadline;
+    deadline = l->defrag.due_us < deadline ? l->defrag.due_us : deadline;
     uint64_t follower = follower_next_us(&l->worker);
     deadline = follower < deadline ? follower : deadline;
     uint64_t bus = l->bus != NULL ? bus_links_deadline_us(l->bus) : UINT64_MAX;

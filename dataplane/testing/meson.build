@@ -36,9 +36,12 @@ node_test_options = {
 if cmocka.found()
   foreach suites, tests : {'unit': node_tests, 'unit race-tsan': node_race_tests}
     foreach name, source : tests
-      test(name,
-        executable(name.underscorify() + '_test', source,
-          link_args: node_test_options.get(name, []), dependencies: [test_node_dep, cmocka]),
+      program = executable(name.underscorify() + '_test', source,
+        link_args: node_test_options.get(name, []), dependencies: [test_node_dep, cmocka])
+      if name in ['persistence/snapshot_race', 'scripts/script_race', 'scripts/script_undo']
+        test(name + '_defrag', program, env: ['SLOTWIRE_DEFRAG_FORCE=1'], timeout: 180, suite: suites.split())
+      endif
+      test(name, program,
         args: name == 'persistence/load' ? [rdb_files[0]] : [],
         timeout: 180, # threads that share few cores
         suite: suites.split())

@@ -12,6 +12,7 @@
 #include "command.h"
 #include "follower.h"
 #include "job.h"
+#include "object_defrag.h"
 #include "object.h"
 #include "qsbr.h"
 #include "repl_feed.h"
@@ -27,11 +28,13 @@
 #include "worker_tables.h"
 
 #define ROUNDS_MAX 100000
+#define DEFRAG_STEPS 3 /* per loop */
 
 struct test_lcore {
     struct worker worker;
     struct session_queue ready;
     bool cron_goes_on;
+    struct ks_defrag defrag; /* ops is NULL unless SLOTWIRE_DEFRAG_FORCE is set */
 };
 
 struct test_node {
@@ -46,6 +49,8 @@ struct test_node {
     struct test_lcore lcores[];
 };
 
+static const struct ks_defrag forced_pass = {.ops = &object_defrag_ops, .mover.forced = true};
+
 static void wake(struct session *s)
 {
     struct test_lcore *l = container_from(s->worker, struct test_lcore, worker);
@@ -58,6 +63,8 @@ static void wake(struct session *s)
 static void lcore_start(struct test_node *n, unsigned id)
 {
     struct worker *w = &n->lcores[id].worker;
+    if (getenv("SLOTWIRE_DEFRAG_FORCE"))
+        n->lcores[id].defrag = forced_pass;
     w->id = id;
     w->node = &n->node;
     CHECK(mailbox_init(&w->mailbox));
@@ -247,6 +254,9 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     busy |= jobs_run(w, n->job_budget_us);
     busy |= mailbox_run(&w->mailbox, w, 64) > 0; /* whose claims were let in */
     busy |= ks_evict(w->ks);
+    for (unsigned i = 0; l->defrag.ops && i < DEFRAG_STEPS; i++)
+        if (!ks_defrag_step(w->ks, &l->defrag))
+            l->defrag = forced_pass;
     busy |= repl_feed_run(w);
     busy |= snapshot_run(w, 0);
     rdb_save_cron(w);

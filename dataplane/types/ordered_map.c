@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "mem.h"
+#include "object_defrag.h"
 
 #define ROWS_MAX 31 /* 768 bytes */
 #define ROWS_FIRST 4
@@ -381,6 +382,57 @@ static size_t node_validate(const struct ordered_map *m, const struct ordered_no
         count += node_validate(m, child, level - 1);
     }
     return count;
+}
+
+/* The caller updates the parent. */
+static struct ordered_node *node_defrag(struct ordered_node *n, struct mover *m)
+{
+    n = mover_move(m, n);
+    if (n->prev)
+        n->prev->next = n;
+    if (n->next)
+        n->next->prev = n;
+    return n;
+}
+
+/* Moves the nodes whose first row is the one with this key. */
+static void path_defrag(struct ordered_map *map, struct ordered_key key, struct mover *m)
+{
+    if (key_compare(map, map->root->rows[0].key, key) == 0)
+        map->root = node_defrag(map->root, m);
+    struct ordered_node *n = map->root;
+    for (unsigned level = map->height; level > 0; level--) {
+        struct ordered_row *row = &n->rows[child_index(map, n, key)];
+        if (key_compare(map, row->key, key) == 0)
+            row->value = node_defrag(row->value, m);
+        n = row->value;
+    }
+}
+
+/* c->at and c->at_low: the key of the next row. */
+bool ordered_map_defrag(struct ordered_map *map, struct mover_cursor *c, struct mover *m,
+                        void (*row_move)(struct ordered_row *row, struct mover *m))
+{
+    CHECK(!map->by_name);
+    struct ordered_pos at = c->begun
+                                ? ordered_map_seek_back(map, (struct ordered_key){c->at, c->at_low})
+                                : ordered_map_last(map);
+    c->begun = true;
+    while (at.leaf) {
+        struct ordered_row *row = ordered_row(at);
+        struct ordered_pos before = ordered_prev(at);
+        if (row_move)
+            row_move(row, m);
+        if (at.index == 0) /* before is in another leaf, which stays */
+            path_defrag(map, row->key, m);
+        at = before;
+        if (at.leaf && --m->budget <= 0) {
+            c->at = ordered_row(at)->key.high;
+            c->at_low = ordered_row(at)->key.low;
+            return false;
+        }
+    }
+    return true;
 }
 
 void ordered_map_validate(const struct ordered_map *m)

@@ -3,6 +3,7 @@
 #include "check.h"
 #include "mem.h"
 #include "object.h"
+#include "object_defrag.h"
 #include "reserve.h"
 #include "undo_log.h"
 
@@ -107,6 +108,8 @@ static void node_unlink(struct quicklist *q, struct quicklist_node *n)
         n->next->prev = n->prev;
     else
         q->tail = n->prev;
+    if (q->defrag_next == n)
+        q->defrag_next = n->prev;
     q->node_count--;
     q->count -= n->count;
     q->mem_bytes -= node_mem(n);
@@ -516,6 +519,28 @@ static void node_validate(const struct quicklist_node *n)
         CHECK(listpack_bytes(n->data) == n->bytes);
     }
     CHECK(found == n->count);
+}
+
+/* The position is kept in the list, since finding a node by its index takes linear time. c->at
+ * bounds the nodes that are still to do, in case the list grows at its head. */
+bool quicklist_defrag(struct quicklist *q, struct mover_cursor *c, struct mover *m)
+{
+    if (!c->begun) {
+        q->defrag_next = q->tail;
+        c->at = q->node_count;
+        c->begun = true;
+    }
+    while (q->defrag_next && c->at > 0) {
+        struct quicklist_node *n = mover_move(m, q->defrag_next);
+        *(n->prev ? &n->prev->next : &q->head) = n;
+        *(n->next ? &n->next->prev : &q->tail) = n;
+        n->data = mover_move(m, n->data);
+        q->defrag_next = n->prev;
+        c->at--;
+        if (!mover_has_budget(m))
+            break;
+    }
+    return !q->defrag_next || c->at == 0;
 }
 
 void quicklist_validate(const struct quicklist *q)

@@ -29,6 +29,7 @@ struct quicklist {
     size_t count;     /* elements */
     size_t mem_bytes; /* nodes and their data */
     uint32_t node_count;
+    struct quicklist_node *defrag_next; /* where defragmentation continues, or NULL */
 };
 
 /* A place in a list: an element. Void after a change, but for the one that the changing function

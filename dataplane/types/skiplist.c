@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "mem.h"
+#include "object_defrag.h"
 
 /* Where an element stands, or would: on each level the last node before it (NULL: the head) and how
  * many elements there are up to that one. */
@@ -249,6 +250,46 @@ static void level_validate(const struct skiplist *s, unsigned level)
     }
     CHECK(passed + link_read(s, at, level)->span == s->count);
     CHECK(level > 0 || s->tail == at);
+}
+
+void skiplist_member_moved(struct skiplist *s, double score, struct slice member)
+{
+    struct path p;
+    path_find(s, score, member, &p);
+    link_of(s, p.node[0], 0)->next->member = member.data;
+}
+
+/* Moves the node that the path stands before, and advances the path past it. */
+static void node_defrag(struct skiplist *s, struct path *p, struct mover *m)
+{
+    struct skiplist_node *n = mover_move(m, link_of(s, p->node[0], 0)->next);
+    for (unsigned level = 0; level < n->height; level++) {
+        link_of(s, p->node[level], level)->next = n;
+        p->node[level] = n;
+    }
+    if (n->links[0].next)
+        n->links[0].next->back = n;
+    else
+        s->tail = n;
+}
+
+#define DEFRAG_NODES 16 /* per search */
+
+/* c->at: the ranks below it are still to do. */
+bool skiplist_defrag(struct skiplist *s, struct mover_cursor *c, struct mover *m)
+{
+    if (!c->begun || c->at > s->count)
+        c->at = s->count;
+    c->begun = true;
+    uint64_t count = c->at < DEFRAG_NODES ? c->at : DEFRAG_NODES;
+    if (count == 0)
+        return true;
+    struct path p;
+    c->at -= count;
+    path_at(s, c->at, &p);
+    while (count-- > 0)
+        node_defrag(s, &p, m);
+    return c->at == 0;
 }
 
 void skiplist_validate(const struct skiplist *s)

@@ -5,7 +5,7 @@ from resp import Client, Error, Push
 from cluster import expect
 
 FEATURES = ("replica", "aof", "cluster", "lcores", "maxmemory", "acl", "tracking", "events", "read_only", "disconnects",
-            "allocator", "general_paths")
+            "allocator", "general_paths", "defrag")
 POLICIES = ("allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-ttl", "noeviction")
 # Most keys of the generators are allowed, a few only for reading, and a few not at all.
 USER_RULES = ("on", ">secret", "+@all", "-lcs", "-object|refcount", "&*", "~k[0-9]", "~k1[0-2]", "~{t}*", "~s?", "~geo*",
@@ -56,6 +56,8 @@ class Mix:
             lines += [("lcores", "2")]
         if self.general_paths:
             lines += [("fast-paths", "no")]
+        if self.defrag:  # with SLOTWIRE_DEFRAG_FORCE, which Server.start() sets, every block moves in each pass
+            lines += [("activedefrag", "yes"), ("hz", "100")]
         return lines
 
     def connect(self, host, port=6379):

@@ -39,7 +39,7 @@ class Server(Ours):
 
     def start(self):
         subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"], check=True,
-                       env=dict(os.environ, SLOTWIRE_BINARY=self.binary))
+                       env=dict(os.environ, SLOTWIRE_BINARY=self.binary, SLOTWIRE_DEFRAG_FORCE="1"))
 
     def stop(self):
         self.forget()

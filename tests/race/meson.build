@@ -27,6 +27,12 @@ test('race/linear', linear_test, suite: 'race', is_parallel: false, priority: -1
 test('race/linear_short', linear_test, args: ['--operations', '9000'], suite: 'race-tsan',
   is_parallel: false, priority: -10, timeout: 900)
 
+# Active defragmentation moves every block meanwhile.
+test('race/linear_defrag', linear_test, args: ['--operations', '3000'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
+  suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 900)
+test('race/flush_defrag', flush_test, args: ['30'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
+  suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
+
 # Claims and pieces in every command that can have them.
 race_tiny_slices_lib = static_library('race_tiny_slices', race_sources,
   dependencies: [test_node_tiny_slices_dep, xxhash],

@@ -8,6 +8,7 @@
 #include "channels.h"
 #include "clock.h"
 #include "cluster_view.h"
+#include "defrag_status.h"
 #include "functions.h"
 #include "info.h"
 #include "migrate_link.h"
@@ -232,13 +233,13 @@ void info_memory(const struct worker *w, struct text *t)
                 "mem_cluster_links:%llu\r\n"
                 "mem_aof_buffer:0\r\n"
                 "mem_allocator:%s\r\n"
-                "active_defrag_running:0\r\n"
+                "active_defrag_running:%u\r\n"
                 "lazyfree_pending_objects:0\r\n"
                 "lazyfreed_objects:%llu\r\n",
                 (unsigned long long)(m.heap.used - m.data), backlog_bytes(w->node),
                 repl_buffers_bytes(w->node), (unsigned long long)m.replicas,
                 (unsigned long long)m.clients, links_bytes(w), allocator_name(),
-                (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
+                defrag_status_percent(), (unsigned long long)metric_sum(METRIC_objects_freed_lazily));
 }
 
 static void loading_lines(struct load_progress *p, struct text *t)
@@ -377,6 +378,20 @@ static void traffic_lines(struct text *t)
                 kb_per_second(RATE_REPL_OUTPUT_BYTES), sum(METRIC_connections_rejected));
 }
 
+static void defrag_lines(struct text *t)
+{
+    text_printf(t,
+                "active_defrag_hits:%llu\r\n"
+                "active_defrag_misses:%llu\r\n"
+                "active_defrag_key_hits:%llu\r\n"
+                "active_defrag_key_misses:%llu\r\n"
+                "total_active_defrag_time:%llu\r\n"
+                "current_active_defrag_time:%llu\r\n",
+                sum(METRIC_defrag_hits), sum(METRIC_defrag_misses), sum(METRIC_defrag_key_hits),
+                sum(METRIC_defrag_key_misses), sum(METRIC_defrag_time_ms),
+                (unsigned long long)defrag_status_current_ms());
+}
+
 void info_stats(const struct worker *w, struct text *t)
 {
     const struct node *node = w->node;
@@ -400,10 +415,6 @@ void info_stats(const struct worker *w, struct text *t)
                 "total_forks:0\r\n"
                 "migrate_cached_sockets:%u\r\n"
                 "slave_expires_tracked_keys:0\r\n"
-                "active_defrag_hits:0\r\n"
-                "active_defrag_misses:0\r\n"
-                "active_defrag_key_hits:0\r\n"
-                "active_defrag_key_misses:0\r\n"
                 "tracking_total_keys:%llu\r\n"
                 "tracking_total_items:%llu\r\n"
                 "tracking_total_prefixes:%llu\r\n"
@@ -422,6 +433,7 @@ void info_stats(const struct worker *w, struct text *t)
                 migrate_links_idle(node), (unsigned long long)tracking.keys,
                 (unsigned long long)tracking.items, (unsigned long long)tracking.prefixes,
                 sum(METRIC_errors_replied));
+    defrag_lines(t);
 }
 
 static void cpu_lines(struct text *t, int who, const char *suffix)

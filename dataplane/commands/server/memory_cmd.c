@@ -116,7 +116,10 @@ void cmd_memory_doctor(struct call *c)
     }
     if (m.heap.active > m.heap.allocated + m.heap.allocated * 2 / 5) {
         text_printf(&t, "High fragmentation: more than 25%% of the allocator's active memory is "
-                        "unused.\n");
+                        "unused. %s\n",
+                    c->worker->config->activedefrag
+                        ? "Active defragmentation is enabled; see active_defrag_running in INFO."
+                        : "CONFIG SET activedefrag yes reduces it.");
         trouble = true;
     }
     if (m.retired > m.data / 10) {

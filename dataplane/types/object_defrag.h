@@ -1,0 +1,29 @@
+/* Defragmentation of aggregates (keyspace/defrag.h), and of the encodings that they are built from.
+ *
+ * Each function moves blocks while the mover's budget lasts, makes some progress even without
+ * budget, and returns true when it is done. The structure may change between two calls. Walks run
+ * from the end to the start, so that a growing structure does not prolong them.
+ *
+ * Owner: the holder of the key's lock. Pointers into the structure are invalid after a call. */
+#pragma once
+#include "defrag.h"
+
+extern const struct defrag_ops object_defrag_ops;
+
+struct dict;
+struct ordered_map;
+struct ordered_row;
+struct quicklist;
+struct skiplist;
+
+/* *d may change. If order is not NULL, its nodes borrow the keys of the dict, whose values are
+ * their scores. */
+bool dict_defrag(struct dict **d, struct skiplist *order, struct mover_cursor *c, struct mover *m);
+bool skiplist_defrag(struct skiplist *s, struct mover_cursor *c, struct mover *m);
+/* The node of (score, member) borrows the bytes of member from now on. Its old copy of the member
+ * must still be readable. */
+void skiplist_member_moved(struct skiplist *s, double score, struct slice member);
+bool quicklist_defrag(struct quicklist *q, struct mover_cursor *c, struct mover *m);
+/* For a map by number. row_move, if not NULL, is called for each row and may replace its value. */
+bool ordered_map_defrag(struct ordered_map *map, struct mover_cursor *c, struct mover *m,
+                        void (*row_move)(struct ordered_row *row, struct mover *m));
