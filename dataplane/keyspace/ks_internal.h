@@ -97,7 +97,7 @@ struct slot_set {
     uint64_t bits[BITMAP_WORDS];
 };
 
-/* The key that was found last inside ks_lock_many(). It stands there as long as share.changes is
+/* The key that was found last in a locked section. It stands there as long as share.changes is
  * the same: section_change() moves that before an index changes, and nobody looks keys up in
  * between. */
 struct found {

@@ -105,6 +105,7 @@ bool ks_lock(struct ks *ks, uint16_t slot)
     slot_lock(&p->k->writes[slot].lock);
     p->held = slot;
     p->section = 0;
+    p->found.entry = NULL;
     section_sync(ks, slot, ks_epoch(p->k));
     return section_claimed(p->k, slot);
 }
@@ -118,6 +119,7 @@ bool section_try(struct ks *ks, uint16_t slot)
         return false;
     p->held = slot;
     p->section = SECTION_TRIED;
+    p->found.entry = NULL;
     section_sync(ks, slot, ks_epoch(p->k));
     return true;
 }

@@ -11,28 +11,30 @@ struct key key_of_entry(const struct entry *e, uint16_t slot)
     return (struct key){name, key_hash(name), slot};
 }
 
-/* A script or a transaction comes back to its key: to keep its value, to look at it, to replace it.
- * Where it was found it still is, as long as nothing has changed. */
-static struct entry *many_find(struct ks *ks, const struct key *key, struct place *place)
+/* Returns the last lookup of this locked section if it was for key and nothing has changed since.
+ * Most writes come back to their key: they look at the old value, and then replace or change it. */
+static inline const struct found *found_again(const struct ks_private *p, const struct key *key)
 {
-    struct found *f = &ks->p->found;
-    int64_t changes = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
-    if (f->entry && f->changes == changes && f->hash == key->hash && f->slot == key->slot &&
-        f->name == key->name.data) {
-        *place = f->place;
-        return f->entry;
-    }
-    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, place);
-    if (e)
-        *f = (struct found){e, *place, changes, key->name.data, key->hash, key->slot};
-    return e;
+    const struct found *f = &p->found;
+    bool same = f->entry && f->name == key->name.data && f->hash == key->hash &&
+                f->slot == key->slot &&
+                f->changes == atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    return same ? f : NULL;
 }
 
 static struct entry *section_find(struct ks *ks, const struct key *key, struct place *place)
 {
-    if (ks->p->many)
-        return many_find(ks, key, place);
-    return index_find(section_root(ks, key->slot), key->hash, key->name, place);
+    struct ks_private *p = ks->p;
+    const struct found *f = found_again(p, key);
+    if (f) {
+        *place = f->place;
+        return f->entry;
+    }
+    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, place);
+    int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    if (e)
+        p->found = (struct found){e, *place, changes, key->name.data, key->hash, key->slot};
+    return e;
 }
 
 /* Objects are accounted by deltas whose sum may be wrong, even negative: exactly what was added is
@@ -237,21 +239,35 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
     section_end(ks, key->slot, begun);
 }
 
+/* [locked] Returns the key's entry if it is a plain one, and otherwise NULL. */
+static inline struct entry *plain_find(const struct ks_private *p, uint64_t root,
+                                       const struct key *key, struct plain_place *place)
+{
+    const struct found *f = found_again(p, key);
+    struct slice value;
+    if (f) {
+        *place = (struct plain_place){f->place.head, f->place.at, f->place.index,
+                                      bucket_word(f->place.at, f->place.index)};
+        return entry_is_plain(f->entry) ? f->entry : NULL;
+    }
+    struct entry *e = plain_seek(root, key, place);
+    return e && entry_is_plain(e) && entry_plain_has_key(e, key->name, &value) ? e : NULL;
+}
+
 /* What most SETs do: a plain string takes the place of another one. All that put() does beyond this
  * is for other entries. False: nothing was done. */
 static inline bool plain_put(struct ks *ks, const struct key *key, struct entry *e)
 {
     struct ks_private *p = ks->p;
     struct plain_place place;
-    struct slice value;
     uint64_t root = slot_root(p->k, key->slot);
     if (likely_false(p->held != key->slot || root == 0 || cut_lives(p->k) || !entry_is_plain(e)))
         return false;
-    struct entry *old = plain_seek(root, key, &place);
-    if (likely_false(!old || !entry_is_plain(old) || !entry_plain_has_key(old, key->name, &value)))
+    struct entry *old = plain_find(p, root, key, &place);
+    if (likely_false(!old))
         return false;
     size_t size = entry_string_bytes(e);
-    size_t old_size = (size_t)(value.data + value.len - (const uint8_t *)old);
+    size_t old_size = entry_string_bytes(old);
     section_change(ks, key->slot);
     stock_release(&p->stock);
     entry_clock_store(ks, key, e, old, false);

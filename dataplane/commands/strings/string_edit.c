@@ -1,6 +1,7 @@
 /* Commands that look at or change a string in part, and counters. */
 #include <math.h>
 #include "families.h"
+#include "hot.h"
 #include "numbers.h"
 #include "propagate.h"
 #include "string_value.h"
@@ -146,7 +147,7 @@ static struct entry *counter_build(struct call *c, const struct entry *old, void
     return e;
 }
 
-static void counter_add(struct call *c, int64_t by)
+static hot_flatten void counter_add(struct call *c, int64_t by)
 {
     struct counter counter = {.by = by};
     if (string_update_locked(c, &c->keys[0], "incrby", counter_build, &counter))
