@@ -1,5 +1,5 @@
 inc_scripts = include_directories('.', 'lib')
-# Linked statically, so that string_table.c can wrap one of its internal functions.
+# Linked statically, so that string_table.c can wrap one of its internal functions, and lua_layout.h can call two.
 lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
 lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
   link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
@@ -28,6 +28,8 @@ if cmocka.found()
   test('scripts/string_table',
     executable('scripts_string_table_test', 'string_table_test.c', link_args: '-Wl,--wrap=memcmp',
       dependencies: [sandbox_dep, cmocka]), suite: 'unit')
+  test('scripts/lua_layout',
+    executable('scripts_lua_layout_test', 'lua_layout_test.c', dependencies: [sandbox_dep, cmocka]), suite: 'unit')
   test('scripts/small_blocks',
     executable('scripts_small_blocks_test', 'small_blocks_test.c', dependencies: [common_dep, cmocka]), suite: 'unit')
 endif

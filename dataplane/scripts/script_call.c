@@ -11,6 +11,7 @@
 #include "cut.h"
 #include "exec_worker.h"
 #include "handler.h"
+#include "lua_layout.h"
 #include "lua_values.h"
 #include "monitor_line.h"
 #include "numbers.h"
@@ -88,18 +89,15 @@ static size_t number_format(char text[NUMBER_TEXT_SIZE], lua_Number number)
  * precision. Returns false if it is neither a string nor a number. */
 static bool argument(lua_State *L, int at, struct slice *out)
 {
-    size_t len;
-    int type = lua_type(L, at);
-    if (type == LUA_TNUMBER) {
+    if (likely_false(layout_at(L, at)->type == LUA_TNUMBER)) {
         char text[NUMBER_TEXT_SIZE];
         lua_pushlstring(L, text, number_format(text, lua_tonumber(L, at)));
         lua_replace(L, at);
-    } else if (type != LUA_TSTRING) {
-        return false;
     }
-    const char *text = lua_tolstring(L, at, &len);
-    *out = slice_from((const uint8_t *)text, len);
-    return true;
+    const struct layout_string *string = layout_string_at(L, at);
+    if (string)
+        *out = slice_from((const uint8_t *)string->bytes, string->len);
+    return string;
 }
 
 /* ---- admission ---- */
@@ -489,7 +487,7 @@ static bool is_permitted(const struct script_run *run, const struct command *com
 
 bool script_acl_check(struct script_run *run, lua_State *L)
 {
-    int count = lua_gettop(L);
+    int count = layout_top(L);
     struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
     if (!argv)
         return true;
@@ -504,7 +502,7 @@ bool script_acl_check(struct script_run *run, lua_State *L)
 
 bool script_call(struct script_run *run, lua_State *L)
 {
-    int count = lua_gettop(L);
+    int count = layout_top(L);
     struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
     if (!argv)
         return true; /* counts as an error of the script, not of a command */

@@ -10,7 +10,6 @@
 #include "protected_calls.h"
 #include "redirect.h"
 #include "registry.h"
-#include "sandbox.h"
 #include "script_pace.h"
 #include "script_yield.h"
 #include "script_undo.h"
@@ -37,7 +36,7 @@ static void push_list(lua_State *L, const struct slice *items, uint32_t count)
     lua_createtable(L, (int)count, 0);
     for (uint32_t i = 0; i < count; i++) {
         lua_pushlstring(L, (const char *)items[i].data, items[i].len);
-        lua_rawseti(L, -2, (int)i + 1);
+        layout_element_set(L, i);
         if (likely_false(i % ITEMS_PER_SLICE == ITEMS_PER_SLICE - 1))
             script_pace(L, ITEMS_PER_SLICE * STEPS_PER_ITEM);
     }
@@ -75,18 +74,6 @@ static int reply_failure(lua_State *L)
     return 0;
 }
 
-/* Upvalues of run_protected(), which save a lookup per run. */
-#define KEYS_NAME lua_upvalueindex(1)
-#define ARGV_NAME lua_upvalueindex(2)
-#define GLOBALS lua_upvalueindex(3)
-
-static void global_list_set(lua_State *L, int name, int list)
-{
-    lua_pushvalue(L, name);
-    lua_pushvalue(L, list);
-    lua_rawset(L, GLOBALS);
-}
-
 /* Pushes the function to call and its arguments, and returns their number. A library function
  * receives the keys and arguments as two tables; an EVAL script finds them in its globals. Each run
  * gets new tables: a script may store anything in them. */
@@ -96,8 +83,8 @@ static int push_function(lua_State *L, const struct arguments *a, lua_Debug *fra
     push_list(L, a->argv + a->key_count, a->argc - a->key_count);
     lua_rawgeti(L, LUA_REGISTRYINDEX, a->script->function);
     if (script_run_has_globals(a->run)) {
-        global_list_set(L, KEYS_NAME, FRAME_KEYS);
-        global_list_set(L, ARGV_NAME, FRAME_ARGV);
+        layout_field_set(L, a->state->keys_global, FRAME_KEYS);
+        layout_field_set(L, a->state->argv_global, FRAME_ARGV);
         lua_getstack(L, 0, frame);
         a->run->frame = frame;
         return 0;
@@ -138,10 +125,7 @@ static int thread_new(lua_State *L)
 {
     lua_State *thread = lua_newthread(L);
     lua_pushcfunction(L, caught_error);
-    lua_pushliteral(L, "KEYS");
-    lua_pushliteral(L, "ARGV");
-    sandbox_push_globals(L);
-    lua_pushcclosure(L, run_protected, 3);
+    lua_pushcfunction(L, run_protected);
     lua_pushcfunction(L, reply_failure);
     lua_xmove(L, thread, BOTTOM);
     registry_set(L, thread);

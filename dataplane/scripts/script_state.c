@@ -121,9 +121,7 @@ static int panic(lua_State *L)
 
 struct script_state *script_state_of(lua_State *L)
 {
-    void *state;
-    lua_getallocf(L, &state);
-    return state;
+    return layout_thread(L)->shared->allocate_arg;
 }
 
 /* Collector steps between yield points: about 100 us. */
@@ -146,10 +144,23 @@ static int collect_protected(lua_State *L)
     return 1;
 }
 
+/* The registry keeps the globals table and the name alive. */
+static struct layout_field global_field(lua_State *L, const char *name)
+{
+    sandbox_push_globals(L);
+    lua_pushstring(L, name);
+    struct layout_field field = layout_field_at(L, lua_gettop(L) - 1, lua_gettop(L));
+    registry_set(L, name);
+    lua_pop(L, 1);
+    return field;
+}
+
 static int open_all(lua_State *L)
 {
     sandbox_open(L);
     redis_api_open(L);
+    script_state_of(L)->keys_global = global_field(L, "KEYS");
+    script_state_of(L)->argv_global = global_field(L, "ARGV");
     lua_pushcfunction(L, collect_protected);
     registry_set(L, &collect_key);
     /* lua_pcall() would allocate this message outside of its protection. */

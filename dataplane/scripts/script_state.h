@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "lua_layout.h"
 #include "outbuf.h"
 #include "scratch.h"
 #include "script_store.h"
@@ -27,6 +28,7 @@ struct script_state {
     bool out_borrowed;           /* a run uses out */
     struct scratch undo_scratch; /* cached for the next run's undo records (script_undo.h) */
     struct script_run *running;  /* the active run, whose KEYS and ARGV are installed; or NULL */
+    struct layout_field keys_global, argv_global; /* the globals KEYS and ARGV */
     struct chain_table compiled;
     /* Lookup caches for compiled, indexed by the digest's first character and by the text's
      * length. */

@@ -6,9 +6,6 @@
  * luaS_newlstr() here (meson.build). Lua still allocates and frees every string; this file only
  * looks long ones up, and moves a new one to the chain of its full hash.
  *
- * The structures below describe the first fields of Lua 5.1.5's private ones. meson.build requires
- * that version, the last of its series, and string_table_test.c fails if they do not match.
- *
  * Owner: the thread of the state. */
 #include <lua.h>
 #include <stdbool.h>
@@ -16,46 +13,24 @@
 #include <string.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
+#include "lua_layout.h"
 
 /* Lua hashes every byte of shorter strings itself. */
 #define LONG_STRING_BYTES 32
-/* The two whites of the collector, which swap their meaning with each cycle. */
-#define WHITE_BITS 3
 
-struct interned {
-    struct interned *next;
-    uint8_t type, color, keyword;
-    uint32_t hash;
-    size_t len;
-    char bytes[];
-};
+struct layout_string *__real_luaS_newlstr(struct layout_thread *thread, const char *bytes,
+                                          size_t len);
+struct layout_string *__wrap_luaS_newlstr(struct layout_thread *thread, const char *bytes,
+                                          size_t len);
 
-struct shared_head {
-    struct interned **chains;
-    uint32_t count, size; /* size is a power of two */
-    lua_Alloc allocate;
-    void *allocate_arg;
-    uint8_t live_white;
-};
-
-struct thread_head {
-    void *next;
-    uint8_t type, color, status;
-    void *top, *base;
-    struct shared_head *shared;
-};
-
-struct interned *__real_luaS_newlstr(struct thread_head *thread, const char *bytes, size_t len);
-struct interned *__wrap_luaS_newlstr(struct thread_head *thread, const char *bytes, size_t len);
-
-static struct interned **chain_of(const struct shared_head *shared, uint32_t hash)
+static struct layout_string **chain_of(const struct layout_shared *shared, uint32_t hash)
 {
     return &shared->chains[hash & (shared->size - 1)];
 }
 
-static void move_to_chain(struct shared_head *shared, struct interned *string, uint32_t hash)
+static void move_to_chain(struct layout_shared *shared, struct layout_string *string, uint32_t hash)
 {
-    struct interned **link = chain_of(shared, string->hash);
+    struct layout_string **link = chain_of(shared, string->hash);
     while (*link != string)
         link = &(*link)->next;
     *link = string->next;
@@ -65,11 +40,12 @@ static void move_to_chain(struct shared_head *shared, struct interned *string, u
 }
 
 /* The hash has no secret seed: pairs() must visit a table in the same order on every node. */
-static struct interned *intern_long(struct thread_head *thread, const char *bytes, size_t len)
+static struct layout_string *intern_long(struct layout_thread *thread, const char *bytes,
+                                         size_t len)
 {
-    struct shared_head *shared = thread->shared;
+    struct layout_shared *shared = thread->shared;
     uint32_t hash = (uint32_t)XXH3_64bits(bytes, len);
-    struct interned *string = *chain_of(shared, hash);
+    struct layout_string *string = *chain_of(shared, hash);
     while (string &&
            (string->hash != hash || string->len != len || memcmp(string->bytes, bytes, len) != 0))
         string = string->next;
@@ -78,14 +54,14 @@ static struct interned *intern_long(struct thread_head *thread, const char *byte
         move_to_chain(shared, string, hash);
     }
     /* Revives a dead string that the collector has not swept yet. */
-    bool is_garbage = string->color & WHITE_BITS & ~shared->live_white;
+    bool is_garbage = string->color & LAYOUT_WHITES & ~shared->live_white;
     if (is_garbage)
-        string->color ^= WHITE_BITS;
+        string->color ^= LAYOUT_WHITES;
     return string;
 }
 
-__attribute__((used)) struct interned *__wrap_luaS_newlstr(struct thread_head *thread,
-                                                           const char *bytes, size_t len)
+__attribute__((used)) struct layout_string *__wrap_luaS_newlstr(struct layout_thread *thread,
+                                                                const char *bytes, size_t len)
 {
     return len < LONG_STRING_BYTES ? __real_luaS_newlstr(thread, bytes, len)
                                    : intern_long(thread, bytes, len);

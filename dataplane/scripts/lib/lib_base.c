@@ -1,5 +1,6 @@
 #include "lib_base.h"
 #include "collector.h"
+#include "lua_layout.h"
 #include "script_pace.h"
 #include <lauxlib.h>
 #include <limits.h>
@@ -130,9 +131,9 @@ static int base_unpack(lua_State *L)
  * original function handles the rest. */
 static int base_tonumber(lua_State *L)
 {
-    size_t length = 0;
-    const char *text =
-        lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING ? lua_tolstring(L, 1, &length) : NULL;
+    const struct layout_string *string = layout_top(L) == 1 ? layout_string_at(L, 1) : NULL;
+    size_t length = string ? string->len : 0;
+    const char *text = string ? string->bytes : NULL;
     uint64_t number = 0;
     size_t digits = 0;
     while (digits < length && length <= DIGITS_MAX && text[digits] >= '0' && text[digits] <= '9')

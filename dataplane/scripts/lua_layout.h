@@ -1,0 +1,114 @@
+/* The first fields of Lua 5.1.5's private structures, and inline forms of the API calls that every
+ * script run makes many times. Lua still allocates, links and frees every object.
+ *
+ * meson.build requires that version, the last of its series, and links it statically.
+ * lua_layout_test.c and string_table_test.c fail if the structures do not match.
+ *
+ * A stack index must be positive and at most layout_top(). Owner: the thread of the state. */
+#pragma once
+#include <lua.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* The collector's colors. The two whites swap their meaning with each cycle. */
+enum { LAYOUT_WHITES = 3, LAYOUT_BLACK = 4 };
+
+struct layout_string {
+    struct layout_string *next;
+    uint8_t type, color, keyword;
+    uint32_t hash;
+    size_t len;
+    char bytes[];
+};
+
+struct layout_table {
+    void *next;
+    uint8_t type, color;
+    struct layout_table *metatable;
+    struct layout_value *array;
+};
+
+struct layout_value {
+    void *object; /* or the bits of a number or boolean */
+    int type;
+};
+
+struct layout_shared {
+    struct layout_string **chains;
+    uint32_t count, size; /* size is a power of two */
+    lua_Alloc allocate;
+    void *allocate_arg;
+    uint8_t live_white;
+};
+
+struct layout_thread {
+    void *next;
+    uint8_t type, color, status;
+    struct layout_value *top, *base;
+    struct layout_shared *shared;
+};
+
+void luaC_barrierback(lua_State *L, struct layout_table *table);
+struct layout_value *luaH_setstr(lua_State *L, struct layout_table *table,
+                                 struct layout_string *name);
+
+static inline struct layout_thread *layout_thread(lua_State *L)
+{
+    return (struct layout_thread *)(void *)L;
+}
+
+/* As lua_gettop(). */
+static inline int layout_top(lua_State *L)
+{
+    return (int)(layout_thread(L)->top - layout_thread(L)->base);
+}
+
+static inline const struct layout_value *layout_at(lua_State *L, int index)
+{
+    return &layout_thread(L)->base[index - 1];
+}
+
+/* Returns NULL if the value is not a string. Does not convert a number. */
+static inline const struct layout_string *layout_string_at(lua_State *L, int index)
+{
+    const struct layout_value *value = layout_at(L, index);
+    return value->type == LUA_TSTRING ? value->object : NULL;
+}
+
+/* Stores a value in a slot of the table. The collector must visit a black table again. */
+static inline void layout_store(lua_State *L, struct layout_table *table, struct layout_value *slot,
+                                const struct layout_value *value)
+{
+    slot->object = value->object;
+    slot->type = value->type;
+    if (table->color & LAYOUT_BLACK)
+        luaC_barrierback(L, table);
+}
+
+/* As lua_rawseti(L, -2, at + 1), for a table that lua_createtable() has just made with more than at
+ * elements. */
+static inline void layout_element_set(lua_State *L, uint32_t at)
+{
+    const struct layout_value *value = --layout_thread(L)->top;
+    struct layout_table *table = value[-1].object;
+    layout_store(L, table, &table->array[at], value);
+}
+
+/* A field of a table. The caller protects both objects from garbage collection. */
+struct layout_field {
+    struct layout_table *table;
+    struct layout_string *name; /* must not be the name of a metamethod */
+};
+
+static inline struct layout_field layout_field_at(lua_State *L, int table, int name)
+{
+    return (struct layout_field){layout_at(L, table)->object, layout_at(L, name)->object};
+}
+
+/* As lua_rawset(), for the value at index, which stays on the stack. May raise a memory error. */
+static inline void layout_field_set(lua_State *L, struct layout_field field, int index)
+{
+    struct layout_value *slot = luaH_setstr(L, field.table, field.name);
+    layout_store(L, field.table, slot, layout_at(L, index));
+}
