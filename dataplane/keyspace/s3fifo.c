@@ -109,7 +109,10 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
         s3fifo_enqueue(ks, &key, e, queue, frequency); /* clears its tag */
     } else if (frequency > 0 && l->spared < SPARED_MAX) {
         l->spared++;
-        s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, queue == ROUTE_MAIN ? frequency - 1 : 0);
+        if (queue == ROUTE_MAIN)
+            s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, frequency - 1);
+        else
+            s3fifo_enqueue(ks, &key, e, ROUTE_PROMOTED, 0);
     } else if (entry_evict(ks, &key, &place)) {
         l->spared -= l->spared < SPARED_PER_EVICTION ? l->spared : SPARED_PER_EVICTION;
         ks->p->evict_steps -= STEPS_PER_EVICTION;

@@ -1,6 +1,9 @@
 #include "s3fifo_queues.h"
 #include <stdlib.h>
 
+#define GROWTH_PER_PROMOTION 8
+#define REFUSALS_PER_MAIN_MISS 8
+
 struct s3fifo *s3fifo_new(uint32_t slots)
 {
     struct s3fifo *s = aligned_alloc(CACHE_LINE, sizeof(*s));
@@ -51,29 +54,49 @@ static uint64_t record_id(uint64_t record)
     return record & ~UINT64_C(0xff00);
 }
 
-/* Returns the queue for a new key, and adapts the small queue's target.
+/* Returns the queue for a new key. Its place in the ghost set shows where the published algorithm
+ * is losing hits, and the policy adapts to that in two ways.
  *
- * With a fixed tenth, S3-FIFO loses to LRU where keys are reused soon after they leave the small
- * queue. Such a miss raises the target, and a miss on a key that has recently left the main queue
- * lowers it. The main queue's window is wider, so that a tie leaves the target at a tenth. */
+ * Keys that return just after leaving the small queue raise its target, which approaches LRU. Keys
+ * that return soon after leaving the main queue lower the target. Their window is wider, so that a
+ * tie leaves it at a tenth.
+ *
+ * In a loop over more keys than fit, the small queue has no hits, and each key that the ghost set
+ * admits to the main queue displaces one that is needed sooner. Most are then refused, so that the
+ * main queue keeps the part of the loop that it has. */
 static enum record_route route_new(struct s3fifo *s, uint64_t record)
 {
+    struct s3fifo_tuning *t = &s->tuning;
     struct ghost_hit hit;
     if (!s->ghost.sets || !ghost_take(&s->ghost, record_id(record), &hit))
         return ROUTE_SMALL;
     uint64_t tenth = queued_count(s) / 10;
     if (hit.from_main) {
-        s->small_extra -= hit.age < GHOST_MAIN_AGING * tenth && s->small_extra > 0;
+        if (hit.age < GHOST_MAIN_AGING * tenth) {
+            t->small_extra -= t->small_extra > 0;
+            t->thrashing += t->thrashing < 10 * tenth ? REFUSALS_PER_MAIN_MISS : 0;
+        }
         return ROUTE_SMALL;
     }
-    s->small_extra += hit.age < tenth;
-    return hit.age < 9 * tenth ? ROUTE_MAIN : ROUTE_SMALL;
+    if (hit.age < tenth && t->growth_left > 0) {
+        t->growth_left--;
+        t->small_extra++;
+    }
+    if (hit.age >= 9 * tenth)
+        return ROUTE_SMALL;
+    t->thrashing -= t->thrashing > 0;
+    return t->thrashing >= tenth ? ROUTE_SMALL : ROUTE_MAIN;
 }
 
 static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route route)
 {
-    if (route == ROUTE_NEW)
+    if (route == ROUTE_NEW) {
         route = route_new(s, record);
+    } else if (route == ROUTE_PROMOTED) {
+        s->tuning.growth_left = GROWTH_PER_PROMOTION;
+        s->tuning.thrashing = 0;
+        route = ROUTE_MAIN;
+    }
     if (route < QUEUES) {
         if (likely_false(!record_queue_push(&s->queues[route], record)))
             s3fifo_rescan(s);
@@ -88,10 +111,10 @@ static int64_t small_excess(struct s3fifo *s, const struct s3fifo_lcore *l)
 {
     const struct s3fifo_incoming *small = &l->incoming[ROUTE_SMALL];
     uint64_t tenth = queued_count(s) / 10;
-    if (s->small_extra > 8 * tenth)
-        s->small_extra = 8 * tenth;
+    if (s->tuning.small_extra > 8 * tenth)
+        s->tuning.small_extra = 8 * tenth;
     return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) -
-           (int64_t)(tenth + s->small_extra);
+           (int64_t)(tenth + s->tuning.small_extra);
 }
 
 /* Delivers the outgoing records, and refills the incoming batch of a queue unless it is QUEUES. */
@@ -104,7 +127,7 @@ static void queues_exchange(struct ks *ks, unsigned queue)
     /* The queues are drained under this lock after the mode has changed, and must stay empty. */
     unsigned count = s3fifo_is_on(ks->shared) ? l->outgoing_count : 0;
     for (unsigned i = 0; s->ghost.sets && i < count; i++)
-        if (l->routes[i] >= QUEUES)
+        if (l->routes[i] >= ROUTE_NEW)
             ghost_prefetch(&s->ghost, record_id(l->outgoing[i]));
     for (unsigned i = 0; i < count; i++)
         record_deliver(s, l->outgoing[i], l->routes[i]);

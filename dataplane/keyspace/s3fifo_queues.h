@@ -30,6 +30,7 @@ static inline unsigned record_tag(uint64_t record)
 enum record_route {
     ROUTE_SMALL,
     ROUTE_MAIN,
+    ROUTE_PROMOTED,      /* from the small to the main queue */
     ROUTE_NEW,           /* to the main queue if the ghost set knows the key, else to the small one */
     ROUTE_EVICTED_SMALL, /* to the ghost set */
     ROUTE_EVICTED_MAIN,
@@ -47,6 +48,13 @@ struct s3fifo_upkeep {
     struct ghost rising, fading; /* being faulted in, and being unmapped */
 };
 
+/* What the policy has learned about the workload; see route_new(). */
+struct s3fifo_tuning {
+    uint64_t small_extra; /* records by which the small queue's target exceeds a tenth */
+    uint64_t growth_left; /* by how many more it may grow before the next promotion */
+    uint64_t thrashing;   /* rises with misses on keys that have just left the main queue */
+};
+
 struct s3fifo {
     struct expired_first *expired;
     _Atomic(bool) rescan; /* s3fifo_rescan(); relaxed */
@@ -54,7 +62,7 @@ struct s3fifo {
     struct record_queue queues[QUEUES];
     struct ghost ghost;
     bool wants_ghost;     /* a key was evicted while there was no ghost set */
-    uint64_t small_extra; /* records by which the small queue's target exceeds a tenth */
+    struct s3fifo_tuning tuning;
     _Alignas(CACHE_LINE) struct s3fifo_upkeep upkeep;
 };
 

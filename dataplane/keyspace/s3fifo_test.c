@@ -183,13 +183,13 @@ static double replay(struct ks *ks, unsigned (*next)(struct rng *rng, unsigned i
 
 static unsigned next_in_loop(struct rng *rng, unsigned i)
 {
-    return i % 2500;
+    return i % 3000;
 }
 
-/* LRU has no hits here, and S3-FIFO without its ghost set has none either. */
+/* LRU has no hits here, and the published algorithm has 0.45. */
 static void test_a_loop_larger_than_the_cache(void **state)
 {
-    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_loop) > 0.57);
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_loop) > 0.47);
 }
 
 /* Every other access repeats a key that was new a little earlier. */

@@ -149,7 +149,7 @@ static void drain_some(struct ks *ks, struct s3fifo *s)
         left |= q->count > 0;
         s->upkeep.unchecked[queue] = 0;
     }
-    s->small_extra = 0;
+    s->tuning = (struct s3fifo_tuning){0};
     slot_unlock(&s->lock);
     if (!left && !ghost_resize_some(ks, s, 0))
         mode_set(ks->shared, S3FIFO_OFF);
