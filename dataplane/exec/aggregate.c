@@ -2,7 +2,9 @@
 #include <inttypes.h>
 #include "check.h"
 #include "hash.h"
+#include "intset.h"
 #include "list.h"
+#include "listpack.h"
 #include "rdb_read.h"
 #include "set.h"
 #include "xstream.h"
@@ -45,7 +47,11 @@ static unsigned find_flags(const struct call *c, const struct key *key)
 static bool find(struct call *c, const struct key *key, enum obj_type type, unsigned flags,
                  struct aggregate *a)
 {
-    *a = (struct aggregate){.key = key, .type = type};
+    a->key = key;
+    a->type = type;
+    a->object = NULL;
+    a->fresh = false;
+    a->mem_bytes_before = 0;
     struct entry *e = ks_find(c->ks, key, flags);
     if (!e)
         return true;
@@ -53,8 +59,10 @@ static bool find(struct call *c, const struct key *key, enum obj_type type, unsi
         reply_error(c->reply, REPLY_WRONG_TYPE);
         return false;
     }
+    a->entry = e;
     a->object = entry_object(e);
-    a->mem_bytes_before = object_mem_bytes(type, a->object);
+    if (!is_embedded(a->object))
+        a->mem_bytes_before = object_mem_bytes(type, a->object);
     return true;
 }
 
@@ -69,6 +77,20 @@ bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type ty
     return find(c, key, type, 0, a);
 }
 
+/* Returns an empty hash, set or sorted set in a's scratch space. */
+static void *scratch_object(struct aggregate *a)
+{
+    uint8_t *block = embedded_init(a->scratch, 0, sizeof(a->scratch));
+    if (a->type == OBJ_SET) {
+        embedded_set(block, FORM_INTSET, INTSET_HEADER_BYTES);
+        intset_init(block);
+    } else {
+        embedded_set(block, FORM_LISTPACK, LISTPACK_EMPTY_BYTES);
+        listpack_init(block);
+    }
+    return block;
+}
+
 bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, struct aggregate *a)
 {
     if (!aggregate_find(c, key, type, a))
@@ -76,28 +98,47 @@ bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, s
     if (a->object)
         return true;
     a->fresh = true;
-    a->object = aggregate_object_new(type);
+    bool embeds = type == OBJ_HASH || type == OBJ_SET || type == OBJ_ZSET;
+    a->object = embeds ? scratch_object(a) : aggregate_object_new(type);
     if (!a->object)
         reply_error(c->reply, REPLY_OOM);
     return a->object;
 }
 
-bool aggregate_store(struct call *c, const struct key *key, enum obj_type type, void *object)
+/* Stores an object that is not empty. Returns its entry, or NULL after an error reply. */
+static const struct entry *store(struct call *c, const struct key *key, enum obj_type type,
+                                 void *object)
 {
-    if (object_is_void(type, object)) {
-        object_free(type, object);
-        ks_delete(c->ks, key);
-        return true;
-    }
-    struct entry *e =
-        ks_entry_object(c->ks, key, type, object_encoding(type, object), object, EXPIRY_NONE);
-    if (!e) {
+    struct entry *e = object_entry_new(c->ks, key, type, &object, EXPIRY_NONE);
+    if (e) {
+        ks_put(c->ks, key, e);
+    } else {
         call_object_free(c, type, object);
         reply_error(c->reply, REPLY_OOM);
-        return false;
     }
-    ks_put(c->ks, key, e);
+    return e;
+}
+
+bool aggregate_store(struct call *c, const struct key *key, enum obj_type type, void *object)
+{
+    if (!object_is_void(type, object))
+        return store(c, key, type, object) != NULL;
+    object_free(type, object);
+    ks_delete(c->ks, key);
     return true;
+}
+
+/* Gives a changed object an entry of the right size, if it has outgrown its entry or shrunk. */
+static void refit(struct call *c, struct aggregate *a)
+{
+    struct embedding value;
+    a->object = embedded_resolve(a->object);
+    if (is_embedded(a->object) && !entry_is_oversized(a->entry))
+        return;
+    void *moved =
+        object_embedding(a->type, a->object, &value) ? ks_embed(c->ks, a->key, &value) : NULL;
+    if (moved)
+        a->object = moved;
 }
 
 bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
@@ -107,8 +148,11 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
         object_free(a->type, a->object);
         return true;
     }
-    if (a->fresh)
-        return aggregate_store(c, a->key, a->type, a->object);
+    if (a->fresh) {
+        const struct entry *e = store(c, a->key, a->type, a->object);
+        a->object = e ? entry_object(e) : NULL;
+        return e != NULL;
+    }
     if (!changed)
         return true;
     if (object_is_void(a->type, a->object)) {
@@ -117,6 +161,7 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
     }
     int64_t delta = (int64_t)object_mem_bytes(a->type, a->object) - (int64_t)a->mem_bytes_before;
     ks_changed(c->ks, a->key, object_encoding(a->type, a->object), delta);
+    refit(c, a);
     return true;
 }
 
@@ -124,6 +169,47 @@ void call_object_free(struct call *c, enum obj_type type, void *object)
 {
     while (!object_free_some(type, object, WORK_SLICE))
         call_pace(c, WORK_SLICE);
+}
+
+/* Writes a bulk string of less than 10,000 bytes. Returns its end. */
+static inline uint8_t *bulk_write(uint8_t *to, struct slice text)
+{
+    size_t high = text.len / 100, low = text.len % 100;
+    *to++ = '$';
+    if (high >= 10)
+        *to++ = (uint8_t)reply_two_digits[2 * high];
+    if (high > 0)
+        *to++ = (uint8_t)reply_two_digits[2 * high + 1];
+    if (text.len >= 10)
+        *to++ = (uint8_t)reply_two_digits[2 * low];
+    *to++ = (uint8_t)reply_two_digits[2 * low + 1];
+    memcpy(to, "\r\n", 2);
+    bytes_copy(to + 2, text.data, text.len);
+    memcpy(to + 2 + text.len, "\r\n", 2);
+    return to + text.len + 4;
+}
+
+bool reply_listpack_object(struct call *c, const void *object)
+{
+    /* An element grows most if it is a 64-bit integer: from 10 bytes to 27. */
+    enum { GROWTH_MAX = 17, REPLY_BYTES_MAX = 2048 };
+    _Static_assert(REPLY_BYTES_MAX <= OUTBUF_EXACT_MAX, "the reply is contiguous");
+    struct container o = container_get(object);
+    if (o.form == FORM_TABLE || o.form == FORM_INTSET || o.times_at != 0 || c->reply->muted)
+        return false;
+    unsigned count = listpack_count_up_to(o.body);
+    size_t most = listpack_bytes(o.body) + GROWTH_MAX * count;
+    uint8_t *start = most <= REPLY_BYTES_MAX ? outbuf_reserve_exact(c->reply->out, most) : NULL;
+    if (!start)
+        return false;
+    char text[NUMBER_TEXT_SIZE];
+    const uint8_t *p = listpack_first(o.body);
+    uint8_t *to = start;
+    for (unsigned i = 0; i < count; i++)
+        to = bulk_write(to, listpack_take(&p, text));
+    outbuf_commit(c->reply->out, (size_t)(to - start));
+    call_pace(c, count);
+    return true;
 }
 
 static void pacer_step(void *arg, uint32_t cost)

@@ -4,6 +4,7 @@
  * The key's slot is locked by dispatch or EXEC for the whole of the handler. */
 #pragma once
 #include "command.h"
+#include "embedded.h"
 #include "notify.h"
 #include "object.h"
 #include "handler.h"
@@ -14,6 +15,9 @@ struct aggregate {
     enum obj_type type;
     bool fresh; /* made by aggregate_open(), not stored yet */
     size_t mem_bytes_before;
+    const struct entry *entry; /* that holds the object; not set while it is fresh */
+    /* A fresh hash, set or sorted set is built here, so that its entry is its only allocation. */
+    _Alignas(8) uint8_t scratch[EMBEDDED_BYTES_MAX];
 };
 
 /* Looks key up. False: it holds another type, which was replied. */
@@ -27,7 +31,8 @@ bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type ty
 bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, struct aggregate *a);
 /* Once after aggregate_open(), or aggregate_find() of a key that was found: stores a fresh object,
  * deletes the key when the object has become empty, else accounts the change. changed false:
- * nothing happened to it. False: a fresh object could not be stored, which was replied. */
+ * nothing happened to it. False: a fresh object could not be stored, which was replied.
+ * The object may move to a new entry: use only a->object afterwards, not earlier pointers. */
 bool aggregate_close(struct call *c, struct aggregate *a, bool changed);
 /* The same, and tells of it: event, and "del" when the key was deleted. For types of which an empty
  * one is none. */
@@ -48,6 +53,10 @@ struct pace call_pacer(struct call *c);
 
 /* An empty value of the type. NULL: out of memory. */
 void *aggregate_object_new(enum obj_type type);
+
+/* Replies with all elements of a short hash or set that is one listpack, without an array header.
+ * Returns false, with no reply, for any other object. */
+bool reply_listpack_object(struct call *c, const void *object);
 
 /* The limits of the configuration in force. */
 struct type_limits call_type_limits(const struct call *c);

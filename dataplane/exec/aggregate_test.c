@@ -1,8 +1,11 @@
 /* What aggregates cost is accounted as they change: after any commands the keyspace's count of a
  * key is what the object says, and nothing is left once the keys are gone. */
 #include "check.h"
+#include "hash.h"
 #include "object.h"
 #include "one_client.h"
+#include "set.h"
+#include "zset.h"
 
 static uint64_t used_bytes(void)
 {
@@ -77,6 +80,105 @@ static void changes_are_accounted(void **state)
     assert_int_equal(used_bytes(), empty);
 }
 
+/* ---- embedded objects ---- */
+
+struct shape {
+    const char *add, *remove;  /* commands */
+    const char *score, *value; /* arguments before and after an added element */
+    const char *prefix;        /* of an element's number */
+};
+
+/* Checks the invariants of the only aggregate; empty is the used memory without it. Returns true if
+ * it is embedded. */
+static bool check_stored(const char *name, size_t count, bool has_ttl, uint64_t empty)
+{
+    struct ks *ks = test_worker(node, 0)->ks;
+    struct key key = key_of(slice_str(name));
+    struct embedding value;
+    ks_lock(ks, key.slot);
+    const struct entry *e = ks_find(ks, &key, 0);
+    assert_non_null(e);
+    enum obj_type type = entry_type(e);
+    const void *object = entry_object(e);
+    if (type == OBJ_HASH)
+        hash_validate(object);
+    else if (type == OBJ_SET)
+        set_validate(object);
+    else
+        zset_validate(object);
+    ks_validate_slot(ks, key.slot);
+    assert_int_equal(object_count(type, object), count);
+    assert_int_equal(entry_encoding(e), object_encoding(type, object));
+    assert_int_equal(entry_expiry_ms(e) != EXPIRY_NONE, has_ttl);
+    assert_int_equal(used_bytes(), empty + entry_mem_bytes(e) + object_mem_bytes(type, object));
+    bool embedded = entry_is_embedded(e);
+    assert_int_equal(embedded, object_embedding(type, object, &value));
+    assert_false(entry_is_oversized(e));
+    ks_unlock(ks, key.slot);
+    return embedded;
+}
+
+/* Grows a value beyond all limits of embedding and shrinks it again. TTLs and names of all lengths
+ * shift the block within the entry. */
+static void grow_and_shrink(const struct shape *shape, uint64_t empty)
+{
+    enum { COUNT = 300 };
+    char command[512], name[160] = "{k}";
+    bool has_ttl = false;
+    for (unsigned step = 1; step < 2 * COUNT; step++) {
+        bool grows = step <= COUNT;
+        unsigned element = grows ? step : step - COUNT, count = grows ? step : 2 * COUNT - step;
+        snprintf(command, sizeof(command), "%s %s %s %s%u %s", grows ? shape->add : shape->remove,
+                 name, grows ? shape->score : "", shape->prefix, element * 1000,
+                 grows ? shape->value : "");
+        run(command);
+        bool embedded = check_stored(name, count, has_ttl, empty);
+        assert_true(embedded || step > 15);
+        if (step % 3 == 0) {
+            has_ttl = !has_ttl;
+            snprintf(command, sizeof(command), has_ttl ? "expire %s 1000" : "persist %s", name);
+        } else {
+            int old_len = snprintf(command, sizeof(command), "rename %s ", name);
+            snprintf(name, sizeof(name), "{k}%0*u", (int)(step % 140), step);
+            snprintf(command + old_len, sizeof(name), "%s", name);
+        }
+        run(command);
+        check_stored(name, count, has_ttl, empty);
+    }
+    snprintf(command, sizeof(command), "del %s", name);
+    run(command);
+    assert_int_equal(used_bytes(), empty);
+}
+
+static void small_values_are_one_allocation(void **state)
+{
+#define TEN "0123456789"
+    static const struct shape shapes[] = {
+        {"hset", "hdel", "", "value", "field"},
+        {"hset", "hdel", "", "x" TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN, "field"},
+        {"sadd", "srem", "", "", ""},
+        {"sadd", "srem", "", "", "9000000000"},
+        {"sadd", "srem", "", "", "member" TEN},
+        {"zadd", "zrem", "1.5", "", "member" TEN},
+    };
+    run("set {k}neighbour x");
+    for (size_t i = 0; i < count_of(shapes); i++)
+        grow_and_shrink(&shapes[i], used_bytes());
+}
+
+static void field_ttls_move_a_hash_out_and_back(void **state)
+{
+    run("set {k}neighbour x");
+    uint64_t empty = used_bytes();
+    run("hset k a 1 b 2");
+    run("hexpire k 1000 fields 1 a");
+    assert_false(check_stored("k", 2, false, empty));
+    run("hpersist k fields 1 a");
+    assert_true(check_stored("k", 2, false, empty));
+    run("hsetex k ex 1000 fields 1 c 3");
+    assert_false(check_stored("k", 3, false, empty));
+}
+
 /* The same contents cost the same, however they came to be. */
 static void results_cost_what_they_hold(void **state)
 {
@@ -138,6 +240,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(changes_are_accounted),
+        TEST(small_values_are_one_allocation),
+        TEST(field_ttls_move_a_hash_out_and_back),
         TEST(results_cost_what_they_hold),
         TEST(only_reads_count_as_hits_and_misses),
     };

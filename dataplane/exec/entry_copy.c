@@ -21,8 +21,7 @@ static struct entry *object_copy_under(struct call *c, const struct key *key, co
     void *object = object_copy(entry_type(e), entry_object(e), &pace);
     if (!object)
         return NULL;
-    struct entry *copy =
-        ks_entry_object(c->ks, key, entry_type(e), entry_encoding(e), object, entry_expiry_ms(e));
+    struct entry *copy = object_entry_new(c->ks, key, entry_type(e), &object, entry_expiry_ms(e));
     if (!copy)
         call_object_free(c, entry_type(e), object);
     return copy;

@@ -1,6 +1,7 @@
 #include "cut.h"
 #include <stdlib.h>
 #include "cut_set.h"
+#include "embedded.h"
 #include "ks_internal.h"
 
 #define SLOT_PASSED UINT64_MAX /* no bucket begins there */
@@ -88,7 +89,11 @@ static bool is_open(const struct cut_slot *s, uint64_t hash)
 static bool is_large(const struct ks *ks, const struct entry *e, int64_t bytes_max)
 {
     enum obj_type type = entry_type(e);
-    return type != OBJ_STRING && entry_object_bytes(e) > bytes_max;
+    if (type == OBJ_STRING)
+        return false;
+    const void *object = entry_object(e);
+    return (is_embedded(object) ? (int64_t)embedded_room(object) : entry_object_bytes(e)) >
+           bytes_max;
 }
 
 /* Calls each() for the entries with the hash: one, since hashes are as good as unique, but the cut

@@ -3,6 +3,7 @@
 #include "bigstr.h"
 #include "check.h"
 #include "config.h"
+#include "embedded.h"
 #include "ks_memory.h"
 
 #define KEY_LEN_MAX ((size_t)UINT32_MAX >> 1)
@@ -32,14 +33,36 @@ static bool spec_is_inline(const struct entry_spec *spec)
     return spec->type == OBJ_STRING && spec->enc_stored != ENC_STORED_BIG;
 }
 
-static size_t spec_bytes(const struct entry_spec *spec)
+/* Returns the offset of what follows the key. */
+static size_t spec_value_offset(const struct entry_spec *spec)
 {
     size_t bytes = sizeof(struct entry) + varint_len(spec->key.len) + spec->key.len;
     if (spec->expiry_ms != EXPIRY_NONE)
         bytes += 8;
-    if (spec_is_inline(spec))
-        return bytes + varint_len(spec->value.len) + spec->value.len;
-    return bytes + (spec->type == OBJ_STRING ? 8 : 16);
+    return spec_is_inline(spec) ? bytes + varint_len(spec->value.len) : bytes;
+}
+
+/* Returns the size of an aggregate's entry whose block starts at offset. The block gets the rest of
+ * the size class to grow into. */
+static size_t aggregate_entry_bytes(size_t offset, size_t block_bytes)
+{
+    size_t needed = block_bytes > EMBEDDED_POINTER_BYTES ? block_bytes : EMBEDDED_POINTER_BYTES;
+    size_t bytes = ks_mem_usable(offset + needed), most = offset / 8 * 8 + EMBEDDED_ROOM_MAX;
+    return bytes < most ? bytes : most;
+}
+
+static const uint8_t *parts_block(const struct entry *e, const struct entry_parts *parts)
+{
+    const uint8_t *start = (const uint8_t *)e;
+    return start + embedded_offset((size_t)(parts->value - start));
+}
+
+/* Returns the address of an aggregate's block, which may be forwarded. */
+static uint8_t *entry_block(const struct entry *e)
+{
+    struct entry_parts parts = entry_split(e);
+    CHECK(head_type(parts.head) != OBJ_STRING);
+    return (uint8_t *)(uintptr_t)parts_block(e, &parts);
 }
 
 struct entry *entry_new_short(struct slice key, struct slice value, enum obj_encoding enc,
@@ -52,11 +75,12 @@ struct entry *entry_new_short(struct slice key, struct slice value, enum obj_enc
     return e;
 }
 
-struct entry *entry_new(const struct entry_spec *spec)
+/* Allocates an entry and fills in everything up to the end of the key. */
+static inline struct entry *entry_begin(const struct entry_spec *spec, size_t bytes)
 {
     if (spec->key.len > KEY_LEN_MAX)
         return NULL;
-    struct entry *e = ks_mem_alloc(spec_bytes(spec));
+    struct entry *e = ks_mem_alloc(bytes);
     if (!e)
         return NULL;
     uint32_t head =
@@ -70,16 +94,46 @@ struct entry *entry_new(const struct entry_spec *spec)
         at += 8;
     }
     atomic_init(&e->head, head);
-    if (spec->key.len)
-        memcpy(at, spec->key.data, spec->key.len);
-    at += spec->key.len;
-    if (!spec_is_inline(spec)) {
-        memcpy(at, &spec->pointer, 8);
-        if (spec->type != OBJ_STRING)
-            memset(at + 8, 0, 8);
-    } else if (spec->value.len) {
-        memcpy(at, spec->value.data, spec->value.len);
+    bytes_copy(at, spec->key.data, spec->key.len);
+    return e;
+}
+
+struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form)
+{
+    size_t area = spec_value_offset(spec);
+    size_t bytes = aggregate_entry_bytes(embedded_offset(area), spec->value.len);
+    struct entry *e = entry_begin(spec, bytes);
+    if (!e)
+        return NULL;
+    uint8_t *block = embedded_init(e, area, bytes);
+    if (form == EMBEDDED_FORWARDED) {
+        embedded_forward(block, spec->pointer);
+    } else {
+        embedded_set(block, form, spec->value.len);
+        memcpy(block, spec->value.data, spec->value.len);
     }
+    return e;
+}
+
+static struct entry *entry_new_aggregate(struct entry_spec spec)
+{
+    spec.pointer = embedded_resolve(spec.pointer);
+    spec.value = slice_from(spec.pointer, 0);
+    if (!is_embedded(spec.pointer))
+        return entry_new_embedded(&spec, EMBEDDED_FORWARDED);
+    spec.value.len = embedded_bytes(spec.pointer);
+    return entry_new_embedded(&spec, embedded_form(spec.pointer));
+}
+
+struct entry *entry_new(const struct entry_spec *spec)
+{
+    if (spec->type != OBJ_STRING)
+        return entry_new_aggregate(*spec);
+    struct slice value = spec_is_inline(spec) ? spec->value : slice_from(&spec->pointer, 8);
+    size_t offset = spec_value_offset(spec);
+    struct entry *e = entry_begin(spec, offset + value.len);
+    if (e && value.len > 0)
+        memcpy((uint8_t *)e + offset, value.data, value.len);
     return e;
 }
 
@@ -89,7 +143,10 @@ size_t entry_alloc_bytes(const struct entry *e)
     size_t bytes = (size_t)(parts.value - (const uint8_t *)e);
     if (head_is_inline(parts.head))
         return bytes + parts.value_len;
-    return bytes + (head_type(parts.head) == OBJ_STRING ? 8 : 16);
+    if (head_type(parts.head) == OBJ_STRING)
+        return bytes + 8;
+    const uint8_t *block = parts_block(e, &parts);
+    return (size_t)(block - (const uint8_t *)e) + embedded_room(block);
 }
 
 void entry_free(struct entry *e)
@@ -199,18 +256,34 @@ size_t entry_string_len(const struct entry *e)
 
 void *entry_object(const struct entry *e)
 {
-    struct entry_parts parts = entry_split(e);
-    CHECK(head_type(parts.head) != OBJ_STRING);
-    return entry_pointer(&parts);
+    return embedded_resolve(entry_block(e));
+}
+
+bool entry_is_embedded(const struct entry *e)
+{
+    return entry_type(e) != OBJ_STRING && embedded_form(entry_block(e)) != EMBEDDED_FORWARDED;
+}
+
+bool entry_is_oversized(const struct entry *e)
+{
+    const uint8_t *block = entry_block(e);
+    size_t offset = (size_t)(block - (const uint8_t *)e);
+    return embedded_form(block) != EMBEDDED_FORWARDED &&
+           aggregate_entry_bytes(offset, embedded_bytes(block)) < offset + embedded_room(block);
 }
 
 int64_t entry_object_bytes(const struct entry *e)
 {
-    struct entry_parts parts = entry_split(e);
-    int64_t bytes = 0;
-    if (head_type(parts.head) != OBJ_STRING)
-        memcpy(&bytes, parts.value + 8, 8);
-    return bytes;
+    if (entry_type(e) == OBJ_STRING)
+        return 0;
+    const uint8_t *block = entry_block(e);
+    if (embedded_form(block) != EMBEDDED_FORWARDED)
+        return 0;
+    uint32_t low;
+    int16_t high;
+    memcpy(&low, block + 5, 4);
+    memcpy(&high, block + 9, 2);
+    return high * (INT64_C(1) << 32) + low;
 }
 
 int64_t entry_value_bytes(const struct entry *e)
@@ -223,9 +296,11 @@ int64_t entry_value_bytes(const struct entry *e)
 
 void entry_object_bytes_set(struct entry *e, int64_t bytes)
 {
-    struct entry_parts parts = entry_split(e);
-    CHECK(head_type(parts.head) != OBJ_STRING);
-    memcpy(e->rest + (parts.value + 8 - e->rest), &bytes, 8);
+    uint8_t *block = entry_block(e);
+    if (embedded_form(block) == EMBEDDED_FORWARDED)
+        memcpy(block + 5, &bytes, 6);
+    else
+        CHECK(bytes == 0);
 }
 
 static void head_change(struct entry *e, uint32_t mask, uint32_t bits)

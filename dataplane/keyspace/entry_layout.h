@@ -1,8 +1,9 @@
 /* How an entry lies in memory (inside keyspace/ only):
  *
- *   head 4 | key length 1-5 | value length 1-2 [1] | expiry 8 [2] | key | value [1] or pointer 8
- * [3] and object bytes 8 [4] [1] string inside the entry   [2] if the head says so   [3] large
- * string or aggregate [4] aggregates: what ks_changed() accounted; under the slot's lock only
+ *   head 4 | key length 1-5 | value length 1-2 [1] | expiry 8 [2] | key | value [1] [3] [4]
+ *
+ * [1] a string inside the entry   [2] if the head says so   [3] a large string: its pointer
+ * [4] an aggregate: its object area (embedded.h), which changes under the slot's lock
  *
  * head: bits 0-2 type, 3-6 encoding (15: large string), 7 has an expiry, 8-31 LRU or LFU.
  * A 10-byte key with a 32-byte value is 48 bytes, exactly one size class.

@@ -1,4 +1,5 @@
 #include "bigstr.h"
+#include "embedded.h"
 #include "ks_internal.h"
 #include "plain.h"
 #include "reserve.h"
@@ -101,6 +102,51 @@ struct entry *ks_entry_object(struct ks *ks, const struct key *key, enum obj_typ
                               .expiry_ms = expiry_ms,
                               .pointer = object};
     return entry_make(ks, &spec);
+}
+
+static struct entry_spec embedding_spec(const struct key *key, const struct embedding *value,
+                                        int64_t expiry_ms)
+{
+    return (struct entry_spec){.key = key->name,
+                               .type = value->type,
+                               .enc_stored = value->encoding,
+                               .expiry_ms = expiry_ms,
+                               .value = value->block};
+}
+
+struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const struct embedding *value,
+                                int64_t expiry_ms)
+{
+    if (!entry_permitted(ks))
+        return NULL;
+    struct entry_spec spec = embedding_spec(key, value, expiry_ms);
+    spec.clock = entry_clock_new(ks_now(ks));
+    struct entry *e = entry_new_embedded(&spec, value->form);
+    if (!e)
+        stock_release(&ks->p->stock);
+    return e;
+}
+
+void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *value)
+{
+    if (retired_full(ks))
+        return NULL;
+    bool begun = section_begin(ks, key->slot);
+    struct place place;
+    struct entry *old = index_find(section_root(ks, key->slot), key->hash, key->name, &place);
+    CHECK(old && entry_encoding(old) == value->encoding);
+    struct entry_spec spec = embedding_spec(key, value, entry_expiry_ms(old));
+    spec.clock = entry_head(old) >> HEAD_CLOCK_SHIFT;
+    struct entry *e = entry_new_embedded(&spec, value->form);
+    if (e) {
+        ks_used_add(ks, (int64_t)entry_mem_bytes(e));
+        index_replace(&place, key->hash, e);
+        ks->p->found.entry = NULL;
+        retire_item(ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)old, 0,
+                    entry_mem_bytes(old) + (size_t)entry_object_bytes(old));
+    }
+    section_end(ks, key->slot, begun);
+    return e ? entry_object(e) : NULL;
 }
 
 void ks_entry_discard(struct ks *ks, struct entry *e)

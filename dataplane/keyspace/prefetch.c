@@ -1,4 +1,5 @@
 #include "prefetch.h"
+#include "embedded.h"
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
@@ -82,9 +83,12 @@ void ks_prefetch_object(const struct entry *e)
     if (entry_type(e) == OBJ_STRING)
         return;
     const char *object = entry_object(e);
-    __builtin_prefetch(object);
-    if (entry_type(e) == OBJ_STREAM)
-        __builtin_prefetch(object + CACHE_LINE);
+    size_t bytes = entry_type(e) == OBJ_STREAM ? CACHE_LINE + 1 : 1;
+    if (is_embedded(object))
+        bytes = embedded_room((const uint8_t *)object);
+    for (const char *line = object - (uintptr_t)object % CACHE_LINE; line < object + bytes;
+         line += CACHE_LINE)
+        __builtin_prefetch(line);
 }
 
 /* A deliberate data race with the holder of the slot lock: the value is only used for a
@@ -98,7 +102,10 @@ void ks_prefetch_elements(const struct entry *e)
 {
     if (entry_type(e) == OBJ_STRING)
         return;
-    const char *elements = first_word(entry_object(e));
+    const void *object = entry_object(e);
+    if (is_embedded(object))
+        return;
+    const char *elements = first_word(object);
     __builtin_prefetch(elements);
     __builtin_prefetch(elements + CACHE_LINE);
 }

@@ -3,6 +3,7 @@
 #include <time.h>
 #include "bigstr.h"
 #include "bucket.h"
+#include "embedded.h"
 #include "ks_internal.h"
 #include "qsbr.h"
 #include "reserve.h"
@@ -137,7 +138,7 @@ static void value_detach(struct ks *ks, struct entry *e, bool counted)
     uint32_t head = entry_head(e);
     retire->value_head = head & HEAD_FLAGS;
     retire->value = entry_big(e);
-    if (!retire->value) {
+    if (!retire->value && !entry_is_embedded(e)) {
         retire->value = entry_object(e);
         retire->value_left = ks->shared->ops[head_type(head)]->count(
             retire->value, (enum obj_encoding)head_enc(head));
@@ -187,7 +188,7 @@ static void flushed_entry_free(void *arg, struct entry *e)
     struct flush_free *f = arg;
     f->entries++;
     f->bytes += (int64_t)entry_mem_bytes(e) + entry_value_bytes(e);
-    if (head_is_inline(entry_head(e)))
+    if (head_is_inline(entry_head(e)) || entry_is_embedded(e))
         entry_free(e);
     else
         retire_item(f->ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)e, 0, 0);

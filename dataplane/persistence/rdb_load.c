@@ -141,14 +141,13 @@ static enum rdb_result burst_store(struct rdb_load *l)
     return l->burst_len == 0 ? RDB_DONE : wrong(l, RDB_INVALID, "duplicate key");
 }
 
-static struct entry *entry_make(struct rdb_load *l, const struct rdb_value *v)
+static struct entry *entry_make(struct rdb_load *l, struct rdb_value *v)
 {
     struct ks *ks = l->options.ks;
     struct key key = {.name = l->file.name};
     int64_t expiry_ms = l->file.expiry_ms;
     if (v->object)
-        return ks_entry_object(ks, &key, v->type, object_encoding(v->type, v->object), v->object,
-                               expiry_ms);
+        return object_entry_new(ks, &key, v->type, &v->object, expiry_ms);
     if (v->big)
         return ks_entry_big(ks, &key, v->big, expiry_ms);
     return ks_entry_string(ks, &key, v->text, expiry_ms);

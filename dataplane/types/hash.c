@@ -9,11 +9,7 @@
 
 struct hash *hash_from_listpack(uint8_t *lp)
 {
-    struct hash *h = malloc(sizeof(*h));
-    if (!h)
-        return NULL;
-    *h = (struct hash){.body = lp, .encoding = ENC_LISTPACK};
-    return h;
+    return container_new(lp, FORM_LISTPACK);
 }
 
 struct hash *hash_new(void)
@@ -27,16 +23,19 @@ struct hash *hash_new(void)
 
 bool hash_free_some(struct hash *h, uint32_t budget)
 {
+    struct container *c = container_allocated(h);
+    if (!c)
+        return true;
     if (hash_has_times(h)) {
         if (!zset_free_some(hash_ttl(h), budget))
             return false;
-        h->times_at = 0;
+        c->times_at = 0;
     }
-    if (h->encoding == ENC_LISTPACK)
-        free(h->body);
-    else if (!dict_free_some(h->body, budget))
+    if (c->form != FORM_TABLE)
+        free(c->body);
+    else if (!dict_free_some(c->body, budget))
         return false;
-    free(h);
+    free(c);
     return true;
 }
 
@@ -49,19 +48,22 @@ enum obj_encoding hash_encoding(const struct hash *h)
 {
     if (hash_has_times(h))
         return hash_is_compact(h) ? ENC_LISTPACK_TIMES : ENC_HASHTABLE_TIMES;
-    return (enum obj_encoding)h->encoding;
+    return hash_is_compact(h) ? ENC_LISTPACK : ENC_HASHTABLE;
 }
 
 size_t hash_count(const struct hash *h)
 {
-    return h->encoding == ENC_LISTPACK ? listpack_count(h->body) / 2 : dict_count(h->body);
+    struct container c = container_get(h);
+    return c.form == FORM_TABLE ? dict_count(c.body) : listpack_count(c.body) / 2;
 }
 
 size_t hash_mem_bytes(const struct hash *h)
 {
-    size_t body =
-        h->encoding == ENC_LISTPACK ? listpack_mem_bytes(h->body) : dict_mem_bytes(h->body);
-    return mem_class_bytes(sizeof(*h)) + body +
+    const struct container *c = container_allocated(h);
+    if (!c)
+        return 0;
+    size_t body = c->form == FORM_TABLE ? dict_mem_bytes(c->body) : listpack_mem_bytes(c->body);
+    return mem_class_bytes(sizeof(*c)) + body +
            (hash_has_times(h) ? zset_mem_bytes(hash_ttl(h)) : 0);
 }
 
@@ -84,34 +86,48 @@ static struct dict *pairs_to_dict(const struct hash *h, const struct pace *pace)
     return d;
 }
 
+static bool listpack_to_dict(struct hash *h)
+{
+    struct dict *d = pairs_to_dict(h, NULL);
+    if (d && container_replace(h, d, FORM_TABLE))
+        return true;
+    if (d)
+        dict_free(d);
+    return false;
+}
+
+/* Returns true if lp, with that many more bytes, is within the limits of FORM_LISTPACK_TABLE. */
+static bool serves_as_table(const uint8_t *lp, size_t added_bytes)
+{
+    return listpack_count_up_to(lp) <= 2 * LISTPACK_TABLE_ITEMS_MAX &&
+           listpack_bytes(lp) + added_bytes <= LISTPACK_TABLE_BYTES_MAX;
+}
+
 bool hash_convert(struct hash *h)
 {
-    if (h->encoding != ENC_LISTPACK)
+    struct container c = container_get(h);
+    if (c.form != FORM_LISTPACK)
         return true;
-    struct dict *d = pairs_to_dict(h, NULL);
-    if (!d)
-        return false;
-    free(h->body);
-    h->body = d;
-    h->encoding = ENC_HASHTABLE;
+    if (!serves_as_table(c.body, 0))
+        return listpack_to_dict(h);
+    container_form_set(h, FORM_LISTPACK_TABLE);
     return true;
 }
 
 struct hash *hash_copy(const struct hash *h, const struct pace *pace)
 {
-    struct hash *copy = malloc(sizeof(*copy));
+    struct container c = container_get(h);
+    struct container *copy = container_new(NULL, c.form);
     if (!copy)
         return NULL;
-    *copy = (struct hash){.encoding = h->encoding};
-    copy->body =
-        h->encoding == ENC_LISTPACK ? (void *)listpack_copy(h->body) : pairs_to_dict(h, pace);
+    copy->body = c.form == FORM_TABLE ? (void *)pairs_to_dict(h, pace) : listpack_copy(c.body);
     if (!copy->body) {
         free(copy);
         return NULL;
     }
-    if (!hash_has_times(h) || hash_ttl_copy(copy, h, pace))
-        return copy;
-    hash_free(copy);
+    if (!hash_has_times(h) || hash_ttl_copy((struct hash *)copy, h, pace))
+        return (struct hash *)copy;
+    hash_free((struct hash *)copy);
     return NULL;
 }
 
@@ -122,32 +138,26 @@ static const uint8_t *pair_find(const uint8_t *lp, struct slice field)
     return listpack_find(listpack_first(lp), &needle, 1);
 }
 
-static enum hash_result pair_append(uint8_t **lp, struct slice field, struct slice value)
-{
-    if (!listpack_append(lp, field))
-        return HASH_NO_MEMORY;
-    if (!listpack_append(lp, value)) {
-        listpack_delete(lp, listpack_last(*lp), 1);
-        return HASH_NO_MEMORY;
-    }
-    return HASH_ADDED;
-}
-
 static enum hash_result pair_set(uint8_t **lp, struct slice field, struct slice value)
 {
     const uint8_t *p = pair_find(*lp, field);
     if (!p)
-        return pair_append(lp, field, value);
+        return listpack_insert_pair(lp, NULL, field, value) ? HASH_ADDED : HASH_NO_MEMORY;
     return listpack_replace(lp, listpack_next(p), value) ? HASH_UPDATED : HASH_NO_MEMORY;
 }
 
-static bool pair_fits(const struct hash *h, struct slice field, struct slice value,
-                      const struct type_limits *limits)
+/* Converts a listpack that must not take the pair as it is. Returns false when out of memory. */
+static bool pair_make_room(struct hash *h, struct slice field, struct slice value,
+                           const struct type_limits *limits)
 {
+    enum { PAIR_OVERHEAD_MAX = 20 };
+    struct container c = container_get(h);
     uint64_t max = (uint64_t)limits->hash_listpack_value_bytes;
-    if (field.len > max || value.len > max)
-        return false;
-    return listpack_fits(h->body, listpack_entry_bytes(field) + listpack_entry_bytes(value));
+    size_t bytes = field.len + value.len + PAIR_OVERHEAD_MAX;
+    if (c.form == FORM_TABLE || (c.form == FORM_LISTPACK && field.len <= max && value.len <= max &&
+                                 listpack_fits(c.body, bytes)))
+        return true;
+    return serves_as_table(c.body, bytes) ? hash_convert(h) : listpack_to_dict(h);
 }
 
 /* ---- what takes a change back ---- */
@@ -177,19 +187,21 @@ enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice
 {
     if (undo_logs_any())
         field_note(h, field);
-    if (h->encoding == ENC_LISTPACK && !pair_fits(h, field, value, limits) && !hash_convert(h))
+    if (!pair_make_room(h, field, value, limits))
         return HASH_NO_MEMORY;
-    if (h->encoding == ENC_LISTPACK) {
-        uint8_t *lp = h->body;
+    struct container c = container_get(h);
+    if (c.form != FORM_TABLE) {
+        uint8_t *lp = c.body;
         enum hash_result result = pair_set(&lp, field, value);
-        h->body = lp;
+        container_body_set(h, lp);
         /* Also for a field that was there: the limit may be a lower one by now. Without memory for
          * a table it stays compact until the next change. */
-        if (result != HASH_NO_MEMORY && hash_count(h) > (uint64_t)limits->hash_listpack_entries)
+        if (result != HASH_NO_MEMORY &&
+            listpack_count(lp) / 2 > (uint64_t)limits->hash_listpack_entries)
             (void)!hash_convert(h);
         return result;
     }
-    switch (dict_put(h->body, field, value)) {
+    switch (dict_put(c.body, field, value)) {
     case DICT_ADDED:
         return HASH_ADDED;
     case DICT_UPDATED:
@@ -203,7 +215,7 @@ enum hash_result hash_set(struct hash *h, struct slice field, struct slice value
                           const struct type_limits *limits)
 {
     enum hash_result result = hash_set_value(h, field, value, limits);
-    if (hash_has_times(h) && result == HASH_UPDATED)
+    if (result == HASH_UPDATED && hash_has_times(h))
         hash_time_set(h, field, EXPIRY_NONE, limits);
     return result;
 }
@@ -211,14 +223,15 @@ enum hash_result hash_set(struct hash *h, struct slice field, struct slice value
 bool hash_get(const struct hash *h, struct slice field, struct slice *value,
               char text[NUMBER_TEXT_SIZE])
 {
-    if (h->encoding != ENC_LISTPACK) {
+    struct container c = container_get(h);
+    if (c.form == FORM_TABLE) {
         struct dict_item item;
-        if (!dict_find(h->body, field, &item))
+        if (!dict_find(c.body, field, &item))
             return false;
         *value = item.value;
         return true;
     }
-    const uint8_t *p = pair_find(h->body, field);
+    const uint8_t *p = pair_find(c.body, field);
     if (!p)
         return false;
     *value = listpack_get(listpack_next(p), text);
@@ -227,14 +240,15 @@ bool hash_get(const struct hash *h, struct slice field, struct slice *value,
 
 static bool pair_delete(struct hash *h, struct slice field)
 {
-    if (h->encoding != ENC_LISTPACK)
-        return dict_delete(h->body, field);
-    uint8_t *lp = h->body;
+    struct container c = container_get(h);
+    if (c.form == FORM_TABLE)
+        return dict_delete(c.body, field);
+    uint8_t *lp = c.body;
     const uint8_t *p = pair_find(lp, field);
     if (!p)
         return false;
     listpack_delete(&lp, p, 2);
-    h->body = lp;
+    container_body_set(h, lp);
     return true;
 }
 
@@ -256,27 +270,25 @@ void hash_iter_init(struct hash_iter *it, const struct hash *h)
 void hash_iter_init_seen(struct hash_iter *it, const struct hash *h, int64_t now_ms,
                          const struct pace *pace)
 {
+    struct container c = container_get(h);
     it->hash = h;
     it->pace = pace;
     it->now_ms = hash_has_times(h) ? now_ms : HASH_SEE_ALL;
-    if (h->encoding == ENC_LISTPACK)
-        it->p = listpack_first(h->body);
-    else
-        dict_iter_init(&it->dict, h->body);
+    it->p = c.form == FORM_TABLE ? NULL : listpack_first(c.body);
+    dict_iter_init(&it->dict, c.form == FORM_TABLE ? c.body : NULL);
 }
 
 /* Reads the pair at p; the element after it. */
 static const uint8_t *pair_read(const uint8_t *p, struct hash_item *item)
 {
-    item->field = listpack_get(p, item->field_text);
-    p = listpack_next(p);
+    item->field = listpack_take(&p, item->field_text);
     item->value = listpack_get(p, item->value_text);
     return listpack_next(p);
 }
 
 static bool pair_next(struct hash_iter *it, struct hash_item *item)
 {
-    if (it->hash->encoding != ENC_LISTPACK) {
+    if (it->dict.dict) {
         struct dict_item pair;
         if (!dict_iter_next(&it->dict, &pair))
             return false;
@@ -303,21 +315,23 @@ bool hash_iter_next(struct hash_iter *it, struct hash_item *item)
 
 void hash_random(const struct hash *h, struct rng *rng, struct hash_item *item)
 {
-    if (h->encoding != ENC_LISTPACK) {
-        struct dict_item pair = dict_random(h->body, rng);
+    struct container c = container_get(h);
+    if (c.form == FORM_TABLE) {
+        struct dict_item pair = dict_random(c.body, rng);
         item->field = pair.key;
         item->value = pair.value;
         return;
     }
     uint64_t index = rng_below(rng, hash_count(h));
-    pair_read(listpack_seek(h->body, (int64_t)index * 2), item);
+    pair_read(listpack_seek(c.body, (int64_t)index * 2), item);
 }
 
 uint64_t hash_scan(const struct hash *h, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
-    if (h->encoding != ENC_LISTPACK)
-        return dict_scan(h->body, cursor, each, arg);
+    struct container c = container_get(h);
+    if (c.form == FORM_TABLE)
+        return dict_scan(c.body, cursor, each, arg);
     struct hash_iter it;
     struct hash_item item;
     hash_iter_init(&it, h);
@@ -344,13 +358,15 @@ static void times_validate(const struct hash *h)
 
 void hash_validate(const struct hash *h)
 {
+    struct container c = container_get(h);
     if (hash_has_times(h))
         times_validate(h);
-    if (h->encoding != ENC_LISTPACK) {
-        CHECK(h->encoding == ENC_HASHTABLE);
-        dict_validate(h->body);
+    if (c.form == FORM_TABLE) {
+        dict_validate(c.body);
         return;
     }
-    struct slice blob = slice_from(h->body, listpack_bytes(h->body));
+    struct slice blob = slice_from(c.body, listpack_bytes(c.body));
+    CHECK(c.form == FORM_LISTPACK || c.form == FORM_LISTPACK_TABLE);
+    CHECK(!is_embedded(c.body) || embedded_bytes(c.body) == blob.len);
     CHECK(hash_count(h) == 0 || listpack_pairs_validate(blob));
 }

@@ -1,6 +1,7 @@
 /* A hash: fields with values, as a listpack of pairs in insertion order while small, else as a
  * dict. The limits are Redis' (hash-max-listpack-entries, hash-max-listpack-value); a hash never
- * goes back to a listpack.
+ * goes back to a listpack. Beyond those limits, a hash with few bytes is still stored as a listpack,
+ * but reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
  *
  * Fields with a time to live stand in a sorted set beside the body, the time as their score. It is
  * there while some field has one, so a hash without such fields is as if there were none. Nothing
@@ -10,17 +11,14 @@
  * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
 #pragma once
 #include "check.h"
+#include "container.h"
 #include "dict.h"
 #include "numbers.h"
 #include "object.h"
 
 struct zset;
 
-struct hash {
-    void *body;             /* a listpack or a struct dict */
-    uint64_t encoding : 8;  /* of body */
-    uint64_t times_at : 56; /* address of the fields' times, 0: none has one */
-};
+struct hash; /* see container.h */
 
 struct hash_item {
     struct slice field, value;
@@ -40,7 +38,7 @@ bool hash_free_some(struct hash *h, uint32_t budget);
 enum obj_encoding hash_encoding(const struct hash *h);
 static inline bool hash_is_compact(const struct hash *h)
 {
-    return h->encoding == ENC_LISTPACK;
+    return container_get(h).form == FORM_LISTPACK;
 }
 size_t hash_count(const struct hash *h);
 size_t hash_mem_bytes(const struct hash *h);
@@ -56,7 +54,7 @@ enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice
 bool hash_get(const struct hash *h, struct slice field, struct slice *value,
               char text[NUMBER_TEXT_SIZE]);
 bool hash_delete(struct hash *h, struct slice field);
-/* Becomes a dict (nothing to do when it is one). False: no memory. */
+/* Gives it the encoding of a dict, if it does not have it. False: no memory. */
 bool hash_convert(struct hash *h);
 /* A copy; NULL: no memory. */
 struct hash *hash_copy(const struct hash *h, const struct pace *pace);
@@ -65,7 +63,7 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace);
 struct hash_iter {
     const struct hash *hash;
     const uint8_t *p;
-    struct dict_iter dict;
+    struct dict_iter dict;   /* dict.dict is NULL for a listpack */
     int64_t now_ms;          /* fields whose time has passed then are left out … */
     const struct pace *pace; /* … which may be many in a row */
 };
@@ -89,7 +87,7 @@ uint64_t hash_scan(const struct hash *h, uint64_t cursor,
 
 static inline bool hash_has_times(const struct hash *h)
 {
-    return likely_false(h->times_at != 0);
+    return likely_false(container_get(h).times_at != 0);
 }
 /* Of all fields that have one, earliest first; NULL: none has. */
 struct zset *hash_ttl(const struct hash *h);

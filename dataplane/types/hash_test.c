@@ -203,7 +203,7 @@ static void test_times_cost_nothing_without_any(void **state)
     hash_set(h, slice_str("a"), slice_str("1"), &limits);
     hash_set(h, slice_str("b"), slice_str("1"), &limits);
     size_t bytes = hash_mem_bytes(h);
-    assert_int_equal(sizeof(*h), 16);
+    assert_int_equal(sizeof(struct container), 16);
     assert_true(hash_time_set(h, slice_str("a"), HASH_TIME_MAX, &limits));
     assert_int_equal(hash_time(h, slice_str("a")), HASH_TIME_MAX);
     assert_int_equal(hash_encoding(h), ENC_LISTPACK_TIMES);

@@ -3,12 +3,12 @@
 
 struct zset *hash_ttl(const struct hash *h)
 {
-    return (struct zset *)(uintptr_t)h->times_at; // NOLINT(performance-no-int-to-ptr)
+    return (struct zset *)(uintptr_t)container_get(h).times_at; // NOLINT(*-no-int-to-ptr)
 }
 
 static void times_set(struct hash *h, const struct zset *times)
 {
-    h->times_at = (uintptr_t)times & ((UINT64_C(1) << 56) - 1);
+    container_allocated(h)->times_at = (uintptr_t)times & ((UINT64_C(1) << 56) - 1);
 }
 
 bool hash_ttl_copy(struct hash *to, const struct hash *from, const struct pace *pace)
@@ -56,14 +56,15 @@ static void time_remove(struct hash *h, struct slice field)
 
 void hash_delete_first(struct hash *h, uint64_t count)
 {
-    struct hash body = {.body = h->body, .encoding = h->encoding}; /* a view without the TTLs */
+    struct container view = container_get(h);
+    view.times_at = 0; /* so that a deletion leaves the TTLs alone */
     struct zset *times = hash_ttl(h);
     struct zset_iter it;
     struct zset_item item;
     zset_iter_init(&it, times, 0, false);
     for (uint64_t i = 0; i < count; i++)
-        CHECK(zset_iter_next(&it, &item) && hash_delete(&body, item.member));
-    h->body = body.body;
+        CHECK(zset_iter_next(&it, &item) && hash_delete((struct hash *)&view, item.member));
+    container_body_set(h, view.body);
     if (count == zset_count(times))
         times_drop(h);
     else
@@ -77,6 +78,8 @@ bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
         time_remove(h, field);
         return true;
     }
+    if (!container_detach(h))
+        return false;
     struct zset *times = hash_has_times(h) ? hash_ttl(h) : zset_new();
     struct zset_change change = {.score = (double)when_ms};
     if (!times)

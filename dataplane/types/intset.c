@@ -1,6 +1,7 @@
 #include "intset.h"
 #include <stdlib.h>
 #include "check.h"
+#include "container.h"
 
 #define COUNT_MAX ((uint32_t)1 << 30)
 
@@ -39,13 +40,17 @@ static void member_write(uint8_t *members, uint32_t width, uint32_t index, int64
         p[i] = (uint8_t)((uint64_t)value >> (8 * i));
 }
 
+void intset_init(uint8_t *is)
+{
+    store32(is, 2);
+    store32(is + 4, 0);
+}
+
 uint8_t *intset_new(void)
 {
     uint8_t *is = malloc(INTSET_HEADER_BYTES);
-    if (!is)
-        return NULL;
-    store32(is, 2);
-    store32(is + 4, 0);
+    if (is)
+        intset_init(is);
     return is;
 }
 
@@ -121,7 +126,7 @@ enum intset_result intset_add(uint8_t **set, int64_t value)
     if (count >= COUNT_MAX)
         return INTSET_NO_MEMORY;
     uint32_t wanted = width_of(value) > width ? width_of(value) : width;
-    uint8_t *is = realloc(*set, INTSET_HEADER_BYTES + (size_t)(count + 1) * wanted);
+    uint8_t *is = block_resize(*set, INTSET_HEADER_BYTES + (size_t)(count + 1) * wanted);
     if (!is)
         return INTSET_NO_MEMORY;
     if (wanted > width)
@@ -145,7 +150,7 @@ bool intset_remove(uint8_t **set, int64_t value)
     uint8_t *at = is + INTSET_HEADER_BYTES + (size_t)place * width;
     memmove(at, at + width, (size_t)(count - place - 1) * width);
     store32(is + 4, count - 1);
-    uint8_t *smaller = realloc(is, intset_bytes(is));
+    uint8_t *smaller = block_resize(is, intset_bytes(is));
     *set = smaller ? smaller : is;
     return true;
 }

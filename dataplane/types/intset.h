@@ -4,7 +4,8 @@
  *   bytes per integer (4, LE: 2, 4 or 8) | count (4, LE) | integers (LE, ascending, distinct)
  *
  * The width is that of the widest member ever added: it grows, and never shrinks. Owner: whoever
- * holds the object's lock. A block is exactly its size (malloc); a change may move it. */
+ * holds the object's lock. A block is allocated with malloc or embedded (container.h); a change may
+ * move it. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,6 +17,8 @@
 
 /* NULL: no memory. Free with free(). */
 uint8_t *intset_new(void);
+/* Writes an empty intset of INTSET_HEADER_BYTES. */
+void intset_init(uint8_t *is);
 uint8_t *intset_copy(const uint8_t *is);
 uint32_t intset_count(const uint8_t *is);
 size_t intset_bytes(const uint8_t *is);

@@ -1,6 +1,9 @@
 #include "listpack.h"
+#include <endian.h>
 #include <stdlib.h>
+#include "bytes_copy.h"
 #include "check.h"
+#include "container.h"
 
 #define END 0xFF
 #define COUNT_UNKNOWN 0xFFFF
@@ -23,18 +26,17 @@ enum {
     INT64 = 0xF4,
 };
 
-static uint32_t load_le(const uint8_t *p, unsigned bytes)
+static inline uint32_t load_le(const uint8_t *p, unsigned bytes)
 {
     uint32_t value = 0;
-    for (unsigned i = 0; i < bytes; i++)
-        value |= (uint32_t)p[i] << (8 * i);
-    return value;
+    memcpy(&value, p, bytes);
+    return le32toh(value);
 }
 
-static void store_le(uint8_t *p, uint64_t value, unsigned bytes)
+static inline void store_le(uint8_t *p, uint64_t value, unsigned bytes)
 {
-    for (unsigned i = 0; i < bytes; i++)
-        p[i] = (uint8_t)(value >> (8 * i));
+    value = htole64(value);
+    memcpy(p, &value, bytes);
 }
 
 /* The limits are one below the powers of two: Redis' encoder has it so, and a block must be walked
@@ -139,11 +141,13 @@ static size_t short_body(uint8_t first)
     return (first & INT13_MASK) == INT13 ? 2 : 0;
 }
 
-static size_t entry_size(const uint8_t *p)
+static inline size_t entry_size(const uint8_t *p)
 {
     size_t body = short_body(p[0]);
-    if (body > 0)
+    if (likely_true(body > 0))
         return body + 1;
+    if (p[0] == STR12 && p[1] <= 125) /* its back-length is one byte, too */
+        return (size_t)p[1] + 3;
     body = body_size(p);
     return body + backlen_size(body);
 }
@@ -226,11 +230,17 @@ struct encoded {
     size_t body, size;
 };
 
-static struct encoded encode(struct slice value)
+/* Like parse_i64(), but rejects most other strings without a call. */
+static inline bool is_integer(struct slice value, int64_t *number)
+{
+    return value.len - 1 < 20 && value.data[0] <= '9' && parse_i64(value, number);
+}
+
+static inline struct encoded encode(struct slice value)
 {
     struct encoded e = {.data = slice_from(NULL, 0)};
     int64_t number;
-    if (parse_i64(value, &number)) {
+    if (is_integer(value, &number)) {
         e.head_len = integer_write(e.head, number);
     } else {
         CHECK(value.len < LISTPACK_BYTES_MAX);
@@ -242,12 +252,17 @@ static struct encoded encode(struct slice value)
     return e;
 }
 
-static void encoded_write(const struct encoded *e, uint8_t *p)
+static inline void encoded_write(const struct encoded *e, uint8_t *p)
 {
-    memcpy(p, e->head, e->head_len);
-    if (e->data.len > 0)
-        memcpy(p + e->head_len, e->data.data, e->data.len);
-    backlen_write(p + e->body, e->body);
+    if (likely_true(e->head_len == 1))
+        p[0] = e->head[0];
+    else
+        bytes_copy(p, e->head, e->head_len);
+    if (likely_true(e->body <= 127))
+        p[e->body] = (uint8_t)e->body;
+    else
+        backlen_write(p + e->body, e->body);
+    bytes_copy(p + e->head_len, e->data.data, e->data.len);
 }
 
 static void bytes_set(uint8_t *lp, size_t bytes)
@@ -266,20 +281,19 @@ static void count_add(uint8_t *lp, int64_t delta)
     store_le(lp + 4, count < COUNT_UNKNOWN ? (uint64_t)count : COUNT_UNKNOWN, 2);
 }
 
-uint8_t *listpack_new(void)
+void listpack_init(uint8_t *lp)
 {
-    uint8_t *lp = malloc(LISTPACK_HEADER_BYTES + 1);
-    if (!lp)
-        return NULL;
-    bytes_set(lp, LISTPACK_HEADER_BYTES + 1);
+    bytes_set(lp, LISTPACK_EMPTY_BYTES);
     store_le(lp + 4, 0, 2);
     lp[LISTPACK_HEADER_BYTES] = END;
-    return lp;
 }
 
-size_t listpack_bytes(const uint8_t *lp)
+uint8_t *listpack_new(void)
 {
-    return load_le(lp, 4);
+    uint8_t *lp = malloc(LISTPACK_EMPTY_BYTES);
+    if (lp)
+        listpack_init(lp);
+    return lp;
 }
 
 void listpack_frame_one(struct listpack_frame *f, size_t len)
@@ -329,6 +343,11 @@ const uint8_t *listpack_next(const uint8_t *p)
 {
     p += entry_size(p);
     return *p == END ? NULL : p;
+}
+
+const uint8_t *listpack_skip(const uint8_t *p)
+{
+    return p + entry_size(p);
 }
 
 static const uint8_t *before(const uint8_t *lp, const uint8_t *p)
@@ -395,7 +414,7 @@ struct slice listpack_get(const uint8_t *p, char buf[NUMBER_TEXT_SIZE])
 struct listpack_needle listpack_needle(struct slice value)
 {
     struct listpack_needle needle = {.text = value};
-    needle.is_number = parse_i64(value, &needle.number);
+    needle.is_number = is_integer(value, &needle.number);
     return needle;
 }
 
@@ -408,34 +427,46 @@ bool listpack_equal(const uint8_t *p, const struct listpack_needle *needle)
     return needle->is_number && integer_read(p) == needle->number;
 }
 
+/* Returns false if the element cannot equal the needle. Names often differ only at their end. */
+static inline bool may_equal(const uint8_t *p, const struct listpack_needle *needle)
+{
+    if ((p[0] & STR6_MASK) != STR6)
+        return true;
+    size_t len = p[0] & 0x3F;
+    return len == needle->text.len && (len == 0 || p[len] == needle->text.data[len - 1]);
+}
+
 const uint8_t *listpack_find(const uint8_t *p, const struct listpack_needle *needle, unsigned skip)
 {
-    while (p) {
-        if (listpack_equal(p, needle))
+    while (p && *p != END) {
+        if (may_equal(p, needle) && listpack_equal(p, needle))
             return p;
-        for (unsigned i = 0; p && i < skip + 1; i++)
-            p = listpack_next(p);
+        p += entry_size(p);
+        for (unsigned i = 0; i < skip && *p != END; i++)
+            p += entry_size(p);
     }
     return NULL;
 }
 
 /* Replaces old bytes at offset by new_len bytes that the caller writes; NULL: no memory. Only a
  * growing block can fail: one that shrinks keeps its room when realloc() refuses. */
-static uint8_t *splice(uint8_t **lp, size_t offset, size_t old_len, size_t new_len)
+static inline uint8_t *splice(uint8_t **lp, size_t offset, size_t old_len, size_t new_len)
 {
     size_t bytes = listpack_bytes(*lp);
     size_t tail = bytes - offset - old_len;
     CHECK(offset + old_len < bytes);
     uint8_t *block = *lp;
     if (new_len > old_len) {
-        block = realloc(block, bytes + new_len - old_len);
+        block = block_resize(block, bytes + new_len - old_len);
         if (!block)
             return NULL;
     }
-    if (new_len != old_len)
+    if (tail == 1)
+        block[offset + new_len] = END;
+    else if (new_len != old_len)
         memmove(block + offset + new_len, block + offset + old_len, tail);
     if (new_len < old_len) {
-        uint8_t *smaller = realloc(block, bytes + new_len - old_len);
+        uint8_t *smaller = block_resize(block, bytes + new_len - old_len);
         block = smaller ? smaller : block;
     }
     bytes_set(block, bytes + new_len - old_len);
@@ -458,6 +489,19 @@ bool listpack_insert(uint8_t **lp, const uint8_t *at, struct slice value)
 bool listpack_append(uint8_t **lp, struct slice value)
 {
     return listpack_insert(lp, NULL, value);
+}
+
+bool listpack_insert_pair(uint8_t **lp, const uint8_t *at, struct slice first, struct slice second)
+{
+    struct encoded a = encode(first), b = encode(second);
+    size_t offset = at ? (size_t)(at - *lp) : listpack_bytes(*lp) - 1;
+    uint8_t *place = splice(lp, offset, 0, a.size + b.size);
+    if (!place)
+        return false;
+    encoded_write(&a, place);
+    encoded_write(&b, place + a.size);
+    count_add(*lp, 2);
+    return true;
 }
 
 bool listpack_append_many(uint8_t **lp, const struct slice *values, size_t count, unsigned stride)

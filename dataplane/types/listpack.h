@@ -7,7 +7,7 @@
  *
  * A string that is a canonical 64-bit integer is stored as integer (7, 13, 16, 24, 32 or 64 bits),
  * other strings with 6, 12 or 32 bits of length. Owner: whoever holds the object's lock. A block is
- * exactly its total size (malloc); a change may move it, so every pointer into it is void
+ * allocated with malloc or embedded (container.h); a change may move it, so pointers into it are void
  * afterwards, and a value that is written must not lie in the block itself. Limit:
  * LISTPACK_BYTES_MAX; the caller checks listpack_fits() before it adds. */
 #pragma once
@@ -19,12 +19,18 @@
 #include "slice.h"
 
 #define LISTPACK_HEADER_BYTES 6
+#define LISTPACK_EMPTY_BYTES (LISTPACK_HEADER_BYTES + 1)
 #define LISTPACK_BYTES_MAX ((size_t)1 << 30)
 
 /* NULL: no memory. Free with free(). */
 uint8_t *listpack_new(void);
 uint8_t *listpack_copy(const uint8_t *lp);
-size_t listpack_bytes(const uint8_t *lp);
+/* Writes an empty listpack of LISTPACK_EMPTY_BYTES. */
+void listpack_init(uint8_t *lp);
+static inline size_t listpack_bytes(const uint8_t *lp)
+{
+    return lp[0] | (uint32_t)lp[1] << 8 | (uint32_t)lp[2] << 16 | (uint32_t)lp[3] << 24;
+}
 /* Walks when the header does not know (65535 elements and more). */
 size_t listpack_count(const uint8_t *lp);
 /* Never walks: 65535 stands for so many and more. */
@@ -48,6 +54,8 @@ static inline size_t listpack_mem_bytes(const uint8_t *lp)
 const uint8_t *listpack_first(const uint8_t *lp);
 const uint8_t *listpack_last(const uint8_t *lp);
 const uint8_t *listpack_next(const uint8_t *p);
+/* Like listpack_next(), but returns the end marker after the last element. */
+const uint8_t *listpack_skip(const uint8_t *p);
 const uint8_t *listpack_prev(const uint8_t *lp, const uint8_t *p);
 /* Element index, negative from the end; walks from the nearer side when the count is known. */
 const uint8_t *listpack_seek(const uint8_t *lp, int64_t index);
@@ -55,6 +63,23 @@ const uint8_t *listpack_seek(const uint8_t *lp, int64_t index);
 /* ---- reading ---- */
 /* The element as text: inside the block, or written to buf when it is an integer. */
 struct slice listpack_get(const uint8_t *p, char buf[NUMBER_TEXT_SIZE]);
+/* Like listpack_get(), and advances *p to the next element or to the end marker. Strings of up to
+ * 125 bytes need no call. */
+static inline struct slice listpack_take(const uint8_t **p, char buf[NUMBER_TEXT_SIZE])
+{
+    const uint8_t *at = *p;
+    struct slice text;
+    if ((at[0] & 0xC0) == 0x80) {
+        text = slice_from(at + 1, at[0] & 0x3F);
+    } else if (at[0] == 0xE0 && at[1] <= 125) {
+        text = slice_from(at + 2, at[1]);
+    } else {
+        *p = listpack_skip(at);
+        return listpack_get(at, buf);
+    }
+    *p = text.data + text.len + 1;
+    return text;
+}
 /* True: it is stored as an integer. */
 bool listpack_get_i64(const uint8_t *p, int64_t *out);
 /* What to search for, looked at once: its bytes, and its integer if it is one. */
@@ -73,6 +98,8 @@ const uint8_t *listpack_find(const uint8_t *p, const struct listpack_needle *nee
 /* Before the element at `at` (NULL: at the end). */
 bool listpack_insert(uint8_t **lp, const uint8_t *at, struct slice value);
 bool listpack_append(uint8_t **lp, struct slice value);
+/* Inserts both elements or neither. */
+bool listpack_insert_pair(uint8_t **lp, const uint8_t *at, struct slice first, struct slice second);
 /* Appends count values at once: values[0], values[stride] … */
 bool listpack_append_many(uint8_t **lp, const struct slice *values, size_t count, unsigned stride);
 bool listpack_replace(uint8_t **lp, const uint8_t *p, struct slice value);

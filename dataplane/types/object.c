@@ -2,7 +2,9 @@
 #include "config.h"
 #include "check.h"
 #include "hash.h"
+#include "intset.h"
 #include "list.h"
+#include "listpack.h"
 #include "set.h"
 #include "xstream.h"
 #include "zset.h"
@@ -179,6 +181,32 @@ bool object_free_some(enum obj_type type, void *object, uint32_t budget)
 void object_free(enum obj_type type, void *object)
 {
     CHECK(object_free_some(type, object, UINT32_MAX));
+}
+
+bool object_embedding(enum obj_type type, const void *object, struct embedding *value)
+{
+    if (type != OBJ_HASH && type != OBJ_SET && type != OBJ_ZSET)
+        return false;
+    struct container c = container_get(object);
+    if (c.form == FORM_TABLE || c.times_at != 0)
+        return false;
+    size_t bytes = c.form == FORM_INTSET ? intset_bytes(c.body) : listpack_bytes(c.body);
+    *value = (struct embedding){type, object_encoding(type, object), c.form, {c.body, bytes}};
+    return bytes <= EMBEDDED_BYTES_MAX;
+}
+
+struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_type type,
+                               void **object, int64_t expiry_ms)
+{
+    struct embedding value;
+    if (!object_embedding(type, *object, &value))
+        return ks_entry_object(ks, key, type, object_encoding(type, *object), *object, expiry_ms);
+    struct entry *e = ks_entry_embedded(ks, key, &value, expiry_ms);
+    if (e) {
+        object_free(type, *object);
+        *object = NULL;
+    }
+    return e;
 }
 
 struct type_limits type_limits_of(const struct config *config)

@@ -3,6 +3,7 @@
  *
  * An object is small and fixed in place; what grows hangs off it. It knows its encoding, and its
  * size in memory without a walk, so a handler measures before and after a change for ks_changed().
+ * One that is embedded in its entry (container.h) has size 0, and freeing it does nothing.
  * Objects are read and changed under their slot's lock only, by any lcore: no atomics. */
 #pragma once
 #include "keyspace.h"
@@ -34,3 +35,11 @@ void *object_copy(enum obj_type type, const void *object, const struct pace *pac
 bool object_free_some(enum obj_type type, void *object, uint32_t budget);
 /* Frees one at once, which is for small ones and tests. */
 void object_free(enum obj_type type, void *object);
+
+/* Returns true, and describes the object in *value, if it is one block that an entry can embed. */
+struct embedding;
+bool object_embedding(enum obj_type type, const void *object, struct embedding *value);
+/* Like ks_entry_object(), but embeds the object if possible. It then frees the original and sets
+ * *object to NULL. */
+struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_type type,
+                               void **object, int64_t expiry_ms);

@@ -142,36 +142,45 @@ static bool list_next(struct rdb_encoder *e, struct rdb_writer *w)
     return true;
 }
 
-/* A set or hash: one compact block, or a dict. */
+/* A value that is written as one block. */
+static bool block_next(struct rdb_encoder *e, size_t (*bytes)(const uint8_t *block))
+{
+    const uint8_t *block = container_get(e->value.object).body;
+    if (!e->started)
+        text_push(e, slice_from(block, bytes(block)));
+    return !e->started;
+}
+
 static bool members_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
-    bool is_set = e->value.type == OBJ_SET;
     const struct set *s = e->value.object;
-    const struct hash *h = e->value.object;
-    const void *body = is_set ? s->body : h->body;
-    if (is_set ? set_encoding(s) != ENC_HASHTABLE : hash_is_compact(h)) {
-        if (!e->started)
-            text_push(e, slice_from(body, is_set ? intset_bytes(body) : listpack_bytes(body)));
-        return !e->started;
-    }
-    struct dict_item item;
+    struct slice member;
+    if (set_encoding(s) == ENC_INTSET)
+        return block_next(e, intset_bytes);
     if (!e->started) {
-        rdb_write_length(w, dict_count(body));
-        dict_iter_init(&e->items, body);
+        rdb_write_length(w, set_count(s));
+        set_iter_init(&e->items, s);
     }
-    if (!dict_iter_next(&e->items, &item))
+    if (!set_iter_next(&e->items, &member))
         return false;
-    text_push(e, item.key);
-    if (!is_set)
-        text_push(e, item.value);
+    text_push(e, member);
     return true;
+}
+
+static bool pair_next(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    if (!e->started) {
+        rdb_write_length(w, hash_count(e->value.object));
+        hash_iter_init(&e->fields, e->value.object);
+    }
+    return hash_iter_next(&e->fields, &e->pair);
 }
 
 static bool hash_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
-    if (!hash_has_times(e->value.object))
-        return members_next(e, w);
-    bool more = rdb_hash_next(e, w);
+    if (hash_encoding(e->value.object) == ENC_LISTPACK)
+        return block_next(e, listpack_bytes);
+    bool more = hash_has_times(e->value.object) ? rdb_hash_next(e, w) : pair_next(e, w);
     if (more) {
         text_push(e, e->pair.field);
         text_push(e, e->pair.value);

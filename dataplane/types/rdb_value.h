@@ -18,6 +18,7 @@
 #include "rdb_stream.h"
 #include "rdb_walk.h"
 #include "rdb_write.h"
+#include "set.h"
 #include "zset.h"
 
 /* One value outside the keyspace. */
@@ -53,10 +54,10 @@ struct rdb_encoder {
     bool started, in_long;
     struct rdb_long_string text;
     const struct quicklist_node *node;
-    struct dict_iter items;
+    struct set_iter items;
     struct zset_iter members;
     double score; /* of the member written last */
-    struct hash_iter fields; /* of a hash with times */
+    struct hash_iter fields;
     struct hash_item pair;
     struct rdb_stream_encoder stream;
 };

@@ -14,7 +14,7 @@ bool rdb_zset_next(struct rdb_encoder *e, struct rdb_writer *w, struct slice *te
     const struct zset *z = e->value.object;
     struct zset_item item;
     if (zset_encoding(z) == ENC_LISTPACK) {
-        *text = slice_from(z->body, listpack_bytes(z->body));
+        *text = slice_from(zset_body(z), listpack_bytes(zset_body(z)));
         return !e->started;
     }
     if (e->started) {

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "intset.h"
+#include "listpack.h"
 #include "reserve.h"
 #include "undo_log.h"
 
@@ -10,12 +11,7 @@
 
 struct set *set_from_intset(uint8_t *is)
 {
-    struct set *s = malloc(sizeof(*s));
-    if (!s)
-        return NULL;
-    s->body = is;
-    s->encoding = ENC_INTSET;
-    return s;
+    return container_new(is, FORM_INTSET);
 }
 
 struct set *set_new(void)
@@ -29,11 +25,14 @@ struct set *set_new(void)
 
 bool set_free_some(struct set *s, uint32_t budget)
 {
-    if (s->encoding == ENC_INTSET)
-        free(s->body);
-    else if (!dict_free_some(s->body, budget))
+    struct container *c = container_allocated(s);
+    if (!c)
+        return true;
+    if (c->form != FORM_TABLE)
+        free(c->body);
+    else if (!dict_free_some(c->body, budget))
         return false;
-    free(s);
+    free(c);
     return true;
 }
 
@@ -44,18 +43,26 @@ void set_free(struct set *s)
 
 enum obj_encoding set_encoding(const struct set *s)
 {
-    return (enum obj_encoding)s->encoding;
+    return container_get(s).form == FORM_INTSET ? ENC_INTSET : ENC_HASHTABLE;
 }
 
 size_t set_count(const struct set *s)
 {
-    return s->encoding == ENC_INTSET ? intset_count(s->body) : dict_count(s->body);
+    struct container c = container_get(s);
+    if (c.form == FORM_TABLE)
+        return dict_count(c.body);
+    return c.form == FORM_INTSET ? intset_count(c.body) : listpack_count(c.body);
 }
 
 size_t set_mem_bytes(const struct set *s)
 {
-    size_t body = s->encoding == ENC_INTSET ? intset_mem_bytes(s->body) : dict_mem_bytes(s->body);
-    return mem_class_bytes(sizeof(*s)) + body;
+    const struct container *c = container_allocated(s);
+    if (!c)
+        return 0;
+    size_t body = c->form == FORM_TABLE    ? dict_mem_bytes(c->body)
+                  : c->form == FORM_INTSET ? intset_mem_bytes(c->body)
+                                           : listpack_mem_bytes(c->body);
+    return mem_class_bytes(sizeof(*c)) + body;
 }
 
 /* A dict with all members of s, or NULL. */
@@ -77,25 +84,88 @@ static struct dict *members_to_dict(const struct set *s, const struct pace *pace
     return d;
 }
 
+static bool block_to_dict(struct set *s)
+{
+    struct dict *d = members_to_dict(s, NULL);
+    if (d && container_replace(s, d, FORM_TABLE))
+        return true;
+    if (d)
+        dict_free(d);
+    return false;
+}
+
+static bool intset_to_listpack(struct set *s)
+{
+    uint8_t *lp = listpack_new();
+    struct set_iter it;
+    struct slice member;
+    bool done = lp;
+    set_iter_init(&it, s);
+    while (done && set_iter_next(&it, &member))
+        done = listpack_append(&lp, member);
+    if (done && container_replace(s, lp, FORM_LISTPACK_TABLE))
+        return true;
+    free(lp);
+    return false;
+}
+
 bool set_convert(struct set *s)
 {
-    if (s->encoding != ENC_INTSET)
+    struct container c = container_get(s);
+    if (c.form != FORM_INTSET)
         return true;
-    struct dict *d = members_to_dict(s, NULL);
-    if (!d)
+    if (intset_count(c.body) > 0)
+        return intset_count(c.body) < LISTPACK_TABLE_ITEMS_MAX ? intset_to_listpack(s)
+                                                               : block_to_dict(s);
+    /* Every new set of strings comes here, so the block is reused. */
+    uint8_t *lp = block_resize(c.body, LISTPACK_EMPTY_BYTES);
+    if (!lp)
         return false;
-    free(s->body);
-    s->body = d;
-    s->encoding = ENC_HASHTABLE;
+    listpack_init(lp);
+    container_body_set(s, lp);
+    container_form_set(s, FORM_LISTPACK_TABLE);
     return true;
+}
+
+/* Returns the member's element, or NULL. */
+static const uint8_t *member_find(const uint8_t *lp, struct slice member)
+{
+    struct listpack_needle needle = listpack_needle(member);
+    return listpack_find(listpack_first(lp), &needle, 0);
+}
+
+static enum set_result dict_member_add(struct set *s, struct slice member)
+{
+    switch (dict_put(container_get(s).body, member, slice_from(NULL, 0))) {
+    case DICT_ADDED:
+        return SET_ADDED;
+    case DICT_UPDATED:
+        return SET_PRESENT;
+    default:
+        return SET_NO_MEMORY;
+    }
+}
+
+static enum set_result listpack_member_add(struct set *s, struct slice member)
+{
+    uint8_t *lp = container_get(s).body;
+    if (member_find(lp, member))
+        return SET_PRESENT;
+    if (listpack_count_up_to(lp) >= LISTPACK_TABLE_ITEMS_MAX ||
+        listpack_bytes(lp) + listpack_entry_bytes(member) > LISTPACK_TABLE_BYTES_MAX)
+        return block_to_dict(s) ? dict_member_add(s, member) : SET_NO_MEMORY;
+    if (!listpack_append(&lp, member))
+        return SET_NO_MEMORY;
+    container_body_set(s, lp);
+    return SET_ADDED;
 }
 
 static enum set_result intset_member_add(struct set *s, int64_t value,
                                          const struct type_limits *limits)
 {
-    uint8_t *is = s->body;
+    uint8_t *is = container_get(s).body;
     enum intset_result result = intset_add(&is, value);
-    s->body = is;
+    container_body_set(s, is);
     if (result != INTSET_CHANGED)
         return result == INTSET_UNCHANGED ? SET_PRESENT : SET_NO_MEMORY;
     /* Without memory for a table it stays compact until the next member. */
@@ -128,97 +198,114 @@ enum set_result set_add(struct set *s, struct slice member, const struct type_li
     int64_t value;
     if (undo_logs_any())
         member_note(s, member);
-    if (s->encoding == ENC_INTSET) {
+    if (container_get(s).form == FORM_INTSET) {
         if (parse_i64(member, &value) && set_count(s) < INTSET_ENTRIES_MAX)
             return intset_member_add(s, value, limits);
         if (!set_convert(s))
             return SET_NO_MEMORY;
     }
-    switch (dict_put(s->body, member, slice_from(NULL, 0))) {
-    case DICT_ADDED:
-        return SET_ADDED;
-    case DICT_UPDATED:
-        return SET_PRESENT;
-    default:
-        return SET_NO_MEMORY;
-    }
+    return container_get(s).form == FORM_TABLE ? dict_member_add(s, member)
+                                               : listpack_member_add(s, member);
 }
 
 bool set_remove(struct set *s, struct slice member)
 {
     if (undo_logs_any())
         member_note(s, member);
-    if (s->encoding != ENC_INTSET)
-        return dict_delete(s->body, member);
-    int64_t value;
-    if (!parse_i64(member, &value))
-        return false;
-    uint8_t *is = s->body;
-    bool removed = intset_remove(&is, value);
-    s->body = is;
+    struct container c = container_get(s);
+    if (c.form == FORM_TABLE)
+        return dict_delete(c.body, member);
+    uint8_t *block = c.body;
+    bool removed;
+    if (c.form == FORM_INTSET) {
+        int64_t value;
+        removed = parse_i64(member, &value) && intset_remove(&block, value);
+    } else {
+        const uint8_t *p = member_find(block, member);
+        removed = p != NULL;
+        if (removed)
+            listpack_delete(&block, p, 1);
+    }
+    container_body_set(s, block);
     return removed;
 }
 
 bool set_contains(const struct set *s, struct slice member)
 {
+    struct container c = container_get(s);
     int64_t value;
-    if (s->encoding != ENC_INTSET)
-        return dict_find(s->body, member, NULL);
-    return parse_i64(member, &value) && intset_contains(s->body, value);
+    if (c.form == FORM_TABLE)
+        return dict_find(c.body, member, NULL);
+    if (c.form == FORM_INTSET)
+        return parse_i64(member, &value) && intset_contains(c.body, value);
+    return member_find(c.body, member) != NULL;
 }
 
 struct set *set_copy(const struct set *s, const struct pace *pace)
 {
-    struct set *copy = malloc(sizeof(*copy));
+    struct container c = container_get(s);
+    struct container *copy = container_new(NULL, c.form);
     if (!copy)
         return NULL;
-    copy->encoding = s->encoding;
-    copy->body =
-        s->encoding == ENC_INTSET ? (void *)intset_copy(s->body) : members_to_dict(s, pace);
+    if (c.form == FORM_TABLE)
+        copy->body = members_to_dict(s, pace);
+    else
+        copy->body = c.form == FORM_INTSET ? intset_copy(c.body) : listpack_copy(c.body);
     if (!copy->body) {
         free(copy);
         return NULL;
     }
-    return copy;
+    return (struct set *)copy;
 }
 
 void set_iter_init(struct set_iter *it, const struct set *s)
 {
-    it->set = s;
+    it->set = container_get(s);
     it->index = 0;
-    if (s->encoding != ENC_INTSET)
-        dict_iter_init(&it->dict, s->body);
+    it->p = it->set.form == FORM_LISTPACK_TABLE ? listpack_first(it->set.body) : NULL;
+    if (it->set.form == FORM_TABLE)
+        dict_iter_init(&it->dict, it->set.body);
 }
 
 bool set_iter_next(struct set_iter *it, struct slice *member)
 {
-    const struct set *s = it->set;
-    if (s->encoding != ENC_INTSET) {
+    if (it->set.form == FORM_TABLE) {
         struct dict_item item;
         if (!dict_iter_next(&it->dict, &item))
             return false;
         *member = item.key;
         return true;
     }
-    if (it->index == intset_count(s->body))
+    if (it->set.form == FORM_LISTPACK_TABLE) {
+        if (!it->p)
+            return false;
+        *member = listpack_get(it->p, it->text);
+        it->p = listpack_next(it->p);
+        return true;
+    }
+    if (it->index == intset_count(it->set.body))
         return false;
-    *member = slice_from(it->text, format_i64(it->text, intset_at(s->body, it->index++)));
+    *member = slice_from(it->text, format_i64(it->text, intset_at(it->set.body, it->index++)));
     return true;
 }
 
 struct slice set_random(const struct set *s, struct rng *rng, char text[NUMBER_TEXT_SIZE])
 {
-    if (s->encoding != ENC_INTSET)
-        return dict_random(s->body, rng).key;
-    uint32_t index = (uint32_t)rng_below(rng, intset_count(s->body));
-    return slice_from(text, format_i64(text, intset_at(s->body, index)));
+    struct container c = container_get(s);
+    if (c.form == FORM_TABLE)
+        return dict_random(c.body, rng).key;
+    uint32_t index = (uint32_t)rng_below(rng, set_count(s));
+    if (c.form == FORM_LISTPACK_TABLE)
+        return listpack_get(listpack_seek(c.body, index), text);
+    return slice_from(text, format_i64(text, intset_at(c.body, index)));
 }
 
 uint64_t set_scan(const struct set *s, uint64_t cursor,
                   void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
-    if (s->encoding != ENC_INTSET)
-        return dict_scan(s->body, cursor, each, arg);
+    struct container c = container_get(s);
+    if (c.form == FORM_TABLE)
+        return dict_scan(c.body, cursor, each, arg);
     struct set_iter it;
     struct slice member;
     set_iter_init(&it, s);
@@ -229,10 +316,19 @@ uint64_t set_scan(const struct set *s, uint64_t cursor,
 
 void set_validate(const struct set *s)
 {
-    if (s->encoding == ENC_INTSET) {
-        CHECK(intset_validate(slice_from(s->body, intset_bytes(s->body))));
+    struct container c = container_get(s);
+    char text[NUMBER_TEXT_SIZE];
+    if (c.form == FORM_TABLE) {
+        dict_validate(c.body);
         return;
     }
-    CHECK(s->encoding == ENC_HASHTABLE);
-    dict_validate(s->body);
+    size_t bytes = c.form == FORM_INTSET ? intset_bytes(c.body) : listpack_bytes(c.body);
+    CHECK(!is_embedded(c.body) || embedded_bytes(c.body) == bytes);
+    if (c.form == FORM_INTSET) {
+        CHECK(intset_validate(slice_from(c.body, bytes)));
+        return;
+    }
+    CHECK(c.form == FORM_LISTPACK_TABLE && listpack_validate(slice_from(c.body, bytes), NULL));
+    for (const uint8_t *p = listpack_first(c.body); p; p = listpack_next(p))
+        CHECK(member_find(c.body, listpack_get(p, text)) == p);
 }

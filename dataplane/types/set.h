@@ -1,16 +1,15 @@
 /* A set: an intset while all members are integers and few (set-max-intset-entries), else a dict. A
- * set never goes back to an intset.
+ * set never goes back to an intset. A small set of other members is stored as a listpack, but
+ * reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
  *
  * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
 #pragma once
+#include "container.h"
 #include "dict.h"
 #include "numbers.h"
 #include "object.h"
 
-struct set {
-    void *body; /* an intset or a struct dict */
-    uint8_t encoding;
-};
+struct set; /* see container.h */
 
 /* NULL: no memory. Starts as an intset. */
 struct set *set_new(void);
@@ -29,15 +28,16 @@ enum set_result set_add(struct set *s, struct slice member, const struct type_li
 /* False: no member. */
 bool set_remove(struct set *s, struct slice member);
 bool set_contains(const struct set *s, struct slice member);
-/* Becomes a dict (nothing to do when it is one). False: no memory. */
+/* Gives it the encoding of a dict, if it does not have it. False: no memory. */
 bool set_convert(struct set *s);
 /* A copy; NULL: no memory. */
 struct set *set_copy(const struct set *s, const struct pace *pace);
 
 /* All members, ascending in an intset; the member lives until the next call or change. */
 struct set_iter {
-    const struct set *set;
+    struct container set;
     uint32_t index;
+    const uint8_t *p;
     struct dict_iter dict;
     char text[NUMBER_TEXT_SIZE];
 };
@@ -46,7 +46,7 @@ bool set_iter_next(struct set_iter *it, struct slice *member);
 
 /* A member, each as likely as any other; in the set or in text. Not empty. */
 struct slice set_random(const struct set *s, struct rng *rng, char text[NUMBER_TEXT_SIZE]);
-/* As dict_scan(); an intset is passed over whole in one call. */
+/* As dict_scan(); an intset or a listpack is passed over whole in one call. */
 uint64_t set_scan(const struct set *s, uint64_t cursor,
                   void (*each)(void *arg, const struct dict_item *item), void *arg);
 

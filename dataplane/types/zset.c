@@ -83,17 +83,12 @@ static void table_drop(struct zset_table *t, struct skiplist_node *n)
 
 static bool is_compact(const struct zset *z)
 {
-    return z->encoding == ENC_LISTPACK;
+    return container_get(z).form == FORM_LISTPACK;
 }
 
 struct zset *zset_from_listpack(uint8_t *lp)
 {
-    struct zset *z = malloc(sizeof(*z));
-    if (!z)
-        return NULL;
-    z->encoding = ENC_LISTPACK;
-    z->body = lp;
-    return z;
+    return container_new(lp, FORM_LISTPACK);
 }
 
 struct zset *zset_new(void)
@@ -107,11 +102,14 @@ struct zset *zset_new(void)
 
 bool zset_free_some(struct zset *z, uint32_t budget)
 {
+    struct container *c = container_allocated(z);
+    if (!c)
+        return true;
     if (is_compact(z))
-        free(z->body);
-    else if (!table_free_some(z->body, budget))
+        free(c->body);
+    else if (!table_free_some(c->body, budget))
         return false;
-    free(z);
+    free(c);
     return true;
 }
 
@@ -122,14 +120,14 @@ void zset_free(struct zset *z)
 
 enum obj_encoding zset_encoding(const struct zset *z)
 {
-    return (enum obj_encoding)z->encoding;
+    return is_compact(z) ? ENC_LISTPACK : ENC_SKIPLIST;
 }
 
 size_t zset_count(const struct zset *z)
 {
     if (is_compact(z))
-        return listpack_count(z->body) / 2;
-    const struct zset_table *t = z->body;
+        return listpack_count(zset_body(z)) / 2;
+    const struct zset_table *t = zset_body(z);
     return t->order.count;
 }
 
@@ -140,8 +138,11 @@ static size_t table_mem_bytes(const struct zset_table *t)
 
 size_t zset_mem_bytes(const struct zset *z)
 {
-    size_t body = is_compact(z) ? listpack_mem_bytes(z->body) : table_mem_bytes(z->body);
-    return mem_class_bytes(sizeof(*z)) + body;
+    const struct container *c = container_allocated(z);
+    if (!c)
+        return 0;
+    size_t body = is_compact(z) ? listpack_mem_bytes(c->body) : table_mem_bytes(c->body);
+    return mem_class_bytes(sizeof(*c)) + body;
 }
 
 /* A table with all members of z, or NULL. */
@@ -168,12 +169,11 @@ bool zset_convert(struct zset *z)
     if (!is_compact(z))
         return true;
     struct zset_table *t = members_to_table(z, NULL);
-    if (!t)
-        return false;
-    free(z->body);
-    z->body = t;
-    z->encoding = ENC_SKIPLIST;
-    return true;
+    if (t && container_replace(z, t, FORM_TABLE))
+        return true;
+    if (t)
+        CHECK(table_free_some(t, UINT32_MAX));
+    return false;
 }
 
 /* Elements freed between two steps. */
@@ -207,24 +207,23 @@ void zset_pack(struct zset *z, const struct type_limits *limits, const struct pa
     uint8_t *lp = members_to_listpack(z, limits, pace);
     if (!lp)
         return;
-    while (!table_free_some(z->body, PACK_PIECE))
+    while (!table_free_some(zset_body(z), PACK_PIECE))
         pace_step(pace, PACK_PIECE);
-    z->body = lp;
-    z->encoding = ENC_LISTPACK;
+    container_body_set(z, lp);
+    container_form_set(z, FORM_LISTPACK);
 }
 
 struct zset *zset_copy(const struct zset *z, const struct pace *pace)
 {
-    struct zset *copy = malloc(sizeof(*copy));
+    struct container *copy = container_new(NULL, container_get(z).form);
     if (!copy)
         return NULL;
-    copy->encoding = z->encoding;
-    copy->body = is_compact(z) ? (void *)listpack_copy(z->body) : members_to_table(z, pace);
+    copy->body = is_compact(z) ? (void *)listpack_copy(zset_body(z)) : members_to_table(z, pace);
     if (!copy->body) {
         free(copy);
         return NULL;
     }
-    return copy;
+    return (struct zset *)copy;
 }
 
 /* ---- adding ---- */
@@ -266,36 +265,36 @@ static bool pair_fits(const struct zset *z, struct slice member, double score,
 {
     return zset_count(z) < (uint64_t)limits->zset_listpack_entries &&
            member.len <= (uint64_t)limits->zset_listpack_value_bytes &&
-           listpack_fits(z->body, compact_pair_bytes(member, score));
+           listpack_fits(zset_body(z), compact_pair_bytes(member, score));
 }
 
 static enum zset_result compact_add(struct zset *z, struct slice member, struct zset_change *change,
                                     const struct type_limits *limits)
 {
-    uint8_t *lp = z->body;
+    uint8_t *lp = zset_body(z);
     const uint8_t *pair = compact_find(lp, member, NULL);
     enum zset_result result = change_decide(change, pair, pair ? compact_score(pair) : 0);
     bool done = true;
     if (result == ZSET_ADDED && !pair_fits(z, member, change->score, limits))
-        return zset_convert(z) && table_insert(z->body, member, change->score) ? ZSET_ADDED
+        return zset_convert(z) && table_insert(zset_body(z), member, change->score) ? ZSET_ADDED
                                                                                : ZSET_NO_MEMORY;
     if (result == ZSET_ADDED)
         done = compact_insert(&lp, member, change->score);
     else if (result == ZSET_UPDATED)
         done = compact_move(&lp, pair, member, change->score);
-    z->body = lp;
+    container_body_set(z, lp);
     return done ? result : ZSET_NO_MEMORY;
 }
 
 bool zset_negate_zero(struct zset *z, struct slice member)
 {
-    uint8_t *lp = z->body;
+    uint8_t *lp = zset_body(z);
     if (!is_compact(z))
         return true; /* it has kept its sign */
     const uint8_t *pair = compact_find(lp, member, NULL);
     CHECK(pair && compact_score(pair) == 0);
     bool done = listpack_replace(&lp, listpack_next(pair), slice_str("-0"));
-    z->body = lp;
+    container_body_set(z, lp);
     return done;
 }
 
@@ -326,7 +325,7 @@ enum zset_result zset_add(struct zset *z, struct slice member, struct zset_chang
     if (undo_logs_any())
         member_note(z, member);
     return is_compact(z) ? compact_add(z, member, change, limits)
-                         : table_add(z->body, member, change);
+                         : table_add(zset_body(z), member, change);
 }
 
 /* ---- single members ---- */
@@ -337,14 +336,14 @@ bool zset_remove(struct zset *z, struct slice member)
     if (undo_logs_any())
         member_note(z, member);
     if (is_compact(z)) {
-        uint8_t *lp = z->body;
+        uint8_t *lp = zset_body(z);
         const uint8_t *pair = compact_find(lp, member, NULL);
         if (pair)
             compact_delete(&lp, pair, 1);
-        z->body = lp;
+        container_body_set(z, lp);
         return pair;
     }
-    struct zset_table *t = z->body;
+    struct zset_table *t = zset_body(z);
     if (!zset_score(z, member, &score))
         return false;
     table_drop(t, skiplist_take(&t->order, score, member));
@@ -355,12 +354,12 @@ bool zset_score(const struct zset *z, struct slice member, double *score)
 {
     struct dict_item item;
     if (is_compact(z)) {
-        const uint8_t *pair = compact_find(z->body, member, NULL);
+        const uint8_t *pair = compact_find(zset_body(z), member, NULL);
         if (pair)
             *score = compact_score(pair);
         return pair;
     }
-    const struct zset_table *t = z->body;
+    const struct zset_table *t = zset_body(z);
     if (!dict_find(t->scores, member, &item))
         return false;
     *score = score_stored(&item);
@@ -371,8 +370,8 @@ bool zset_rank(const struct zset *z, struct slice member, uint64_t *rank)
 {
     double score;
     if (is_compact(z))
-        return compact_find(z->body, member, rank);
-    const struct zset_table *t = z->body;
+        return compact_find(zset_body(z), member, rank);
+    const struct zset_table *t = zset_body(z);
     if (!zset_score(z, member, &score))
         return false;
     *rank = skiplist_rank(&t->order, score, member);
@@ -398,12 +397,12 @@ void zset_remove_span(struct zset *z, struct zset_span span, const struct pace *
     if (undo_logs_any())
         span_note(z, span, pace);
     if (is_compact(z)) {
-        uint8_t *lp = z->body;
+        uint8_t *lp = zset_body(z);
         compact_delete(&lp, listpack_seek(lp, (int64_t)span.first * 2), span.count);
-        z->body = lp;
+        container_body_set(z, lp);
         return;
     }
-    struct zset_table *t = z->body;
+    struct zset_table *t = zset_body(z);
     for (uint64_t i = 0; i < span.count; i++) {
         table_drop(t, skiplist_take_at(&t->order, span.first));
         pace_step(pace, 2);
@@ -415,11 +414,11 @@ void zset_remove_span(struct zset *z, struct zset_span span, const struct pace *
 void zset_iter_init(struct zset_iter *it, const struct zset *z, uint64_t rank, bool reverse)
 {
     *it = (struct zset_iter){.zset = z, .reverse = reverse};
-    const struct zset_table *t = z->body;
+    const struct zset_table *t = zset_body(z);
     if (rank >= zset_count(z))
         return;
     if (is_compact(z))
-        it->at = listpack_seek(z->body, (int64_t)rank * 2);
+        it->at = listpack_seek(zset_body(z), (int64_t)rank * 2);
     else
         it->at = rank == 0 ? t->order.head[0].next : skiplist_at(&t->order, rank);
 }
@@ -435,7 +434,7 @@ bool zset_iter_next(struct zset_iter *it, struct zset_item *item)
     if (!it->at)
         return false;
     if (is_compact(it->zset)) {
-        const uint8_t *lp = it->zset->body, *pair = it->at;
+        const uint8_t *lp = zset_body(it->zset), *pair = it->at;
         pair_read(pair, item);
         const uint8_t *score = it->reverse ? listpack_prev(lp, pair) : NULL;
         if (it->reverse)
@@ -455,10 +454,10 @@ void zset_random(const struct zset *z, struct rng *rng, struct zset_item *item)
 {
     if (is_compact(z)) {
         uint64_t rank = rng_below(rng, zset_count(z));
-        pair_read(listpack_seek(z->body, (int64_t)rank * 2), item);
+        pair_read(listpack_seek(zset_body(z), (int64_t)rank * 2), item);
         return;
     }
-    const struct zset_table *t = z->body;
+    const struct zset_table *t = zset_body(z);
     struct dict_item drawn = dict_random(t->scores, rng);
     item->member = drawn.key;
     item->score = score_stored(&drawn);
@@ -481,11 +480,11 @@ uint64_t zset_scan(const struct zset *z, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
     if (!is_compact(z)) {
-        const struct zset_table *t = z->body;
+        const struct zset_table *t = zset_body(z);
         return dict_scan(t->scores, cursor, scan_element, &(struct scan_text){each, arg});
     }
     char member[NUMBER_TEXT_SIZE], score[NUMBER_TEXT_SIZE];
-    for (const uint8_t *p = listpack_first(z->body); p; p = compact_next(p))
+    for (const uint8_t *p = listpack_first(zset_body(z)); p; p = compact_next(p))
         each(arg,
              &(struct dict_item){compact_member(p, member), listpack_get(listpack_next(p), score)});
     return 0;
@@ -494,11 +493,11 @@ uint64_t zset_scan(const struct zset *z, uint64_t cursor,
 void zset_validate(const struct zset *z)
 {
     if (is_compact(z)) {
-        compact_validate(z->body);
+        compact_validate(zset_body(z));
         return;
     }
-    CHECK(z->encoding == ENC_SKIPLIST);
-    const struct zset_table *t = z->body;
+    CHECK(container_get(z).form == FORM_TABLE);
+    const struct zset_table *t = zset_body(z);
     dict_validate(t->scores);
     skiplist_validate(&t->order);
     CHECK(dict_count(t->scores) == t->order.count);

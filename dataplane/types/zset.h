@@ -6,6 +6,7 @@
  * Scores are never NaN. In large sets everything about one member costs O(log n), its score O(1).
  * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
 #pragma once
+#include "container.h"
 #include "dict.h"
 #include "numbers.h"
 #include "object.h"
@@ -17,10 +18,13 @@ struct zset_table {
     struct skiplist order;
 };
 
-struct zset {
-    void *body; /* a listpack or a struct zset_table */
-    uint8_t encoding;
-};
+struct zset; /* see container.h */
+
+/* Returns a listpack or a struct zset_table. */
+static inline void *zset_body(const struct zset *z)
+{
+    return container_get(z).body;
+}
 
 struct zset_item {
     struct slice member;

@@ -74,31 +74,11 @@ size_t compact_pair_bytes(struct slice member, double score)
     return listpack_entry_bytes(member) + listpack_entry_bytes(score_text);
 }
 
-/* Before the pair `at`. */
-static bool pair_insert(uint8_t **lp, const uint8_t *at, struct slice member, struct slice score)
-{
-    if (!at) {
-        if (!listpack_append(lp, member))
-            return false;
-        if (listpack_append(lp, score))
-            return true;
-        listpack_delete(lp, listpack_last(*lp), 1);
-        return false;
-    }
-    size_t offset = (size_t)(at - *lp);
-    if (!listpack_insert(lp, at, score))
-        return false;
-    if (listpack_insert(lp, *lp + offset, member))
-        return true;
-    listpack_delete(lp, *lp + offset, 1);
-    return false;
-}
-
 bool compact_insert(uint8_t **lp, struct slice member, double score)
 {
     char text[DOUBLE_TEXT_SIZE];
     struct slice score_text = slice_from(text, compact_score_format(text, score));
-    return pair_insert(lp, pair_seek(*lp, score, member), member, score_text);
+    return listpack_insert_pair(lp, pair_seek(*lp, score, member), member, score_text);
 }
 
 bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double score)
@@ -111,7 +91,7 @@ bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double
     /* Inserted first, so that nothing is lost without memory. */
     size_t from = (size_t)(pair - *lp), size = listpack_bytes(*lp);
     bool forward = !at || at > pair;
-    if (!pair_insert(lp, at, member, score_text))
+    if (!listpack_insert_pair(lp, at, member, score_text))
         return false;
     if (!forward)
         from += listpack_bytes(*lp) - size;

@@ -52,8 +52,8 @@ struct zset_span zset_score_span(const struct zset *z, const struct zset_score_r
     if (range->min > range->max || (range->min == range->max && exclusive))
         return (struct zset_span){0, 0};
     if (zset_encoding(z) == ENC_LISTPACK)
-        return compact_span(z->body, score_before, score_not_behind, range);
-    return table_span(z->body, score_before, score_not_behind, range);
+        return compact_span(zset_body(z), score_before, score_not_behind, range);
+    return table_span(zset_body(z), score_before, score_not_behind, range);
 }
 
 /* ---- members ---- */
@@ -129,10 +129,10 @@ struct zset_span zset_lex_span(const struct zset *z, const struct zset_lex_range
     if (lex_is_empty(range))
         return (struct zset_span){0, 0};
     if (zset_encoding(z) != ENC_LISTPACK)
-        return table_span(z->body, member_before, member_not_behind, range);
-    if (!compact_may_reach(z->body, range))
+        return table_span(zset_body(z), member_before, member_not_behind, range);
+    if (!compact_may_reach(zset_body(z), range))
         return (struct zset_span){0, 0};
     if (reverse)
-        return compact_span_reverse(z->body, range);
-    return compact_span(z->body, member_before, member_not_behind, range);
+        return compact_span_reverse(zset_body(z), range);
+    return compact_span(zset_body(z), member_before, member_not_behind, range);
 }

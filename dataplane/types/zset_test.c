@@ -94,7 +94,7 @@ static void assert_stored_as(double score, const char *text)
     struct zset *z = zset_new();
     char room[NUMBER_TEXT_SIZE];
     add(z, "m", 0, score);
-    assert_true(slice_equal(listpack_get(listpack_last(z->body), room), slice_str(text)));
+    assert_true(slice_equal(listpack_get(listpack_last(zset_body(z)), room), slice_str(text)));
     zset_free(z);
 }
 

@@ -185,7 +185,7 @@ static void get_all(struct call *c, unsigned what)
         reply_map(c->reply, count);
     else
         reply_array(c->reply, count);
-    if (!a.object)
+    if (!a.object || (what == (GET_FIELDS | GET_VALUES) && reply_listpack_object(c, a.object)))
         return;
     struct pace pace = call_pacer(c);
     struct hash_iter it;

@@ -214,13 +214,11 @@ static void value_drop(struct call *c, const struct rdb_value *v)
 }
 
 /* The entry, not stored yet; it has taken the value over. NULL: no memory. */
-static struct entry *restore_entry(struct call *c, const struct restore *r,
-                                   const struct rdb_value *v)
+static struct entry *restore_entry(struct call *c, const struct restore *r, struct rdb_value *v)
 {
     const struct key *key = &c->keys[0];
     if (v->object)
-        return ks_entry_object(c->ks, key, v->type, object_encoding(v->type, v->object), v->object,
-                               r->expiry_ms);
+        return object_entry_new(c->ks, key, v->type, &v->object, r->expiry_ms);
     if (v->big)
         return ks_entry_big(c->ks, key, v->big, r->expiry_ms);
     return ks_entry_string(c->ks, key, v->text, r->expiry_ms);

@@ -127,16 +127,15 @@ void debug_protocol(struct call *c)
 
 /* ---- HTSTATS-KEY ---- */
 
-/* NULL: it is held in another form. */
-static const struct dict *dict_of(const struct entry *e)
+/* Returns the buckets of an aggregate's hash table, or 0 if it has another encoding. */
+static uint64_t buckets_of(const struct entry *e)
 {
-    if (entry_type(e) == OBJ_HASH && entry_encoding(e) == ENC_HASHTABLE)
-        return ((const struct hash *)entry_object(e))->body;
-    if (entry_type(e) == OBJ_SET && entry_encoding(e) == ENC_HASHTABLE)
-        return ((const struct set *)entry_object(e))->body;
-    if (entry_type(e) == OBJ_ZSET && entry_encoding(e) == ENC_SKIPLIST)
-        return ((const struct zset_table *)((const struct zset *)entry_object(e))->body)->scores;
-    return NULL;
+    if (entry_encoding(e) == ENC_SKIPLIST)
+        return dict_buckets(((const struct zset_table *)zset_body(entry_object(e)))->scores);
+    if (entry_encoding(e) != ENC_HASHTABLE)
+        return 0;
+    struct container c = container_get(entry_object(e));
+    return c.form == FORM_TABLE ? dict_buckets(c.body) : 1; /* a listpack is a single chain */
 }
 
 void debug_htstats_key(struct call *c)
@@ -145,10 +144,10 @@ void debug_htstats_key(struct call *c)
     if (!call_enter_other(c, &key))
         return;
     const struct entry *e = ks_find(c->ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
-    const struct dict *d = e && entry_type(e) != OBJ_STRING ? dict_of(e) : NULL;
+    uint64_t buckets = e ? buckets_of(e) : 0;
     if (!e) {
         reply_error(c->reply, REPLY_NO_KEY);
-    } else if (!d) {
+    } else if (buckets == 0) {
         reply_error(c->reply, "ERR The value stored at the specified key is not represented using "
                               "an hash table");
     } else {
@@ -156,7 +155,7 @@ void debug_htstats_key(struct call *c)
         text_printf(&t,
                     "Hash table 0 stats (main hash table):\n table size: %llu\n number of "
                     "elements: %zu\n",
-                    (unsigned long long)dict_buckets(d), dict_count(d));
+                    (unsigned long long)buckets, object_count(entry_type(e), entry_object(e)));
         text_reply(&t, c->reply);
     }
     ks_unlock(c->ks, key.slot);

@@ -60,6 +60,8 @@ static void reply_members(struct call *c, const struct set *s)
     struct set_iter it;
     struct slice member;
     reply_set(c->reply, set_count(s));
+    if (reply_listpack_object(c, s))
+        return;
     set_iter_init(&it, s);
     while (set_iter_next(&it, &member)) {
         reply_bulk(c->reply, member);

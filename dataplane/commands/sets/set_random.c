@@ -82,7 +82,8 @@ static void pop_few(struct call *c, struct set *s, uint64_t count)
     }
 }
 
-/* Replies with the members of s that are not in rest; s becomes rest, which is freed. */
+/* Replies with the members of s that are not in rest; s becomes rest, which is freed. Neither
+ * is embedded. */
 static void pop_all_but(struct call *c, struct set *s, struct set *rest)
 {
     struct set_iter it;
@@ -93,9 +94,9 @@ static void pop_all_but(struct call *c, struct set *s, struct set *rest)
             reply_popped(c, member);
         call_pace(c, work_cost(member.len));
     }
-    struct set popped = *s;
-    *s = *rest;
-    *rest = popped;
+    struct container popped = *container_allocated(s);
+    *container_allocated(s) = *container_allocated(rest);
+    *container_allocated(rest) = popped;
     call_object_free(c, OBJ_SET, rest);
 }
 
@@ -116,7 +117,9 @@ static void pop_many(struct call *c, struct aggregate *a, uint64_t count)
         pop_few(c, a->object, count);
     } else {
         struct set *rest = draw_members(c, a->object, left);
-        if (!rest) {
+        if (!rest || !container_detach(a->object)) {
+            if (rest)
+                call_object_free(c, OBJ_SET, rest);
             reply_error(c->reply, REPLY_OOM);
             return;
         }
@@ -180,7 +183,7 @@ static void reply_distinct(struct call *c, const struct set *s, uint64_t count)
 {
     if (count > set_count(s))
         count = set_count(s);
-    if (set_encoding(s) != ENC_HASHTABLE || count > set_count(s) / RANDOM_DRAW_SHARE) {
+    if (container_get(s).form != FORM_TABLE || count > set_count(s) / RANDOM_DRAW_SHARE) {
         reply_walked(c, s, count);
         return;
     }

@@ -1,0 +1,122 @@
+/* The representation that hashes, sets and sorted sets share (ADR 20).
+ *
+ * A pointer to one of them is either an allocated struct container, or a block that is embedded in
+ * the key's entry (keyspace/embedded.h). An embedded block that outgrows its room, becomes a table
+ * or gets field TTLs moves out to a container and leaves a forwarding pointer. The object pointer
+ * therefore stays valid across all changes.
+ *
+ * Owner: whoever holds the key's lock. */
+#pragma once
+#include <stdlib.h>
+#include "embedded.h"
+#include "mem.h"
+
+enum container_form {
+    FORM_LISTPACK = 1,
+    FORM_INTSET,
+    FORM_LISTPACK_TABLE, /* a listpack that OBJECT ENCODING and RDB present as a hash table */
+    FORM_TABLE,          /* a dict or a zset_table; the only form that is not one block */
+};
+
+/* Limits of FORM_LISTPACK_TABLE, which bound its linear search. A pair counts as one item. */
+#define LISTPACK_TABLE_ITEMS_MAX 128
+#define LISTPACK_TABLE_BYTES_MAX 4096
+
+struct container {
+    void *body;
+    uint64_t form : 8;
+    uint64_t times_at : 56; /* hashes: the address of the field TTLs, or 0 */
+};
+
+/* Returns the allocated container of an object, or NULL if the object is embedded. */
+static inline struct container *container_allocated(const void *object)
+{
+    void *resolved = embedded_resolve(object);
+    return is_embedded(resolved) ? NULL : resolved;
+}
+
+/* Returns the current state of an object, wherever it is. */
+static inline struct container container_get(const void *object)
+{
+    if (!is_embedded(object))
+        return *(const struct container *)object;
+    unsigned form = embedded_form(object);
+    if (likely_false(form == EMBEDDED_FORWARDED))
+        return *(const struct container *)embedded_target(object);
+    return (struct container){.body = (void *)(uintptr_t)object, .form = form & 7u};
+}
+
+/* Takes body over. Returns NULL when out of memory. */
+static inline void *container_new(void *body, enum container_form form)
+{
+    struct container *c = malloc(sizeof(*c));
+    if (c)
+        *c = (struct container){.body = body, .form = form & 7u};
+    return c;
+}
+
+/* Records the address of the object's block after a change that may have moved it. */
+static inline void container_body_set(void *object, void *body)
+{
+    if (!is_embedded(body))
+        container_allocated(object)->body = body;
+}
+
+/* Changes the form of an object whose body stays one block. */
+static inline void container_form_set(void *object, enum container_form form)
+{
+    struct container *c = container_allocated(object);
+    if (c)
+        c->form = form & 7u;
+    else
+        embedded_set(object, form, embedded_bytes(object));
+}
+
+/* Frees the object's block and takes body over. Returns false, with no change, when out of
+ * memory. */
+static inline bool container_replace(void *object, void *body, enum container_form form)
+{
+    struct container *c = container_allocated(object);
+    if (c) {
+        free(c->body);
+        c->body = body;
+        c->form = form & 7u;
+    } else if ((c = container_new(body, form))) {
+        embedded_forward(object, c);
+    }
+    return c != NULL;
+}
+
+/* Moves an embedded block to an allocation of at least its size. Returns the new block, or NULL,
+ * with no change, when out of memory. */
+static inline void *block_move_out(uint8_t *block, size_t bytes)
+{
+    uint8_t *body = malloc(bytes);
+    if (!body)
+        return NULL;
+    memcpy(body, block, embedded_bytes(block));
+    if (container_replace(block, body, (enum container_form)embedded_form(block)))
+        return body;
+    free(body);
+    return NULL;
+}
+
+/* Like realloc(), for a block that may be embedded. */
+static inline void *block_resize(uint8_t *block, size_t bytes)
+{
+    if (!is_embedded(block))
+        return realloc(block, bytes);
+    if (likely_false(bytes > embedded_room(block) || bytes > EMBEDDED_BYTES_MAX))
+        return block_move_out(block, bytes);
+    embedded_set(block, embedded_form(block), bytes);
+    return block;
+}
+
+/* Returns the allocated container, after moving an embedded object out. Returns NULL when out of
+ * memory. */
+static inline struct container *container_detach(void *object)
+{
+    if (!container_allocated(object))
+        (void)block_move_out(object, embedded_bytes(object));
+    return container_allocated(object);
+}
