@@ -1,6 +1,7 @@
 #include "defrag.h"
 #include "bigstr_defrag.h"
 #include "claim.h"
+#include "embedded.h"
 #include "ks_internal.h"
 
 #define STEP_BUDGET 48
@@ -89,7 +90,9 @@ static void entry_replace(struct ks *ks, struct ks_defrag *d, const struct place
     const struct entry *old = word_entry(word);
     atomic_init(&copy->head, entry_head(old));
     memcpy(copy->rest, old->rest, entry_alloc_bytes(old) - sizeof(*old));
-    if (value)
+    if (value && entry_type(old) != OBJ_STRING)
+        entry_object_set(copy, value);
+    else if (value)
         memcpy(copy->rest + (entry_split(old).value - old->rest), &value, sizeof(value));
     section_disturb(ks, (uint16_t)d->slot);
     bucket_store(place->head, place->at, place->index, word_with_entry(word, copy));
@@ -169,7 +172,7 @@ static bool key_step(struct ks *ks, struct ks_defrag *d, const struct place *pla
             return true;
         }
     }
-    if (head_is_inline(entry_head(e))) {
+    if (head_is_inline(entry_head(e)) || entry_is_embedded(e)) {
         entry_move(ks, d, place);
         return true;
     }

@@ -125,6 +125,8 @@ void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *val
 bool entry_is_embedded(const struct entry *e);
 /* Returns true if e embeds a block that would now fit in a smaller size class. */
 bool entry_is_oversized(const struct entry *e);
+/* Gives an entry that is not embedded, and not published yet, the new address of its object. */
+void entry_object_set(struct entry *e, const void *object);
 /* Like entry_new() for an aggregate, with a copy of spec->value as its block. */
 struct entry_spec;
 struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form);

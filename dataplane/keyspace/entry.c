@@ -259,6 +259,13 @@ void *entry_object(const struct entry *e)
     return embedded_resolve(entry_block(e));
 }
 
+void entry_object_set(struct entry *e, const void *object)
+{
+    int64_t bytes = entry_object_bytes(e);
+    embedded_forward(entry_block(e), object);
+    entry_object_bytes_set(e, bytes);
+}
+
 bool entry_is_embedded(const struct entry *e)
 {
     return entry_type(e) != OBJ_STRING && embedded_form(entry_block(e)) != EMBEDDED_FORWARDED;

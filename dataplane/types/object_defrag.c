@@ -27,17 +27,17 @@ static bool table_defrag(void **body, struct mover_cursor *c, struct mover *m)
     return done;
 }
 
-static bool set_defrag(struct set *s, struct mover_cursor *c, struct mover *m)
+/* The body of a hash or set. */
+static bool body_defrag(struct container *o, struct mover_cursor *c, struct mover *m)
 {
-    return set_encoding(s) == ENC_HASHTABLE ? table_defrag(&s->body, c, m)
-                                            : compact_defrag(&s->body, m);
+    return o->form == FORM_TABLE ? table_defrag(&o->body, c, m) : compact_defrag(&o->body, m);
 }
 
 enum { PHASE_DICT, PHASE_SKIPLIST, PHASE_FIELDS };
 
-static bool zset_defrag(struct zset *z, struct mover_cursor *c, struct mover *m)
+static bool zset_defrag(struct container *z, struct mover_cursor *c, struct mover *m)
 {
-    if (zset_encoding(z) != ENC_SKIPLIST)
+    if (z->form != FORM_TABLE)
         return compact_defrag(&z->body, m);
     if (c->phase == PHASE_DICT) {
         if (!c->begun)
@@ -53,15 +53,16 @@ static bool zset_defrag(struct zset *z, struct mover_cursor *c, struct mover *m)
 /* The fields' TTLs take the phases of a sorted set. */
 static bool hash_defrag(struct hash *h, struct mover_cursor *c, struct mover *m)
 {
+    struct container *o = container_allocated(h);
     if (c->phase < PHASE_FIELDS) {
         if (hash_has_times(h)) {
-            h->times_at = (uintptr_t)mover_move(m, hash_ttl(h)) & ((UINT64_C(1) << 56) - 1);
-            if (!zset_defrag(hash_ttl(h), c, m))
+            o->times_at = (uintptr_t)mover_move(m, hash_ttl(h)) & ((UINT64_C(1) << 56) - 1);
+            if (!zset_defrag(container_allocated(hash_ttl(h)), c, m))
                 return false;
         }
         *c = (struct mover_cursor){.phase = PHASE_FIELDS};
     }
-    return hash_is_compact(h) ? compact_defrag(&h->body, m) : table_defrag(&h->body, c, m);
+    return body_defrag(o, c, m);
 }
 
 /* ---- streams ---- */
@@ -173,7 +174,7 @@ static bool object_move_parts(enum obj_type type, void *object, struct mover_cur
         return stream_defrag(object, c, m);
     default:
         CHECK(type == OBJ_SET);
-        return set_defrag(object, c, m);
+        return body_defrag(object, c, m);
     }
 }
 

@@ -117,15 +117,16 @@ static unsigned pass_run(uint64_t least_moves)
 static const struct {
     const char *format, *then;
     unsigned blocks;
+    bool embedded; /* a small value is part of its entry */
 } kinds[] = {
-    {"HSET k f%u v", NULL, 1},
-    {"HSET k f%u v", "HEXPIRE k 1000 FIELDS 1 f%u", 3},
-    {"SADD k %u", NULL, 1},
-    {"SADD k m%u", NULL, 1},
-    {"ZADD k 1 m%u", NULL, 2},
-    {"RPUSH k a b c %u", NULL, 2},
-    {"XADD k %u-1 f v", "XREADGROUP GROUP g c%u STREAMS k >", 1},
-    {"SETRANGE k %u0000 x", NULL, 0},
+    {"HSET k f%u v", NULL, 1, true},
+    {"HSET k f%u v", "HEXPIRE k 1000 FIELDS 1 f%u", 3, false},
+    {"SADD k %u", NULL, 1, true},
+    {"SADD k m%u", NULL, 1, true},
+    {"ZADD k 1 m%u", NULL, 2, true},
+    {"RPUSH k a b c %u", NULL, 2, false},
+    {"XADD k %u-1 f v", "XREADGROUP GROUP g c%u STREAMS k >", 1, false},
+    {"SETRANGE k %u0000 x", NULL, 0, false},
 };
 
 static void test_all_blocks_of_each_type_move(void **state)
@@ -139,7 +140,7 @@ static void test_all_blocks_of_each_type_move(void **state)
             if (kinds[kind].then)
                 run(kinds[kind].then, kinds[kind].format[0] == 'X' ? i % 5 : i);
             if (i == 3)
-                pass_run(3);
+                pass_run(kinds[kind].embedded ? 2 : 3);
         }
         assert_in_range(pass_run(600 + 400 * kinds[kind].blocks), 100, 10000);
     }
