@@ -1,4 +1,4 @@
-/* A buffer of received bytes that changes hands by mail (unix_mail.h, link_mail.h) and is read in
+/* A buffer of received bytes that changes hands by mail (link_mail.h) and is read in
  * place by its receiver, until it is used up and goes back. Owner: the receiver's thread. */
 #pragma once
 #include <stdbool.h>

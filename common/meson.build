@@ -19,7 +19,6 @@ common_lib = static_library('common',
   'doctor/doctor_check.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/check_device.c', 'doctor/check_machine.c',
   'doctor/check_speed.c',
   'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/link_mail.c', 'mail/mailbox.c', 'mail/replica_mail.c',
-  'mail/unix_mail.c',
   'rdb/rdb_crc.c', 'rdb/rdb_lzf.c', 'rdb/rdb_read.c', 'rdb/rdb_write.c',
   'tls/tls_bio.c', 'tls/tls_context.c', 'tls/tls_files.c', 'tls/tls_handshake.c', 'tls/tls_helpers.c', 'tls/tls_records.c', 'tls/tls_seal.c',
   'tls/tls_sealed.c', 'tls/tls_stream.c',
@@ -58,7 +57,7 @@ common_tests = {
   'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
            'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
-  'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'mail/unix_mail', 'tls/tls_context',
+  'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
                        'users/users'],
 }
 if cmocka.found()

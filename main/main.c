@@ -39,10 +39,8 @@
 #include "script_running.h"
 #include "start_guard.h"
 #include "supervisor.h"
-#include "unix_pump.h"
 #include "usage.h"
 #include "work.h"
-#include "unix_stream.h"
 
 #define FILES_AT_START 2048 /* local_listeners.c raises the limit further, for maxclients */
 
@@ -402,7 +400,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
     struct cluster_host host = clustered ? cluster_host_make(&seat) : (struct cluster_host){0};
     struct repl_host replication = replication_host_make(&machine);
     struct control_options options = {.config_path = config_path,
-                                      .unix_lcore_run = unix_stream_mail,
+                                      .local_lcore_run = lcore_accept_local,
                                       .link_lcore_run = link_stream_mail,
                                       .end = {on_save, on_script, on_hold, on_file, on_stays},
                                       .load_file = on_load_file,

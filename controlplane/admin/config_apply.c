@@ -14,7 +14,7 @@
 #include "log.h"
 #include "redis_directives.h"
 #include "tls_context.h"
-#include "unix_pump.h"
+#include "acceptor.h"
 
 #define NAME_SHOWN 128 /* bytes of a client's word in an error */
 

@@ -97,9 +97,9 @@ static bool control_open(struct control *c, char err[CONTROL_ERROR_SIZE])
         snprintf(err, CONTROL_ERROR_SIZE, "can't set up the control thread: %s", strerror(errno));
         return false;
     }
-    struct unix_pump_options common = {.epoll_fd = c->epoll_fd,
-                                       .control = &c->mailbox,
-                                       .lcore_run = c->options.unix_lcore_run};
+    struct acceptor_options common = {.epoll_fd = c->epoll_fd,
+                                      .control = &c->mailbox,
+                                      .lcore_run = c->options.local_lcore_run};
     return local_listeners_open(&c->ways, &common, err, CONTROL_ERROR_SIZE);
 }
 
@@ -372,7 +372,6 @@ void control_run(struct control *c)
             repl_shell_round(c->server.replication, now_us);
         c->settles = !c->server.ending && control_server_round(&c->server);
         c->end_soon = !c->server.ending && control_end_round(&c->server, now_us);
-        local_listeners_reap(&c->ways);
         log_pump();
         if (over)
             return;

@@ -12,7 +12,6 @@
 #include "control_end.h"
 #include "link_mail.h"
 #include "mailbox.h"
-#include "unix_mail.h"
 
 #define CONTROL_TICK_US 100000
 #define CONTROL_STOP_US 2000000 /* an orderly end takes no longer */
@@ -26,9 +25,9 @@ struct seat_mail;
 
 struct control_options {
     const char *config_path; /* of the file that was loaded, absolute; NULL or "": none */
-    /* Runs on an lcore for each mail of the unix pump: unix_stream_mail() of
-     * dataplane/session/clients/unix_stream.h. */
-    void (*unix_lcore_run)(struct unix_link *link, struct unix_mail *mail, void *worker);
+    /* Runs on an lcore for each new local client: lcore_accept_local() of
+     * dataplane/lcore/lcore.h. */
+    void (*local_lcore_run)(struct mail *open, void *worker);
     /* Runs on an lcore for each mail of a link: link_stream_mail() of
      * dataplane/lcore/link_stream.h. */
     void (*link_lcore_run)(struct link *link, struct link_mail *mail, void *worker);

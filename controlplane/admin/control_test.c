@@ -20,6 +20,7 @@
 #include "clock.h"
 #include "config.h"
 #include "control.h"
+#include "local_mail.h"
 #include "log.h"
 #include "metrics.h"
 #include "qsbr.h"
@@ -46,47 +47,17 @@ static struct bench {
 
 /* ---- the lcore ---- */
 
-struct echo {
-    bool out_here, in_here;
-    size_t pos;
-};
-
-static void echo_step(struct unix_link *link, struct echo *e)
+/* Echoes until the client's end of file, so the clients are served one after another. */
+static void echo_mail(struct mail *open, void *worker)
 {
-    if (!e->out_here || !e->in_here)
-        return;
-    link->out.len = link->in.len;
-    memcpy(link->out.data, link->in.data, link->in.len);
-    e->out_here = e->in_here = false;
-    unix_mail_post_control(&link->out.mail);
-    unix_mail_post_control(&link->in.mail);
-}
-
-static void echo_end(struct unix_link *link)
-{
-    free(link->lcore_state);
-    link->lcore_state = NULL;
-    unix_mail_post_control(&link->end_lcore);
-}
-
-static void echo_mail(struct unix_link *link, struct unix_mail *mail, void *worker)
-{
-    struct echo *e = link->lcore_state;
-    if (mail == &link->open) {
-        e = link->lcore_state = calloc(1, sizeof(*e));
-        CHECK(e);
-        e->out_here = true;
-    } else if (mail == &link->end_control) {
-        if (e)
-            echo_end(link);
-        unix_mail_post_control(&link->released);
-    } else if (e && mail == &link->in.mail && link->in.len == 0) {
-        echo_end(link);
-    } else if (e) {
-        e->in_here |= mail == &link->in.mail;
-        e->out_here |= mail == &link->out.mail;
-        echo_step(link, e);
-    }
+    struct local_socket *socket = container_from(open, struct local_socket, open);
+    uint8_t bytes[8192];
+    ssize_t got;
+    CHECK(fcntl(socket->fd, F_SETFL, 0) == 0);
+    while ((got = recv(socket->fd, bytes, sizeof(bytes), 0)) > 0 &&
+           send(socket->fd, bytes, (size_t)got, MSG_NOSIGNAL) == got)
+        continue;
+    mail_post(socket->control, &socket->released);
 }
 
 static void *lcore_main(void *arg)
@@ -154,7 +125,7 @@ static void bench_start_with(const char *config_path, struct control_end_host en
 {
     char err[CONTROL_ERROR_SIZE];
     struct control_options options = {.config_path = config_path,
-                                      .unix_lcore_run = echo_mail,
+                                      .local_lcore_run = echo_mail,
                                       .end = end,
                                       .stopping = on_stopping,
                                       .stopped = on_stopped,

@@ -36,19 +36,19 @@ static void file_limit_follow(struct local_listeners *listeners)
 static bool loopback_open(struct local_listeners *listeners, unsigned at, char *err,
                           size_t err_size)
 {
-    struct unix_pump_options options = listeners->options;
-    struct unix_pump *pump = listeners->loopbacks[at].pump;
+    struct acceptor_options options = listeners->options;
+    struct acceptor *acceptor = listeners->loopbacks[at].acceptor;
     options.path = NULL;
     options.address = listeners->loopbacks[at].address;
     options.port = listeners->loopbacks[at].port;
     options.tls = listeners->loopbacks[at].tls;
-    if (pump)
-        return listeners->loopbacks[at].opened = unix_pump_move(pump, &options, err, err_size);
-    listeners->loopbacks[at].pump = pump = unix_pump_new(&options, err, err_size);
-    listeners->loopbacks[at].opened = pump != NULL;
-    if (pump && listeners->lcore_count > 0)
-        unix_pump_start(pump, listeners->lcores, listeners->lcore_count);
-    return pump != NULL;
+    if (acceptor)
+        return listeners->loopbacks[at].opened = acceptor_move(acceptor, &options, err, err_size);
+    listeners->loopbacks[at].acceptor = acceptor = acceptor_new(&options, err, err_size);
+    listeners->loopbacks[at].opened = acceptor != NULL;
+    if (acceptor && listeners->lcore_count > 0)
+        acceptor_start(acceptor, listeners->lcores, listeners->lcore_count);
+    return acceptor != NULL;
 }
 
 static void loopbacks_add(struct local_listeners *listeners, const char *bind, bool tls)
@@ -78,8 +78,8 @@ void local_listeners_follow(struct local_listeners *listeners)
         listeners->loopbacks[i].port = port;
         listeners->loopbacks[i].opened = false;
         listeners->port_until_us = 0;
-        if (listeners->loopbacks[i].pump)
-            unix_pump_stop(listeners->loopbacks[i].pump);
+        if (listeners->loopbacks[i].acceptor)
+            acceptor_stop(listeners->loopbacks[i].acceptor);
     }
     for (unsigned i = 0; changed && i < listeners->loopback_count; i++) {
         if (listeners->loopbacks[i].port != 0 && !listeners->loopbacks[i].opened)
@@ -87,7 +87,7 @@ void local_listeners_follow(struct local_listeners *listeners)
     }
 }
 
-bool local_listeners_open(struct local_listeners *listeners, const struct unix_pump_options *common,
+bool local_listeners_open(struct local_listeners *listeners, const struct acceptor_options *common,
                           char *err, size_t err_size)
 {
     const struct config *config = config_get();
@@ -97,20 +97,20 @@ bool local_listeners_open(struct local_listeners *listeners, const struct unix_p
     local_listeners_follow(listeners);
     if (config->unixsocket[0] == '\0')
         return true;
-    struct unix_pump_options options = *common;
+    struct acceptor_options options = *common;
     options.path = config->unixsocket;
     options.permissions = (unsigned)config->unixsocketperm;
-    listeners->unix_socket = unix_pump_new(&options, err, err_size);
+    listeners->unix_socket = acceptor_new(&options, err, err_size);
     return listeners->unix_socket != NULL;
 }
 
-static void each(struct local_listeners *listeners, void (*call)(struct unix_pump *pump))
+static void each(struct local_listeners *listeners, void (*call)(struct acceptor *acceptor))
 {
     if (listeners->unix_socket)
         call(listeners->unix_socket);
     for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].pump)
-            call(listeners->loopbacks[i].pump);
+        if (listeners->loopbacks[i].acceptor)
+            call(listeners->loopbacks[i].acceptor);
     }
 }
 
@@ -122,10 +122,10 @@ void local_listeners_start(struct local_listeners *listeners, struct mailbox *co
     if (lcore_count == 0)
         return;
     if (listeners->unix_socket)
-        unix_pump_start(listeners->unix_socket, lcores, lcore_count);
+        acceptor_start(listeners->unix_socket, lcores, lcore_count);
     for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].pump)
-            unix_pump_start(listeners->loopbacks[i].pump, lcores, lcore_count);
+        if (listeners->loopbacks[i].acceptor)
+            acceptor_start(listeners->loopbacks[i].acceptor, lcores, lcore_count);
     }
 }
 
@@ -151,25 +151,20 @@ void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us)
     if (listeners->lcore_count > 0 && listeners->port_until_us != RETRIES_ENDED)
         loopbacks_retry(listeners, now_us);
     if (listeners->unix_socket)
-        unix_pump_tick(listeners->unix_socket, now_us);
+        acceptor_tick(listeners->unix_socket, now_us);
     for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].pump)
-            unix_pump_tick(listeners->loopbacks[i].pump, now_us);
+        if (listeners->loopbacks[i].acceptor)
+            acceptor_tick(listeners->loopbacks[i].acceptor, now_us);
     }
-}
-
-void local_listeners_reap(struct local_listeners *listeners)
-{
-    each(listeners, unix_pump_reap);
 }
 
 void local_listeners_stop(struct local_listeners *listeners)
 {
     listeners->port_until_us = RETRIES_ENDED;
-    each(listeners, unix_pump_stop);
+    each(listeners, acceptor_stop);
 }
 
 void local_listeners_free(struct local_listeners *listeners)
 {
-    each(listeners, unix_pump_free);
+    each(listeners, acceptor_free);
 }

@@ -5,19 +5,19 @@
 #include <stddef.h>
 #include <stdint.h>
 #include "loopback.h"
-#include "unix_pump.h"
+#include "acceptor.h"
 
 struct local_listeners {
-    struct unix_pump_options options; /* common to all listeners */
+    struct acceptor_options options; /* common to all listeners */
     struct mailbox *const *lcores;
     unsigned lcore_count;
-    struct unix_pump *unix_socket; /* NULL: none */
+    struct acceptor *unix_socket; /* NULL: none */
     struct {
         char address[LOOPBACK_TEXT_SIZE];
         uint16_t port;          /* 0: disabled */
         bool tls;               /* listens on tls-port */
         bool opened;            /* false: not listening, e.g. the port is busy */
-        struct unix_pump *pump; /* NULL: never opened */
+        struct acceptor *acceptor; /* NULL: never opened */
     } loopbacks[2 * LOOPBACK_ADDRESSES_MAX];
     unsigned loopback_count;
     /* Deadline for retrying busy ports, which a killed node may still hold. 0: not set yet;
@@ -29,7 +29,7 @@ struct local_listeners {
 /* Opens the listeners of the published configuration. `common` supplies epoll_fd, control and
  * lcore_run. A busy loopback port is not an error. Returns false, with the reason in err, if the
  * unix socket cannot be opened; the caller must still call local_listeners_free(). */
-bool local_listeners_open(struct local_listeners *listeners, const struct unix_pump_options *common,
+bool local_listeners_open(struct local_listeners *listeners, const struct acceptor_options *common,
                           char *err, size_t err_size);
 /* Starts accepting clients and assigns them to these lcores round-robin. The array is borrowed. */
 void local_listeners_start(struct local_listeners *listeners, struct mailbox *const *lcores,
@@ -39,8 +39,6 @@ void local_listeners_start(struct local_listeners *listeners, struct mailbox *co
 void local_listeners_follow(struct local_listeners *listeners);
 /* Called several times per second. */
 void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us);
-/* Called after each batch of epoll events and mail. */
-void local_listeners_reap(struct local_listeners *listeners);
 /* Stops accepting clients. */
 void local_listeners_stop(struct local_listeners *listeners);
 /* Call only after all lcores have stopped. */

@@ -1,6 +1,6 @@
 inc_links = include_directories('.')
 
-links_lib = static_library('links', 'bus_port.c', 'links.c', 'loopback.c', 'unix_listen.c', 'unix_pump.c',
+links_lib = static_library('links', 'acceptor.c', 'bus_port.c', 'links.c', 'loopback.c', 'unix_listen.c',
   include_directories: inc_links,
   dependencies: cluster_dep)
 
@@ -8,7 +8,7 @@ links_dep = declare_dependency(include_directories: inc_links, link_with: links_
   dependencies: cluster_dep)
 
 if cmocka.found()
-  foreach name : ['bus_port', 'links', 'unix_pump']
+  foreach name : ['bus_port', 'links', 'acceptor']
     test('links/' + name,
       executable(name + '_test', name + '_test.c', link_with: test_folder_lib, dependencies: [links_dep, cmocka]),
       suite: 'unit')

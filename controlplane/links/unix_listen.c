@@ -6,7 +6,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 #include "startup_retry.h"
-#include "unix_pump.h"
+#include "acceptor.h"
 
 static int refuse(char *err, size_t err_size, const char *path, const char *why)
 {

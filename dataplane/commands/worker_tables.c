@@ -17,7 +17,6 @@
 #include "session.h"
 #include "subscribe.h"
 #include "tracking.h"
-#include "unix_stream.h"
 
 static bool shared_tables_new(struct worker *w)
 {
@@ -66,7 +65,6 @@ void worker_tables_free(struct worker *w)
     rdb_saves_drop(w);
     rdb_writer_threads_stop(w->node);
     session_list_free(w->sessions);
-    unix_streams_free(w);
     exec_worker_free(w);
     script_state_free(w->scripts);
     monitors_free(w->monitors);

@@ -50,6 +50,11 @@ void idle_free(struct idle *i)
     free(i);
 }
 
+int idle_epoll_fd(const struct idle *i)
+{
+    return i->epoll_fd;
+}
+
 /* The port's descriptor may change when a vhost peer reconnects. */
 static void idle_follow_port(struct idle *i)
 {

@@ -1,8 +1,8 @@
 /* The idle ladder: poll, pause, sleep (docs/internals/dataplane-rules.md, 5).
  *
  * An lcore that found nothing to do polls on for a while, then polls with pauses, then sleeps until
- * its port's wake-up, mail, a steered frame or the next timer. Asleep it is RCU-offline. With `idle
- * busy` it never leaves the first step. */
+ * its port's wake-up, mail, a steered frame, a local client or the next timer. Asleep it is
+ * RCU-offline. With `idle busy` it never leaves the first step. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,6 +15,8 @@
 
 struct idle *idle_new(struct lcore *l); /* NULL: no epoll to be had */
 void idle_free(struct idle *i);
+/* Returns the epoll set on which the lcore sleeps. Any event in it ends the sleep. */
+int idle_epoll_fd(const struct idle *i);
 /* Called after a round; had_work = it did something. May sleep, at most until lcore_deadline_us().
  */
 void idle_step(struct idle *i, bool had_work);

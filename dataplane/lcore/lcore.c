@@ -57,6 +57,12 @@ static void lcore_wake_session(struct session *s)
     batch_ready(container_from(s->worker, struct lcore, worker), s);
 }
 
+void lcore_accept_local(struct mail *open, void *worker)
+{
+    struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
+    local_streams_add(&l->local, container_from(open, struct local_socket, open));
+}
+
 static bool lcore_build_network(struct lcore *l)
 {
     const struct lcore_config *c = &l->config;
@@ -154,7 +160,8 @@ struct lcore *lcore_new(const struct lcore_config *config)
     l->steered = rte_ring_create(name, STEER_RING_SIZE, (int)rte_socket_id(), RING_F_SC_DEQ);
     l->batch = batch_new();
     if (l->steered == NULL || l->batch == NULL || !lcore_build_worker(l) ||
-        !lcore_build_network(l) || !lcore_build_bus(l) || (l->idle = idle_new(l)) == NULL) {
+        !lcore_build_network(l) || !lcore_build_bus(l) || (l->idle = idle_new(l)) == NULL ||
+        !local_streams_init(&l->local, &l->worker, idle_epoll_fd(l->idle))) {
         log_warning("Cannot create lcore %u: out of memory or file descriptors, or two listeners "
                     "have the same TCP port",
                     config->id);
@@ -198,6 +205,7 @@ void lcore_free(struct lcore *l)
     while (session_reap(&l->worker))
         continue;
     link_streams_free(l);
+    local_streams_fini(&l->local);
     if (l->bus != NULL)
         bus_links_free(l->bus);
     if (l->tcp != NULL)

@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include "defrag_cycle.h"
 #include "flow.h"
+#include "local_stream.h"
 #include "low_memory.h"
 #include "netif.h"
 #include "tcp.h"
@@ -59,6 +60,7 @@ struct lcore {
     struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
+    struct local_streams local;
     struct low_memory low_memory;
     struct defrag_cycle defrag;
     uint64_t cron_due_us;
@@ -95,6 +97,8 @@ int lcore_run(void *lcore);
 bool lcore_round(struct lcore *l);
 /* Behind qsbr_offline() and a wait: reads anew what may be gone by now, the configuration. */
 void lcore_online(struct lcore *l);
+/* Runs the `open` mail of a struct local_socket. worker is the one in a struct lcore. */
+void lcore_accept_local(struct mail *open, void *worker);
 /* When the next timer of any kind is due. */
 uint64_t lcore_deadline_us(const struct lcore *l);
 

@@ -29,7 +29,6 @@
 #include "steer.h"
 #include "tcp_orphan.h"
 #include "tls_stream.h"
-#include "unix_stream.h"
 #include "work.h"
 
 #define RX_BURST 32
@@ -138,22 +137,14 @@ static void lcore_transmit(struct lcore *l)
     stage_end(l, cycles_tx);
 }
 
-/* Clients of the unix socket may speak TLS. */
-static void lcore_send_first(struct worker *w)
-{
-    if (w->tls_waits)
-        tls_flush(w->tls);
-    if (w->unix_held)
-        unix_streams_send(w);
-}
-
-static void lcore_send(struct lcore *l, bool work)
+/* Returns true if it has written to local clients, which may have made room for more. */
+static bool lcore_send(struct lcore *l, bool work)
 {
     uint64_t bytes_out = tcp_stats(l->tcp)->bytes_out;
     uint64_t frames = l->net->stats->tx_frames; /* tcp_flush() may transmit, too */
     aof_wait(&l->worker);
-    if (likely_false(l->worker.sends_first))
-        lcore_send_first(&l->worker);
+    if (likely_false(l->worker.tls_waits))
+        tls_flush(l->worker.tls);
     tcp_flush(l->tcp);
     metric_add(net_output_bytes, tcp_stats(l->tcp)->bytes_out - bytes_out);
     if (work)
@@ -162,6 +153,10 @@ static void lcore_send(struct lcore *l, bool work)
         lcore_transmit(l);
     if (l->net->stats->tx_frames != frames)
         metric_add(tx_packets, l->net->stats->tx_frames - frames);
+    if (likely_true(l->local.count == 0) || !local_streams_send(&l->local))
+        return false;
+    stage_end(l, cycles_tx);
+    return true;
 }
 
 /* Switches and neighbours learn where we are when the link comes up, at start and later. */
@@ -219,6 +214,7 @@ static bool lcore_cron(struct lcore *l)
     bool paused = atomic_load_explicit(&l->worker.node->cron_paused, memory_order_relaxed);
     l->cron_goes_on = !paused && session_cron(&l->worker, SESSION_CRON_BUDGET);
     tls_tick(l->worker.tls);
+    local_streams_cron(&l->local);
     migrate_links_cron(&l->worker);
     rdb_save_cron(&l->worker);
     aof_cron(&l->worker);
@@ -309,6 +305,8 @@ bool lcore_round(struct lcore *l)
     bool work = lcore_receive(l);
     lcore_read_wall_clock(l);
     work |= mailbox_run(&l->worker.mailbox, &l->worker, MAIL_BURST) > 0;
+    if (likely_false(l->local.count > 0))
+        work |= local_streams_receive(&l->local);
     tcp_timers(l->tcp, TIMER_BURST);
     netif_tick(l->net);
     if (work)
@@ -317,10 +315,10 @@ bool lcore_round(struct lcore *l)
     if (l->bus != NULL) {
         work |= bus_links_run(l->bus);
         if (bus_links_answered(l->bus))
-            lcore_send(l, work);
+            work |= lcore_send(l, work);
     }
     if (!batch_is_cut(l->batch))
-        l->turn_us = l->worker.now_us;
+        l->turn_us = local_streams_served_us(&l->local, l->worker.now_us);
     work |= batch_run(l) > 0;
     if (!batch_is_cut(l->batch))
         lag_served(&l->worker.lag, l->turn_us);
@@ -337,11 +335,12 @@ bool lcore_round(struct lcore *l)
     work |= session_reap(&l->worker);
     if (work)
         stage_end(l, cycles_commands);
-    lcore_send(l, work);
+    work |= lcore_send(l, work);
     work |= lcore_jobs(l, start);
     work |= lcore_snapshot(l, start, work);
     work |= lcore_defrag(l);
     work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
+    work |= local_streams_pending(&l->local);
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
     qsbr_quiescent();
     ks_reuse(l->worker.ks);
@@ -413,7 +412,7 @@ static void lcore_wind_down(struct lcore *l)
         (void)lcore_round(l);
     } while (clock_now_us() < until_us &&
              (follower_stop(&l->worker) || tcp_stats(l->tcp)->conns_open > 0 ||
-              l->worker.unix_streams != NULL));
+              l->local.count > 0));
     lcore_reset_rest(l);
 }
 

@@ -320,8 +320,6 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
         return BOOT_LOAD_FAILED;
     }
     aof_warn_newer_rdb(node->persistence->aof);
-    for (unsigned i = 0; i < b->node->lcore_count; i++)
-        b->node->workers[i]->unix_held = config_get()->appendfsync == AOF_SYNC_ALWAYS;
     if (aof_is_empty(node->persistence->aof, 0)) {
         b->ended = true;
         if (go_on(b))

@@ -11,7 +11,6 @@
 #include "rdb_save.h"
 #include "repl_log.h"
 #include "snapshot.h"
-#include "unix_stream.h"
 
 #define WAIT_NS 20000
 
@@ -215,15 +214,6 @@ uint64_t aof_behind(const struct node *node)
     return end > written ? end - written : 0;
 }
 
-/* TCP sends at the end of a round, behind aof_wait(), in any case. */
-static void hold_unix(struct worker *w, bool hold)
-{
-    bool held = w->unix_held;
-    w->unix_held = hold;
-    if (held && !hold)
-        unix_streams_send(w);
-}
-
 void aof_cron(struct worker *w)
 {
     struct aof *a = w->node->persistence->aof;
@@ -233,7 +223,6 @@ void aof_cron(struct worker *w)
     if (w->id == 0)
         switch_cron(w, a);
     bool on = aof_is_on(a);
-    hold_unix(w, on && atomic_load_explicit(&a->sync, memory_order_relaxed) == AOF_SYNC_ALWAYS);
     if (on && atomic_load_explicit(&a->failed, memory_order_relaxed) && w->ks->master)
         limits |= WRITES_UNWRITTEN;
     if (aof_behind(w->node) > AOF_BEHIND_BYTES)

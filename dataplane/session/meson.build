@@ -6,7 +6,7 @@ session_sources = files(
   'visit.c', 'worker.c',
   'clients/client_memory.c', 'clients/client_names.c', 'clients/describe.c', 'clients/gather.c', 'clients/monitor.c',
   'clients/session.c', 'clients/session_input.c', 'clients/session_limits.c', 'clients/session_user.c',
-  'clients/transaction.c', 'clients/unix_stream.c', 'clients/validate.c',
+  'clients/transaction.c', 'clients/validate.c',
   'pubsub/channels.c', 'pubsub/delivery.c', 'pubsub/lag.c', 'pubsub/publish.c', 'pubsub/subscribe.c',
   'tracking/invalidate.c', 'tracking/tracked_keys.c', 'tracking/tracked_prefixes.c', 'tracking/tracking.c')
 session_lib = static_library('session', session_sources,
@@ -19,7 +19,7 @@ session_dep = declare_dependency(
   dependencies: session_needs)
 
 if cmocka.found()
-  foreach name : ['clients/session', 'clients/unix_stream', 'pubsub/channels_race', 'pubsub/lag']
+  foreach name : ['clients/session', 'pubsub/channels_race', 'pubsub/lag']
     test(name,
       executable(name.underscorify() + '_test', name + '_test.c', link_with: test_stream_lib,
                  dependencies: [session_dep, cmocka]),

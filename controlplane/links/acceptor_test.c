@@ -23,48 +23,38 @@
 #include "startup_retry.h"
 #include "test_exiting.h"
 #include "test_folder.h"
-#include "unix_pump.h"
+#include "acceptor.h"
 
 #define MAXCLIENTS 100
-#define CLIENTS_MAX (MAXCLIENTS + UNIX_CLIENTS_EXTRA) /* the test's lcores refuse none */
+#define CLIENTS_MAX (MAXCLIENTS + LOCAL_CLIENTS_EXTRA) /* the test's lcores refuse none */
 
-/* The pump with a side of lcores played by the test, all in one thread. */
+/* The acceptor with a side of lcores played by the test, all in one thread. */
 static struct bench {
     struct test_folder folder;
-    struct unix_pump *pump;
+    struct acceptor *acceptor;
     struct mailbox control, lcores[2];
     struct mailbox *lcore_list[2];
     int epoll_fd;
     /* What the lcores have seen. */
-    struct unix_link *opened[4];
+    struct local_socket *opened[4];
+    struct mailbox *opened_on[4];
     unsigned opened_count;
-    bool in_here, out_here, eof, control_ended;
-    size_t received;
 } bench;
 
-/* A well-behaved lcore: keeps buffers until the test hands them on. */
-static void lcore_mail(struct unix_link *link, struct unix_mail *mail, void *worker)
+static void lcore_mail(struct mail *open, void *mailbox)
 {
-    if (mail == &link->open) {
-        if (bench.opened_count < 4)
-            bench.opened[bench.opened_count] = link;
-        bench.opened_count++;
-        bench.out_here = true;
-    } else if (mail == &link->in.mail) {
-        bench.in_here = true;
-        bench.eof = link->in.len == 0;
-        bench.received += link->in.len;
-    } else if (mail == &link->out.mail) {
-        bench.out_here = true;
-    } else {
-        bench.control_ended = true;
+    if (bench.opened_count < 4) {
+        bench.opened[bench.opened_count] = container_from(open, struct local_socket, open);
+        bench.opened_on[bench.opened_count] = mailbox;
     }
+    bench.opened_count++;
 }
 
 static uint32_t run_mail(void)
 {
-    return mailbox_run(&bench.control, NULL, 100) + mailbox_run(&bench.lcores[0], NULL, 100) +
-           mailbox_run(&bench.lcores[1], NULL, 100);
+    return mailbox_run(&bench.control, NULL, 100) +
+           mailbox_run(&bench.lcores[0], &bench.lcores[0], 100) +
+           mailbox_run(&bench.lcores[1], &bench.lcores[1], 100);
 }
 
 /* Until nothing is to be done at once. */
@@ -79,7 +69,6 @@ static void run(void)
             source->ready(source, events[i].events);
         }
         worked = run_mail() > 0 || count > 0;
-        unix_pump_reap(bench.pump);
     }
 }
 
@@ -88,15 +77,15 @@ static const char *socket_path(void)
     return test_path(&bench.folder, "s");
 }
 
-static struct unix_pump *pump_new(unsigned permissions, char err[256])
+static struct acceptor *unix_acceptor_new(unsigned permissions, char err[256])
 {
-    struct unix_pump_options options = {.path = socket_path(),
+    struct acceptor_options options = {.path = socket_path(),
                                         .permissions = permissions,
                                         .epoll_fd = bench.epoll_fd,
                                         .control = &bench.control,
                                         .lcore_run = lcore_mail};
     err[0] = '\0';
-    return unix_pump_new(&options, err, 256);
+    return acceptor_new(&options, err, 256);
 }
 
 /* -1: there is no room for another that waits to be accepted. */
@@ -118,38 +107,6 @@ static int client_connect(void)
     int fd = client_try();
     assert_true(fd >= 0);
     return fd;
-}
-
-static void lcore_send(struct unix_link *link, const char *text)
-{
-    assert_true(bench.out_here);
-    bench.out_here = false;
-    link->out.len = strlen(text);
-    memcpy(link->out.data, text, link->out.len);
-    unix_mail_post_control(&link->out.mail);
-}
-
-static void lcore_give_back(struct unix_link *link)
-{
-    assert_true(bench.in_here);
-    bench.in_here = false;
-    unix_mail_post_control(&link->in.mail);
-}
-
-static void lcore_end(struct unix_link *link, bool aborted)
-{
-    link->lcore_aborted = aborted;
-    unix_mail_post_control(&link->end_lcore);
-}
-
-/* The lcore's last act once control has ended, too. */
-static void expect_finished(struct unix_link *link)
-{
-    run();
-    assert_true(bench.control_ended);
-    unix_mail_post_control(&link->released);
-    run();
-    assert_int_equal(unix_pump_clients(bench.pump), 0);
 }
 
 static void expect_read(int fd, const char *want)
@@ -175,15 +132,15 @@ static int set_up(void **state)
         bench.lcore_list[i] = &bench.lcores[i];
     }
     bench.epoll_fd = epoll_create1(0);
-    bench.pump = pump_new(0, err);
-    assert_non_null(bench.pump);
-    unix_pump_start(bench.pump, bench.lcore_list, 2);
+    bench.acceptor = unix_acceptor_new(0, err);
+    assert_non_null(bench.acceptor);
+    acceptor_start(bench.acceptor, bench.lcore_list, 2);
     return 0;
 }
 
 static int tear_down(void **state)
 {
-    unix_pump_free(bench.pump);
+    acceptor_free(bench.acceptor);
     close(bench.epoll_fd);
     mailbox_fini(&bench.control);
     for (int i = 0; i < 2; i++)
@@ -193,7 +150,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* ---- bytes ---- */
+/* ---- clients ---- */
 
 static int loopback_port(int fd)
 {
@@ -204,13 +161,13 @@ static int loopback_port(int fd)
 }
 
 /* A socket on an address that no other process uses, nor its port. */
-static int loopback_take(struct unix_pump_options *options)
+static int loopback_take(struct acceptor_options *options)
 {
     static char address[32];
     snprintf(address, sizeof(address), "127.%d.%d.7", 1 + getpid() / 256 % 250, getpid() % 256);
     int taken = loopback_listen(address, 0);
     assert_true(taken >= 0);
-    *options = (struct unix_pump_options){.address = address,
+    *options = (struct acceptor_options){.address = address,
                                           .port = (uint16_t)loopback_port(taken),
                                           .epoll_fd = bench.epoll_fd,
                                           .control = &bench.control,
@@ -219,7 +176,7 @@ static int loopback_take(struct unix_pump_options *options)
 }
 
 /* -1: nobody listens there. */
-static int loopback_connect(const struct unix_pump_options *options)
+static int loopback_connect(const struct acceptor_options *options)
 {
     struct sockaddr_in to = {.sin_family = AF_INET,
                              .sin_port = htons(options->port),
@@ -234,52 +191,52 @@ static int loopback_connect(const struct unix_pump_options *options)
 static void test_the_loopback_is_a_way_in(void **state)
 {
     char err[256], name[64];
-    struct unix_pump_options options;
+    struct acceptor_options options;
     int taken = loopback_take(&options);
-    assert_null(unix_pump_new(&options, err, sizeof(err)));
+    assert_null(acceptor_new(&options, err, sizeof(err)));
     assert_non_null(strstr(err, "Address already in use"));
     close(taken);
-    struct unix_pump *pump = unix_pump_new(&options, err, sizeof(err));
-    assert_non_null(pump);
-    unix_pump_start(pump, bench.lcore_list, 2);
+    struct acceptor *acceptor = acceptor_new(&options, err, sizeof(err));
+    assert_non_null(acceptor);
+    acceptor_start(acceptor, bench.lcore_list, 2);
     int fd = loopback_connect(&options);
     assert_true(fd >= 0);
     run();
     assert_int_equal(bench.opened_count, 1);
     snprintf(name, sizeof(name), "%s:%d", options.address, options.port);
-    assert_string_equal(bench.opened[0]->path, name);
+    assert_string_equal(bench.opened[0]->name, name);
     snprintf(name, sizeof(name), "127.0.0.1:%d", loopback_port(fd));
     assert_string_equal(bench.opened[0]->peer, name);
     close(fd);
-    unix_pump_free(pump);
+    acceptor_free(acceptor);
 }
 
 static void test_its_port_may_change(void **state)
 {
     char err[256], name[64];
-    struct unix_pump_options before, after;
+    struct acceptor_options before, after;
     close(loopback_take(&before));
-    struct unix_pump *pump = unix_pump_new(&before, err, sizeof(err));
-    assert_non_null(pump);
-    unix_pump_start(pump, bench.lcore_list, 2);
+    struct acceptor *acceptor = acceptor_new(&before, err, sizeof(err));
+    assert_non_null(acceptor);
+    acceptor_start(acceptor, bench.lcore_list, 2);
     int first = loopback_connect(&before), taken = loopback_take(&after);
     run();
-    assert_false(unix_pump_move(pump, &after, err, sizeof(err)));
+    assert_false(acceptor_move(acceptor, &after, err, sizeof(err)));
     assert_non_null(strstr(err, "Address already in use"));
     assert_int_equal(loopback_connect(&before), -1);
     close(taken);
-    assert_true(unix_pump_move(pump, &after, err, sizeof(err)));
+    assert_true(acceptor_move(acceptor, &after, err, sizeof(err)));
     int second = loopback_connect(&after);
     assert_true(second >= 0);
     assert_int_equal(send(first, "hello", 5, 0), 5); /* it stays */
     run();
-    assert_int_equal(bench.received, 5);
+    expect_read(bench.opened[0]->fd, "hello");
     assert_int_equal(bench.opened_count, 2);
     snprintf(name, sizeof(name), "%s:%d", after.address, after.port);
-    assert_string_equal(bench.opened[1]->path, name);
+    assert_string_equal(bench.opened[1]->name, name);
     close(first);
     close(second);
-    unix_pump_free(pump);
+    acceptor_free(acceptor);
 }
 
 static void expect_loopbacks(const char *bind, const char *want)
@@ -302,203 +259,42 @@ static void test_what_bind_names(void **state)
     expect_loopbacks("redis-1 fd77::1 - 1270.0.0.1", "");
 }
 
-static void test_bytes_go_both_ways(void **state)
+/* The control thread neither reads the socket nor closes it before the lcore has released it. */
+static void test_the_lcore_borrows_the_socket(void **state)
 {
     int fd = client_connect();
-    run();
-    assert_int_equal(bench.opened_count, 1);
-    struct unix_link *link = bench.opened[0];
-    assert_string_equal(link->path, socket_path());
     assert_int_equal(send(fd, "hello", 5, 0), 5);
-    run();
-    assert_true(bench.in_here);
-    assert_int_equal(link->in.len, 5);
-    assert_memory_equal(link->in.data, "hello", 5);
-    lcore_give_back(link);
-    lcore_send(link, "world");
-    run();
-    assert_true(bench.out_here);
-    expect_read(fd, "world");
-    assert_int_equal(send(fd, "again", 5, 0), 5);
-    run();
-    assert_memory_equal(link->in.data, "again", 5);
-    close(fd);
-    lcore_end(link, false);
-    expect_finished(link);
-}
-
-/* A busy lcore holds the client back: no byte is taken beyond its buffer. */
-static void test_the_client_is_held_back(void **state)
-{
-    static char bytes[3 * UNIX_BUFFER_SIZE];
-    int fd = client_connect();
-    assert_int_equal(send(fd, bytes, sizeof(bytes), 0), sizeof(bytes));
-    run();
-    run();
-    struct unix_link *link = bench.opened[0];
-    assert_int_equal(bench.received, UNIX_BUFFER_SIZE);
-    /* A client that has hung up makes no noise, and its bytes still arrive. */
-    close(fd);
-    run();
-    for (size_t taken = bench.received; !bench.eof; taken = bench.received) {
-        lcore_give_back(link);
-        run();
-        assert_true(bench.eof || bench.received > taken);
-    }
-    assert_int_equal(bench.received, sizeof(bytes));
-    assert_false(bench.control_ended);
-    lcore_end(link, false);
-    expect_finished(link);
-}
-
-/* A client that does not read holds the lcore back. */
-static void test_the_lcore_is_held_back(void **state)
-{
-    static char bytes[UNIX_BUFFER_SIZE], taken[UNIX_BUFFER_SIZE];
-    int fd = client_connect();
-    size_t sent = 0, read_bytes = 0;
-    run();
-    struct unix_link *link = bench.opened[0];
-    for (; bench.out_here; sent += sizeof(bytes)) {
-        assert_true(sent < 64 << 20);
-        bench.out_here = false;
-        link->out.len = sizeof(bytes);
-        memset(link->out.data, (int)(sent / sizeof(bytes)), sizeof(bytes));
-        unix_mail_post_control(&link->out.mail);
-        run();
-    }
-    while (read_bytes < sent) {
-        ssize_t got = recv(fd, taken, sizeof(taken), 0);
-        assert_true(got > 0);
-        for (ssize_t i = 0; i < got; i++)
-            assert_int_equal((uint8_t)taken[i],
-                             (uint8_t)((read_bytes + (size_t)i) / sizeof(bytes)));
-        read_bytes += (size_t)got;
-        run();
-    }
-    assert_true(bench.out_here);
-    close(fd);
-    run();
-    lcore_end(link, false);
-    expect_finished(link);
-}
-
-static void test_half_close(void **state)
-{
-    int fd = client_connect();
-    assert_int_equal(send(fd, "a", 1, 0), 1);
     assert_int_equal(shutdown(fd, SHUT_WR), 0);
     run();
-    struct unix_link *link = bench.opened[0];
-    assert_int_equal(link->in.len, 1);
-    lcore_give_back(link);
+    assert_int_equal(bench.opened_count, 1);
+    struct local_socket *socket = bench.opened[0];
+    assert_string_equal(socket->name, socket_path());
+    assert_string_equal(socket->peer, "");
+    assert_true(fcntl(socket->fd, F_GETFL) & O_NONBLOCK);
+    expect_read(socket->fd, "hello");
+    assert_int_equal(send(socket->fd, "world", 5, 0), 5);
+    assert_int_equal(acceptor_clients(bench.acceptor), 1);
+    mail_post(socket->control, &socket->released);
     run();
-    assert_true(bench.eof);
-    lcore_give_back(link);
-    run();
-    assert_false(bench.in_here);
-    lcore_send(link, "b");
-    lcore_end(link, false);
-    run();
-    expect_read(fd, "b");
-    expect_read(fd, "");
-    close(fd);
-    expect_finished(link);
-}
-
-/* ---- ends ---- */
-
-static void test_the_lcore_aborts(void **state)
-{
-    int fd = client_connect();
-    run();
-    struct unix_link *link = bench.opened[0];
-    lcore_end(link, true);
-    expect_finished(link);
+    assert_int_equal(acceptor_clients(bench.acceptor), 0);
+    expect_read(fd, "world");
     expect_read(fd, "");
     close(fd);
 }
 
-/* Both at once: each end crosses the other under way. */
-static void test_ends_cross(void **state)
-{
-    int fd = client_connect();
-    run();
-    struct unix_link *link = bench.opened[0];
-    lcore_send(link, "x"); /* finds the socket closed: EPIPE */
-    lcore_end(link, false);
-    close(fd);
-    expect_finished(link);
-}
-
-/* The lcore has ended, and the client does not take what is left for it. */
-static void test_a_client_that_reads_nothing_does_not_linger(void **state)
-{
-    static char fill[UNIX_BUFFER_SIZE];
-    int fd = client_connect();
-    run();
-    struct unix_link *link = bench.opened[0];
-    while (bench.out_here) {
-        bench.out_here = false;
-        link->out.len = sizeof(fill);
-        memset(link->out.data, 0, sizeof(fill));
-        unix_mail_post_control(&link->out.mail);
-        run();
-    }
-    unix_pump_tick(bench.pump, 1000);
-    lcore_end(link, false);
-    run();
-    assert_false(bench.control_ended);
-    unix_pump_tick(bench.pump, 1000 + UNIX_LINGER_US);
-    run();
-    assert_false(bench.control_ended);
-    unix_pump_tick(bench.pump, 1001 + UNIX_LINGER_US);
-    expect_finished(link);
-    close(fd);
-}
-
-/* A session that closes with more in its queue says so: nothing more is read. */
-static void test_closing_stops_the_input(void **state)
-{
-    int fd = client_connect();
-    run();
-    struct unix_link *link = bench.opened[0];
-    unix_mail_post_control(&link->closing);
-    run();
-    assert_int_equal(send(fd, "a", 1, 0), 1);
-    run();
-    assert_false(bench.in_here);
-    lcore_send(link, "rest");
-    run();
-    expect_read(fd, "rest");
-    lcore_end(link, false);
-    expect_finished(link);
-    close(fd);
-}
-
+/* An lcore may stop without releasing a socket, or release it after the last mail was read. */
 static void test_freed_with_clients(void **state)
 {
-    int fd = client_connect();
-    int other = client_connect();
+    int fds[] = {client_connect(), client_connect()};
     run();
     assert_int_equal(bench.opened_count, 2);
-    assert_int_equal(send(fd, "a", 1, 0), 1);
-    close(other);
-    run();
-    /* tear_down: no lcore runs any more, the mail is dropped. */
-    close(fd);
-}
-
-/* Its last client is gone, so an lcore may stop before it hears that control has ended, too. A
- * sanitizer tells whether all is freed. */
-static void test_freed_with_an_end_that_nobody_reads(void **state)
-{
-    int fd = client_connect();
-    run();
-    lcore_end(bench.opened[0], false);
-    assert_int_equal(mailbox_run(&bench.control, NULL, 100), 1);
-    assert_int_equal(unix_pump_clients(bench.pump), 0);
-    close(fd);
+    mail_post(&bench.control, &bench.opened[0]->released);
+    acceptor_free(bench.acceptor);
+    bench.acceptor = NULL;
+    for (int i = 0; i < 2; i++) {
+        expect_read(fds[i], "");
+        close(fds[i]);
+    }
 }
 
 static void test_clients_are_spread(void **state)
@@ -510,7 +306,7 @@ static void test_clients_are_spread(void **state)
     }
     assert_int_equal(bench.opened_count, 4);
     for (int i = 0; i < 4; i++) {
-        assert_ptr_equal(bench.opened[i]->lcore, &bench.lcores[i % 2]);
+        assert_ptr_equal(bench.opened_on[i], &bench.lcores[i % 2]);
         close(fds[i]);
     }
 }
@@ -537,7 +333,7 @@ static void test_all_clients_come_at_once(void **state)
         fds[i] = client_connect();
     fds[CLIENTS_MAX] = client_try();
     run();
-    assert_int_equal(unix_pump_clients(bench.pump), CLIENTS_MAX);
+    assert_int_equal(acceptor_clients(bench.acceptor), CLIENTS_MAX);
     for (int i = 0; i <= CLIENTS_MAX; i++)
         close(fds[i]);
 }
@@ -550,7 +346,7 @@ static void test_one_client_too_many(void **state)
         fds[i] = client_connect();
         run();
     }
-    assert_int_equal(unix_pump_clients(bench.pump), CLIENTS_MAX);
+    assert_int_equal(acceptor_clients(bench.acceptor), CLIENTS_MAX);
     expect_read(fds[CLIENTS_MAX], "-ERR max number of clients reached\r\n");
     expect_read(fds[CLIENTS_MAX], "");
     for (int i = 0; i <= CLIENTS_MAX; i++)
@@ -571,7 +367,7 @@ static void test_no_descriptors_left(void **state)
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
     run();
     assert_int_equal(bench.opened_count, 0);
-    unix_pump_tick(bench.pump, 1);
+    acceptor_tick(bench.acceptor, 1);
     run();
     assert_int_equal(bench.opened_count, 1);
     close(fd);
@@ -590,11 +386,11 @@ static unsigned socket_mode(void)
 static void test_a_stale_socket_is_replaced_and_a_live_one_not(void **state)
 {
     char err[256], want[256];
-    assert_null(pump_new(0, err));
+    assert_null(unix_acceptor_new(0, err));
     snprintf(want, sizeof(want),
              "can't listen on unixsocket '%s': another process is listening on it", socket_path());
     assert_string_equal(err, want);
-    unix_pump_free(bench.pump);
+    acceptor_free(bench.acceptor);
     assert_int_not_equal(access(socket_path(), F_OK), 0);
     /* What a process leaves that was killed. */
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -602,8 +398,8 @@ static void test_a_stale_socket_is_replaced_and_a_live_one_not(void **state)
     int fd = socket(AF_UNIX, SOCK_STREAM, 0);
     assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
     close(fd);
-    bench.pump = pump_new(0700, err);
-    assert_non_null(bench.pump);
+    bench.acceptor = unix_acceptor_new(0700, err);
+    assert_non_null(bench.acceptor);
     assert_int_equal(socket_mode(), 0700);
 }
 
@@ -626,28 +422,28 @@ static void test_permissions(void **state)
     char err[256];
     mode_t mask = umask(022);
     assert_int_equal(socket_mode(), 0777 & ~mask);
-    unix_pump_free(bench.pump);
-    bench.pump = pump_new(0777, err);
+    acceptor_free(bench.acceptor);
+    bench.acceptor = unix_acceptor_new(0777, err);
     umask(mask);
-    assert_non_null(bench.pump);
+    assert_non_null(bench.acceptor);
     assert_int_equal(socket_mode(), 0777);
 }
 
 static void test_other_files_are_left_alone(void **state)
 {
     char err[256];
-    unix_pump_free(bench.pump);
+    acceptor_free(bench.acceptor);
     test_file_write(socket_path(), "mine", 4);
-    bench.pump = pump_new(0, err);
-    assert_null(bench.pump);
+    bench.acceptor = unix_acceptor_new(0, err);
+    assert_null(bench.acceptor);
     assert_non_null(strstr(err, "a file with that name exists and is not a socket"));
     assert_int_equal(unlink(socket_path()), 0);
-    bench.pump = pump_new(0, err);
-    assert_non_null(bench.pump);
+    bench.acceptor = unix_acceptor_new(0, err);
+    assert_non_null(bench.acceptor);
     /* Somebody has put another file there meanwhile. */
     assert_int_equal(unlink(socket_path()), 0);
     test_file_write(socket_path(), "mine", 4);
-    unix_pump_stop(bench.pump);
+    acceptor_stop(bench.acceptor);
     assert_int_equal(access(socket_path(), F_OK), 0);
 }
 
@@ -668,19 +464,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_bytes_go_both_ways),
+        TEST(test_the_lcore_borrows_the_socket),
         TEST(test_the_loopback_is_a_way_in),
         TEST(test_its_port_may_change),
         TEST(test_what_bind_names),
-        TEST(test_the_client_is_held_back),
-        TEST(test_the_lcore_is_held_back),
-        TEST(test_half_close),
-        TEST(test_the_lcore_aborts),
-        TEST(test_ends_cross),
-        TEST(test_a_client_that_reads_nothing_does_not_linger),
-        TEST(test_closing_stops_the_input),
         TEST(test_freed_with_clients),
-        TEST(test_freed_with_an_end_that_nobody_reads),
         TEST(test_clients_are_spread),
         TEST(test_all_clients_come_at_once),
         TEST(test_one_client_too_many),
@@ -691,5 +479,5 @@ int main(void)
         TEST(test_other_files_are_left_alone),
         TEST(test_impossible_paths),
     };
-    return cmocka_run_group_tests_name("unix_pump", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("acceptor", tests, NULL, NULL);
 }

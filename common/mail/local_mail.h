@@ -1,0 +1,25 @@
+/* The handover of a local client's socket (Unix socket or kernel loopback) between threads.
+ *
+ * The control thread accepts the connection (controlplane/links/acceptor.h) and posts `open` to an
+ * lcore, which then does all reads and writes (dataplane/lcore/local_stream.h). When the connection
+ * has ended, the lcore posts `released` and does not use the object or the descriptor again. The
+ * control thread closes the descriptor and frees the object, either on `released` or after all
+ * lcores have stopped.
+ *
+ * Memory ordering: the control thread sets all fields before it posts `open`, and no thread changes
+ * them afterwards. */
+#pragma once
+#include <stdbool.h>
+#include "mailbox.h"
+
+#define LOCAL_NAME_SIZE 108 /* sun_path */
+
+struct local_socket {
+    struct mail open;     /* control thread -> lcore */
+    struct mail released; /* lcore -> control thread */
+    struct mailbox *control;
+    int fd; /* non-blocking */
+    bool tls;
+    char name[LOCAL_NAME_SIZE]; /* the Unix socket's path, or the listener's address and port */
+    char peer[LOCAL_NAME_SIZE]; /* the client's address and port; empty on the Unix socket */
+};

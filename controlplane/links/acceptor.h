@@ -1,0 +1,57 @@
+/* Accepts local clients on one listening kernel socket: the Unix socket or a loopback address. Each
+ * connection is handed to an lcore (common/mail/local_mail.h), and closed when that releases it.
+ *
+ * Owner: the control thread. The lcores enforce maxclients. The acceptor itself refuses a client,
+ * with the same error, if it has LOCAL_CLIENTS_EXTRA more than maxclients or if fewer than
+ * LOCAL_FILES_RESERVED file descriptors would remain. */
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include "local_mail.h"
+
+#define LOCAL_CLIENTS_EXTRA 1024 /* connections without a session: new ones and closing ones */
+#define LOCAL_FILES_RESERVED 64  /* for the AOF, RDB files, nodes.conf and name lookups */
+#define UNIX_BACKLOG 65535       /* the kernel lowers it to net.core.somaxconn */
+
+/* Something in the control thread's epoll set: the event's data.ptr. */
+struct control_source {
+    void (*ready)(struct control_source *source, uint32_t events);
+};
+
+struct acceptor;
+
+struct acceptor_options {
+    const char *path;     /* NULL: TCP at address and port (loopback.h) */
+    unsigned permissions; /* 0: as the umask has it */
+    const char *address;
+    uint16_t port;
+    bool tls; /* its clients speak TLS */
+    int epoll_fd;
+    struct mailbox *control;
+    /* Runs on the lcore for the `open` mail of a struct local_socket. */
+    void (*lcore_run)(struct mail *open, void *worker);
+};
+
+/* Listens on path. A socket file that nobody listens on is replaced. NULL: err says why. With TCP
+ * NULL tells by errno EADDRINUSE that somebody has the port. */
+struct acceptor *acceptor_new(const struct acceptor_options *options, char *err, size_t err_size);
+/* From now on clients are accepted, for these lcores in turn; the array is borrowed. */
+void acceptor_start(struct acceptor *p, struct mailbox *const *lcores, unsigned lcore_count);
+/* Of one with TCP: its new clients come by another port; the others stay. False: err as above, and
+ * no new ones come. */
+bool acceptor_move(struct acceptor *p, const struct acceptor_options *options, char *err,
+                   size_t err_size);
+/* No new clients, the socket file is gone. */
+void acceptor_stop(struct acceptor *p);
+/* Some times per second. */
+void acceptor_tick(struct acceptor *p, uint64_t now_us);
+unsigned acceptor_clients(const struct acceptor *p);
+/* When no lcore runs any more: closes everything; what was under way is dropped. */
+void acceptor_free(struct acceptor *p);
+
+/* unix_listen.c: the listening socket of path, as a stream socket that does not block; -1: err. */
+int unix_listen(const char *path, unsigned permissions, char *err, size_t err_size);
+/* Whether path can name a socket: what stands there now is one, or nothing. False: err, as above.
+ */
+bool unix_listen_test(const char *path, char *err, size_t err_size);

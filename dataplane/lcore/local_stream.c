@@ -1,0 +1,459 @@
+#include "local_stream.h"
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include "check.h"
+#include "log.h"
+#include "metrics.h"
+#include "reserve.h"
+#include "session.h"
+#include "tls_context.h"
+#include "tls_stream.h"
+
+#define EVENTS_MAX 128
+#define VECTORS_MAX 64
+/* Shorter input is copied to a buffer of its own size, so that a waiting client holds little. */
+#define COPY_MAX_BYTES 8192
+/* The polling interval is the time since the last read or write, divided by this. */
+#define POLL_BACKOFF 8
+
+#define EVENTS_INPUT (EPOLLIN | EPOLLPRI | EPOLLRDHUP | EPOLLET)
+
+struct local_stream {
+    struct stream stream; /* first */
+    struct local_streams *set;
+    struct local_socket *socket;
+    struct local_list in_set;  /* open or closed */
+    struct local_list to_read; /* reading or read_next */
+    struct local_list to_write;
+    uint8_t *buffer;      /* holds `input`; NULL: everything is consumed */
+    struct slice input;   /* read and not yet consumed */
+    uint64_t progress_us; /* the last write, or the close */
+    bool readable;        /* the socket may have input for which no further event will come */
+    bool read_to_eagain;  /* a short read does not prove that the socket is empty */
+    bool eof;
+    bool blocked; /* the send buffer is full */
+    bool watches_output;
+    bool closed; /* the user has left */
+};
+
+/* ---- lists ---- */
+
+static void list_init(struct local_list *node)
+{
+    node->next = node->prev = node;
+}
+
+static bool list_is_empty(const struct local_list *node)
+{
+    return node->next == node;
+}
+
+static void list_remove(struct local_list *node)
+{
+    node->prev->next = node->next;
+    node->next->prev = node->prev;
+    list_init(node);
+}
+
+/* A node that is already in a list keeps its place. */
+static void list_append(struct local_list *head, struct local_list *node)
+{
+    if (!list_is_empty(node))
+        return;
+    *node = (struct local_list){.next = head, .prev = head->prev};
+    head->prev->next = node;
+    head->prev = node;
+}
+
+static struct local_list *list_take(struct local_list *head)
+{
+    struct local_list *first = head->next;
+    list_remove(first);
+    return first;
+}
+
+/* ---- lifecycle ---- */
+
+static void input_drop(struct local_stream *ls)
+{
+    free(ls->buffer);
+    ls->buffer = NULL;
+    ls->input = slice_from(NULL, 0);
+}
+
+/* Frees the stream and returns the socket to the control thread, which closes it. */
+static void stream_release(struct local_stream *ls)
+{
+    struct local_socket *socket = ls->socket;
+    (void)epoll_ctl(ls->set->epoll_fd, EPOLL_CTL_DEL, socket->fd, NULL);
+    list_remove(&ls->in_set);
+    list_remove(&ls->to_read);
+    list_remove(&ls->to_write);
+    ls->set->count--;
+    input_drop(ls);
+    outbuf_clear(&ls->stream.out);
+    free(ls);
+    mail_post(socket->control, &socket->released);
+}
+
+static void stream_fail(struct local_stream *ls, enum stream_end why)
+{
+    if (!ls->closed)
+        ls->stream.user_ops->ended(&ls->stream, why);
+    stream_release(ls);
+}
+
+/* Sets the events that epoll reports for the socket. Returns false if epoll_ctl() fails. */
+static bool stream_watch(struct local_stream *ls, int operation, bool output)
+{
+    struct epoll_event event = {.events = EVENTS_INPUT | (output ? EPOLLOUT : 0u), .data.ptr = ls};
+    ls->watches_output = output;
+    if (epoll_ctl(ls->set->epoll_fd, operation, ls->socket->fd, &event) == 0)
+        return true;
+    log_warning("Closing a client of %s: epoll_ctl failed: %s", ls->socket->name, strerror(errno));
+    return false;
+}
+
+/* ---- input ---- */
+
+static void read_schedule(struct local_stream *ls)
+{
+    if (ls->readable && ls->buffer == NULL && !ls->eof && !ls->closed)
+        list_append(&ls->set->read_next, &ls->to_read);
+}
+
+/* Makes the first len bytes of the set's buffer the stream's input. Returns false if out of memory.
+ * The reserve keeps administration possible when the kernel refuses more memory. */
+static bool input_keep(struct local_stream *ls, size_t len)
+{
+    struct local_streams *set = ls->set;
+    uint8_t *replacement = len > COPY_MAX_BYTES ? malloc(LOCAL_READ_BYTES) : NULL;
+    if (replacement != NULL) {
+        ls->buffer = set->buffer;
+        set->buffer = replacement;
+    } else {
+        ls->buffer = reserve_malloc(len);
+        if (ls->buffer == NULL)
+            return false;
+        memcpy(ls->buffer, set->buffer, len);
+    }
+    ls->input = slice_from(ls->buffer, len);
+    return true;
+}
+
+/* Returns the number of bytes read. The stream may have been freed. */
+static size_t stream_read(struct local_stream *ls)
+{
+    ssize_t got = recv(ls->socket->fd, ls->set->buffer, LOCAL_READ_BYTES, MSG_DONTWAIT);
+    if (got < 0) {
+        if (errno == EAGAIN)
+            ls->readable = false;
+        else if (errno == EINTR)
+            read_schedule(ls);
+        else
+            stream_fail(ls, STREAM_END_RESET);
+        return 0;
+    }
+    if (got == 0) {
+        ls->eof = true;
+        ls->stream.user_ops->eof(&ls->stream);
+    } else if (input_keep(ls, (size_t)got)) {
+        ls->readable = got == LOCAL_READ_BYTES || ls->read_to_eagain;
+        ls->stream.user_ops->readable(&ls->stream);
+    } else {
+        log_warning("Closing a client of %s: no memory for %zd bytes of input", ls->socket->name,
+                    got);
+        stream_fail(ls, STREAM_END_ABORTED);
+    }
+    return (size_t)got;
+}
+
+/* ---- output ---- */
+
+static void write_schedule(struct local_stream *ls)
+{
+    if (ls->stream.out.len > 0 && !ls->blocked)
+        list_append(&ls->set->writing, &ls->to_write);
+}
+
+/* Passes the front of the queue to the kernel. Returns the result of send(). */
+static ssize_t queue_send(int fd, const struct outbuf *out)
+{
+    const int flags = MSG_DONTWAIT | MSG_NOSIGNAL;
+    const uint8_t *whole = outbuf_whole(out);
+    size_t len = out->len < LOCAL_BYTES_MAX ? out->len : LOCAL_BYTES_MAX;
+    if (whole != NULL)
+        return send(fd, whole, len, flags);
+    struct iovec vectors[VECTORS_MAX];
+    struct msghdr message = {.msg_iov = vectors};
+    for (size_t at = 0; at < len && message.msg_iovlen < VECTORS_MAX;) {
+        struct outbuf_cursor cursor;
+        outbuf_seek(out, &cursor, at);
+        struct slice block = outbuf_peek(out, &cursor);
+        /* A short remainder of a block would cost a system call and a segment of its own. */
+        size_t take = block.len < LOCAL_BYTES_MAX ? block.len : LOCAL_BYTES_MAX;
+        vectors[message.msg_iovlen++] = (struct iovec){(void *)(uintptr_t)block.data, take};
+        at += take;
+    }
+    return sendmsg(fd, &message, flags);
+}
+
+/* EPOLLOUT is watched only from here until the queue is empty, because a Unix socket reports it
+ * after every read by the client. */
+static void write_block(struct local_stream *ls)
+{
+    ls->blocked = true;
+    if (!ls->watches_output && !stream_watch(ls, EPOLL_CTL_MOD, true))
+        stream_fail(ls, STREAM_END_ABORTED);
+}
+
+static void write_done(struct local_stream *ls, size_t len)
+{
+    struct outbuf *out = &ls->stream.out;
+    outbuf_drop(out, len);
+    metric_add(net_output_bytes, len);
+    ls->progress_us = ls->set->worker->now_us;
+    write_schedule(ls);
+    if (out->len == 0 && ls->closed)
+        stream_release(ls);
+    else if (out->len == 0 && ls->watches_output && !stream_watch(ls, EPOLL_CTL_MOD, false))
+        stream_fail(ls, STREAM_END_ABORTED);
+    else if (!ls->closed)
+        ls->stream.user_ops->drained(&ls->stream);
+}
+
+/* Returns the number of bytes written. The stream may have been freed. */
+static size_t stream_write(struct local_stream *ls)
+{
+    if (ls->stream.out.len == 0)
+        return 0; /* the user has truncated the queue since the kick */
+    ssize_t put = queue_send(ls->socket->fd, &ls->stream.out);
+    if (put >= 0) {
+        write_done(ls, (size_t)put);
+        return (size_t)put;
+    }
+    if (errno == EAGAIN)
+        write_block(ls);
+    else if (errno == EINTR)
+        write_schedule(ls);
+    else
+        stream_fail(ls, STREAM_END_RESET);
+    return 0;
+}
+
+/* ---- stream operations ---- */
+
+static struct local_stream *local_of(struct stream *s)
+{
+    return container_from(s, struct local_stream, stream);
+}
+
+static void on_kick(struct stream *s)
+{
+    write_schedule(local_of(s));
+}
+
+static struct slice on_peek(struct stream *s)
+{
+    return local_of(s)->input;
+}
+
+static void on_consume(struct stream *s, size_t len)
+{
+    struct local_stream *ls = local_of(s);
+    CHECK(len <= ls->input.len);
+    if (len < ls->input.len) {
+        ls->input = slice_from(ls->input.data + len, ls->input.len - len);
+        return;
+    }
+    input_drop(ls);
+    read_schedule(ls);
+}
+
+static void on_close(struct stream *s)
+{
+    struct local_stream *ls = local_of(s);
+    if (s->out.len == 0) {
+        stream_release(ls);
+        return;
+    }
+    s->user = NULL;
+    ls->closed = true;
+    ls->progress_us = ls->set->worker->now_us;
+    input_drop(ls);
+    list_remove(&ls->to_read);
+    list_remove(&ls->in_set);
+    list_append(&ls->set->closed, &ls->in_set);
+    write_schedule(ls);
+}
+
+static void on_abort(struct stream *s)
+{
+    stream_release(local_of(s));
+}
+
+/* Redis names both ends of a Unix socket connection "PATH:0". */
+static void on_name_local(const struct stream *s, char *buf)
+{
+    const struct local_socket *socket = ((const struct local_stream *)s)->socket;
+    snprintf(buf, STREAM_NAME_SIZE, s->kind == STREAM_UNIX ? "%s:0" : "%s", socket->name);
+}
+
+static void on_name_peer(const struct stream *s, char *buf)
+{
+    if (s->kind == STREAM_UNIX)
+        on_name_local(s, buf);
+    else
+        snprintf(buf, STREAM_NAME_SIZE, "%s", ((const struct local_stream *)s)->socket->peer);
+}
+
+static const struct stream_ops local_stream_ops = {
+    .kick = on_kick,
+    .peek = on_peek,
+    .consume = on_consume,
+    .close = on_close,
+    .abort = on_abort,
+    .name_peer = on_name_peer,
+    .name_local = on_name_local,
+};
+
+/* ---- the set ---- */
+
+bool local_streams_init(struct local_streams *set, struct worker *w, int epoll_fd)
+{
+    *set = (struct local_streams){
+        .epoll_fd = epoll_fd, .worker = w, .buffer = malloc(LOCAL_READ_BYTES)};
+    list_init(&set->open);
+    list_init(&set->closed);
+    list_init(&set->reading);
+    list_init(&set->read_next);
+    list_init(&set->writing);
+    return set->buffer != NULL;
+}
+
+void local_streams_fini(struct local_streams *set)
+{
+    while (set->count > 0) {
+        struct local_list *list = list_is_empty(&set->open) ? &set->closed : &set->open;
+        stream_fail(container_from(list->next, struct local_stream, in_set), STREAM_END_ABORTED);
+    }
+    free(set->buffer);
+    set->buffer = NULL;
+}
+
+/* Returns the stream for the session, or NULL if TLS cannot be set up. */
+static struct stream *stream_secure(struct local_stream *ls)
+{
+    if (!ls->socket->tls)
+        return &ls->stream;
+    SSL_CTX *ctx = tls_context_server();
+    return ctx != NULL ? tls_accept(ls->set->worker->tls, &ls->stream, ctx) : NULL;
+}
+
+void local_streams_add(struct local_streams *set, struct local_socket *socket)
+{
+    struct local_stream *ls = calloc(1, sizeof(*ls));
+    if (ls == NULL) {
+        mail_post(socket->control, &socket->released);
+        return;
+    }
+    ls->stream.ops = &local_stream_ops;
+    ls->stream.kind = socket->peer[0] != '\0' ? STREAM_LOOPBACK : STREAM_UNIX;
+    outbuf_init(&ls->stream.out);
+    ls->set = set;
+    ls->socket = socket;
+    list_init(&ls->in_set);
+    list_init(&ls->to_read);
+    list_init(&ls->to_write);
+    list_append(&set->open, &ls->in_set);
+    set->active_us = set->worker->now_us;
+    if (set->count++ == 0)
+        set->polled_us = set->served_us = set->worker->now_us;
+    struct stream *stream = stream_watch(ls, EPOLL_CTL_ADD, false) ? stream_secure(ls) : NULL;
+    if (stream != NULL)
+        (void)session_new(set->worker, stream); /* closes the stream at maxclients */
+    else
+        stream_release(ls);
+}
+
+/* Calls no user, so that no stream is freed while later events still point to it. */
+static void event_note(struct local_stream *ls, uint32_t events)
+{
+    if (events & ~(uint32_t)EPOLLOUT) {
+        ls->readable = true;
+        /* A read stops before the end of file, an error or urgent data. */
+        ls->read_to_eagain |= (events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0;
+        read_schedule(ls);
+    }
+    if (ls->blocked && events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) {
+        ls->blocked = false;
+        write_schedule(ls);
+    }
+}
+
+static void set_poll(struct local_streams *set)
+{
+    struct epoll_event events[EVENTS_MAX];
+    int count = epoll_wait(set->epoll_fd, events, EVENTS_MAX, 0);
+    set->polled_us = set->worker->now_us;
+    for (int i = 0; i < count; i++) {
+        if (events[i].data.ptr != NULL)
+            event_note(events[i].data.ptr, events[i].events);
+    }
+    while (!list_is_empty(&set->read_next))
+        list_append(&set->reading, list_take(&set->read_next));
+}
+
+static bool poll_is_due(const struct local_streams *set)
+{
+    uint64_t now_us = set->worker->now_us, since_us = now_us - set->polled_us;
+    return since_us >= LOCAL_POLL_MAX_US || since_us >= (now_us - set->active_us) / POLL_BACKOFF ||
+           !list_is_empty(&set->read_next);
+}
+
+bool local_streams_receive(struct local_streams *set)
+{
+    unsigned calls = 0;
+    size_t bytes = 0;
+    /* Every socket of one poll is read before any socket is read again. */
+    if (list_is_empty(&set->reading) && poll_is_due(set))
+        set_poll(set);
+    for (; !list_is_empty(&set->reading) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX;
+         calls++) {
+        struct local_list *node = list_take(&set->reading);
+        bytes += stream_read(container_from(node, struct local_stream, to_read));
+    }
+    if (list_is_empty(&set->reading))
+        set->served_us = set->polled_us;
+    if (calls > 0)
+        set->active_us = set->worker->now_us;
+    return calls > 0;
+}
+
+bool local_streams_send(struct local_streams *set)
+{
+    unsigned calls = 0;
+    size_t bytes = 0;
+    for (; !list_is_empty(&set->writing) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX;
+         calls++) {
+        struct local_list *node = list_take(&set->writing);
+        bytes += stream_write(container_from(node, struct local_stream, to_write));
+    }
+    if (calls > 0)
+        set->active_us = set->worker->now_us;
+    return calls > 0;
+}
+
+void local_streams_cron(struct local_streams *set)
+{
+    for (struct local_list *node = set->closed.next, *next; node != &set->closed; node = next) {
+        struct local_stream *ls = container_from(node, struct local_stream, in_set);
+        next = node->next;
+        if (set->worker->now_us - ls->progress_us > LOCAL_LINGER_US)
+            stream_release(ls);
+    }
+}

@@ -1,0 +1,73 @@
+/* Streams for local clients: the lcore reads and writes their kernel sockets itself (ADR 22).
+ *
+ * Owner: the lcore that received the socket (common/mail/local_mail.h). The sockets are in the
+ * epoll set on which the lcore sleeps, edge-triggered. An lcore without local clients makes no
+ * system call here. With local clients, it polls the set less often the longer they have been
+ * silent, and at least every LOCAL_POLL_MAX_US.
+ *
+ * Bounds: a stream holds the result of one read, and is read again only when its user has consumed
+ * that. Bytes that the kernel does not accept stay in stream->out, where the output limits count
+ * them. One loop iteration makes at most LOCAL_CALLS_MAX reads and as many writes, and starts no
+ * further one after LOCAL_BYTES_MAX in that direction. A closed stream still sends its queue, until
+ * the client has accepted nothing for LOCAL_LINGER_US. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+#include "local_mail.h"
+#include "worker.h"
+
+#define LOCAL_READ_BYTES 65536
+#define LOCAL_CALLS_MAX 16
+#define LOCAL_BYTES_MAX 262144
+#define LOCAL_POLL_MAX_US 32
+#define LOCAL_LINGER_US 5000000
+
+/* The head of a circular list, or a stream's place in one. Points to itself if empty or unlinked. */
+struct local_list {
+    struct local_list *next, *prev;
+};
+
+struct local_streams {
+    uint32_t count; /* including closed streams that are still sending */
+    int epoll_fd;
+    struct worker *worker;
+    uint8_t *buffer; /* LOCAL_READ_BYTES for the next read */
+    struct local_list open, closed;
+    struct local_list reading;   /* had input at the last poll, and have not been read since */
+    struct local_list read_next; /* join `reading` at the next poll */
+    struct local_list writing;
+    uint64_t active_us; /* last read or write */
+    uint64_t polled_us;
+    uint64_t served_us; /* the last poll whose sockets have all been read */
+};
+
+/* The epoll set is borrowed. Its other members must have a NULL data.ptr. Returns false if out of
+ * memory. */
+bool local_streams_init(struct local_streams *set, struct worker *w, int epoll_fd);
+/* Ends the remaining streams after the lcore has stopped. Also accepts a zeroed set. */
+void local_streams_fini(struct local_streams *set);
+
+/* Creates a stream and a session for the socket, or releases the socket if that fails. */
+void local_streams_add(struct local_streams *set, struct local_socket *socket);
+
+/* Polls if that is due, reads, and notifies the streams' users. Returns true if it did any work. */
+bool local_streams_receive(struct local_streams *set);
+/* Writes the streams that were kicked or have become writable. Replies leave only here, so the
+ * caller can sync the AOF first. Returns true if it did any work. */
+bool local_streams_send(struct local_streams *set);
+/* Drops closed streams whose linger time has expired. */
+void local_streams_cron(struct local_streams *set);
+
+/* Returns true if a read or write is waiting for the next loop iteration. */
+static inline bool local_streams_pending(const struct local_streams *set)
+{
+    return set->count > 0 &&
+           (set->reading.next != &set->reading || set->read_next.next != &set->read_next ||
+            set->writing.next != &set->writing);
+}
+
+/* Limits a time for lag_served() to the time up to which local input has been read. */
+static inline uint64_t local_streams_served_us(const struct local_streams *set, uint64_t round_us)
+{
+    return set->count > 0 && set->served_us < round_us ? set->served_us : round_us;
+}
