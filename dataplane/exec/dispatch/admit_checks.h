@@ -73,7 +73,7 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 enum admit_path {
     /* On a replica, admit_copy_is_readable() replaces the replica's check. */
     ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(IS_REPLICA) | ADMIT_WRITES_ONLY,
-    /* ks_replaces_begin() and burst_sets() check memory, burst_replaces_logged() the log. */
+    /* ks_replaces_begin() and burst_sets() check memory, burst_log_begin() the log. */
     ADMIT_PATH_SET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG),
 };
 

@@ -213,21 +213,28 @@ bool burst_sets_with_ttl(const struct command_hint *hint)
     return true;
 }
 
+bool burst_log_begin(struct session *s)
+{
+    if (repl_feed_holds(s->worker))
+        return false;
+    repl_series_begin(s->worker, s->database);
+    return true;
+}
+
 bool burst_replaces_logged(const struct command_hint *hint)
 {
-    struct session *s = hint->session;
-    struct worker *w = s->worker;
-    if (repl_feed_holds(w))
-        return false;
-    repl_begin(w, false);
-    repl_runs(w, s->database, true);
+    struct worker *w = hint->session->worker;
     bool replaced = ks_replace(w->ks, &w->exec->burst.replaces, &hint->first, hint->argv[2]);
     if (replaced)
         repl_ran(w, hint->argv, hint->argc);
-    uint64_t ticket = repl_end(w);
-    if (replaced)
-        session_wrote(s, ticket);
     return replaced;
+}
+
+void burst_log_end(struct session *s)
+{
+    uint64_t ticket = repl_end(s->worker);
+    if (ticket)
+        session_wrote(s, ticket);
 }
 
 const struct session burst_each_time;

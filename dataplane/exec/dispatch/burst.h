@@ -177,6 +177,10 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
 
 /* As ks_replace(), and appends the command to the replication log. */
 bool burst_replaces_logged(const struct command_hint *hint);
+/* Called before and after a client's consecutive SETs, which share a record. burst_log_begin()
+ * returns false if the log applies backpressure. */
+bool burst_log_begin(struct session *s);
+void burst_log_end(struct session *s);
 /* The fast path for SET key value EX seconds or PX milliseconds. Returns false if the command needs
  * command_execute(). */
 bool burst_sets_with_ttl(const struct command_hint *hint);
@@ -207,6 +211,8 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
         return 0;
     if (likely_false(hint->argc == 5))
         return burst_sets_with_ttl(hint);
+    if (likely_false(b->logs) && !burst_log_begin(s))
+        return 0;
     const struct command_hint *last = hint, *next = hint;
     while (likely_true(!w->write_limits && burst_has_view(b, next)) && burst_replaces(b, next)) {
         last = next;
@@ -215,6 +221,8 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
             (likely_false(b->writer != s) && !burst_permits(next)))
             break;
     }
+    if (likely_false(b->logs))
+        burst_log_end(s);
     if (likely_false(done == 0))
         return 0;
     if (done == 1)

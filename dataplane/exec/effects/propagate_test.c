@@ -85,6 +85,45 @@ static void test_every_argument_length(void **state)
     }
 }
 
+static void series_set(struct worker *w, const char *value)
+{
+    const struct slice argv[] = {slice_str("SET"), slice_str("k"), slice_str(value)};
+    repl_on_change(w);
+    repl_ran(w, argv, count_of(argv));
+}
+
+static void test_a_series_shares_a_ticket_until_another_is_taken(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    const struct slice del[] = {slice_str("DEL"), slice_str("k")};
+    uint64_t before = repl_log_taken(w->node->repl_log);
+    repl_series_begin(w, 5);
+    series_set(w, "1");
+    series_set(w, "2");
+    repl_record(test_worker(f->node, 1), 0, del, count_of(del));
+    series_set(w, "3");
+    series_set(w, "4");
+    assert_int_equal(repl_end(w), before + 3);
+    test_node_run(f->node);
+    assert_string_equal(test_log_take(f->log), "SELECT 5\nSET k 1\nSET k 2\nSELECT 0\nDEL k\n"
+                                               "SELECT 5\nSET k 3\nSET k 4\n");
+}
+
+static void test_a_series_that_outgrows_its_block(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    uint64_t restarts = repl_log_restarts(w->node->repl_log);
+    repl_series_begin(w, 0);
+    for (unsigned i = 0; i < 5000; i++)
+        series_set(w, "v");
+    repl_end(w);
+    test_node_run(f->node);
+    assert_int_equal(test_log_bytes(f->log).len, 5000 * 27);
+    assert_int_equal(repl_log_restarts(w->node->repl_log), restarts);
+}
+
 static void test_as_it_came(void **state)
 {
     struct fixture *f = *state;
@@ -473,6 +512,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_series_shares_a_ticket_until_another_is_taken, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
         cmocka_unit_test_setup_teardown(test_every_argument_length, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),

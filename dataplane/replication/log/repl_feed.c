@@ -267,7 +267,7 @@ hot_flatten static void unit_add(struct repl_feed *f, struct repl_unit *u, uint1
 static void unit_wrap(struct repl_unit *u)
 {
     struct repl_record *r = u->record;
-    if (u->commands < 2)
+    if (u->commands < 2 || u->series)
         return;
     memcpy(r->bytes, MULTI, MULTI_LEN);
     memcpy(r->bytes + r->skip + r->len, EXEC, EXEC_LEN);
@@ -286,7 +286,7 @@ static void unit_commit(struct repl_feed *f, struct repl_unit *u)
         }
     }
     f->last_ticket = u->ticket;
-    f->since_merge++;
+    f->since_merge += u->series ? u->commands : 1;
     if (u->lost)
         r = repl_record_lost(1);
     repl_ticket_commit(f->log, u->ticket, r ? r : &repl_record_empty);
@@ -300,6 +300,21 @@ bool repl_begin(struct worker *w, bool late)
     u->open = true;
     u->late = late;
     return true;
+}
+
+void repl_series_begin(struct worker *w, uint16_t database)
+{
+    CHECK(!w->repl->unit.open);
+    w->repl->unit =
+        (struct repl_unit){.open = true, .series = true, .writes = true, .database = database};
+}
+
+/* Commits the commands of the series so far. The next one takes a new ticket. */
+hot_noinline static void series_split(struct worker *w)
+{
+    uint16_t database = w->repl->unit.database;
+    (void)repl_end(w);
+    repl_series_begin(w, database);
 }
 
 void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc)
@@ -340,6 +355,9 @@ void repl_on_change(struct worker *w)
     struct repl_unit *u = &w->repl->unit;
     if (!u->open)
         return; /* DEBUG and the like, which replicas do not follow */
+    /* The slot lock makes the ticket of any earlier change of this key visible here. */
+    if (u->series && u->ticket && likely_false(repl_log_taken(w->repl->log) != u->ticket))
+        series_split(w);
     u->changed = true;
     if (!u->ticket && !u->late)
         u->ticket = repl_ticket_take(w->repl->log);

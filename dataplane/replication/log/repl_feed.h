@@ -29,6 +29,7 @@ struct repl_unit {
     bool lost;       /* there was no memory for the record */
     bool muted;      /* repl_mute() */
     bool abandoned;  /* repl_abandon() */
+    bool series;     /* repl_series_begin() */
     uint32_t commands;
     bool writes;       /* the handler that runs may change keys */
     uint16_t database; /* of the handler that runs */
@@ -88,6 +89,12 @@ static inline bool repl_is_on(const struct worker *w)
 }
 /* True: end it, too; false: it is part of an outer one. late: see above. */
 bool repl_begin(struct worker *w, bool late);
+/* Like repl_begin(), for consecutive short commands in one database, which share a record and a
+ * ticket without becoming a transaction. Call repl_ran() after each command and repl_end() after
+ * the last. If another thread takes a ticket in between, the next change starts a new record, so
+ * the log has the same order as with one ticket per command. Each command must change one key, and
+ * must not wait for a lock, because other lcores may wait for the ticket. No unit may be open. */
+void repl_series_begin(struct worker *w, uint16_t database);
 /* After a beginning that is late: see struct repl_unit. */
 static inline void repl_pace(struct worker *w, void (*pace)(void *arg, size_t bytes), void *arg)
 {
