@@ -112,7 +112,7 @@ measure() {
   local server=$1 config=$2 row=$3 workload=${3%-s3fifo} target=1 result
   local run=(in_ns taskset -c 1 "$client" --keys "$keys")
   [ "$config" = plain ] || run+=(--cluster --setup 'AUTH app secret')
-  case $row in memtier-*) workload=memtier ;; replica-get) workload=get ;; esac
+  case $row in memtier-*) workload=memtier ;; replica-get) workload='get' ;; esac
   # The two memtier rows share their large data set.
   if [ "$running" != "$server $config memtier" ] || [ "$workload" != memtier ]; then
     servers_stop

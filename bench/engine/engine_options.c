@@ -22,7 +22,8 @@ static void script_use(struct engine_options *o, enum request_kind script)
 /* Makes the workload the only kind of request. Returns false, with a message, on a conflict. */
 static bool workload_use(struct engine_options *o)
 {
-    if (o->lcores > 1 || o->tls != NULL || o->script != REQUEST_GET || o->kinds.pipeline_count > 1) {
+    if (o->lcores > 1 || o->tls != NULL || o->script != REQUEST_GET ||
+        o->kinds.pipeline_count > 1) {
         fputs("--workload requires one lcore and one pipeline depth, without TLS or scripts\n",
               stderr);
         return false;

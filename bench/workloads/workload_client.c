@@ -213,11 +213,11 @@ static void measure(struct client *c, const struct settings *s)
 
 static struct settings parse(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"server", 1, NULL, 'h'},  {"pid", 1, NULL, 'p'},   {"pipeline", 1, NULL, 'P'},
-        {"seconds", 1, NULL, 's'}, {"keys", 1, NULL, 'k'},  {"no-fill", 0, NULL, 'n'},
-        {"cluster", 0, NULL, 'c'}, {"setup", 1, NULL, 'a'}, {"during", 1, NULL, 'd'},
-        {0}};
+    static const struct option options[] = {{"server", 1, NULL, 'h'},   {"pid", 1, NULL, 'p'},
+                                            {"pipeline", 1, NULL, 'P'}, {"seconds", 1, NULL, 's'},
+                                            {"keys", 1, NULL, 'k'},     {"no-fill", 0, NULL, 'n'},
+                                            {"cluster", 0, NULL, 'c'},  {"setup", 1, NULL, 'a'},
+                                            {"during", 1, NULL, 'd'},   {0}};
     struct settings s = {.workload = {.connections = CONNECTIONS, .pipeline = 32, .seed = 1},
                          .seconds = 1.5};
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {

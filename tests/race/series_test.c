@@ -34,7 +34,7 @@ struct writer {
 
 static void burst_write(const struct writer *wr, unsigned first_key)
 {
-    struct request r[BURST];
+    struct request r[BURST] = {0};
     struct session *s = wr->client->stream->stream.user;
     for (unsigned i = 0; i < BURST; i++) {
         /* The lcores go in opposite directions, so that each is the last on some keys. */
@@ -46,7 +46,7 @@ static void burst_write(const struct writer *wr, unsigned first_key)
     }
     command_prefetch(&r[0].hint, BURST, sizeof(*r));
     command_burst_begin(s->worker);
-    for (uint32_t i = 0, served; i < BURST; i += served > 0 ? served : 1) {
+    for (uint32_t i = 0, served; i<BURST; i += served> 0 ? served : 1) {
         served = burst_serves(&r[i].hint, BURST - i, sizeof(*r));
         if (served == 0)
             command_execute(s, r[i].argv, 3, &r[i].hint);
