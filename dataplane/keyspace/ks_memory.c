@@ -91,6 +91,11 @@ void ks_mem_tidy(void)
 {
 }
 
+void *ks_mem_alloc_near(const void *block, size_t size)
+{
+    return size % CACHE_LINE == 0 ? aligned_alloc(CACHE_LINE, size) : malloc(size);
+}
+
 struct ks_mem_shelf *ks_mem_uncached_begin(void)
 {
     return NULL;
@@ -222,6 +227,38 @@ static struct {
 
 static _Thread_local bool in_bulk;
 
+/* The address ranges of the lcores' arenas, which jemalloc never unmaps. Its own lookup takes a lock
+ * that the control thread holds while it samples statistics. Append only: a range is published by
+ * the release store of its size. */
+#define RANGES_MAX 1024
+static struct range {
+    uintptr_t start;
+    _Atomic(size_t) size;
+    unsigned arena;
+} ranges[RANGES_MAX];
+static _Atomic(size_t) range_count; /* relaxed; may exceed RANGES_MAX */
+
+static void range_add(const void *start, size_t size, unsigned arena)
+{
+    size_t i = atomic_fetch_add_explicit(&range_count, 1, memory_order_relaxed);
+    if (i >= RANGES_MAX)
+        return;
+    ranges[i].start = (uintptr_t)start;
+    ranges[i].arena = arena;
+    atomic_store_explicit(&ranges[i].size, size, memory_order_release);
+}
+
+void *ks_mem_alloc_near(const void *block, size_t size)
+{
+    size_t i = atomic_load_explicit(&range_count, memory_order_relaxed);
+    for (i = i < RANGES_MAX ? i : RANGES_MAX; i-- > 0;) { /* the latest are the largest */
+        size_t bytes = atomic_load_explicit(&ranges[i].size, memory_order_acquire);
+        if (bytes > 0 && (uintptr_t)block - ranges[i].start < bytes)
+            return mallocx(size, MALLOCX_TCACHE_NONE | MALLOCX_ARENA(ranges[i].arena));
+    }
+    return mallocx(size, MALLOCX_TCACHE_NONE);
+}
+
 /* Where data does not fit the TLB, a look at an entry or a bucket begins with a walk through page
  * tables that are not in the cache either, and a prefetch waits for that as well. In huge pages
  * there is as good as none. An arena asks for them once it has grown; a thread that fills a whole
@@ -241,6 +278,8 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
     void *extent = arenas.plain->alloc(hooks, address, size, alignment, zero, commit, arena);
     if (extent && (in_bulk || grown))
         (void)madvise(extent, size, MADV_HUGEPAGE);
+    if (extent && !reserve)
+        range_add(extent, size, arena);
     return extent;
 }
 

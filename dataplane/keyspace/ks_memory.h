@@ -90,6 +90,9 @@ void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class);
 /* Some of what the calling lcore keeps and has not wanted since the last call goes back to the
  * heap: some times a second. */
 void ks_mem_tidy(void);
+/* Allocates from the lcore arena that block belongs to, or else from the thread's own, without the
+ * thread's caches. The result is aligned to a cache line if size is a multiple of one. */
+void *ks_mem_alloc_near(const void *block, size_t size);
 /* Between these two calls, ks_mem_free() returns blocks directly to their slabs instead of caching
  * them. The result of the first is the argument of the second. */
 struct ks_mem_shelf *ks_mem_uncached_begin(void);

@@ -159,6 +159,27 @@ static void test_fully_released_ranges_may_get_huge_pages(void **state)
     blocks_get(blocks, " hg");
 }
 
+static unsigned arena_of(void *block)
+{
+    unsigned arena = 0;
+    size_t size = sizeof(arena);
+    assert_int_equal(mallctl("arenas.lookup", &arena, &size, &block, sizeof(block)), 0);
+    return arena;
+}
+
+static void test_a_block_near_another_is_in_its_arena(void **state)
+{
+    ks_mem_attach(1);
+    void *other = ks_mem_alloc(3000);
+    ks_mem_attach(0);
+    void *own = ks_mem_alloc(3000), *near = ks_mem_alloc_near(other, 3000);
+    assert_int_not_equal(arena_of(own), arena_of(other));
+    assert_int_equal(arena_of(near), arena_of(other));
+    ks_mem_free(other, 3000);
+    ks_mem_free(own, 3000);
+    ks_mem_free(near, 3000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +188,7 @@ int main(void)
         cmocka_unit_test(test_free_lists_are_bounded_and_decay),
         cmocka_unit_test(test_partly_released_ranges_get_no_huge_pages),
         cmocka_unit_test(test_fully_released_ranges_may_get_huge_pages),
+        cmocka_unit_test(test_a_block_near_another_is_in_its_arena),
     };
     ks_mem_init();
     ks_mem_attach(0);

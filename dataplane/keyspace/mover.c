@@ -93,11 +93,8 @@ bool mover_wants(struct mover *m, const void *block)
 void *mover_alloc(struct mover *m, const void *block)
 {
     size_t bytes = mover_block_bytes(block);
-#ifdef SW_SANITIZE
-    void *copy = bytes % CACHE_LINE == 0 ? aligned_alloc(CACHE_LINE, bytes) : malloc(bytes);
-#else
-    void *copy = mallocx(bytes, MALLOCX_TCACHE_NONE);
-#endif
+    /* The block's own arena has a free block for it. Another one might have to fault in a page. */
+    void *copy = ks_mem_alloc_near(block, bytes);
     m->budget -= MOVE_COST + (int32_t)(bytes / COPY_BYTES_PER_COST);
     m->hits += copy != NULL;
     return copy;

@@ -24,7 +24,7 @@ LIKE = [["LATENCY", "DOCTOR"], ["MEMORY", "DOCTOR"]]
 # time that its loop was late; which errors there were is a matter of what was sent before.
 NO_FIELDS = re.compile(
     "total_(reads|writes)_processed|used_cpu_.*_main_thread|reply_buffer_|current_(cow|save)_|"
-    ".*_active_defrag_time|.*_eviction_exceeded_time|expired_time_cap_|expire_cycle_|"
+    ".*_eviction_exceeded_time|expired_time_cap_|expire_cycle_|"
     "dump_payload_sanitizations|errorstat_")
 
 
