@@ -2,8 +2,8 @@
 # GET and SET of 512 B to 1 MB values in Gbit/s, with and without TLS: next to testpmd on vhost, and to Valkey on TAP
 #
 # The server has core 0 and the client core 1. Rates count the bytes of the values, and all bytes of testpmd's frames.
-# vhost: slotwire-loadgen on virtio-user, 16 connections with 64 KB or one request in flight each. testpmd sends in the
-#   same direction (txonly to rxonly), once frames of the MTU and once chains of 60 KB like TSO segments.
+# vhost: slotwire-loadgen on virtio-user, 16 connections with 64 KB or one request in flight each. testpmd sends
+#   1,514-byte frames in the same direction, from txonly to rxonly; it neither writes nor reads their payload.
 # tap: valkey-benchmark, 50 connections with one request in flight each. Valkey runs behind a veth pair.
 # VALKEY is the path of valkey-server; by default it is taken from PATH or installed from conda-forge.
 # shellcheck disable=SC2154  # scripts/bench defines root, build_dir and node_binary
@@ -14,7 +14,7 @@ read -ra ports <<< "${PORTS:-vhost tap}"
 read -ra sizes <<< "${SIZES:-512 4096 16384 65536 262144 1048576}"
 read -ra modes <<< "${MODES:-plain tls}"
 read -ra commands <<< "${COMMANDS:-get set}"
-rounds=${ROUNDS:-1} seconds=${SECONDS_PER_RUN:-0.5} data_mb=${DATA_MB:-64} valkey=${VALKEY:-}
+rounds=${ROUNDS:-1} seconds=${SECONDS_PER_RUN:-0.4} data_mb=${DATA_MB:-64} valkey=${VALKEY:-}
 socket=$work/vhost.sock
 client_ns=swlarge-$$ server_ns=swlarge-$$-valkey
 
@@ -37,12 +37,12 @@ each() {
 # ---- vhost ----
 
 pmd_samples() { sed -n 's/.*Rx-bps: *\([1-9][0-9]*\).*/\1/p' "$1"; }
-# pmd_rate NAME COMMAND LENGTHS: records testpmd's rate in the direction of that command's values.
+# pmd_rate COMMAND: records testpmd's rate in the direction of that command's values.
 pmd_rate() {
   local server=txonly client=rxonly log=$work/pmd1.log
-  [ "$2" = get ] || server=rxonly client=txonly log=$work/pmd0.log
+  [ "$1" = get ] || server=rxonly client=txonly log=$work/pmd0.log
   local eal=(--in-memory --single-file-segments -m 256 --no-pci)
-  local options=(--txpkts "$3" --tx-offloads 0x8000 --total-num-mbufs 16384 --auto-start --stats-period 1)
+  local options=(--txpkts 1514 --total-num-mbufs 16384 --no-mlockall --disable-link-check --auto-start --stats-period 1)
   start "$work/pmd0.log" dpdk-testpmd --lcores '0@0,1@0' "${eal[@]}" --file-prefix swl0 \
     --vdev "net_vhost0,iface=$work/pmd.sock,queues=1" -- --forward-mode $server "${options[@]}"
   wait_socket "$work/pmd.sock"
@@ -55,7 +55,7 @@ pmd_rate() {
   local bits
   bits=$(pmd_samples "$log" | sed -n 2p) # the first sample covers only part of a second
   [ -n "$bits" ] || { tail -n 5 "$work"/pmd*.log; die "testpmd received nothing"; }
-  record "testpmd_$1_$2" "$(gbits "$bits" 0.125)"
+  record "testpmd_$1" "$(gbits "$bits" 0.125)"
 }
 
 loadgen() { # SIZE OPTION...
@@ -75,10 +75,7 @@ vhost_run() { # SIZE COMMAND MODE
 
 vhost_round() {
   local size command
-  for command in "${commands[@]}"; do
-    pmd_rate mtu "$command" 1514
-    pmd_rate chains "$command" "$(printf '2048,%.0s' {1..29})2048"
-  done
+  for command in "${commands[@]}"; do pmd_rate "$command"; done
   start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" "${common[@]}"
   wait_socket "$socket"
   for size in "${sizes[@]}"; do
@@ -90,10 +87,9 @@ vhost_round() {
 }
 
 vhost_row() {
-  local node mtu chains
-  node=$(of_rounds "vhost_$2_$3_$1") mtu=$(of_rounds "testpmd_mtu_$2") chains=$(of_rounds "testpmd_chains_$2")
-  printf '%8s %-4s %-6s %9s %12s %6s %14s %6s\n' "$@" "$node" "$mtu" "$(ratio "$node" "$mtu")" "$chains" \
-    "$(ratio "$node" "$chains")"
+  local node pmd
+  node=$(of_rounds "vhost_$2_$3_$1") pmd=$(of_rounds "testpmd_$2")
+  printf '%8s %-4s %-6s %9s %9s %6s\n' "$@" "$node" "$pmd" "$(ratio "$node" "$pmd")"
 }
 
 # ---- TAP ----
@@ -119,9 +115,10 @@ benchmark() { # HOST SIZE OPTION...: prints requests per second
 }
 
 tap_run() { # SIZE COMMAND MODE
-  local options node other
-  # About 10 us per request and 2 GB/s.
-  options=(-t "$2" -n "$(awk -v s="$seconds" -v b="$1" 'BEGIN {printf "%.0f", 100 + s / (1e-5 + b / 2e9)}')")
+  local options node other bytes_per_s=1.5e9
+  [ "$3" = plain ] || bytes_per_s=0.5e9
+  # valkey-benchmark measures only whole seconds, so estimate the number of requests.
+  options=(-t "$2" -n "$(awk "BEGIN {printf \"%.0f\", 100 + $seconds / (2e-5 + $1 / $bytes_per_s)}")")
   [ "$3" = plain ] || options+=(--tls --insecure -p 7000)
   node=$(benchmark 10.77.0.1 "$1" "${options[@]}")
   other=$(benchmark 10.78.0.1 "$1" "${options[@]}")
@@ -154,7 +151,7 @@ for port in "${ports[@]}"; do
   esac
   for ((r = 1; r <= rounds; r++)); do "${port}_round"; done
   if [ "$port" = vhost ]; then
-    printf '\n%-20s %9s %12s %6s %14s %6s\n' "vhost, Gbit/s" slotwire "testpmd MTU" ratio "testpmd 60 KB" ratio
+    printf '\n%-20s %9s %9s %6s\n' "vhost, Gbit/s" slotwire testpmd ratio
   else
     stop_last; stop_last
     printf '\n%-20s %9s %9s %6s\n' "TAP, Gbit/s" slotwire Valkey ratio

@@ -17,6 +17,7 @@
 #include "load_client.h"
 #include "log.h"
 #include "metrics.h"
+#include "net_output.h"
 #include "netif.h"
 #include "port_open.h"
 #include "qsbr.h"
@@ -26,7 +27,6 @@
 #define RX_BURST 32
 #define CONNECT_BURST 64 /* connections opened per round: a listener's backlog is finite */
 #define CONNECT_WAIT_US 60000000
-#define LINK_SETTLE_US 50000
 #define ADDRESSES_MAX 8 /* each has its own ports: some 28,000 connections */
 
 struct options {
@@ -157,8 +157,10 @@ static void open_some(struct generator *g)
     for (unsigned i = 0; i < CONNECT_BURST && g->opened < g->options->connections &&
                          g->opened - g->load.connected < CONNECT_BURST;
          i++) {
-        struct tcp *tcp = g->hosts[g->opened % g->options->addresses].tcp;
-        if (!load_client_open(&g->load, tcp, &g->server, g->options->port))
+        struct host *h = &g->hosts[g->opened % g->options->addresses];
+        /* Only three SYNs could wait for ARP; the others would be retransmitted a second later. */
+        if (!netif_reachable(h->net, &g->server) ||
+            !load_client_open(&g->load, h->tcp, &g->server, g->options->port))
             return; /* the neighbour is not resolved yet, or no port: next round */
         g->opened++;
     }
@@ -214,9 +216,6 @@ static void round_once(struct generator *g)
 static bool connect_all(struct generator *g)
 {
     uint64_t until_us = clock_now_us() + CONNECT_WAIT_US;
-    /* A vhost peer drops its ARP reply until it has seen the link come up; a retry takes 1 s. */
-    for (uint64_t from_us = clock_now_us(); clock_now_us() - from_us < LINK_SETTLE_US;)
-        round_once(g);
     while (g->load.connected < g->options->connections) {
         open_some(g);
         round_once(g);
