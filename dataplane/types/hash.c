@@ -7,6 +7,9 @@
 #include "undo_log.h"
 #include "zset.h"
 
+/* Bytes that a listpack adds to a field and its value. */
+#define PAIR_OVERHEAD_MAX 20
+
 struct hash *hash_from_listpack(uint8_t *lp)
 {
     return container_new(lp, FORM_LISTPACK);
@@ -150,7 +153,6 @@ static enum hash_result pair_set(uint8_t **lp, struct slice field, struct slice 
 static bool pair_make_room(struct hash *h, struct slice field, struct slice value,
                            const struct type_limits *limits)
 {
-    enum { PAIR_OVERHEAD_MAX = 20 };
     struct container c = container_get(h);
     uint64_t max = (uint64_t)limits->hash_listpack_value_bytes;
     size_t bytes = field.len + value.len + PAIR_OVERHEAD_MAX;
@@ -218,6 +220,46 @@ enum hash_result hash_set(struct hash *h, struct slice field, struct slice value
     if (result == HASH_UPDATED && hash_has_times(h))
         hash_time_set(h, field, EXPIRY_NONE, limits);
     return result;
+}
+
+/* Compares a field with the earlier ones only if one of them has the same bit in a small filter. */
+static bool fields_are_distinct(const struct slice *pairs, size_t count)
+{
+    uint64_t filter = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct slice field = pairs[2 * i];
+        size_t mix = field.len ? field.len * 11 + field.data[0] * 5u + field.data[field.len - 1] : 0;
+        uint64_t bit = UINT64_C(1) << mix % 64;
+        for (size_t j = 0; (filter & bit) && j < i; j++)
+            if (slice_equal(field, pairs[2 * j]))
+                return false;
+        filter |= bit;
+    }
+    return true;
+}
+
+bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
+               const struct type_limits *limits)
+{
+    struct container c = container_get(h);
+    CHECK_DEBUG(hash_count(h) == 0);
+    if (c.form != FORM_LISTPACK || count > LISTPACK_TABLE_ITEMS_MAX ||
+        (undo_logs_any() && undo_log_of(h)))
+        return false;
+    size_t bytes = count * PAIR_OVERHEAD_MAX, longest = 0;
+    for (size_t i = 0; i < 2 * count; i++) {
+        bytes += pairs[i].len;
+        longest = pairs[i].len > longest ? pairs[i].len : longest;
+    }
+    uint8_t *lp = c.body;
+    if (!serves_as_table(lp, bytes) || !fields_are_distinct(pairs, count) ||
+        !listpack_append_many(&lp, pairs, 2 * count, 1))
+        return false;
+    container_body_set(h, lp);
+    if (longest > (uint64_t)limits->hash_listpack_value_bytes ||
+        count > (uint64_t)limits->hash_listpack_entries)
+        container_form_set(h, FORM_LISTPACK_TABLE);
+    return true;
 }
 
 bool hash_get(const struct hash *h, struct slice field, struct slice *value,

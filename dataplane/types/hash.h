@@ -50,6 +50,11 @@ enum hash_result hash_set(struct hash *h, struct slice field, struct slice value
 /* The same, but it keeps its time. */
 enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice value,
                                 const struct type_limits *limits);
+/* Gives an empty hash count fields in one step: pairs holds each field followed by its value. The
+ * result is that of as many hash_set() calls. Returns false, with no change, if a field is repeated,
+ * the pairs do not make a short listpack, or memory is short; the caller then uses hash_set(). */
+bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
+               const struct type_limits *limits);
 /* False: no such field. value may lie in text. */
 bool hash_get(const struct hash *h, struct slice field, struct slice *value,
               char text[NUMBER_TEXT_SIZE]);

@@ -266,10 +266,46 @@ static void test_foreign_listpacks_are_checked(void **state)
     assert_false(pairs_valid((const char *const[]){NULL}));
 }
 
+/* Random fields and values, among them empty ones, integers, long ones and repetitions. */
+static void test_fill_equals_single_sets(void **state)
+{
+    static const char *const texts[] = {
+        "",  "0", "-1", "007", "4096", "9223372036854775807", "a",      "b",     "ab", "axb",
+        "ayb", "q", "q1", "q2",  ":",    "longer than the limit", "-", "field1", "field2"};
+    const struct type_limits small = {.hash_listpack_entries = 4, .hash_listpack_value_bytes = 20};
+    struct rng rng;
+    unsigned filled = 0, refused = 0;
+    rng_seed(&rng, 30);
+    for (unsigned round = 0; round < 3000; round++) {
+        struct slice pairs[14];
+        size_t count = 1 + rng_below(&rng, count_of(pairs) / 2);
+        struct hash *one = hash_new(), *each = hash_new();
+        for (size_t i = 0; i < 2 * count; i++)
+            pairs[i] = slice_str(texts[rng_below(&rng, count_of(texts))]);
+        for (size_t i = 0; i < count; i++)
+            assert_int_not_equal(hash_set(each, pairs[2 * i], pairs[2 * i + 1], &small),
+                                 HASH_NO_MEMORY);
+        bool done = hash_fill(one, pairs, count, &small);
+        assert_int_equal(done, hash_count(each) == count);
+        assert_int_equal(hash_count(one), done ? count : 0);
+        if (done) {
+            const uint8_t *lp = container_get(each).body;
+            assert_int_equal(hash_encoding(one), hash_encoding(each));
+            assert_memory_equal(container_get(one).body, lp, listpack_bytes(lp));
+        }
+        filled += done;
+        refused += !done;
+        hash_free(one);
+        hash_free(each);
+    }
+    assert_true(filled > 500 && refused > 500);
+}
+
 int main(void)
 {
     key_hash_seed_set(43);
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_fill_equals_single_sets),
         cmocka_unit_test(test_encoding_changes_at_the_limits),
         cmocka_unit_test(test_a_lower_limit_counts_at_the_next_change),
         cmocka_unit_test(test_random_changes_against_a_model),

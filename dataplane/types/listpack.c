@@ -413,9 +413,9 @@ struct slice listpack_get(const uint8_t *p, char buf[NUMBER_TEXT_SIZE])
 
 struct listpack_needle listpack_needle(struct slice value)
 {
-    struct listpack_needle needle = {.text = value};
-    needle.is_number = is_integer(value, &needle.number);
-    return needle;
+    int64_t number = 0;
+    bool is_number = is_integer(value, &number);
+    return (struct listpack_needle){value, number, is_number};
 }
 
 bool listpack_equal(const uint8_t *p, const struct listpack_needle *needle)
@@ -461,9 +461,11 @@ static inline uint8_t *splice(uint8_t **lp, size_t offset, size_t old_len, size_
         if (!block)
             return NULL;
     }
+    if (new_len == old_len)
+        return block + offset;
     if (tail == 1)
         block[offset + new_len] = END;
-    else if (new_len != old_len)
+    else
         memmove(block + offset + new_len, block + offset + old_len, tail);
     if (new_len < old_len) {
         uint8_t *smaller = block_resize(block, bytes + new_len - old_len);
@@ -504,19 +506,38 @@ bool listpack_insert_pair(uint8_t **lp, const uint8_t *at, struct slice first, s
     return true;
 }
 
+/* Returns true for a string with a one-byte header that cannot be an integer. */
+static inline bool is_short_text(struct slice value)
+{
+    return value.len - 1 < 63 && value.data[0] > '9';
+}
+
+/* Writes an element and returns its end. */
+static inline uint8_t *element_write(uint8_t *p, struct slice value)
+{
+    if (likely_true(is_short_text(value))) {
+        p[0] = (uint8_t)(STR6 | value.len);
+        p[value.len + 1] = (uint8_t)(value.len + 1);
+        bytes_copy(p + 1, value.data, value.len);
+        return p + value.len + 2;
+    }
+    struct encoded e = encode(value);
+    encoded_write(&e, p);
+    return p + e.size;
+}
+
 bool listpack_append_many(uint8_t **lp, const struct slice *values, size_t count, unsigned stride)
 {
     size_t bytes = 0;
-    for (size_t i = 0; i < count; i++)
-        bytes += encode(values[i * stride]).size;
+    for (size_t i = 0; i < count; i++) {
+        struct slice value = values[i * stride];
+        bytes += likely_true(is_short_text(value)) ? value.len + 2 : encode(value).size;
+    }
     uint8_t *place = splice(lp, listpack_bytes(*lp) - 1, 0, bytes);
     if (!place)
         return false;
-    for (size_t i = 0; i < count; i++) {
-        struct encoded e = encode(values[i * stride]);
-        encoded_write(&e, place);
-        place += e.size;
-    }
+    for (size_t i = 0; i < count; i++)
+        place = element_write(place, values[i * stride]);
     count_add(*lp, (int64_t)count);
     return true;
 }

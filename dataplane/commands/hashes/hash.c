@@ -47,7 +47,9 @@ static bool set_fields(struct call *c, int64_t *added)
     }
     if (!hash_open(c, &a))
         return false;
-    for (uint32_t i = 2; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
+    if (a.fresh && hash_fill(a.object, c->argv + 2, c->argc / 2 - 1, &limits))
+        *added = c->argc / 2 - 1;
+    for (uint32_t i = 2 + 2 * (uint32_t)*added; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
         result = hash_set(a.object, c->argv[i], c->argv[i + 1], &limits);
         *added += result == HASH_ADDED;
         call_pace(c, work_cost(c->argv[i + 1].len));
