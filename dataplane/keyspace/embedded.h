@@ -117,7 +117,8 @@ struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const stru
                                 int64_t expiry_ms);
 /* [locked] Replaces the key's entry by one of the right size that embeds a copy of value, the
  * current contents of the key. Call it after ks_changed(); it is not a change itself. The old entry
- * is retired with its object. Returns the new object, or NULL if memory is short, which is harmless.
+ * is retired with its object. Returns the new object, or NULL if memory is short, which is
+ * harmless.
  */
 void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *value);
 

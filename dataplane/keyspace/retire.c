@@ -138,12 +138,14 @@ static void value_detach(struct ks *ks, struct entry *e, bool counted)
     uint32_t head = entry_head(e);
     retire->value_head = head & HEAD_FLAGS;
     retire->value = entry_big(e);
-    if (!retire->value && !entry_is_embedded(e)) {
+    if (!retire->value) {
         retire->value = entry_object(e);
         retire->value_left = ks->shared->ops[head_type(head)]->count(
             retire->value, (enum obj_encoding)head_enc(head));
         if (!counted && retire->value_left > LAZY_ELEMENTS)
             metric_inc(objects_freed_lazily);
+        if (is_embedded(retire->value))
+            retire->value = NULL;
     }
     entry_free(e);
 }

@@ -225,13 +225,33 @@ static const struct change changes[] = {
     {OBJ_LIST, 3, list_push_short, 1},     {OBJ_LIST, 3, list_push_long, 1},
     {OBJ_LIST, 6, list_insert_long, 1},    {OBJ_LIST, 200, list_insert_middle, 1},
     {OBJ_LIST, 6, list_replace_long, 0},   {OBJ_LIST, 6, list_copies, 0},
+    {OBJ_HASH, 129, hash_add_short, 1},    {OBJ_HASH, 256, hash_add_short, 1},
+    {OBJ_HASH, 130, hash_update, 0},       {OBJ_HASH, 130, hash_copies_times, 0},
+    {OBJ_SET, 128, set_add_text, 1},       {OBJ_SET, 256, set_add_text, 1},
+    {OBJ_SET, 130, set_copies, 0},
 };
 
+/* Moves an object into a buffer with less than 8 spare bytes, if an entry could embed it. */
+static void *embedded_if_possible(enum obj_type type, void *object)
+{
+    static _Alignas(8) uint8_t entry[EMBEDDED_ROOM_MAX];
+    struct embedding value;
+    if (!object_embedding(type, object, &value))
+        return object;
+    uint8_t *block = embedded_init(entry, 0, (embedded_offset(0) + value.block.len + 7) / 8 * 8);
+    embedded_set(block, value.form, value.block.len);
+    memcpy(block, value.block.data, value.block.len);
+    object_free(type, object);
+    return block;
+}
+
 /* Fails the n-th allocation of the change; false: it has no n-th. */
-static bool change_fails(const struct change *change, unsigned n)
+static bool change_fails(const struct change *change, bool embedded, unsigned n)
 {
     long baseline = outstanding;
     void *object = object_of(change->type, change->before);
+    if (embedded)
+        object = embedded_if_possible(change->type, object);
     countdown = n;
     failed = false;
     bool done = change->apply(object);
@@ -255,10 +275,19 @@ static void test_no_change_is_lost_or_half_done(void **state)
 {
     for (size_t i = 0; i < count_of(changes); i++) {
         unsigned n = 1;
-        while (change_fails(&changes[i], n))
+        while (change_fails(&changes[i], false, n))
             n++;
         assert_true(n > 1);
     }
+}
+
+static void test_embedded_objects_survive_a_failed_move(void **state)
+{
+    unsigned failures = 0;
+    for (size_t i = 0; i < count_of(changes); i++)
+        for (unsigned n = 1; change_fails(&changes[i], true, n); n++)
+            failures++;
+    assert_true(failures > count_of(changes));
 }
 
 static void test_new_objects(void **state)
@@ -282,6 +311,7 @@ int main(void)
     key_hash_seed_set(47);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_change_is_lost_or_half_done),
+        cmocka_unit_test(test_embedded_objects_survive_a_failed_move),
         cmocka_unit_test(test_new_objects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
