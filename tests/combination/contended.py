@@ -9,6 +9,7 @@ import time
 import generate
 from abandoned import reset
 from cluster import expect
+from mix import POLICIES
 from requests_mixed import Scripts
 from resp import Client, Closed, encode
 from stock import info
@@ -97,12 +98,24 @@ def rewrite_aof(host, mix, delay, done):
             raise
 
 
+def switch_policies(host, mix, rng, done):
+    """Alternates between the round's eviction policy and the others."""
+    try:
+        client = Client(host)
+        while not done.wait(0.1):
+            client.call("CONFIG", "SET", "maxmemory-policy", rng.choice((mix.policy, rng.choice(POLICIES))))
+        client.close()
+    except (Closed, ConnectionError):
+        if not mix.allocator:
+            raise
+
+
 def run(shard, mix, batches):
     primary, done = shard.primary, threading.Event()
     if mix.maxmemory:
         used = int(info(primary, "memory")["used_memory_dataset"])
         expect("CONFIG SET maxmemory", primary.call("CONFIG", "SET", "maxmemory", used + mix.rng.choice((50000, 400000))), b"OK")
-    with concurrent.futures.ThreadPoolExecutor(WRITERS + 4) as pool:
+    with concurrent.futures.ThreadPoolExecutor(WRITERS + 5) as pool:
         hosts = [primary.host] * WRITERS + ([shard.replica.host] if mix.replica else [])
         clients = [pool.submit(client_run, host, mix, mix.fork_rng(), batches) for host in hosts]
         others = []
@@ -112,6 +125,8 @@ def run(shard, mix, batches):
             others.append(pool.submit(fail_allocations, shard.servers, mix.fork_rng(), done))
         if mix.aof and mix.rng.random() < 0.5:
             others.append(pool.submit(rewrite_aof, primary.host, mix, mix.rng.random() * 0.3, done))
+        if mix.maxmemory:
+            others.append(pool.submit(switch_policies, primary.host, mix, mix.fork_rng(), done))
         concurrent.futures.wait(clients)
         done.set()
         for future in clients + others:

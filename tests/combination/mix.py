@@ -6,7 +6,8 @@ from cluster import expect
 
 FEATURES = ("replica", "aof", "cluster", "lcores", "maxmemory", "acl", "tracking", "events", "read_only", "disconnects",
             "allocator", "general_paths", "defrag")
-POLICIES = ("allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-ttl", "noeviction")
+POLICIES = ("allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-ttl", "noeviction",
+            "allkeys-s3fifo", "volatile-s3fifo")
 # Most keys of the generators are allowed, a few only for reading, and a few not at all.
 USER_RULES = ("on", ">secret", "+@all", "-lcs", "-object|refcount", "&*", "~k[0-9]", "~k1[0-2]", "~{t}*", "~s?", "~geo*",
               "~lex?", "~mix?", "~hll*", "~no*", "%R~k13", "%R~*i*")
@@ -36,12 +37,14 @@ class Mix:
         return random.Random(self.rng.getrandbits(64))
 
     def shared_directives(self):
-        """Returns the directives that both this node and redis-server get."""
+        """Returns the directives that both this node and redis-server get.
+
+        Redis has no S3-FIFO. Its random policies give the same replies as long as nothing is evicted."""
         lines = []
         if self.cluster:
             lines += [("cluster-enabled", "yes"), ("cluster-node-timeout", "60000"), ("cluster-replica-no-failover", "yes")]
         if self.maxmemory:  # not reached while replies are compared: the two servers would evict different keys
-            lines += [("maxmemory", "1gb"), ("maxmemory-policy", self.policy)]
+            lines += [("maxmemory", "1gb"), ("maxmemory-policy", self.policy.replace("s3fifo", "random"))]
         if self.events:
             lines += [("notify-keyspace-events", "KEA")]
         if self.acl:
@@ -50,6 +53,8 @@ class Mix:
 
     def node_directives(self):
         lines = self.shared_directives() + [("repl-diskless-sync-delay", "0"), ("shutdown-timeout", "0")]
+        if self.maxmemory:
+            lines += [("maxmemory-policy", self.policy)]
         if self.aof:
             lines += [("appendonly", "yes"), ("appendfsync", self.fsync)]
         if self.lcores:
