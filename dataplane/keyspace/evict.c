@@ -7,7 +7,7 @@
 
 /* What one lcore spends on eviction in a loop iteration, for all commands together and on its own.
  * It is enough for a full burst of writes that evict one key each. */
-#define STEPS_PER_ROUND 2000
+#define STEPS_PER_ROUND 1600
 #define NONE_AGAIN_MS 100 /* after a look that found nothing to evict */
 
 bool entry_evict(struct ks *ks, const struct key *key, struct place *place)

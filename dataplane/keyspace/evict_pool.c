@@ -17,7 +17,7 @@
 #define STEPS_PER_CHAIN 2
 /* With so few keys, most slots are empty and slot_pick() has to count its bitmap. */
 #define SPARSE_KEYS (SLOTS / 2)
-#define STEPS_PER_SPARSE_PICK 8
+#define STEPS_PER_SPARSE_PICK 14
 
 struct sample {
     uint64_t score;  /* the highest is evicted first */
@@ -142,7 +142,8 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
     for (unsigned i = 0; i < n; i++)
         chain_sample(pool, chains[i], picks[i]);
     batch_score(ks, pool);
-    ks->p->evict_steps -= (int32_t)n * (keys < SPARSE_KEYS ? STEPS_PER_SPARSE_PICK : STEPS_PER_CHAIN);
+    ks->p->evict_steps -=
+        (int32_t)n * (keys < SPARSE_KEYS ? STEPS_PER_SPARSE_PICK : STEPS_PER_CHAIN);
 }
 
 /* Inserts a sample into the pool, unless it is there already. A full pool loses its worst. */
@@ -208,7 +209,8 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     ks_lock(ks, candidate->slot);
     struct entry *e = candidate_find(ks, candidate, policy, &place);
     bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
-    bool evicted = e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy) >= candidate->score);
+    bool evicted =
+        e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy) >= candidate->score);
     if (evicted) {
         struct key key = key_of_entry(e, candidate->slot);
         evicted = entry_evict(ks, &key, &place);

@@ -115,7 +115,8 @@ static void chain_search(struct ks *ks, struct expired_first *x)
         found = chain_expire(ks, index_locate(root, x->prefix, &depth), x->slot);
     slot_note(x, x->slot, found.first_ms);
     x->credit += (int64_t)found.deleted * CREDIT_PER_DELETION - found.seen - 1;
-    ks->p->evict_steps -= (int32_t)(STEPS_PER_CHAIN + found.seen + found.stale * STEPS_PER_EVICTION);
+    ks->p->evict_steps -=
+        (int32_t)(STEPS_PER_CHAIN + found.seen + found.stale * STEPS_PER_EVICTION);
     x->prefix = prefix_after(x->prefix, depth);
     x->searching = x->prefix != 0;
     if (!x->searching)

@@ -2,9 +2,9 @@
  *
  * Each slot, and each group of 64 slots, has a lower bound on the expiry times of its keys. A slot
  * whose bound has passed is searched, which also renews the bound. Deleting a key or extending its
- * TTL leaves the bound too low, so a search can find nothing. Searches therefore spend credit, which
- * they earn with time and with each key that they delete. They continue without limit as long as
- * one key in 64 that they examine has expired.
+ * TTL leaves the bound too low, so a search can find nothing. Searches therefore spend credit,
+ * which they earn with time and with each key that they delete. They continue without limit as long
+ * as one key in 64 that they examine has expired.
  *
  * Any lcore may call these functions. One lcore searches at a time.
  *

@@ -2,7 +2,7 @@
 #include "hot.h"
 #include "s3fifo_queues.h"
 
-#define STEPS_PER_RECORD 4
+#define STEPS_PER_RECORD 6
 /* If nearly all keys have had hits, the algorithm goes round the main queue up to three times
  * before it evicts one. Writes cannot wait for that, so an lcore spares at most SPARED_MAX keys in
  * a row, which takes under a millisecond, and after that SPARED_PER_EVICTION for each eviction. */
@@ -95,6 +95,13 @@ void s3fifo_rotate(struct ks *ks, uint64_t record, enum record_route queue)
     ks_unlock(ks, record_slot(record));
 }
 
+/* [locked] */
+static bool is_large(const struct s3fifo_lcore *l, const struct entry *e)
+{
+    return l->mean_bytes > 0 &&
+           (int64_t)entry_alloc_bytes(e) + entry_value_bytes(e) > 2 * l->mean_bytes;
+}
+
 /* [locked] Evicts the key of a record that has reached the end of its queue, or queues it again. */
 static void record_process(struct ks *ks, uint64_t record, enum record_route queue)
 {
@@ -105,12 +112,13 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
     if (!e)
         return;
     unsigned frequency = clock_s3fifo_frequency(entry_clock(e));
+    unsigned price = frequency > 0 && is_large(l, e) ? 2 : 1; /* hits that another pass costs */
     if (!is_eligible(ks->shared, e)) {
         s3fifo_enqueue(ks, &key, e, queue, frequency); /* clears its tag */
-    } else if (frequency > 0 && l->spared < SPARED_MAX) {
+    } else if (frequency >= price && l->spared < SPARED_MAX) {
         l->spared++;
         if (queue == ROUTE_MAIN)
-            s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, frequency - 1);
+            s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, frequency - price);
         else
             s3fifo_enqueue(ks, &key, e, ROUTE_PROMOTED, 0);
     } else if (entry_evict(ks, &key, &place)) {

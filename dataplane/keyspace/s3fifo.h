@@ -3,7 +3,8 @@
  *
  * A new key enters the small queue. At its end, the key moves to the main queue if it has had a
  * hit. Otherwise it is evicted and remembered in a ghost set, and if it returns soon it enters the
- * main queue directly. At the end of the main queue, a key that has had hits goes round again.
+ * main queue directly. At the end of the main queue, a key that has had hits goes round again. A
+ * key of more than twice the mean size needs two hits for each of these steps.
  *
  * All lcores and databases share the queues (s3fifo_queues.h). They hold records, not pointers: a
  * slot, 40 bits of the hash, and a tag that is also in the entry's clock (entry_clock.h). So an
@@ -13,9 +14,9 @@
  * Invariant: every eligible key has a record, except while s3fifo_upkeep.c is queueing all keys.
  * Eviction does not depend on this, because it samples keys if the queues are empty.
  *
- * Memory ordering: keyspace.s3fifo_mode is relaxed. Writers read it under their slot lock, and after
- * each change the keys of every slot are queued under that lock. A key is therefore queued by its
- * writer or by that walk. */
+ * Memory ordering: keyspace.s3fifo_mode is relaxed. Writers read it under their slot lock, and
+ * after each change the keys of every slot are queued under that lock. A key is therefore queued by
+ * its writer or by that walk. */
 #pragma once
 #include "evict.h"
 

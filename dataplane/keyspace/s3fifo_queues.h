@@ -30,8 +30,8 @@ static inline unsigned record_tag(uint64_t record)
 enum record_route {
     ROUTE_SMALL,
     ROUTE_MAIN,
-    ROUTE_PROMOTED,      /* from the small to the main queue */
-    ROUTE_NEW,           /* to the main queue if the ghost set knows the key, else to the small one */
+    ROUTE_PROMOTED, /* from the small to the main queue */
+    ROUTE_NEW,      /* to the main queue if the ghost set knows the key, else to the small one */
     ROUTE_EVICTED_SMALL, /* to the ghost set */
     ROUTE_EVICTED_MAIN,
 };
@@ -61,7 +61,7 @@ struct s3fifo {
     _Alignas(CACHE_LINE) _Atomic(uint32_t) lock;
     struct record_queue queues[QUEUES];
     struct ghost ghost;
-    bool wants_ghost;     /* a key was evicted while there was no ghost set */
+    bool wants_ghost; /* a key was evicted while there was no ghost set */
     struct s3fifo_tuning tuning;
     _Alignas(CACHE_LINE) struct s3fifo_upkeep upkeep;
 };
@@ -80,6 +80,7 @@ struct s3fifo_lcore {
     } incoming[QUEUES];
     int64_t small_excess; /* estimate of the small queue's length above its target */
     unsigned spared;      /* keys queued again, less an allowance for each eviction */
+    int64_t mean_bytes;   /* used memory per key; 0 if not known */
     uint32_t tag_state;
     struct expired_first_lcore expiries;
     /* Background work runs once per millisecond, after a change of policy, and while it is due. */

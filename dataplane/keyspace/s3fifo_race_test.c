@@ -1,5 +1,6 @@
 /* Two lcores read, write, delete and evict the same keys while the policy changes. No write may be
- * refused, and in the end the queues alone must lead to every key. Also run under ThreadSanitizer. */
+ * refused, and in the end the queues alone must lead to every key. Also run under ThreadSanitizer.
+ */
 #include <pthread.h>
 #include "ks_test.h"
 #include "s3fifo.h"

@@ -138,6 +138,20 @@ static void test_an_overwrite_keeps_record_and_frequency(void **state)
     assert_int_equal(present(ks, 40, KEYS / 2), 0);
 }
 
+static void test_a_large_key_needs_two_hits(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    for (unsigned i = 0; i < 20; i++)
+        test_set(ks, key_at(i), VALUE VALUE VALUE VALUE VALUE VALUE, EXPIRY_NONE);
+    store(ks, 20, KEYS, EXPIRY_NONE);
+    count_found(ks, 0, 30, 0);
+    count_found(ks, 0, 10, 0);
+    shrink_to_percent(ks, 50);
+    assert_int_equal(present(ks, 0, 10), 10);
+    assert_int_equal(present(ks, 10, 20), 0);
+    assert_int_equal(present(ks, 20, 30), 10);
+}
+
 /* RENAME and RESTORE set the clock of an entry that is already queued. */
 static void test_a_copied_clock_keeps_the_record(void **state)
 {
@@ -409,6 +423,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_scan_leaves_the_used_keys),
         TEST(test_an_overwrite_keeps_record_and_frequency),
+        TEST(test_a_large_key_needs_two_hits),
         TEST(test_a_copied_clock_keeps_the_record),
         TEST(test_a_loop_larger_than_the_cache),
         TEST(test_the_small_queue_grows_for_recent_keys),

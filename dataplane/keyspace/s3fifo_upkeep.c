@@ -161,7 +161,10 @@ static bool audit(struct ks *ks, struct s3fifo *s)
 {
     const struct keyspace *k = ks->shared;
     struct s3fifo_upkeep *u = &s->upkeep;
-    uint64_t keys = s3fifo_mode(k) == S3FIFO_VOLATILE ? ks_expiring_count(k) : ks_count(k);
+    uint64_t keys = ks_count(k);
+    ks->p->s3fifo->mean_bytes = keys > 0 ? (int64_t)(ks_used_bytes(k) / keys) : 0;
+    if (s3fifo_mode(k) == S3FIFO_VOLATILE)
+        keys = ks_expiring_count(k);
     slot_lock(&s->lock);
     uint64_t small = s->queues[ROUTE_SMALL].count, large = s->queues[ROUTE_MAIN].count;
     slot_unlock(&s->lock);
