@@ -18,6 +18,7 @@ executable('view-bench', 'view_bench.c', link_args: lto_link_args, dependencies:
 executable('rdb-load-bench', 'rdb_load_bench.c', dependencies: persistence_dep)
 executable('snapshot-bench', 'snapshot_bench.c', dependencies: test_node_dep)
 executable('log-bench', 'log_bench.c', dependencies: test_node_dep)
+test('bench/hit_ratio', find_program('hit_ratio/hit_ratio_test.py'), suite: 'unit')
 subdir('workloads')
 subdir('engine')
 if cmocka.found()
