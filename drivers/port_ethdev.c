@@ -25,7 +25,9 @@
 #include "log.h"
 
 #define ALARMS_RUN_OUT_US 20000
-#define VHOST_BURST_MBUFS 64u
+#define VHOST_LARGE_MBUFS 8 /* in a frame; more than a jumbo frame has */
+#define VHOST_BURST_MBUFS 30
+#define VHOST_SINGLY_FRAMES 64
 
 static struct ethdev_queue *queue_of(struct port_queue *q)
 {
@@ -58,20 +60,23 @@ static uint16_t ethdev_tx(struct port_queue *base, struct rte_mbuf **pkts, uint1
     return tx_stage_take(&queue_of(base)->stage, pkts, n);
 }
 
-/* The vhost driver copies what it receives, and a burst of large segments would take as long as a
- * thousand frames. The frames of one burst therefore set the length of the next. */
+/* The vhost driver copies what it receives. A full burst of large segments would take as long as a
+ * thousand frames, and leave the CPU cache before it is read. While such segments arrive, frames
+ * are therefore taken one by one, up to a number of mbufs. */
 static uint16_t vhost_rx_burst(struct ethdev_queue *q, struct rte_mbuf **pkts, uint16_t n)
 {
-    if (n > q->rx_limit)
-        n = q->rx_limit;
-    uint16_t count = rte_eth_rx_burst(q->port->port_id, q->base.id, pkts, n);
-    uint32_t mbufs = 0;
+    uint16_t count = 0, port = q->port->port_id;
+    if (likely(q->rx_singly == 0)) {
+        count = rte_eth_rx_burst(port, q->base.id, pkts, n);
+    } else {
+        for (unsigned mbufs = 0; count < n && mbufs < VHOST_BURST_MBUFS &&
+                                 rte_eth_rx_burst(port, q->base.id, pkts + count, 1) == 1;)
+            mbufs += pkts[count++]->nb_segs;
+        q->rx_singly = q->rx_singly > count ? (uint16_t)(q->rx_singly - count) : 0;
+    }
     for (uint16_t i = 0; i < count; i++)
-        mbufs += pkts[i]->nb_segs;
-    if (unlikely(mbufs > count))
-        q->rx_limit = (uint16_t)RTE_MAX(VHOST_BURST_MBUFS * count / mbufs, 1u);
-    else if (count > 0)
-        q->rx_limit = VHOST_BURST_MBUFS;
+        if (unlikely(pkts[i]->nb_segs >= VHOST_LARGE_MBUFS))
+            q->rx_singly = VHOST_SINGLY_FRAMES;
     return count;
 }
 
@@ -80,9 +85,9 @@ static uint16_t ethdev_rx(struct port_queue *base, struct rte_mbuf **pkts, uint1
     struct ethdev_queue *q = queue_of(base);
     if (unlikely(q->stage.count > 0))
         tx_stage_retry(&q->stage);
-    uint16_t count = q->rx_limit != 0 ? vhost_rx_burst(q, pkts, n)
-                     : q->tap.header  ? tap_rx_burst(&q->tap, base->pool, pkts, n)
-                                      : rte_eth_rx_burst(q->port->port_id, base->id, pkts, n);
+    uint16_t count = q->rx_large     ? vhost_rx_burst(q, pkts, n)
+                     : q->tap.header ? tap_rx_burst(&q->tap, base->pool, pkts, n)
+                                     : rte_eth_rx_burst(q->port->port_id, base->id, pkts, n);
     capture_rx(&q->stage.capture, pkts, count);
     return count;
 }
@@ -164,8 +169,7 @@ void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_
                  : port->kind->vdev == NULL             ? ethdev_rx_watched
                                                         : ethdev_rx;
     q->base.tx = ethdev_tx;
-    if (port->spec.kind == PORT_KIND_VHOST && port->large_segments)
-        q->rx_limit = VHOST_BURST_MBUFS;
+    q->rx_large = port->spec.kind == PORT_KIND_VHOST && port->large_segments;
     if (port->vlan.id != 0) {
         q->base.rx = ethdev_rx_vlan;
         q->base.tx = ethdev_tx_vlan;

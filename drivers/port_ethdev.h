@@ -22,7 +22,8 @@ struct ethdev_queue {
     struct ethdev_port *port;
     struct tx_stage stage;
     struct tap_queue tap; /* TAP only */
-    uint16_t rx_limit;    /* frames of the next burst, if a peer may send large segments; else 0 */
+    uint16_t rx_singly;   /* vhost: frames still to be received one by one after a large segment */
+    bool rx_large;        /* vhost: the peer may send large segments */
     /* PORT_WAKE_INTERRUPT: base.wake_fd is an epoll set of our own over the driver's descriptor, by
      * edge since nobody reads it, and poke_fd, written when the link changes. */
     int poke_fd;
