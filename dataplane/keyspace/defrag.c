@@ -124,7 +124,7 @@ static bool big_move(struct ks *ks, struct ks_defrag *d, const struct place *pla
     struct entry *copy = moved ? mover_alloc(&d->mover, old) : NULL;
     if (copy) {
         entry_replace(ks, d, place, copy, moved);
-        /* If the key is deleted meanwhile, the old version holds the last reference to all chunks. */
+        /* If the key is deleted meanwhile, releasing the old version frees all chunks. */
         if (bigstr_is_quick_to_free(big)) {
             size_t bytes = bigstr_mem_bytes(big);
             retire_moved(ks, big, bytes < BIGSTR_CHUNK ? bytes : BIGSTR_CHUNK, big_release);

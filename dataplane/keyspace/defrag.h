@@ -31,11 +31,11 @@ struct ks_defrag {
     bool skipped; /* a claimed key was left out */
 
     uint32_t slot;
-    uint64_t prefix;   /* of the hashes in the current bucket chain */
-    bool in_chain;     /* the index blocks of that chain are done */
-    uint32_t word;     /* the words of that chain that are done */
-    bool in_value;     /* the current key has taken a step already */
-    bool value_moved;  /* and one of its blocks was moved */
+    uint64_t prefix;  /* of the hashes in the current bucket chain */
+    bool in_chain;    /* the index blocks of that chain are done */
+    uint32_t word;    /* the words of that chain that are done */
+    bool in_value;    /* the current key has taken a step already */
+    bool value_moved; /* and one of its blocks was moved */
     struct mover_cursor value;
 };
 

@@ -27,8 +27,8 @@ struct defrag_cycle {
     unsigned percent; /* of the lcore's time; 0: no pass is running */
     bool forced;
     struct ks_defrag pass;
-    struct defrag_sample begun; /* at the start of the last pass */
-    uint64_t ended_us;          /* of the last pass; 0: there was none */
+    struct defrag_sample begun;  /* at the start of the last pass */
+    uint64_t ended_us;           /* of the last pass; 0: there was none */
     uint64_t least_wasted_bytes; /* since then */
 };
 
