@@ -25,7 +25,6 @@ struct session_list;
 struct stream_user_ops;
 struct tls;
 struct tracking;
-struct unix_stream;
 struct worker;
 /* What other rooms keep; each says it in a header of its own. */
 struct exec_node;
@@ -115,19 +114,12 @@ struct worker {
     struct tracking *tracking;        /* session/tracking/tracking.h */
     uint64_t changes_spare;           /* tracking_set_noloop_client(): its client; 0: none */
     struct monitors *monitors;        /* session/clients/monitor.h */
-    struct unix_stream *unix_streams; /* session/clients/unix_stream.h: all of this lcore */
     struct tls *tls;                  /* common/tls/tls_stream.h; set by lcore/ */
     struct error_counts *errors;      /* resp/error_counts.h; w: the lcore, r: any */
     /* In a write barrier, before the log's end is read: what has been done here is logged, too. May
      * be NULL. */
     void (*settle)(struct worker *w);
-    union {
-        struct {
-            bool unix_held; /* clients of the unix socket get nothing but by unix_streams_send() */
-            bool tls_waits; /* tls_flush() has something to do */
-        };
-        uint16_t sends_first; /* one of them, before TCP has its turn */
-    };
+    bool tls_waits;    /* tls_flush() has something to do */
     bool writes_stand; /* replication/log/barrier_hold.h keeps them so */
     /* Opens a connection that lives on this lcore, as tcp_connect(); set by lcore/. IPv4 as
      * ::ffff:a.b.c.d. */
