@@ -19,6 +19,7 @@ lab_tests = {
   'guests': [files('lab/guests.sh')],
   'hardening': [files('lab/hardening.sh')],
   'local_clients': [files('lab/local_clients.sh')],
+  'local_streams': [files('lab/local_streams.sh')],
   'cluster': [files('lab/cluster.sh')],
   'cluster_loading': [files('lab/cluster_loading.sh')],
   'cluster_tools': [files('lab/cluster_tools.sh')],
