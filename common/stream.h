@@ -1,6 +1,6 @@
-/* The byte stream under a session or a control-plane link: TCP, a unix socket pumped by the control
- * thread, TCP pumped by an lcore, or memory in tests. The transport embeds struct stream; the user
- * sees only this.
+/* The byte stream under a session or a control-plane link: TCP, a local client's kernel socket, TCP
+ * pumped by an lcore, or memory in tests. The transport embeds struct stream; the user sees only
+ * this.
  *
  * Owner: the thread that the stream lives on, an lcore or, for links, the control thread; all calls
  * both ways happen there. Received bytes stay where they arrived until consumed, so that a command
@@ -47,6 +47,10 @@ struct stream_ops {
     /* Memory of its own beside out: for what has come and is not consumed, or not there in full
      * yet, or is on its way. NULL: none that its owner has to bound. */
     size_t (*held_bytes)(const struct stream *s);
+    /* Reads up to max (> 0) bytes from the kernel into the user's memory, which saves a copy, and
+     * returns their number. Returns 0 while peek has bytes. The end of file and errors are reported
+     * later, as usual. NULL: the transport has no such source. */
+    size_t (*read_into)(struct stream *s, uint8_t *to, size_t max);
 };
 #define STREAM_NAME_SIZE 128
 

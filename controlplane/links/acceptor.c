@@ -120,7 +120,8 @@ static void client_accept(struct acceptor *p, int fd)
     struct rlimit files;
     long long maxclients = config_get()->maxclients;
     /* The kernel hands out the lowest free descriptor, so all below fd are in use. */
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && (rlim_t)fd + LOCAL_FILES_RESERVED >= files.rlim_cur)
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
+        (rlim_t)fd + LOCAL_FILES_RESERVED >= files.rlim_cur)
         snprintf(why, sizeof(why), "the open file limit (%llu) is reached; raise 'ulimit -n'",
                  (unsigned long long)files.rlim_cur);
     else if (p->open_count >= maxclients + LOCAL_CLIENTS_EXTRA)

@@ -80,10 +80,10 @@ static const char *socket_path(void)
 static struct acceptor *unix_acceptor_new(unsigned permissions, char err[256])
 {
     struct acceptor_options options = {.path = socket_path(),
-                                        .permissions = permissions,
-                                        .epoll_fd = bench.epoll_fd,
-                                        .control = &bench.control,
-                                        .lcore_run = lcore_mail};
+                                       .permissions = permissions,
+                                       .epoll_fd = bench.epoll_fd,
+                                       .control = &bench.control,
+                                       .lcore_run = lcore_mail};
     err[0] = '\0';
     return acceptor_new(&options, err, 256);
 }
@@ -168,10 +168,10 @@ static int loopback_take(struct acceptor_options *options)
     int taken = loopback_listen(address, 0);
     assert_true(taken >= 0);
     *options = (struct acceptor_options){.address = address,
-                                          .port = (uint16_t)loopback_port(taken),
-                                          .epoll_fd = bench.epoll_fd,
-                                          .control = &bench.control,
-                                          .lcore_run = lcore_mail};
+                                         .port = (uint16_t)loopback_port(taken),
+                                         .epoll_fd = bench.epoll_fd,
+                                         .control = &bench.control,
+                                         .lcore_run = lcore_mail};
     return taken;
 }
 

@@ -274,6 +274,20 @@ static void on_consume(struct stream *s, size_t len)
     read_schedule(ls);
 }
 
+static size_t on_read_into(struct stream *s, uint8_t *to, size_t max)
+{
+    struct local_stream *ls = local_of(s);
+    if (ls->buffer != NULL || !ls->readable || ls->eof)
+        return 0;
+    ssize_t got = recv(ls->socket->fd, to, max, MSG_DONTWAIT);
+    bool emptied = got < 0 ? errno == EAGAIN : got > 0 && (size_t)got < max && !ls->read_to_eagain;
+    if (emptied) {
+        ls->readable = false;
+        list_remove(&ls->to_read);
+    }
+    return got > 0 ? (size_t)got : 0;
+}
+
 static void on_close(struct stream *s)
 {
     struct local_stream *ls = local_of(s);
@@ -319,6 +333,7 @@ static const struct stream_ops local_stream_ops = {
     .abort = on_abort,
     .name_peer = on_name_peer,
     .name_local = on_name_local,
+    .read_into = on_read_into,
 };
 
 /* ---- the set ---- */

@@ -22,7 +22,8 @@
 #define LOCAL_POLL_MAX_US 32
 #define LOCAL_LINGER_US 5000000
 
-/* The head of a circular list, or a stream's place in one. Points to itself if empty or unlinked. */
+/* The head of a circular list, or a stream's place in one. Points to itself if empty or unlinked.
+ */
 struct local_list {
     struct local_list *next, *prev;
 };

@@ -265,6 +265,30 @@ static void test_input_of_a_client_that_has_left_arrives_in_full(void **state)
     assert_false(would_wake());
 }
 
+static void test_reading_into_the_users_memory(void **state)
+{
+    static uint8_t bytes[LOCAL_READ_BYTES + 10], got[100];
+    struct client *c = client_new();
+    struct stream *s = session_of(c)->stream;
+    memcpy(bytes + LOCAL_READ_BYTES, "0123456789", 10);
+    assert_int_equal(send(c->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+    run();
+    assert_int_equal(s->ops->read_into(s, got, 4), 0); /* it would overtake the buffered input */
+    consume(c, LOCAL_READ_BYTES);
+    assert_int_equal(s->ops->read_into(s, got, 4), 4);
+    assert_true(local_streams_pending(&f.set));
+    assert_int_equal(s->ops->read_into(s, got + 4, 50), 6);
+    assert_memory_equal(got, "0123456789", 10);
+    assert_false(local_streams_pending(&f.set));
+    assert_int_equal(send(c->fd, bytes, LOCAL_READ_BYTES, 0), LOCAL_READ_BYTES);
+    client_close(c);
+    run();
+    consume(c, LOCAL_READ_BYTES);
+    assert_int_equal(s->ops->read_into(s, got, 4), 0);
+    run();
+    assert_true(session_of(c)->flags & SESSION_EOF);
+}
+
 static void test_half_close(void **state)
 {
     struct client *c = client_new();
@@ -458,6 +482,7 @@ int main(void)
         TEST(test_names_and_kinds),
         TEST(test_input_is_read_once_the_previous_is_consumed),
         TEST(test_input_of_a_client_that_has_left_arrives_in_full),
+        TEST(test_reading_into_the_users_memory),
         TEST(test_half_close),
         TEST(test_silent_clients_are_polled_rarely),
         TEST(test_an_iteration_is_bounded_and_fair),

@@ -17,6 +17,8 @@
 /* Further bytes of one large argument, which are only copied. At least what a receive burst
  * brings, so that the mbufs are freed while they are still in the CPU cache. */
 #define INPUT_BULK_BYTES (128 * 1024)
+/* The most that is read from a kernel socket straight into the query buffer at a time. */
+#define INPUT_DIRECT_BYTES (256 * 1024)
 #define QUERY_SIZE_FIRST 512
 /* A client that has sent this much gets room for all of the argument that it has announced. */
 #define QUERY_TRUST_MIN 4096
@@ -166,6 +168,8 @@ static size_t query_burst_bytes(const struct session *s)
     const struct resp_parser *p = &s->input->parser;
     size_t limit = s->worker->config->client_query_buffer_limit_bytes;
     size_t end = resp_parser_bulk_end(p), len = s->input->query_len;
+    if (end > 0 && end <= len)
+        return 0; /* query_read_direct() has completed the argument */
     if (end > limit)
         end = limit;
     size_t bulk = end > len ? end - len : 0;
@@ -271,6 +275,28 @@ static void piece_done(struct session *s, size_t used)
     piece_consume(s, used);
 }
 
+/* Reads more of a large argument without the transport's buffer, and schedules the session to parse
+ * it. A waiting session is skipped, because session_input_pending() would not report these bytes. */
+static void query_read_direct(struct session *s)
+{
+    struct session_input *in = s->input;
+    size_t end = in->query_pos + resp_parser_bulk_end(&in->parser);
+    if (end <= in->query_len + INPUT_BURST_BYTES ||
+        s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED))
+        return;
+    /* Asking for more than the argument shows whether the socket is empty afterwards. */
+    end += INPUT_BURST_BYTES;
+    size_t max = (end < in->query_size ? end : in->query_size) - in->query_len;
+    if (max > INPUT_DIRECT_BYTES)
+        max = INPUT_DIRECT_BYTES;
+    size_t got = max > 0 ? s->stream->ops->read_into(s->stream, in->query + in->query_len, max) : 0;
+    if (got == 0)
+        return;
+    in->query_len += got;
+    metric_add(net_input_bytes, got);
+    session_wake(s);
+}
+
 /* Of a session that has an input of its own. */
 static __attribute__((noinline)) bool own_done(struct session *s, size_t used)
 {
@@ -280,6 +306,8 @@ static __attribute__((noinline)) bool own_done(struct session *s, size_t used)
         query_done(s, used);
     else
         piece_done(s, used);
+    if (s->stream->ops->read_into)
+        query_read_direct(s);
     if (!query_within_limit(s))
         return false;
     if (!s->input->query && resp_parser_idle(&s->input->parser))
