@@ -19,7 +19,7 @@
 #define LOCAL_READ_BYTES 65536
 #define LOCAL_CALLS_MAX 16
 #define LOCAL_BYTES_MAX 262144
-#define LOCAL_POLL_MAX_US 32
+#define LOCAL_POLL_MAX_US 64
 #define LOCAL_LINGER_US 5000000
 
 /* The head of a circular list, or a stream's place in one. Points to itself if empty or unlinked.
