@@ -387,7 +387,7 @@ void local_streams_add(struct local_streams *set, struct local_socket *socket)
     list_append(&set->open, &ls->in_set);
     set->active_us = set->worker->now_us;
     if (set->count++ == 0)
-        set->polled_us = set->served_us = set->worker->now_us;
+        set->polled_us = set->sweep_us = set->served_us = set->worker->now_us;
     struct stream *stream = stream_watch(ls, EPOLL_CTL_ADD, false) ? stream_secure(ls) : NULL;
     if (stream != NULL)
         (void)session_new(set->worker, stream); /* closes the stream at maxclients */
@@ -415,6 +415,11 @@ static void set_poll(struct local_streams *set)
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(set->epoll_fd, events, EVENTS_MAX, 0);
     set->polled_us = set->worker->now_us;
+    if (set->sweep_events == 0)
+        set->sweep_us = set->polled_us;
+    /* epoll reports sockets in the order in which they became ready. */
+    bool complete = count < EVENTS_MAX || set->sweep_events + EVENTS_MAX > set->count;
+    set->sweep_events = complete ? 0 : set->sweep_events + EVENTS_MAX;
     for (int i = 0; i < count; i++) {
         if (events[i].data.ptr != NULL)
             event_note(events[i].data.ptr, events[i].events);
@@ -427,7 +432,7 @@ static bool poll_is_due(const struct local_streams *set)
 {
     uint64_t now_us = set->worker->now_us, since_us = now_us - set->polled_us;
     return since_us >= LOCAL_POLL_MAX_US || since_us >= (now_us - set->active_us) / POLL_BACKOFF ||
-           !list_is_empty(&set->read_next);
+           !list_is_empty(&set->read_next) || set->sweep_events > 0;
 }
 
 bool local_streams_receive(struct local_streams *set)
@@ -442,8 +447,8 @@ bool local_streams_receive(struct local_streams *set)
         struct local_list *node = list_take(&set->reading);
         bytes += stream_read(container_from(node, struct local_stream, to_read));
     }
-    if (list_is_empty(&set->reading))
-        set->served_us = set->polled_us;
+    if (list_is_empty(&set->reading) && set->sweep_events == 0)
+        set->served_us = set->sweep_us;
     if (calls > 0)
         set->active_us = set->worker->now_us;
     return calls > 0;
