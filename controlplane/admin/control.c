@@ -250,7 +250,6 @@ void control_free(struct control *c)
     if (!c)
         return;
     bool has_stopped = c->server.ending; /* not if it has never run */
-    local_listeners_free(&c->ways);
     c->server.ending = true;
     if (c->server.cluster != NULL) {
         if (!has_stopped)
@@ -261,6 +260,8 @@ void control_free(struct control *c)
         repl_shell_free(c->server.replication);
     links_free(c->server.links);
     control_server_fini(&c->server);
+    /* After the helper threads have ended: their mail is linked to that of the local clients. */
+    local_listeners_free(&c->ways);
     if (c->epoll_fd >= 0)
         close(c->epoll_fd);
     if (c->signal_fd >= 0)
