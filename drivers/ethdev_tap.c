@@ -1,6 +1,7 @@
 #include "ethdev_tap.h"
 #include <errno.h>
 #include <rte_ethdev.h>
+#include <rte_mbuf.h>
 
 #define DRIVER_MTU_MAX 1500
 
@@ -38,6 +39,8 @@ bool ethdev_tap_attach(struct ethdev_port *port)
         errno = EBADF;
         if (fd < 0 || !tap_queue_init(&q->tap, fd))
             return false;
+        if (q->tap.header) /* now, so that packet_buffers_used is the same before the first poll */
+            q->tap.ready = rte_pktmbuf_alloc(q->base.pool);
         if (q->tap.header || !driver_sends)
             q->stage.send = frames_send;
     }
