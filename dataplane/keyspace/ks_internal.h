@@ -116,6 +116,7 @@ struct ks_private {
     unsigned index;
     struct rng rng;
 
+    bool alone;      /* one_lcore.h */
     int held;        /* by ks_lock() or section_try(), or NO_SLOT */
     uint8_t section; /* SECTION_… of what is held */
     bool many;       /* inside ks_lock_many() */
@@ -271,6 +272,17 @@ static inline void bitmap_clear(_Atomic(uint64_t) *map, uint16_t slot)
 void databases_copy(struct keyspace *to, const struct keyspace *from);
 
 /* ---- slot.c: sections ---- */
+/* As slot_try_lock(). An atomic instruction waits for all earlier stores, which often miss the
+ * cache, so the only lcore of a node avoids it. */
+static inline bool section_lock_try(const struct ks_private *p, _Atomic(uint32_t) *lock)
+{
+    if (!p->alone)
+        return slot_try_lock(lock);
+    if (likely_false(atomic_load_explicit(lock, memory_order_relaxed) != LOCK_FREE))
+        return false;
+    atomic_store_explicit(lock, LOCK_TAKEN, memory_order_relaxed);
+    return true;
+}
 /* Takes the lock if nobody holds it; detaches an index that FLUSHALL has passed over. */
 bool section_try(struct ks *ks, uint16_t slot);
 /* The slot's version odd, which sends readers of several keys to the lock, though nothing in it has
@@ -431,7 +443,7 @@ void changes_show_slowly(const struct ks *ks);
 static inline void changes_show(const struct ks *ks)
 {
     int64_t changes = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
-    if (likely_false(changes != ks->p->changes_shown))
+    if (likely_false(changes != ks->p->changes_shown) && !ks->p->alone)
         changes_show_slowly(ks);
 }
 /* Records an access in the entry's clock, as the eviction policy requires. */

@@ -1,9 +1,11 @@
-/* Lets readers omit synchronisation that only matters between lcores. Private to keyspace/. */
+/* Lets the only lcore of a node omit the synchronisation between lcores: it takes slot locks and
+ * updates entry clocks with plain stores, and reads without fences and slot versions.
+ *
+ * Owner: the lcore of the handle. */
 #pragma once
-#include "ks_internal.h"
 
-/* The result is constant while lcores run, because all handles are created before they start. */
-static inline bool keyspace_has_one_lcore(const struct keyspace *k)
-{
-    return atomic_load_explicit(&k->lcores, memory_order_relaxed) == 1;
-}
+struct ks;
+
+/* Declares that no other thread will use this handle's keyspace while the handle exists, except
+ * through the functions marked "Any thread". Call it before the handle is used. */
+void ks_declare_alone(struct ks *ks);

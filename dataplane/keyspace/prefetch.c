@@ -3,7 +3,6 @@
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
-#include "one_lcore.h"
 
 /* Fetches a cache line in exclusive state, so that a line modified by another lcore is transferred
  * once instead of twice. __builtin_prefetch() emits prefetchw only if -march allows it; older CPUs
@@ -148,7 +147,7 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
         return;
     if (lookup->use == LOOKUP_WRITE)
         prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
-    else if (!keyspace_has_one_lcore(ks->shared))
+    else if (!ks->p->alone)
         __builtin_prefetch(&ks->shared->writes[lookup->key.slot]);
 }
 

@@ -3,7 +3,6 @@
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
-#include "one_lcore.h"
 
 #define READ_TRIES 3
 #define VERSIONS_MAX (1u << 20) /* more keys are read under the locks */
@@ -31,10 +30,12 @@ void entry_touch(struct ks *ks, struct entry *e)
                                                 : clock_lru(ks_now(ks));
     if (head >> HEAD_CLOCK_SHIFT == clock || ks->keeps_clocks)
         return;
-    /* One attempt: whoever came between has stored as good a value, or changed the encoding. */
-    atomic_compare_exchange_weak_explicit(&e->head, &head,
-                                          (head & HEAD_FLAGS) | clock << HEAD_CLOCK_SHIFT,
-                                          memory_order_relaxed, memory_order_relaxed);
+    uint32_t touched = (head & HEAD_FLAGS) | clock << HEAD_CLOCK_SHIFT;
+    if (ks->p->alone)
+        atomic_store_explicit(&e->head, touched, memory_order_relaxed);
+    else /* One attempt: whoever came between has stored as good a value, or changed the encoding. */
+        atomic_compare_exchange_weak_explicit(&e->head, &head, touched, memory_order_relaxed,
+                                              memory_order_relaxed);
 }
 
 hot_flatten struct key key_in(struct ks_database in, struct slice name)
@@ -45,8 +46,7 @@ hot_flatten struct key key_in(struct ks_database in, struct slice name)
 
 hot_noinline void changes_show_slowly(const struct ks *ks)
 {
-    if (!keyspace_has_one_lcore(ks->shared)) /* an lcore sees its own stores in order */
-        atomic_thread_fence(memory_order_seq_cst);
+    atomic_thread_fence(memory_order_seq_cst);
     ks->p->changes_shown = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
 }
 
@@ -223,7 +223,7 @@ static bool read_many_alone(struct keyspace *k, const struct key *keys, unsigned
             return false;
         out[i] = e;
     }
-    return keyspace_has_one_lcore(k); /* a test may have created another handle meanwhile */
+    return true;
 }
 
 /* All lookups lie between two readings of all versions; if nothing moved, there was an instant at
@@ -232,7 +232,7 @@ static bool read_many_try(struct ks *ks, const struct key *keys, unsigned n,
                           const struct entry **out)
 {
     struct keyspace *k = ks->shared;
-    if (keyspace_has_one_lcore(k))
+    if (ks->p->alone)
         return read_many_alone(k, keys, n, out);
     uint32_t *versions = ks->p->versions;
     uint32_t epoch = ks_epoch(k);

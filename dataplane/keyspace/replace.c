@@ -124,7 +124,7 @@ hot_flatten hot_noinline bool ks_replace(struct ks *ks, const struct ks_replaces
     entry_short_fill(swap.entry, name, value, string_encoding(value), r->clock);
     struct slot_write *slot = &ks->shared->writes[lookup->key.slot];
     bool replaced = false;
-    if (likely_true(slot_try_lock(&slot->lock))) {
+    if (likely_true(section_lock_try(ks->p, &slot->lock))) {
         replaced = replace_locked(ks, r, lookup, slot, swap);
         slot_unlock(&slot->lock);
     }
@@ -185,7 +185,7 @@ hot_flatten hot_noinline bool ks_replace_with_expiry(struct ks *ks, const struct
         return false;
     struct entry *e = entry_make_with_expiry(r, key->name, value, expiry_ms);
     bool replaced = false;
-    if (likely_true(e && slot_try_lock(lock))) {
+    if (likely_true(e && section_lock_try(ks->p, lock))) {
         replaced = replace_any_locked(ks, r, key, e);
         slot_unlock(lock);
     }

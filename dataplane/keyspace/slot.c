@@ -1,5 +1,6 @@
 #include "slot.h"
 #include "ks_internal.h"
+#include "one_lcore.h"
 
 bool slot_set_has(const struct slot_set *set, uint16_t slot)
 {
@@ -93,6 +94,17 @@ static inline void section_refill(struct ks_private *p)
         retire_refill(&p->retire);
 }
 
+void ks_declare_alone(struct ks *ks)
+{
+    ks->p->alone = true;
+}
+
+static inline void section_lock(const struct ks_private *p, uint16_t slot)
+{
+    if (likely_false(!section_lock_try(p, &p->k->writes[slot].lock)))
+        slot_lock_wait(&p->k->writes[slot].lock);
+}
+
 bool ks_lock(struct ks *ks, uint16_t slot)
 {
     struct ks_private *p = ks->p;
@@ -102,7 +114,7 @@ bool ks_lock(struct ks *ks, uint16_t slot)
     }
     CHECK(p->held == NO_SLOT);
     section_refill(p);
-    slot_lock(&p->k->writes[slot].lock);
+    section_lock(p, slot);
     p->held = slot;
     p->section = 0;
     p->found.entry = NULL;
@@ -115,7 +127,7 @@ bool section_try(struct ks *ks, uint16_t slot)
     struct ks_private *p = ks->p;
     CHECK(p->held == NO_SLOT && !p->many);
     section_refill(p);
-    if (!slot_try_lock(&p->k->writes[slot].lock))
+    if (!section_lock_try(p, &p->k->writes[slot].lock))
         return false;
     p->held = slot;
     p->section = SECTION_TRIED;
@@ -153,7 +165,7 @@ void ks_unlock(struct ks *ks, uint16_t slot)
 
 static void many_lock(struct ks *ks, uint16_t slot)
 {
-    slot_lock(&ks->shared->writes[slot].lock);
+    section_lock(ks->p, slot);
     ks->p->many_claimed |= section_claimed(ks->shared, slot);
 }
 

@@ -15,6 +15,7 @@
 #include "listeners.h"
 #include "log.h"
 #include "node_stream.h"
+#include "one_lcore.h"
 #include "repl_log.h"
 #include "session.h"
 #include "steer.h"
@@ -138,6 +139,8 @@ static bool lcore_build_worker(struct lcore *l)
     w->ks = ks_new(l->config.keyspace, w->id, l->config.seed ^ 0x9e3779b97f4a7c15u);
     if (w->ks != NULL)
         w->ks->follows_clock = true;
+    if (w->ks != NULL && w->node->lcore_count == 1)
+        ks_declare_alone(w->ks);
     w->tls = tls_new(&(struct tls_options){
         .home = &w->mailbox, .now_us = &w->now_us, .waits = &w->tls_waits, .config = &w->config});
     return w->ks != NULL && w->tls != NULL && mailbox_init(&w->mailbox) && worker_tables_new(w);

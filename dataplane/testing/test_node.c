@@ -14,6 +14,7 @@
 #include "job.h"
 #include "object_defrag.h"
 #include "object.h"
+#include "one_lcore.h"
 #include "qsbr.h"
 #include "repl_feed.h"
 #include "rdb_save.h"
@@ -72,6 +73,8 @@ static void lcore_start(struct test_node *n, unsigned id)
     rng_seed(&w->rng, 1 + id);
     w->ks = ks_new(n->keyspace, id, 1 + id);
     w->ks->master = true;
+    if (n->node.lcore_count == 1)
+        ks_declare_alone(w->ks);
     n->node.workers[id] = w;
     CHECK(worker_tables_new(w));
 }
