@@ -14,9 +14,9 @@ struct local_listeners {
     struct acceptor *unix_socket; /* NULL: none */
     struct {
         char address[LOOPBACK_TEXT_SIZE];
-        uint16_t port;          /* 0: disabled */
-        bool tls;               /* listens on tls-port */
-        bool opened;            /* false: not listening, e.g. the port is busy */
+        uint16_t port;             /* 0: disabled */
+        bool tls;                  /* listens on tls-port */
+        bool opened;               /* false: not listening, e.g. the port is busy */
         struct acceptor *acceptor; /* NULL: never opened */
     } loopbacks[2 * LOOPBACK_ADDRESSES_MAX];
     unsigned loopback_count;

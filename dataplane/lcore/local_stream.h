@@ -39,7 +39,8 @@ struct local_streams {
     struct local_list writing;
     uint64_t active_us; /* last read or write */
     uint64_t polled_us;
-    /* A sweep is a series of polls that reports every socket that was ready at the first of them. */
+    /* A sweep is a series of polls that reports every socket that was ready at the first of them.
+     */
     uint64_t sweep_us;     /* start of the current or last sweep */
     uint32_t sweep_events; /* reported by the current sweep; 0: it is complete */
     uint64_t served_us;    /* start of the last sweep whose sockets have all been read */

@@ -276,7 +276,8 @@ static void piece_done(struct session *s, size_t used)
 }
 
 /* Reads more of a large argument without the transport's buffer, and schedules the session to parse
- * it. A waiting session is skipped, because session_input_pending() would not report these bytes. */
+ * it. A waiting session is skipped, because session_input_pending() would not report these bytes.
+ */
 static void query_read_direct(struct session *s)
 {
     struct session_input *in = s->input;
