@@ -50,7 +50,7 @@ measure_node() {
 measure_peer() {
   bytes=-
   [ "$2" != no ] || return 0
-  start "$work/peer.log" "$2" --port 7399 --save "" --appendonly no --dir "$work"
+  start "$work/peer.log" "$2" --bind 127.0.0.1 --port 7399 --save "" --appendonly no --dir "$work"
   wait_ping 127.0.0.1 7399
   measure "$1" "${started[-1]}" redis-cli -p 7399
   kill -KILL "${started[-1]}"
