@@ -27,7 +27,7 @@ static void every_entry_and_bucket_moves(void **state)
     struct ks_fixture *f = *state;
     static const struct entry *before[KEYS];
     static const struct bucket *heads[KEYS], *holders[KEYS];
-    struct place place;
+    struct place place = {0};
     for (unsigned i = 0; i < KEYS; i++)
         test_set(f->ks, test_key_in(SLOT, "k%u", i), "value", i % 2 ? INT64_MAX : EXPIRY_NONE);
     uint64_t root = slot_root(f->k, SLOT), used = ks_used_bytes(f->k), changes = ks_changes(f->k);
