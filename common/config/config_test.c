@@ -108,7 +108,7 @@ static void test_refusals_are_worded_as_redis_does(void **state)
     expect_refused("maxmemory-policy", "x",
                    "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
                    "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
-                   "noeviction");
+                   "noeviction, volatile-s3fifo, allkeys-s3fifo");
     expect_refused("unixsocketperm", "9", "argument couldn't be parsed as an octal number");
     expect_refused("unixsocketperm", "7777", "argument must be between 0 and 777 inclusive");
     expect_refused("timeout", "1|2", "wrong number of arguments");

@@ -39,7 +39,8 @@ if cmocka.found()
       program = executable(name.underscorify() + '_test', source,
         link_args: node_test_options.get(name, []), dependencies: [test_node_dep, cmocka])
       if name in ['persistence/snapshot_race', 'scripts/script_race', 'scripts/script_undo']
-        test(name + '_defrag', program, env: ['SLOTWIRE_DEFRAG_FORCE=1'], timeout: 180, suite: suites.split())
+        # Too slow for ThreadSanitizer, which checks moves in race/linear_defrag.
+        test(name + '_defrag', program, env: ['SLOTWIRE_DEFRAG_FORCE=1'], timeout: 180, suite: 'unit')
       endif
       test(name, program,
         args: name == 'persistence/load' ? [rdb_files[0]] : [],
