@@ -419,6 +419,8 @@ static void test_frames_wait_while_the_pool_is_empty(void **state)
     while ((held[count] = rte_pktmbuf_alloc(q->pool)) != NULL)
         count++;
     experiment(frame, sizeof(frame), q->info->mac, 7);
+    test_raw_send(raw, frame, sizeof(frame)); /* takes the buffer that the queue keeps ready */
+    assert_int_equal(q->rx(q, &held[count++], 1), 1);
     test_raw_send(raw, frame, sizeof(frame));
     assert_int_equal(q->rx(q, &got, 1), 0);
     assert_true(port_stats_get(port, &stats));
