@@ -21,6 +21,11 @@ static bool is_eligible(const struct keyspace *k, const struct entry *e)
     return s3fifo_mode(k) == S3FIFO_ALLKEYS || entry_has_expiry(e);
 }
 
+static int64_t key_bytes(const struct entry *e)
+{
+    return (int64_t)entry_alloc_bytes(e) + entry_value_bytes(e);
+}
+
 /* Queues the key if it is eligible, and returns the clock for its entry. */
 static uint32_t record_add(struct ks *ks, const struct key *key, const struct entry *e,
                            enum record_route route, unsigned frequency)
@@ -49,6 +54,8 @@ void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const s
         expired_first_note(ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries, key->slot,
                            entry_expiry_ms(e));
     if (!old) {
+        ks->p->s3fifo->added_bytes += key_bytes(e);
+        ks->p->s3fifo->added_count++;
         s3fifo_enqueue(ks, key, e, ROUTE_NEW, 0);
         return;
     }
@@ -98,8 +105,7 @@ void s3fifo_rotate(struct ks *ks, uint64_t record, enum record_route queue)
 /* [locked] */
 static bool is_large(const struct s3fifo_lcore *l, const struct entry *e)
 {
-    return l->mean_bytes > 0 &&
-           (int64_t)entry_alloc_bytes(e) + entry_value_bytes(e) > 2 * l->mean_bytes;
+    return l->mean_bytes > 0 && key_bytes(e) > 2 * l->mean_bytes;
 }
 
 /* [locked] Evicts the key of a record that has reached the end of its queue, or queues it again. */

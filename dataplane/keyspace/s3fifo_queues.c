@@ -3,6 +3,7 @@
 
 #define GROWTH_PER_PROMOTION 8
 #define REFUSALS_PER_MAIN_MISS 8
+#define NEW_KEYS_AVERAGED 32
 
 struct s3fifo *s3fifo_new(uint32_t slots)
 {
@@ -107,14 +108,28 @@ static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route 
     }
 }
 
+static void new_key_bytes_update(struct s3fifo_tuning *t, struct s3fifo_lcore *l)
+{
+    if (l->added_count == 0)
+        return;
+    int64_t weight = l->added_count < NEW_KEYS_AVERAGED ? l->added_count : NEW_KEYS_AVERAGED;
+    t->new_key_bytes +=
+        (l->added_bytes / l->added_count - t->new_key_bytes) * weight / NEW_KEYS_AVERAGED;
+    l->added_bytes = l->added_count = 0;
+}
+
+/* The target is a share of the memory, but records do not hold sizes. It is therefore a share of
+ * the records, reduced while new keys are larger than the average key. */
 static int64_t small_excess(struct s3fifo *s, const struct s3fifo_lcore *l)
 {
     const struct s3fifo_incoming *small = &l->incoming[ROUTE_SMALL];
     uint64_t tenth = queued_count(s) / 10;
     if (s->tuning.small_extra > 8 * tenth)
         s->tuning.small_extra = 8 * tenth;
-    return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) -
-           (int64_t)(tenth + s->tuning.small_extra);
+    int64_t target = (int64_t)(tenth + s->tuning.small_extra);
+    if (l->mean_bytes > 0 && s->tuning.new_key_bytes > l->mean_bytes)
+        target = target * l->mean_bytes / s->tuning.new_key_bytes;
+    return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) - target;
 }
 
 /* Delivers the outgoing records, and refills the incoming batch of a queue unless it is QUEUES. */
@@ -137,6 +152,7 @@ static void queues_exchange(struct ks *ks, unsigned queue)
         in->next = 0;
         in->count = record_queue_take(&s->queues[queue], in->records, INCOMING_BATCH);
     }
+    new_key_bytes_update(&s->tuning, l);
     l->small_excess = small_excess(s, l);
     l->upkeep_due |= s->wants_ghost;
     ks_account(ks, queued_bytes(s) - bytes);

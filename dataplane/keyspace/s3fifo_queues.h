@@ -50,9 +50,10 @@ struct s3fifo_upkeep {
 
 /* What the policy has learned about the workload; see route_new(). */
 struct s3fifo_tuning {
-    uint64_t small_extra; /* records by which the small queue's target exceeds a tenth */
-    uint64_t growth_left; /* by how many more it may grow before the next promotion */
-    uint64_t thrashing;   /* rises with misses on keys that have just left the main queue */
+    uint64_t small_extra;  /* records by which the small queue's target exceeds a tenth */
+    uint64_t growth_left;  /* by how many more it may grow before the next promotion */
+    int64_t new_key_bytes; /* moving average of the size of recently added keys */
+    uint64_t thrashing;    /* rises with misses on keys that have just left the main queue */
 };
 
 struct s3fifo {
@@ -78,9 +79,10 @@ struct s3fifo_lcore {
         uint64_t records[INCOMING_BATCH];
         unsigned next, count;
     } incoming[QUEUES];
-    int64_t small_excess; /* estimate of the small queue's length above its target */
-    unsigned spared;      /* keys queued again, less an allowance for each eviction */
-    int64_t mean_bytes;   /* used memory per key; 0 if not known */
+    int64_t small_excess;             /* estimate of the small queue's length above its target */
+    unsigned spared;                  /* keys queued again, less an allowance for each eviction */
+    int64_t mean_bytes;               /* used memory per key; 0 if not known */
+    int64_t added_bytes, added_count; /* new keys since the last exchange with the queues */
     uint32_t tag_state;
     struct expired_first_lcore expiries;
     /* Background work runs once per millisecond, after a change of policy, and while it is due. */

@@ -120,6 +120,22 @@ static void test_a_scan_leaves_the_used_keys(void **state)
     assert_int_equal(present(ks, 0, KEYS), KEYS / 4);
 }
 
+/* The large keys fill the memory while they are still far fewer than a tenth of the keys. */
+static void test_a_scan_of_large_values_leaves_the_used_keys(void **state)
+{
+    static char large[4001];
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    memset(large, 'x', sizeof(large) - 1);
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    count_found(ks, 0, KEYS, 0);
+    limit_set(ks_used_bytes(ks->shared) * 3 / 2);
+    for (unsigned i = KEYS; i < KEYS + 1000; i++) {
+        test_set(ks, key_at(i), large, EXPIRY_NONE);
+        settle(ks);
+    }
+    assert_int_equal(present(ks, 0, KEYS), KEYS);
+}
+
 static void test_an_overwrite_keeps_record_and_frequency(void **state)
 {
     struct ks *ks = start(state, "allkeys-s3fifo");
@@ -422,6 +438,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_scan_leaves_the_used_keys),
+        TEST(test_a_scan_of_large_values_leaves_the_used_keys),
         TEST(test_an_overwrite_keeps_record_and_frequency),
         TEST(test_a_large_key_needs_two_hits),
         TEST(test_a_copied_clock_keeps_the_record),
