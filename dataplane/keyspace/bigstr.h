@@ -11,8 +11,9 @@
 #include "slice.h"
 
 struct bigstr;
-/* With its count a chunk fills a size class of the heap. */
-#define BIGSTR_CHUNK (16384 - 16)
+/* With its header, a chunk fills jemalloc's largest slab size class. From 16 KB on, jemalloc adds a
+ * page to every block. */
+#define BIGSTR_CHUNK (14336 - 16)
 
 /* All return NULL when memory is short; the old version is untouched and still owned by the caller.
  */

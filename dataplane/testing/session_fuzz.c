@@ -67,7 +67,7 @@ static const char *const words[] = {
     "RESTORE k 0 \"\\x00\\x05hello\\n\\x00cr\\xdfvfS4 \" REPLACE\r\n",
     "MIGRATE 10.0.0.2 7000 k 0 10\r\n",
     "SETBIT k 300000 1\r\n",
-    "BITFIELD k SET i64 130900 -2 GET u8 9\r\n",
+    "BITFIELD k SET i64 114516 -2 GET u8 9\r\n",
     "BITOP NOT k k\r\n",
     "BITCOUNT k\r\n",
     "PFADD k a b c\r\n",

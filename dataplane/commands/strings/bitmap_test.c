@@ -206,9 +206,9 @@ static void test_large(void **state)
     SAYS("BITOP XOR m m m", ":5000001\r\n");
     SAYS("BITCOUNT m", ":0\r\n");
     SAYS("SET s abc", OK);
-    /* A field that lies in two chunks: 16368 bytes each. */
-    SAYS("BITFIELD s SET i64 130904 -2 SET u8 130936 3", "*2\r\n:0\r\n:255\r\n");
-    SAYS("BITFIELD s GET i64 130904 GET u8 130935", "*2\r\n:-4227858434\r\n:129\r\n");
+    /* A field that lies in two chunks: 14320 bytes each. */
+    SAYS("BITFIELD s SET i64 114520 -2 SET u8 114552 3", "*2\r\n:0\r\n:255\r\n");
+    SAYS("BITFIELD s GET i64 114520 GET u8 114551", "*2\r\n:-4227858434\r\n:129\r\n");
     SAYS("GETRANGE s 0 2", "$3\r\nabc\r\n");
     SAYS("BITCOUNT s", ":67\r\n");
 }

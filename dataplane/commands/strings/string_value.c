@@ -12,7 +12,7 @@ static void chunk_release(void *arg)
 
 /* Chunks whose references cost as much as one element, nearly. */
 #define REPLY_CHUNK_COST 2
-/* What is copied between two looks at the clock: 64 KB, in memory that is not in the cache, nor
+/* What is copied between two looks at the clock: 56 KB, in memory that is not in the cache, nor
  * mapped yet on the other side. */
 #define WRITE_STEP (4 * (size_t)BIGSTR_CHUNK)
 #define WRITE_COST 2 /* per 1024 bytes */

@@ -180,7 +180,7 @@ static void a_cut_may_be_anywhere(void **state)
         REQUEST_ADD(&r, ARG("SET"), ARG("k"), slice_from(bytes, len));
         REQUEST_ADD(&r, ARG("STRLEN"), ARG("k"));
         request_send(&r, first, 1 + rng_below(&rng, 3 * BIGSTR_CHUNK));
-        expect_text("+OK\r\n:81843\r\n");
+        expect_text("+OK\r\n:71603\r\n");
         expect_stored("k", slice_from(bytes, len));
         bytes[rng_below(&rng, len)]++;
     }
