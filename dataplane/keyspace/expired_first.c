@@ -1,5 +1,5 @@
 #include "expired_first.h"
-#include <stdlib.h>
+#include <sys/mman.h>
 #include "evict.h"
 
 #define GROUP_SLOTS 64
@@ -22,12 +22,25 @@ struct expired_first {
     _Atomic(int64_t) slots[];
 };
 
+static size_t state_bytes(uint32_t slots)
+{
+    return sizeof(struct expired_first) + slots * sizeof(int64_t);
+}
+
 struct expired_first *expired_first_new(uint32_t slots)
 {
-    struct expired_first *x = calloc(1, sizeof(*x) + slots * sizeof(x->slots[0]));
-    if (x)
-        x->slot_count = slots;
+    struct expired_first *x =
+        mmap(NULL, state_bytes(slots), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (x == MAP_FAILED)
+        return NULL;
+    x->slot_count = slots;
     return x;
+}
+
+void expired_first_free(struct expired_first *x)
+{
+    if (x)
+        munmap(x, state_bytes(x->slot_count));
 }
 
 /* Returns true if the stored value was raised. */

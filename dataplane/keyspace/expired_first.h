@@ -25,8 +25,9 @@ struct expired_first_lcore {
     int64_t idle_ms; /* when expired_first_step() last had nothing to do */
 };
 
-/* Returns NULL when out of memory; free() releases it. */
+/* Returns NULL when out of memory. */
 struct expired_first *expired_first_new(uint32_t slots);
+void expired_first_free(struct expired_first *x);
 /* Applies the lcore's notes. */
 void expired_first_flush(struct expired_first *x, struct expired_first_lcore *l);
 
