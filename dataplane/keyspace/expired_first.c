@@ -1,4 +1,5 @@
 #include "expired_first.h"
+#include <stdlib.h>
 #include <sys/mman.h>
 #include "evict.h"
 
