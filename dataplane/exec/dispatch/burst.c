@@ -177,6 +177,8 @@ bool burst_begins_sets(const struct command_hint *hint)
 {
     struct worker *w = hint->session->worker;
     struct burst *b = &w->exec->burst;
+    if (!hint->first.seen || hint->argv[2].len > KS_REPLACE_VALUE_MAX)
+        return false; /* a new key or a long value: the checks below would be wasted */
     if (!b->set_fast_path_ok)
         b->set_fast_path_ok = set_fast_path_begins(w);
     return b->set_fast_path_ok && fast_path_begins(hint) && b->owner == CLUSTER_VIEW_SELF;

@@ -79,12 +79,19 @@ static inline bool burst_allows_fast_path(const struct session **checked,
     if (!admit_session_is_plain(s) || (likely_false(!unrestricted) && !burst_permits(hint)) ||
         (!*checked && !begins(hint)))
         return false;
-    if (likely_false(s->worker->exec->burst.owner != CLUSTER_VIEW_SELF) &&
-        !(s->flags & SESSION_READONLY))
-        return false; /* a replica in a cluster redirects this client */
     *checked = unrestricted ? s : &burst_each_time;
     s->last_command = hint->command->id;
     return true;
+}
+
+static inline bool burst_allows_gets(struct burst *b, const struct command_hint *hint)
+{
+    if (!burst_allows_fast_path(&b->reader, hint, burst_begins_gets))
+        return false;
+    if (likely_true(b->owner == CLUSTER_VIEW_SELF) || hint->session->flags & SESSION_READONLY)
+        return true;
+    b->reader = NULL; /* a replica in a cluster redirects this client */
+    return false;
 }
 
 static inline bool burst_has_view(const struct burst *b, const struct command_hint *hint)
@@ -165,10 +172,8 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
         /* Refresh a whole run only after GETs and SETs. After another command, more commands of
          * other kinds are likely to follow. */
         count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1, stride);
-    if (likely_false(
-            !hint->first.seen ||
-            (b->reader != s && !burst_allows_fast_path(&b->reader, hint, burst_begins_gets)) ||
-            !burst_has_view(b, hint)))
+    if (likely_false(!hint->first.seen || (b->reader != s && !burst_allows_gets(b, hint)) ||
+                     !burst_has_view(b, hint)))
         return 0;
     if (likely_false(b->reader != s))
         count = burst_permitted_gets(hint, count, stride);
@@ -201,8 +206,7 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     struct worker *w = s->worker;
     struct burst *b = &w->exec->burst;
     uint32_t done = 0;
-    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5) ||
-        !hint->first.seen || hint->argv[2].len > KS_REPLACE_VALUE_MAX)
+    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5))
         return 0;
     if (likely_false(b->writer != s &&
                      !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
