@@ -33,8 +33,8 @@ struct acceptor_options {
     void (*lcore_run)(struct mail *open, void *worker);
 };
 
-/* Listens on path. A socket file that nobody listens on is replaced. NULL: err says why. With TCP
- * NULL tells by errno EADDRINUSE that somebody has the port. */
+/* Opens the listening socket, replacing a socket file that is not in use. Returns NULL with the
+ * cause in err; errno is EADDRINUSE if the TCP port is taken. */
 struct acceptor *acceptor_new(const struct acceptor_options *options, char *err, size_t err_size);
 /* From now on clients are accepted, for these lcores in turn; the array is borrowed. */
 void acceptor_start(struct acceptor *p, struct mailbox *const *lcores, unsigned lcore_count);
@@ -47,7 +47,7 @@ void acceptor_stop(struct acceptor *p);
 /* Some times per second. */
 void acceptor_tick(struct acceptor *p, uint64_t now_us);
 unsigned acceptor_clients(const struct acceptor *p);
-/* When no lcore runs any more: closes everything; what was under way is dropped. */
+/* Closes the listener and all clients, and drops pending mail. All lcores must have stopped. */
 void acceptor_free(struct acceptor *p);
 
 /* unix_listen.c: the listening socket of path, as a stream socket that does not block; -1: err. */

@@ -97,9 +97,8 @@ struct slot_set {
     uint64_t bits[BITMAP_WORDS];
 };
 
-/* The key that was found last in a locked section. It stands there as long as share.changes is
- * the same: section_change() moves that before an index changes, and nobody looks keys up in
- * between. */
+/* The last lookup of a locked section. It is valid while share.changes is unchanged:
+ * section_change() increments that before an index changes, and no lookup runs in between. */
 struct found {
     struct entry *entry; /* NULL: none */
     struct place place;

@@ -5,7 +5,7 @@
  * or gets field TTLs moves out to a container and leaves a forwarding pointer. The object pointer
  * therefore stays valid across all changes.
  *
- * Owner: whoever holds the key's lock. */
+ * Owner: the lcore that holds the key's slot lock or claim. */
 #pragma once
 #include <stdlib.h>
 #include "embedded.h"

@@ -259,7 +259,7 @@ void skiplist_member_moved(struct skiplist *s, double score, struct slice member
     link_of(s, p.node[0], 0)->next->member = member.data;
 }
 
-/* Moves the node that the path stands before, and advances the path past it. */
+/* Relocates the node that follows the path, and advances the path past it. */
 static void node_defrag(struct skiplist *s, struct path *p, struct mover *m)
 {
     struct skiplist_node *n = mover_move(m, link_of(s, p->node[0], 0)->next);

@@ -7,9 +7,9 @@
  * that have a key in common stand in the order in which they changed it, and what a client has seen
  * stands before what it did next.
  *
- * Memory ordering. A record is written, then its cell stored with release; whoever merges loads the
+ * Memory ordering. A record is written, then its cell stored with release; the merger loads the
  * cell with acquire. merged is stored with release after a cell was emptied, and loaded with
- * acquire by who fills it again. Merging is done by whoever gets the flag `merging`. A thread that
+ * acquire before the cell is reused. The merger is the thread that holds `merging`. A thread that
  * has committed a record calls repl_log_merge() later. If the flag is set then, its holder finds
  * the record when it checks again after clearing the flag: both change the flag with an exchange,
  * so the holder's exchange acquires what the other thread's has released.
