@@ -1,7 +1,7 @@
 # One library per folder, each with only the include paths that it may use:
 #   main -> {dataplane, controlplane, drivers} -> common; the planes never include each other.
 project('slotwire', 'c',
-  version: '0.1.0',
+  version: '0.2.0',
   license: 'BSD-3-Clause',
   meson_version: '>=1.0.0',
   default_options: ['c_std=gnu11', 'warning_level=2', 'werror=true', 'buildtype=release',
@@ -11,7 +11,7 @@ cc = meson.get_compiler('c')
 fs = import('fs')
 
 sanitize = get_option('b_sanitize') != 'none'
-add_project_arguments('-D_GNU_SOURCE', '-DSLOTWIRE_VERSION="' + meson.project_version() + '"', '-Wconversion', '-Wno-sign-conversion', '-Wshadow',
+add_project_arguments('-D_GNU_SOURCE', '-Wconversion', '-Wno-sign-conversion', '-Wshadow',
                       '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wno-unused-parameter',
                       '-fno-strict-aliasing',
                       # Scores and distances are those of Redis to the last bit: no fused multiply-add.

@@ -14,6 +14,7 @@
 #include "capture_queue.h"
 #include "check.h"
 #include "offload.h"
+#include "version.h"
 
 /* ---- stamps ---- */
 

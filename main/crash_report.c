@@ -14,6 +14,7 @@
 #include "check_failure.h"
 #include "log.h"
 #include "stack_symbols.h"
+#include "version.h"
 
 #define FRAMES_MAX 64
 #define LINE_SIZE 1024
@@ -82,6 +83,7 @@ static void report_cause(int signal, const siginfo_t *info)
         "slotwire %s crashed by signal %d (SIG%s), pid %d, thread %s, at %lld seconds since 1970\n",
         SLOTWIRE_VERSION, signal, sigabbrev_np(signal), (int)getpid(), thread,
         (long long)now.tv_sec);
+    report("built from commit %s%s\n", version_commit.hash, version_commit.dirty ? "-dirty" : "");
     if (info->si_code <= 0 && info->si_pid != getpid())
         report("sent by process %d of user %d\n", (int)info->si_pid, (int)info->si_uid);
     else if (info->si_code > 0)

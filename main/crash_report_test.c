@@ -15,6 +15,7 @@
 #include "check.h"
 #include "log.h"
 #include "test_folder.h"
+#include "version.h"
 
 static struct test_folder directory;
 

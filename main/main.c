@@ -12,6 +12,7 @@
 #include "boot_restore.h"
 #include "clock.h"
 #include "cluster_host.h"
+#include "commit.h"
 #include "config.h"
 #include "config_apply.h"
 #include "config_file.h"
@@ -84,7 +85,8 @@ static bool answer_question(int argc, char **argv)
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)
         usage_print();
     else if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "-v") == 0)
-        printf("slotwire %s\n", SLOTWIRE_VERSION);
+        printf("slotwire %s (commit %s%s)\n", SLOTWIRE_VERSION, version_commit.hash,
+               version_commit.dirty ? "-dirty" : "");
     else
         return false;
     return true;
@@ -535,6 +537,7 @@ static int doctor(int argc, char **argv, struct config_trace *trace)
 
 int main(int argc, char **argv)
 {
+    version_commit = commit_built;
     if (argc > 1 && strcmp(argv[1], "doctor") == 0) {
         struct config_trace *trace = config_trace_new();
         int outcome = doctor(argc - 2, argv + 2, trace);

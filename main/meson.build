@@ -1,4 +1,6 @@
-slotwire = executable('slotwire', 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
+commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
+  command: [find_program('write_commit'), meson.project_source_root(), '@OUTPUT@'])
+slotwire = executable('slotwire', commit_source, 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
   'reset_guard.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
   dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
                  commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
@@ -29,6 +31,7 @@ if cmocka.found()
   test('main/doctor', find_program('doctor_test.py'), args: fake_doctor, suite: 'unit')
   test('main/doctor_vm', find_program('doctor_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/refusals', find_program('refusals_test.sh'), args: slotwire, suite: 'unit')
+  test('main/version', find_program('version_test.sh'), args: [slotwire, meson.project_version()], suite: 'unit')
   test('main/lockout', find_program('lockout_test.sh'), args: slotwire, suite: 'unit')
 endif
 

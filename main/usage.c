@@ -25,7 +25,7 @@ static const char introduction[] =
     "  doctor         Check the host's NICs, hugepages and tuning, and print a\n"
     "                 command that fixes each problem.\n"
     "  -h, --help     Print this help and exit.\n"
-    "  -v, --version  Print the version and exit.\n"
+    "  -v, --version  Print the version and the commit, and exit.\n"
     "\n"
     "Examples:\n"
     "  slotwire --nic tap:sw0 --ip 10.77.0.1/24\n"

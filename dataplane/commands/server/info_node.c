@@ -20,6 +20,7 @@
 #include "script_store.h"
 #include "session.h"
 #include "tracking.h"
+#include "version.h"
 
 static const char *supervisor_name(const struct config *config)
 {
@@ -36,8 +37,8 @@ void info_server(const struct worker *w, struct text *t)
     text_printf(t,
                 "redis_version:7.0.15\r\n"
                 "slotwire_version:" SLOTWIRE_VERSION "\r\n"
-                "redis_git_sha1:00000000\r\n"
-                "redis_git_dirty:0\r\n"
+                "redis_git_sha1:%s\r\n"
+                "redis_git_dirty:%d\r\n"
                 "redis_build_id:0\r\n"
                 "redis_mode:%s\r\n"
                 "os:%s %s %s\r\n"
@@ -45,6 +46,7 @@ void info_server(const struct worker *w, struct text *t)
                 "monotonic_clock:TSC @ %llu ticks/us\r\n"
                 "multiplexing_api:dpdk\r\n"
                 "atomicvar_api:c11-builtin\r\n",
+                version_commit.hash, version_commit.dirty,
                 node->cluster != NULL ? "cluster" : "standalone", os.sysname, os.release,
                 os.machine, sizeof(void *) * 8, (unsigned long long)(clock_tsc_hz() / 1000000));
     text_printf(t,

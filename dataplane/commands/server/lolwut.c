@@ -4,6 +4,7 @@
 #include "numbers.h"
 #include "rng.h"
 #include "text.h"
+#include "version.h"
 
 #define WIRES_MAX 64
 #define ROWS_MAX 64

@@ -1,0 +1,14 @@
+/* The release, and the commit that the program was built from. Only the node's executable contains
+ * the commit (main/commit.h), so that a new commit relinks no library and no test. */
+#pragma once
+#include <stdbool.h>
+
+#define SLOTWIRE_VERSION "0.2.0" /* the test main/version compares it with meson.build */
+
+struct version_commit {
+    const char *hash; /* eight hexadecimal digits, all zero if the commit is unknown */
+    bool dirty;       /* tracked files had uncommitted changes */
+};
+
+/* Written by main() before it starts a thread; read-only afterwards. */
+extern struct version_commit version_commit;
