@@ -207,6 +207,9 @@ static void on_settled(void *arg)
 static void on_stopping(void *arg, const char *why)
 {
     struct run *run = arg;
+    if (run->serves && config_get()->appendonly && !aof_is_whole(&run->machine->node))
+        log_warning("The append-only file does not contain the current dataset, because its "
+                    "rewrite has not finished. The next start will load older data");
     supervisor_stopping();
     reset_guard_stopping();
     run->aof.stopping = true;

@@ -78,8 +78,10 @@ class Server(Ours):
         return found
 
     def aof_is_current(self):
+        """An injected failure may have hit the rewrite that follows a full resync. The node retries it after a delay."""
         now = info(self, "persistence")
-        return (now["aof_rewrite_in_progress"], now["aof_rewrite_scheduled"], now["aof_last_write_status"]) == ("0", "0", "ok")
+        fields = "aof_rewrite_in_progress", "aof_rewrite_scheduled", "aof_last_write_status", "aof_has_dataset"
+        return [now[field] for field in fields] == ["0", "0", "ok", "1"]
 
 
 def eventually(what, condition):

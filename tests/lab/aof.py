@@ -383,6 +383,31 @@ def synchronised():
     print("synchronised: killed, there was %s" % ", ".join(seen), flush=True)
 
 
+def outdated():
+    """A replica cannot write the base that follows a full resync. INFO and the log at shutdown must report that."""
+    client = kept()
+    ours = digest(client)
+    expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "1")
+    with Stock(HERE, 7407, "--repl-diskless-sync-delay", "0") as primary:
+        fill(primary.client, "newer")
+        for repaired in False, True:
+            obstacle = os.path.join(FOLDER, "temp-%d.rdb" % int(node_pid()))
+            os.mkdir(obstacle)
+            expect("REPLICAOF", client.call("REPLICAOF", HERE, "7407"), b"OK")
+            within(30, "the rewrite fails", lambda: persistence(client)["aof_last_bgrewrite_status"] == "err")
+            expect("aof_has_dataset after the failure", persistence(client)["aof_has_dataset"], "0")
+            os.rmdir(obstacle)
+            if repaired:
+                within(30, "the retry succeeds", lambda: persistence(client)["aof_has_dataset"] == "1")
+            complete = persistence(client)["aof_has_dataset"] == "1"  # a slow machine may have reached the retry
+            warnings = log().count("The next start will load older data")
+            client = restart("stop")
+            warned = log().count("The next start will load older data") > warnings
+            expect("a warning although the AOF was complete", warned and complete, False)
+            if digest(client) != digest(primary.client):
+                expect("older data after a restart: digest, warning", (digest(client), warned), (ours, True))
+
+
 def lost():
     """Its files are gone, and a replica has the data: it does not serve, and the replica keeps it."""
     client = kept()
@@ -424,7 +449,7 @@ def shared():
 
 
 def main():
-    stories = [switched, hasty, ended, killed, grown, damaged, reloaded, synchronised, lost, shared, full]
+    stories = [switched, hasty, ended, killed, grown, damaged, reloaded, synchronised, outdated, lost, shared, full]
     for story in stories:
         if not sys.argv[1:] or story.__name__ in sys.argv[1:]:
             start = time.monotonic()

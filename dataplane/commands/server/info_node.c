@@ -319,10 +319,11 @@ static void aof_lines(const struct worker *w, struct text *t)
         text_printf(t,
                     "aof_current_size:%llu\r\n"
                     "aof_base_size:%llu\r\n"
-                    "aof_buffer_length:%llu\r\n",
+                    "aof_buffer_length:%llu\r\n"
+                    "aof_has_dataset:%d\r\n",
                     (unsigned long long)atomic_load_explicit(&a->size, memory_order_relaxed),
                     (unsigned long long)atomic_load_explicit(&a->base_size, memory_order_relaxed),
-                    (unsigned long long)aof_behind(w->node));
+                    (unsigned long long)aof_behind(w->node), aof_is_whole(w->node));
 }
 
 void info_persistence(const struct worker *w, struct text *t)
