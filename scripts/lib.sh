@@ -50,15 +50,22 @@ warn_if_busy() {
     say "warning: the machine is busy ($(((running + looks / 2) / looks)) runnable tasks on $(nproc) CPUs); the results will be unreliable" >&2
 }
 
+# shellcheck source=scripts/packages.sh
+. "$root/scripts/packages.sh"
 installed=
 
-# need_packages NAME...: installs what is missing; says so once. Only the installation runs as root.
+# need_packages NAME...: installs the missing Debian packages; only the installation runs as root. On another
+# distribution it names what is missing and exits.
 need_packages() {
   local missing=()
   for p in "$@"; do
-    dpkg-query -W -f '${db:Status-Abbrev}' "$p" 2>/dev/null | grep -q '^ii' || missing+=("$p")
+    [[ " ${missing[*]} " == *" $p "* ]] || package_present "$p" || missing+=("$p")
   done
   [ ${#missing[@]} = 0 ] && return 0
+  if ! uses_apt; then
+    packages_report "${missing[@]}" >&2
+    die "required packages are missing"
+  fi
   if [ "$(id -u)" != 0 ]; then
     say "Root is required to install these packages: ${missing[*]}"
     (exec_as_root bash -c '. "$1"; shift; need_packages "$@"' "$0" "$root/scripts/lib.sh" "${missing[@]}") || exit
@@ -94,12 +101,12 @@ install_packages() (
   apt-get install -y -q --no-install-recommends "${wait_for_lock[@]}" "$@" >> "$log" 2>&1 < /dev/null
 )
 
-# Where debootstrap gets Debian 12 from.
+# Prints the Debian mirror for debootstrap.
 mirror() {
   local from=${SLOTWIRE_VM_MIRROR:-}
   [ -n "$from" ] || from=$(apt-get indextargets --format '$(REPO_URI) $(RELEASE)' 'Created-By: Packages' |
-    awk '$2 ~ /^bookworm$|^stable$|^12/ {print $1; exit}')
-  [ -n "$from" ] || die "no Debian 12 (bookworm) mirror in the apt sources; set SLOTWIRE_VM_MIRROR"
+    awk '$2 ~ /^(bookworm|trixie|sid|(old|un)?stable|testing)$|^1[23]/ {print $1; exit}')
+  [ -n "$from" ] || die "no Debian mirror in the apt sources; set SLOTWIRE_VM_MIRROR"
   echo "$from"
 }
 
@@ -115,14 +122,18 @@ T
 }
 
 # build_node [meson options]: configures once, and again when packages have come; builds what changed: everything,
-# build_targets, or what the tests of build_suites need.
+# build_targets, or what the tests of build_suites need. SLOTWIRE_MESON_OPTIONS adds options to meson setup.
 build_targets=() build_suites=()
 build_node() {
-  local again=()
+  local again=() options
+  read -ra options <<< "${SLOTWIRE_MESON_OPTIONS:-}"
   if [ -f "$build_dir/build.ninja" ]; then again=(--reconfigure); fi
   if [ ${#again[@]} = 0 ] || [ -n "$installed" ]; then
-    meson setup "${again[@]}" "$build_dir" "$root" "$@" > /dev/null ||
+    local output
+    output=$(meson setup "${again[@]}" "$build_dir" "$root" "${options[@]}" "$@") || {
+      grep ERROR <<< "$output" >&2 || true
       die "meson setup failed: see $build_dir/meson-logs/meson-log.txt"
+    }
   fi
   local log=$build_dir/build.log
   [ ${#again[@]} != 0 ] || say "Building for the first time. To follow the progress: tail -f $log"
@@ -130,5 +141,8 @@ build_node() {
     ninja -C "$build_dir" build.ninja > "$log" 2>&1 || true # what meson knows of the tests may be old
     read -ra build_targets <<< "$(suite_targets "${build_suites[@]}")"
   fi
-  ninja -C "$build_dir" "${build_targets[@]}" > "$log" 2>&1 || { tail -40 "$log" >&2; die "the build failed (see $log)"; }
+  # Since meson 1.7, "all" omits the programs that only tests need.
+  local targets=("${build_targets[@]}")
+  [ ${#targets[@]} != 0 ] || targets=(all meson-test-prereq)
+  ninja -C "$build_dir" "${targets[@]}" > "$log" 2>&1 || { tail -40 "$log" >&2; die "the build failed (see $log)"; }
 }

@@ -21,7 +21,7 @@ expect() {
 ugly_c() { for i in {1..9}; do printf 'int %s_%s( int a ){ return a+%s ; }\n' "$1" "$i" "$i"; done; }
 
 mkdir scripts old tests
-cp "$root"/scripts/{check,lib.sh} scripts
+cp "$root"/scripts/{check,lib.sh,packages.sh} scripts
 cp "$root"/{.clang-format,.shellcheckrc} .
 printf '/output\n/ignored.c\n' > .gitignore
 ugly_c old > old/ugly.c

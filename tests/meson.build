@@ -251,4 +251,5 @@ endif
 # Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
+test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')
