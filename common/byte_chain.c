@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "cpu.h"
 #include "hot.h"
 
 #define PREFETCH_BYTES 512 /* ahead of a short append */
@@ -36,7 +37,7 @@ struct byte_chain {
 static void chain_lock(struct byte_chain *c)
 {
     while (atomic_flag_test_and_set_explicit(&c->lock, memory_order_acquire))
-        __builtin_ia32_pause();
+        cpu_relax();
 }
 
 static void chain_unlock(struct byte_chain *c)

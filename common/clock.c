@@ -4,9 +4,6 @@
 #include <time.h>
 #include "check.h"
 #include "log.h"
-#if defined(__x86_64__)
-#include <cpuid.h>
-#endif
 
 #define CALIBRATE_NS 20000000
 #define CALIBRATE_TRIES 8
@@ -38,23 +35,6 @@ static uint64_t system_ns(clockid_t id)
     struct timespec now;
     CHECK(clock_gettime(id, &now) == 0);
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
-
-#if !defined(__x86_64__)
-uint64_t clock_tsc(void)
-{
-    return system_ns(CLOCK_MONOTONIC);
-}
-#endif
-
-static bool tsc_is_invariant(void)
-{
-#if defined(__x86_64__)
-    unsigned a, b, c, d;
-    return __get_cpuid(0x80000007, &a, &b, &c, &d) && (d & (1u << 8));
-#else
-    return false;
-#endif
 }
 
 /* Both clocks at once: of several tries the one with the least time between its two TSC reads, so
@@ -90,7 +70,7 @@ void clock_init(void)
     calibration.us_per_cycle =
         (uint64_t)(((unsigned __int128)ns << 32) / ((unsigned __int128)cycles * 1000u));
     calibration.base = end;
-    atomic_store_explicit(&from_tsc, tsc_is_invariant(), memory_order_relaxed);
+    atomic_store_explicit(&from_tsc, cpu_counter_is_invariant(), memory_order_relaxed);
     clock_wall_refresh_ms();
 }
 

@@ -7,6 +7,7 @@
  * and goes back only with one that was set back by more than CLOCK_STEP_MS. */
 #pragma once
 #include <stdint.h>
+#include "cpu.h"
 
 #define CLOCK_STEP_MS 1000
 
@@ -20,14 +21,10 @@ uint64_t clock_now_us(void);
  * then jump ahead. */
 void clock_check(void);
 /* Raw TSC cycles, for counters of stages; clock_tsc_hz() converts. */
-#if defined(__x86_64__)
 static inline uint64_t clock_tsc(void)
 {
-    return __builtin_ia32_rdtsc();
+    return cpu_counter();
 }
-#else
-uint64_t clock_tsc(void); /* nanoseconds of CLOCK_MONOTONIC */
-#endif
 uint64_t clock_tsc_hz(void);
 /* Calibrates; call once before any other. */
 void clock_init(void);

@@ -1,13 +1,13 @@
 #include "keyhash.h"
-#include <immintrin.h>
 #include "check.h"
 #include "hot.h"
+#include "vec128.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 /* ---- CRC16/XMODEM ---- */
 
-#ifdef __PCLMUL__
+#ifdef VEC128_CLMUL
 
 /* Bytes are the coefficients of a polynomial over two elements, the first byte's the highest, so
  * that zeros in front count nothing. The CRC is what is left of it, times x^16, modulo x^16 + x^12
@@ -46,19 +46,16 @@ static inline uint64_t load_big_short(const uint8_t *at, size_t len)
 /* Of rest times x^64: one with the same rest modulo the polynomial, in 64 bits. */
 static inline uint64_t crc16_fold(uint64_t rest)
 {
-    __m128i by = _mm_cvtsi32_si128(X64_REST);
-    __m128i product = _mm_clmulepi64_si128(_mm_cvtsi64_si128((int64_t)rest), by, 0);
-    __m128i above = _mm_clmulepi64_si128(product, by, 1);
-    return (uint64_t)_mm_cvtsi128_si64(_mm_xor_si128(product, above));
+    vec128 by = vec_make(X64_REST, 0);
+    vec128 product = vec_clmul(vec_make(rest, 0), 0, by, 0);
+    return vec_low(product ^ vec_clmul(product, 1, by, 0));
 }
 
 /* Barrett's reduction of its low half. */
-static inline uint16_t crc16_finish(__m128i rest)
+static inline uint16_t crc16_finish(vec128 rest)
 {
-    __m128i by = _mm_cvtsi64_si128((int64_t)X80_QUOTIENT);
-    __m128i product = _mm_clmulepi64_si128(rest, by, 0);
-    __m128i sum = _mm_xor_si128(rest, _mm_unpackhi_epi64(product, product));
-    uint32_t quotient = (uint32_t)_mm_cvtsi128_si32(sum);
+    vec128 product = vec_clmul(rest, 0, vec_make(X80_QUOTIENT, 0), 0);
+    uint32_t quotient = (uint32_t)vec_low(rest ^ vec_shift_down(product, 8));
     return (uint16_t)(quotient ^ quotient << 5 ^ quotient << 12);
 }
 
@@ -77,61 +74,52 @@ static inline uint64_t crc16_rest(const uint8_t *data, size_t len)
 
 static inline uint16_t crc16_of(const uint8_t *data, size_t len)
 {
-    return crc16_finish(_mm_cvtsi64_si128((int64_t)crc16_rest(data, len)));
+    return crc16_finish(vec_make(crc16_rest(data, len), 0));
 }
 
 /* Of 9 to 16 bytes: their first eight times x^64 or less, and the last eight. Both times x^16 are
  * reduced side by side, not one after the other. */
 static inline uint16_t crc16_short(const uint8_t *data, size_t len)
 {
-    const __m128i by = _mm_set_epi64x(X16_REST, X80_REST);
-    __m128i front = _mm_cvtsi64_si128((int64_t)(load_big(data) >> 8 * (16 - len)));
-    __m128i back = _mm_cvtsi64_si128((int64_t)load_big(data + len - 8));
-    __m128i sum =
-        _mm_xor_si128(_mm_clmulepi64_si128(front, by, 0x00), _mm_clmulepi64_si128(back, by, 0x10));
-    uint16_t below = (uint16_t)_mm_cvtsi128_si32(sum);
-    return crc16_finish(_mm_srli_si128(sum, 2)) ^ below;
+    const vec128 by = vec_make(X80_REST, X16_REST);
+    vec128 front = vec_make(load_big(data) >> 8 * (16 - len), 0);
+    vec128 back = vec_make(load_big(data + len - 8), 0);
+    vec128 sum = vec_clmul(front, 0, by, 0) ^ vec_clmul(back, 0, by, 1);
+    uint16_t below = (uint16_t)vec_low(sum);
+    return crc16_finish(vec_shift_down(sum, 2)) ^ below;
 }
 
 #define LANES 4
-#define LANES_BYTES (LANES * sizeof(__m128i))
+#define LANES_BYTES (LANES * sizeof(vec128))
 #define CRC16_LONG (4 * LANES_BYTES)
 
 /* Of sum times x^n: by holds the rests of x^n and, above it, of x^(n + 64). */
-static inline __m128i lane_fold(__m128i sum, __m128i by)
+static inline vec128 lane_fold(vec128 sum, vec128 by)
 {
-    return _mm_xor_si128(_mm_clmulepi64_si128(sum, by, 0x00), _mm_clmulepi64_si128(sum, by, 0x11));
-}
-
-static inline __m128i lane_load(const uint8_t *at)
-{
-    const __m128i turn = _mm_set_epi8(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15);
-    return _mm_shuffle_epi8(_mm_loadu_si128((const __m128i *)at), turn);
+    return vec_clmul(sum, 0, by, 0) ^ vec_clmul(sum, 1, by, 1);
 }
 
 /* Of CRC16_LONG bytes and more: as fast as they come from memory, since the lanes need not wait for
  * each other. What does not fill whole steps comes first. */
 static __attribute__((noinline)) uint16_t crc16_long(const uint8_t *data, size_t len)
 {
-    const __m128i by_step = _mm_set_epi64x(X576_REST, X512_REST);
-    const __m128i by_lane = _mm_set_epi64x(X192_REST, X128_REST);
+    const vec128 by_step = vec_make(X512_REST, X576_REST);
+    const vec128 by_lane = vec_make(X128_REST, X192_REST);
     const uint8_t *end = data + len;
     uint64_t before = crc16_rest(data, len % LANES_BYTES);
-    __m128i lane[LANES];
+    vec128 lane[LANES];
     data += len % LANES_BYTES;
     for (unsigned i = 0; i < LANES; i++)
-        lane[i] = lane_load(data + i * sizeof(lane[0]));
-    lane[0] = _mm_xor_si128(lane[0], _mm_cvtsi64_si128((int64_t)crc16_fold(crc16_fold(before))));
+        lane[i] = vec_load_big(data + i * sizeof(lane[0]));
+    lane[0] ^= vec_make(crc16_fold(crc16_fold(before)), 0);
     for (data += LANES_BYTES; data < end; data += LANES_BYTES) {
         for (unsigned i = 0; i < LANES; i++)
-            lane[i] =
-                _mm_xor_si128(lane_fold(lane[i], by_step), lane_load(data + i * sizeof(lane[0])));
+            lane[i] = lane_fold(lane[i], by_step) ^ vec_load_big(data + i * sizeof(lane[0]));
     }
     for (unsigned i = 1; i < LANES; i++)
-        lane[i] = _mm_xor_si128(lane_fold(lane[i - 1], by_lane), lane[i]);
-    __m128i sum = lane[LANES - 1];
-    uint64_t above = (uint64_t)_mm_cvtsi128_si64(_mm_unpackhi_epi64(sum, sum));
-    return crc16_finish(_mm_xor_si128(_mm_cvtsi64_si128((int64_t)crc16_fold(above)), sum));
+        lane[i] ^= lane_fold(lane[i - 1], by_lane);
+    vec128 sum = lane[LANES - 1];
+    return crc16_finish(vec_make(crc16_fold(vec_high(sum)), 0) ^ sum);
 }
 
 #else
@@ -198,17 +186,13 @@ uint16_t crc16(const uint8_t *data, size_t len)
 /* Of 8 to 32 bytes, as most keys have: quicker than memchr(). Front and back overlap. */
 static inline bool has_open_brace(const uint8_t *data, size_t len)
 {
-    const __m128i brace = _mm_set1_epi8('{');
     if (len <= 16) {
-        int64_t front, back;
+        uint64_t front, back;
         memcpy(&front, data, sizeof(front));
         memcpy(&back, data + len - sizeof(back), sizeof(back));
-        return _mm_movemask_epi8(_mm_cmpeq_epi8(_mm_set_epi64x(back, front), brace)) != 0;
+        return vec_has_byte(vec_make(front, back), '{');
     }
-    __m128i front = _mm_loadu_si128((const __m128i *)data);
-    __m128i back = _mm_loadu_si128((const __m128i *)(data + len - 16));
-    return _mm_movemask_epi8(
-               _mm_or_si128(_mm_cmpeq_epi8(front, brace), _mm_cmpeq_epi8(back, brace))) != 0;
+    return vec_either_has_byte(vec_load(data), vec_load(data + len - 16), '{');
 }
 
 static __attribute__((noinline)) uint16_t slot_of_tag(struct slice key)

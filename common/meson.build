@@ -1,4 +1,4 @@
-inc_common = include_directories('.', 'bus', 'config', 'doctor', 'mail', 'rdb', 'tls', 'users')
+inc_common = include_directories('.', 'bus', 'config', 'cpu', 'doctor', 'mail', 'rdb', 'tls', 'users')
 # main() of a test that runs a fuzz target: on its seeds, on random input
 fuzz_replay = files('testing/fuzz_replay.c')
 fuzz_random = files('testing/fuzz_random.c')
@@ -14,7 +14,7 @@ common_lib = static_library('common',
   'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'version.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
-  'config/notify_class.c',
+  'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',
   'doctor/doctor_arguments.c', 'doctor/doctor_cpus.c', 'doctor/doctor_device.c', 'doctor/doctor_drivers.c', 'doctor/doctor_ethtool.c', 'doctor/doctor_files.c',
   'doctor/doctor_check.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/check_device.c', 'doctor/check_machine.c',
   'doctor/check_speed.c',
@@ -55,7 +55,7 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
 
 common_tests = {
   'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
-           'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
+           'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
                        'users/users'],

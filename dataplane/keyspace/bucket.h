@@ -14,12 +14,9 @@
  */
 #pragma once
 #include <stdatomic.h>
-#if defined(__AVX2__) && !defined(SW_SANITIZE)
-#define BUCKET_WIDE 1
-#include <immintrin.h>
-#endif
 #include "check.h"
 #include "entry_layout.h"
+#include "word_match.h"
 
 #define BUCKET_WORDS 7
 #define BUCKET_LAST (BUCKET_WORDS - 1)
@@ -119,14 +116,9 @@ struct place {
 static inline unsigned bucket_marked(const struct bucket *b, uint64_t mark)
 {
     unsigned found = 0;
-#ifdef BUCKET_WIDE
-    __m256i marks = _mm256_set1_epi64x((long long)mark);
-    __m256i front = _mm256_loadu_si256((const __m256i *)b); /* its first word is the version */
-    __m256i back = _mm256_loadu_si256((const __m256i *)b + 1);
-    front = _mm256_cmpeq_epi64(_mm256_srli_epi64(front, WORD_MARK_SHIFT), marks);
-    back = _mm256_cmpeq_epi64(_mm256_srli_epi64(back, WORD_MARK_SHIFT), marks);
-    found = (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(front)) >> 1 |
-            (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(back)) << 3;
+#if defined(WORD_MATCH) && !defined(SW_SANITIZE)
+    _Static_assert(WORD_MARK_SHIFT == 48, "the mark is the top 16 bits");
+    found = word_match_last_seven(b, mark); /* the first word is the version */
 #else
     for (unsigned i = 0; i < BUCKET_WORDS; i++)
         found |= (unsigned)(bucket_word(b, i) >> WORD_MARK_SHIFT == mark) << i;

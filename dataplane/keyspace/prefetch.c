@@ -1,20 +1,9 @@
 #include "prefetch.h"
+#include "cpu.h"
 #include "embedded.h"
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
-
-/* Fetches a cache line in exclusive state, so that a line modified by another lcore is transferred
- * once instead of twice. __builtin_prefetch() emits prefetchw only if -march allows it; older CPUs
- * ignore the instruction. */
-static inline void prefetch_to_write(const void *line)
-{
-#if defined(__x86_64__)
-    __asm__ volatile("prefetchw %0" : : "m"(*(const char *)line));
-#else
-    __builtin_prefetch(line, 1);
-#endif
-}
 
 void ks_prefetch_bucket(const struct ks *ks, const struct key *key)
 {
@@ -28,7 +17,7 @@ void ks_prefetch_slot(const struct ks *ks, const struct key *key, bool lock)
 {
     __builtin_prefetch(&ks->shared->reads[key->slot]);
     if (lock)
-        prefetch_to_write(&ks->shared->writes[key->slot]);
+        cpu_prefetch_to_write(&ks->shared->writes[key->slot]);
 }
 
 /* One lock-free lookup without retries. Returns the first entry whose hash mark matches the key;
@@ -146,7 +135,7 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
     if (likely_true(lookup->use == LOOKUP_READ))
         return;
     if (lookup->use == LOOKUP_WRITE)
-        prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
+        cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
     else if (!ks->p->alone)
         __builtin_prefetch(&ks->shared->writes[lookup->key.slot]);
 }

@@ -7,6 +7,12 @@
 #include "ks_test.h"
 #include "prefetch.h"
 
+#ifndef __x86_64__
+int main(void)
+{
+    return 77; /* skipped: only x86-64 lets a process single-step itself */
+}
+#else
 #define TRAP_FLAG 0x100 /* in RFLAGS */
 #ifdef SW_SANITIZE
 #define STRIDE 37 /* sanitizer builds run many more instructions, so only some are tried */
@@ -143,3 +149,4 @@ int main(void)
     };
     return cmocka_run_group_tests_name("prefetch", tests, NULL, NULL);
 }
+#endif

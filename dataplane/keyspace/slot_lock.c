@@ -5,20 +5,12 @@
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+#include "cpu.h"
 #include "metrics.h"
 
 #define SPINS 200
 #define YIELDS 20
 #define SLEEP_NS 100000 /* at most: nobody may have seen that one sleeps */
-
-static void pause_cpu(void)
-{
-#if defined(__x86_64__)
-    __builtin_ia32_pause();
-#elif defined(__aarch64__)
-    __asm__ volatile("yield");
-#endif
-}
 
 static bool slot_lock_seen_free(_Atomic(uint32_t) *lock)
 {
@@ -28,7 +20,7 @@ static bool slot_lock_seen_free(_Atomic(uint32_t) *lock)
 void slot_lock_wait(_Atomic(uint32_t) *lock)
 {
     for (unsigned i = 0; i < SPINS; i++) {
-        pause_cpu();
+        cpu_relax();
         if (slot_lock_seen_free(lock))
             return;
     }

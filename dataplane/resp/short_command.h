@@ -1,9 +1,9 @@
 /* The parser's fast path, for a complete array of short bulk strings. It parses a request in one
  * pass, without the state that resp_parse() keeps for partial input. No I/O and no allocation. */
 #pragma once
-#include <immintrin.h>
 #include "check.h"
 #include "slice.h"
+#include "vec128.h"
 
 #define SHORT_CRLF ('\r' | '\n' << 8) /* CRLF as a little-endian 16-bit word */
 
@@ -59,11 +59,8 @@ struct short_head {
 static inline bool short_head_equal(const struct short_head *head, const uint8_t *at, uint32_t len)
 {
     const uint8_t *back = head->bytes + len - SHORT_HEAD_MIN;
-    __m128i one = _mm_loadu_si128((const __m128i *)at);
-    __m128i two = _mm_loadu_si128((const __m128i *)(at + len - SHORT_HEAD_MIN));
-    one = _mm_cmpeq_epi8(one, _mm_loadu_si128((const __m128i *)head->bytes));
-    two = _mm_cmpeq_epi8(two, _mm_loadu_si128((const __m128i *)back));
-    return _mm_movemask_epi8(_mm_and_si128(one, two)) == 0xffff;
+    return vec_both_equal(vec_load(at), vec_load(head->bytes),
+                          vec_load(at + len - SHORT_HEAD_MIN), vec_load(back));
 }
 
 /* The layout of a request with the cached head, up to the end of argv[1]. That is the whole of a

@@ -6,6 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 #include "check.h"
+#include "stack_switch.h"
 
 #if defined(__SANITIZE_ADDRESS__)
 #define FIBER_ASAN 1
@@ -102,38 +103,10 @@ void fiber_free(struct fiber *f)
     free(f);
 }
 
-/* Keeps what a called function must keep on the stack that is left, and where that ends in *save;
- * takes the same from the other. swapcontext() would ask the kernel for the signal mask, too, which
- * is the same for all of a thread's stacks. */
-__attribute__((naked, noinline)) static void stack_switch(void **save, void *other)
-{
-    __asm__("pushq %rbp\n\tpushq %rbx\n\tpushq %r12\n\tpushq %r13\n\tpushq %r14\n\tpushq %r15\n\t"
-            "movq %rsp, (%rdi)\n\t"
-            "movq %rsi, %rsp\n\t"
-            "popq %r15\n\tpopq %r14\n\tpopq %r13\n\tpopq %r12\n\tpopq %rbx\n\tpopq %rbp\n\t"
-            "ret");
-}
-
-/* As stack_switch(), but calls entry(f) on the empty stack that ends at top, and then switches to
- * the stack that entry() returns. For a fiber that never yields, calls and returns are paired, so
- * the CPU predicts this return and those of the callers. The two zero words keep the stack aligned
- * and stop an unwinder. */
-__attribute__((naked, noinline)) static void stack_call(struct fiber *f, void **save, void *top,
-                                                        void *(*entry)(struct fiber *f))
-{
-    __asm__("pushq %rbp\n\tpushq %rbx\n\tpushq %r12\n\tpushq %r13\n\tpushq %r14\n\tpushq %r15\n\t"
-            "movq %rsp, (%rsi)\n\t"
-            "movq %rdx, %rsp\n\t"
-            "xorl %ebp, %ebp\n\tpushq %rbp\n\tpushq %rbp\n\t"
-            "callq *%rcx\n\t"
-            "movq %rax, %rsp\n\t"
-            "popq %r15\n\tpopq %r14\n\tpopq %r13\n\tpopq %r12\n\tpopq %rbx\n\tpopq %rbp\n\t"
-            "ret");
-}
-
 /* Returns the stack of the latest fiber_resume(). */
-static void *fiber_main(struct fiber *f)
+static void *fiber_main(void *arg)
 {
+    struct fiber *f = arg;
     switch_end(f, NULL, true);
     f->run(f->arg);
     f->ended = true;

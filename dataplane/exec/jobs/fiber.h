@@ -4,7 +4,7 @@
  * Owner: one thread, which is the only one to resume it. A fiber runs between fiber_resume() and
  * the next fiber_yield() or its end; it must not be freed while it has begun and not ended. Nothing
  * is preempted. A fiber costs address space of FIBER_STACK_BYTES and memory only as far as it is
- * used. A page without access lies below the stack. For x86-64. */
+ * used. A page without access lies below the stack. */
 #pragma once
 #include <stdbool.h>
 

@@ -4,6 +4,7 @@
 #pragma once
 #include <sched.h>
 #include <stdatomic.h>
+#include "cpu.h"
 
 struct spin {
     atomic_flag held;
@@ -16,7 +17,7 @@ static inline void spin_lock(struct spin *s)
         if (tries % 128 == 127)
             sched_yield();
         else
-            __builtin_ia32_pause();
+            cpu_relax();
     }
 }
 

@@ -2,6 +2,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "cpu.h"
 #include "hot.h"
 #include "keyspace.h"
 #include "log.h"
@@ -78,7 +79,7 @@ void repl_log_switch(struct repl_log *l, bool on)
 static void chain_lock(struct repl_log *l)
 {
     while (atomic_exchange_explicit(&l->lock, true, memory_order_acquire))
-        __builtin_ia32_pause();
+        cpu_relax();
 }
 
 static void chain_unlock(struct repl_log *l)

@@ -2,6 +2,7 @@
 #include <sched.h>
 #include <stdlib.h>
 #include "check.h"
+#include "cpu.h"
 #include "keyhash.h"
 #include "numbers.h"
 #include "qsbr.h"
@@ -92,7 +93,7 @@ static void channels_lock(struct channels *c)
         if (++spins % SPINS_BEFORE_YIELD == 0)
             sched_yield();
         else
-            __builtin_ia32_pause();
+            cpu_relax();
     }
 }
 
