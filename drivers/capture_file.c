@@ -1,20 +1,26 @@
-#define ALLOW_EXPERIMENTAL_API /* rte_pcapng, in all of 22.11 */
 #include "capture_file.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <net/if.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
+#include <rte_bus.h>
 #include <rte_cycles.h>
+#include <rte_dev.h>
 #include <rte_ethdev.h>
 #include <rte_mbuf.h>
-#include <rte_pcapng.h>
 #include "capture_queue.h"
 #include "check.h"
 #include "offload.h"
+#include "pcapng_block.h"
 #include "version.h"
+
+#define HEADER_BLOCK_BYTES 512
+#define BYTE_ORDER_MAGIC 0x1a2b3c4d
+#define LINKTYPE_ETHERNET 1
 
 /* ---- stamps ---- */
 
@@ -66,23 +72,6 @@ static void block_finish(const struct capture_file *file, struct rte_mbuf *copy)
 
 /* ---- the file ---- */
 
-/* The place behind the last whole block from at (the start of one) on; *blocks: how many.
- * rte_pcapng does not tell a short write from a whole one. */
-static uint64_t blocks_end(int fd, uint64_t at, unsigned *blocks)
-{
-    struct stat file;
-    uint32_t head[2]; /* type and length */
-    *blocks = 0;
-    if (fstat(fd, &file) != 0)
-        return at;
-    while (pread(fd, head, sizeof(head), (off_t)at) == sizeof(head) && head[1] >= sizeof(head) &&
-           at + head[1] <= (uint64_t)file.st_size) {
-        at += head[1];
-        ++*blocks;
-    }
-    return at;
-}
-
 /* Takes back what came of a block that did not fit. */
 static void cut_back(const struct capture_file *file)
 {
@@ -99,32 +88,88 @@ static const char *refusal(const struct capture_file *file)
     return strerror(refused ? errno : ENOSPC);
 }
 
+/* Returns false if the file did not take the whole block. */
+static bool block_write(struct capture_file *file, struct pcapng_block *block)
+{
+    pcapng_block_end(block);
+    if (write(file->fd, block->start, block->len) != (ssize_t)block->len)
+        return false;
+    file->bytes += block->len;
+    return true;
+}
+
+static bool section_write(struct capture_file *file, const char *port_name)
+{
+    const struct {
+        uint32_t magic;
+        uint16_t major, minor;
+        int64_t length;
+    } fixed = {.magic = BYTE_ORDER_MAGIC, .major = 1, .length = -1 /* unspecified */};
+    char memory[HEADER_BLOCK_BYTES], hardware[128];
+    struct pcapng_block block = pcapng_block_begin(memory, sizeof(memory), PCAPNG_BLOCK_SECTION);
+    pcapng_block_put(&block, &fixed, sizeof(fixed));
+    snprintf(hardware, sizeof(hardware), "port %s", port_name);
+    pcapng_block_text(&block, PCAPNG_SHB_HARDWARE, hardware);
+    pcapng_block_text(&block, PCAPNG_SHB_USERAPPL, "slotwire " SLOTWIRE_VERSION);
+    return block_write(file, &block);
+}
+
+static void device_describe(struct pcapng_block *block, uint16_t port_id)
+{
+    struct rte_eth_dev_info info;
+    struct rte_ether_addr mac;
+    struct rte_eth_link link;
+    char text[128];
+    if (rte_eth_dev_info_get(port_id, &info) != 0)
+        return;
+    if (if_indextoname(info.if_index, text) == NULL)
+        snprintf(text, sizeof(text), "dpdk:%u", port_id);
+    pcapng_block_text(block, PCAPNG_IF_NAME, text);
+    if (rte_eth_macaddr_get(port_id, &mac) == 0)
+        pcapng_block_option(block, PCAPNG_IF_MACADDR, &mac, sizeof(mac));
+    if (rte_eth_link_get_nowait(port_id, &link) == 0 && link.link_status == RTE_ETH_LINK_UP &&
+        link.link_speed != RTE_ETH_SPEED_NUM_UNKNOWN) {
+        uint64_t bits_per_s = link.link_speed * 1000000ull;
+        pcapng_block_option(block, PCAPNG_IF_SPEED, &bits_per_s, sizeof(bits_per_s));
+    }
+    if (info.device != NULL) {
+        snprintf(text, sizeof(text), "%s-%s", rte_bus_name(rte_dev_bus(info.device)),
+                 rte_dev_name(info.device));
+        pcapng_block_text(block, PCAPNG_IF_HARDWARE, text);
+    }
+}
+
+/* The file has this one interface, so the interface ID of every other block is 0. */
+static bool interface_write(struct capture_file *file, uint16_t port_id)
+{
+    const struct {
+        uint16_t link_type, reserved;
+        uint32_t snaplen;
+    } fixed = {.link_type = LINKTYPE_ETHERNET};
+    const uint8_t nanoseconds = 9;
+    char memory[HEADER_BLOCK_BYTES];
+    struct pcapng_block block = pcapng_block_begin(memory, sizeof(memory), PCAPNG_BLOCK_INTERFACE);
+    pcapng_block_put(&block, &fixed, sizeof(fixed));
+    pcapng_block_option(&block, PCAPNG_IF_TSRESOL, &nanoseconds, sizeof(nanoseconds));
+    device_describe(&block, port_id);
+    return block_write(file, &block);
+}
+
 bool capture_file_open(struct capture_file *file, const char *name, uint16_t port_id,
                        const char *port_name, char err[CAPTURE_ERROR_SIZE])
 {
-    char hardware[128];
-    unsigned blocks = 0;
     memset(file, 0, sizeof(*file));
-    file->port_id = port_id;
-    file->fd = open(name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    file->fd = open(name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (file->fd < 0) {
         snprintf(err, CAPTURE_ERROR_SIZE, "can't create '%s': %s", name, strerror(errno));
         return false;
     }
-    snprintf(hardware, sizeof(hardware), "port %s", port_name);
-    file->pcapng = rte_pcapng_fdopen(file->fd, NULL, hardware, "slotwire " SLOTWIRE_VERSION, NULL);
-    if (file->pcapng != NULL)
-        file->bytes = blocks_end(file->fd, 0, &blocks);
-    /* A section and an interface for every port. */
-    if (blocks >= 1u + rte_eth_dev_count_avail()) {
+    if (section_write(file, port_name) && interface_write(file, port_id)) {
         capture_file_clock(file);
         return true;
     }
     snprintf(err, CAPTURE_ERROR_SIZE, "can't write '%s': %s", name, refusal(file));
-    if (file->pcapng != NULL)
-        rte_pcapng_close(file->pcapng);
-    else
-        close(file->fd);
+    close(file->fd);
     unlink(name);
     return false;
 }
@@ -140,13 +185,16 @@ void capture_file_path(const struct capture_file *file, char path[CAPTURE_PATH_S
 bool capture_file_write(struct capture_file *file, struct rte_mbuf **copies, unsigned n,
                         char err[CAPTURE_ERROR_SIZE])
 {
+    struct iovec blocks[CAPTURE_FILE_BATCH];
     uint64_t written_to = file->bytes;
     unsigned whole = 0;
     CHECK(n <= CAPTURE_FILE_BATCH);
-    for (unsigned i = 0; i < n; i++)
+    for (unsigned i = 0; i < n; i++) {
         block_finish(file, copies[i]);
+        blocks[i] = (struct iovec){rte_pktmbuf_mtod(copies[i], void *), copies[i]->data_len};
+    }
     /* One writev() for all of them; it writes less when the disk is full. */
-    ssize_t wrote = n == 0 ? 0 : rte_pcapng_write_packets(file->pcapng, copies, (uint16_t)n);
+    ssize_t wrote = n == 0 ? 0 : writev(file->fd, blocks, (int)n);
     written_to += wrote > 0 ? (uint64_t)wrote : 0;
     for (; whole < n && file->bytes + rte_pktmbuf_pkt_len(copies[whole]) <= written_to; whole++)
         file->bytes += rte_pktmbuf_pkt_len(copies[whole]);
@@ -161,10 +209,14 @@ bool capture_file_write(struct capture_file *file, struct rte_mbuf **copies, uns
 
 void capture_file_close(struct capture_file *file, uint64_t dropped)
 {
-    unsigned blocks;
-    (void)rte_pcapng_write_stats(file->pcapng, file->port_id, NULL, 0, 0, file->packets + dropped,
-                                 dropped);
-    file->bytes = blocks_end(file->fd, file->bytes, &blocks);
-    cut_back(file);
-    rte_pcapng_close(file->pcapng);
+    uint64_t now_ns = wall_ns(file, rte_rdtsc()), received = file->packets + dropped;
+    const uint32_t fixed[3] = {0 /* interface */, (uint32_t)(now_ns >> 32), (uint32_t)now_ns};
+    char memory[CAPTURE_FILE_END_BYTES];
+    struct pcapng_block block = pcapng_block_begin(memory, sizeof(memory), PCAPNG_BLOCK_STATISTICS);
+    pcapng_block_put(&block, fixed, sizeof(fixed));
+    pcapng_block_option(&block, PCAPNG_ISB_IFRECV, &received, sizeof(received));
+    pcapng_block_option(&block, PCAPNG_ISB_IFDROP, &dropped, sizeof(dropped));
+    if (!block_write(file, &block))
+        cut_back(file);
+    close(file->fd);
 }

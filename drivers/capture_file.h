@@ -1,4 +1,4 @@
-/* The file of a packet capture: pcapng by rte_pcapng, stamps in nanoseconds of the wall clock,
+/* The file of a packet capture: pcapng format, stamps in nanoseconds of the wall clock,
  * checksums that the port's hardware would have filled in filled in.
  *
  * Belongs to the capture's thread; its calls may wait for the disk. Whatever happens the file ends
@@ -9,15 +9,12 @@
 #include "capture.h"
 
 struct rte_mbuf;
-struct rte_pcapng;
 
 /* Of the block of statistics at the end: room that the bound on the file's size leaves. */
 #define CAPTURE_FILE_END_BYTES 128
 
 struct capture_file {
     int fd;
-    struct rte_pcapng *pcapng;
-    uint16_t port_id;
     uint64_t packets;
     uint64_t bytes; /* all of it whole blocks */
     /* Cycles and the wall clock, read at the same moment. */

@@ -1,19 +1,22 @@
-#define ALLOW_EXPERIMENTAL_API /* rte_pcapng, in all of 22.11 */
 #include "capture_queue.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <rte_cycles.h>
+#include <rte_ether.h>
 #include <rte_mbuf.h>
-#include <rte_pcapng.h>
 #include <rte_ring.h>
+#include "pcapng_block.h"
 #include "port.h"
 
 #define BURST 32
-/* Behind the frame: padding, three options and the block's length again; and a comment. */
+/* After the frame: padding, three options, the end of the options, the block length, a comment. */
 #define COMMENT_BYTES_MAX 64
 #define TRAILER_BYTES (64 + COMMENT_BYTES_MAX)
-#define PRIME_FRAME_BYTES 60
+#define HASH_TOEPLITZ 5 /* the algorithm's code in epb_hash */
+
+/* The values of epb_flags. */
+enum direction { DIRECTION_IN = 1, DIRECTION_OUT = 2 };
 
 /* ---- the lcore's side ---- */
 
@@ -46,43 +49,62 @@ static const char *const again_texts[PORT_AGAIN_COUNT] = {
     [PORT_AGAIN_HANDSHAKE] = "retransmission: no answer to the handshake",
 };
 
-/* rte_pcapng (22.11) writes no comments: this one goes in front of the options that it has written
- * (pcapng, section 3.5). */
-static void comment_put(struct rte_mbuf *copy, const char *text)
+static void options_put(struct pcapng_block *block, const struct rte_mbuf *frame, uint32_t queue,
+                        enum direction direction)
 {
-    struct capture_block *block = rte_pktmbuf_mtod(copy, struct capture_block *);
-    const uint16_t head[2] = {1, (uint16_t)strlen(text)}; /* opt_comment */
-    uint32_t more = (uint32_t)sizeof(head) + RTE_ALIGN(head[1], 4u);
-    uint32_t at = (uint32_t)sizeof(*block) + RTE_ALIGN(block->captured_bytes, 4u);
-    uint32_t behind = rte_pktmbuf_data_len(copy) - at;
-    CHECK(more <= COMMENT_BYTES_MAX && rte_pktmbuf_append(copy, (uint16_t)more) != NULL);
-    char *comment = rte_pktmbuf_mtod_offset(copy, char *, at);
-    memmove(comment + more, comment, behind);
-    memset(comment, 0, more);
-    memcpy(comment, head, sizeof(head));
-    memcpy(comment + sizeof(head), text, head[1]);
-    block->length += more;
-    memcpy(comment + more + behind - sizeof(block->length), &block->length, sizeof(block->length));
+    uint32_t flags = direction;
+    uint64_t again = frame->tx_offload >> PORT_AGAIN_AT;
+    if (direction == DIRECTION_OUT && again != PORT_AGAIN_NOT && again < PORT_AGAIN_COUNT)
+        pcapng_block_text(block, PCAPNG_OPT_COMMENT, again_texts[again]);
+    pcapng_block_option(block, PCAPNG_EPB_FLAGS, &flags, sizeof(flags));
+    pcapng_block_option(block, PCAPNG_EPB_QUEUE, &queue, sizeof(queue));
+    if (direction == DIRECTION_IN && (frame->ol_flags & RTE_MBUF_F_RX_RSS_HASH)) {
+        uint8_t hash[1 + sizeof(frame->hash.rss)] = {HASH_TOEPLITZ};
+        memcpy(hash + 1, &frame->hash.rss, sizeof(frame->hash.rss));
+        pcapng_block_option(block, PCAPNG_EPB_HASH, hash, sizeof(hash));
+    }
+}
+
+/* Returns a copy of the frame as an Enhanced Packet Block, or NULL if no buffer is free. The copy
+ * keeps the frame's offload fields, and has the VLAN tag that the NIC strips or inserts. */
+static struct rte_mbuf *frame_copy(const struct capture_queue *queue, const struct rte_mbuf *frame,
+                                   enum direction direction)
+{
+    struct rte_mbuf *copy = rte_pktmbuf_copy(frame, queue->pool, 0, queue->snaplen);
+    if (copy == NULL)
+        return NULL;
+    uint32_t omitted = frame->pkt_len - copy->pkt_len;
+    if (frame->ol_flags &
+        (direction == DIRECTION_IN ? RTE_MBUF_F_RX_VLAN_STRIPPED : RTE_MBUF_F_TX_VLAN))
+        (void)rte_vlan_insert(&copy); /* fails only for a frame without addresses */
+    const struct capture_block header = {.type = PCAPNG_BLOCK_PACKET,
+                                         .captured_bytes = copy->pkt_len,
+                                         .frame_bytes = copy->pkt_len + omitted};
+    char *start = rte_pktmbuf_prepend(copy, sizeof(header));
+    CHECK(start != NULL && copy->nb_segs == 1);
+    memcpy(start, &header, sizeof(header));
+    struct pcapng_block block = {start, copy->data_len, (uint32_t)(copy->buf_len - copy->data_off)};
+    pcapng_block_put(&block, "", 0); /* pads the frame */
+    options_put(&block, frame, queue->id, direction);
+    pcapng_block_end(&block);
+    copy->pkt_len = block.len;
+    copy->data_len = (uint16_t)block.len;
+    return copy;
 }
 
 static void burst_copy(struct capture_queue *queue, struct rte_mbuf **frames, unsigned n,
-                       enum rte_pcapng_direction direction)
+                       enum direction direction)
 {
     struct rte_mbuf *copies[BURST];
     uint64_t now = rte_rdtsc();
     unsigned good = 0, cut = 0;
     for (unsigned i = 0; i < n; i++) {
-        struct rte_mbuf *copy = rte_pcapng_copy(queue->port_id, queue->id, frames[i], queue->pool,
-                                                queue->snaplen, queue->epoch_cycles, direction);
+        struct rte_mbuf *copy = frame_copy(queue, frames[i], direction);
         if (copy == NULL)
             continue;
         struct capture_block *block = rte_pktmbuf_mtod(copy, struct capture_block *);
         capture_block_stamp_set(block, now);
         cut += block->captured_bytes < block->frame_bytes;
-        uint64_t again = frames[i]->tx_offload >> PORT_AGAIN_AT;
-        if (direction == RTE_PCAPNG_DIRECTION_OUT && again != PORT_AGAIN_NOT &&
-            again < PORT_AGAIN_COUNT)
-            comment_put(copy, again_texts[again]);
         copies[good++] = copy;
     }
     unsigned queued = rte_ring_sp_enqueue_burst(queue->ring, (void **)copies, good, NULL);
@@ -92,7 +114,7 @@ static void burst_copy(struct capture_queue *queue, struct rte_mbuf **frames, un
 }
 
 static void frames_copy(struct capture_queue *queue, struct rte_mbuf **frames, unsigned n,
-                        enum rte_pcapng_direction direction)
+                        enum direction direction)
 {
     for (unsigned done = 0; done < n; done += BURST)
         burst_copy(queue, frames + done, RTE_MIN(n - done, (unsigned)BURST), direction);
@@ -103,7 +125,7 @@ void capture_rx_frames(struct capture_hook *hook, struct rte_mbuf **frames, uint
     struct capture_queue *queue = n > 0 ? hook_enter(hook) : NULL;
     if (queue == NULL)
         return;
-    frames_copy(queue, frames, n, RTE_PCAPNG_DIRECTION_IN);
+    frames_copy(queue, frames, n, DIRECTION_IN);
     hook_leave(hook);
 }
 
@@ -113,7 +135,7 @@ void capture_tx_frames(struct capture_hook *hook, struct rte_mbuf **frames, uint
     if (queue == NULL)
         return;
     uint16_t known = queue->offered < n ? queue->offered : n;
-    frames_copy(queue, frames + known, (unsigned)(n - known), RTE_PCAPNG_DIRECTION_OUT);
+    frames_copy(queue, frames + known, (unsigned)(n - known), DIRECTION_OUT);
     queue->offered = n;
     hook_leave(hook);
 }
@@ -147,26 +169,6 @@ void capture_detach(struct capture_hook *hook)
 bool capture_left(const struct capture_hook *hook)
 {
     return !__atomic_load_n(&hook->inside, __ATOMIC_SEQ_CST);
-}
-
-/* rte_pcapng (22.11) turns cycles into time with a base of its own that every call may move on: two
- * lcores together spoil it, and the first call of all, whose cycles are older than the base that it
- * sets, does so alone. So it is called once here with cycles half a second ahead, which moves the
- * base to less than a second before them, and ever after with the same cycles, for which nothing
- * has to move. The real stamps are our own. */
-void capture_queues_prime(struct capture_queue *queues, int queue_count)
-{
-    struct rte_mempool *pool = queues[0].pool;
-    uint64_t epoch = rte_rdtsc() + rte_get_tsc_hz() / 2;
-    struct rte_mbuf *frame = rte_pktmbuf_alloc(pool);
-    CHECK(frame != NULL && rte_pktmbuf_append(frame, PRIME_FRAME_BYTES) != NULL);
-    struct rte_mbuf *copy = rte_pcapng_copy(queues[0].port_id, 0, frame, pool, PRIME_FRAME_BYTES,
-                                            epoch, RTE_PCAPNG_DIRECTION_UNKNOWN);
-    CHECK(copy != NULL);
-    rte_pktmbuf_free(frame);
-    rte_pktmbuf_free(copy);
-    for (int i = 0; i < queue_count; i++)
-        queues[i].epoch_cycles = epoch;
 }
 
 static struct rte_ring *ring_new(uint32_t frames)

@@ -16,9 +16,7 @@ struct rte_ring;
 
 struct capture_queue {
     uint32_t snaplen;
-    uint16_t port_id;
     uint16_t id;
-    uint64_t epoch_cycles; /* all that rte_pcapng is told of the time: see capture_queue.c */
     struct rte_mempool *pool;
     struct rte_ring *ring;
     /* w: lcore, r: any, relaxed */
@@ -51,11 +49,9 @@ static inline void capture_block_stamp_set(struct capture_block *block, uint64_t
     block->stamp_low = (uint32_t)stamp;
 }
 
-/* Buffers and ring for frames copies of snaplen bytes; port_id, id and snaplen are set already.
+/* Buffers and ring for frames copies of snaplen bytes; id and snaplen are set already.
  * False: no memory. */
 bool capture_queue_init(struct capture_queue *queue, uint32_t frames);
-/* All queues of a capture, once, before the first is attached. */
-void capture_queues_prime(struct capture_queue *queues, int queue_count);
 /* The oldest copies, at most n: how many. The caller frees them. */
 unsigned capture_queue_take(struct capture_queue *queue, struct rte_mbuf **copies, unsigned n);
 /* After detaching; frees what still waits. */

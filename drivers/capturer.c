@@ -183,7 +183,6 @@ static bool queues_make(struct capturer *c)
     for (size_t i = 0; i < count; i++) {
         struct capture_queue *queue = &c->queues[i];
         queue->snaplen = spec->snaplen;
-        queue->port_id = c->options.port_id;
         queue->id = (uint16_t)i;
         if (!capture_queue_init(queue, spec->queue_frames)) {
             snprintf(c->now.error, sizeof(c->now.error),
@@ -192,7 +191,6 @@ static bool queues_make(struct capturer *c)
             return false;
         }
     }
-    capture_queues_prime(c->queues, c->options.hook_count);
     return true;
 }
 

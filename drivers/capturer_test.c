@@ -235,6 +235,35 @@ static void test_frames_that_are_sent_again_say_why(void **state)
     wire_close();
 }
 
+/* The frame has no tag in memory if the NIC strips or inserts it. */
+static void test_offloaded_vlan_tag_is_captured(void **state)
+{
+    static const uint8_t tag[] = {0x81, 0x00, 0x01, 0x23, 0x08, 0x00};
+    const struct capture_spec spec = spec_any();
+    wire_open(64);
+    capture_begin(&spec);
+    struct rte_mbuf *frame = test_frame_new(
+        &(struct test_frame){.pool = eal->lcore[0].pool, .payload_len = 11, .port = 1});
+    uint32_t untagged_bytes = frame->pkt_len;
+    frame->vlan_tci = 0x123;
+    frame->ol_flags |= RTE_MBUF_F_TX_VLAN;
+    capture_tx(port_memory_capture(port, 0, 0), &frame, 1);
+    frame->ol_flags = RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED | RTE_MBUF_F_RX_RSS_HASH;
+    capture_rx(port_memory_capture(port, 1, 0), &frame, 1);
+    rte_pktmbuf_free(frame);
+    assert_int_equal(capture_finish().truncated, 0);
+    struct pcapng_view *view = pcapng_view_new(NAME);
+    assert_true(view->whole);
+    assert_int_equal(view->count, 2);
+    for (unsigned i = 0; i < view->count; i++) {
+        assert_int_equal(view->packets[i].captured_bytes, untagged_bytes + 4);
+        assert_int_equal(view->packets[i].frame_bytes, untagged_bytes + 4);
+        assert_memory_equal(view->packets[i].data + 12, tag, sizeof(tag));
+    }
+    pcapng_view_free(view);
+    wire_close();
+}
+
 /* What waits for room at the sender is offered to the wire several times. */
 static void test_a_frame_that_waits_is_captured_once(void **state)
 {
@@ -265,9 +294,8 @@ static void test_sums_are_filled_in(void **state)
     struct rte_mbuf *copies[4], *frames[2];
     char err[CAPTURE_ERROR_SIZE] = "";
     struct capture_queue *queue = aligned_alloc(CACHE_LINE, sizeof(*queue));
-    *queue = (struct capture_queue){.snaplen = 20000, .port_id = interface};
+    *queue = (struct capture_queue){.snaplen = 20000};
     assert_true(capture_queue_init(queue, 64));
-    capture_queues_prime(queue, 1);
     for (unsigned i = 0; i < 2; i++)
         frames[i] = test_frame_new(&(struct test_frame){
             .pool = eal->lcore[0].pool, .payload_len = i == 0 ? 333 : 9001, .cuts = {60, 301}});
@@ -306,9 +334,8 @@ static void test_full_queue_drops(void **state)
     struct capture_queue *queue = aligned_alloc(CACHE_LINE, sizeof(*queue));
     struct rte_mbuf *frame = test_frame_new(
         &(struct test_frame){.pool = eal->lcore[0].pool, .payload_len = 100, .port = 1});
-    *queue = (struct capture_queue){.snaplen = 64, .port_id = interface};
+    *queue = (struct capture_queue){.snaplen = 64};
     assert_true(capture_queue_init(queue, 64));
-    capture_queues_prime(queue, 1);
     capture_attach(&hook, queue);
     for (int i = 0; i < 100; i++)
         capture_rx(&hook, &frame, 1);
@@ -544,6 +571,7 @@ int main(void)
         cmocka_unit_test(test_both_directions),
         cmocka_unit_test(test_long_frames_are_cut),
         cmocka_unit_test(test_frames_that_are_sent_again_say_why),
+        cmocka_unit_test(test_offloaded_vlan_tag_is_captured),
         cmocka_unit_test(test_a_frame_that_waits_is_captured_once),
         cmocka_unit_test(test_sums_are_filled_in),
         cmocka_unit_test(test_full_queue_drops),
