@@ -10,6 +10,21 @@ project('slotwire', 'c',
 cc = meson.get_compiler('c')
 fs = import('fs')
 
+dpdk = dependency('libdpdk', method: 'pkg-config')
+if dpdk.version().version_compare('<22.11') or dpdk.version().version_compare('>=25.12')
+  unsupported = 'DPDK @0@ is not supported: slotwire requires DPDK 22.11 to 25.11.'.format(dpdk.version())
+  if not get_option('any_dpdk')
+    error(unsupported + ' Select another installation with PKG_CONFIG_PATH, or try this one with -Dany_dpdk=true.')
+  endif
+  warning(unsupported)
+endif
+
+# Each compiler release adds warnings, so they are errors only with the compilers that CI runs, or with -Dstrict=true.
+compiler_release = cc.get_id() + ' ' + cc.version().split('.')[0]
+if compiler_release not in ['gcc 12', 'clang 14'] and not get_option('strict')
+  add_project_arguments('-Wno-error', language: 'c')
+endif
+
 sanitize = get_option('b_sanitize') != 'none'
 add_project_arguments('-D_GNU_SOURCE', '-Wconversion', '-Wno-sign-conversion', '-Wshadow',
                       '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wno-unused-parameter',
@@ -29,6 +44,9 @@ endif
 if cc.get_id() == 'gcc'
   # DPDK's inline headers trip these under LTO and -O3 without a fault of ours.
   add_project_arguments('-Wno-stringop-overflow', '-Wno-stringop-overread', '-Wno-array-bounds', language: 'c')
+elif cc.get_id() == 'clang'
+  # CHECK(!"text") is how the code aborts with a message.
+  add_project_arguments('-Wno-string-conversion', language: 'c')
 endif
 
 # The node and the load generator are linked with LTO (GET takes 6 % less there), the tests are not: objects
@@ -72,6 +90,8 @@ foreach flag : run_command('pkg-config', '--cflags-only-I', 'libdpdk', check: tr
   dpdk_flags += '-isystem' + flag.substring(2)
 endforeach
 dpdk_headers = declare_dependency(compile_args: dpdk_flags)
+
+fuzzers = [] # with -Dfuzz=true, the modules add their libFuzzer programs
 
 subdir('common')
 subdir('dataplane')

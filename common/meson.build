@@ -118,11 +118,11 @@ if get_option('fuzz')
                          'users/users_file.c', 'glob.c', 'qsbr.c', 'retired.c', 'text.c', 'words.c'],
   }
   foreach name, sources : fuzz_sources
-    executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
+    fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
       c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common,
       dependencies: [urcu, threads, crypto, jemalloc, test_helpers])
   endforeach
-  executable('tls_fuzz', tls_fuzz_sources, 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c', 'testing/test_stream.c', 'tls/tls_bio.c',
+  fuzzers += executable('tls_fuzz', tls_fuzz_sources, 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c', 'testing/test_stream.c', 'tls/tls_bio.c',
     'tls/tls_handshake.c', 'tls/tls_records.c', 'tls/tls_seal.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
     c_args: fuzz_flags, link_args: fuzz_flags, dependencies: [common_dep, test_helpers])
 endif

@@ -1,6 +1,7 @@
 #include "capture_tailqs.h"
 #include <stddef.h>
 #include <rte_tailq.h>
+#include <rte_version.h>
 #include "check.h"
 
 /* Empty lists of libraries that are not linked here; with EAL's own fewer than RTE_MAX_TAILQ. */
@@ -24,6 +25,12 @@ static struct rte_tailq_elem lists[] = {
     {.name = "VMBUS_RESOURCE_LIST"},
     {.name = "RTE_SWX_PIPELINE"},
     {.name = "RTE_SWX_CTL_PIPELINE"},
+#if RTE_VERSION >= RTE_VERSION_NUM(23, 3, 0, 0)
+    {.name = "RTE_SWX_IPSEC"},
+#endif
+#if RTE_VERSION >= RTE_VERSION_NUM(23, 7, 0, 0)
+    {.name = "VFIO_CDX_RESOURCE_LIST"},
+#endif
 };
 
 void capture_tailqs_register(void)

@@ -1,4 +1,4 @@
-/* Corrects the UMEM size that DPDK 22.11's af_xdp driver registers with the kernel. The driver
+/* Corrects the UMEM size that the af_xdp driver registers before DPDK 24.07. The driver
  * computes it as if mbufs were contiguous, but no mbuf crosses a page boundary, so without
  * hugepages nearly half of them lie beyond that size. The kernel silently keeps such an mbuf and
  * never sends its data; after 2048 of them the port stops receiving. The linker substitutes this

@@ -1,5 +1,5 @@
-/* Faults of DPDK 22.11 mended from outside: the linker puts the functions with __wrap_ in the place
- * of DPDK's (--wrap). */
+/* Works around defects of EAL's interrupt handling, all of which DPDK 22.11 to 25.11 have. The
+ * linker substitutes the __wrap_ functions for DPDK's (--wrap). */
 #define ALLOW_EXPERIMENTAL_API
 #define ALLOW_INTERNAL_API
 #include "dpdk_intr.h"

@@ -1,4 +1,4 @@
-/* Works around DPDK 22.11 not stopping EAL's interrupt thread during cleanup. */
+/* Works around DPDK (22.11 to 25.11) not stopping EAL's interrupt thread during cleanup. */
 #pragma once
 
 /* Blocks the interrupt thread permanently, so that it cannot access memory that rte_eal_cleanup()

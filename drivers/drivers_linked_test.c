@@ -20,9 +20,18 @@ static const char *const wanted[] = {
     "net_ixgbe", "net_ixgbe_vf",  "net_i40e",     "net_iavf",        "net_ice",
     "net_idpf",  "net_fm10k",     "net_bnxt",     "net_bnx2x",       "net_bnx2xvf",
     "net_qede",  "net_qede_vf",   "net_sfc_efx",  "net_cxgbe",       "net_cxgbevf",
-    "net_enic",  "net_ionic_pci", "net_nfp_pf",   "net_nfp_vf",      "net_hinic",
+    "net_enic",  "net_ionic_pci", "net_nfp_pf",   "net_hinic",
     "net_hns3",  "net_hns3_vf",   "net_atlantic", "net_axgbe",       "net_ngbe",
-    "net_txgbe", "net_txgbe_vf",  "net_liovf",    "net_avp",
+    "net_txgbe", "net_txgbe_vf",  "net_avp",
+#if RTE_VERSION < RTE_VERSION_NUM(23, 7, 0, 0)
+    "net_liovf",
+#endif
+#if RTE_VERSION < RTE_VERSION_NUM(23, 11, 0, 0) /* later it has no line of its own */
+    "net_nfp_vf",
+#endif
+#if RTE_VERSION >= RTE_VERSION_NUM(24, 11, 0, 0)
+    "net_cpfl",  "net_r8169",
+#endif
 #ifdef WITH_MLX5
     "net_mlx4",  "mlx5_eth",
 #endif

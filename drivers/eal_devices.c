@@ -49,8 +49,8 @@ int eal_devices_choose(const char *nic, char address[EAL_COMPANIONS_MAX][EAL_PCI
     char ignored[PORT_SPEC_ERROR_SIZE];
     if (port_spec_parse(nic, &spec, ignored) && spec.kind == PORT_KIND_VMBUS)
         return eal_companions_find("/sys/bus/pci/devices", address);
-    /* DPDK 22.11 ignores the allow list for vmbus and opens every device that it finds, including
-     * those of other processes. */
+    /* Without an allow list for vmbus, which has no effect before DPDK 23.11, the bus opens every
+     * device that it finds, including those of other processes. */
     struct rte_bus *vmbus = rte_bus_find_by_name("vmbus");
     if (vmbus != NULL)
         rte_bus_unregister(vmbus);

@@ -1,8 +1,16 @@
 # EAL set-up and ports: the only folder that sees rte_ethdev.
 inc_drivers = include_directories('.')
 
-drivers_lib = static_library('drivers',
-  'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_af_xdp.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
+# Workarounds for defects in DPDK, which replace these functions at link time.
+dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait'] # dpdk_intr.c
+dpdk_workarounds = []
+if dpdk.version().version_compare('<24.07')
+  dpdk_workarounds += 'dpdk_af_xdp.c'
+  dpdk_wraps += 'xsk_umem__create'
+endif
+
+drivers_lib = static_library('drivers', dpdk_workarounds,
+  'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
@@ -10,37 +18,56 @@ drivers_lib = static_library('drivers',
   include_directories: inc_drivers,
   dependencies: [common_dep, dpdk_headers])
 
-# DPDK for executables, as an explicit list of archives: Debian's own static list names libraries that
-# it does not have. Drivers and buses register themselves in constructors, so they are linked whole.
-#
-# Cards of servers and clouds: all that DPDK 22.11 has for x86-64, but for FPGAs (ark, ipn3ke) and octeon_ep, which wants
-# a kernel module that no distribution has.
-dpdk_nics = [
-  'e1000', 'igc', 'ixgbe', 'i40e', 'iavf', 'ice', 'idpf', 'fm10k', # Intel
-  'bnxt', 'bnx2x', 'qede', 'sfc', 'cxgbe', 'enic', 'ionic', 'nfp', 'hinic', 'hns3', 'atlantic', 'axgbe', 'ngbe', 'txgbe',
-  'liquidio',
-  'avp', 'ena', 'gve', 'netvsc', 'vmxnet3', 'virtio'] # clouds and hypervisors
-dpdk_whole = [
-  'bus_vdev', 'bus_pci', 'bus_vmbus', 'bus_auxiliary', 'mempool_ring',
-  'common_iavf', 'common_idpf', 'common_sfc_efx',
-  'net_tap', 'net_af_packet', 'net_af_xdp', 'net_vhost', 'net_memif', 'net_ring']
-dpdk_group = [
-  'ethdev', 'mempool', 'mbuf', 'ring', 'eal', 'telemetry', 'kvargs', 'net', 'meter', 'pci', 'hash',
-  'rcu', 'gso', 'vhost', 'cryptodev', 'dmadev', 'security', 'pcapng', 'pdump', 'bpf', 'timer']
-dpdk_shared = ['bsd', 'xdp', 'bpf', 'elf', 'numa', 'jansson', 'pcap', 'z', 'atomic', 'm', 'dl']
-dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait', # dpdk_intr.c
-  'xsk_umem__create'] # dpdk_af_xdp.c
-if get_option('mlx5')
-  dpdk_nics += ['mlx4', 'mlx5']
-  dpdk_whole += 'common_mlx5'
-  dpdk_shared += ['mlx5', 'mlx4', 'ibverbs']
-  dpdk_wraps += ['ibv_fork_init', 'ibv_is_fork_initialized'] # dpdk_nvidia.c
-endif
-foreach name : dpdk_nics
-  dpdk_whole += 'net_' + name
+# DPDK for executables, as a list of archives: Debian's own static list names libraries that it does not have. The
+# list is derived from the installed archives, because every DPDK release adds, renames and removes some.
+dpdk_libdir = dpdk.get_variable('libdir')
+dpdk_installed = []
+foreach file : run_command('ls', dpdk_libdir, env: {'LC_ALL': 'C'}, check: true).stdout().split('\n')
+  if file.startswith('librte_') and file.endswith('.a')
+    dpdk_installed += file.substring(7, -2)
+  endif
+endforeach
+foreach name : ['eal', 'ethdev', 'gso', 'pdump', 'mempool_ring', 'bus_pci', 'bus_vdev', 'net_tap', 'net_vhost']
+  if name not in dpdk_installed
+    error('slotwire links DPDK statically, but @0@/librte_@1@.a is missing. '.format(dpdk_libdir, name) +
+          'Install the static libraries of DPDK, or build DPDK from source and set PKG_CONFIG_PATH.')
+  endif
 endforeach
 
-dpdk_libdir = dependency('libdpdk').get_variable('libdir')
+# Every installed network driver is linked, except these.
+dpdk_nics_omitted = [
+  'cnxk', 'dpaa', 'dpaa2', 'enetc', 'enetfec', 'mvneta', 'mvpp2', 'octeontx', 'pfe', 'thunderx', # built into SoCs
+  'ark', 'ipn3ke', 'nfb', 'ntnic', # FPGAs
+  'octeon_ep', # needs a kernel module that no distribution has
+  'mana', # the nic directive cannot select its ports
+  'bond', 'failsafe', 'kni', 'null', 'pcap', 'softnic', 'vdev_netvsc'] # virtual devices that are not a port type
+dpdk_shared = ['bsd', 'xdp', 'bpf', 'elf', 'numa', 'jansson', 'pcap', 'z', 'atomic', 'm', 'dl']
+with_mlx5 = get_option('mlx5') and 'net_mlx5' in dpdk_installed
+if with_mlx5
+  dpdk_shared += ['mlx5', 'mlx4', 'ibverbs']
+  dpdk_wraps += ['ibv_fork_init', 'ibv_is_fork_initialized'] # dpdk_nvidia.c
+else
+  dpdk_nics_omitted += ['mlx4', 'mlx5']
+endif
+
+# Drivers and buses register themselves in constructors, so they are linked whole. Libraries are linked as needed.
+dpdk_driver_classes = ['baseband', 'bus', 'common', 'compress', 'crypto', 'dma', 'event', 'gpu', 'mempool', 'ml', 'net',
+  'power', 'raw', 'regex', 'vdpa']
+dpdk_whole = []
+dpdk_group = []
+foreach name : dpdk_installed
+  words = name.split('_')
+  if words.length() == 1 or words[0] not in dpdk_driver_classes
+    dpdk_group += name
+  elif words[0] == 'net' and name.substring(4) not in dpdk_nics_omitted
+    dpdk_whole += name
+  elif words[0] == 'common' and 'net_' + words[1] in dpdk_installed and words[1] not in dpdk_nics_omitted
+    dpdk_whole += name
+  elif name in ['bus_auxiliary', 'bus_pci', 'bus_vdev', 'bus_vmbus', 'mempool_ring']
+    dpdk_whole += name
+  endif
+endforeach
+
 dpdk_whole_args = []
 foreach name : dpdk_wraps
   dpdk_whole_args += ['-Wl,--wrap=' + name, '-Wl,-u,__wrap_' + name]
@@ -88,7 +115,7 @@ if cmocka.found()
     foreach name : names
       drivers_test = executable(name + '_test', name + '_test.c', link_with: drivers_test_lib,
         link_args: [name.startswith('port_nic') ? test_nic_link_args : [], name == 'capturer' ? '-Wl,--wrap=aligned_alloc' : []],
-        c_args: get_option('mlx5') ? '-DWITH_MLX5' : [],
+        c_args: with_mlx5 ? '-DWITH_MLX5' : [],
         dependencies: [drivers_dep, dpdk_headers, dpdk_link_dep, cmocka])
       test('drivers/' + name, drivers_test, env: drivers_test_env, suite: suite == 'vm' ? suite : [suite, 'vm'],
         is_parallel: suite == 'unit')
@@ -98,7 +125,7 @@ endif
 
 if get_option('fuzz')
   drivers_fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('spec_fuzz', 'testing/spec_fuzz.c', 'fault_spec.c', 'port_spec.c',
+  fuzzers += executable('spec_fuzz', 'testing/spec_fuzz.c', 'fault_spec.c', 'port_spec.c',
     files('../common/check.c', '../common/doctor/doctor_arguments.c', '../common/doctor/doctor_drivers.c', '../common/slice.c'),
     c_args: drivers_fuzz_args, link_args: drivers_fuzz_args,
     include_directories: [inc_drivers, inc_common])

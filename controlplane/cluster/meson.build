@@ -49,10 +49,10 @@ endif
 # The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
   fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  executable('nodes_conf_fuzz', 'testing/nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
+  fuzzers += executable('nodes_conf_fuzz', 'testing/nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
     c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
     dependencies: common_dep)
-  executable('cluster_fuzz', 'testing/cluster_fuzz.c', cluster_sources,
+  fuzzers += executable('cluster_fuzz', 'testing/cluster_fuzz.c', cluster_sources,
     c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
     dependencies: common_dep)
 endif

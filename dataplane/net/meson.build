@@ -41,7 +41,7 @@ endif
 if get_option('fuzz')
   # The code under test is compiled once more, with coverage feedback.
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('net_fuzz', 'testing/net_fuzz.c', 'testing/test_frame.c', 'testing/test_port.c', net_sources,
+  fuzzers += executable('net_fuzz', 'testing/net_fuzz.c', 'testing/test_frame.c', 'testing/test_port.c', net_sources,
     c_args: fuzz_args, link_args: fuzz_args,
     include_directories: inc_net,
     dependencies: [common_dep, dpdk_headers, dependency('libdpdk')])

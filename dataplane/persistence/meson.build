@@ -28,7 +28,7 @@ if cmocka.found()
     executable('persistence_rdb_load_test', 'rdb_load_test.c', dependencies: [persistence_dep, cmocka]),
     args: rdb_files + rdb_seeds, suite: 'unit', timeout: 120)
   test('persistence/rdb_file_seeds',
-    executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', dependencies: persistence_dep),
+    executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', 'function_header.c', dependencies: persistence_dep),
     args: rdb_files, suite: 'unit')
 endif
 foreach name : ['aof', 'save', 'snapshot_race']
@@ -37,7 +37,7 @@ endforeach
 node_tests += {'persistence/load': files('load_test.c')}
 
 if get_option('fuzz')
-  executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
+  fuzzers += executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
     include_directories: inc_persistence, dependencies: repl_log_dep,
     c_args: fuzz_args, link_args: fuzz_args)
 endif

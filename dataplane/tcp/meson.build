@@ -59,7 +59,7 @@ endif
 if get_option('fuzz')
   # The engine is compiled once more, with coverage feedback.
   fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  executable('tcp_fuzz', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c', tcp_sources,
+  fuzzers += executable('tcp_fuzz', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c', tcp_sources,
     c_args: fuzz_args, link_args: fuzz_args,
     include_directories: inc_tcp,
     dependencies: [net_test_dep, common_dep, dpdk_headers, cc.find_library('m')])

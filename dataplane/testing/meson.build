@@ -53,12 +53,12 @@ endif
 # The code under test is compiled into the fuzzer, so that it gets coverage instrumentation.
 if get_option('fuzz')
   session_fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/testing/test_stream.c'),
+  fuzzers += executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/testing/test_stream.c'),
     exec_sources, scripts_sources, repl_replica_sources, commands_sources, families_h, session_sources,
     c_args: session_fuzz_flags, link_args: session_fuzz_flags,
     include_directories: [inc_exec, inc_scripts, inc_repl_replica, inc_commands, inc_session],
     dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
-  executable('follower_fuzz', files('../replication/replica/testing/follower_fuzz.c', '../replication/replica/follower.c', '../replication/replica/follower_apply.c'),
+  fuzzers += executable('follower_fuzz', files('../replication/replica/testing/follower_fuzz.c', '../replication/replica/follower.c', '../replication/replica/follower_apply.c'),
     c_args: session_fuzz_flags, link_args: session_fuzz_flags,
     dependencies: test_node_dep)
 endif

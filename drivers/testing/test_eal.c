@@ -44,8 +44,9 @@ static uint16_t headers_write(const struct test_frame *options, uint8_t *out)
         ip->vtc_flow = rte_cpu_to_be_32(6u << 28);
         ip->payload_len = rte_cpu_to_be_16((uint16_t)(l4 + options->payload_len));
         ip->proto = IPPROTO_TCP;
-        ip->src_addr[15] = 1;
-        ip->dst_addr[15] = 2;
+        /* The addresses are arrays before DPDK 24.11 and structures since. */
+        ((uint8_t *)&ip->src_addr)[15] = 1;
+        ((uint8_t *)&ip->dst_addr)[15] = 2;
         len = (uint16_t)(len + sizeof(*ip));
     } else {
         struct rte_ipv4_hdr *ip = (struct rte_ipv4_hdr *)(out + len);

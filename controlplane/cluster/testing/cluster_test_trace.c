@@ -99,7 +99,7 @@ static void burst_flush(struct test_trace *trace)
                     snprintf(to + strlen(to), 3, " %c", name);
                     trace->burst[j][0] = 0;
                 }
-        snprintf(line.text, sizeof(line.text), ">%s: %s", to, text);
+        CHECK(snprintf(line.text, sizeof(line.text), ">%s: %s", to, text) < (int)sizeof(line.text));
         if (told)
             line_add(&trace->lines, &line);
     }

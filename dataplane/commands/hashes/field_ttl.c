@@ -36,7 +36,7 @@ void fields_propagate(struct call *c, const struct field_args *f, const struct f
                       const struct field_propagation *propagation)
 {
     char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
-    uint32_t named = results_count(r, f->count, propagation->result), argc = 0;
+    uint32_t named = results_count(r, f->count, (int8_t)propagation->result), argc = 0;
     if (!repl_is_on(c->worker) || named == 0)
         return;
     struct slice *argv = must_malloc((named + 5) * sizeof(*argv));
