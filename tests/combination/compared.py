@@ -1,8 +1,14 @@
 """First phase of a round: one client sends the same commands and scripts to the node and to redis-server."""
 import differential
+import oracle
 import scripts
-from cluster import Failed, expect
+from cluster import Failed
 from requests_mixed import Commands, Scripts
+
+
+def check_data(shard, phase):
+    if not oracle.same_data(shard.primary, shard.oracle.client):
+        raise Failed("DEBUG DIGEST after the %s differs from that of redis-server" % phase)
 
 
 def run(shard, mix, batches):
@@ -14,7 +20,7 @@ def run(shard, mix, batches):
     try:
         for _ in range(batches):
             command_pair.run(commands.batch(differential.BATCH))
-        expect("DEBUG DIGEST after the commands", shard.primary.call("DEBUG", "DIGEST"), shard.oracle.client.call("DEBUG", "DIGEST"))
+        check_data(shard, "commands")
         shard.check_replica()
         # The script generator relies on the types that it has given to its own keys.
         for client in shard.primary, shard.oracle.client:
@@ -23,7 +29,7 @@ def run(shard, mix, batches):
             differences = script_pair.differences(script_requests.batch(10))
             if differences:
                 raise Failed("a script's reply differs from that of redis-server\n" + differences[0])
-        expect("DEBUG DIGEST after the scripts", shard.primary.call("DEBUG", "DIGEST"), shard.oracle.client.call("DEBUG", "DIGEST"))
+        check_data(shard, "scripts")
     except differential.Difference as e:
         raise Failed("a reply differs from that of redis-server: %s\nafter\n  %s" %
                      (e, "\n  ".join(repr(c)[:200] for c in command_pair.recent))) from None

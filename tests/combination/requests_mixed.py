@@ -2,6 +2,7 @@
 import generate
 import generate_scripts
 from generate_scripts import Request
+from oracle import omits_command
 
 READS = (["GET"], ["HGETALL"], ["SMEMBERS"], ["LRANGE", "0", "-1"], ["ZRANGE", "0", "-1"], ["XRANGE", "-", "+"], ["PFCOUNT"],
          ["STRLEN"], ["TYPE"], ["BITCOUNT"])
@@ -31,6 +32,7 @@ class Commands(generate.Generator):
         super().__init__(rng, only)
         self.oracle = oracle
         self.checks_keys = bool(oracle) and (mix.cluster or mix.acl)
+        self.compared_in_cluster = bool(oracle) and mix.cluster
 
     def hides_keys(self, command):
         """Redis 7.0 checks none of a command's keys if it fails to find all of them; the node checks those that it finds."""
@@ -40,6 +42,8 @@ class Commands(generate.Generator):
         command = super().command()
         while self.checks_keys and (self.hides_keys(command) or has_fractional_key_count(command)):
             command = super().command()
+        if self.compared_in_cluster and omits_command(command, "cluster_command"):
+            return self.command()
         if self.checks_keys and command[0].upper().startswith(b"SORT"):
             return [b"k*" if word == b"#" and before.upper() == b"GET" else word for before, word in zip([b""] + command, command)]
         return command

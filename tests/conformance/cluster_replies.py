@@ -10,6 +10,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import oracle  # noqa: E402
 from cluster import (Failed, Ours, end_stock, end_with, expect, form, slot_owners, slot_tags,  # noqa: E402
                      stock_nodes, within)
 from resp import Client  # noqa: E402
@@ -339,7 +340,8 @@ class Side:
         return reply
 
     def say(self, line):
-        return self.comparable(self.client.call(*self.words_of(line)))
+        reply = self.client.call(*self.words_of(line))
+        return self.comparable(reply if isinstance(self.node, Ours) else oracle.in_old_words(reply))
 
 
 differences = []

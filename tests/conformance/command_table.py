@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares COMMAND INFO, and the shape of COMMAND DOCS, of a node with a real redis-server 7.0.
+"""Compares COMMAND INFO, and the shape of COMMAND DOCS, of a node with a real redis-server (see oracle.py).
 
 usage: command_table.py HOST REDIS_PORT [--port PORT]
 
@@ -15,6 +15,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import oracle
 from resp import Client, Map
 
 
@@ -55,7 +56,7 @@ FIELDS = ["name", "arity", "flags", "first key", "last key", "step", "ACL catego
 def compare_info(name, ours, theirs):
     found = []
     for i, field in enumerate(FIELDS):
-        if ours[i] != theirs[i]:
+        if ours[i] != theirs[i] and not oracle.differs(f"{name}:{field}"):
             found.append(f"{name}: {field}: {ours[i]!r}, redis: {theirs[i]!r}")
     theirs_by_name = {sub[0]: sub for sub in theirs[9]}
     for sub in ours[9]:
@@ -72,8 +73,8 @@ SAME_TEXT = ["since", "group", "arguments", "doc_flags", "deprecated_since", "re
 
 
 def argument_shape(arguments):
-    return [{k: argument_shape(v) if k == "arguments" else v for k, v in a.items()
-             if k not in ("summary", "deprecated_since", "display_text")}
+    ignored = ["summary", "deprecated_since", "display_text"] + (["name"] if oracle.differs("argument names") else [])
+    return [{k: argument_shape(v) if k == "arguments" else v for k, v in a.items() if k not in ignored}
             for a in arguments if not is_later(a.get("since", "0"))]
 
 
@@ -86,7 +87,7 @@ def without_later(docs):
 
 def compare_docs(name, ours, theirs):
     found = []
-    ours = without_later(ours)
+    ours, theirs = without_later(ours), without_later(theirs)
     for field in SAME_TEXT:
         a, b = ours.get(field), theirs.get(field)
         if field == "arguments":
@@ -94,11 +95,12 @@ def compare_docs(name, ours, theirs):
         elif field == "history":
             a, b = [[version for version, _ in rows or [] if not is_later(version)] for rows in (a, b)]
         elif field == "replaced_by":
-            a, b = [text and text.split("`")[1] for text in (a, b)]
-        if a != b:
+            a, b = [text.split("`")[1] if text and "`" in text else text for text in (a, b)]
+        if a != b and not oracle.differs(f"{name}:{field}"):
             found.append(f"{name}: docs: {field}: {a!r}, redis: {b!r}")
     for field in (set(theirs) ^ set(ours)) - {"subcommands"}:
-        found.append(f"{name}: docs: {field} is in one of them only")
+        if not oracle.differs(f"{name}:{field}"):
+            found.append(f"{name}: docs: {field} is in one of them only")
     for sub, docs in ours.get("subcommands", {}).items():
         if sub in OWN:
             found += compare_own(sub, docs)
@@ -129,7 +131,7 @@ def left_out():
 def compare_names(ours, theirs):
     """ours, theirs: names; what is neither there nor left out, and what is left out in vain."""
     out = left_out()
-    missing = {name for name in theirs - ours if not {name, name.split("|")[0]} & out}
+    missing = {name for name in theirs - ours if not {name, name.split("|")[0]} & out and not oracle.differs(f"{name}:new")}
     return ([f"{name}: is missing, and not named in left_out.txt" for name in sorted(missing)] +
             [f"{name}: left_out.txt names it, but it is there" for name in sorted(out & ours)] +
             [f"{name}: left_out.txt names it, but redis has no such command" for name in sorted(out - theirs)])

@@ -12,6 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import arguments  # noqa: E402
+import oracle  # noqa: E402
 from resp import Client, Error, Map  # noqa: E402
 from generate import Generator, KEYS  # noqa: E402
 from generate_sort import HASHES  # noqa: E402
@@ -89,7 +90,7 @@ class Pair:
         digests = [c.call("DEBUG", "DIGEST") for c in self.clients]
         commands = [[b"DBSIZE"]] + [[b"TYPE", k] for k in KEYS] + [[b"OBJECT", b"ENCODING", k] for k in KEYS]
         self.run(commands)
-        if digests[0] != digests[1]:
+        if digests[0] != digests[1] and not oracle.same_data(*self.clients):
             culprits = [k for k in KEYS if self.clients[0].call("DEBUG", "DIGEST-VALUE", k) != self.clients[1].call("DEBUG", "DIGEST-VALUE", k)]
             raise Difference("DEBUG DIGEST differs: %r %r; keys %r" % (digests[0], digests[1], culprits))
 

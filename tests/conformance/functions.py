@@ -8,9 +8,11 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import oracle
 from resp import Client
 
 HEAD = "#!lua name=lib\n"
+DUMP_FOOTER_BYTES = 10  # RDB version and checksum
 
 
 def register(body, name="f"):
@@ -56,6 +58,8 @@ FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slo
 def replies():
     """Yields the commands whose replies are compared, in order."""
     for body in BODIES:
+        if oracle.omits_script(body):
+            continue
         yield ["FUNCTION", "LOAD", "REPLACE", HEAD + register(body)]
         for _ in range(3):  # the first call claims the whole keyspace, later ones only their keys
             yield ["FCALL", "f", "1", "k", "v"]
@@ -80,7 +84,10 @@ def replies():
 def compare_replies(ours, theirs):
     different = 0
     for words in replies():
-        got, want = repr(ours.call(*words)), repr(theirs.call(*words))
+        got, want = ours.call(*words), oracle.in_old_words(theirs.call(*words))
+        if words == ["FUNCTION", "DUMP"] and oracle.differs("rdb_version"):
+            got, want = got[:-DUMP_FOOTER_BYTES], want[:-DUMP_FOOTER_BYTES]
+        got, want = repr(got), repr(want)
         if got != want:
             different += 1
             print(f"{words}\n  ours   {got[:300]}\n  theirs {want[:300]}")

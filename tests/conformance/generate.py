@@ -8,6 +8,7 @@ import generate_geo
 import generate_sort
 import generate_stream
 import generate_zset
+import oracle
 from corrected import with_counterpart, without_idle_trim
 
 FAMILY_FILES = (generate_bits, generate_databases, generate_geo, generate_sort, generate_stream, generate_zset)
@@ -240,12 +241,13 @@ class Generator:
         at = self.rng.randrange(self.total)
         for weight, family in self.families:
             if at < weight:
-                return family()
+                command = family()
+                return self.command() if oracle.omits_command(command) else command
             at -= weight
 
     def batch(self, size):
         """A pipeline: sometimes a transaction, watched or aborted."""
-        commands = generate_sort.with_clear_errno([self.command() for _ in range(size)])
+        commands = generate_sort.with_clear_errno(oracle.prepared([self.command() for _ in range(size)]))
         if self.rng.random() < 0.25:
             at = self.rng.randrange(size)
             commands.insert(at, [b"MULTI"])

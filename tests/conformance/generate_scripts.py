@@ -4,6 +4,7 @@ A Request is a client command with a function that decides whether two replies t
 import hashlib
 import re
 
+import oracle
 from corrected import with_sound_range
 from generate import KEYS, Generator as Commands
 from generate_short import Short
@@ -40,7 +41,10 @@ def without_addresses(reply):
 
 
 def same_values(ours, theirs, _apart_ms):
-    return repr(ours) == repr(theirs) or repr(without_addresses(ours)) == repr(without_addresses(theirs))
+    if repr(ours) == repr(theirs):
+        return True
+    ours, theirs = oracle.comparable(b"EVAL", without_addresses(ours), without_addresses(theirs))
+    return repr(ours) == repr(theirs)
 
 
 class SameReplies:
@@ -256,16 +260,23 @@ class Generator:
 
     def script(self):
         kind = self.rng.random()
-        return self.calling() if kind < 0.4 else self.evaluating() if kind < 0.75 else Script(*self.short.script())
+        script = self.calling() if kind < 0.4 else self.evaluating() if kind < 0.75 else Script(*self.short.script())
+        return self.script() if oracle.omits_script(script.body) else script
 
     def evaluating(self):
         r = self.rng
         return Script(self.statements.body(), r.sample(KEYS, r.choice((0, 0, 1, 2))), r.sample(("1", "-7.5", "", "a b", "\r\n", "0x10", "1e3"), r.choice((0, 1, 3))))
 
+    def command(self):
+        command = timeless(with_sound_range(self.commands.command()))
+        is_blocking = command[0].upper().startswith(b"BZ")
+        return self.command() if is_blocking and oracle.differs("scripts:blocking") else command
+
     def calling(self):
         r = self.rng
-        commands = [r.choice(BLOCKING) if r.random() < 0.03 else timeless(with_sound_range(self.commands.command())) for _ in range(r.choice((1, 1, 2, 3, 5)))]
-        return script_of(r, with_clear_errno(commands))
+        blocking = 0 if oracle.differs("scripts:blocking") else 0.03
+        commands = [r.choice(BLOCKING) if r.random() < blocking else self.command() for _ in range(r.choice((1, 1, 2, 3, 5)))]
+        return script_of(r, with_clear_errno(oracle.prepared(commands)))
 
     # ---- invocations: each script runs twice, because a known script takes a different path than a new one ----
 

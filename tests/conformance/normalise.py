@@ -1,4 +1,5 @@
 """What may differ between two correct servers: the order of unordered things, and time that passed."""
+import oracle
 from corrected import is_corrected
 from resp import Error, Map, Set
 
@@ -68,6 +69,7 @@ def normalise(command, reply):
 def equal(command, ours, theirs, apart_ms=0):
     """apart_ms: how long after one server the other may have been given the same command."""
     name = command[0].upper()
+    ours, theirs = oracle.comparable(name, ours, theirs)
     if name in CLOCKS and isinstance(ours, int) and isinstance(theirs, int) and min(ours, theirs) >= 0:
         return abs(ours - theirs) <= CLOCKS[name] + (apart_ms if name[0:1] == b"P" else apart_ms / 1000)
     if name == b"OBJECT" and command[1:2] and command[1].upper() == b"REFCOUNT" and isinstance(ours, int) and isinstance(theirs, int):

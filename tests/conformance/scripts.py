@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import arguments  # noqa: E402
+import oracle  # noqa: E402
 from resp import Client, encode  # noqa: E402
 from generate_scripts import Generator  # noqa: E402
 
@@ -44,8 +45,7 @@ class Pair:
                 for i, (request, a, b) in enumerate(self.replies(requests)) if not request.same(a, b, self.apart_ms)]
 
     def digests_differ(self):
-        ours, theirs = (c.call("DEBUG", "DIGEST") for c in self.clients)
-        return ours != theirs
+        return not oracle.same_data(*self.clients)
 
 
 def main():

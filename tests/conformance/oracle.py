@@ -1,0 +1,221 @@
+"""The version of the installed redis-server, which is the tests' oracle, and its known differences from Redis 7.0.
+
+slotwire replies as Redis 7.0 does. Against that version no row of DIFFERENCES applies, and every function here returns
+its input unchanged. Against a later version, the rows up to that version apply, and nothing else is exempt.
+The rows were checked against Redis 8.0 only, so a row may name an earlier or later release than the one that changed."""
+import functools
+import re
+import subprocess
+from typing import NamedTuple
+
+from resp import Map, Verbatim
+
+
+class Difference(NamedTuple):
+    """A change in Redis, and one of these ways to compare in spite of it."""
+    since: tuple
+    what: str
+    command: object = None  # a predicate on a command's words in upper case: the generators omit such commands
+    cluster_command: object = None  # the same, only if the servers are cluster nodes
+    script: str = None  # a pattern: the generators omit scripts that match it
+    wording: tuple = None  # a pattern in the oracle's replies, and its text in Redis 7.0
+    reply: tuple = None  # a pattern of command names, and a function that removes the difference from a reply
+    prepare: object = None  # a function that returns the commands to send before a command
+    items: set = None  # names that single tests look up with differs()
+
+
+def each_leaf(function, reply):
+    if isinstance(reply, (list, tuple)):
+        return type(reply)(each_leaf(function, element) for element in reply)
+    return function(reply)
+
+
+def doubles_as(form):
+    """Returns a function that prints each double of a reply in this format. Short integers stay as they are."""
+    def convert(leaf):
+        if type(leaf) is bytes and re.fullmatch(rb"-?(\d+\.\d+(e[-+]\d+)?|\d+e[-+]\d+|\d{16,})", leaf):
+            return form % float(leaf)
+        return float(form % leaf) if isinstance(leaf, float) else leaf
+    return functools.partial(each_leaf, convert)
+
+
+def without_fields(*names):
+    """Returns a function that removes these fields from all maps of a reply, in RESP2 and RESP3."""
+    def remove(reply):
+        if isinstance(reply, Map):
+            return Map((key, remove(value)) for key, value in reply if key not in names)
+        if not isinstance(reply, list):
+            return reply
+        dropped = {at + step for at in range(0, len(reply), 2) if reply[at] in names for step in (0, 1)}
+        return [remove(element) for at, element in enumerate(reply) if at not in dropped]
+    return remove
+
+
+def small_encodings(reply):
+    return b"listpack" if reply in (b"quicklist", b"hashtable") else reply
+
+
+def consumers_of(command):
+    """Returns XGROUP CREATECONSUMER for each consumer that the command names."""
+    name, words = command[0].upper(), [word.upper() for word in command]
+    if name in (b"XCLAIM", b"XAUTOCLAIM") and len(command) > 3:
+        return [[b"XGROUP", b"CREATECONSUMER", *command[1:4]]]
+    if name == b"XREADGROUP" and b"STREAMS" in words[4:]:
+        streams = command[words.index(b"STREAMS", 4) + 1:]
+        return [[b"XGROUP", b"CREATECONSUMER", key, *command[2:4]] for key in streams[:len(streams) // 2]]
+    return []
+
+
+def fields(commands, *names):
+    """Returns the items COMMAND:FIELD for these fields of COMMAND INFO or COMMAND DOCS."""
+    return {f"{command}:{name}" for command in commands.split() for name in names}
+
+
+V7_2, V7_4, V8_0 = (7, 2), (7, 4), (8, 0)
+DIFFERENCES = [
+    Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
+    Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"}),
+    Difference(V7_2, "Lua numbers are passed to commands in their shortest form", script=r"1e15 \*|\* 1e15"),
+    Difference(V7_2, "small lists and sets are listpacks (the reply does not show the type, so hashes are exempt too)",
+               reply=(rb"OBJECT", small_encodings)),
+    Difference(V7_2, "ZRANK and ZREVRANK take WITHSCORE", command=lambda w: w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
+    Difference(V7_2, "consumers report their last successful read",
+               reply=(rb"XINFO", without_fields(b"active-time", b"inactive"))),
+    Difference(V7_2, "a read or claim without a result creates its consumer", prepare=consumers_of),
+    Difference(V7_2, "XSETID rejects an ID below the last deleted one", command=lambda w: w[0] == b"XSETID"),
+    Difference(V7_2, "XREAD's error text", wording=(
+        rb"Unbalanced 'xread(group)?' list of streams: for each stream key an ID[^.]* must",
+        b"Unbalanced XREAD list of streams: for each stream key an ID or '$' must")),
+    Difference(V7_2, "scripts may call blocking commands", items={"scripts:blocking"}),
+    Difference(V7_2, "redis.set_repl's error text",
+               wording=(rb"set_repl\(\) requires one argument", b"set_repl() requires two arguments")),
+    Difference(V7_2, "the version itself", script=r"REDIS_VERSION"),
+    Difference(V7_2, "FUNCTION DUMP ends with a later RDB version", items={"rdb_version"}),
+    Difference(V7_2, "CLUSTER MEET's error texts", wording=(rb"Invalid (base|bus) port", rb"Invalid TCP \1 port")),
+    Difference(V7_2, "the error for a forbidden command",
+               wording=(rb"NOPERM User \S+ has no permissions", b"NOPERM this user has no permissions")),
+    Difference(V7_2, "the error for a forbidden key or channel", wording=(
+        rb"NOPERM No permissions to access a (key|channel)",
+        rb"NOPERM this user has no permissions to access one of the \1s used as arguments")),
+    Difference(V7_2, "the error for a forbidden command in a script", wording=(
+        rb"ACL failure in script: User \S+ has no permissions to run the '\S+' command",
+        b"The user executing the script can't run this command or subcommand")),
+    Difference(V7_2, "the error for a forbidden key in a script", wording=(
+        rb"ACL failure in script: No permissions to access a key",
+        b"The user executing the script can't access at least one of the keys mentioned in the command arguments")),
+    Difference(V7_2, "the error for a forbidden channel in a script", wording=(
+        rb"ACL failure in script: No permissions to access a channel",
+        b"The user executing the script can't publish to the channel mentioned in the command")),
+    Difference(V7_2, "NaN has no sign", script=r"double = 0/0"),
+    Difference(V7_2, "COMMAND DOCS renames many arguments", items={"argument names"}),
+    Difference(V7_2, "COMMAND DOCS describes arguments differently", items=fields(
+        "client|kill client|list command|getkeys command|getkeysandflags config|get migrate bitop pfmerge hscan zrank "
+        "zrevrank geohash geopos georadius georadiusbymember xinfo|stream psubscribe", "arguments")),
+    Difference(V7_2, "corrections in COMMAND DOCS", items=fields("client|pause", "since") | fields("xread", "complexity") |
+               fields("georadius_ro georadiusbymember georadiusbymember_ro", "history")),
+    Difference(V7_2, "deprecated commands",
+               items=fields("quit psetex setex setnx", "doc_flags", "deprecated_since", "replaced_by")),
+    Difference(V7_2, "arities", items=fields("zrank zrevrank command|getkeys command|getkeysandflags", "arity")),
+    Difference(V7_2, "blocking commands lose the flag noscript", items=fields("wait", "ACL categories") |
+               fields("blpop brpop blmove brpoplpush bzpopmin bzpopmax wait", "flags")),
+    Difference(V7_2, "routing tips", items=fields(
+        "client|setname acl|deluser acl|save acl|setuser config|resetstat config|rewrite latency|reset randomkey scan "
+        "msetnx", "tips")),
+    Difference(V7_2, "commands that are allowed while loading", items=fields("cluster|shards cluster|slots", "flags")),
+    Difference(V7_4, "scripts have the os library", script=r"return os\b|pairs\(_G\)"),
+    Difference(V7_4, "SORT takes BY and GET patterns in a cluster",
+               cluster_command=lambda w: w[0].startswith(b"SORT") and (b"BY" in w or b"GET" in w)),
+    Difference(V7_4, "a cluster node has only one database", cluster_command=lambda w: w[0] == b"COPY" and b"DB" in w),
+    Difference(V7_4, "a negative SCAN cursor is invalid", command=lambda w: w[:2] == [b"SCAN", b"-1"]),
+    Difference(V7_4, "HSCAN takes NOVALUES", command=lambda w: w[0].endswith(b"SCAN") and b"NOVALUES" in w),
+    Difference(V7_4, "XREAD takes the ID +", command=lambda w: w[0].startswith(b"XREAD") and b"+" in w),
+    Difference(V7_4, "the error texts for a script's keys in a cluster", wording=(
+        rb"Command '\w+' in script attempted to access keys that don't hash to the same slot"
+        rb"|Unable to execute command '\w+' in script because undeclared keys were accessed during rehashing of the slot",
+        b"Script attempted to access a non local key in a cluster node")),
+    Difference(V8_0, "coordinates have their shortest form", reply=(rb"GEO.*", doubles_as(b"%.17f"))),
+    Difference(V8_0, "score ranges are parsed by fast_float, which rejects leading spaces and hexadecimal numbers",
+               command=lambda w: w[0].startswith(b"Z") and b" 1" in w, script=r"ZREMRANGEBYSCORE.*ARGV"),
+    Difference(V8_0, "redis.log's error text", wording=(rb"Invalid log level", b"Invalid debug level")),
+    Difference(V8_0, "redis.acl_check_cmd checks the command's arity", script=r"acl_check_cmd"),
+    Difference(V8_0, "corrected key specifications",
+               items=fields("sinterstore georadius georadiusbymember xread xreadgroup", "key specifications")),
+    Difference(V8_0, "vector sets", items=fields(
+        "VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VREM VSETATTR VSIM", "new")),
+]
+
+
+@functools.cache
+def version():
+    """Returns (major, minor) of the redis-server in PATH. Valkey counts as the Redis 7.2 that it was forked from."""
+    output = subprocess.run(["redis-server", "--version"], check=True, capture_output=True, text=True).stdout
+    match = re.match(r"Redis server v=(\d+)\.(\d+)", output)
+    found = (int(match[1]), int(match[2])) if match else V7_2
+    if found < (7, 0):
+        raise SystemExit(f"the tests need redis-server 7.0 or later, but found: {output.strip()}")
+    return found
+
+
+@functools.cache
+def rules(kind):
+    """Returns this field of each difference that has it and applies to the oracle."""
+    return [getattr(row, kind) for row in DIFFERENCES if row.since <= version() and getattr(row, kind)]
+
+
+def differs(item):
+    return any(item in names for names in rules("items"))
+
+
+def omits_command(command, kind="command"):
+    return any(matches([word.upper() for word in command]) for matches in rules(kind))
+
+
+def omits_script(body):
+    return any(re.search(pattern, body) for pattern in rules("script"))
+
+
+def prepared(commands):
+    return [c for command in commands for c in [*(p for rule in rules("prepare") for p in rule(command)), command]]
+
+
+def in_old_words(reply):
+    """Returns the oracle's reply with the texts of Redis 7.0."""
+    def reword(leaf):
+        if not isinstance(leaf, bytes) or isinstance(leaf, Verbatim):
+            return leaf
+        for pattern, old in rules("wording"):
+            leaf = type(leaf)(re.sub(pattern, old, leaf))
+        return leaf
+    return each_leaf(reword, reply) if rules("wording") else reply
+
+
+def comparable(name, ours, theirs):
+    """Returns both replies to the command with this upper-case name, without the known differences."""
+    theirs = in_old_words(theirs)
+    for names, convert in rules("reply"):
+        if re.fullmatch(names, name):
+            ours, theirs = convert(ours), convert(theirs)
+    return ours, theirs
+
+
+def contents(client):
+    """Returns a digest of each key of each database. For a sorted set it has the members and scores instead."""
+    selected = re.search(rb" db=(\d+)", client.call("CLIENT", "INFO"))[1]
+    found = {}
+    for db in re.findall(rb"db(\d+):", client.call("INFO", "keyspace")):
+        client.call("SELECT", db)
+        for key in client.call("KEYS", "*"):
+            if client.call("TYPE", key) == b"zset":
+                members = client.call("ZRANGE", key, 0, -1, "WITHSCORES")
+                found[db, key] = repr(doubles_as(b"%.17g")(members)), client.call("TTL", key) == -1
+            else:
+                found[db, key] = client.call("DEBUG", "DIGEST-VALUE", key)
+    client.call("SELECT", selected)
+    return found
+
+
+def same_data(ours, theirs):
+    """Returns whether the servers of these two clients have the same data."""
+    if ours.call("DEBUG", "DIGEST") == theirs.call("DEBUG", "DIGEST"):
+        return True
+    return differs("digest:zset") and contents(ours) == contents(theirs)
