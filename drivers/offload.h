@@ -13,7 +13,7 @@ struct rte_mempool;
 
 /* The stack's longest frame in the shortest segments that it leaves to a port: TCP_TSO_BYTES_MAX by
  * TCP_TSO_MSS_MIN. */
-#define OFFLOAD_FRAMES_MAX 240
+#define OFFLOAD_FRAMES_MAX 255
 
 struct offload {
     /* RTE_MBUF_F_TX_* that the port does: IP_CKSUM, TCP_CKSUM, TCP_SEG. The one field that another

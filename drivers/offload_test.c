@@ -237,7 +237,7 @@ static void test_cut(void **state)
         cut_check(ip6, 10007, 1000);
         cut_check(ip6, 60001, 1423);
         cut_check(ip6, 40000, 536);
-        cut_check(ip6, 61440, 256); /* the longest frame of the stack, in its shortest segments */
+        cut_check(ip6, 65280, 256); /* the longest frame of the stack, in its shortest segments */
     }
 }
 

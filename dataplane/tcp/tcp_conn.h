@@ -139,7 +139,8 @@ struct tcp_conn {
     uint32_t timer_ms[TCP_TIMER_COUNT];
     uint32_t wheel_next, wheel_prev;
     uint16_t wheel_slot; /* + 1; 0: not in the wheel */
-    uint8_t keepalive_probes : 4;
+    uint8_t keepalive_probes : 3;
+    uint8_t after_burst : 1; /* the last pure ACK covered two or more segments */
     uint8_t ecn_capable : 1; /* TCPF_ECN: new data may be marked; */
     uint8_t ecn_echo : 1;    /* a mark has come, and the peer does not know yet; */
     uint8_t ecn_reduced : 1; /* the next new data tells that we send less */

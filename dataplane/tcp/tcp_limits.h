@@ -30,7 +30,7 @@
 /* Some cards refuse to cut frames into smaller pieces (Intel X710). */
 #define TCP_TSO_MSS_MIN 256
 /* Payload of one large frame, below the 64 KB of an IP packet. */
-#define TCP_TSO_BYTES_MAX 61440u
+#define TCP_TSO_BYTES_MAX 65280u
 /* Ports that take less have no large frames: each must hold a segment, also of the largest MTU. */
 #define TCP_TSO_BYTES_MIN 16384u
 /* Sent per tcp_flush() by one connection, and by all; the rest waits its turn, so that what has
@@ -38,6 +38,9 @@
 #define TCP_FLUSH_BYTES_MAX 65536u
 #define TCP_FLUSH_ALL_BYTES_MAX (4 * TCP_FLUSH_BYTES_MAX)
 #define TCP_FLUSH_SLOW_BYTES_MAX 8192u
+/* A remainder of this size follows a large frame in the same flush, so that the peer can read the
+ * reply in one system call. */
+#define TCP_FLUSH_TAIL_BYTES 8192u
 
 /* --- retransmission (RFC 6298) --- */
 #define TCP_RTO_INITIAL_MS 1000

@@ -273,6 +273,8 @@ static void output_data(struct tcp *t, struct tcp_conn *c, struct quota *q)
         q->bytes -= len < q->bytes ? len : q->bytes;
         if (c->flags & TCPF_PACED)
             tcp_pace_sent(t, c, len, true);
+        else if (q->bytes == 0 && len > tcp_payload_max(c) && avail - len <= TCP_FLUSH_TAIL_BYTES)
+            q->bytes = avail - len;
     }
 }
 
@@ -318,13 +320,28 @@ static uint32_t ack_seq(const struct tcp_conn *c)
     return seq_leq(c->snd_max, edge) ? c->snd_max : edge;
 }
 
-/* RFC 5681, 4.2: at once for every second full segment, else with the next data or by the timer. */
+static inline bool burst_is_unacked(const struct tcp_conn *c)
+{
+    return c->rcv_nxt - c->last_ack_sent >= 2u * c->rcv_mss;
+}
+
+/* Returns true if the ACK for received data must not wait for a reply or the timer: after two full
+ * segments (RFC 5681, 4.2), and for a short segment that follows such a burst. A sender with Nagle's
+ * algorithm holds the rest of its request until that short segment is acknowledged. */
+static inline bool ack_is_due(const struct tcp_conn *c)
+{
+    return burst_is_unacked(c) ||
+           (c->after_burst && (c->rcv_nxt - c->last_ack_sent) % payload_clip(c, c->rcv_mss) != 0);
+}
+
 static void output_ack(struct tcp *t, struct tcp_conn *c, struct quota *q)
 {
-    if ((c->flags & TCPF_ACK_LATER) && c->rcv_nxt - c->last_ack_sent >= 2u * c->rcv_mss)
+    if ((c->flags & TCPF_ACK_LATER) && ack_is_due(c))
         c->flags |= TCPF_ACK_NOW;
     if (c->flags & TCPF_ACK_NOW) {
         struct tcp_emit e = {.seq = ack_seq(c)};
+        if (c->flags & TCPF_ACK_LATER)
+            c->after_burst = burst_is_unacked(c);
         q->dry |= !tcp_emit(t, c, &e);
     } else if ((c->flags & TCPF_ACK_LATER) && !tcp_timer_armed(c, TCP_TIMER_ACK)) {
         tcp_timer_arm(t, c, TCP_TIMER_ACK, TCP_DELAYED_ACK_MS);
@@ -384,7 +401,7 @@ static inline bool output_nothing(struct tcp *t, struct tcp_conn *c)
         outbuf_trim(&c->stream.out);
         return true;
     }
-    if (c->rcv_nxt - c->last_ack_sent >= 2u * c->rcv_mss)
+    if (ack_is_due(c))
         return false;
     if (!tcp_timer_armed(c, TCP_TIMER_ACK))
         tcp_timer_arm(t, c, TCP_TIMER_ACK, TCP_DELAYED_ACK_MS);

@@ -149,6 +149,30 @@ static void test_large_frames_do_not_queue_for_a_full_port(void **state)
     assert_false(tcp_flush_pending(T.tcp));
 }
 
+/* Returns the payload that one flush sends of a reply of len bytes. */
+static uint32_t first_flush_bytes(uint32_t len)
+{
+    uint32_t sent = 0;
+    T.peer.scale_on = true;
+    T.peer.scale = 7;
+    tcp_test_start(PORT_SLOW | PORT_TX_TSO | PORT_TX_MULTI_SEG);
+    OPEN();
+    tcp_test_conn()->cc.cwnd_bytes = 1u << 20;
+    WRITE_PATTERN(len);
+    for (struct rte_mbuf *m; (m = test_port_take(&T.net.port)) != NULL; rte_pktmbuf_free(m))
+        sent += m->pkt_len - 54;
+    return sent;
+}
+
+static void test_a_short_remainder_follows_its_large_frame(void **state)
+{
+    const uint32_t frame = TCP_TSO_BYTES_MAX / MSS * MSS, both = frame + TCP_FLUSH_TAIL_BYTES;
+    assert_int_equal(first_flush_bytes(both), both);
+    tcp_test_stop();
+    tcp_test_defaults();
+    assert_int_equal(first_flush_bytes(both + 1), frame);
+}
+
 /* Records the bytes that BBR has sent after each millisecond, with one ACK per 40 ms. Returns the
  * payload of the longest frame. */
 static uint32_t paced_run(uint32_t caps, uint32_t sent_by[120])
@@ -480,6 +504,7 @@ int main(void)
         TCP_TEST(test_large_frames_have_as_many_mbufs_as_the_port_takes),
         TCP_TEST(test_large_frames_follow_the_ports_capabilities),
         TCP_TEST(test_large_frames_do_not_queue_for_a_full_port),
+        TCP_TEST(test_a_short_remainder_follows_its_large_frame),
         TCP_TEST(test_large_frames_are_paced_like_segments),
         TCP_TEST(test_only_the_lost_part_of_a_large_frame_is_resent),
         TCP_TEST(test_large_segments_stay_within_the_receive_limits),

@@ -11,7 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from resp import Client  # noqa: E402
 
 PRIMARY, PRIMARY6, REPLICA = "10.77.0.1", "fd77::1", "10.77.0.2"
-EDGES = [2048, 4096, 8192, 14320, 32768, 61440, 65536, 131072, 1 << 20, 2 << 20]
+EDGES = [2048, 4096, 8192, 14320, 32768, 65160, 65536, 131072, 1 << 20, 2 << 20]
 
 
 def info(client: Client, section: str) -> dict[str, str]:
