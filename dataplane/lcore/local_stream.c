@@ -34,6 +34,7 @@ struct local_stream {
     uint64_t progress_us; /* the last write, or the close */
     bool readable;        /* the socket may have input for which no further event will come */
     bool read_to_eagain;  /* a short read does not prove that the socket is empty */
+    bool read_short;      /* the user will read most of the next input with read_into() */
     bool eof;
     bool blocked; /* the send buffer is full */
     bool watches_output;
@@ -148,7 +149,8 @@ static bool input_keep(struct local_stream *ls, size_t len)
 /* Returns the number of bytes read. The stream may have been freed. */
 static size_t stream_read(struct local_stream *ls)
 {
-    ssize_t got = recv(ls->socket->fd, ls->set->buffer, LOCAL_READ_BYTES, MSG_DONTWAIT);
+    size_t max = ls->read_short ? LOCAL_SHORT_READ_BYTES : LOCAL_READ_BYTES;
+    ssize_t got = recv(ls->socket->fd, ls->set->buffer, max, MSG_DONTWAIT);
     if (got < 0) {
         if (errno == EAGAIN)
             ls->readable = false;
@@ -162,7 +164,8 @@ static size_t stream_read(struct local_stream *ls)
         ls->eof = true;
         ls->stream.user_ops->eof(&ls->stream);
     } else if (input_keep(ls, (size_t)got)) {
-        ls->readable = got == LOCAL_READ_BYTES || ls->read_to_eagain;
+        ls->readable = (size_t)got == max || ls->read_to_eagain;
+        ls->read_short = false;
         ls->stream.user_ops->readable(&ls->stream);
     } else {
         log_warning("Closing a client of %s: no memory for %zd bytes of input", ls->socket->name,
@@ -277,6 +280,7 @@ static void on_consume(struct stream *s, size_t len)
 static size_t on_read_into(struct stream *s, uint8_t *to, size_t max)
 {
     struct local_stream *ls = local_of(s);
+    ls->read_short = max >= LOCAL_READ_BYTES;
     if (ls->buffer != NULL || !ls->readable || ls->eof)
         return 0;
     ssize_t got = recv(ls->socket->fd, to, max, MSG_DONTWAIT);

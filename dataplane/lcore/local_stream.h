@@ -17,6 +17,9 @@
 #include "worker.h"
 
 #define LOCAL_READ_BYTES 65536
+/* The next read after the user has offered at least LOCAL_READ_BYTES to read_into(). It only
+ * notifies the user, who then reads the rest of a large argument without a copy. */
+#define LOCAL_SHORT_READ_BYTES 8192
 #define LOCAL_CALLS_MAX 16
 #define LOCAL_BYTES_MAX 262144
 #define LOCAL_POLL_MAX_US 64

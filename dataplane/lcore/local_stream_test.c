@@ -289,6 +289,20 @@ static void test_reading_into_the_users_memory(void **state)
     assert_true(session_of(c)->flags & SESSION_EOF);
 }
 
+static void test_a_large_argument_bypasses_the_buffer_after_a_pause(void **state)
+{
+    static uint8_t bytes[3 * LOCAL_SHORT_READ_BYTES], got[LOCAL_READ_BYTES];
+    struct client *c = client_new();
+    struct stream *s = session_of(c)->stream;
+    assert_int_equal(s->ops->read_into(s, got, sizeof(got)), 0);
+    assert_int_equal(send(c->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+    run();
+    assert_int_equal(input_of(c).len, LOCAL_SHORT_READ_BYTES);
+    consume(c, LOCAL_SHORT_READ_BYTES);
+    run(); /* without read_into() and without a new event, the rest is read as usual */
+    assert_int_equal(input_of(c).len, 2 * LOCAL_SHORT_READ_BYTES);
+}
+
 static void test_half_close(void **state)
 {
     struct client *c = client_new();
@@ -483,6 +497,7 @@ int main(void)
         TEST(test_input_is_read_once_the_previous_is_consumed),
         TEST(test_input_of_a_client_that_has_left_arrives_in_full),
         TEST(test_reading_into_the_users_memory),
+        TEST(test_a_large_argument_bypasses_the_buffer_after_a_pause),
         TEST(test_half_close),
         TEST(test_silent_clients_are_polled_rarely),
         TEST(test_an_iteration_is_bounded_and_fair),
