@@ -8,6 +8,8 @@
 #include <linux/sockios.h>
 #include <net/if.h>
 #include <poll.h>
+#include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -356,6 +358,68 @@ static void test_more_large_segments_are_held_than_there_are_buffers(void **stat
     bridge_end(a, NULL);
 }
 
+/* Frames on their way to a second thread, which checks and frees them like a flow's owner. */
+struct handover {
+    int pipe[2];
+    unsigned frames, damaged;
+};
+
+static void *handover_run(void *arg)
+{
+    struct handover *h = arg;
+    struct rte_mbuf *frame;
+    while (read(h->pipe[0], &frame, sizeof(frame)) == sizeof(frame)) {
+        if (h->frames % 64 == 0)
+            usleep(2000); /* lets the queue run out of buffers */
+        uint8_t *bytes = test_frame_bytes(frame);
+        for (unsigned at = 0; at < LARGE_BYTES; at += 61)
+            h->damaged += bytes[54 + at] != (uint8_t)(h->frames + at * 7);
+        free(bytes);
+        rte_pktmbuf_free(frame);
+        __atomic_store_n(&h->frames, h->frames + 1, __ATOMIC_RELAXED);
+    }
+    return NULL;
+}
+
+/* A buffer must not be reused while the other thread reads it. The port closes during the last
+ * frames, so that either thread may drop the last reference. */
+static void test_another_thread_frees_large_segments(void **state)
+{
+    enum { FRAMES = 1000, AHEAD = TAP_RX_BUFFERS + 8 };
+    struct port *a = port_large("tap:swt0", "", 0), *b = port_large("tap:swt1", "", 0);
+    struct port_queue *tx = port_queue_get(a, 0), *rx = port_queue_get(b, 0);
+    static struct handover h;
+    pthread_t thread;
+    unsigned external = 0;
+    bridge_make();
+    assert_int_equal(pipe(h.pipe), 0);
+    assert_int_equal(pthread_create(&thread, NULL, handover_run, &h), 0);
+    for (unsigned i = 0; i < FRAMES; i++) {
+        while (i - __atomic_load_n(&h.frames, __ATOMIC_RELAXED) > AHEAD)
+            sched_yield();
+        struct test_frame options = {.pool = tx->pool,
+                                     .payload_len = LARGE_BYTES,
+                                     .fill = (uint8_t)i,
+                                     .from = tx->info->mac,
+                                     .to = rx->info->mac};
+        struct rte_mbuf *frame = test_frame_new(&options);
+        frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
+        frame->tso_segsz = LARGE_MSS;
+        assert_int_equal(tx->tx(tx, &frame, 1), 1);
+        assert_non_null(frame = receive(rx));
+        external += RTE_MBUF_HAS_EXTBUF(frame) != 0;
+        assert_int_equal(write(h.pipe[1], &frame, sizeof(frame)), sizeof(frame));
+    }
+    port_close(b);
+    close(h.pipe[1]);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    close(h.pipe[0]);
+    assert_int_equal(h.frames, FRAMES);
+    assert_int_equal(h.damaged, 0);
+    assert_true(external > TAP_RX_BUFFERS); /* freed buffers were reused */
+    bridge_end(a, NULL);
+}
+
 /* The kernel segments for a receiver without offloads, starting from the sender's partial checksum.
  */
 static void test_a_port_with_faults_has_wire_frames(void **state)
@@ -613,6 +677,7 @@ int main(void)
         cmocka_unit_test(test_node_to_node),
         cmocka_unit_test(test_large_segments_cross_a_bridge),
         cmocka_unit_test(test_more_large_segments_are_held_than_there_are_buffers),
+        cmocka_unit_test(test_another_thread_frees_large_segments),
         cmocka_unit_test(test_a_port_with_faults_has_wire_frames),
         cmocka_unit_test(test_capture_secondary_has_wire_frames),
         cmocka_unit_test(test_a_persistent_interface_is_left_without_offloads),
