@@ -4,7 +4,11 @@
 # The server has core 0 and the client core 1. Rates count the bytes of the values, and all bytes of testpmd's frames.
 # vhost: slotwire-loadgen on virtio-user, 16 connections with 64 KB or one request in flight each. testpmd sends
 #   1,514-byte frames in the same direction, from txonly to rxonly; it neither writes nor reads their payload.
-# tap: valkey-benchmark, 50 connections with one request in flight each. Valkey runs behind a veth pair.
+#   A SET also has to store its value. "copy" is the rate of memcpy() into a working set of the same size, and "limit"
+#   is the ratio that a server would reach if it did only testpmd's work and that copy: copy / (copy + testpmd).
+# tap: valkey-benchmark, 50 connections with one request in flight each. Valkey runs behind a veth pair. The servers
+#   take turns, and a ratio compares two consecutive runs.
+# Figures are medians of ROUNDS runs, by default 3 on vhost and 7 on TAP. "range" is the lowest and highest ratio.
 # VALKEY is the path of valkey-server; by default it is taken from PATH or installed from conda-forge.
 # shellcheck disable=SC2154  # scripts/bench defines root, build_dir and node_binary
 # shellcheck source=bench/lib.sh
@@ -14,7 +18,7 @@ read -ra ports <<< "${PORTS:-vhost tap}"
 read -ra sizes <<< "${SIZES:-512 4096 16384 65536 262144 1048576}"
 read -ra modes <<< "${MODES:-plain tls}"
 read -ra commands <<< "${COMMANDS:-get set}"
-rounds=${ROUNDS:-1} seconds=${SECONDS_PER_RUN:-0.4} data_mb=${DATA_MB:-64} valkey=${VALKEY:-}
+rounds=${ROUNDS:-} seconds=${SECONDS_PER_RUN:-0.25} data_mb=${DATA_MB:-64} valkey=${VALKEY:-}
 socket=$work/vhost.sock
 client_ns=swlarge-$$ server_ns=swlarge-$$-valkey
 
@@ -25,7 +29,10 @@ common=(--port 6379 --tls-port 7000 --tls-cert-file "$work/tls/node.crt" --tls-k
 keys_of() { local keys=$(((data_mb << 20) / $1)); echo $((keys > 10000 ? 10000 : keys < 1 ? 1 : keys)); }
 gbits() { awk -v rate="$1" -v bytes="$2" 'BEGIN {printf "%.2f\n", rate * bytes * 8 / 1e9}'; }
 record() { echo "$1 $2" >> "$work/rounds"; }
-of_rounds() { awk -v m="$1" '$1 == m {print $2}' "$work/rounds" | median | awk '{printf "%.2f", $1}'; }
+runs() { awk -v m="$1" '$1 == m {print $2}' "$work/rounds"; }
+of_rounds() { runs "$1" | median | awk '{printf "%.2f", $1}'; }
+range_of() { runs "$1" | range; }
+latest() { runs "$1" | tail -n 1; }
 wait_socket() { for ((i = 0; i < 200; i++)); do [ -S "$1" ] && return; sleep 0.05; done; die "$1 was not created"; }
 
 # each FUNCTION SIZE: calls FUNCTION SIZE COMMAND MODE for all commands and modes.
@@ -71,6 +78,14 @@ vhost_run() { # SIZE COMMAND MODE
   loadgen "$1" "${options[@]}"
   [ "$2" = set ] || [ "$(result received)" -ge $(($(result answered) * $1)) ] || die "GET missed keys"
   record "vhost_$2_$3_$1" "$(gbits "$(result requests)" "$1")"
+  record "ratio_vhost_$2_$3_$1" "$(ratio "$(latest "vhost_$2_$3_$1")" "$(latest "testpmd_$2")")"
+}
+
+copy_run() { # SIZE
+  local copy
+  copy=$(taskset -c 0 "$build_dir/bench/copy-bench" "$1" "$(keys_of "$1")" 0.1)
+  record "copy_$1" "$copy"
+  record "ratio_limit_$1" "$(ratio "$copy" "$(awk "BEGIN {print $copy + $(latest testpmd_set)}")")"
 }
 
 vhost_round() {
@@ -84,12 +99,21 @@ vhost_round() {
   done
   stop_last
   rm -f "$socket"
+  [[ " ${commands[*]} " != *" set "* ]] || for size in "${sizes[@]}"; do copy_run "$size"; done
+}
+
+vhost_measure() {
+  local round
+  need_hugepages 320
+  for ((round = 0; round < ${rounds:-3}; round++)); do vhost_round; done
+  printf '\n%-20s %9s %9s %6s %10s %7s %6s\n' "vhost, Gbit/s" slotwire testpmd ratio range copy limit
 }
 
 vhost_row() {
-  local node pmd
-  node=$(of_rounds "vhost_$2_$3_$1") pmd=$(of_rounds "testpmd_$2")
-  printf '%8s %-4s %-6s %9s %9s %6s\n' "$@" "$node" "$pmd" "$(ratio "$node" "$pmd")"
+  printf '%8s %-4s %-6s %9s %9s %6s %10s' "$@" "$(of_rounds "vhost_$2_$3_$1")" "$(of_rounds "testpmd_$2")" \
+    "$(of_rounds "ratio_vhost_$2_$3_$1")" "$(range_of "ratio_vhost_$2_$3_$1")"
+  [ "$2 $3" != "set plain" ] || printf ' %7s %6s' "$(of_rounds "copy_$1")" "$(of_rounds "ratio_limit_$1")"
+  echo
 }
 
 # ---- TAP ----
@@ -115,47 +139,44 @@ benchmark() { # HOST SIZE OPTION...: prints requests per second
 }
 
 tap_run() { # SIZE COMMAND MODE
-  local options node other bytes_per_s=1.5e9
-  [ "$3" = plain ] || bytes_per_s=0.5e9
+  local options node other round bytes_per_s=2.5e9
+  [ "$3" = plain ] || bytes_per_s=0.7e9
   # valkey-benchmark measures only whole seconds, so estimate the number of requests.
   options=(-t "$2" -n "$(awk "BEGIN {printf \"%.0f\", 100 + $seconds / (2e-5 + $1 / $bytes_per_s)}")")
   [ "$3" = plain ] || options+=(--tls --insecure -p 7000)
-  node=$(benchmark 10.77.0.1 "$1" "${options[@]}")
-  other=$(benchmark 10.78.0.1 "$1" "${options[@]}")
-  record "tap_$2_$3_$1" "$(gbits "$node" "$1")"
-  record "valkey_$2_$3_$1" "$(gbits "$other" "$1")"
-  record "ratio_tap_$2_$3_$1" "$(ratio "$node" "$other")"
-}
-
-tap_round() {
-  local size host
-  for size in "${sizes[@]}"; do
-    for host in 10.77.0.1 10.78.0.1; do
-      benchmark $host "$size" -t set --sequential -n "$(keys_of "$size")" > /dev/null
-    done
-    each tap_run "$size"
+  for ((round = 0; round < ${rounds:-7}; round++)); do
+    ((round % 2 == 0)) || other=$(benchmark 10.78.0.1 "$1" "${options[@]}")
+    node=$(benchmark 10.77.0.1 "$1" "${options[@]}")
+    ((round % 2 == 1)) || other=$(benchmark 10.78.0.1 "$1" "${options[@]}")
+    record "tap_$2_$3_$1" "$(gbits "$node" "$1")"
+    record "valkey_$2_$3_$1" "$(gbits "$other" "$1")"
+    record "ratio_tap_$2_$3_$1" "$(ratio "$node" "$other")"
   done
 }
 
+tap_measure() {
+  local size host
+  tap_start
+  for size in "${sizes[@]}"; do
+    for host in 10.77.0.1 10.78.0.1; do
+      # Every key is written three times, so that the heap has grown before the measured runs.
+      benchmark "$host" "$size" -t set --sequential -n $((3 * $(keys_of "$size"))) > /dev/null
+    done
+    each tap_run "$size"
+  done
+  stop_last; stop_last
+  printf '\n%-20s %9s %9s %6s %10s\n' "TAP, Gbit/s" slotwire Valkey ratio range
+}
+
 tap_row() {
-  printf '%8s %-4s %-6s %9s %9s %6s\n' "$@" "$(of_rounds "tap_$2_$3_$1")" "$(of_rounds "valkey_$2_$3_$1")" \
-    "$(of_rounds "ratio_tap_$2_$3_$1")"
+  printf '%8s %-4s %-6s %9s %9s %6s %10s\n' "$@" "$(of_rounds "tap_$2_$3_$1")" "$(of_rounds "valkey_$2_$3_$1")" \
+    "$(of_rounds "ratio_tap_$2_$3_$1")" "$(range_of "ratio_tap_$2_$3_$1")"
 }
 
 for port in "${ports[@]}"; do
+  [[ $port =~ ^(vhost|tap)$ ]] || die "PORTS: expected vhost or tap, not '$port'"
   say "Measuring on $port ..."
-  case $port in
-    vhost) need_hugepages 320 ;;
-    tap) tap_start ;;
-    *) die "PORTS: expected vhost or tap, not '$port'" ;;
-  esac
-  for ((r = 1; r <= rounds; r++)); do "${port}_round"; done
-  if [ "$port" = vhost ]; then
-    printf '\n%-20s %9s %9s %6s\n' "vhost, Gbit/s" slotwire testpmd ratio
-  else
-    stop_last; stop_last
-    printf '\n%-20s %9s %9s %6s\n' "TAP, Gbit/s" slotwire Valkey ratio
-  fi
+  "${port}_measure"
   for size in "${sizes[@]}"; do each "${port}_row" "$size"; done
   say
 done

@@ -45,6 +45,7 @@ find_valkey() {
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN {printf "%.2f", (b > 0 ? a / b : 0)}'; }
 figure() { printf '%s %s %s %s\n' "$name" "$1" "$2" "$3"; }
 median() { sort -n | awk '{v[NR] = $1} END {print NR % 2 ? v[(NR + 1) / 2] : (v[NR / 2] + v[NR / 2 + 1]) / 2}'; }
+range() { sort -n | awk 'NR == 1 {low = $1} {high = $1} END {print low "-" high}'; }
 
 wait_ping() { # host port [command prefix...]
   local host=$1 port=$2; shift 2

@@ -8,7 +8,7 @@
 # shellcheck source=bench/lib.sh
 . "$root/bench/lib.sh"
 
-only=${ONLY:-.} rounds=${ROUNDS:-5} scale=${SCALE:-100} connections=${CONNECTIONS:-50}
+only=${ONLY:-.} rounds=${ROUNDS:-9} scale=${SCALE:-100} connections=${CONNECTIONS:-50}
 against=${AGAINST:-} valkey=${VALKEY:-} extra=${EXTRA:-}
 # Value size, pipeline depth, keys, requests per round.
 loads=('32 1 10000 25000' '32 16 10000 240000' '16384 1 500 12000' '262144 1 50 1500')
@@ -47,12 +47,15 @@ fill() {
   done
 }
 
-# measure ROW SOCKET ARGUMENT...: the servers take turns, because the machine's speed drifts.
+# measure ROW SOCKET ARGUMENT...: the servers take turns in rotating order, because the machine's speed drifts.
 measure() {
-  local row=$1 round server
+  local row=$1 round turn server
   declare -A rates
   for ((round = 0; round < rounds; round++)); do
-    for server in "${servers[@]}"; do rates[$server]=$(rate "$server" "${@:2}"); done
+    for ((turn = 0; turn < ${#servers[@]}; turn++)); do
+      server=${servers[(round + turn) % ${#servers[@]}]}
+      rates[$server]=$(rate "$server" "${@:2}")
+    done
     for server in "${servers[@]}"; do
       echo "${rates[$server]}" >> "$work/$row.$server"
       printf '%s\n' "$(ratio "${rates[slotwire]}" "${rates[$server]}")" >> "$work/$row.$server.ratio"
@@ -60,7 +63,8 @@ measure() {
   done
   printf '%-20s %10.0f' "$row" "$(median < "$work/$row.slotwire")"
   for server in "${servers[@]:1}"; do
-    printf ' %10.0f %6.2f' "$(median < "$work/$row.$server")" "$(median < "$work/$row.$server.ratio")"
+    printf ' %10.0f %6.2f %10s' "$(median < "$work/$row.$server")" "$(median < "$work/$row.$server.ratio")" \
+      "$(range < "$work/$row.$server.ratio")"
   done
   echo
   rows+=("$row")
@@ -75,7 +79,7 @@ ip -n "$ns" link set lo up
 for server in "${servers[@]}"; do server_start "$server"; done
 
 printf '%-20s %10s' requests/s slotwire
-for server in "${servers[@]:1}"; do printf ' %10s %6s' "$server" ratio; done
+for server in "${servers[@]:1}"; do printf ' %10s %6s %10s' "$server" ratio range; done
 echo
 for load in "${loads[@]}"; do
   read -r bytes pipeline keys requests <<< "$load"

@@ -13,6 +13,7 @@ executable('keyspace-bench', 'keyspace_bench.c', link_args: lto_link_args,
 executable('slotwire-ping-probe', 'ping_probe.c', dependencies: common_dep,
   link_with: histogram)
 executable('slotwire-tls-load', 'tls_load.c', dependencies: common_dep)
+executable('copy-bench', 'copy_bench.c', dependencies: common_dep)
 executable('view-bench', 'view_bench.c', link_args: lto_link_args, dependencies: common_dep)
 # Without LTO: most of the node is in them, and each would take as long to link as the node itself.
 executable('rdb-load-bench', 'rdb_load_bench.c', dependencies: persistence_dep)
