@@ -1,6 +1,7 @@
 #include "ethdev_setup.h"
 #include <errno.h>
 #include <limits.h>
+#include <net/if.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,9 @@
 #include <unistd.h>
 #include <rte_dev.h>
 #include <rte_ethdev.h>
+#include "capabilities.h"
 #include "check.h"
+#include "dpdk_ioctl.h"
 #include "dpdk_log.h"
 #include "eal_args.h"
 #include "ethdev_error.h"
@@ -16,6 +19,7 @@
 #include "ethdev_tap.h"
 #include "log.h"
 #include "port_device.h"
+#include "port_privileges.h"
 #include "port_probe.h"
 
 static bool mac_choose(struct ethdev_port *port, const struct port_options *options, char *err)
@@ -130,15 +134,38 @@ static bool plug(struct ethdev_port *port, char *err)
     return true;
 }
 
-/* af_xdp locks all packet buffers. Where it must not, the driver only says that it failed. */
-static bool start(struct ethdev_port *port, char *err)
+/* af_xdp locks all packet buffers. */
+static size_t pools_locked_bytes(const struct ethdev_port *port)
 {
     const struct eal *eal = &port->eal;
     size_t page = eal->hugepages ? eal->hugepage_size_bytes : (size_t)getpagesize();
-    size_t locked =
-        port->spec.kind == PORT_KIND_AF_XDP
-            ? eal_pools_bytes(port->queue_count, eal->packet_buffers, eal->data_room_bytes, page)
-            : 0;
+    if (port->spec.kind != PORT_KIND_AF_XDP)
+        return 0;
+    return eal_pools_bytes(port->queue_count, eal->packet_buffers, eal->data_room_bytes, page);
+}
+
+static bool privileges_suffice(const struct ethdev_port *port, char *err)
+{
+    char remedy[320];
+    const struct port_device device = {.queue_count = port->queue_count, .mtu = port->info.mtu};
+    if (port->kind->netdev && if_nametoindex(port->spec.target) == 0)
+        return true; /* port_probe() reports it */
+    uint64_t missing = port_privileges_missing(&port->spec, device.mtu);
+    if (missing == 0) {
+        if (port->spec.kind == PORT_KIND_TAP || port->spec.kind == PORT_KIND_AF_PACKET)
+            dpdk_ioctl_assume_configured(port->spec.target);
+        return true;
+    }
+    if (!memory_locks(port_spec_locked_bytes(&port->spec, &device) + pools_locked_bytes(port)))
+        missing |= CAPABILITY(CAP_IPC_LOCK);
+    port_privileges_explain(&port->spec, device.mtu, missing, remedy, sizeof(remedy));
+    return ethdev_fail(port, err, "missing capabilities", remedy);
+}
+
+/* If af_xdp may not lock the packet buffers, the driver only says that it failed. */
+static bool start(struct ethdev_port *port, char *err)
+{
+    size_t locked = pools_locked_bytes(port);
     if (ethdev_start(port, err))
         return true;
     return !memory_locks(locked) &&
@@ -210,8 +237,8 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
     for (int i = 0; i < eal->lcore_count; i++)
         ethdev_queue_init(&port->queue[i], port, (uint16_t)i);
     dpdk_log_collect();
-    bool up = mac_choose(port, options, err) && port_probe(spec, options->mtu, err) &&
-              bring_up(port, err);
+    bool up = mac_choose(port, options, err) && privileges_suffice(port, err) &&
+              port_probe(spec, options->mtu, err) && bring_up(port, err);
     dpdk_log_collected(ignored, sizeof(ignored));
     if (up && port->kind->netdev && options->ip != NULL &&
         port_address_shared(spec->target, options->ip))

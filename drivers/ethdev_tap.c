@@ -1,5 +1,9 @@
 #include "ethdev_tap.h"
 #include <errno.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
 #include <rte_ethdev.h>
 #include <rte_mbuf.h>
 
@@ -7,7 +11,12 @@
 
 int ethdev_tap_prepare(const struct ethdev_port *port)
 {
-    return tap_open_detached(port->spec.target, !port->eal.capture_secondary);
+    bool creates = if_nametoindex(port->spec.target) == 0;
+    int fd = tap_open_detached(port->spec.target, !port->eal.capture_secondary);
+    /* Any local user may attach a queue to a TAP interface that has no owner. */
+    if (fd >= 0 && creates)
+        (void)ioctl(fd, TUNSETOWNER, (unsigned long)geteuid());
+    return fd;
 }
 
 static uint16_t frames_send(void *arg, struct rte_mbuf **frames, uint16_t count)

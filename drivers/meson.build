@@ -3,6 +3,7 @@ inc_drivers = include_directories('.')
 
 # Workarounds for defects in DPDK, which replace these functions at link time.
 dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait'] # dpdk_intr.c
+dpdk_wraps += 'ioctl' # dpdk_ioctl.c
 dpdk_workarounds = []
 if dpdk.version().version_compare('<24.07')
   dpdk_workarounds += 'dpdk_af_xdp.c'
@@ -14,7 +15,7 @@ drivers_lib = static_library('drivers', dpdk_workarounds,
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
-  'report.c', 'rss_hash.c', 'tx_stage.c',
+  'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c',
   include_directories: inc_drivers,
   dependencies: [common_dep, dpdk_headers])
 

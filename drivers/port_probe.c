@@ -80,7 +80,8 @@ static bool probe_tap(const struct port_spec *spec, char *err)
         return true;
     if (error == EPERM || error == EACCES)
         return fail(err, spec,
-                    "no permission to create a TAP interface: run as root or with CAP_NET_ADMIN");
+                    "no permission to create the TAP interface, or it belongs to another user: "
+                    "run as root or with CAP_NET_ADMIN");
     if (error == EBUSY)
         return fail(err, spec, "another process uses this interface: choose another name");
     if (error == EINVAL)
@@ -227,12 +228,16 @@ static bool is_in_use(const struct port_spec *spec)
     return spec->server && doctor_socket_used(spec->target);
 }
 
-void port_await(const struct port_spec *spec)
+bool port_await(const struct port_spec *spec)
 {
     unsigned waited_ms = 0;
     port_standby_dismiss(spec);
-    while (is_in_use(spec) && startup_retry_wait(&waited_ms))
+    while (is_in_use(spec)) {
+        if (!startup_retry_wait(&waited_ms))
+            return false;
         port_standby_dismiss(spec);
+    }
+    return true;
 }
 
 bool port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE])

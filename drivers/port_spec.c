@@ -102,6 +102,19 @@ static bool pci_address_write(char target[PORT_SPEC_TARGET_SIZE])
     return true;
 }
 
+/* Replaces env:NAME by the first address in that variable, which Kubernetes' SR-IOV device plugin
+ * sets to a comma-separated list. Returns false if the variable is not set. */
+static bool pci_variable_expand(char target[PORT_SPEC_TARGET_SIZE])
+{
+    static const char prefix[] = "env:";
+    if (strncmp(target, prefix, strlen(prefix)) != 0)
+        return true;
+    const char *value = getenv(target + strlen(prefix));
+    if (value != NULL)
+        snprintf(target, PORT_SPEC_TARGET_SIZE, "%.*s", (int)strcspn(value, ","), value);
+    return value != NULL;
+}
+
 /* As sysfs has it; lower case. */
 static bool uuid_valid(const char *text)
 {
@@ -126,6 +139,8 @@ static const char *target_fault(enum port_kind kind, char target[PORT_SPEC_TARGE
         return "an interface name has at most 15 characters";
     if (is_interface(kind) && strchr(target, '/') != NULL)
         return "an interface name must not contain a slash";
+    if (kind == PORT_KIND_PCI && !pci_variable_expand(target))
+        return "the environment variable is not set";
     if (kind == PORT_KIND_PCI && !pci_address_write(target))
         return "expected a PCI address such as 0000:3b:00.1 (slotwire doctor lists them)";
     if (kind == PORT_KIND_VMBUS && !uuid_valid(target))
@@ -163,6 +178,10 @@ static bool option_parse(struct port_spec *spec, struct slice word)
     }
     if (spec->kind == PORT_KIND_VHOST && slice_equal(word, slice_str("client"))) {
         spec->server = false;
+        return true;
+    }
+    if (spec->kind == PORT_KIND_TAP && slice_equal(word, slice_str("persist"))) {
+        spec->persist = true;
         return true;
     }
     if (spec->kind != PORT_KIND_MEMIF || word.len <= id_len || word.len > id_len + 8 ||
@@ -285,7 +304,7 @@ bool port_spec_devargs(const struct port_spec *spec, const struct port_device *d
     snprintf(mac, sizeof(mac), "%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4], m[5]);
     switch (spec->kind) {
     case PORT_KIND_TAP:
-        len = snprintf(out, size, "iface=%s", spec->target);
+        len = snprintf(out, size, "iface=%s%s", spec->target, spec->persist ? ",persist" : "");
         break;
     case PORT_KIND_AF_PACKET:
         len = devargs_af_packet(spec, device, out, size);

@@ -1,4 +1,5 @@
-/* The text of the nic directive, and the table of port kinds. Pure. */
+/* The text of the nic directive, and the table of port kinds. Pure, except that pci:env:NAME reads
+ * the environment. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -52,6 +53,7 @@ struct port_spec {
     char target[PORT_SPEC_TARGET_SIZE]; /* interface, socket path, PCI address or UUID */
     char args[PORT_SPEC_ARGS_SIZE];     /* key=value,... for the driver of a device, or "" */
     bool server;                        /* makes the socket instead of connecting to it */
+    bool persist;                       /* tap only: the interface outlives the node */
     uint32_t id;                        /* memif only */
 };
 

@@ -18,10 +18,12 @@
 #include "machine_capture.h"
 #include "machine_info.h"
 #include "object.h"
+#include "port_privileges.h"
 #include "port_probe.h"
 #include "port_spec.h"
 #include "rates.h"
 #include "reset_guard.h"
+#include "resources.h"
 #include "rng.h"
 #include "role.h"
 #include "table.h"
@@ -215,6 +217,7 @@ void machine_guard(const struct config *c)
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
         return; /* said when the machine is built */
+    port_privileges_reduce(&options.port, (uint16_t)c->mtu);
     options.engines = (unsigned)lcores;
     reset_guard_begin(&options);
 }
@@ -312,6 +315,8 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     random_secret(rss_key, sizeof(rss_key));
     struct eal_options eal = eal_options_from(c);
     struct port_options port = port_options_from(c, rss_key);
+    eal.lcores = resources_claim_cpus(c->lcores, c->nic);
+    resources_check_maxmemory(c->maxmemory_bytes);
     machine_name_node(m);
     if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
         return false;

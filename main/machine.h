@@ -38,8 +38,8 @@ bool machine_check(const struct config *config, char err[MACHINE_ERROR_SIZE]);
 /* Of one that passed the check: tells what is possible, but is perhaps not what was meant. */
 void machine_warn(const struct config *config, void (*tell)(void *arg, const char *warning),
                   void *arg);
-/* Before any other thread: the process that resets the connections when this one dies
- * (reset_guard.h). */
+/* Drops the capabilities that the port does not need, and forks the guard (reset_guard.h). Call it
+ * before any other thread starts. */
 void machine_guard(const struct config *config);
 /* Builds everything from the published configuration; false: err says what is missing and what to
  * do. */

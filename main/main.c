@@ -36,6 +36,7 @@
 #include "reload_aof.h"
 #include "replication_host.h"
 #include "reset_guard.h"
+#include "resources.h"
 #include "rng.h"
 #include "script_running.h"
 #include "start_guard.h"
@@ -196,6 +197,7 @@ static void warn_of_new_lockout(struct run *run)
 static void on_configured(void *arg)
 {
     warn_of_new_lockout(arg);
+    resources_check_maxmemory(config_get()->maxmemory_bytes);
     machine_addresses_follow(((struct run *)arg)->machine);
 }
 
@@ -227,6 +229,15 @@ static bool on_stopped(void *arg)
     return stopped;
 }
 
+/* A long script is not a hang: SCRIPT KILL can end it without the data loss of a restart. */
+static bool is_hung(struct run *run)
+{
+    bool stalled = false;
+    for (unsigned i = 0; i < run->machine->lcore_count; i++)
+        stalled |= run->machine->heart_stopped[i];
+    return stalled && run->serves && !run->saves_last && !script_running_any(&run->machine->node);
+}
+
 static void on_tick(void *arg, uint64_t now_us)
 {
     struct run *run = arg;
@@ -234,6 +245,8 @@ static void on_tick(void *arg, uint64_t now_us)
     reload_aof_tick(&run->reload, now_us);
     crash_report_configuration(config_get());
     warn_of_new_lockout(run);
+    if (!is_hung(run))
+        supervisor_alive(now_us);
     if (!run->serves || run->saves_last)
         supervisor_busy(now_us, run->serves ? "Saving the data" : "Loading the data");
     else

@@ -1,7 +1,7 @@
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
   command: [find_program('write_commit'), meson.project_source_root(), '@OUTPUT@'])
-slotwire = executable('slotwire', commit_source, 'main.c', 'cluster_host.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
-  'reset_guard.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
+slotwire = executable('slotwire', commit_source, 'main.c', 'cgroup_limits.c', 'cluster_host.c', 'cpu_claims.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
+  'reset_guard.c', 'resources.c', 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
   dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
                  commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
   link_args: lto_link_args, install: true)
@@ -16,6 +16,9 @@ if cmocka.found()
   test('main/crash_report',
     executable('crash_report_test', 'crash_report_test.c', 'crash_report.c', 'stack_symbols.c',
       dependencies: [common_dep, cmocka], link_with: test_folder_lib),
+    suite: 'unit')
+  test('main/resources',
+    executable('resources_test', 'resources_test.c', 'cgroup_limits.c', 'cpu_claims.c', dependencies: cmocka),
     suite: 'unit')
   test('main/start_guard',
     executable('start_guard_test', 'start_guard_test.c', 'start_guard.c',
@@ -32,6 +35,8 @@ if cmocka.found()
   test('main/doctor_vm', find_program('doctor_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/refusals', find_program('refusals_test.sh'), args: slotwire, suite: 'unit')
   test('main/version', find_program('version_test.sh'), args: [slotwire, meson.project_version()], suite: 'unit')
+  test('main/unprivileged', find_program('unprivileged_test.sh'), args: slotwire, suite: 'lab', timeout: 300)
+  test('main/unprivileged_vm', find_program('unprivileged_vm_test.sh'), args: slotwire, suite: 'vm', is_parallel: false)
   test('main/lockout', find_program('lockout_test.sh'), args: slotwire, suite: 'unit')
 endif
 

@@ -146,6 +146,10 @@ rm b.conf
 # Without a pid file it starts as well, and the check says so.
 "$node" --test-config a.conf --pidfile /no/such/folder/pid | grep -q "can't write pidfile '/no/such/folder/pid': No such" ||
   { echo "FAILED: a pidfile without a folder"; failed=1; }
+refused "the environment variable is not set" --test-config a.conf --nic pci:env:SLOTWIRE_UNSET
+DEVICES=eth0 refused "expected a PCI address" --test-config a.conf --nic pci:env:DEVICES
+DEVICES=0000:ff:1f.7,0000:ff:1f.6 "$node" doctor a.conf --nic pci:env:DEVICES | grep -q "no device 0000:ff:1f.7" ||
+  { echo "FAILED: pci:env:NAME"; failed=1; }
 "$node" --help | grep -q maxmemory || { echo "FAILED: --help"; failed=1; }
 [[ $("$node" --help) == *"Values: no yes clients"* ]] || { echo "FAILED: --help lists no enum values"; failed=1; }
 "$node" --version | grep -q slotwire || { echo "FAILED: --version"; failed=1; }

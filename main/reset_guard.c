@@ -13,6 +13,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include "capabilities.h"
 #include "clock.h"
 #include "orphan_file.h"
 #include "log.h"
@@ -63,6 +64,16 @@ void *reset_guard_pool(unsigned engine)
 }
 
 /* ---- in the guard ---- */
+
+/* The guard parses frames from the network, and needs no capability for the descriptors that the
+ * node passes. Only root's access to a `dir` of another user is kept, for the orphan file. */
+static void privileges_drop(void)
+{
+    char dir[PATH_MAX];
+    bool writable = getcwd(dir, sizeof(dir)) != NULL && capabilities_needless_for_writing(dir);
+    (void)capabilities_keep(writable ? 0 : CAPABILITY(CAP_DAC_OVERRIDE));
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+}
 
 /* Detaches from the node's terminal, log, listening sockets and working directory. */
 static void detach(void)
@@ -223,6 +234,7 @@ static _Noreturn void guard_run(void)
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
+    privileges_drop();
     detach();
     name_set();
     int fds[HANDED_MAX], count = handover_await(fds);

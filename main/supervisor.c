@@ -16,6 +16,8 @@ static struct {
     struct sockaddr_un address;
     socklen_t address_len; /* 0: not supervised */
     unsigned long busy_sent_us;
+    unsigned long alive_interval_us; /* 0: no watchdog */
+    unsigned long alive_due_us;
 } supervisor;
 
 /* Returns false unless path starts with '/', or with '@' for an abstract socket name. */
@@ -46,12 +48,24 @@ static void notify(const char *state)
         close(fd);
 }
 
+/* Returns the watchdog's timeout, or 0 if there is none for this process (sd_watchdog_enabled(3)).
+ */
+static unsigned long watchdog_timeout_us(void)
+{
+    const char *timeout = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");
+    if (timeout == NULL || (pid != NULL && strtol(pid, NULL, 10) != getpid()))
+        return 0;
+    return strtoul(timeout, NULL, 10);
+}
+
 bool supervisor_begin(int mode, char note[SUPERVISOR_NOTE_SIZE])
 {
     const char *path = getenv("NOTIFY_SOCKET");
     note[0] = '\0';
     supervisor.address_len = 0;
     supervisor.busy_sent_us = 0;
+    supervisor.alive_interval_us = watchdog_timeout_us() / 4;
+    supervisor.alive_due_us = 0;
     if (mode == SUPERVISED_UPSTART)
         snprintf(note, SUPERVISOR_NOTE_SIZE,
                  "supervised upstart: upstart is not supported and will not be notified");
@@ -89,6 +103,14 @@ void supervisor_busy(unsigned long now_us, const char *status)
     supervisor.busy_sent_us = now_us;
     snprintf(text, sizeof(text), "EXTEND_TIMEOUT_USEC=%d\nSTATUS=%s", BUSY_LASTS_US, status);
     notify(text);
+}
+
+void supervisor_alive(unsigned long now_us)
+{
+    if (supervisor.alive_interval_us == 0 || now_us < supervisor.alive_due_us)
+        return;
+    supervisor.alive_due_us = now_us + supervisor.alive_interval_us;
+    notify("WATCHDOG=1");
 }
 
 void supervisor_stopping(void)

@@ -17,4 +17,7 @@ void supervisor_ready(void);
 void supervisor_busy(unsigned long now_us, const char *status);
 /* Restores the normal status if supervisor_busy() has replaced it. */
 void supervisor_serving(void);
+/* Reports to the unit's watchdog that the node is not hung. It may be called in every loop
+ * iteration and sends four notifications per WatchdogSec, or none without a watchdog. */
+void supervisor_alive(unsigned long now_us);
 void supervisor_stopping(void);

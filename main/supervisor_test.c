@@ -71,6 +71,31 @@ static void test_notifications(void **state)
     close(fd);
 }
 
+static void test_watchdog(void **state)
+{
+    char name[64], note[SUPERVISOR_NOTE_SIZE];
+    snprintf(name, sizeof(name), "@supervisor_test.%d", getpid());
+    int fd = supervisor_open(name);
+    setenv("WATCHDOG_USEC", "4000", 1);
+    assert_true(supervisor_begin(SUPERVISED_SYSTEMD, note));
+    supervisor_alive(5000);
+    expect(fd, "WATCHDOG=1");
+    supervisor_alive(5999);
+    expect_nothing(fd);
+    supervisor_alive(6000);
+    expect(fd, "WATCHDOG=1");
+    setenv("WATCHDOG_PID", "-1", 1); /* the watchdog of another process */
+    assert_true(supervisor_begin(SUPERVISED_SYSTEMD, note));
+    supervisor_alive(9000);
+    expect_nothing(fd);
+    unsetenv("WATCHDOG_PID");
+    unsetenv("WATCHDOG_USEC");
+    assert_true(supervisor_begin(SUPERVISED_SYSTEMD, note));
+    supervisor_alive(9000);
+    expect_nothing(fd);
+    close(fd);
+}
+
 static void test_without_a_supervisor(void **state)
 {
     char name[64], note[SUPERVISOR_NOTE_SIZE];
@@ -98,6 +123,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_notifications),
+        cmocka_unit_test(test_watchdog),
         cmocka_unit_test(test_without_a_supervisor),
     };
     return cmocka_run_group_tests_name("supervisor", tests, NULL, NULL);

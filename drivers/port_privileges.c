@@ -1,0 +1,132 @@
+#include "port_privileges.h"
+#include <errno.h>
+#include <linux/if_tun.h>
+#include <net/if.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+#include <rte_version.h>
+#include "capabilities.h"
+#include "check.h"
+#include "log.h"
+#include "port_device.h"
+#include "port_probe.h"
+#include "port_tap.h"
+
+#define NET_ADMIN CAPABILITY(CAP_NET_ADMIN)
+#define NET_RAW CAPABILITY(CAP_NET_RAW)
+#define SYS_ADMIN CAPABILITY(CAP_SYS_ADMIN)
+
+/* From 25.11, the TAP driver configures the interface through netlink, bypassing dpdk_ioctl.h. */
+#define TAP_ALWAYS_NEEDS_ADMIN (RTE_VERSION >= RTE_VERSION_NUM(25, 11, 0, 0))
+
+static bool interface_ioctl(const struct port_spec *spec, unsigned long code, struct ifreq *request)
+{
+    memcpy(request->ifr_name, spec->target, IFNAMSIZ);
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    bool done = fd >= 0 && ioctl(fd, code, request) == 0;
+    if (fd >= 0)
+        close(fd);
+    return done;
+}
+
+static bool interface_is_up(const struct port_spec *spec)
+{
+    struct ifreq request = {0};
+    return interface_ioctl(spec, SIOCGIFFLAGS, &request) && (request.ifr_flags & IFF_UP) != 0;
+}
+
+static bool tap_is_configured(const struct port_spec *spec, uint16_t mtu)
+{
+    struct ifreq request = {0};
+    return !TAP_ALWAYS_NEEDS_ADMIN && interface_is_up(spec) &&
+           interface_ioctl(spec, SIOCGIFMTU, &request) && request.ifr_mtu == mtu;
+}
+
+static uint64_t needed(const struct port_spec *spec, uint16_t mtu)
+{
+    switch (spec->kind) {
+    case PORT_KIND_TAP:
+        return tap_is_configured(spec, mtu) ? 0 : NET_ADMIN;
+    case PORT_KIND_AF_PACKET:
+        return NET_RAW | (interface_is_up(spec) ? 0 : NET_ADMIN);
+    case PORT_KIND_AF_XDP:
+        /* libxdp looks up BPF maps by ID, for which CAP_BPF is not enough. */
+        return NET_RAW | NET_ADMIN | SYS_ADMIN;
+    default:
+        return 0;
+    }
+}
+
+uint64_t port_privileges_missing(const struct port_spec *spec, uint16_t mtu)
+{
+    return needed(spec, mtu) & ~capabilities_effective();
+}
+
+void port_privileges_explain(const struct port_spec *spec, uint16_t mtu, uint64_t missing,
+                             char *text, size_t size)
+{
+    static const struct {
+        uint64_t bit;
+        const char *name;
+    } names[] = {{NET_RAW, "CAP_NET_RAW"},
+                 {NET_ADMIN, "CAP_NET_ADMIN"},
+                 {SYS_ADMIN, "CAP_SYS_ADMIN"},
+                 {CAPABILITY(CAP_IPC_LOCK), "CAP_IPC_LOCK (or a higher ulimit -l)"}};
+    char list[128] = "", other[192] = "";
+    for (size_t i = 0, len = 0; i < count_of(names); i++)
+        if (missing & names[i].bit)
+            len += (size_t)snprintf(list + len, sizeof(list) - len, "%s%s", len == 0 ? "" : ", ",
+                                    names[i].name);
+    if (spec->kind == PORT_KIND_TAP && !TAP_ALWAYS_NEEDS_ADMIN)
+        snprintf(other, sizeof(other),
+                 ", or prepare the interface as root: ip tuntap add %.15s mode tap multi_queue "
+                 "user %u; ip link set %.15s mtu %u up",
+                 spec->target, (unsigned)geteuid(), spec->target, mtu);
+    snprintf(text, size, "run as root or with %s%s", list, other);
+}
+
+/* Returns false if the interface could not be configured, or belongs to a running node. */
+static bool tap_persist(const struct port_spec *spec, uint16_t mtu)
+{
+    if (!port_await(spec))
+        return false;
+    struct ifreq size = {.ifr_mtu = mtu}, flags = {0};
+    int fd = tap_open_detached(spec->target, true);
+    if (fd < 0)
+        return false;
+    bool done = ioctl(fd, TUNSETOWNER, (unsigned long)geteuid()) == 0 &&
+                ioctl(fd, TUNSETPERSIST, 1ul) == 0 && interface_ioctl(spec, SIOCSIFMTU, &size) &&
+                interface_ioctl(spec, SIOCGIFFLAGS, &flags);
+    flags.ifr_flags |= IFF_UP;
+    done = done && interface_ioctl(spec, SIOCSIFFLAGS, &flags);
+    close(fd);
+    return done;
+}
+
+static uint64_t superfluous(const struct port_spec *spec, uint16_t mtu)
+{
+    char driver[32];
+    if (port_kind_get(spec->kind)->vdev != NULL)
+        return (NET_ADMIN | NET_RAW | SYS_ADMIN) & ~needed(spec, mtu);
+    /* mlx4, mlx5 and netvsc configure a kernel interface. Without an IOMMU, DPDK needs
+     * CAP_SYS_ADMIN to read physical addresses. */
+    port_device_driver(spec, driver, sizeof(driver));
+    return strcmp(driver, "vfio-pci") == 0 ? NET_ADMIN | NET_RAW : 0;
+}
+
+void port_privileges_reduce(const struct port_spec *spec, uint16_t mtu)
+{
+    uint64_t held = capabilities_effective();
+    bool persists = spec->persist && (held & NET_ADMIN) && tap_persist(spec, mtu);
+    uint64_t dropped = held & superfluous(spec, mtu);
+    /* Another TAP that looks configured may belong to a different user, or be about to vanish with
+     * the previous node. */
+    if (spec->kind == PORT_KIND_TAP && !persists)
+        dropped &= ~NET_ADMIN;
+    if (geteuid() != 0 && dropped != 0 && !capabilities_keep(~dropped))
+        log_warning("Cannot drop the capabilities that the port does not need: %s",
+                    strerror(errno));
+}

@@ -1,0 +1,78 @@
+#include "resources.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+#include "cgroup_limits.h"
+#include "cpu_claims.h"
+#include "eal_args.h"
+#include "log.h"
+
+static void quota_check(int lcores)
+{
+    uint64_t milli_cpus = cgroup_limits_read("").milli_cpus;
+    if (milli_cpus < (uint64_t)lcores * 1000)
+        log_warning("WARNING: the cgroup's CPU quota (cpu.max) is %.2f CPUs, but lcores is %d. "
+                    "Under load the kernel will pause the node: raise the quota or lower lcores",
+                    (double)milli_cpus / 1000, lcores);
+}
+
+/* Replaces the first CPUs of the machine by free ones. It stays on the same NUMA nodes, which have
+ * the NIC and the hugepages. Returns the number of CPUs that are shared. */
+static int free_cpus_choose(int claims, const struct eal_machine *machine, int *cpus, int count)
+{
+    int candidates[EAL_CPUS_MAX], candidate_count = 0;
+    bool used[EAL_NODES_MAX] = {0};
+    for (int i = 0; i < count; i++)
+        used[eal_node_of_cpu(cpus[i])] = true;
+    for (int i = 0; i < machine->cpu_count; i++)
+        if (used[eal_node_of_cpu(machine->cpu[i])])
+            candidates[candidate_count++] = machine->cpu[i];
+    return cpu_claims_choose(claims, candidates, candidate_count, cpus, count);
+}
+
+const char *resources_claim_cpus(const char *lcores, const char *nic)
+{
+    static struct eal_machine machine;
+    static char list[EAL_LCORES_MAX * sizeof("1023-1023,")];
+    int cpus[EAL_LCORES_MAX], shared = 0;
+    eal_machine_look(&machine, nic);
+    int count = eal_lcores_parse(lcores, &machine, cpus, (char[EAL_ERROR_SIZE]){0});
+    int claims = cpu_claims_open();
+    quota_check(count);
+    if (count > 0 && count <= machine.cpu_count && strpbrk(lcores, ",-") == NULL) {
+        shared = free_cpus_choose(claims, &machine, cpus, count);
+        for (int i = 0, len = 0; i < count; i++)
+            len += snprintf(list + len, sizeof(list) - (size_t)len, "%s%d-%d", i == 0 ? "" : ",",
+                            cpus[i], cpus[i]);
+        lcores = list;
+    } else {
+        for (int i = 0; i < count; i++)
+            shared += !cpu_claims_take(claims, cpus[i]);
+    }
+    if (shared > 0)
+        log_warning("Another slotwire node uses the CPU of %d of this node's %d lcores, which "
+                    "raises latency: give each node its own CPUs with the lcores directive",
+                    shared, count);
+    return lcores;
+}
+
+void resources_check_maxmemory(uint64_t maxmemory_bytes)
+{
+    static uint64_t checked_bytes = UINT64_MAX;
+    if (maxmemory_bytes == checked_bytes)
+        return;
+    checked_bytes = maxmemory_bytes;
+    uint64_t machine_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    uint64_t cgroup_bytes = cgroup_limits_read("").memory_bytes;
+    bool limited = cgroup_bytes < machine_bytes;
+    uint64_t bytes = limited ? cgroup_bytes : machine_bytes;
+    /* Client, replication and packet buffers are not counted in maxmemory. */
+    bool fits = maxmemory_bytes == 0 ? !limited : maxmemory_bytes <= bytes / 10 * 9;
+    if (!fits)
+        log_warning("WARNING: maxmemory (%" PRIu64 " MB%s) does not fit %s (%" PRIu64 " MB), so "
+                    "the kernel may kill the node: set maxmemory to about %" PRIu64 "mb",
+                    maxmemory_bytes >> 20, maxmemory_bytes == 0 ? ", no limit" : "",
+                    limited ? "the cgroup's memory.max" : "the machine's memory", bytes >> 20,
+                    (bytes >> 20) * 2 / 3);
+}
