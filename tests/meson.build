@@ -15,6 +15,7 @@ subdir('sim')
 lab_tests = {
   'admin': [files('lab/admin.sh')],
   'asks_for_root': [files('lab/asks_for_root.sh')],
+  'user_lab': [files('lab/user_lab.sh')],
   'capture': [files('lab/capture.sh')],
   'guests': [files('lab/guests.sh')],
   'hardening': [files('lab/hardening.sh')],

@@ -6,7 +6,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 mkdir "$work/scripts" "$work/bin"
-cp "$root/scripts/lib.sh" "$root/scripts/packages.sh" "$root/scripts/lab" "$work/scripts"
+cp "$root/scripts/lib.sh" "$root/scripts/packages.sh" "$root/scripts/lab" "$root/scripts/user_lab.sh" "$work/scripts"
+# scripts/lab needs root only where user namespaces are disabled.
+ln -s /bin/false "$work/bin/unshare"
 failed=0
 
 # as_user TEXT: runs scripts/lab unprivileged, with bin/ first in PATH, and expects TEXT in its output.
