@@ -1,7 +1,7 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
 foreach name : ['acl', 'caching', 'client-caching', 'cluster', 'configuration', 'floating-ips', 'install',
-  'migrating-from-redis', 'nic-setup', 'persistence', 'replication', 'tls']
+  'migrating-from-redis', 'nic-setup', 'persistence', 'replication', 'service', 'tls']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach
 foreach name : ['adding-a-shard', 'backup-and-restore', 'monitoring', 'packet-capture', 'replacing-a-machine',

@@ -10,10 +10,15 @@ fail() { echo "FAIL: $*"; exit 1; }
 install_again() { DESTDIR=$work/tree meson install -C "$build" --no-rebuild > "$work/install.log" || fail "meson install"; }
 install_again
 cd "$work/tree"
-diff - <(find . \( -type f -o -empty \) -printf '%m %P\n' | sort -k 2) << 'T' || fail "other files are installed"
+diff - <(find . \( -type f -o -empty \) -printf '%m %P\n' | LC_ALL=C sort -k 2) << 'T' || fail "other files are installed"
 755 usr/local/bin/slotwire
+644 usr/local/etc/logrotate.d/slotwire
 640 usr/local/etc/slotwire/slotwire.conf
+755 usr/local/lib/slotwire/setup-service
+644 usr/local/lib/slotwire/slotwire-root.service
 644 usr/local/lib/systemd/system/slotwire.service
+644 usr/local/lib/systemd/system/slotwire@.service
+644 usr/local/share/bash-completion/completions/slotwire
 644 usr/local/share/doc/slotwire/LICENSE
 750 var/local/lib/slotwire
 750 var/local/log/slotwire
@@ -24,6 +29,29 @@ binary=$work/tree/usr/local/bin/slotwire config=$work/tree/usr/local/etc/slotwir
 # Redirect the paths into the work directory. A warning about an ignored directive would precede the verdict.
 output=$("$binary" --test-config "$config" --dir "$work" --logfile "$work/log" --unixsocket "$work/socket") || fail "$output"
 [[ $output == "The configuration is fine."* ]] || fail "--test-config printed: $output"
+
+# completes WORD PREVIOUS EXPECTED
+completes() {
+  local COMP_CWORD=2 COMPREPLY=()
+  _slotwire "$binary" "$1" "$2"
+  [ "${COMPREPLY[*]}" = "$3" ] || fail "'$2 $1' completes to '${COMPREPLY[*]}'"
+}
+# shellcheck source=configs/completion.bash
+. "$work/tree/usr/local/share/bash-completion/completions/slotwire"
+completes --maxmemory-po "" --maxmemory-policy
+completes --ver "" --version
+completes "" --tcp-congestion-control "cubic newreno bbr"
+completes n --protected-mode no
+completes "" --dir ""
+
+configs/manual_pages.py "$binary" "$work/man"
+grep -qF 'maxmemory\-policy' "$work/man/man5/slotwire.conf.5" || fail "slotwire.conf(5) lacks the directives"
+
+# --offline exists from systemd 250.
+if [[ $(systemd-analyze --help 2> /dev/null) == *--offline* ]]; then
+  systemd-analyze security --offline=true --threshold=25 "$work/tree/usr/local/lib/systemd/system/slotwire.service" |
+    tail -n 1 || fail "the unit's exposure is above 2.5"
+fi
 
 echo "# mine" >> "$config"
 install_again

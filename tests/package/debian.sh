@@ -1,17 +1,20 @@
 #!/usr/bin/env bash
 # Installs the Debian package and its dependencies on a minimal root file system, runs a node with the packaged
-# configuration, and checks that purging the package leaves no files.
+# configuration, also under systemd, and checks that purging the package leaves no files.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../../scripts/lib.sh"
 
 # A private mount namespace, so that the mounts disappear with this process.
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 work=$(mktemp -d /tmp/slotwire-debian.XXXXXX)
-tree=$work/tree netns=slotwire-package-$$ node=''
+tree=$work/tree netns=slotwire-package-$$ node='' container=''
+# shellcheck source=tests/package/service.sh
+. "$root/tests/package/service.sh"
 finish() {
   local code=$?
   [ $code = 0 ] || tail -n 20 "$work"/*.log "$tree"/var/log/slotwire/*.log 2> /dev/null || true
   [ -z "$node" ] || kill -KILL "$node" 2> /dev/null || true
+  container_stop
   ip netns del "$netns" 2> /dev/null || true
   umount -l "$tree/proc" "$tree/sys" 2> /dev/null || true
   rm -rf --one-file-system "$work"
@@ -24,6 +27,7 @@ inside() { chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONT
 
 "$root/scripts/package" "$work"
 deb=$(basename "$work"/slotwire_*.deb)
+lintian --fail-on error "$work/$deb" || fail "lintian reports errors"
 debootstrap --variant=minbase bookworm "$tree" "$(mirror)" > "$work/debootstrap.log" 2>&1 || fail "debootstrap"
 mount -t proc proc "$tree/proc"
 mount --rbind /sys "$tree/sys"
@@ -43,9 +47,22 @@ dpkg-deb --root-owner-group -Znone --build "$work/earlier" "$tree/earlier.deb" >
 inside dpkg --install /earlier.deb >> "$work/apt.log" 2>&1 || fail "an earlier build cannot be installed"
 inside apt-get install -y --no-install-recommends "/$deb" >> "$work/apt.log" 2>&1 || fail "the upgrade failed"
 inside dpkg --status slotwire | grep -qxF "Version: $version" || fail "apt keeps the earlier build"
-files
+files | grep -v /doc/
 inside slotwire --version
 inside slotwire --test-config /etc/slotwire/slotwire.conf
+
+say "== hardening, manual pages and completion"
+# A binary given by SLOTWIRE_BINARY has the flags of its own build.
+for program in "$tree/usr/bin/slotwire" ${SLOTWIRE_BINARY:+--} "$tree"/usr/lib/slotwire/*/slotwire; do
+  [ "$program" != -- ] || break
+  elf=$(readelf --wide --dynamic --program-headers --dyn-syms "$program")
+  for mark in 'Flags: NOW PIE' GNU_RELRO __stack_chk_fail __snprintf_chk; do
+    [[ $elf == *"$mark"* ]] || fail "$program lacks $mark"
+  done
+done
+zgrep -q 'test\\-config' "$tree/usr/share/man/man1/slotwire.1.gz" || fail "slotwire(1) lacks the options"
+zgrep -q 'maxmemory\\-policy' "$tree/usr/share/man/man5/slotwire.conf.5.gz" || fail "slotwire.conf(5) lacks the directives"
+[[ $(dpkg-deb -f "$work/$deb" Built-Using) == "dpdk (= "*"lua5.1 (= "* ]] || fail "Built-Using"
 
 say "== the baseline binary and the launcher's choice serve requests"
 starts=0
@@ -82,3 +99,6 @@ inside dpkg --remove slotwire > "$work/remove.log" 2>&1 || fail "dpkg --remove f
 grep -q "# mine" "$tree/etc/slotwire/slotwire.conf" || fail "removal deleted the configuration"
 inside dpkg --purge slotwire >> "$work/remove.log" 2>&1 || fail "dpkg --purge failed"
 [ -z "$(files)" ] || fail "files remain after the purge: $(files)"
+
+umount -l "$tree/proc" "$tree/sys" # the container mounts its own
+test_service

@@ -1,0 +1,74 @@
+#!/usr/bin/env python3
+"""manual_pages.py NODE DIRECTORY: writes man1/slotwire.1 and man5/slotwire.conf.5 below DIRECTORY.
+
+The text comes from NODE --help, which prints the table of directives (common/config/options.def)."""
+import pathlib
+import re
+import subprocess
+import sys
+
+FILES = {
+    "/etc/slotwire/slotwire.conf": "The configuration of slotwire.service.",
+    "/etc/slotwire/NAME.conf": "The configuration of slotwire@NAME.service.",
+    "/var/lib/slotwire/": "The data and the Unix socket.",
+    "/var/log/slotwire/": "The logs.",
+    "/usr/share/doc/slotwire/": "The manual.",
+}
+
+
+def roff(text: str) -> str:
+    return "\\&" + text.replace("\\", "\\e").replace("-", "\\-").replace("`", "")
+
+
+def item(term: str, text: str) -> list[str]:
+    return [".TP", f"\\fB{roff(term)}\\fR", roff(" ".join(text.split()))]
+
+
+def program_page(introduction: str) -> list[str]:
+    usage, *paragraphs = introduction.split("\n\n")
+    lines = [".SH NAME", "slotwire \\- Redis Cluster node on DPDK", ".SH SYNOPSIS", ".nf"]
+    lines += [roff(line.strip()) for line in usage.removeprefix("Usage:").splitlines()]
+    lines += [".fi", ".SH DESCRIPTION"]
+    for paragraph in paragraphs:
+        if paragraph.startswith("  -"):
+            lines.append(".SH OPTIONS")
+            for term, text in re.findall(r"^  (\S.*?)  +(.*(?:\n   .*)*)", paragraph, re.M):
+                lines += item(term, text)
+        elif paragraph.startswith("Examples:"):
+            lines += [".SH EXAMPLES", ".nf", *(roff(line.strip()) for line in paragraph.splitlines()[1:]), ".fi"]
+            break
+        else:
+            lines += [".PP", roff(" ".join(paragraph.split()))]
+    lines.append(".SH FILES")
+    for path, text in FILES.items():
+        lines += item(path, text)
+    return lines + [".SH SEE ALSO", ".BR slotwire.conf (5),", ".BR redis\\-cli (1)"]
+
+
+def configuration_page(directives: str) -> list[str]:
+    lines = [".SH NAME", "slotwire.conf \\- configuration file of slotwire", ".SH DESCRIPTION",
+             roff("The file has the syntax of redis.conf: each line holds a directive and its arguments. CONFIG SET "
+                  'cannot change the directives marked "startup only". The manual also describes include, user and '
+                  "rename-command."), ".SH DIRECTIVES"]
+    found = re.findall(r"^  --(\S+) \((.*)\)\n((?:      .*\n)*)", directives, re.M)
+    if len(found) != len(re.findall(r"^  --", directives, re.M)) or not found:
+        sys.exit("manual_pages.py: cannot parse the directives in the output of --help")
+    for name, default, text in found:
+        lines += item(name, text) + [".br", roff(f"({default})")]
+    return lines + [".SH SEE ALSO", ".BR slotwire (1)"]
+
+
+def main() -> None:
+    node, directory = sys.argv[1:]
+    version = subprocess.check_output([node, "--version"], text=True).split()[1]
+    introduction, directives = subprocess.check_output([node, "--help"], text=True).split("\nDirectives (", 1)
+    pages = [("slotwire", 1, program_page(introduction)), ("slotwire.conf", 5, configuration_page(directives))]
+    for name, section, lines in pages:
+        path = pathlib.Path(directory, f"man{section}", f"{name}.{section}")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        header = [f'.TH {name.upper()} {section} "" "slotwire {version}"', ".ad l", ".nh"]
+        path.write_text("\n".join(header + lines) + "\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()
