@@ -274,7 +274,7 @@ hot_noinline static bool append_select(struct repl_log *l, const struct repl_rec
 static bool select_is_due(const struct repl_log *l, const struct repl_record *r)
 {
     return !r->selected &&
-           (atomic_load_explicit(&l->select, memory_order_relaxed) |
+           ((int)atomic_load_explicit(&l->select, memory_order_relaxed) |
             (r->first_database != atomic_load_explicit(&l->database, memory_order_relaxed)));
 }
 
