@@ -51,8 +51,8 @@ def without_fields(*names):
     return remove
 
 
-def small_encodings(reply):
-    return b"listpack" if reply in (b"quicklist", b"hashtable") else reply
+def any_collection_encoding(reply):
+    return b"collection" if reply in (b"listpack", b"intset", b"quicklist", b"hashtable", b"skiplist") else reply
 
 
 def consumers_of(command):
@@ -76,8 +76,8 @@ DIFFERENCES = [
     Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
     Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"}),
     Difference(V7_2, "Lua numbers are passed to commands in their shortest form", script=r"1e15 \*|\* 1e15"),
-    Difference(V7_2, "small lists and sets are listpacks (the reply does not show the type, so hashes are exempt too)",
-               reply=(rb"OBJECT", small_encodings)),
+    Difference(V7_2, "small lists and sets are listpacks, and the number of arguments can select the encoding",
+               reply=(rb"OBJECT", any_collection_encoding)),
     Difference(V7_2, "ZRANK and ZREVRANK take WITHSCORE", command=lambda w: w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
     Difference(V7_2, "consumers report their last successful read",
                reply=(rb"XINFO", without_fields(b"active-time", b"inactive"))),
