@@ -98,10 +98,9 @@ uint32_t mailbox_run(struct mailbox *box, void *receiver, uint32_t max)
 static bool mailbox_is_empty(struct mailbox *box)
 {
     return box->head == &box->stub &&
-           atomic_load_explicit(&box->tail, memory_order_seq_cst) == &box->stub;
+           atomic_load_explicit(&box->tail, memory_order_relaxed) == &box->stub;
 }
 
-/* An exchange, not a store, so that the next sleep's exchange reads from every wake before it. */
 static void mailbox_awake(struct mailbox *box)
 {
     atomic_exchange_explicit(&box->sleeping, 0, memory_order_acq_rel);
@@ -109,7 +108,10 @@ static void mailbox_awake(struct mailbox *box)
 
 bool mailbox_sleep_begin(struct mailbox *box)
 {
-    atomic_exchange_explicit(&box->sleeping, 1, memory_order_seq_cst);
+    atomic_store_explicit(&box->sleeping, 1, memory_order_relaxed);
+    /* Orders that store before the load of tail, and before the caller's last check for work. A
+     * seq_cst exchange would order only the seq_cst loads that follow it. */
+    atomic_thread_fence(memory_order_seq_cst);
     if (mailbox_is_empty(box))
         return true;
     mailbox_awake(box);

@@ -7,11 +7,11 @@
  * nothing is dropped and nobody waits. Order: first-in first-out per sender.
  *
  * Memory ordering: post publishes mail->next of the previous tail with release; take reads it with
- * acquire, so all of the sender's writes before mail_post() are visible to run(). The wake flag is
- * Dekker-like, all four accesses seq_cst: the receiver stores sleeping=1, then reads tail; the
- * sender exchanges tail, then reads sleeping. So the sender sees the sleeper or the receiver sees
- * the mail. mailbox_wake() orders writes elsewhere: it and the receiver exchange sleeping, so one
- * of the two reads what the other wrote. (No bare fences: ThreadSanitizer does not know them.) */
+ * acquire, so all of the sender's writes before mail_post() are visible to run(). Sleeping uses
+ * Dekker's pattern. The receiver sets sleeping, executes a full fence and reads tail. The sender
+ * exchanges tail and reads sleeping, both seq_cst. So the sender sees the sleeper or the receiver
+ * sees the mail. mailbox_wake() executes a full fence before it reads sleeping, which gives the
+ * same guarantee for any other atomic variable. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
