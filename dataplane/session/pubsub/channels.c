@@ -216,7 +216,8 @@ static struct channel *retired_advance(struct channels *c)
     if (c->retired) {
         c->waiting = c->retired;
         c->retired = NULL;
-        atomic_store_explicit(&c->phase, phase ^ 1, memory_order_relaxed);
+        /* Release: a hold in the new phase must not find the nodes that wait for the old one. */
+        atomic_store_explicit(&c->phase, phase ^ 1, memory_order_release);
         c->grace = qsbr_grace_begin();
     }
     return done;
@@ -249,7 +250,7 @@ void channels_remove(struct channels *c, enum channel_kind kind, struct slice na
 
 unsigned channels_hold(struct channels *c)
 {
-    unsigned phase = atomic_load_explicit(&c->phase, memory_order_relaxed);
+    unsigned phase = atomic_load_explicit(&c->phase, memory_order_acquire);
     atomic_fetch_add_explicit(&c->holds[phase], 1, memory_order_relaxed);
     return phase;
 }
