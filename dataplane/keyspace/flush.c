@@ -212,9 +212,9 @@ void ks_flush_all(struct ks *ks)
     p->flushing = true;
     p->flush_slot = 0;
     p->flush_seen = epoch;
-    /* Who begins to watch later than this look has the new epoch before him. */
-    atomic_thread_fence(memory_order_seq_cst);
-    if (atomic_load_explicit(&k->watch_count, memory_order_acquire))
+    /* Not a load: a client that increments watch_count after this acquires the new epoch, and the
+     * tables of those that incremented it before are visible here. */
+    if (atomic_fetch_add_explicit(&k->watch_count, 0, memory_order_acq_rel))
         flush_watched(ks);
 }
 

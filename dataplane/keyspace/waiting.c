@@ -109,7 +109,7 @@ bool ks_wait_add(struct ks *ks, const struct key *key, enum obj_type type, struc
         return false;
     w->sequence = ++q->sequence;
     queue_append(q, w);
-    atomic_fetch_add_explicit(&k->watch_count, 1, memory_order_release);
+    atomic_fetch_add_explicit(&k->watch_count, 1, memory_order_acq_rel);
     return true;
 }
 
@@ -155,7 +155,7 @@ bool ks_wait_move(struct ks *ks, uint16_t from, const struct key *key, enum obj_
     if (q->sequence < w->sequence)
         q->sequence = w->sequence;
     queue_append(q, w);
-    atomic_fetch_add_explicit(&ks->shared->watch_count, 1, memory_order_release);
+    atomic_fetch_add_explicit(&ks->shared->watch_count, 1, memory_order_acq_rel);
     ks_unlock(ks, key->slot);
     return first;
 }
@@ -201,8 +201,16 @@ bool ks_wait_any(struct ks *ks, uint16_t slot)
     return wait_any(ks->shared, slot);
 }
 
-/* The claim was counted before a fence (ks_claim()), so a command that takes a lock after it was
- * seen free here meets the claim. */
+/* Rewrites a free lock with release, so that its next holder sees this thread's claim. A load is
+ * not enough: taking a lock is only an acquire, so on arm64 the holder may read the claim counts
+ * before other CPUs see the lock as taken. Returns false if the lock is taken. */
+static bool lock_is_free(_Atomic(uint32_t) *lock)
+{
+    uint32_t expected = LOCK_FREE;
+    return atomic_compare_exchange_strong_explicit(lock, &expected, LOCK_FREE, memory_order_acq_rel,
+                                                   memory_order_relaxed);
+}
+
 bool ks_claim_awaits_push(struct ks *ks, uint32_t *cursor)
 {
     struct keyspace *k = ks->shared;
@@ -212,8 +220,7 @@ bool ks_claim_awaits_push(struct ks *ks, uint32_t *cursor)
         uint64_t word = atomic_load_explicit(&k->waited[i], memory_order_relaxed);
         for (; word; word &= word - 1) {
             uint32_t slot = 64 * i + (uint32_t)__builtin_ctzll(word);
-            if (slot >= *cursor &&
-                atomic_load_explicit(&k->writes[slot].lock, memory_order_acquire) != LOCK_FREE) {
+            if (slot >= *cursor && !lock_is_free(&k->writes[slot].lock)) {
                 *cursor = slot;
                 return true;
             }

@@ -147,7 +147,7 @@ void ks_watch(struct ks *ks, const struct key *key, struct ks_watch *w, _Atomic(
     w->withheld = false;
     w->expired_at_watch = e && entry_expired(e, ks_now(ks));
     table_add(k, w);
-    atomic_fetch_add_explicit(&k->watch_count, 1, memory_order_release);
+    atomic_fetch_add_explicit(&k->watch_count, 1, memory_order_acq_rel); /* see ks_flush_all() */
     if (!nested)
         ks_unlock(ks, key->slot);
 }
