@@ -43,9 +43,12 @@ void ethdev_reset_run(struct ethdev_port *port)
         ethdev_reset_request(port);
         return;
     }
-    for (int i = 0; i < port->queue_count; i++) {
+    for (int i = 0; i < port->queue_count; i++)
         ethdev_queue_watch(&port->queue[i]);
+    /* Lcores load the queues' functions without acquire. The grace period makes the driver's new
+     * state visible to them before they can call it. */
+    qsbr_synchronize();
+    for (int i = 0; i < port->queue_count; i++)
         ethdev_queue_resume(&port->queue[i]);
-    }
     log_notice("port %s: device reset complete; connections were kept", port->info.name);
 }

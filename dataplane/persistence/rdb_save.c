@@ -197,7 +197,8 @@ void rdb_save_cron(struct worker *w)
     const char *at = w->config->save;
     struct save_point point;
     limits_follow(w);
-    if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_relaxed) ||
+    /* Acquire: the save points must be checked against the results of the last save. */
+    if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_acquire) ||
         snapshot_runs(w->node))
         return;
     if (atomic_load_explicit(&s->scheduled, memory_order_relaxed)) {
