@@ -248,6 +248,10 @@ test('interop/cluster_writes', files('interop/cluster_writes.sh'), args: [hiredi
 if cmocka.found()
   subdir('race')
 endif
+# The model checker implements gcc's ThreadSanitizer hooks, which would conflict with a real sanitizer.
+if cmocka.found() and cc.get_id() == 'gcc' and not sanitize
+  subdir('ordering')
+endif
 
 # Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')

@@ -1,0 +1,401 @@
+/* The keyspace's seqlocks, slot locks, FLUSHALL and claims (docs/internals/concurrency.md). Each
+ * thread is an lcore with its own handle. */
+#include <stdlib.h>
+#include "claim.h"
+#include "config.h"
+#include "get_fast.h"
+#include "ks_internal.h"
+#include "model.h"
+#include "qsbr.h"
+#include "replace.h"
+
+#define ABSENT 0
+#define OLD 'o'
+#define NEW 'n'
+
+static struct ks *first, *second;
+/* a and b have the value OLD, in different slots. The others are absent: one in the slot of a, and
+ * one in an empty slot. */
+static struct key a, b, beside_a, alone;
+static int results[2];
+
+static struct key key_new(const char *text, uint16_t slot)
+{
+    struct slice name = slice_str(text);
+    return (struct key){name, key_hash(name), slot};
+}
+
+static void put(struct ks *ks, const struct key *key, uint8_t value)
+{
+    struct entry *e = ks_entry_string(ks, key, slice_from(&value, 1), EXPIRY_NONE);
+    CHECK(e);
+    ks_put(ks, key, e);
+}
+
+static void set(struct ks *ks, const struct key *key, uint8_t value)
+{
+    ks_lock(ks, key->slot);
+    put(ks, key, value);
+    ks_unlock(ks, key->slot);
+}
+
+static void set_fast(struct ks *ks, const struct key *key, uint8_t value)
+{
+    struct ks_replaces series;
+    struct ks_lookup lookup = {.key = *key, .seen = ks_prefetch_entry(ks, key)};
+    CHECK(ks_replaces_begin(ks, &series));
+    model_assume(ks_replace(ks, &series, &lookup, slice_from(&value, 1)));
+}
+
+static int value_of(const struct entry *e)
+{
+    return e ? entry_string(e).data[0] : ABSENT;
+}
+
+/* A command that meets a claim has no result; it runs again after the claim. */
+static int get(struct ks *ks, const struct key *key)
+{
+    const struct entry *e = ks_get(ks, key, 0);
+    model_assume(!ks->met_claim);
+    return value_of(e);
+}
+
+/* The slow path that follows a failure is the same as get(). */
+static int get_fast(struct ks *ks, const struct key *key)
+{
+    struct ks_get_fast fast = ks_get_fast(ks, key);
+    model_assume(fast.value.data != NULL);
+    return fast.value.data[0];
+}
+
+static void get_both(struct ks *ks)
+{
+    const struct entry *entries[2];
+    ks_get_many(ks, (struct key[]){a, b}, 2, entries, 0);
+    model_assume(!ks->met_claim);
+    for (unsigned i = 0; i < 2; i++)
+        results[i] = value_of(entries[i]);
+}
+
+static void setup(void)
+{
+    static const struct object_ops *const no_aggregates[OBJ_TYPES];
+    model_ignore(metrics_lcore, sizeof(metrics_lcore));
+    config_publish(config_new());
+    struct keyspace *k = keyspace_new(no_aggregates, 1);
+    first = ks_new(k, 0, 1);
+    second = ks_new(k, 1, 2);
+    k->slots = 64; /* shortens the loops over all slots */
+    a = key_new("a", 1);
+    b = key_new("b", 2);
+    beside_a = key_new("beside a", a.slot);
+    alone = key_new("alone", 3);
+    for (uint16_t slot = 1; slot <= 3; slot++)
+        model_split(&k->reads[slot].seq_epoch);
+    /* Every handle fills its reserves here, and not again in each execution. */
+    for (unsigned i = 0; i < 2; i++) {
+        set(first, &a, OLD);
+        set(second, &b, OLD);
+    }
+    /* These reads execute the fences that the writes have made due. */
+    CHECK(get(first, &a) == OLD && get(second, &b) == OLD);
+}
+
+/* ---- writers ---- */
+
+static void set_a(void)
+{
+    set(first, &a, NEW);
+}
+
+static void set_a_then_b_fast(void)
+{
+    set_fast(first, &a, NEW);
+    set_fast(first, &b, NEW);
+}
+
+static void set_alone(void)
+{
+    set(first, &alone, NEW);
+}
+
+static void set_beside_a(void)
+{
+    set(first, &beside_a, NEW);
+}
+
+static void mset(void)
+{
+    ks_lock_many(first, (uint16_t[]){a.slot, b.slot}, 2, false);
+    put(first, &a, NEW);
+    put(first, &b, NEW);
+    ks_unlock_many(first);
+}
+
+static void flush(void)
+{
+    ks_flush_all(first);
+}
+
+static void flush_then_set_beside_a(void)
+{
+    ks_flush_all(first);
+    set(first, &beside_a, NEW);
+}
+
+/* ---- readers ---- */
+
+static void a_is_present(void)
+{
+    int value = get(second, &a);
+    CHECK(value == OLD || value == NEW);
+}
+
+static void alone_is_complete(void)
+{
+    int value = get(second, &alone);
+    CHECK(value == ABSENT || value == NEW);
+}
+
+static void b_is_as_new_as_a(void)
+{
+    if (get(second, &a) == NEW)
+        CHECK(get(second, &b) == NEW);
+}
+
+static void b_is_as_new_as_a_fast(void)
+{
+    if (get_fast(second, &a) == NEW)
+        CHECK(get_fast(second, &b) == NEW);
+}
+
+static void mget_is_equal(void)
+{
+    get_both(second);
+    CHECK(results[0] == results[1]);
+}
+
+static void mget_has_a_as_new_as_b(void)
+{
+    get_both(second);
+    CHECK(results[0] == NEW || results[1] == OLD);
+}
+
+static void a_is_flushed_with_b(void)
+{
+    if (get(second, &b) == ABSENT)
+        CHECK(get(second, &a) == ABSENT);
+}
+
+/* ---- growth of the index ---- */
+
+static void setup_full_bucket(void)
+{
+    static const char *const names[BUCKET_WORDS - 1] = {"1", "2", "3", "4", "5", "6"};
+    setup();
+    for (unsigned i = 0; i < count_of(names); i++) {
+        struct key key = key_new(names[i], a.slot);
+        set(first, &key, OLD);
+    }
+}
+
+static void index_has_grown(void)
+{
+    CHECK(root_segment_bits(slot_root(first->shared, a.slot)) == 1);
+}
+
+/* ---- a write, and then a read of the other lcore's key ---- */
+
+static void set_a_get_b(void)
+{
+    set(first, &a, NEW);
+    results[0] = get(first, &b);
+}
+
+static void set_b_get_a_fast(void)
+{
+    set_fast(second, &b, NEW);
+    results[1] = get_fast(second, &a);
+}
+
+static void one_read_is_new(void)
+{
+    CHECK(results[0] == NEW || results[1] == NEW);
+}
+
+/* ---- locks and claims; counter stands for an aggregate that changes in place ---- */
+
+static int counter;
+static struct claim *claim;
+
+static void count_locked(struct ks *ks)
+{
+    bool claimed = ks_lock(ks, a.slot);
+    if (!claimed || ks_claim_allows(ks, &a, true))
+        counter++;
+    ks_unlock(ks, a.slot);
+}
+
+static void first_counts(void)
+{
+    count_locked(first);
+}
+
+static void second_counts(void)
+{
+    count_locked(second);
+}
+
+static void both_counted(void)
+{
+    CHECK(counter == 2);
+}
+
+static void setup_claim_of_a(void)
+{
+    setup();
+    claim = claim_new(1);
+    claim_add_key(claim, &a, true);
+}
+
+static void first_counts_under_claim(void)
+{
+    CHECK(ks_claim(first, claim, NULL, NULL));
+    ks_claim_enter(first, claim, 0);
+    CHECK(ks_claim_open(first, claim, UINT32_MAX));
+    counter++;
+    CHECK(ks_claim_close(first, claim, UINT32_MAX));
+    ks_claim_leave(first);
+    ks_claim_release(first, claim);
+}
+
+static void setup_claim_of_both(void)
+{
+    setup();
+    claim = claim_new(2);
+    claim_add_key(claim, &a, true);
+    claim_add_key(claim, &b, true);
+}
+
+static void mset_under_claim(void)
+{
+    CHECK(ks_claim(first, claim, NULL, NULL));
+    ks_claim_enter(first, claim, 0);
+    CHECK(ks_claim_open(first, claim, UINT32_MAX));
+    put(first, &a, NEW);
+    put(first, &b, NEW);
+    CHECK(ks_claim_close(first, claim, UINT32_MAX));
+    ks_claim_leave(first);
+    ks_claim_release(first, claim);
+}
+
+/* ---- a claim on the whole keyspace against a push to a key with a blocked client ---- */
+
+static bool push_met_claim, claim_awaits_push;
+
+static void setup_blocked_client(void)
+{
+    static struct ks_wait wait;
+    setup();
+    ks_lock(first, alone.slot);
+    CHECK(ks_wait_add(first, &alone, OBJ_LIST, &wait));
+    ks_unlock(first, alone.slot);
+    claim = claim_new(1);
+    claim_add_all(claim, true);
+}
+
+static void push_begins(void)
+{
+    push_met_claim = ks_lock(first, alone.slot);
+}
+
+static void claim_everything(void)
+{
+    uint32_t cursor = 0;
+    CHECK(ks_claim(second, claim, NULL, NULL));
+    claim_awaits_push = ks_claim_awaits_push(second, &cursor);
+}
+
+static void push_or_claim_waits(void)
+{
+    CHECK(push_met_claim || claim_awaits_push);
+}
+
+/* ---- WATCH against FLUSHALL ---- */
+
+static _Atomic(bool) dirty;
+
+static void watch_then_get(void)
+{
+    static uint8_t name[] = {'a'};
+    static struct ks_watch watch = {.name = name, .name_len = sizeof(name)};
+    ks_watch(second, &a, &watch, &dirty);
+    results[0] = get(second, &a);
+}
+
+/* If the client has read the flushed value, its EXEC must fail. */
+static void watcher_knows_of_flush(void)
+{
+    CHECK(results[0] == ABSENT || dirty);
+}
+
+/* ---- reclamation ---- */
+
+static void setup_reader(void)
+{
+    setup();
+    while (ks_reclaim(first, true, UINT32_MAX) != KS_RECLAIM_DONE)
+        continue;
+    qsbr_register();
+}
+
+static void set_a_and_reclaim(void)
+{
+    set(first, &a, NEW);
+    (void)ks_reclaim(first, true, UINT32_MAX); /* starts the grace period */
+    (void)ks_reclaim(first, true, UINT32_MAX);
+}
+
+static void get_a_in_two_iterations(void)
+{
+    a_is_present();
+    qsbr_quiescent();
+    a_is_present();
+}
+
+const struct model_scenario keyspace_scenarios[] = {
+    {"get_during_set", setup, .threads = {set_a, a_is_present},
+     .mutants = {"bucket_store store", "bucket_word load"}},
+    {"get_during_first_insert", setup, .threads = {set_alone, alone_is_complete},
+     .mutants = {"slot_root_set store", "slot_root_at load root"}},
+    {"get_during_growth", setup_full_bucket, .threads = {set_beside_a, a_is_present},
+     .finish = index_has_grown, .mutants = {"slot_root_set store", "slot_root_at load root"}},
+    {"get_during_mset", setup, .threads = {mset, b_is_as_new_as_a},
+     .mutants = {"tx_step store", "read_try load tx_seq"}},
+    {"fast_get_during_mset", setup, .threads = {mset, b_is_as_new_as_a_fast},
+     .mutants = {"tx_step store", "lookup_once load seq_epoch"}},
+    {"mget_during_mset", setup, .threads = {mset, mget_is_equal},
+     .mutants = {"version_settle store", "slot_version load"}},
+    {"mget_during_fast_sets", setup, .threads = {set_a_then_b_fast, mget_has_a_as_new_as_b},
+     .mutants = {"replace_at store", "slot_version load"}},
+    {"get_during_flush", setup, .threads = {flush_then_set_beside_a, a_is_flushed_with_b},
+     .mutants = {"flush_sync store", "slot_root_at load epoch"}},
+    {"mget_during_flush", setup, .threads = {flush, mget_is_equal}},
+    {"set_then_get", setup, .threads = {set_a_get_b, set_b_get_a_fast}, .finish = one_read_is_new,
+     .mutants = {"changes_show_slowly fence"}},
+    {"slot_lock", setup, .threads = {first_counts, second_counts}, .finish = both_counted,
+     .mutants = {"slot_try_lock rmw", "slot_unlock store"}},
+    {"claim", setup_claim_of_a, .threads = {first_counts_under_claim, second_counts},
+     .mutants = {"part_count store", "section_claimed load"}},
+    {"get_during_claimed_mset", setup_claim_of_both,
+     .threads = {mset_under_claim, b_is_as_new_as_a}, .mutants = {"tx_step store"}},
+    {"mget_during_claimed_mset", setup_claim_of_both, .threads = {mset_under_claim, mget_is_equal},
+     .mutants = {"version_settle store"}},
+    {"claim_during_push", setup_blocked_client, .threads = {push_begins, claim_everything},
+     .finish = push_or_claim_waits, .mutants = {"slot_try_lock rmw"}},
+    {"watch_during_flush", setup, .threads = {flush, watch_then_get},
+     .finish = watcher_knows_of_flush, .mutants = {"ks_flush_all rmw", "ks_watch rmw"}},
+    {"get_during_reclaim", setup_reader, .threads = {set_a_and_reclaim, get_a_in_two_iterations},
+     .mutants = {"number_next rmw", "qsbr_quiescent store"}},
+    {NULL},
+};
