@@ -130,7 +130,7 @@ tap_start() {
     --hugepages no "${common[@]}"
   for ((i = 0; i < 200; i++)); do grep -qi 'ready to accept' "$work/node.log" && break; sleep 0.05; done
   ip -n "$client_ns" addr add 10.77.0.2/24 dev swl2
-  for host in 10.77.0.1 10.78.0.1; do wait_ping $host 6379 ip netns exec "$client_ns"; done
+  for host in 10.77.0.1 10.78.0.1; do wait_ping "$host" 6379 ip netns exec "$client_ns"; done
 }
 
 benchmark() { # HOST SIZE OPTION...: prints requests per second
