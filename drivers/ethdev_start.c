@@ -20,6 +20,9 @@
 #define AF_XDP_BUFFERS_MIN 8000 /* twice what the fill, RX and TX rings hold */
 #define INDIRECT_BUFFERS 2047
 #define FRAME_OVERHEAD_BYTES 18 /* Ethernet header and one VLAN tag */
+#define LRO_BYTES_MAX 65535u
+/* mlx5 reserves the descriptors of the largest packet for every packet: four mbufs at this size. */
+#define LRO_FIXED_BYTES_MAX 8000u
 
 static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
 {
@@ -35,13 +38,22 @@ static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
 }
 
 /* virtio reports scattered RX if the host has mergeable receive buffers, without which a large
- * segment would not fit into an mbuf. */
+ * segment would not fit into an mbuf. A NIC gets LRO only on request, because some drivers then
+ * handle small packets more slowly. */
 static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offered)
 {
     const uint64_t all =
         RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER;
-    bool wanted = port->large_segments && port->spec.kind == PORT_KIND_VIRTIO_USER;
+    bool wanted =
+        port->large_segments && (port->spec.kind == PORT_KIND_VIRTIO_USER || port->spec.lro);
     return wanted && (offered & all) == all ? all : 0;
+}
+
+/* A driver that reports no limit accepts only the default, which is 0. */
+static uint32_t lro_bytes_max(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
+{
+    bool fixed_chains = strncmp(port->info.driver, "mlx5", 4) == 0;
+    return RTE_MIN(dev->max_lro_pkt_size, fixed_chains ? LRO_FIXED_BYTES_MAX : LRO_BYTES_MAX);
 }
 
 static uint64_t tx_offloads_wanted(const struct ethdev_port *port)
@@ -97,6 +109,8 @@ static bool configure(struct ethdev_port *port, char *err)
     }
     conf.rxmode.offloads = rx_offloads_wanted(port) & dev.rx_offload_capa;
     conf.rxmode.offloads |= rx_offloads_large(port, dev.rx_offload_capa);
+    if (port->spec.lro && (conf.rxmode.offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
+        conf.rxmode.max_lro_pkt_size = lro_bytes_max(port, &dev);
     conf.txmode.offloads = tx_offloads_wanted(port) & dev.tx_offload_capa;
     port->rss =
         !port->kind->software_tx && !port->rss_refused && ethdev_rss_configure(port, &dev, &conf);
@@ -269,6 +283,13 @@ bool ethdev_start(struct ethdev_port *port, char *err)
         return false;
     if (!ethdev_filters_set(port, err))
         return false;
+    if (port->spec.lro && (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
+        log_notice("port %s: LRO is on", port->info.name);
+    else if (port->spec.lro)
+        log_warning("port %s: ignoring the option lro, because %s", port->info.name,
+                    port->large_segments
+                        ? "the driver lacks LRO, RX checksum offload or scattered RX"
+                        : "nic-fault is set");
     caps_set(port);
     for (int i = 0; i < port->queue_count; i++)
         offload_init(port, &port->queue[i].stage.offload);

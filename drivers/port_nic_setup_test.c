@@ -27,8 +27,8 @@ static struct port *port;
 static struct port *port_new(const struct test_nic *nic, struct port_options options,
                              char err[PORT_ERROR_SIZE])
 {
-    options.nic = TEST_NIC_NIC;
-    options.fault = "";
+    options.nic = options.nic != NULL ? options.nic : TEST_NIC_NIC;
+    options.fault = options.fault != NULL ? options.fault : "";
     options.mac = "02:00:00:11:22:33";
     options.rss_key = key;
     if (options.mtu == 0)
@@ -248,6 +248,47 @@ static void test_segments(void **state)
     assert_int_equal(port_info_get(port)->tx_segments, nic.segments_max);
 }
 
+static void test_lro_setup(void **state)
+{
+    static const struct {
+        const char *nic, *fault;
+        struct test_nic is;
+        int64_t bytes;
+    } cases[] = {
+        {TEST_NIC_NIC, "", {.lro = true, .lro_bytes_max = 65280}, -1},
+        {TEST_NIC_NIC ",lro", "", {.lro = false}, -1},
+        {TEST_NIC_NIC ",lro", "loss=1%", {.lro = true}, -1},
+        {TEST_NIC_NIC ",lro", "", {.lro = true}, 0},
+        {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 16384}, 16384},
+        {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 1 << 20}, 65535},
+        {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 65280, .driver = "mlx5_pci"}, 8000},
+    };
+    for (size_t i = 0; i < count_of(cases); i++) {
+        char err[PORT_ERROR_SIZE] = "";
+        const struct port_options options = {
+            .nic = cases[i].nic, .fault = cases[i].fault, .large_segments = true};
+        assert_non_null(port_new(&cases[i].is, options, err));
+        assert_int_equal(test_nic_lro_bytes(), cases[i].bytes);
+        assert_int_equal(port_end(state), 0);
+    }
+}
+
+static void test_lro_packets_arrive_after_a_reset(void **state)
+{
+    static const struct test_nic nic = {
+        .like = "a VF", .key_size = 40, .reta_size = 128, .lro = true, .lro_bytes_max = 65280};
+    const struct port_options options = {.nic = TEST_NIC_NIC ",lro", .large_segments = true};
+    char err[PORT_ERROR_SIZE] = "";
+    assert_non_null(port_new(&nic, options, err));
+    test_nic_break();
+    port_poll(port);
+    assert_int_equal(test_nic_lro_bytes(), nic.lro_bytes_max);
+    assert_true(port_info_get(port)->caps & PORT_RX_SCATTER);
+    test_nic_receive(test_frame_new(&(struct test_frame){
+        .pool = test_eal(0, 0)->lcore[0].pool, .payload_len = 60000, .to = mac}));
+    assert_int_equal(received_all(), 1);
+}
+
 /* Callbacks must be unregistered even if one is running, because the port is freed. */
 static void test_closed_during_an_event(void **state)
 {
@@ -279,6 +320,8 @@ int main(void)
         cmocka_unit_test_teardown(test_reset_that_changes_the_key, port_end),
         cmocka_unit_test_teardown(test_mtu, port_end),
         cmocka_unit_test_teardown(test_segments, port_end),
+        cmocka_unit_test_teardown(test_lro_setup, port_end),
+        cmocka_unit_test_teardown(test_lro_packets_arrive_after_a_reset, port_end),
         cmocka_unit_test_teardown(test_closed_during_an_event, port_end),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);

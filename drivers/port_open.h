@@ -15,7 +15,7 @@
 struct port_options {
     const char *nic;   /* tap:NAME, af_packet:IFACE, af_xdp:IFACE, virtio-user:SOCKET[,server],
                         * vhost:SOCKET[,client], memif:SOCKET[,server][,id=N],
-                        * pci:ADDRESS[,key=value],   vmbus:UUID[,key=value] */
+                        * pci:ADDRESS[,lro][,key=value], vmbus:UUID[,lro][,key=value] */
     const char *fault; /* "" or the fault injector's (port_fault.h) */
     const char *mac;   /* "": the port's own; on TAP one derived from the name */
     const char *ip;    /* the node's: tells derived MACs apart; may be NULL */

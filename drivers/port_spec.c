@@ -167,6 +167,10 @@ static bool driver_arg_add(struct port_spec *spec, struct slice word)
 
 static bool option_parse(struct port_spec *spec, struct slice word)
 {
+    if (kinds[spec->kind].vdev == NULL && slice_equal(word, slice_str("lro"))) {
+        spec->lro = true;
+        return true;
+    }
     if (kinds[spec->kind].vdev == NULL)
         return driver_arg_add(spec, word);
     static const char id_key[] = "id=";

@@ -54,6 +54,7 @@ struct port_spec {
     char args[PORT_SPEC_ARGS_SIZE];     /* key=value,... for the driver of a device, or "" */
     bool server;                        /* makes the socket instead of connecting to it */
     bool persist;                       /* tap only: the interface outlives the node */
+    bool lro;                           /* pci and vmbus only: request LRO */
     uint32_t id;                        /* memif only */
 };
 

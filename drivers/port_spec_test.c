@@ -47,6 +47,11 @@ static void test_good(void **state)
     assert_true(port_spec_parse("pci:0000:3b:00.1,dv_flow_en=0,mprq_en=1", &spec, err));
     assert_string_equal(spec.target, "0000:3b:00.1");
     assert_string_equal(spec.args, "dv_flow_en=0,mprq_en=1");
+    assert_false(spec.lro);
+    assert_true(port_spec_parse("pci:0000:3b:00.1,a=1,lro,b=2", &spec, err));
+    assert_true(spec.lro);
+    assert_string_equal(spec.args, "a=1,b=2");
+    assert_false(port_spec_parse("tap:sw0,lro", &spec, err));
     /* As DPDK's manuals have it. */
     assert_true(
         port_spec_parse("pci:0000:3b:00.1,proto_xtr=[(1,2-3):tcp,10-13:vlan],a=1", &spec, err));

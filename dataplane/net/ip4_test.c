@@ -248,6 +248,8 @@ static void four_checksum_states(void **state)
         {RTE_MBUF_F_RX_L4_CKSUM_BAD, false, false},
         {RTE_MBUF_F_RX_L4_CKSUM_UNKNOWN, true, true},
         {RTE_MBUF_F_RX_L4_CKSUM_UNKNOWN, false, false},
+        {RTE_MBUF_F_RX_L4_CKSUM_UNKNOWN | RTE_MBUF_F_RX_LRO, false, true},
+        {RTE_MBUF_F_RX_L4_CKSUM_BAD | RTE_MBUF_F_RX_LRO, true, false},
     };
     for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct rte_mbuf *m = frame();

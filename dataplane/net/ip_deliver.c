@@ -29,6 +29,8 @@ static inline bool checksum_good(const struct netif *n, const struct rte_mbuf *m
         return true;
     if (state == RTE_MBUF_F_RX_L4_CKSUM_BAD)
         return false;
+    if (m->ol_flags & RTE_MBUF_F_RX_LRO) /* the NIC verified each segment that it merged */
+        return true;
     uint64_t sum = net_sum_pseudo(&p->l4.src, &p->l4.dst, 6, p->l4_len);
     if (likely(net_sum_fold(sum + net_sum_chain(m, p->l4_at, p->l4_len)) == 0xffff))
         return true;
@@ -72,7 +74,8 @@ void ip_deliver_tcp(struct netif *n, struct rte_mbuf *m, struct ip_packet *p)
 void ip_reassembled(struct netif *n, struct rte_mbuf *m)
 {
     /* What the port said was about one fragment. */
-    m->ol_flags &= ~(uint64_t)(RTE_MBUF_F_RX_L4_CKSUM_MASK | RTE_MBUF_F_RX_IP_CKSUM_MASK);
+    m->ol_flags &=
+        ~(uint64_t)(RTE_MBUF_F_RX_L4_CKSUM_MASK | RTE_MBUF_F_RX_IP_CKSUM_MASK | RTE_MBUF_F_RX_LRO);
     if (net_keep(n, m, false))
         eth_input(n, m);
 }

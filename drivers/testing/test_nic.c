@@ -16,6 +16,8 @@
 #define RING_FRAMES 4096
 #define RETA_MAX 512
 #define RX_VLAN_OFFLOADS (RTE_ETH_RX_OFFLOAD_VLAN_STRIP | RTE_ETH_RX_OFFLOAD_VLAN_FILTER)
+#define RX_LRO_OFFLOADS \
+    (RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER)
 #define TCP_HASHES (RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP)
 
 static struct {
@@ -29,6 +31,7 @@ static struct {
     bool spreads, started, broken, was_reset;
     bool drops; /* rx_drop_en */
     uint64_t rx_offloads, tx_offloads;
+    uint32_t lro_bytes;
     uint16_t vlan; /* the configured VLAN filter */
     struct rte_ether_addr group[32];
     uint32_t group_count;
@@ -139,6 +142,11 @@ unsigned test_nic_callback_count(void)
 unsigned test_nic_multicast_updates(void)
 {
     return nic.group_updates;
+}
+
+int64_t test_nic_lro_bytes(void)
+{
+    return (nic.rx_offloads & RX_LRO_OFFLOADS) == RX_LRO_OFFLOADS ? (int64_t)nic.lro_bytes : -1;
 }
 
 struct rte_mbuf *test_nic_sent(void)
@@ -259,6 +267,12 @@ int __wrap_rte_eth_dev_info_get(uint16_t id, struct rte_eth_dev_info *info)
     }
     if (nic.is.tso_at_first && !nic.was_reset)
         info->tx_offload_capa |= RTE_ETH_TX_OFFLOAD_TCP_TSO;
+    if (nic.is.driver != NULL)
+        info->driver_name = nic.is.driver;
+    if (nic.is.lro) {
+        info->rx_offload_capa |= RX_LRO_OFFLOADS;
+        info->max_lro_pkt_size = nic.is.lro_bytes_max;
+    }
     if (nic.is.mtu_max != 0)
         info->max_mtu = nic.is.mtu_max;
     if (nic.is.segments_max != 0)
@@ -283,13 +297,16 @@ int __wrap_rte_eth_dev_configure(uint16_t id, uint16_t rx, uint16_t tx,
         return -EINVAL;
     if (rss && nic.is.rss == TEST_NIC_RSS_REFUSED_EARLY)
         return -ENOTSUP;
+    if (conf->rxmode.max_lro_pkt_size > info.max_lro_pkt_size)
+        return -EINVAL;
+    nic.lro_bytes = conf->rxmode.max_lro_pkt_size;
     nic.queue_count = rx;
     nic.spreads = rss && wanted->rss_hf != 0;
     nic.rss = *wanted;
     nic.rx_offloads = conf->rxmode.offloads;
     nic.tx_offloads = conf->txmode.offloads;
     plain.rxmode.mq_mode = RTE_ETH_MQ_RX_NONE;
-    plain.rxmode.offloads &= ~(RTE_ETH_RX_OFFLOAD_RSS_HASH | RX_VLAN_OFFLOADS);
+    plain.rxmode.offloads &= ~(RTE_ETH_RX_OFFLOAD_RSS_HASH | RX_VLAN_OFFLOADS | RX_LRO_OFFLOADS);
     plain.txmode.offloads &= ~(RTE_ETH_TX_OFFLOAD_VLAN_INSERT | RTE_ETH_TX_OFFLOAD_TCP_TSO);
     memset(&plain.rx_adv_conf, 0, sizeof(plain.rx_adv_conf));
     return __real_rte_eth_dev_configure(id, rx, tx, &plain);
@@ -344,6 +361,7 @@ int __wrap_rte_eth_dev_reset(uint16_t id)
     nic.broken = nic.started = nic.spreads = false;
     nic.was_reset = true;
     nic.vlan = 0;
+    nic.rx_offloads = 0;
     nic.group_count = 0;
     memset(nic.key, 0, sizeof(nic.key));
     return rte_eth_dev_stop(id);

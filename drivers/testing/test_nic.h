@@ -34,6 +34,9 @@ struct test_nic {
     bool vlans;              /* has VLAN insert, strip and filter offloads */
     bool tso_at_first;       /* has TSO until the first reset */
     bool untrusted;          /* accepts only the listed multicast groups */
+    bool lro;                /* has LRO, RX checksum offload and scattered RX */
+    uint32_t lro_bytes_max;  /* 0: not reported */
+    const char *driver;      /* NULL: that of the ring port */
     unsigned queue_frames;   /* queue capacity; a full one blocks all without rx_drop_en */
     uint16_t mtu_max;        /* 0: not reported */
     uint16_t segments_max;   /* mbufs per TX packet; 0: unlimited */
@@ -52,6 +55,8 @@ void test_nic_break(void);
 unsigned test_nic_callback_count(void);
 /* Returns how often the multicast list was set. */
 unsigned test_nic_multicast_updates(void);
+/* Returns the configured max_lro_pkt_size, or -1 if LRO is off. */
+int64_t test_nic_lro_bytes(void);
 /* Returns the oldest sent frame, which the caller then owns, or NULL. */
 struct rte_mbuf *test_nic_sent(void);
 /* Returns the RSS hash of a TCP frame without IP options or extension headers. key must be 4-byte
