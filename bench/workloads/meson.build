@@ -2,6 +2,7 @@
 workload_dep = declare_dependency(include_directories: '.', dependencies: [common_dep, cc.find_library('m')],
   link_with: static_library('workload', 'workload.c', 'workload_replies.c', dependencies: common_dep))
 executable('slotwire-workload', 'workload_client.c', 'user_time.c', dependencies: workload_dep)
+executable('miss-cost', 'miss_cost.c', dependencies: common_dep)
 if cmocka.found()
   test('bench/workload', executable('workload_test', 'workload_test.c', dependencies: [cmocka, workload_dep]),
     suite: 'unit')

@@ -5,7 +5,7 @@ usage: report.py PLOT < results
 Prints a table and one line per figure. If Valkey was measured, writes an SVG plot of the ratios to the file PLOT."""
 import math
 import sys
-from typing import NamedTuple, Optional
+from typing import Iterable, NamedTuple
 
 COLOURS = {"plain": "#2471a3", "production": "#c0392b"}
 WIDTH, LEFT, RIGHT, TOP, BOTTOM, ROW, BAR = 640, 130, 40, 30, 46, 28, 10
@@ -21,17 +21,12 @@ class Result(NamedTuple):
 Results = dict[tuple[str, str, str], Result]  # by configuration, row and server
 
 
-def read() -> Results:
+def read(lines: Iterable[str]) -> Results:
     """Returns each figure from the round with the median CPU time."""
     rounds: dict[tuple[str, str, str], list[Result]] = {}
-    for config, row, server, ns, polling, rate, hits in map(str.split, sys.stdin):
+    for config, row, server, ns, polling, rate, hits in map(str.split, lines):
         rounds.setdefault((config, row, server), []).append(Result(float(ns), float(polling), float(rate), hits))
     return {key: sorted(found)[len(found) // 2] for key, found in rounds.items()}
-
-
-def other(results: Results, config: str, row: str, server: str) -> Optional[Result]:
-    """The S3-FIFO rows are compared with the other servers' LRU rows."""
-    return results.get((config, row.removesuffix("-s3fifo"), server))
 
 
 def print_table(results: Results) -> None:
@@ -41,7 +36,7 @@ def print_table(results: Results) -> None:
         if server != "slotwire":
             continue
         for name in ("slotwire", "against", "valkey"):
-            r = ours if name == "slotwire" else other(results, config, row, name)
+            r = results.get((config, row, name))
             if r is None:
                 continue
             plain = results.get(("plain", row, name)) if config != "plain" else None
@@ -55,14 +50,14 @@ def print_figures(results: Results) -> None:
     print()
     for (config, row, server), r in results.items():
         print(f"workloads {server}_{row}_{config} {r.ns:.0f} ns")
-        valkey = other(results, config, row, "valkey")
+        valkey = results.get((config, row, "valkey"))
         if server == "slotwire" and valkey:
             print(f"workloads ratio_{row}_{config} {valkey.ns / r.ns:.2f} x")
 
 
 def draw(path: str, results: Results) -> None:
     ratios = {(config, row): valkey.ns / r.ns for (config, row, server), r in results.items()
-              if server == "slotwire" and (valkey := other(results, config, row, "valkey"))}
+              if server == "slotwire" and (valkey := results.get((config, row, "valkey")))}
     if not ratios:
         return
     rows = list(dict.fromkeys(row for _, row in ratios))
@@ -91,7 +86,7 @@ def draw(path: str, results: Results) -> None:
 
 
 def main() -> None:
-    results = read()
+    results = read(sys.stdin)
     print_table(results)
     print_figures(results)
     draw(sys.argv[1], results)

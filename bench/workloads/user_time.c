@@ -9,6 +9,12 @@
 #include <unistd.h>
 
 #define PERIOD_NS 199999 /* not a divisor of the periods of the servers' timers */
+#define RING_PAGES 32    /* 1.6 s of samples */
+
+struct sample {
+    struct perf_event_header header;
+    __u64 address;
+};
 
 static bool thread_start(struct user_time *t, pid_t thread)
 {
@@ -16,6 +22,7 @@ static bool thread_start(struct user_time *t, pid_t thread)
                                    .size = sizeof(attr),
                                    .config = PERF_COUNT_SW_CPU_CLOCK,
                                    .sample_period = PERIOD_NS,
+                                   .sample_type = PERF_SAMPLE_IP,
                                    .exclude_kernel = 1};
     if (t->threads == USER_TIME_THREADS_MAX) {
         errno = E2BIG;
@@ -25,7 +32,7 @@ static bool thread_start(struct user_time *t, pid_t thread)
     if (fd < 0)
         return errno == ESRCH; /* the thread has exited */
     /* The kernel overwrites a read-only ring, so its head counts all samples. */
-    void *ring = mmap(NULL, 2 * (size_t)getpagesize(), PROT_READ, MAP_SHARED, fd, 0);
+    void *ring = mmap(NULL, (1 + RING_PAGES) * (size_t)getpagesize(), PROT_READ, MAP_SHARED, fd, 0);
     if (ring == MAP_FAILED) {
         close(fd);
         return false;
@@ -49,10 +56,36 @@ bool user_time_start(struct user_time *t, pid_t pid)
     return ok;
 }
 
-uint64_t user_time_ns(const struct user_time *t)
+struct user_time_mark user_time_now(const struct user_time *t)
+{
+    struct user_time_mark mark = {0};
+    for (unsigned i = 0; i < t->threads; i++)
+        mark.heads[i] = __atomic_load_n(&t->rings[i]->data_head, __ATOMIC_ACQUIRE);
+    return mark;
+}
+
+double user_time_ns(const struct user_time *t, const struct user_time_mark *from,
+                    const struct user_time_mark *to)
 {
     uint64_t bytes = 0;
     for (unsigned i = 0; i < t->threads; i++)
-        bytes += *(const volatile __u64 *)&t->rings[i]->data_head;
-    return bytes / sizeof(struct perf_event_header) * PERIOD_NS;
+        bytes += to->heads[i] - from->heads[i];
+    return (double)(bytes / sizeof(struct sample) * PERIOD_NS);
+}
+
+void user_time_print(const struct user_time *t, const struct user_time_mark *from,
+                     const struct user_time_mark *to, double weight, FILE *out)
+{
+    for (unsigned i = 0; i < t->threads; i++) {
+        const struct perf_event_mmap_page *ring = t->rings[i];
+        const char *data = (const char *)ring + ring->data_offset;
+        for (uint64_t at = from->heads[i]; at < to->heads[i];) {
+            const struct sample *s = (const void *)(data + at % ring->data_size);
+            if (s->header.size == 0 || s->header.size % sizeof(*s) != 0)
+                break; /* an unexpected record, after which a sample could wrap around */
+            if (s->header.type == PERF_RECORD_SAMPLE)
+                fprintf(out, "%llx %.1f\n", s->address, weight * PERIOD_NS);
+            at += s->header.size;
+        }
+    }
 }

@@ -1,52 +1,73 @@
-/* Runs a workload against a server over kernel sockets, and measures the server's user-space CPU
- * time per request. bench/workloads.sh starts the servers. */
+/* Runs a workload against several servers over kernel sockets, and measures each server's
+ * user-space CPU time per request. The servers take short turns, so that a change in the machine's
+ * speed affects all of them. bench/workloads.sh starts the servers. */
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
 #include <getopt.h>
+#include <math.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 #include "user_time.h"
 #include "workload.h"
 
 #define CONNECTIONS 16
-#define TIMEOUT_S 20
-#define WARM_UP_S 0.1
-#define PROFILER_START_S 0.4
-#define CALIBRATION_US 200000
+#define SERVERS_MAX 8
+#define TIMEOUT_S 40
+#define TURN_S 0.25
+#define WARM_UP_S 0.1 /* before each turn: the other servers have displaced the CPU's caches */
+#define CALIBRATION_US 60000
 
 static const char usage[] =
-    "usage: slotwire-workload --server IP --pid PID [OPTION...] WORKLOAD\n"
-    "Prints the server's user-space ns per request, the ns of idle polling that were subtracted\n"
-    "from it, the requests per second and the hit ratio.\n"
-    "  --pipeline N      requests in flight on each of the 16 connections (default: 32)\n"
-    "  --seconds S       duration of the measurement (default: 1.5); 0 only fills\n"
-    "  --keys N          number of keys instead of the workload's default\n"
-    "  --no-fill         use the data set of an earlier run\n"
-    "  --cluster         give the keys of one request a common hash tag\n"
-    "  --setup COMMAND   inline command for each new connection, such as AUTH; can be repeated\n"
-    "  --during COMMAND  shell command to run during the measurement; it is ended by SIGINT\n";
+    "usage: slotwire-workload [OPTION...] SERVER... WORKLOAD\n"
+    "Prints one line per server: its user-space ns per request, the ns of idle polling that were\n"
+    "subtracted from it, the requests per second and the hit ratio.\n"
+    "  --pipeline N     requests in flight on each of the 16 connections (default: 32)\n"
+    "  --seconds S      measured time per server (default: 1.5); 0 only fills\n"
+    "  --keys N         number of keys instead of the workload's default\n"
+    "  --no-fill        use the data set of an earlier run\n"
+    "Each SERVER is --server IP, followed by its own options:\n"
+    "  --pid PID        the server's process (required)\n"
+    "  --cluster        give the keys of one request a common hash tag\n"
+    "  --setup COMMAND  inline command for each new connection, such as AUTH; can be repeated\n"
+    "  --wait           wait for the server's replica after the fill and after each turn\n"
+    "  --samples FILE   append the addresses of the samples to FILE, for stages.py\n";
+
+struct server {
+    const char *address, *setup[4];
+    unsigned setups;
+    pid_t pid;
+    bool cluster, wait;
+    FILE *samples;
+};
 
 struct settings {
     struct workload_options workload;
-    const char *server, *during, *setup[4];
-    unsigned setups;
-    pid_t pid;
+    struct server servers[SERVERS_MAX];
+    unsigned server_count;
     double seconds;
     bool no_fill;
 };
 
+/* Sums over the turns of one server. */
+struct totals {
+    double user_ns, polling_ns, seconds, requests, hits, misses;
+};
+
+/* The connections to one server. */
 struct client {
+    const struct server *server;
     struct workload *workload;
     int admin_fd;
+    bool polls; /* the server is slotwire */
     struct user_time user_time;
+    struct totals totals;
     struct pollfd fds[CONNECTIONS];
     size_t held[CONNECTIONS]; /* bytes of an incomplete reply at the start of in */
     uint8_t in[CONNECTIONS][4 * WORKLOAD_MESSAGE_MAX];
@@ -54,7 +75,8 @@ struct client {
 };
 
 struct reading {
-    double user_ns, idle_loops;
+    struct user_time_mark mark;
+    double idle_loops;
 };
 
 static double now_s(void)
@@ -114,21 +136,29 @@ static double info_field(const char *info, const char *name)
 static struct reading take_reading(const struct client *c)
 {
     const char *info = query(c->admin_fd, "INFO slotwire");
-    return (struct reading){(double)user_time_ns(&c->user_time),
+    return (struct reading){user_time_now(&c->user_time),
                             info_field(info, "\nlcore_loops:") -
                                 info_field(info, "\nlcore_busy_loops:")};
 }
 
-/* Returns the user-space time of a loop iteration without work; 0 if the server does not poll. */
-static double idle_loop_ns(const struct client *c)
+/* Returns the user-space time between two readings, times weight, and adds it to the profile. */
+static double user_ns(const struct client *c, const struct reading *from, const struct reading *to,
+                      double weight)
+{
+    if (c->server->samples != NULL)
+        user_time_print(&c->user_time, &from->mark, &to->mark, weight, c->server->samples);
+    return weight * user_time_ns(&c->user_time, &from->mark, &to->mark);
+}
+
+/* Returns the user-space time of that many loop iterations without work, and subtracts it from the
+ * profile. */
+static double polling_ns(const struct client *c, double loops)
 {
     struct reading before = take_reading(c);
-    if (before.idle_loops == 0)
-        return 0;
     usleep(CALIBRATION_US);
     struct reading after = take_reading(c);
-    double loops = after.idle_loops - before.idle_loops;
-    return loops > 0 ? (after.user_ns - before.user_ns) / loops : 0;
+    double measured = after.idle_loops - before.idle_loops;
+    return measured > 0 ? -user_ns(c, &before, &after, -loops / measured) : 0;
 }
 
 /* Returns false if the connection has nothing more to send. */
@@ -170,61 +200,93 @@ static void run(struct client *c, double seconds)
     }
 }
 
-static pid_t spawn(const char *command)
+/* Keeps a replica that lags from using the client's CPU during another server's turn. */
+static void replica_wait(const struct client *c)
 {
-    pid_t pid = fork();
-    if (pid < 0)
-        err(1, "cannot start '%s'", command);
-    if (pid == 0) {
-        execl("/bin/sh", "sh", "-c", command, (char *)NULL);
-        _exit(127);
-    }
-    return pid;
+    if (!c->server->wait)
+        return;
+    (void)query(c->admin_fd, "SET key:last 1");
+    if (strcmp(query(c->admin_fd, "WAIT 1 30000"), ":1\r\n") != 0)
+        errx(1, "the replica of %s does not catch up", c->server->address);
 }
 
-static void measure(struct client *c, const struct settings *s)
+/* All servers share one CPU, so slotwire polls only during its own turn. With busy polling every
+ * idle iteration costs the same, so they can be subtracted. */
+static void measure_turn(struct client *c, double seconds)
 {
-    if (!user_time_start(&c->user_time, s->pid))
-        err(1, "cannot sample process %d with perf events", (int)s->pid);
-    workload_set_phase(c->workload, WORKLOAD_RUN);
-    pid_t child = s->during != NULL ? spawn(s->during) : 0;
-    run(c, child > 0 ? PROFILER_START_S : WARM_UP_S);
+    struct totals *sum = &c->totals;
+    if (c->polls)
+        (void)query(c->admin_fd, "CONFIG SET idle busy");
+    run(c, WARM_UP_S);
 
     struct workload_counts first = workload_counts(c->workload);
     struct reading before = take_reading(c);
     double start_s = now_s();
-    run(c, s->seconds);
-    double took_s = now_s() - start_s;
+    run(c, seconds);
+    sum->seconds += now_s() - start_s;
     struct reading after = take_reading(c);
     struct workload_counts last = workload_counts(c->workload);
-    if (child > 0 && kill(child, SIGINT) == 0)
-        waitpid(child, NULL, 0);
+    sum->user_ns += user_ns(c, &before, &after, 1);
+    sum->requests += (double)(last.replies - first.replies);
+    sum->hits += (double)(last.hits - first.hits);
+    sum->misses += (double)(last.misses - first.misses);
 
-    double requests = (double)(last.replies - first.replies);
-    double hits = (double)(last.hits - first.hits), misses = (double)(last.misses - first.misses);
-    double polling_ns = (after.idle_loops - before.idle_loops) * idle_loop_ns(c);
-    printf("%.0f %.0f %.0f ", (after.user_ns - before.user_ns - polling_ns) / requests,
-           polling_ns / requests, requests / took_s);
-    if (hits + misses > 0)
-        printf("%.3f\n", hits / (hits + misses));
+    replica_wait(c);
+    if (c->polls) {
+        sum->polling_ns += polling_ns(c, after.idle_loops - before.idle_loops);
+        (void)query(c->admin_fd, "CONFIG SET idle adaptive");
+    }
+}
+
+static void report(const struct client *c)
+{
+    const struct totals *sum = &c->totals;
+    FILE *samples = c->server->samples;
+    printf("%.0f %.0f %.0f ", (sum->user_ns - sum->polling_ns) / sum->requests,
+           sum->polling_ns / sum->requests, sum->requests / sum->seconds);
+    if (sum->hits + sum->misses > 0)
+        printf("%.3f\n", sum->hits / (sum->hits + sum->misses));
     else
         printf("-\n");
+    if (samples != NULL &&
+        (fprintf(samples, "requests %.0f\n", sum->requests) < 0 || fclose(samples) != 0))
+        err(1, "cannot write the samples of %s", c->server->address);
+}
+
+static void server_option(struct server *server, int option)
+{
+    if (option == 'p')
+        server->pid = atoi(optarg);
+    else if (option == 'c')
+        server->cluster = true;
+    else if (option == 'w')
+        server->wait = true;
+    else if (option == 'a' && server->setups < sizeof(server->setup) / sizeof(*server->setup))
+        server->setup[server->setups++] = optarg;
+    else if (option != 'f')
+        errx(2, "%s", usage);
+    else if ((server->samples = fopen(optarg, "a")) == NULL)
+        err(1, "cannot open %s", optarg);
 }
 
 static struct settings parse(int argc, char **argv)
 {
-    static const struct option options[] = {{"server", 1, NULL, 'h'},   {"pid", 1, NULL, 'p'},
-                                            {"pipeline", 1, NULL, 'P'}, {"seconds", 1, NULL, 's'},
-                                            {"keys", 1, NULL, 'k'},     {"no-fill", 0, NULL, 'n'},
-                                            {"cluster", 0, NULL, 'c'},  {"setup", 1, NULL, 'a'},
-                                            {"during", 1, NULL, 'd'},   {0}};
+    static const struct option options[] = {{"server", 1, NULL, 'h'},
+                                            {"pid", 1, NULL, 'p'},
+                                            {"pipeline", 1, NULL, 'P'},
+                                            {"seconds", 1, NULL, 's'},
+                                            {"keys", 1, NULL, 'k'},
+                                            {"no-fill", 0, NULL, 'n'},
+                                            {"cluster", 0, NULL, 'c'},
+                                            {"setup", 1, NULL, 'a'},
+                                            {"wait", 0, NULL, 'w'},
+                                            {"samples", 1, NULL, 'f'},
+                                            {0}};
     struct settings s = {.workload = {.connections = CONNECTIONS, .pipeline = 32, .seed = 1},
                          .seconds = 1.5};
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
-        if (o == 'h')
-            s.server = optarg;
-        else if (o == 'p')
-            s.pid = atoi(optarg);
+        if (o == 'h' && s.server_count < SERVERS_MAX)
+            s.servers[s.server_count++].address = optarg;
         else if (o == 'P')
             s.workload.pipeline = (uint32_t)atoi(optarg);
         else if (o == 's')
@@ -233,42 +295,60 @@ static struct settings parse(int argc, char **argv)
             s.workload.keys = (uint32_t)atoi(optarg);
         else if (o == 'n')
             s.no_fill = true;
-        else if (o == 'c')
-            s.workload.cluster = true;
-        else if (o == 'a' && s.setups < sizeof(s.setup) / sizeof(*s.setup))
-            s.setup[s.setups++] = optarg;
-        else if (o == 'd')
-            s.during = optarg;
+        else if (s.server_count > 0)
+            server_option(&s.servers[s.server_count - 1], o);
         else
             errx(2, "%s", usage);
     }
-    if (optind != argc - 1 || s.server == NULL || s.pid <= 0)
+    if (optind != argc - 1 || s.server_count == 0)
         errx(2, "%s", usage);
     s.workload.name = argv[optind];
     return s;
 }
 
+/* Connects to the server and creates its data set. */
+static void client_start(struct client *c, const struct settings *s, const struct server *server)
+{
+    struct workload_options options = s->workload;
+    options.cluster = server->cluster;
+    c->server = server;
+    c->workload = workload_new(&options);
+    if (c->workload == NULL)
+        errx(2, "unknown workload '%s', or --keys or --pipeline is out of range", options.name);
+    c->admin_fd = connect_to(server->address);
+    c->polls = take_reading(c).idle_loops > 0;
+    for (unsigned i = 0; i < CONNECTIONS; i++) {
+        c->fds[i] = (struct pollfd){.fd = connect_to(server->address), .events = POLLIN};
+        for (unsigned k = 0; k < server->setups; k++)
+            (void)query(c->fds[i].fd, server->setup[k]);
+    }
+    if (!s->no_fill)
+        run(c, 1e9);
+    replica_wait(c);
+    if (workload_evicts(c->workload) &&
+        info_field(query(c->admin_fd, "INFO stats"), "\nevicted_keys:") == 0)
+        errx(1, "%s has evicted no keys during the fill; check its maxmemory", server->address);
+    if (s->seconds > 0 && !user_time_start(&c->user_time, server->pid))
+        err(1, "cannot sample process %d with perf events", (int)server->pid);
+    workload_set_phase(c->workload, WORKLOAD_RUN);
+}
+
 int main(int argc, char **argv)
 {
-    static struct client c;
+    static struct client clients[SERVERS_MAX];
     struct settings s = parse(argc, argv);
+    double turns = ceil(s.seconds / TURN_S);
     signal(SIGPIPE, SIG_IGN);
-    c.workload = workload_new(&s.workload);
-    if (c.workload == NULL)
-        errx(2, "unknown workload '%s', or --keys or --pipeline is out of range", s.workload.name);
-    c.admin_fd = connect_to(s.server);
-    for (unsigned i = 0; i < CONNECTIONS; i++) {
-        c.fds[i] = (struct pollfd){.fd = connect_to(s.server), .events = POLLIN};
-        for (unsigned k = 0; k < s.setups; k++)
-            (void)query(c.fds[i].fd, s.setup[k]);
+    for (unsigned i = 0; i < s.server_count; i++)
+        client_start(&clients[i], &s, &s.servers[i]);
+    for (int turn = 0; turn < turns; turn++) {
+        for (unsigned i = 0; i < s.server_count; i++)
+            measure_turn(&clients[i], s.seconds / turns);
     }
-    if (!s.no_fill)
-        run(&c, 1e9);
-    if (workload_evicts(c.workload) &&
-        info_field(query(c.admin_fd, "INFO stats"), "\nevicted_keys:") == 0)
-        errx(1, "the server has evicted no keys during the fill; check its maxmemory");
-    if (s.seconds > 0)
-        measure(&c, &s);
-    workload_free(c.workload);
+    for (unsigned i = 0; i < s.server_count; i++) {
+        if (turns > 0)
+            report(&clients[i]);
+        workload_free(clients[i].workload);
+    }
     return 0;
 }
