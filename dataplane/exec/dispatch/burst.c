@@ -101,6 +101,7 @@ void command_burst_begin(struct worker *w)
 
 void command_burst_end(struct worker *w)
 {
+    repl_share_end(w);
     burst_flush_stats(w);
     w->exec->burst.open = false;
 }
@@ -219,6 +220,7 @@ bool burst_log_begin(struct session *s)
 {
     if (repl_feed_holds(s->worker))
         return false;
+    repl_share_begin(s->worker);
     repl_series_begin(s->worker, s->database);
     return true;
 }
@@ -264,6 +266,21 @@ uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, s
         hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
         if (hint->session != s || !hint->is_get || !hint->first.seen ||
             !rules_fast_allow(rules, command, hint->first.key.name, RULES_READ))
+            break;
+    }
+    return permitted;
+}
+
+uint32_t burst_permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride)
+{
+    enum { AHEAD_MAX = 32 }; /* as for GETs */
+    const struct session *s = hint->session;
+    const struct rules_fast *rules = permit_fast_rules(s);
+    unsigned command = hint->command->id, permitted = 1;
+    for (; rules && permitted < count && permitted < AHEAD_MAX; permitted++) {
+        hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
+        if (hint->session != s || !hint->again || !hint->first.seen ||
+            !rules_fast_allow(rules, command, hint->first.key.name, RULES_READ | RULES_WRITE))
             break;
     }
     return permitted;

@@ -64,6 +64,8 @@ bool burst_permits(const struct command_hint *hint);
 /* For a restricted user that may run the GET at hint: returns how many of the client's consecutive
  * GETs it may run, that one included. */
 uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride);
+/* The same for SETs without options. */
+uint32_t burst_permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride);
 /* A sentinel for burst.reader and burst.writer: the node's state has been checked, but the client
  * has a restricted user, so permissions are checked for every key. */
 extern const struct session burst_each_time;
@@ -217,12 +219,13 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
         return burst_sets_with_ttl(hint);
     if (likely_false(b->logs) && !burst_log_begin(s))
         return 0;
+    if (likely_false(b->writer != s))
+        count = burst_permitted_sets(hint, count, stride);
     const struct command_hint *last = hint, *next = hint;
     while (likely_true(!w->write_limits && burst_has_view(b, next)) && burst_replaces(b, next)) {
         last = next;
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
-        if (++done == count || next->session != s || !next->again ||
-            (likely_false(b->writer != s) && !burst_permits(next)))
+        if (++done == count || next->session != s || !next->again)
             break;
     }
     if (likely_false(b->logs))

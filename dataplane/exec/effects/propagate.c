@@ -1,6 +1,8 @@
 #include "propagate.h"
 #include <stdlib.h>
 #include "block_wait.h"
+#include "exec_worker.h"
+#include "hot.h"
 #include "reserve.h"
 #include "session.h"
 #include "handler.h"
@@ -51,11 +53,16 @@ static void pace(void *arg, size_t bytes)
         call_pace(c, work_cost(bytes));
 }
 
-void call_handle_logged(struct call *c)
+hot_flatten void call_handle_logged(struct call *c)
 {
     struct worker *w = c->worker;
     /* One that may go on in pieces must not hold up the others' log. */
     bool late = c->work != NULL || c->command->keys_suffice != NULL;
+    /* Other commands may read the log's offset or wait for the log. */
+    if (likely_true(c->command->flags & CMD_ONE_KEY && !late && !c->nested && w->exec->burst.open))
+        repl_share_begin(w);
+    else
+        repl_share_end(w);
     bool outer = !only_reads(c->command) && repl_begin(w, late);
     if (outer && c->paced)
         repl_pace(w, pace, c);

@@ -31,17 +31,27 @@ struct fixture {
     struct test_client *c, *d;
 };
 
-static int setup(void **state)
+static int setup_lcores(void **state, unsigned lcores)
 {
     static struct fixture f;
-    f.node = test_node_new(2);
+    f.node = test_node_new(lcores);
     f.log = test_log_new(f.node);
     f.c = test_connect(f.node, 0);
-    f.d = test_connect(f.node, 1);
+    f.d = test_connect(f.node, lcores - 1);
     TEST_SAYS(f.c, "SET first 1\r\n", "+OK\r\n");
     assert_string_equal(test_log_take(f.log), "SELECT 0\nSET first 1\n");
     *state = &f;
     return 0;
+}
+
+static int setup(void **state)
+{
+    return setup_lcores(state, 2);
+}
+
+static int setup_one_lcore(void **state)
+{
+    return setup_lcores(state, 1);
 }
 
 static int teardown(void **state)
@@ -122,6 +132,96 @@ static void test_a_series_that_outgrows_its_block(void **state)
     test_node_run(f->node);
     assert_int_equal(test_log_bytes(f->log).len, 5000 * 27);
     assert_int_equal(repl_log_restarts(w->node->repl_log), restarts);
+}
+
+#define INCR_N "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"
+#define INCR_E "*2\r\n$4\r\nINCR\r\n$1\r\ne\r\n"
+#define HINCRBYFLOAT "*4\r\n$12\r\nHINCRBYFLOAT\r\n$1\r\nh\r\n$1\r\nf\r\n$1\r\n1\r\n"
+
+/* The record also takes the deletion of an expired key, and a transaction. */
+static void test_a_burst_shares_a_record(void **state)
+{
+    struct fixture *f = *state;
+    struct repl_log *l = test_node_shared(f->node)->repl_log;
+    TEST_SAYS(f->c, "SET e 1 PX 5\r\n", "+OK\r\n");
+    TEST_SAYS(f->c, "HSET h f 1\r\nHPEXPIREAT h 4000000000000 FIELDS 1 f\r\n",
+              ":1\r\n*1\r\n:1\r\n");
+    test_log_take(f->log);
+    test_node_clock_set(f->node, 10);
+    uint64_t before = repl_log_taken(l);
+    LOGS(f->c, INCR_N INCR_E HINCRBYFLOAT INCR_N,
+         "INCR n\nDEL e\nINCR e\nMULTI\nHSET h f 2\nHPEXPIREAT h 4000000000000 FIELDS 1 f\nEXEC\n"
+         "INCR n\n");
+    assert_int_equal(repl_log_taken(l), before + 1);
+    assert_int_equal(repl_client_offset(f->c->stream->stream.user), repl_log_end(l));
+}
+
+static void series_of(struct worker *w, uint16_t database, const char *value)
+{
+    repl_series_begin(w, database);
+    series_set(w, value);
+    repl_end(w);
+}
+
+static void test_sharing_ends_at_another_ticket_or_database(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    struct repl_log *l = w->node->repl_log;
+    uint64_t before = repl_log_taken(l);
+    repl_share_begin(w);
+    series_of(w, 0, "1");
+    series_of(w, 0, "2");
+    repl_log_append(l, slice_str("*1\r\n$4\r\nPING\r\n"), REPL_SAME_DATABASE);
+    series_of(w, 0, "3");
+    series_of(w, 5, "4");
+    series_of(w, 5, "5");
+    repl_share_end(w);
+    test_node_run(f->node);
+    assert_int_equal(repl_log_taken(l), before + 4);
+    assert_string_equal(test_log_take(f->log),
+                        "SET k 1\nSET k 2\nPING\nSET k 3\nSELECT 5\nSET k 4\nSET k 5\n");
+}
+
+/* Some of the values do not fit in the rest of the shared record's block. */
+static void test_shared_records_across_blocks(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    static char value[30000], expected[4 << 20];
+    size_t len = 0;
+    repl_share_begin(w);
+    for (unsigned i = 0; i < 600; i++) {
+        size_t bytes = i % 7 == 6 ? i * 7919 % sizeof(value) : i;
+        memset(value, 'a' + (int)(i % 26), bytes);
+        value[bytes] = '\0';
+        series_of(w, 0, value);
+        len += (size_t)snprintf(expected + len, sizeof(expected) - len,
+                                "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%zu\r\n%s\r\n", bytes, value);
+    }
+    repl_share_end(w);
+    test_node_run(f->node);
+    struct slice logged = test_log_bytes(f->log);
+    assert_int_equal(logged.len, len);
+    assert_memory_equal(logged.data, expected, len);
+}
+
+/* A block that waited for a lost record would keep all later blocks, and finally stop all writes.
+ */
+static void test_a_lost_record_does_not_keep_its_block(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    repl_series_begin(w, 0);
+    series_set(w, "1");
+    w->repl->unit.lost = true; /* as after a handler has run out of memory */
+    repl_end(w);
+    test_node_run(f->node);
+    for (unsigned i = 0; i < 5000; i++) {
+        series_of(w, 0, "v");
+        repl_feed_run(w);
+    }
+    assert_int_equal(w->repl->waiting_bytes, 0);
 }
 
 static void test_as_it_came(void **state)
@@ -515,6 +615,13 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_series_shares_a_ticket_until_another_is_taken, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_burst_shares_a_record, setup_one_lcore, teardown),
+        cmocka_unit_test_setup_teardown(test_sharing_ends_at_another_ticket_or_database,
+                                        setup_one_lcore, teardown),
+        cmocka_unit_test_setup_teardown(test_shared_records_across_blocks, setup_one_lcore,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_a_lost_record_does_not_keep_its_block, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_every_argument_length, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),

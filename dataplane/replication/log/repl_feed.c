@@ -8,6 +8,9 @@
 #define BLOCK_BYTES (64 * 1024)
 /* Beyond it a record gets memory of its own. */
 #define BLOCK_RECORD_MAX (16 * 1024)
+/* A record is shared until it is this long, or its block has less room than this. */
+#define SHARED_BYTES_MAX (8 * 1024)
+#define SHARED_ROOM_MIN 1024
 #define MERGE_EVERY 64 /* records: what was written is still in the cache */
 /* Writers are held back from here on. */
 #define BEHIND_TICKETS (REPL_TICKETS / 8)
@@ -112,6 +115,61 @@ static size_t align(size_t bytes)
     return (bytes + 15) & ~(size_t)15;
 }
 
+static size_t record_room(const struct repl_block *b)
+{
+    return BLOCK_BYTES - b->used - sizeof(struct repl_record);
+}
+
+static void record_commit(struct repl_feed *f, uint64_t ticket, struct repl_record *r)
+{
+    if (r->block) {
+        r->block->used += (uint32_t)(sizeof(*r) + align(r->skip + r->len));
+        r->block->handed_in++;
+    }
+    repl_ticket_commit(f->log, ticket, r);
+}
+
+/* ---- shared records ---- */
+
+static bool record_may_be_shared(const struct repl_record *r)
+{
+    return r->block && r->len < SHARED_BYTES_MAX &&
+           r->len + SHARED_ROOM_MIN < record_room(r->block);
+}
+
+static void shared_commit(struct repl_feed *f)
+{
+    struct repl_record *r = f->shared;
+    if (!r)
+        return;
+    f->shared = NULL;
+    record_commit(f, f->shared_ticket, r);
+}
+
+void repl_share_end_slow(struct repl_feed *f)
+{
+    f->shares = false;
+    shared_commit(f);
+}
+
+/* Gives the unit its position in the log: the end of the shared record if that has the newest
+ * ticket, and otherwise a new ticket. */
+static inline void unit_place(struct repl_feed *f, struct repl_unit *u)
+{
+    struct repl_record *r = f->shared;
+    if (r && !u->record && r->last_database == u->database &&
+        repl_log_taken(f->log) == f->shared_ticket) {
+        f->shared = NULL;
+        u->ticket = f->shared_ticket;
+        u->record = r;
+        u->start = r->len;
+        u->size = record_room(r->block);
+        return;
+    }
+    shared_commit(f);
+    u->ticket = repl_ticket_take(f->log);
+}
+
 /* ---- units ---- */
 
 /* In memory of its own. NULL: there is none, and old is freed. */
@@ -131,19 +189,20 @@ hot_noinline static struct repl_record *record_grow(struct repl_record *old, siz
     return r;
 }
 
-/* Room for len more bytes, and EXEC; NULL: there is no memory. The record of a unit that is late,
- * or large, has memory of its own; the others are written where they stay, behind the last one of
- * the block. */
+/* Room for len more bytes, MULTI and EXEC; NULL: there is no memory. The record of a unit that is
+ * late, or large, has memory of its own; the others are written where they stay, behind the last
+ * one of the block. */
 static uint8_t *unit_room(struct repl_feed *f, struct repl_unit *u, size_t len)
 {
     size_t used = u->record ? u->record->skip + u->record->len : MULTI_LEN;
-    size_t want = used + len + EXEC_LEN;
+    size_t want = used + len + MULTI_LEN + EXEC_LEN;
     if (!u->record && !u->late && want <= BLOCK_RECORD_MAX) {
+        shared_commit(f); /* it has the end of the block */
         struct repl_block *b = block_with_room(f, sizeof(struct repl_record) + align(want));
         if (b) {
             u->record = (struct repl_record *)(b->bytes + b->used);
             *u->record = (struct repl_record){.block = b, .skip = MULTI_LEN};
-            u->size = BLOCK_BYTES - b->used - sizeof(struct repl_record);
+            u->size = record_room(b);
         }
     }
     if (!u->record || want > u->size) {
@@ -253,43 +312,63 @@ hot_noinline static void select_add(struct repl_feed *f, struct repl_unit *u, ui
 hot_flatten static void unit_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
                                  const struct slice *argv, uint32_t argc)
 {
-    if (likely_false(u->commands > 0 && u->record && u->record->last_database != database))
+    if (likely_false(u->record && u->record->last_database != database))
         select_add(f, u, database);
     command_add(f, u, argv, argc);
     if (u->lost)
         return;
-    if (u->commands == 1)
+    if (u->commands == 1 && u->start == 0)
         u->record->first_database = database;
     u->record->last_database = database;
 }
 
 /* Several commands are one transaction. */
-static void unit_wrap(struct repl_unit *u)
+hot_noinline static void unit_wrap(struct repl_unit *u)
 {
     struct repl_record *r = u->record;
-    if (u->commands < 2 || u->series)
-        return;
-    memcpy(r->bytes, MULTI, MULTI_LEN);
+    uint8_t *first = r->bytes + r->skip + u->start;
+    if (u->start == 0) {
+        first = r->bytes;
+        r->skip = 0;
+    } else {
+        memmove(first + MULTI_LEN, first, r->len - u->start);
+    }
+    memcpy(first, MULTI, MULTI_LEN);
+    r->len += MULTI_LEN;
     memcpy(r->bytes + r->skip + r->len, EXEC, EXEC_LEN);
-    r->skip = 0;
-    r->len += MULTI_LEN + EXEC_LEN;
+    r->len += EXEC_LEN;
+}
+
+/* Commits a gap in place of the record. The record is not counted in its block, because it will
+ * never be merged. */
+hot_noinline static void unit_lose(struct repl_feed *f, struct repl_unit *u)
+{
+    if (u->record && !u->record->block)
+        free(u->record);
+    repl_ticket_commit(f->log, u->ticket, repl_record_lost(1));
 }
 
 static void unit_commit(struct repl_feed *f, struct repl_unit *u)
 {
     struct repl_record *r = u->record;
-    if (r) {
-        unit_wrap(u);
-        if (r->block) {
-            r->block->used += (uint32_t)(sizeof(*r) + align(r->skip + r->len));
-            r->block->handed_in++;
-        }
-    }
     f->last_ticket = u->ticket;
     f->since_merge += u->series ? u->commands : 1;
-    if (u->lost)
-        r = repl_record_lost(1);
-    repl_ticket_commit(f->log, u->ticket, r ? r : &repl_record_empty);
+    if (likely_false(u->lost)) {
+        unit_lose(f, u);
+        return;
+    }
+    if (likely_false(!r)) {
+        repl_ticket_commit(f->log, u->ticket, &repl_record_empty);
+        return;
+    }
+    if (likely_false(u->commands > 1 && !u->series))
+        unit_wrap(u);
+    if (f->shares && record_may_be_shared(r)) {
+        f->shared = r;
+        f->shared_ticket = u->ticket;
+    } else {
+        record_commit(f, u->ticket, r);
+    }
 }
 
 bool repl_begin(struct worker *w, bool late)
@@ -360,7 +439,7 @@ void repl_on_change(struct worker *w)
         series_split(w);
     u->changed = true;
     if (!u->ticket && !u->late)
-        u->ticket = repl_ticket_take(w->repl->log);
+        unit_place(w->repl, u);
 }
 
 void repl_command(struct worker *w, const struct slice *argv, uint32_t argc)
@@ -428,10 +507,10 @@ void repl_record(struct worker *w, uint16_t database, const struct slice *argv, 
 {
     struct repl_feed *f = w->repl;
     /* A record that is being written has the end of the block. */
-    struct repl_unit unit = {.late = f->unit.record && f->unit.record->block};
+    struct repl_unit unit = {.late = f->unit.record && f->unit.record->block, .database = database};
     if (!repl_log_on(f->log))
         return;
-    unit.ticket = repl_ticket_take(f->log);
+    unit_place(f, &unit);
     unit_add(f, &unit, database, argv, argc);
     unit_commit(f, &unit);
 }
@@ -490,7 +569,8 @@ bool repl_feed_run(struct worker *w)
     repl_log_keep(l, w->config->repl_backlog_bytes); /* replicas have a log, too: their primary's */
     if (likely_true(!repl_log_on(l)) && repl_log_settled(l))
         return false;
-    bool more = repl_log_merge(l);
+    shared_commit(f);
+    bool more = !repl_log_settled(l) && repl_log_merge(l);
     f->since_merge = 0;
     while (f->full && f->full->next && block_is_merged(f->full))
         free(full_take(f));

@@ -38,11 +38,16 @@ struct repl_unit {
     void *pace_arg;
     struct repl_record *record; /* the commands; NULL: none */
     size_t size;                /* of its bytes */
+    size_t start;               /* length of the earlier units' commands, in a shared record */
 };
 
 struct repl_feed {
     struct repl_log *log;
     struct repl_unit unit;
+    bool shares; /* repl_share_begin() */
+    /* A complete record at the end of the filling block that is not committed yet, or NULL. */
+    struct repl_record *shared;
+    uint64_t shared_ticket;
     struct repl_block *filling;
     struct repl_block *full, **full_end; /* oldest first */
     uint32_t since_merge;
@@ -95,6 +100,21 @@ bool repl_begin(struct worker *w, bool late);
  * the log has the same order as with one ticket per command. Each command must change one key, and
  * must not wait for a lock, because other lcores may wait for the ticket. No unit may be open. */
 void repl_series_begin(struct worker *w, uint16_t database);
+/* Between these two calls, consecutive units share a record and a ticket, which saves an atomic
+ * instruction and the merging of a record per command. The log gets the same bytes, but the last
+ * record is not committed before repl_share_end(), so nothing may wait for the log meanwhile.
+ * With several lcores nothing is shared, because the holder of a slot lock may wait for a ticket.
+ * Both calls may be repeated. */
+static inline void repl_share_begin(struct worker *w)
+{
+    w->repl->shares = w->node->lcore_count == 1;
+}
+void repl_share_end_slow(struct repl_feed *f);
+static inline void repl_share_end(struct worker *w)
+{
+    if (likely_false(w->repl->shares))
+        repl_share_end_slow(w->repl);
+}
 /* After a beginning that is late: see struct repl_unit. */
 static inline void repl_pace(struct worker *w, void (*pace)(void *arg, size_t bytes), void *arg)
 {
