@@ -197,6 +197,7 @@ bool reply_listpack_object(struct call *c, const void *object)
     struct container o = container_get(object);
     if (o.form == FORM_TABLE || o.form == FORM_INTSET || o.times_at != 0 || c->reply->muted)
         return false;
+    listpack_prefetch(o.body);
     unsigned count = listpack_count_up_to(o.body);
     size_t most = listpack_bytes(o.body) + GROWTH_MAX * count;
     uint8_t *start = most <= REPLY_BYTES_MAX ? outbuf_reserve_exact(c->reply->out, most) : NULL;

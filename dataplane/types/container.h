@@ -38,12 +38,19 @@ static inline struct container *container_allocated(const void *object)
 /* Returns the current state of an object, wherever it is. */
 static inline struct container container_get(const void *object)
 {
-    if (!is_embedded(object))
-        return *(const struct container *)object;
-    unsigned form = embedded_form(object);
-    if (likely_false(form == EMBEDDED_FORWARDED))
-        return *(const struct container *)embedded_target(object);
-    return (struct container){.body = (void *)(uintptr_t)object, .form = form & 7u};
+    const struct container *c = object;
+    bool embedded = is_embedded(object);
+    unsigned form = embedded ? embedded_form(object) : 0;
+    if (likely_false(embedded && form == EMBEDDED_FORWARDED)) {
+        c = embedded_target(object);
+        embedded = false;
+    }
+    /* Field by field: a copy of the struct goes through the stack, where store forwarding fails. */
+    struct container state;
+    state.body = embedded ? (void *)(uintptr_t)object : c->body;
+    state.form = (embedded ? form : c->form) & 7u;
+    state.times_at = embedded ? 0 : c->times_at;
+    return state;
 }
 
 /* Takes body over. Returns NULL when out of memory. */

@@ -138,6 +138,7 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace)
 static const uint8_t *pair_find(const uint8_t *lp, struct slice field)
 {
     struct listpack_needle needle = listpack_needle(field);
+    listpack_prefetch(lp);
     return listpack_find(listpack_first(lp), &needle, 1);
 }
 

@@ -123,3 +123,17 @@ struct listpack_frame {
     unsigned head_len, tail_len;
 };
 void listpack_frame_one(struct listpack_frame *f, size_t len);
+
+/* Call it before walking a listpack that may not be in the cache. Each element's position depends
+ * on the previous one, so the walk alone would take its cache misses one at a time. */
+static inline void listpack_prefetch(const uint8_t *lp)
+{
+    enum {
+        LINE = 64,
+        FIRST = 2 * LINE,
+        BYTES_MAX = 20 * LINE
+    }; /* a CPU drops further prefetches */
+    size_t bytes = listpack_bytes(lp);
+    for (size_t at = FIRST; at < bytes && at < BYTES_MAX; at += LINE)
+        __builtin_prefetch(lp + at);
+}
