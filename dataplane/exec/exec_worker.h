@@ -10,6 +10,7 @@
 
 struct acl_log;
 struct blocking;
+struct call;
 struct call_stack;
 struct command;
 struct command_stats;
@@ -60,6 +61,10 @@ struct exec_worker {
     struct slot_stats *slot_stats;                /* slot_stats.h; NULL: disabled */
     _Atomic(struct slot_stats *) slot_stats_kept; /* w: the lcore, r: any */
     struct burst burst;
+    uint64_t lookups_changes; /* ks_own_changes() when the lookups were made */
+    /* A running multi-key call and its part of the lookups, for call_get_all(); NULL: none. */
+    const struct call *prefetched_call;
+    const struct ks_lookup *prefetched;
 };
 
 struct exec_node {

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "claim.h"
 #include "exec_worker.h"
+#include "prefetch.h"
 #include "session.h"
 #include "work.h"
 
@@ -93,7 +94,10 @@ bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
         return false;
     }
     if (likely_true(!c->held)) {
-        ks_get_many(c->ks, c->keys, c->key_count, found->at, flags);
+        const struct exec_worker *exec = c->worker->exec;
+        if (exec->prefetched_call != c || exec->lookups_changes != ks_own_changes(c->ks) ||
+            !ks_get_prefetched(c->ks, exec->prefetched, c->key_count, found->at, flags))
+            ks_get_many(c->ks, c->keys, c->key_count, found->at, flags);
         if (likely_true(!call_met_claim(c)))
             return true;
         call_entries_free(found);

@@ -2,7 +2,8 @@
  *
  * There are three passes, each using the cache lines that the previous one prefetched: slots,
  * buckets and entries. The results are only hints
- * (docs/internals/dataplane-rules.md, 11), except for ks_prefetched_value(). */
+ * (docs/internals/dataplane-rules.md, 11), except for ks_prefetched_value() and
+ * ks_get_prefetched(). */
 #pragma once
 #include "keyspace.h"
 
@@ -31,6 +32,12 @@ void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count, s
  * finds no entry. Returns the number of entries found. */
 uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
                            size_t stride);
+
+/* [read] As ks_get_many(), but starts from the entries that ks_prefetch() has found. The caller
+ * must know that ks_own_changes() is the same as then. Returns false, with no effect, if
+ * ks_get_many() is needed, which is always so with several lcores. */
+bool ks_get_prefetched(struct ks *ks, const struct ks_lookup *lookups, unsigned n,
+                       const struct entry **out, unsigned flags);
 
 /* ks_prefetch() fetches only the start of an entry, because a CPU drops prefetches when too many
  * are outstanding. Code that copies a value of more than KS_VALUE_PREFETCHED bytes calls this for

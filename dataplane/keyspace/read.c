@@ -3,6 +3,7 @@
 #include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
+#include "prefetch.h"
 
 #define READ_TRIES 3
 #define VERSIONS_MAX (1u << 20) /* more keys are read under the locks */
@@ -304,4 +305,34 @@ hot_flatten void ks_get_many(struct ks *ks, const struct key *keys, unsigned n, 
         read_many_locked(ks, keys, n, out);
     for (unsigned i = 0; i < n; i++)
         out[i] = read_finish(ks, &keys[i], (struct entry *)(uintptr_t)out[i], flags);
+}
+
+hot_flatten bool ks_get_prefetched(struct ks *ks, const struct ks_lookup *lookups, unsigned n,
+                                   const struct entry **out, unsigned flags)
+{
+    if (!ks->p->alone || !none_held(ks))
+        return false;
+    ks_look_at_clock(ks);
+    for (unsigned i = 0; i < n; i++) {
+        const struct key *key = &lookups[i].key;
+        struct entry *e = (struct entry *)(uintptr_t)lookups[i].seen;
+        if (likely_false(!e || !entry_has_key(e, key->name)) &&
+            read_try(ks->shared, key, &e) == READ_DISTURBED)
+            return false;
+        if (e && likely_false(ks_expired(ks, e)))
+            return false;
+        out[i] = e;
+    }
+    uint32_t clock = ks_clock_now(ks), hits = 0;
+    for (unsigned i = 0; i < n; i++) {
+        struct entry *e = (struct entry *)(uintptr_t)out[i];
+        hits += e != NULL;
+        if (!e && !(flags & KS_READ_NO_STATS))
+            miss_count(ks, &lookups[i].key);
+        if (e && entry_head(e) >> HEAD_CLOCK_SHIFT != clock && !(flags & KS_READ_NO_TOUCH))
+            entry_touch(ks, e);
+    }
+    if (!(flags & KS_READ_NO_STATS))
+        metric_add(keyspace_hits, hits);
+    return true;
 }

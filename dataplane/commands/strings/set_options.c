@@ -42,7 +42,9 @@ bool set_options_parse(struct slice const *argv, uint32_t argc, uint32_t first,
     *out = (struct set_options){0};
     for (uint32_t i = first; i < argc; i++) {
         const struct set_word *w = words;
-        while (w->word && !slice_equal_word(argv[i], w->word))
+        /* Comparing the first letter saves most of the calls. */
+        char first_letter = argv[i].len > 0 ? (char)(argv[i].data[0] | ('a' - 'A')) : '\0';
+        while (w->word && (w->word[0] != first_letter || !slice_equal_word(argv[i], w->word)))
             w++;
         if (!w->word || (w->flag & unknown) || (out->flags & w->excluded))
             return false;

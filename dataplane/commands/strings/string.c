@@ -49,19 +49,29 @@ void cmd_strlen(struct call *c)
         reply_i64(c->reply, e ? (int64_t)entry_string_len(e) : 0);
 }
 
-/* ahead: an entry whose value will be replied soon, or NULL. */
-static void reply_if_string(struct call *c, const struct entry *e, const struct entry *ahead)
+/* Replies with the value of each entry that is a string, and with null for the others. */
+static void reply_strings(struct call *c, const struct entry *const *entries, uint32_t count)
 {
-    struct slice value;
-    if (likely_true(e && entry_string_inside(e, &value))) {
-        if (value.len > KS_VALUE_PREFETCHED)
-            ks_prefetch_value(ahead);
-        reply_bulk(c->reply, value);
-    } else if (e && entry_type(e) == OBJ_STRING) {
-        string_reply(c, e);
-    } else {
-        reply_null(c->reply);
+    struct reply_bulks bulks;
+    bool paced = call_is_time_sliced(c);
+    reply_bulks_begin(&bulks, c->reply);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct entry *e = entries[i];
+        struct slice value;
+        bool inside = e && entry_string_inside(e, &value);
+        if (inside && value.len > KS_VALUE_PREFETCHED && i + KS_VALUES_AHEAD < count)
+            ks_prefetch_value(entries[i + KS_VALUES_AHEAD]);
+        if (likely_true(inside && !paced)) {
+            reply_bulks_add(&bulks, value);
+            continue;
+        }
+        reply_bulks_end(&bulks);
+        reply_old(c, e && entry_type(e) == OBJ_STRING ? e : NULL);
+        if (!call_pace(c, 1))
+            return;
+        reply_bulks_begin(&bulks, c->reply);
     }
+    reply_bulks_end(&bulks);
 }
 
 static bool many_are_long(struct call *c, const struct call_entries *found)
@@ -70,7 +80,7 @@ static bool many_are_long(struct call *c, const struct call_entries *found)
     const struct entry *big = NULL;
     for (uint32_t i = 0; i < c->key_count; i++) {
         const struct entry *e = found->at[i];
-        if (!e || entry_type(e) != OBJ_STRING || !entry_big(e))
+        if (!e || !entry_big(e))
             continue;
         big = e;
         len += entry_string_len(e);
@@ -85,10 +95,7 @@ hot_flatten void cmd_mget(struct call *c)
         return;
     if (!many_are_long(c, &found)) {
         reply_array(c->reply, c->key_count);
-        for (uint32_t i = 0; i < c->key_count && call_pace(c, 1); i++) {
-            uint32_t ahead = i + KS_VALUES_AHEAD;
-            reply_if_string(c, found.at[i], ahead < c->key_count ? found.at[ahead] : NULL);
-        }
+        reply_strings(c, found.at, c->key_count);
     }
     call_entries_free(&found);
 }

@@ -33,6 +33,8 @@ static const char *const quick[] = {"GET k",
                                     "GET none",
                                     "GET l",
                                     "TTL k",
+                                    "MGET k none l longer:key",
+                                    "EXISTS k n",
                                     "STRLEN k",
                                     "SET k v",
                                     "INCR n",
@@ -291,6 +293,7 @@ static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
         requests_make(&rng, clients, requests);
         burst_run(test_worker(node, 0), requests, together);
         test_node_run(node);
+        test_node_advance(node, 1);
         for (unsigned c = 0; c < CLIENTS; c++)
             text_printf(&transcript, "%u.%u: %s\n", i, c, test_replies(clients[c], NULL));
         if (log)

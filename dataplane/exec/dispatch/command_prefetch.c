@@ -1,4 +1,5 @@
 #include "command_prefetch.h"
+#include "cluster_view.h"
 #include "exec_worker.h"
 #include "handler.h"
 #include "hot.h"
@@ -35,8 +36,13 @@ static hot_noinline void lookups_prepare(struct command_hint *hint, struct key_p
     if (count <= 1 || count > WORK_ARGS_MAX || pool->count + count > COMMAND_PREFETCH_KEYS)
         return;
     struct ks_lookup *lookups = &pool->lookups[pool->count];
-    for (int i = 0; i < count; i++)
-        lookup_prepare(hint, &lookups[i], at[i], use);
+    struct ks_database in = hint->session->worker->ks->databases[hint->database];
+    const struct slice *argv = hint->argv;
+    for (int i = 0; i < count; i++) {
+        lookups[i].key.name = argv[at[i]];
+        lookups[i].in = in;
+        lookups[i].use = (uint8_t)use;
+    }
     hint->several = lookups;
     hint->several_count = (uint32_t)count;
     pool->count += (uint32_t)count;
@@ -148,6 +154,20 @@ static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t c
     }
 }
 
+/* The cluster view's table of slot owners does not stay in the cache either. */
+static hot_noinline void owners_prefetch(struct cluster_shared *cluster, struct command_hint *first,
+                                         uint32_t count, size_t stride)
+{
+    const struct cluster_view *view = cluster_view_get(cluster);
+    for (uint32_t i = 0; view && i < count; i++) {
+        const struct command_hint *hint = hint_at(first, i, stride);
+        if (likely_true(command_hint_has_key(hint)))
+            __builtin_prefetch(&view->slots[hint->first.key.slot % SLOTS]);
+        else if (hint->several_count > 0)
+            __builtin_prefetch(&view->slots[hint->several[0].key.slot % SLOTS]);
+    }
+}
+
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
 {
     struct worker *w = first->session->worker;
@@ -155,7 +175,7 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     /* the previous command, if it was a GET or SET */
     const struct command_hint *get = NULL, *set = NULL;
     struct key_pool pool = {.lookups = w->exec->lookups};
-    bool objects = false;
+    bool objects = false, only_gets = true;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     for (uint32_t i = 0; i < count; i++) {
         struct command_hint *hint = hint_at(first, i, stride);
@@ -172,11 +192,18 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
         set = is_plain_set(hint) && hint->command == before[0].command ? hint : NULL;
         if (likely_true(hint->is_get))
             continue;
+        only_gets = false;
         objects |= may_have_objects(hint);
     }
     ks_prefetch(w->ks, &first->first, count, stride);
-    if (likely_false(pool.count > 0))
+    if (only_gets)
+        return;
+    if (likely_false(pool.count > 0)) {
         ks_prefetch(w->ks, pool.lookups, pool.count, sizeof(pool.lookups[0]));
+        w->exec->lookups_changes = ks_own_changes(w->ks);
+    }
+    if (w->node->cluster)
+        owners_prefetch(w->node->cluster, first, count, stride);
     if (objects) {
         objects_prefetch(first, count, stride, ks_prefetch_object);
         objects_prefetch(first, count, stride, ks_prefetch_elements);

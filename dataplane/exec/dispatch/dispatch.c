@@ -62,6 +62,8 @@ static void keys_copy(struct call *c, struct call_keys *keys, const struct comma
     for (uint32_t i = 0; i < hint->several_count; i++)
         c->keys[i] = hint->several[i].key;
     c->key_count = hint->several_count;
+    c->worker->exec->prefetched_call = c;
+    c->worker->exec->prefetched = hint->several;
 }
 
 static inline __attribute__((always_inline)) void keys_find(struct call *c, struct call_keys *keys,
@@ -309,6 +311,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         } else {
             keys_find(&c, &keys, hint);
             command_call(&c);
+            w->exec->prefetched_call = NULL;
             if (likely_false(keys.allocated != NULL))
                 free(keys.allocated);
         }

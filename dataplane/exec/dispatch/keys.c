@@ -8,13 +8,6 @@ struct key_sink {
     int count;
 };
 
-static void key_sink_add(struct key_sink *s, int index)
-{
-    if ((uint32_t)s->count < s->max)
-        s->out[s->count] = (uint32_t)index;
-    s->count++;
-}
-
 /* Returns the index of the first key (or the base index of a numkeys spec), or 0 if the keyword is
  * absent. */
 static int spec_begin(const struct key_spec *spec, const struct slice *argv, int argc)
@@ -60,12 +53,14 @@ static bool spec_keys(const struct key_spec *spec, const struct slice *argv, int
     } else {
         last = range_last(spec, first, argc);
     }
-    for (int64_t i = first; i <= last; i += step) {
-        if (i >= argc || i < 1)
-            return false;
-        key_sink_add(sink, (int)i);
+    struct key_sink to = *sink; /* a copy, which the stores cannot alias */
+    int64_t i = first;
+    for (; i <= last && i < argc && i >= 1; i += step, to.count++) {
+        if ((uint32_t)to.count < to.max)
+            to.out[to.count] = (uint32_t)i;
     }
-    return true;
+    sink->count = to.count;
+    return i > last;
 }
 
 int command_keys(const struct command *cmd, const struct slice *argv, uint32_t argc, uint32_t *out,
