@@ -119,7 +119,7 @@ if get_option('fuzz')
   }
   foreach name, sources : fuzz_sources
     fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
-      c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common,
+      c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common, link_with: common_lib,
       dependencies: [urcu, threads, crypto, jemalloc, test_helpers])
   endforeach
   fuzzers += executable('tls_fuzz', tls_fuzz_sources, 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c', 'testing/test_stream.c', 'tls/tls_bio.c',

@@ -253,6 +253,14 @@ if cmocka.found() and cc.get_id() == 'gcc' and not sanitize
   subdir('ordering')
 endif
 
+# A short seeded run shows that each fuzzer still builds and starts.
+foreach fuzzer : fuzzers
+  test('fuzz/' + fuzzer.name(), fuzzer, args: ['-seed=1', '-runs=200'], suite: 'fuzz', timeout: 120)
+endforeach
+if get_option('fuzz')
+  test('fuzz/node_built_by_clang', slotwire, args: '--version', suite: 'fuzz')
+endif
+
 # Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')

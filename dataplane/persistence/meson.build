@@ -39,5 +39,5 @@ node_tests += {'persistence/load': files('load_test.c')}
 if get_option('fuzz')
   fuzzers += executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
     include_directories: inc_persistence, dependencies: repl_log_dep,
-    c_args: fuzz_args, link_args: fuzz_args)
+    c_args: fuzz_args, link_args: fuzz_args, link_with: persistence_lib)
 endif

@@ -1,0 +1,97 @@
+#!/usr/bin/env bash
+# Runs the README's commands, scripts/quickstart and scripts/test, on fresh root file systems from debootstrap.
+# usage: tests/platforms.sh [PLATFORM...]    (as root; default: all)
+# SLOTWIRE_PLATFORMS_DIR keeps the root file systems and their builds for the next run.
+# shellcheck source=scripts/lib.sh disable=SC2154
+. "$(dirname "$0")/../scripts/lib.sh"
+
+# Name: Debian suite, architecture, compiler (also its package), further options of meson setup.
+# A foreign architecture needs qemu-user-static registered with binfmt_misc.
+declare -A platforms=(
+  [debian13]='trixie amd64 gcc'
+  [sid]='sid amd64 gcc'
+  [clang]='bookworm amd64 clang'
+)
+
+# inside TREE COMMAND...: runs COMMAND in TREE's copy of the source, in mount and PID namespaces of its own, so
+# that no mount or process outlives it. It uses pivot_root, because the kernel refuses user namespaces after a chroot.
+inside() {
+  local settings=(PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8) name status=0
+  for name in http_proxy https_proxy no_proxy SLOTWIRE_SEED; do
+    [ -z "${!name+set}" ] || settings+=("$name=${!name}")
+  done
+  # shellcheck disable=SC2016
+  unshare --mount --propagation private --pid --kill-child bash -ec '
+    mount --bind "$1" "$1" && cd "$1"
+    mount -t proc proc proc && mount --rbind /sys sys && mount --rbind /dev dev && mount -t tmpfs run run
+    pivot_root . mnt && umount --lazy /mnt
+    exec env --ignore-environment --chdir=/slotwire "${@:2}"' inside "$1" "${settings[@]}" "${@:2}" &
+  running=$! # in the background, so that a signal interrupts the wait
+  wait "$running" || status=$?
+  running=
+  return $status
+}
+
+# tree_create TREE SUITE ARCHITECTURE
+tree_create() {
+  [ ! -e "$1/bootstrapped" ] || return 0
+  rm -rf --one-file-system "$1"
+  unshare --mount debootstrap --variant=minbase --arch="$3" "$2" "$1" "$(mirror)" && touch "$1/bootstrapped"
+}
+
+# tree_update TREE: copies the source, with its timestamps for an incremental build, and the host's network settings.
+tree_update() {
+  mkdir -p "$1/slotwire" &&
+    find "$1/slotwire" -mindepth 1 -maxdepth 1 ! -name 'build*' -exec rm -rf {} + &&
+    tar -C "$root" -c --exclude=./.git --exclude='./build*' . | tar -C "$1/slotwire" -x --no-same-owner &&
+    cp -L /etc/hosts /etc/resolv.conf "$1/etc/" &&
+    { [ -z "${NODE_EXTRA_CA_CERTS:-}" ] || install -D -m 644 "$NODE_EXTRA_CA_CERTS" "$1/extra-ca.crt"; }
+}
+
+# platform_test NAME
+platform_test() {
+  local tree=$work/$1 suite architecture compiler options
+  read -r suite architecture compiler options <<< "${platforms[$1]}"
+  local run=(inside "$tree" "CC=$compiler" "SLOTWIRE_LAB=platform-$1" ${NODE_EXTRA_CA_CERTS:+NODE_EXTRA_CA_CERTS=/extra-ca.crt}
+    "SLOTWIRE_MESON_OPTIONS=-Dstrict=true $options ${SLOTWIRE_MESON_OPTIONS:-}")
+  tree_create "$tree" "$suite" "$architecture" > "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
+  tree_update "$tree" || return 1
+  # shellcheck disable=SC2016
+  "${run[@]}" bash -ec '
+    (. scripts/lib.sh && need_packages "$CC")
+    scripts/quickstart
+    scripts/quickstart --stop
+    scripts/test' < /dev/null
+}
+
+names=("$@")
+[ $# != 0 ] || mapfile -t names < <(printf '%s\n' "${!platforms[@]}" | sort)
+for name in "${names[@]}"; do
+  [ -n "${platforms[$name]:-}" ] || die "unknown platform '$name'; the platforms are: ${!platforms[*]}"
+done
+[ "$(id -u)" = 0 ] || die "root is required"
+need_packages debootstrap
+
+if [ -n "${SLOTWIRE_PLATFORMS_DIR:-}" ]; then
+  work=$(realpath -m "$SLOTWIRE_PLATFORMS_DIR")
+  mkdir -p "$work"
+else
+  work=$(mktemp -d /var/tmp/slotwire-platforms.XXXXXX)
+  trap 'rm -rf --one-file-system "$work"' EXIT
+fi
+running=
+trap '[ -z "$running" ] || kill -KILL "$running"; exit 130' INT TERM
+
+passed=0 failed=0
+for name in "${names[@]}"; do
+  say "== platform $name: ${platforms[$name]} =="
+  if platform_test "$name"; then
+    say "ok   $name"
+    passed=$((passed + 1))
+  else
+    say "FAIL $name"
+    failed=$((failed + 1))
+  fi
+done
+printf 'Ok: %s\nFail: %s\n' $passed $failed
+[ $failed = 0 ]
