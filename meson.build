@@ -62,6 +62,11 @@ if get_option('lto') and cc.get_id() == 'gcc' and get_option('buildtype') == 're
   test_args = ['-fno-lto']
 endif
 
+if cc.get_id() == 'clang'
+  # Tests continue long strings in tables on the next line, and take suffixes of literals.
+  test_args += ['-Wno-string-concatenation', '-Wno-string-plus-int']
+endif
+
 threads = dependency('threads')
 urcu = dependency('liburcu-qsbr')
 xxhash = dependency('libxxhash').partial_dependency(compile_args: true, includes: true)

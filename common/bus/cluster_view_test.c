@@ -68,7 +68,7 @@ static void lookups(void **state)
 
 static void lease(void **state)
 {
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     assert_false(cluster_lease_holds(&shared, 0));
     atomic_store(&shared.lease_until_us, 100);
     assert_true(cluster_lease_holds(&shared, 99));
@@ -101,7 +101,7 @@ static void *reader_main(void *arg)
 
 static void readers_see_whole_views(void **state)
 {
-    struct race race = {0};
+    struct race race = {};
     pthread_t readers[READERS];
     free(cluster_view_publish(&race.shared, view_make(1)));
     for (unsigned i = 0; i < READERS; i++)

@@ -542,7 +542,7 @@ static void test_a_save_that_gave_way_to_the_last(void **state)
     test_node_config(node, "save", "3600 1000000");
     test_stream_push(client->stream, "BGSAVE\r\n", 8);
     while (!test_worker(node, 0)->persistence->snapshot)
-        (void)(test_lcore_run(node, 0) | test_lcore_run(node, 1));
+        (void)((int)test_lcore_run(node, 0) | test_lcore_run(node, 1));
     last_save_order();
     last.save.hold = true;
     last_save_wait();

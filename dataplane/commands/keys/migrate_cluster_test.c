@@ -53,7 +53,7 @@ static void wait_for_reply(const char *want)
 
 static void test_waiting_clients_get_ask(void **state)
 {
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     SAYS("SET a hello", OK);
     struct cluster_view *view = cluster_begin(&shared);
     SEND("MIGRATE 10.0.0.2 7001 a 0 1000");
@@ -84,7 +84,7 @@ static void test_a_script_has_the_key(void **state)
     static const char script[] =
         "EVAL \"redis.call('SET', KEYS[1], 'hello') for i = 1, 3e7 do end\""
         " 1 a\r\n";
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     SAYS("SET a old", OK);
     struct cluster_view *view = cluster_begin(&shared);
     test_stream_push(other->stream, script, strlen(script));
@@ -164,7 +164,7 @@ static void late_reader_start(struct late_reader *r, struct session *s, struct k
  * blocks such commands. */
 static void test_commands_past_the_redirect_check(void **state)
 {
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     struct late_reader r;
     struct test_client *reader = test_connect(node, 1);
     struct key key = key_of(slice_str("a"));

@@ -407,7 +407,7 @@ static void test_too_many_changes(void **state)
 static void test_slots_that_leave(void **state)
 {
     enum { OTHER = 2, NODES = 3 };
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     char *text;
     struct cluster_view *view = cluster_view_alloc(NODES, 0, 0, &text);
     view->ok = view->primary = true;

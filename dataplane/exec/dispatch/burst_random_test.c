@@ -271,7 +271,7 @@ enum node_kind { PLAIN, IN_CLUSTER, LOGGED };
 static struct text run_all(uint64_t seed, enum node_kind kind, bool together)
 {
     bool in_cluster = kind == IN_CLUSTER;
-    struct cluster_shared cluster = {0};
+    struct cluster_shared cluster = {};
     struct test_client *clients[CLIENTS];
     struct request requests[TOGETHER];
     struct text transcript = {0};

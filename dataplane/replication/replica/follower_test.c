@@ -532,7 +532,7 @@ static void test_keys_of_other_slots_are_counted(void **state)
 {
     char *text;
     struct cluster_view *view = cluster_view_alloc(4, 0, 0, &text);
-    struct cluster_shared shared = {0};
+    struct cluster_shared shared = {};
     uint64_t before = metric_sum(METRIC_primary_foreign_keys);
     assert_non_null(view);
     view->self_primary = 2;
