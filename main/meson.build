@@ -28,6 +28,7 @@ if cmocka.found()
     executable('supervisor_test', 'supervisor_test.c', 'supervisor.c', dependencies: [common_dep, cmocka]),
     suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
+  test('main/watchdog', find_program('watchdog_test.py'), args: slotwire, suite: 'unit', timeout: 300)
   test('main/restore', find_program('restore_test.py'), args: slotwire, suite: 'unit', timeout: 300)
   fake_doctor = executable('fake_doctor', 'testing/fake_doctor.c', 'doctor.c',
     dependencies: [drivers_dep, admin_dep, test_program])

@@ -204,6 +204,9 @@ subdir('conformance')
 if is_variable('launcher')
   test('package/debian', files('package/debian.sh'), suite: 'package', timeout: 7200, depends: launcher)
 endif
+# It builds the previous release.
+test('package/rolling_upgrade', files('package/rolling_upgrade.sh'), suite: 'package', env: tests_env, timeout: 1800,
+  depends: slotwire)
 
 hiredis = dependency('hiredis', required: false)
 hiredis_cluster = []

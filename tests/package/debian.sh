@@ -12,6 +12,7 @@ tree=$work/tree netns=slotwire-package-$$ node='' container=''
 . "$root/tests/package/service.sh"
 finish() {
   local code=$?
+  [ $code = 0 ] || [ -z "$container" ] || in_container journalctl --no-pager -u 'slotwire*' > "$work/journal.log" || true
   [ $code = 0 ] || tail -n 20 "$work"/*.log "$tree"/var/log/slotwire/*.log 2> /dev/null || true
   [ -z "$node" ] || kill -KILL "$node" 2> /dev/null || true
   container_stop
@@ -47,7 +48,6 @@ dpkg-deb --root-owner-group -Znone --build "$work/earlier" "$tree/earlier.deb" >
 inside dpkg --install /earlier.deb >> "$work/apt.log" 2>&1 || fail "an earlier build cannot be installed"
 inside apt-get install -y --no-install-recommends "/$deb" >> "$work/apt.log" 2>&1 || fail "the upgrade failed"
 inside dpkg --status slotwire | grep -qxF "Version: $version" || fail "apt keeps the earlier build"
-files | grep -v /doc/
 inside slotwire --version
 inside slotwire --test-config /etc/slotwire/slotwire.conf
 
@@ -90,7 +90,8 @@ done
 say "== unsupported CPU"
 output=$(qemu-x86_64 -cpu core2duo "$tree/usr/bin/slotwire" --version 2>&1) && fail "the node started on an unsupported CPU: $output"
 [[ $output == *"DPDK needs SSE4.2"* ]] || fail "unexpected message on an unsupported CPU: $output"
-qemu-x86_64 -cpu Nehalem "$tree/usr/lib/slotwire/x86-64-v2/slotwire" --help > /dev/null || fail "the x86-64-v2 binary does not run on Nehalem"
+[ -n "${SLOTWIRE_BINARY:-}" ] ||
+  qemu-x86_64 -cpu Nehalem "$tree/usr/lib/slotwire/x86-64-v2/slotwire" --help > /dev/null || fail "the x86-64-v2 binary does not run on Nehalem"
 
 say "== remove keeps data and configuration; purge deletes them"
 echo "# mine" >> "$tree/etc/slotwire/slotwire.conf"

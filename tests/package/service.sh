@@ -8,7 +8,7 @@ main_pid() { in_container systemctl show --value -p MainPID "${1:-slotwire}"; }
 status_field() { in_container sed -n "s/^$1:\t\([0-9a-f]*\).*/\1/p" "/proc/$(main_pid)/status"; }
 is_unprivileged() { [ "$(status_field Uid)" = "$(in_container id -u slotwire)" ]; }
 eventually() {
-  local until=$((SECONDS + 120))
+  local until=$((SECONDS + 60))
   until "$@" &> /dev/null; do
     [ $SECONDS -lt $until ] || fail "timeout: $*"
     sleep 0.2
@@ -17,8 +17,10 @@ eventually() {
 find_init() { init=$(pgrep -P "$container" -x systemd); }
 
 container_start() {
-  systemd-nspawn --quiet --directory "$tree" --machine "slotwire-$$" --boot --register=no --keep-unit --private-network \
-    --link-journal=no --resolv-conf=off --timezone=off --bind /dev/net/tun --console=passive &> "$work/container.log" &
+  # With --private-network, the container would lack /sys/module, without which EAL does not start.
+  unshare --net systemd-nspawn --quiet --directory "$tree" --machine "slotwire-$$" --boot --register=no --keep-unit \
+    --capability=CAP_NET_ADMIN --bind /dev/net/tun --link-journal=no --resolv-conf=off --timezone=off --console=passive \
+    &> "$work/container.log" &
   container=$!
   eventually find_init
   eventually in_container systemctl is-active multi-user.target
@@ -101,22 +103,26 @@ save_is_logged() { service_cli save && grep saving "$tree/var/log/slotwire/slotw
 test_template() {
   say "== an instance of the template unit has its own files"
   in_container sh -c 'cd /etc/slotwire && cp -p slotwire.conf second.conf &&
-    printf "nic tap:second\nport 6380\n" >> second.conf && systemctl start slotwire@second' || fail "slotwire@second"
+    sed -i "s/^nic .*/nic tap:second/; s/^port .*/port 6380/" second.conf &&
+    systemctl start slotwire@second' || fail "slotwire@second"
   [ "$(in_container redis-cli -s /var/lib/slotwire/second/slotwire.sock dbsize)" = 0 ] || fail "the instance has no own data"
   [ -s "$tree/var/log/slotwire/slotwire-second.log" ] || fail "the instance has no own log"
+  local before
+  before=$(main_pid slotwire@second)
+  in_container dpkg --install "/$deb" &>> "$work/service.log"
+  [[ $(main_pid slotwire@second) != @(0|"$before") ]] || fail "an upgrade did not restart the instance"
 }
 
 test_watchdog() {
-  say "== the watchdog restarts a node whose lcore hangs"
+  say "== the watchdog restarts a hung node"
   local before
   mkdir "$tree/etc/systemd/system/slotwire.service.d"
   printf '[Service]\nWatchdogSec=5\n' > "$tree/etc/systemd/system/slotwire.service.d/test.conf"
-  echo "enable-debug-command yes" >> "$tree/etc/slotwire/slotwire.conf"
   in_container sh -c 'systemctl daemon-reload && systemctl restart slotwire'
   before=$(main_pid)
   sleep 7
   [ "$(main_pid)" = "$before" ] || fail "the watchdog restarted a healthy node"
-  service_cli debug sleep 1000 &> /dev/null || true
+  in_container sh -c 'kill -STOP "$0"' "$before"
   eventually was_restarted "$before"
   grep -q "crashed by signal 6" "$tree/var/log/slotwire/slotwire.log" || fail "the hung node left no crash report"
   rm -r "$tree/etc/systemd/system/slotwire.service.d"
