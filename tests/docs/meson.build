@@ -1,6 +1,6 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
-foreach name : ['acl', 'caching', 'client-caching', 'cluster', 'configuration', 'floating-ips', 'install',
+foreach name : ['acl', 'caching', 'client-caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install',
   'migrating-from-redis', 'nic-setup', 'persistence', 'replication', 'service', 'tls']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach

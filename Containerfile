@@ -1,0 +1,13 @@
+# An image with the Debian package. Run scripts/package first; see docs/guide/containers.md.
+ARG BASE=docker.io/library/debian:12-slim
+FROM $BASE
+
+COPY build-package/slotwire_*_amd64.deb /tmp/
+RUN apt-get update -q && \
+    apt-get install -y -q --no-install-recommends /tmp/slotwire_*_amd64.deb redis-tools && \
+    rm -rf /tmp/slotwire_*_amd64.deb /var/lib/apt/lists/*
+
+USER slotwire
+VOLUME /var/lib/slotwire
+# Further arguments are directives, which override the file.
+ENTRYPOINT ["slotwire", "/etc/slotwire/slotwire.conf", "--logfile", ""]
