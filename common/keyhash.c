@@ -195,18 +195,36 @@ static inline bool has_open_brace(const uint8_t *data, size_t len)
     return vec_either_has_byte(vec_load(data), vec_load(data + len - 16), '{');
 }
 
+/* Returns the index of the first such byte at or after from, or key.len. For a short key, a call of
+ * memchr() costs more than the search. */
+static inline size_t byte_find(struct slice key, size_t from, uint8_t byte)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101), low = 0x7f * ones;
+    if (key.len < 8 || key.len > 32) {
+        const uint8_t *found = memchr(key.data + from, byte, key.len - from);
+        return found ? (size_t)(found - key.data) : key.len;
+    }
+    while (from < key.len) {
+        size_t at = from < key.len - 8 ? from : key.len - 8;
+        uint64_t word; /* little-endian */
+        memcpy(&word, key.data + at, sizeof(word));
+        word ^= byte * ones;
+        uint64_t zeros = ~(((word & low) + low) | word | low) >> 8 * (from - at);
+        if (zeros != 0)
+            return from + (size_t)__builtin_ctzll(zeros) / 8;
+        from = at + 8;
+    }
+    return key.len;
+}
+
 static __attribute__((noinline)) uint16_t slot_of_tag(struct slice key)
 {
     if (key.len == 0)
         return 0;
-    const uint8_t *end = key.data + key.len;
-    const uint8_t *open = memchr(key.data, '{', key.len);
-    if (open) {
-        const uint8_t *tag = open + 1;
-        const uint8_t *close = memchr(tag, '}', (size_t)(end - tag));
-        if (close && close != tag)
-            return crc16(tag, (size_t)(close - tag)) % SLOTS;
-    }
+    size_t tag = byte_find(key, 0, '{') + 1;
+    size_t close = tag < key.len ? byte_find(key, tag, '}') : key.len;
+    if (close < key.len && close != tag)
+        return crc16(key.data + tag, close - tag) % SLOTS;
     return crc16(key.data, key.len) % SLOTS;
 }
 

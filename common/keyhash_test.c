@@ -110,6 +110,25 @@ static void test_slot_tag_at_every_place(void **state)
     }
 }
 
+/* The other bytes differ from a brace in one bit. */
+static void test_slot_with_random_braces(void **state)
+{
+    static const char letters[] = "{}zy|\xfb\xfd";
+    struct rng rng;
+    rng_seed(&rng, 4);
+    for (int i = 0; i < 40000; i++) {
+        char key[40] = "";
+        for (int j = 0; j < i % 40; j++)
+            key[j] = letters[rng_below(&rng, sizeof(letters) - 1)];
+        uint16_t found = slot(key);
+        char *open = strchr(key, '{'), *close = open ? strchr(open, '}') : NULL;
+        bool tagged = close && close > open + 1;
+        if (tagged)
+            *close = '\0';
+        assert_int_equal(found, slot_of_whole(tagged ? open + 1 : key));
+    }
+}
+
 static void test_hash_depends_on_seed_and_every_byte(void **state)
 {
     struct slice key = slice_str("a key that is longer than sixteen bytes");
@@ -132,6 +151,7 @@ int main(void)
         cmocka_unit_test(test_slot_equals_definition),
         cmocka_unit_test(test_slot_hash_tags),
         cmocka_unit_test(test_slot_tag_at_every_place),
+        cmocka_unit_test(test_slot_with_random_braces),
         cmocka_unit_test(test_hash_depends_on_seed_and_every_byte),
     };
     return cmocka_run_group_tests_name("keyhash", tests, NULL, NULL);

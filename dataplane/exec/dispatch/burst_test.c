@@ -260,6 +260,21 @@ static void a_restricted_user_is_checked_for_each_key(void **state)
                         "arguments\r\n$1\r\nv\r\n");
 }
 
+static void every_key_of_a_list_is_checked(void **state)
+{
+    const char *no_key =
+        "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n";
+    struct test_client *limited = test_connect(node, 0);
+    TEST_SAYS(client, "ACL SETUSER eve on nopass +mget +mset ~a* %R~k\r\n", "+OK\r\n");
+    TEST_SAYS(limited, "AUTH eve x\r\nMSET a1 x a2 y\r\n", "+OK\r\n+OK\r\n");
+    TEST_SAYS(limited, "MGET a2 k\r\n", "*2\r\n$1\r\ny\r\n$1\r\nv\r\n");
+    TEST_SAYS(limited, "MGET l a1\r\n", no_key);
+    TEST_SAYS(limited, "MGET a1 k l\r\n", no_key);
+    TEST_SAYS(limited, "MSET a1 a k a\r\n", no_key);
+    TEST_SAYS(limited, "DEL a1 a2\r\n",
+              "-NOPERM this user has no permissions to run the 'del' command\r\n");
+}
+
 /* An unrestricted user is checked once, and never for individual keys. */
 static void an_unrestricted_user_is_cached_on_the_first_read(void **state)
 {
@@ -371,6 +386,7 @@ int main(void)
         WITH_NODE(a_low_slow_log_threshold_logs_every_call),
         WITH_NODE(each_client_must_authenticate),
         WITH_NODE(a_restricted_user_is_checked_for_each_key),
+        WITH_NODE(every_key_of_a_list_is_checked),
         WITH_NODE(an_unrestricted_user_is_cached_on_the_first_read),
         WITH_NODE(fast_paths_can_be_turned_off),
         WITH_NODE(a_new_session_flag_turns_fast_paths_off),

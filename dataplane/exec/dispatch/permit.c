@@ -146,8 +146,30 @@ static enum permit check_time_sliced(struct call *c, const struct rules *rules, 
     return given ? PERMIT_GIVEN : why;
 }
 
+/* As permit_key_fast(), for a command such as MGET, MSET or DEL, whose keys continue to its last
+ * argument. False is not a denial. */
+static bool allows_key_list_fast(const struct call *c, const struct rules_fast *rules)
+{
+    const struct command *cmd = c->command;
+    const struct key_spec *spec = &cmd->keys[0];
+    if (spec->last != -1 || spec->begin <= 0 || (uint32_t)spec->begin >= c->argc || spec->keyword ||
+        spec->limit > 1 || spec->keynum_step > 0 || spec->flags & (KEY_VARIABLE | KEY_NOT_KEY) ||
+        cmd->keys[1].begin != 0 || cmd->find_keys || cmd->channels != CHANNELS_NONE ||
+        c->argc > WORK_ARGS_MAX || !c->worker->config->fast_paths)
+        return false;
+    unsigned id = cmd->id, perms = permit_key_access(spec->flags);
+    uint32_t step = spec->step > 0 ? (uint32_t)spec->step : 1;
+    for (uint32_t i = (uint32_t)spec->begin; i < c->argc; i += step) {
+        if (!rules_fast_allow(rules, id, c->argv[i], perms))
+            return false;
+    }
+    return true;
+}
+
 static enum permit check_rules(struct call *c, const struct rules *rules, uint32_t *at)
 {
+    if (allows_key_list_fast(c, &rules->fast))
+        return PERMIT_GIVEN;
     if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0 ||
                     c->command->flags & CMD_ONE_KEY))
         return rules_permit(rules, c->command, c->argv, c->argc, at);
