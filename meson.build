@@ -25,6 +25,15 @@ if compiler_release not in ['gcc 12', 'clang 14'] and not get_option('strict')
   add_project_arguments('-Wno-error', language: 'c')
 endif
 
+arm64 = host_machine.cpu_family() == 'aarch64'
+if not (arm64 or host_machine.cpu_family() == 'x86_64') or host_machine.endian() != 'little'
+  error('slotwire supports x86-64 and little-endian arm64, not ' + host_machine.cpu_family())
+endif
+if arm64
+  # Nodes of both architectures must give the same replies, for example to a glob pattern with bytes above 127.
+  add_project_arguments('-fsigned-char', language: 'c')
+endif
+
 sanitize = get_option('b_sanitize') != 'none'
 add_project_arguments('-D_GNU_SOURCE', '-Wconversion', '-Wno-sign-conversion', '-Wshadow',
                       '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wno-unused-parameter',
@@ -91,7 +100,7 @@ ssl = dependency('libssl')
 # Headers only: libraries that touch mbufs and rings. System includes, so that -Wconversion is ours; without
 # Debian's -march=corei7, which would undo ours.
 dpdk_flags = ['-include', 'rte_config.h']
-foreach flag : run_command('pkg-config', '--cflags-only-I', 'libdpdk', check: true).stdout().split()
+foreach flag : run_command(find_program('pkg-config'), '--cflags-only-I', 'libdpdk', check: true).stdout().split()
   dpdk_flags += '-isystem' + flag.substring(2)
 endforeach
 dpdk_headers = declare_dependency(compile_args: dpdk_flags)

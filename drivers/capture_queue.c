@@ -175,8 +175,8 @@ static struct rte_ring *ring_new(uint32_t frames)
 {
     ssize_t size = rte_ring_get_memsize(rte_align32pow2(frames + 1));
     CHECK(size > 0);
-    size_t rounded = ((size_t)size + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE;
-    struct rte_ring *ring = aligned_alloc(CACHE_LINE, rounded);
+    struct rte_ring *ring =
+        aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP((size_t)size));
     const unsigned flags = RING_F_SP_ENQ | RING_F_SC_DEQ | RING_F_EXACT_SZ;
     CHECK(ring == NULL || rte_ring_init(ring, "capture", frames, flags) == 0);
     return ring;

@@ -139,8 +139,8 @@ static struct rte_ring *ring_new(uint32_t frames)
     /* One slot of a ring stays empty, so that frames of them take the next power of two. */
     ssize_t size = rte_ring_get_memsize(rte_align32pow2(frames + 1));
     CHECK(size > 0);
-    size_t rounded = ((size_t)size + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE;
-    struct rte_ring *ring = aligned_alloc(CACHE_LINE, rounded);
+    struct rte_ring *ring =
+        aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP((size_t)size));
     CHECK(ring != NULL);
     CHECK(rte_ring_init(ring, "wire", frames, RING_F_SC_DEQ | RING_F_EXACT_SZ) == 0);
     return ring;

@@ -1,6 +1,6 @@
 /* The `slotwire` executable of a portable package. It executes the build that suits this CPU,
- * ../lib/slotwire/LEVEL/slotwire, with the same arguments. It is compiled for baseline x86-64, so
- * that it can report the features that an old CPU lacks.
+ * ../lib/slotwire/LEVEL/slotwire, with the same arguments. It is compiled for the architecture's
+ * baseline, so that it can report the features that an old CPU lacks.
  *
  * SLOTWIRE_CPU=LEVEL overrides the choice. */
 #include <limits.h>
@@ -9,11 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-struct level {
-    const char *name;
-    bool supported;
-};
+#include "cpu_levels.h"
 
 static int fail(const char *what, const char *more)
 {
@@ -23,11 +19,11 @@ static int fail(const char *what, const char *more)
 
 /* Returns the level named by `wanted` or, if that is NULL, the first supported level. Returns NULL
  * if there is none. */
-static const struct level *level_choose(const struct level *levels, const char *wanted)
+static const struct cpu_level *level_choose(const struct cpu_level *levels, const char *wanted)
 {
-    for (; levels->name != NULL; levels++) {
-        if (wanted == NULL ? levels->supported : strcmp(wanted, levels->name) == 0)
-            return levels;
+    for (int i = 0; i < CPU_LEVELS; i++) {
+        if (wanted == NULL ? levels[i].supported : strcmp(wanted, levels[i].name) == 0)
+            return &levels[i];
     }
     return NULL;
 }
@@ -48,21 +44,18 @@ static bool package_find(char prefix[PATH_MAX])
 
 int main(int argc, char **argv)
 {
-    __builtin_cpu_init();
-    /* Best first. The last level is the minimum that Debian's build of DPDK requires. */
-    const struct level levels[] = {
-        {"x86-64-v3", __builtin_cpu_supports("x86-64-v3") && __builtin_cpu_supports("pclmul")},
-        {"x86-64-v2", __builtin_cpu_supports("x86-64-v2") != 0},
-        {NULL, false},
-    };
+    struct cpu_level levels[CPU_LEVELS];
+    cpu_levels_get(levels);
     char package[PATH_MAX], node[PATH_MAX + 64];
     const char *wanted = getenv("SLOTWIRE_CPU");
-    const struct level *level = level_choose(levels, wanted);
-    if (wanted != NULL && level == NULL)
-        return fail("SLOTWIRE_CPU must be x86-64-v3 or x86-64-v2, not ", wanted);
+    const struct cpu_level *level = level_choose(levels, wanted);
+    if (wanted != NULL && level == NULL) {
+        fprintf(stderr, "slotwire: SLOTWIRE_CPU must be %s or %s, not %s\n", levels[0].name,
+                levels[1].name, wanted);
+        return EXIT_FAILURE;
+    }
     if (level == NULL)
-        return fail("DPDK needs SSE4.2 and POPCNT (x86-64-v2: Intel since 2008, AMD since 2011), "
-                    "which this processor lacks",
+        return fail("DPDK needs " CPU_MINIMUM ", which this processor lacks",
                     "; in a virtual machine, check the CPU model");
     if (!level->supported)
         return fail("SLOTWIRE_CPU: this processor does not support ", wanted);

@@ -43,6 +43,7 @@ endif
 
 # What scripts/package puts in front of nodes for several processors; the words for these are gcc's.
 if cc.get_id() == 'gcc'
-  launcher = executable('launcher', 'launcher.c', c_args: ['-march=x86-64', '-fno-lto'], build_by_default: false)
-  test('main/launcher', find_program('launcher_test.sh'), args: launcher, suite: 'unit')
+  launcher = executable('launcher', 'launcher.c', c_args: [arm64 ? '-march=armv8-a' : '-march=x86-64', '-fno-lto'],
+    include_directories: inc_common, build_by_default: false)
+  test('main/launcher', find_program('launcher_test.sh'), args: [launcher, host_machine.cpu_family()], suite: 'unit')
 endif

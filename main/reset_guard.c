@@ -11,6 +11,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include "capabilities.h"
@@ -251,6 +252,14 @@ static _Noreturn void guard_run(void)
 
 /* ---- in the node ---- */
 
+/* Without them, as under qemu-user, a guard would miss the node's death and keep the port. */
+static bool has_robust_futexes(void)
+{
+    void *head;
+    size_t len;
+    return syscall(SYS_get_robust_list, 0, &head, &len) == 0;
+}
+
 static bool memory_make(void)
 {
     pthread_mutexattr_t kind;
@@ -275,7 +284,8 @@ void reset_guard_begin(const struct reset_guard_options *options)
     if (getcwd(guard.orphan_file, sizeof(guard.orphan_file) - sizeof("/" ORPHAN_FILE)) != NULL)
         strcat(guard.orphan_file, "/" ORPHAN_FILE);
     guard.pool_bytes = pages(tcp_pool_bytes(options->conns_max));
-    bool made = memory_make() && socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0;
+    bool made = has_robust_futexes() && memory_make() &&
+                socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == 0;
     guard.pid = made ? fork() : -1;
     if (guard.pid == 0) {
         guard.socket = ends[1];
