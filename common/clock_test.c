@@ -37,7 +37,11 @@ static void test_time_moves_forward(void **state)
 
 static void test_tsc_rate_is_sane(void **state)
 {
+#ifdef __aarch64__
+    assert_in_range(clock_tsc_hz(), 10000000u, 2000000000u);
+#else
     assert_in_range(clock_tsc_hz(), 100000000u, 20000000000u);
+#endif
     uint64_t before = clock_tsc();
     uint64_t start_us = clock_now_us();
     while (clock_now_us() - start_us < 1000)

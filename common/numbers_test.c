@@ -143,7 +143,7 @@ static void test_long_doubles_out(void **state)
     expect_human(1e20L, "100000000000000000000");
     expect_human(INFINITY, "inf");
     static char buf[LONG_DOUBLE_TEXT_SIZE];
-    assert_true(format_long_double_human(buf, 1e4900L) > 4900);
+    assert_true(format_long_double_human(buf, 2e4900L) > 4900);
 }
 
 static void test_memory(void **state)

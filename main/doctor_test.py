@@ -2,6 +2,7 @@
 """Tests slotwire doctor on fake hosts. Each host starts without problems; the test then introduces one at a time and
 expects exactly that finding. Argument: the fake_doctor program."""
 import os
+import platform
 import shutil
 import socket
 import subprocess
@@ -11,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+KERNEL_PACKAGE = "linux-image-arm64" if platform.machine() == "aarch64" else "linux-image-amd64"
 USER_SIDE = "* igb_uio | uio_pci_generic | vfio-pci"
 # Name, kernel drivers, PCI vendor and device ID, as in a DPDK driver's PMD info string.
 DRIVERS = [
@@ -360,7 +362,7 @@ def nic_models(m: Machine) -> None:
     config = "nic af_xdp:lan1\nlcores 3-3\n"
     m.finds(config)
     with m.without("/proc/sys/kernel/osrelease", "5.10.0-28-amd64\n"):
-        m.finds(config, ("Linux 5.10 cannot busy-poll AF_XDP sockets", "apt install linux-image-amd64"))
+        m.finds(config, ("Linux 5.10 cannot busy-poll AF_XDP sockets", "apt install " + KERNEL_PACKAGE))
     m.interface(device, "lan1", 25000, "512 8192 25000")
     m.finds(config, ("RX ring of lan1 has 512 of a possible 8192 descriptors", "ethtool -G lan1 rx 8192"))
     m.interface(device, "lan1", 25000, "1024 8192 25000 8")
@@ -447,7 +449,7 @@ def virtual_machines(m: Machine) -> None:
     m.link(f"{at}/driver", "../../bus/vmbus/drivers/uio_hv_generic")
     m.finds(None)
     with m.without("/proc/sys/kernel/osrelease", "4.16.0\n"):
-        m.finds(None, ("one queue", "linux-image-amd64"))
+        m.finds(None, ("one queue", KERNEL_PACKAGE))
     other = uuid.replace("2ba9", "2baa")
     m.finds(f"nic vmbus:{other}\nlcores 1-1\n", (f"no device {other}; available NICs: {uuid} (lan1)", "slotwire doctor"))
     m.remove(at)
@@ -487,7 +489,7 @@ def wanted_hugepages(m: Machine) -> None:
     m.finds(config)
     m.finds(config + "hugepages no\n", ("STOP hugepages: the configuration disables", "hugepages auto"))
     m.remove("/sys/kernel/mm/hugepages")
-    m.finds("nic tap:sw0\nlcores 3-3\nhugepages yes\n", ("STOP hugepages: this kernel has no", "linux-image-amd64"))
+    m.finds("nic tap:sw0\nlcores 3-3\nhugepages yes\n", ("STOP hugepages: this kernel has no", KERNEL_PACKAGE))
 
 
 def sockets(m: Machine) -> None:

@@ -12,6 +12,7 @@ struct cpu_level {
 
 #ifdef __x86_64__
 
+#define CPU_DEBIAN_NAME "amd64"
 #define CPU_MINIMUM "SSE4.2 and POPCNT (x86-64-v2: Intel since 2008, AMD since 2011)"
 
 /* Fills in the levels, best first. The last is the minimum that Debian's build of DPDK requires. */
@@ -26,6 +27,7 @@ static inline void cpu_levels_get(struct cpu_level levels[CPU_LEVELS])
 #else
 #include <sys/auxv.h>
 
+#define CPU_DEBIAN_NAME "arm64"
 #define CPU_MINIMUM "the CRC32 instructions (armv8-a+crc)"
 
 static inline void cpu_levels_get(struct cpu_level levels[CPU_LEVELS])

@@ -1,6 +1,9 @@
 #include <stdio.h>
 #include <stdlib.h>
+#include "cpu_levels.h"
 #include "doctor_check.h"
+
+#define INSTALL_KERNEL "apt install linux-image-" CPU_DEBIAN_NAME
 
 #define STOLEN_PERMILLE 10
 
@@ -16,7 +19,7 @@ static void describe_no_hugepages(const struct doctor_machine *m, struct doctor_
                                 : "the configuration disables hugepages");
     snprintf(found->remedy, sizeof(found->remedy),
              m->page_bytes == 0
-                 ? "apt install linux-image-amd64   # Debian's kernel supports hugepages"
+                 ? INSTALL_KERNEL "   # Debian's kernel supports hugepages"
                  : "set \"hugepages auto\" in the configuration");
 }
 
@@ -325,7 +328,7 @@ static void check_kernel(const struct doctor_machine *m, const struct doctor_dev
     snprintf(found->what, sizeof(found->what), "Linux %d.%d %s", m->linux_major, m->linux_minor,
              lacks);
     snprintf(found->remedy, sizeof(found->remedy),
-             "apt install linux-image-amd64   # then reboot the machine");
+             INSTALL_KERNEL "   # then reboot the machine");
 }
 
 static void check_lock(const struct doctor_machine *m, const struct doctor_needs *needs,

@@ -59,7 +59,7 @@ static int key_compare(const struct ordered_map *m, struct ordered_key a, struct
         return name_compare(ordered_name(a), ordered_name(b));
     if (a.high != b.high)
         return a.high < b.high ? -1 : 1;
-    return (a.low > b.low) - (a.low < b.low);
+    return a.low < b.low ? -1 : a.low > b.low; /* see xstream_id_compare() */
 }
 
 /* How many rows of n have a key of at most key. */

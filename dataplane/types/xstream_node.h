@@ -30,7 +30,8 @@ static inline int xstream_id_compare(struct xstream_id a, struct xstream_id b)
 {
     if (a.ms != b.ms)
         return a.ms < b.ms ? -1 : 1;
-    return (a.seq > b.seq) - (a.seq < b.seq);
+    /* Not (a > b) - (a < b): GCC 12 for arm64 can compile that as a signed comparison. */
+    return a.seq < b.seq ? -1 : a.seq > b.seq;
 }
 
 static inline bool xstream_id_is_zero(struct xstream_id id)

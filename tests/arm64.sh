@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# Cross-compiles for arm64, and runs the quick start, the unit tests and the quick tier under qemu-user.
+# It adds a foreign architecture to dpkg, so tests/platforms.sh runs it in a root file system of its own.
+# shellcheck source=scripts/lib.sh disable=SC2154
+. "$(dirname "$0")/../scripts/lib.sh"
+
+# Tests that cannot pass here, and what they lack.
+excluded=(
+  keyspace/ks_memory # madvise(), which qemu-user ignores
+  cluster/nodes_file # ptrace()
+  main/doctor        # a second user in the user namespace
+  missing_packages   # native libraries
+)
+
+packages=(gcc-aarch64-linux-gnu pkgconf:arm64 qemu-user)
+for package in "${build_packages[@]}"; do
+  if [[ $package == *-dev ]]; then packages+=("$package:arm64"); else packages+=("$package"); fi
+done
+dpkg --add-architecture arm64
+need_packages "${packages[@]}" "${run_packages[@]}" "${test_packages[@]}"
+build_node --cross-file "$root/configs/arm64-cross.ini"
+
+mapfile -t tests < <({
+  meson test -C "$build_dir" --no-rebuild --list --suite unit | sed 's|.* / ||'
+  sed 's/#.*//' "$root/tests/quick.txt" | xargs -n 1
+} | sort -u | grep -vxF "$(printf '%s\n' "${excluded[@]}")")
+
+export SLOTWIRE_BINARY=$node_binary SLOTWIRE_SEED=${SLOTWIRE_SEED-1}
+# shellcheck disable=SC2016
+"$root/tests/lib/with_arm64" bash -ec '"$0"; "$0" --stop' "$root/scripts/quickstart"
+"$root/tests/lib/with_arm64" meson test -C "$build_dir" --no-rebuild --print-errorlogs -t 10 "${tests[@]}"
