@@ -30,7 +30,7 @@ if not (arm64 or host_machine.cpu_family() == 'x86_64') or host_machine.endian()
   error('slotwire supports x86-64 and little-endian arm64, not ' + host_machine.cpu_family())
 endif
 if arm64
-  # Nodes of both architectures must give the same replies, for example to a glob pattern with bytes above 127.
+  # The code was written and is mostly tested with signed chars.
   add_project_arguments('-fsigned-char', language: 'c')
 endif
 

@@ -12,12 +12,13 @@ excluded=(
   missing_packages   # native libraries
 )
 
+# The oracle is Redis for arm64, because long double and out-of-range conversions depend on the architecture.
 packages=(gcc-aarch64-linux-gnu pkgconf:arm64 qemu-user)
-for package in "${build_packages[@]}"; do
-  if [[ $package == *-dev ]]; then packages+=("$package:arm64"); else packages+=("$package"); fi
+for package in "${build_packages[@]}" "${run_packages[@]}"; do
+  if [[ $package == @(*-dev|redis-*) ]]; then packages+=("$package:arm64"); else packages+=("$package"); fi
 done
 dpkg --add-architecture arm64
-need_packages "${packages[@]}" "${run_packages[@]}" "${test_packages[@]}"
+need_packages "${packages[@]}" "${test_packages[@]}"
 build_node --cross-file "$root/configs/arm64-cross.ini"
 
 mapfile -t tests < <({

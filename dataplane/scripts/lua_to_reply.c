@@ -2,6 +2,7 @@
 #include <lauxlib.h>
 #include <string.h>
 #include "lua_values.h"
+#include "number_cast.h"
 #include "script_pace.h"
 
 /* Charged per element, in addition to its string. This is at least the element's RESP overhead and
@@ -228,7 +229,7 @@ static void reply_value(lua_State *L, struct lua_result *to)
         break;
     case LUA_TNUMBER:
         count(L, to, 0);
-        reply_i64(to->reply, (int64_t)lua_tonumber(L, -1));
+        reply_i64(to->reply, number_to_i64(lua_tonumber(L, -1)));
         break;
     case LUA_TBOOLEAN:
         count(L, to, 0);

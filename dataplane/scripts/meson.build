@@ -8,7 +8,7 @@ sandbox_lib = static_library('sandbox',
   'collector.c', 'lib/json_decode.c', 'lib/json_encode.c', 'lib/lib_base.c', 'lib/lib_bit.c', 'lib/lib_cjson.c', 'lib/lib_cmsgpack.c',
   'lib/lib_math.c', 'lib/lib_string.c', 'lib/lib_struct.c', 'lib/lib_table.c', 'lib/pattern.c', 'sandbox.c', 'lib/script_buffer.c',
   'lib/string_format.c', 'string_table.c',
-  include_directories: inc_scripts,
+  include_directories: [inc_scripts, include_directories('../../common/cpu')],
   dependencies: [lua, xxhash])
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
 

@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdint.h>
 #include "check.h"
+#include "number_cast.h"
 
 #define RADIANS_PER_DEGREE (M_PI / 180.0)
 #define EARTH_RADIUS_M 6372797.560856
@@ -107,19 +108,10 @@ double geo_score(struct geo_point p)
     return (double)geo_bits(p);
 }
 
-/* As x86-64 converts: scores of a sorted set need not come from GEOADD. */
-static uint64_t score_bits(double score)
-{
-    if (score >= 0x1p64 || isnan(score))
-        return 0;
-    if (score >= 0)
-        return (uint64_t)score;
-    return score < -0x1p63 ? UINT64_C(1) << 63 : (uint64_t)(int64_t)score;
-}
-
 struct geo_point geo_point_of(double score)
 {
-    struct area a = cell_area(cell_of_bits(score_bits(score)));
+    /* The score need not come from GEOADD, so it may be out of range. */
+    struct area a = cell_area(cell_of_bits(number_to_u64(score)));
     return (struct geo_point){clamp((a.min.lon + a.max.lon) / 2, GEO_LON_MAX),
                               clamp((a.min.lat + a.max.lat) / 2, GEO_LAT_MAX)};
 }

@@ -1,10 +1,12 @@
 """The version of the installed redis-server, which is the tests' oracle, and its known differences from Redis 7.0.
 
-slotwire replies as Redis 7.0 does. Against that version no row of DIFFERENCES applies, and every function here returns
-its input unchanged. Against a later version, the rows up to that version apply, and nothing else is exempt.
+slotwire replies as Redis 7.0 does. Against that version on x86-64 no row of DIFFERENCES applies, and every function here
+returns its input unchanged. Against a later version, the rows up to that version apply, and nothing else is exempt.
 The rows were checked against Redis 8.0 only, so a row may name an earlier or later release than the one that changed."""
 import functools
+import os
 import re
+import shutil
 import subprocess
 from typing import NamedTuple
 
@@ -143,6 +145,16 @@ DIFFERENCES = [
     Difference(V8_0, "vector sets", items=fields(
         "VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VREM VSETATTR VSIM", "new")),
 ]
+
+
+def is_arm64():
+    with open(shutil.which("redis-server") or os.devnull, "rb") as program:
+        return program.read(20)[18:] == b"\xb7\x00"  # the ELF machine type
+
+
+if is_arm64():
+    DIFFERENCES.append(Difference((7, 0), "a timeout that overflows is accepted",
+                                  command=lambda w: w[0].startswith((b"BL", b"BR", b"BZ")) and b"1E400" in w))
 
 
 @functools.cache
