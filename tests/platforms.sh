@@ -5,12 +5,12 @@
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
 
-# Name: Debian suite, architecture, compiler (also its package), further options of meson setup.
-# A foreign architecture needs qemu-user-static registered with binfmt_misc.
+# Name: Debian suite, target architecture, native compiler (also its package), further options of meson setup.
 declare -A platforms=(
   [debian13]='trixie amd64 gcc'
   [sid]='sid amd64 gcc'
   [clang]='bookworm amd64 clang'
+  [arm64]='bookworm arm64 gcc'
 )
 
 # inside TREE COMMAND...: runs COMMAND in TREE's copy of the source, in mount and PID namespaces of its own, so
@@ -32,11 +32,11 @@ inside() {
   return $status
 }
 
-# tree_create TREE SUITE ARCHITECTURE
+# tree_create TREE SUITE
 tree_create() {
   [ ! -e "$1/bootstrapped" ] || return 0
   rm -rf --one-file-system "$1"
-  unshare --mount debootstrap --variant=minbase --arch="$3" "$2" "$1" "$(mirror)" && touch "$1/bootstrapped"
+  unshare --mount debootstrap --variant=minbase "$2" "$1" "$(mirror)" && touch "$1/bootstrapped"
 }
 
 # tree_update TREE: copies the source, with its timestamps for an incremental build, and the host's network settings.
@@ -54,8 +54,12 @@ platform_test() {
   read -r suite architecture compiler options <<< "${platforms[$1]}"
   local run=(inside "$tree" "CC=$compiler" "SLOTWIRE_LAB=platform-$1" ${NODE_EXTRA_CA_CERTS:+NODE_EXTRA_CA_CERTS=/extra-ca.crt}
     "SLOTWIRE_MESON_OPTIONS=-Dstrict=true $options ${SLOTWIRE_MESON_OPTIONS:-}")
-  tree_create "$tree" "$suite" "$architecture" > "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
+  tree_create "$tree" "$suite" > "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
   tree_update "$tree" || return 1
+  if [ "$architecture" = arm64 ]; then
+    "${run[@]}" tests/arm64.sh < /dev/null
+    return
+  fi
   # shellcheck disable=SC2016
   "${run[@]}" bash -ec '
     (. scripts/lib.sh && need_packages "$CC")
