@@ -13,6 +13,8 @@
 #define CELL_STAMP 0xffffu
 #define CELL_MAIN 0x10000u
 #define CELL_FINGERPRINT 0xfffe0000u
+#define CELL_UNSAMPLED 0xe0000000u /* these fingerprint bits are all 0 only for sampled keys */
+#define SAMPLE_AGING_SHIFT 3
 
 struct ghost_set {
     uint32_t cells[WAYS];
@@ -73,7 +75,10 @@ static struct ghost_set *set_of(const struct ghost *g, uint64_t id)
 static uint32_t fingerprint_of(uint64_t id)
 {
     uint32_t fingerprint = ((uint32_t)id_mix(id) ^ (uint32_t)(id >> 32) << 17) & CELL_FINGERPRINT;
-    return fingerprint ? fingerprint : CELL_FINGERPRINT;
+    if ((id >> 48) % GHOST_SAMPLE_EVERY != 0)
+        return fingerprint & CELL_UNSAMPLED ? fingerprint : fingerprint | CELL_UNSAMPLED;
+    fingerprint &= ~CELL_UNSAMPLED;
+    return fingerprint ? fingerprint : CELL_FINGERPRINT & ~CELL_UNSAMPLED;
 }
 
 static uint32_t stamp_now(const struct ghost *g, bool from_main)
@@ -95,6 +100,7 @@ void ghost_add(struct ghost *g, uint64_t id, bool from_main)
     for (uint32_t i = 0; i < WAYS; i++) {
         uint32_t cell = set->cells[i];
         uint32_t small_age = (small_now - cell) & CELL_STAMP;
+        small_age = cell & CELL_UNSAMPLED ? small_age : small_age >> SAMPLE_AGING_SHIFT;
         uint32_t main_age = ((main_now - cell) & CELL_STAMP) * GHOST_MAIN_AGING;
         uint32_t age = (cell & CELL_MAIN ? main_age : small_age) | (uint32_t)(cell == 0) << 24;
         uint32_t rank = age * WAYS + i;
@@ -116,6 +122,7 @@ bool ghost_take(struct ghost *g, uint64_t id, struct ghost_hit *hit)
     uint32_t cell = set->cells[found - 1];
     set->cells[found - 1] = 0;
     hit->from_main = cell & CELL_MAIN;
+    hit->sampled = !(cell & (CELL_UNSAMPLED | CELL_MAIN));
     hit->age = (uint64_t)((stamp_now(g, hit->from_main) - cell) & CELL_STAMP) << g->stamp_shift;
     return true;
 }

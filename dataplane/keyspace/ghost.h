@@ -13,6 +13,8 @@
 
 /* Keys from the main queue age this many times faster when they compete for a place. */
 #define GHOST_MAIN_AGING 3
+/* One in so many keys from the small queue, chosen by hash, is remembered eight times as long. */
+#define GHOST_SAMPLE_EVERY 128
 
 struct ghost {
     struct ghost_set *sets;
@@ -25,6 +27,7 @@ struct ghost {
 
 struct ghost_hit {
     bool from_main;
+    bool sampled; /* one of the keys that are remembered longer */
     uint64_t age;
 };
 

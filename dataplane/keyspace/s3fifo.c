@@ -123,8 +123,9 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
         s3fifo_enqueue(ks, &key, e, queue, frequency); /* clears its tag */
     } else if (frequency >= price && l->spared < SPARED_MAX) {
         l->spared++;
+        /* Where recency matters, saved hits only keep keys that are no longer used. */
         if (queue == ROUTE_MAIN)
-            s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, frequency - price);
+            s3fifo_enqueue(ks, &key, e, ROUTE_SPARED, l->favours_recency ? 0 : frequency - price);
         else
             s3fifo_enqueue(ks, &key, e, ROUTE_PROMOTED, 0);
     } else if (entry_evict(ks, &key, &place)) {

@@ -4,7 +4,8 @@
  * A new key enters the small queue. At its end, the key moves to the main queue if it has had a
  * hit. Otherwise it is evicted and remembered in a ghost set, and if it returns soon it enters the
  * main queue directly. At the end of the main queue, a key that has had hits goes round again. A
- * key of more than twice the mean size needs two hits for each of these steps.
+ * key of more than twice the mean size needs two hits for each of these steps. The small queue's
+ * share and the admission to the main queue adapt to the workload (s3fifo_queues.c).
  *
  * All lcores and databases share the queues (s3fifo_queues.h). They hold records, not pointers: a
  * slot, 40 bits of the hash, and a tag that is also in the entry's clock (entry_clock.h). So an

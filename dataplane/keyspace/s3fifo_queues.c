@@ -2,8 +2,11 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-#define GROWTH_PER_PROMOTION 8
-#define REFUSALS_PER_MAIN_MISS 8
+#define TARGET_STEP 2 /* records */
+#define TARGET_EXTRA_TENTHS_MAX 7
+#define GROWTH_STEPS_PER_PROMOTION 3
+/* One key in GHOST_SAMPLE_EVERY reports a loop, so the reports of a loop overlap. */
+#define FILLS_PER_LOOP_REPORT (4 * GHOST_SAMPLE_EVERY)
 #define NEW_KEYS_AVERAGED 32
 
 /* Mapped like the keyspace that points to it, so that a leak checker treats them alike when the
@@ -58,49 +61,88 @@ static uint64_t record_id(uint64_t record)
     return record & ~UINT64_C(0xff00);
 }
 
-/* Returns the queue for a new key. Its place in the ghost set shows where the published algorithm
- * is losing hits, and the policy adapts to that in two ways.
- *
- * Keys that return just after leaving the small queue raise its target, which approaches LRU. Keys
- * that return soon after leaving the main queue lower the target. Their window is wider, so that a
- * tie leaves it at a tenth.
- *
- * In a loop over more keys than fit, the small queue has no hits, and each key that the ghost set
- * admits to the main queue displaces one that is needed sooner. Most are then refused, so that the
- * main queue keeps the part of the loop that it has. */
+static uint64_t small_target(const struct s3fifo *s)
+{
+    return queued_count(s) / 10 + s->tuning.small_extra;
+}
+
+static bool favours_recency(const struct s3fifo *s)
+{
+    return s->tuning.small_extra > queued_count(s) * 3 / 20;
+}
+
+/* A miss among the last keys that left a queue is a hit that the queue would have had with a tenth
+ * of the cache more. The small queue's target moves until both queues have equally many of them.
+ * Growth needs promotions, because a loop has such misses too but gains nothing from LRU order. */
+static void target_adapt(struct s3fifo_tuning *t, const struct ghost_hit *hit, uint64_t tenth)
+{
+    if (hit->age >= tenth)
+        return;
+    if (hit->from_main) {
+        t->small_extra -= t->small_extra < TARGET_STEP ? t->small_extra : TARGET_STEP;
+    } else if (t->growth_left > 0) {
+        t->growth_left--;
+        t->small_extra += TARGET_STEP;
+    }
+}
+
+/* Counts a key that has reached the end of the main queue. */
+static void main_advance(struct s3fifo *s)
+{
+    struct s3fifo_tuning *t = &s->tuning;
+    if (++t->main_steps < s->queues[ROUTE_MAIN].count / 4)
+        return;
+    t->main_steps = 0;
+    for (unsigned i = MAIN_MARKS - 1; i > 0; i--)
+        t->main_marks[i] = t->main_marks[i - 1];
+    t->main_marks[0] = t->small_evictions;
+}
+
+/* Returns true if a key that the ghost set remembers enters the main queue. */
+static bool ghost_admits(const struct s3fifo *s, const struct ghost_hit *hit, uint64_t tenth)
+{
+    const struct s3fifo_tuning *t = &s->tuning;
+    if (hit->from_main)
+        return favours_recency(s) && hit->age < GHOST_MAIN_AGING * tenth;
+    if (hit->age >= 9 * tenth)
+        return false;
+    /* If the main queue has gone round meanwhile, it would probably evict the key before its next
+     * use too. In a loop, admitting such keys displaces others just before they are needed. */
+    return favours_recency(s) || hit->age <= t->small_evictions - t->main_marks[MAIN_MARKS - 1];
+}
+
+/* Returns the queue for a new key, and adapts the policy to what the ghost set knows about it. */
 static enum record_route route_new(struct s3fifo *s, uint64_t record)
 {
     struct s3fifo_tuning *t = &s->tuning;
     struct ghost_hit hit;
-    if (!s->ghost.sets || !ghost_take(&s->ghost, record_id(record), &hit))
-        return ROUTE_SMALL;
     uint64_t tenth = queued_count(s) / 10;
-    if (hit.from_main) {
-        if (hit.age < GHOST_MAIN_AGING * tenth) {
-            t->small_extra -= t->small_extra > 0;
-            t->thrashing += t->thrashing < 10 * tenth ? REFUSALS_PER_MAIN_MISS : 0;
-        }
-        return ROUTE_SMALL;
+    if (s->ghost.sets && ghost_take(&s->ghost, record_id(record), &hit)) {
+        target_adapt(t, &hit, tenth);
+        if (ghost_admits(s, &hit, tenth))
+            return ROUTE_MAIN;
+        if (hit.sampled && hit.age >= 9 * tenth)
+            t->fills_left = FILLS_PER_LOOP_REPORT;
     }
-    if (hit.age < tenth && t->growth_left > 0) {
-        t->growth_left--;
-        t->small_extra++;
-    }
-    if (hit.age >= 9 * tenth)
+    if (likely_true(t->fills_left == 0))
         return ROUTE_SMALL;
-    t->thrashing -= t->thrashing > 0;
-    return t->thrashing >= tenth ? ROUTE_SMALL : ROUTE_MAIN;
+    /* A loop that is longer than the ghost set promotes no keys, so the small queue keeps the main
+     * queue's unused share and has no hits. Any fixed part of the loop is a better use of it. */
+    t->fills_left--;
+    return s->queues[ROUTE_SMALL].count > small_target(s) + tenth / 2 ? ROUTE_MAIN : ROUTE_SMALL;
 }
 
 static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route route)
 {
-    if (route == ROUTE_NEW) {
+    if (route == ROUTE_SPARED || route == ROUTE_EVICTED_MAIN)
+        main_advance(s);
+    s->tuning.small_evictions += route == ROUTE_EVICTED_SMALL;
+    if (route == ROUTE_PROMOTED)
+        s->tuning.growth_left = GROWTH_STEPS_PER_PROMOTION;
+    if (route == ROUTE_NEW)
         route = route_new(s, record);
-    } else if (route == ROUTE_PROMOTED) {
-        s->tuning.growth_left = GROWTH_PER_PROMOTION;
-        s->tuning.thrashing = 0;
+    else if (route == ROUTE_PROMOTED || route == ROUTE_SPARED)
         route = ROUTE_MAIN;
-    }
     if (route < QUEUES) {
         if (likely_false(!record_queue_push(&s->queues[route], record)))
             s3fifo_rescan(s);
@@ -126,10 +168,10 @@ static void new_key_bytes_update(struct s3fifo_tuning *t, struct s3fifo_lcore *l
 static int64_t small_excess(struct s3fifo *s, const struct s3fifo_lcore *l)
 {
     const struct s3fifo_incoming *small = &l->incoming[ROUTE_SMALL];
-    uint64_t tenth = queued_count(s) / 10;
-    if (s->tuning.small_extra > 8 * tenth)
-        s->tuning.small_extra = 8 * tenth;
-    int64_t target = (int64_t)(tenth + s->tuning.small_extra);
+    uint64_t extra_max = queued_count(s) / 10 * TARGET_EXTRA_TENTHS_MAX;
+    if (s->tuning.small_extra > extra_max)
+        s->tuning.small_extra = extra_max;
+    int64_t target = (int64_t)small_target(s);
     if (l->mean_bytes > 0 && s->tuning.new_key_bytes > l->mean_bytes)
         target = target * l->mean_bytes / s->tuning.new_key_bytes;
     return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) - target;
@@ -157,6 +199,7 @@ static void queues_exchange(struct ks *ks, unsigned queue)
     }
     new_key_bytes_update(&s->tuning, l);
     l->small_excess = small_excess(s, l);
+    l->favours_recency = favours_recency(s);
     l->upkeep_due |= s->wants_ghost;
     ks_account(ks, queued_bytes(s) - bytes);
     slot_unlock(&s->lock);

@@ -31,6 +31,7 @@ enum record_route {
     ROUTE_SMALL,
     ROUTE_MAIN,
     ROUTE_PROMOTED, /* from the small to the main queue */
+    ROUTE_SPARED,   /* from the end of the main queue to its start */
     ROUTE_NEW,      /* to the main queue if the ghost set knows the key, else to the small one */
     ROUTE_EVICTED_SMALL, /* to the ghost set */
     ROUTE_EVICTED_MAIN,
@@ -48,12 +49,18 @@ struct s3fifo_upkeep {
     struct ghost rising, fading; /* being faulted in, and being unmapped */
 };
 
+#define MAIN_MARKS 3
+
 /* What the policy has learned about the workload; see route_new(). */
 struct s3fifo_tuning {
     uint64_t small_extra;  /* records by which the small queue's target exceeds a tenth */
-    uint64_t growth_left;  /* by how many more it may grow before the next promotion */
+    unsigned growth_left;  /* steps by which it may grow before the next promotion */
+    unsigned fills_left;   /* new keys that may fill the main queue's unused share */
     int64_t new_key_bytes; /* moving average of the size of recently added keys */
-    uint64_t thrashing;    /* rises with misses on keys that have just left the main queue */
+    uint64_t small_evictions;
+    /* small_evictions after each of the main queue's last quarter passes, the latest first. */
+    uint64_t main_marks[MAIN_MARKS];
+    uint64_t main_steps; /* since the latest mark */
 };
 
 struct s3fifo {
@@ -83,6 +90,7 @@ struct s3fifo_lcore {
     unsigned spared;                  /* keys queued again, less an allowance for each eviction */
     int64_t mean_bytes;               /* used memory per key; 0 if not known */
     int64_t added_bytes, added_count; /* new keys since the last exchange with the queues */
+    bool favours_recency;             /* the small queue's target is above a quarter */
     uint32_t tag_state;
     struct expired_first_lcore expiries;
     /* Background work runs once per millisecond, after a change of policy, and while it is due. */

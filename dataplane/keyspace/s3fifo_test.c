@@ -222,6 +222,29 @@ static void test_a_loop_larger_than_the_cache(void **state)
     assert_true(replay(start(state, "allkeys-s3fifo"), next_in_loop) > 0.47);
 }
 
+static unsigned next_in_long_loop(struct rng *rng, unsigned i)
+{
+    return i % 6000;
+}
+
+/* The published algorithm has no hits either. At most a third of the accesses can hit. */
+static void test_a_loop_larger_than_the_ghost_set(void **state)
+{
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_long_loop) > 0.2);
+}
+
+/* Uses a window of 1,800 keys, which moves on by one key every eight accesses. */
+static unsigned next_in_window(struct rng *rng, unsigned i)
+{
+    return i / 8 + (unsigned)rng_below(rng, 1800);
+}
+
+/* Exact LRU has 0.84 here, and the published algorithm has 0.74. */
+static void test_keys_that_are_no_longer_used_leave_soon(void **state)
+{
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_window) > 0.82);
+}
+
 /* Every other access repeats a key that was new a little earlier. */
 static unsigned next_recent(struct rng *rng, unsigned i)
 {
@@ -443,6 +466,8 @@ int main(void)
         TEST(test_a_large_key_needs_two_hits),
         TEST(test_a_copied_clock_keeps_the_record),
         TEST(test_a_loop_larger_than_the_cache),
+        TEST(test_a_loop_larger_than_the_ghost_set),
+        TEST(test_keys_that_are_no_longer_used_leave_soon),
         TEST(test_the_small_queue_grows_for_recent_keys),
         TEST(test_writes_do_not_wait_for_a_full_pass),
         TEST(test_volatile_follows_the_ttl),
