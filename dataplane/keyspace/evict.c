@@ -1,5 +1,6 @@
 /* Decides when and how much to evict, and whether a write may run meanwhile. */
 #include "evict.h"
+#include "cut.h"
 #include "s3fifo.h"
 
 #define CREDIT_MAX_BYTES (INT64_C(1) << 20)
@@ -8,7 +9,24 @@
 /* What one lcore spends on eviction in a loop iteration, for all commands together and on its own.
  * It is enough for a full burst of writes that evict one key each. */
 #define STEPS_PER_ROUND 1600
+#define STEPS_PER_SLICE 800 /* of these, without a break */
+/* A large value is freed later, but the start of that work is added to the same iteration's budget
+ * for freeing (retire.c). */
+#define FREED_BYTES_PER_STEP 256
+#define FREED_BYTES_MAX 32768
+#define SNAPSHOT_BYTES_PER_STEP 32
 #define NONE_AGAIN_MS 100 /* after a look that found nothing to evict */
+
+/* Returns the steps that a victim costs because of its size. A snapshot must encode it first. */
+static int32_t size_steps(const struct ks *ks, const struct entry *e)
+{
+    int64_t bytes = entry_value_bytes(e);
+    int64_t steps = (bytes < FREED_BYTES_MAX ? bytes : FREED_BYTES_MAX) / FREED_BYTES_PER_STEP;
+    bytes += (int64_t)entry_alloc_bytes(e);
+    if (ks_cut_lives(ks) && bytes <= 2 * CUT_KEEP_BYTES_MAX)
+        steps += bytes / SNAPSHOT_BYTES_PER_STEP;
+    return (int32_t)steps;
+}
 
 bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
 {
@@ -18,6 +36,8 @@ bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
     size_t bytes = entry_alloc_bytes(e);
     for (size_t at = CACHE_LINE; bytes <= KS_MEM_SMALL_MAX && at < bytes + CACHE_LINE; at += CACHE_LINE)
         __builtin_prefetch((const char *)e + (at < bytes ? at : bytes - 1), 1);
+    if (likely_false(!head_is_inline(entry_head(e)) || ks_cut_lives(ks)))
+        ks->p->evict_steps -= size_steps(ks, e);
     return entry_drop(ks, key, place, DROP_EVICTED);
 }
 
@@ -48,6 +68,17 @@ static enum ks_room evict_some(struct ks *ks, uint64_t max, int policy, uint64_t
             return KS_ROOM_FREE;
     }
     return KS_ROOM_LATER;
+}
+
+/* The same as evict_some(), with at most one slice of the round's steps. */
+static enum ks_room evict_slice(struct ks *ks, uint64_t max, int policy, uint64_t *freed)
+{
+    struct ks_private *p = ks->p;
+    int32_t withheld = p->evict_steps > STEPS_PER_SLICE ? p->evict_steps - STEPS_PER_SLICE : 0;
+    p->evict_steps -= withheld;
+    enum ks_room room = evict_some(ks, max, policy, freed);
+    p->evict_steps += withheld;
+    return room;
 }
 
 static bool over_limit(const struct ks *ks, uint64_t max)
@@ -98,7 +129,7 @@ enum ks_room ks_make_room(struct ks *ks, size_t bytes)
     if (config->maxmemory_policy == POLICY_NOEVICTION)
         return KS_ROOM_NONE;
     credit_charge_excess(p);
-    enum ks_room room = evict_some(ks, max, config->maxmemory_policy, &freed);
+    enum ks_room room = evict_slice(ks, max, config->maxmemory_policy, &freed);
     p->evict_credit += (int64_t)freed;
     if (room != KS_ROOM_LATER) {
         if (p->evict_credit < 0)
@@ -126,7 +157,7 @@ bool ks_evict(struct ks *ks)
                   ks_now(ks) >= p->evict_again_ms && !retired_over(ks, RETIRED_HALF) &&
                   !dropped_room_comes(ks);
     if (wanted) {
-        room = evict_some(ks, max, config->maxmemory_policy, &freed);
+        room = evict_slice(ks, max, config->maxmemory_policy, &freed);
         p->evict_again_ms = room == KS_ROOM_NONE ? ks_now(ks) + NONE_AGAIN_MS : 0;
     }
     p->evict_steps = STEPS_PER_ROUND;

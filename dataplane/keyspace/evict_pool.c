@@ -254,7 +254,9 @@ enum evict_result evict_pool_step(struct ks *ks, int policy)
         pool->best_count = pool->batch_count = 0;
         pool->policy = policy;
     }
-    pool_fill(ks, pool);
+    /* Sampling again could use up every slice before an unfinished search has advanced. */
+    if (!pool->searching || pool->batch_count > 0 || pool->best_count > 0)
+        pool_fill(ks, pool);
     if (pool->best_count == 0)
         return slot_search(ks, pool);
     while (pool->best_count > 0 && !candidate_evict(ks, &pool->best[--pool->best_count], policy)) {

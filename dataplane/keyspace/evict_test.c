@@ -312,12 +312,54 @@ static void test_a_round_is_bounded_for_all_commands(void **state)
     fill(ks);
     limit_set(ks, 1000);
     assert_int_not_equal(room_for(ks, 1), KS_ROOM_NONE);
+    ks_make_room(ks, 1); /* the round's second slice */
     uint64_t left = ks_count(ks->shared);
-    assert_true(left < KEYS);
+    assert_in_range(left, KEYS - 100, KEYS - 1);
     for (unsigned i = 0; i < 100; i++)
         ks_make_room(ks, 1);
     assert_int_equal(ks_count(ks->shared), left);
     test_drain(ks);
+}
+
+/* Evicts nine tenths, by commands and in the background. Returns the most victims of one slice. */
+static uint64_t victims_per_slice(struct ks *ks)
+{
+    uint64_t limit = ks_used_bytes(ks->shared) / 10, most = 0;
+    limit_set(ks, limit);
+    for (unsigned slices = 0; ks_used_bytes(ks->shared) > limit; slices++) {
+        assert_true(slices < 10000);
+        uint64_t before = ks_count(ks->shared);
+        if (slices % 3 == 0)
+            ks_make_room(ks, 1);
+        else
+            ks_evict(ks);
+        uint64_t victims = before - ks_count(ks->shared);
+        most = victims > most ? victims : most;
+        test_drain(ks);
+    }
+    limit_set(ks, 0);
+    return most;
+}
+
+static void test_a_slice_is_bounded(void **state)
+{
+    static const char *const policies[] = {"allkeys-lru", "allkeys-random", "allkeys-s3fifo"};
+    static char large[40001];
+    struct ks *ks = ks_of(state);
+    memset(large, 'x', sizeof(large) - 1);
+    for (unsigned i = 0; i < count_of(policies); i++) {
+        test_config("maxmemory-policy", policies[i]);
+        fill(ks);
+        assert_in_range(victims_per_slice(ks), 10, 50);
+        ks_flush_all(ks);
+        test_drain(ks);
+        for (unsigned n = 0; n < 100; n++)
+            test_set(ks, test_key("large:%u", n), large, EXPIRY_NONE);
+        assert_in_range(victims_per_slice(ks), 1, 6);
+    }
+    test_config("maxmemory-policy", "noeviction");
+    while (ks_evict(ks)) { /* frees the queues */
+    }
 }
 
 /* ---- active expiry ---- */
@@ -436,6 +478,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_alone_it_knows_when_to_stop, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_a_round_is_bounded_for_all_commands, ks_setup,
                                         ks_teardown),
+        cmocka_unit_test_setup_teardown(test_a_slice_is_bounded, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_deletes_what_expired, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_deletes_in_pieces, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_is_bounded, ks_setup, ks_teardown),

@@ -3,8 +3,8 @@
 
 #define WAYS 16
 #define PAGE_BYTES 4096u
-#define TOUCH_PAGES 8
-#define UNMAP_PAGES 64
+#define TOUCH_PAGES 1 /* a page fault can take 20 us in a virtual machine */
+#define UNMAP_PAGES 16
 #define CAPACITY_MIN 768 /* one page */
 /* A time stamp wraps after 32 to 64 times the capacity, long after its cell has been reused. */
 #define STAMPS_PER_CAPACITY 2048

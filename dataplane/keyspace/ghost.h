@@ -33,7 +33,7 @@ struct ghost_hit {
 
 /* Maps a table for a cache of that many keys. Returns false when out of memory. */
 bool ghost_map(struct ghost *g, uint64_t keys);
-/* Faults in a few pages. Returns true when the table is ready for use. */
+/* Faults in one more page. Returns true when the table is ready for use. */
 bool ghost_touch_some(struct ghost *g);
 /* Unmaps a few pages of a table that is no longer used. Returns true when none is left. */
 bool ghost_unmap_some(struct ghost *g);

@@ -267,6 +267,20 @@ static void test_writes_do_not_wait_for_a_full_pass(void **state)
     assert_in_range(metric_sum(METRIC_evicted_keys), 10, 100);
 }
 
+/* A slice that only queues keys again is bounded too. */
+static void test_a_slice_spares_few_keys(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    count_found(ks, 0, KEYS, 0);
+    limit_set(ks_used_bytes(ks->shared) / 2);
+    ks_evict(ks);
+    unsigned spared = 0;
+    for (unsigned i = 0; i < KEYS; i++)
+        spared += frequency_of(ks, i) == 0;
+    assert_in_range(spared, 50, 140);
+}
+
 static void test_volatile_follows_the_ttl(void **state)
 {
     struct ks *ks = start(state, "volatile-s3fifo");
@@ -470,6 +484,7 @@ int main(void)
         TEST(test_keys_that_are_no_longer_used_leave_soon),
         TEST(test_the_small_queue_grows_for_recent_keys),
         TEST(test_writes_do_not_wait_for_a_full_pass),
+        TEST(test_a_slice_spares_few_keys),
         TEST(test_volatile_follows_the_ttl),
         TEST(test_expired_keys_go_first),
         TEST(test_stale_records_are_bounded),

@@ -17,6 +17,7 @@
 #include "metrics.h"
 #include "migrate_link.h"
 #include "qsbr.h"
+#include "reclaim_budget.h"
 #include "repl_feed.h"
 #include "aof_rewrite.h"
 #include "rdb_save.h"
@@ -40,7 +41,6 @@
 #define EXPIRE_BUDGET 192    /* per piece of expiry: some 25 us */
 #define EXPIRE_PRODUCTIVE 16 /* a piece that deletes so many keys is followed by another */
 #define SESSION_CRON_BUDGET 64
-#define RECLAIM_BUDGET 512
 #define JOB_BUDGET_MIN_US 20
 #define SNAPSHOT_BUDGET_US 50
 #define ROUND_US 60       /* in which jobs have their place */

@@ -16,6 +16,7 @@
 #include "zset.h"
 
 #define RANDOM_COMMANDS 20000
+#define STEP_MOVES_MAX 24 /* a slice reads the clock after each step */
 #define PAD "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789"
 
 static struct test_node *node;
@@ -104,8 +105,10 @@ static unsigned pass_run(uint64_t least_moves)
     uint64_t hits = metric_sum(METRIC_defrag_hits), misses = metric_sum(METRIC_defrag_misses);
     unsigned steps = 0;
     outcome_take(&before);
-    for (pass_begin(); ks_defrag_step(ks, &pass); steps++)
+    for (pass_begin(); ks_defrag_step(ks, &pass); steps++) {
+        assert_in_range(pass.mover.hits, 0, STEP_MOVES_MAX);
         test_node_run(node);
+    }
     outcome_take(&after);
     assert_memory_equal(&before, &after, sizeof(before));
     assert_in_range(metric_sum(METRIC_defrag_hits) - hits, least_moves, UINT32_MAX);
