@@ -82,6 +82,25 @@ static void claimed_keys_stay(void **state)
     assert_ptr_not_equal(peek(f->ks, claimed), stays);
 }
 
+/* SETBIT without a change reads the entry without the lock, and then sets its encoding. */
+static void a_moved_string_can_be_unshared(void **state)
+{
+    struct ks_fixture *f = *state;
+    struct key moved = test_key_in(SLOT, "moved"), changed = test_key_in(SLOT, "changed");
+    test_set(f->ks, moved, "text", EXPIRY_NONE);
+    test_set(f->ks, changed, "text", EXPIRY_NONE);
+    const struct entry *read[] = {peek(f->ks, moved), peek(f->ks, changed)};
+    struct ks_defrag d = forced_pass;
+    pass_run(f->ks, &d);
+    test_set(f->ks, changed, "next", EXPIRY_NONE);
+    ks_lock(f->ks, SLOT);
+    ks_string_unshare(f->ks, &moved, read[0]);
+    ks_string_unshare(f->ks, &changed, read[1]);
+    ks_unlock(f->ks, SLOT);
+    assert_int_equal(entry_encoding(peek(f->ks, moved)), ENC_RAW);
+    assert_int_equal(entry_encoding(peek(f->ks, changed)), ENC_EMBSTR);
+}
+
 static void big_check(const struct bigstr *b, size_t len, uint8_t byte)
 {
     CHECK(bigstr_len(b) == len);
@@ -231,6 +250,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(every_entry_and_bucket_moves, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(claimed_keys_stay, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_moved_string_can_be_unshared, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(a_reply_keeps_its_version_of_a_large_string, ks_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(readers_and_writers_see_whole_values, ks_setup,

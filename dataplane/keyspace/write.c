@@ -400,12 +400,20 @@ void ks_converted(struct ks *ks, const struct key *key, enum obj_encoding enc, i
     section_end(ks, key->slot, begun);
 }
 
+static bool is_small_string(const struct entry *e)
+{
+    return e && entry_type(e) == OBJ_STRING && !entry_big(e);
+}
+
+/* Defragmentation may have moved e since the caller read it. If a write has stored the same value
+ * instead, the caller's command counts as the later one. */
 void ks_string_unshare(struct ks *ks, const struct key *key, const struct entry *e)
 {
     bool begun = section_begin(ks, key->slot);
     struct place place;
     struct entry *now = section_find(ks, key, &place);
-    if (now == e && entry_type(e) == OBJ_STRING && !entry_big(e))
+    if (is_small_string(e) && is_small_string(now) &&
+        (now == e || slice_equal(entry_string(now), entry_string(e))))
         entry_encoding_set(now, ENC_RAW);
     section_end(ks, key->slot, begun);
 }
