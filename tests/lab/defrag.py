@@ -1,4 +1,5 @@
-"""activedefrag returns the memory of sparse slabs to the kernel, changes no data, and then stops."""
+"""activedefrag returns the memory of sparse slabs to the kernel, changes no data, and then stops. A full cache of
+large strings whose sizes shift stays within 1.25 times maxmemory."""
 import os
 import sys
 
@@ -66,3 +67,25 @@ for field in ("active_defrag_hits", "active_defrag_misses", "active_defrag_key_h
     assert info(field) > 0, field
 call("CONFIG", "SET", "activedefrag", "no")
 wait_for("no pass is running", lambda: info("active_defrag_running") == info("current_active_defrag_time") == 0)
+
+
+def resident_after_purge():
+    """Does not wait for jemalloc to return the free pages, which can take 30 seconds."""
+    call("MEMORY", "PURGE")
+    return resident_bytes()
+
+
+LIMIT = 60 * MB
+call("FLUSHALL", "SYNC")
+wait_for("the flushed keys are freed", lambda: info("allocator_allocated") < info("used_memory_startup") + 4 * MB)
+before, hot = resident_after_purge(), []
+call("CONFIG", "SET", "activedefrag", "yes", "maxmemory", LIMIT, "maxmemory-policy", "allkeys-s3fifo")
+for size in (20000, 33000, 60000, 100000):
+    for i in range(LIMIT // size):
+        call("SET", f"{size}:{i}", b"v" * size)
+        if i % 12 == 0:
+            hot.append(f"{size}:{i}")
+            call("TOUCH", *hot)
+assert call("EXISTS", *hot) > len(hot) * 0.9, "the hot keys must stay, or they pin no pages"
+wait_for("the growth is at most 1.25 times maxmemory", lambda: resident_after_purge() - before <= LIMIT * 1.25)
+print(f"growth with large strings: {(resident_bytes() - before) / LIMIT:.2f} times maxmemory")
