@@ -9,6 +9,7 @@
 #include "command.h"
 #include "control.h"
 #include "defrag_status.h"
+#include "huge_pages.h"
 #include "keyspace.h"
 #include "orphan_file.h"
 #include "log.h"
@@ -342,6 +343,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");
         return false;
     }
+    huge_pages_defer(m->keyspace);
     struct slice primary;
     uint16_t primary_port;
     if (config_primary(c, &primary, &primary_port) || m->begins_as_replica)
@@ -397,6 +399,7 @@ void machine_watch(struct machine *m, uint64_t now_us)
     rates_sample(now_us);
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
     defrag_status_watch(now_us);
+    huge_pages_watch(m->keyspace);
     for (unsigned i = 0; i < m->lcore_count; i++) {
         uint64_t beat =
             atomic_load_explicit(&m->lcores[i]->worker.lag.served_us, memory_order_relaxed);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include "check.h"
 #include "hot.h"
+#include "huge_pages.h"
 #include "metrics.h"
 #include "reserve.h"
 
@@ -276,8 +277,10 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
         return NULL;
     }
     void *extent = arenas.plain->alloc(hooks, address, size, alignment, zero, commit, arena);
-    if (extent && (in_bulk || grown))
+    if (extent && (in_bulk || (grown && address)))
         (void)madvise(extent, size, MADV_HUGEPAGE);
+    else if (extent && grown)
+        huge_pages_request(extent, size);
     if (extent && !reserve)
         range_add(extent, size, arena);
     return extent;
