@@ -84,7 +84,7 @@ void cmd_object_help(struct call *c)
         "    Return the access frequency counter of <key>. Requires an LFU or S3-FIFO policy.",
         "IDLETIME <key>",
         "    Return the seconds since the last access to <key>. Not available with an LFU",
-        "    maxmemory-policy.",
+        "    or S3-FIFO policy.",
         "REFCOUNT <key>",
         "    Return the reference count of the value of <key>.",
         NULL};
