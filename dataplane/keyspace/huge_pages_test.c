@@ -1,4 +1,5 @@
-/* Deferred huge pages. The test checks what is requested, since the kernel may have none to give. */
+/* Deferred huge pages. The test checks what is requested, since the kernel may have none to give.
+ */
 #include "huge_pages.h"
 #include <string.h>
 #include <sys/mman.h>
