@@ -15,6 +15,7 @@ struct cpu_level {
 #define CPU_DEBIAN_NAME "amd64"
 #define CPU_MINIMUM "SSE4.2 and POPCNT (x86-64-v2: Intel since 2008, AMD since 2011)"
 
+#ifndef __clang__ /* clang 14 lacks these level names; the only caller, the launcher, needs gcc */
 /* Fills in the levels, best first. The last is the minimum that Debian's build of DPDK requires. */
 static inline void cpu_levels_get(struct cpu_level levels[CPU_LEVELS])
 {
@@ -23,6 +24,7 @@ static inline void cpu_levels_get(struct cpu_level levels[CPU_LEVELS])
     levels[0] = (struct cpu_level){"x86-64-v3", v3};
     levels[1] = (struct cpu_level){"x86-64-v2", __builtin_cpu_supports("x86-64-v2") != 0};
 }
+#endif
 
 #else
 #include <sys/auxv.h>
