@@ -261,7 +261,10 @@ static void test_lro_setup(void **state)
         {TEST_NIC_NIC ",lro", "", {.lro = true}, 0},
         {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 16384}, 16384},
         {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 1 << 20}, 65535},
-        {TEST_NIC_NIC ",lro", "", {.lro = true, .lro_bytes_max = 65280, .driver = "mlx5_pci"}, 8000},
+        {TEST_NIC_NIC ",lro",
+         "",
+         {.lro = true, .lro_bytes_max = 65280, .driver = "mlx5_pci"},
+         8000},
     };
     for (size_t i = 0; i < count_of(cases); i++) {
         char err[PORT_ERROR_SIZE] = "";

@@ -13,7 +13,7 @@ mkdir "$work/bin"
 cp "$1" "$work/bin/slotwire"
 for level in $low $high; do
   mkdir -p "$work/lib/slotwire/$level"
-  printf '#!/bin/sh\necho "%s $*"\nexit 3\n' $level > "$work/lib/slotwire/$level/slotwire"
+  printf '#!/bin/sh\necho "%s $*"\nexit 3\n' "$level" > "$work/lib/slotwire/$level/slotwire"
   chmod 755 "$work/lib/slotwire/$level/slotwire"
 done
 failed=0
