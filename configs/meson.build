@@ -37,4 +37,7 @@ install_data('completion.bash', rename: 'slotwire',
 install_emptydir(paths['data'], install_mode: 'rwxr-x---', install_tag: 'config')
 # meson 1.0 creates only the first directory of a list.
 install_emptydir(paths['log'], install_mode: 'rwxr-x---', install_tag: 'config')
+# The unit does not start without its user. A package runs the script from its postinst instead.
+meson.add_install_script('sh', '-c', '[ -n "$DESTDIR" ] || [ "$(id -u)" != 0 ] || "$0"', paths['lib'] / 'setup-service',
+  install_tag: 'config')
 install_data('../LICENSE', install_dir: get_option('datadir') / 'doc' / 'slotwire')

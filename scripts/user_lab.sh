@@ -44,8 +44,11 @@ enter_user_lab() {
     holder_start
     holder=$(holder_find)
   fi
+  # scripts/quickstart builds there if root owns files in the usual directory.
+  local own=$build_dir-$UID/main/slotwire
+  if [ -z "${SLOTWIRE_BINARY:-}" ] && [ "$own" -nt "$node_binary" ]; then export SLOTWIRE_BINARY=$own; fi
   local again=(nsenter --target "$holder" --user --mount --net --preserve-credentials
-    env --chdir="$PWD" "$root/scripts/lab" "$@")
+    env -u SUDO_UID --chdir="$PWD" "$root/scripts/lab" "$@")
   [[ $1 == @(up|down) ]] || exec "${again[@]}"
   "${again[@]}" || code=$?
   if [ ! -e "/proc/$holder/root/run/netns/$netns" ]; then

@@ -36,6 +36,8 @@ holder=$(cat "/tmp/slotwire-lab.$user.$name.pid")
 [ "$(lab exec redis-cli -h 10.77.0.2 echo 'a  b')" = 'a  b' ] || fail "node 2 does not reply"
 [ "$(lab exec pwd)" = "$work" ] || fail "exec changed the working directory"
 ! lab exec false || fail "exec lost the exit status"
+[ "$(env SUDO_UID=$user SUDO_GID=$user "SLOTWIRE_LAB=$name" scripts/lab exec redis-cli -h 10.77.0.2 ping)" = PONG ] ||
+  fail "the lab cannot be used through sudo"
 lab node 1 kill
 lab node 1 start
 lab wait PONG redis-cli -h 10.77.0.1 ping

@@ -37,17 +37,18 @@ container_stop() {
 old_package_make() {
   dpkg-deb -R "$work/$deb" "$work/old"
   sed -i 's/^Version: .*/Version: 0.1.0/' "$work/old/DEBIAN/control"
-  sed -i 's/^\(nic tap:slotwire0\),persist/\1/' "$work/old/etc/slotwire/slotwire.conf"
   rm "$work"/old/DEBIAN/{post*,pre*,md5sums} "$work/old/usr/lib/systemd/system/slotwire@.service"
   mv "$work/old/usr/lib/slotwire/slotwire-root.service" "$work/old/usr/lib/systemd/system/slotwire.service"
   dpkg-deb --root-owner-group -Znone --build "$work/old" "$tree/old.deb" > /dev/null
 }
 
-# upgrade_from_old DIRECTIVE: runs the old package with this additional directive, stores a key, and upgrades.
+# upgrade_from_old DIRECTIVE [COMMAND]: runs the old package with this additional directive, after the shell command.
+# Then stores a key, and upgrades.
 upgrade_from_old() {
   in_container dpkg --purge slotwire &>> "$work/service.log"
   in_container dpkg --install /old.deb &>> "$work/service.log"
   [ -z "$1" ] || echo "$1" >> "$tree/etc/slotwire/slotwire.conf"
+  in_container sh -c "${2:-true}"
   in_container sh -c 'systemctl daemon-reload && systemctl start slotwire' || fail "the old service does not start"
   [ "$(status_field Uid)" = 0 ] && [ "$(service_cli set written before)" = OK ] || fail "the old service does not serve"
   local before
@@ -67,6 +68,11 @@ test_upgrades() {
   in_container sh -c '/usr/lib/slotwire/setup-service --root && systemctl daemon-reload && systemctl restart slotwire'
   [ "$(status_field Uid)" = 0 ] && [ "$(service_cli get written)" = before ] || fail "setup-service --root"
 
+  say "== an upgrade keeps root if a file belongs to another user"
+  upgrade_from_old "" "install -m 600 -o nobody /dev/null /etc/slotwire/key.pem"
+  [ "$(status_field Uid)" = 0 ] || fail "the service no longer runs as root"
+  rm "$tree/etc/slotwire/key.pem"
+
   say "== an upgrade of the default configuration moves the service and its data to the user slotwire"
   upgrade_from_old ""
   is_unprivileged || fail "the service runs as user $(status_field Uid)"
@@ -75,6 +81,8 @@ test_upgrades() {
 test_sandbox() {
   say "== the node works in its sandbox, without capabilities"
   local before
+  sed -i 's/^nic tap:slotwire0$/&,persist/' "$tree/etc/slotwire/slotwire.conf"
+  in_container systemctl restart slotwire
   [ "$(status_field Seccomp)" = 2 ] || fail "the node has no system call filter"
   if ! pkg-config --atleast-version=25.11 libdpdk; then
     [ "$(status_field CapPrm)" = 0000000000000000 ] || fail "the node holds capabilities $(status_field CapPrm)"
