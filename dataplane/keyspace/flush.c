@@ -72,6 +72,11 @@ uint64_t ks_used_bytes(const struct keyspace *k)
     return sum_without(sum, &k->stale_bytes);
 }
 
+int64_t flush_allocated_bytes(const struct keyspace *k)
+{
+    return share_sum(k, offsetof(struct ks_share, used_bytes));
+}
+
 uint64_t ks_retired_bytes(const struct keyspace *k)
 {
     int64_t sum = share_sum(k, offsetof(struct ks_share, retired_bytes));

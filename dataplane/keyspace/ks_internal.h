@@ -503,6 +503,8 @@ void flush_sync(struct ks *ks, uint16_t slot, uint32_t epoch);
 bool flush_walk(struct ks *ks, uint32_t budget);
 /* One of the parts that FLUSHALL counts is gone. */
 void flush_part_done(struct keyspace *k);
+/* Returns the bytes of all keys, including flushed ones whose index has not been freed yet. */
+int64_t flush_allocated_bytes(const struct keyspace *k);
 
 /* [locked] The section goes by that epoch. */
 static inline void section_sync(struct ks *ks, uint16_t slot, uint32_t epoch)

@@ -4,6 +4,7 @@
 #include "bigstr.h"
 #include "bucket.h"
 #include "embedded.h"
+#include "hot.h"
 #include "ks_internal.h"
 #include "qsbr.h"
 #include "reserve.h"
@@ -22,6 +23,8 @@
 #define DUE_BYTES_MAX (DUE_MAX * DUE_BYTES)
 #define LAZY_ELEMENTS 64 /* from which on Redis leaves a value to a thread */
 #define SPARE_MOST 16
+#define ELEMENT_BYTES_MIN 8 /* of an aggregate that is freed element by element */
+#define CATCH_UP_MAX 16384
 
 struct retired_item {
     uint64_t pointer;
@@ -80,6 +83,7 @@ static void batch_close(struct retire *retire)
     else
         retire->first = retire->open;
     retire->last = retire->open;
+    retire->batches_closed++;
     if (!retire->fresh)
         retire->fresh = retire->open;
     retire->open = NULL;
@@ -118,12 +122,22 @@ void retire_replaced_slowly(struct ks *ks, struct entry *e, size_t size)
     batch_add(ks, RETIRE_ENTRY, (uint64_t)(uintptr_t)e, size, ks_mem_usable(size));
 }
 
+static void flushed_add(struct ks *ks, enum retire_kind kind, uint64_t pointer, uint64_t size)
+{
+    struct retire *retire = &ks->p->retire;
+    if (!retire->after_flush)
+        retire->allocated = flush_allocated_bytes(ks->shared);
+    retire->after_flush = true;
+    retire->flushed_batch = retire->batches_closed + 1;
+    batch_add(ks, kind, pointer, size, 0);
+}
+
 void retire_index(struct ks *ks, uint64_t root, uint32_t epoch)
 {
     bool used = epoch == ks_epoch(ks->shared);
     if (used)
         atomic_fetch_add_explicit(&ks->shared->dropped_parts, 1, memory_order_relaxed);
-    retire_item(ks, RETIRE_INDEX, root, (uint64_t)used << 32 | epoch, 0);
+    flushed_add(ks, RETIRE_INDEX, root, (uint64_t)used << 32 | epoch);
 }
 
 static void *pointer_of(uint64_t bits)
@@ -193,7 +207,7 @@ static void flushed_entry_free(void *arg, struct entry *e)
     if (head_is_inline(entry_head(e)) || entry_is_embedded(e))
         entry_free(e);
     else
-        retire_item(f->ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)e, 0, 0);
+        flushed_add(f->ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)e, 0);
 }
 
 static bool index_walk_some(struct ks *ks, uint32_t *budget)
@@ -286,6 +300,7 @@ static void batch_finish(struct ks *ks)
     share_add(&ks->p->share->retired_bytes, -(int64_t)batch->bytes);
     qsbr_grace_free(batch->grace);
     retire->first = batch->next;
+    retire->batches_freed++;
     if (!retire->first)
         retire->last = NULL;
     if (retire->spare_count >= SPARE_MOST) {
@@ -352,10 +367,26 @@ void ks_retire(struct ks *ks, void *memory, void (*destroy)(void *memory))
     retire_item(ks, RETIRE_CALL, (uint64_t)(uintptr_t)memory, call, 0);
 }
 
+/* Flushed data is subject to neither maxmemory nor the limit on retired bytes. To bound it under
+ * repeated flushes, a run frees at least as many elements as were created since the last one. */
+hot_noinline static enum ks_reclaimed run_after_flush(struct ks *ks, bool idle, uint32_t budget)
+{
+    struct retire *retire = &ks->p->retire;
+    int64_t created = (flush_allocated_bytes(ks->shared) - retire->allocated) / ELEMENT_BYTES_MIN;
+    if (created > 0 && budget > 0 && budget < UINT32_MAX - CATCH_UP_MAX)
+        budget += created < CATCH_UP_MAX ? (uint32_t)created : CATCH_UP_MAX;
+    enum ks_reclaimed reclaimed = retire_run(ks, idle, budget);
+    retire->after_flush = retire->batches_freed < retire->flushed_batch;
+    retire->allocated = flush_allocated_bytes(ks->shared);
+    return reclaimed;
+}
+
 enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget)
 {
     bool flushing = flush_walk(ks, budget);
-    enum ks_reclaimed retired = retire_run(ks, idle, budget);
+    enum ks_reclaimed retired = likely_false(ks->p->retire.after_flush)
+                                    ? run_after_flush(ks, idle, budget)
+                                    : retire_run(ks, idle, budget);
     if (likely_false((uint64_t)(ks->now_ms - ks->p->retire.tidied_ms) >= TIDY_MS)) {
         ks->p->retire.tidied_ms = ks->now_ms;
         ks_mem_tidy();

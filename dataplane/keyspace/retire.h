@@ -42,6 +42,10 @@ struct retire {
     uint64_t walk_root, walk_next; /* … or an index … */
     uint32_t walk_epoch;           /* … its epoch … */
     bool walk_used;                /* … and whether it is among k->dropped_parts */
+    bool after_flush;              /* flushed data may be waiting to be freed */
+    int64_t allocated;             /* flush_allocated_bytes() after the last run, if after_flush */
+    uint64_t batches_closed, batches_freed;
+    uint64_t flushed_batch; /* the last batch with flushed data, counted from 1 */
 };
 
 /* False: out of memory. */

@@ -259,6 +259,25 @@ static void test_flush_is_freed_in_pieces(void **state)
     assert_int_equal(ks_used_bytes(ks->shared), 0);
 }
 
+/* Flushed values count neither as used nor as retired, so no limit holds the writers back. */
+static void test_flushes_are_freed_as_fast_as_data_is_created(void **state)
+{
+    struct ks *ks = ks_of(state);
+    struct key key = test_key("toy");
+    for (unsigned i = 0; i < 1000; i++) {
+        struct entry *e =
+            ks_entry_object(ks, &key, OBJ_LIST, ENC_QUICKLIST, toy_new(2000), EXPIRY_NONE);
+        ks_lock(ks, key.slot);
+        ks_put(ks, &key, e);
+        ks_unlock(ks, key.slot);
+        ks_flush_all(ks);
+        ks_reclaim(ks, true, 100);
+        qsbr_quiescent();
+        assert_in_range(toys_alive, 0, 20);
+    }
+    test_drain(ks);
+}
+
 static void test_flush_within_exec(void **state)
 {
     struct ks *ks = ks_of(state);
@@ -289,6 +308,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_eviction_keeps_to_the_cap, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cap_and_a_giant, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_flush_is_freed_in_pieces, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_flushes_are_freed_as_fast_as_data_is_created, ks_setup,
+                                        ks_teardown),
         cmocka_unit_test_setup_teardown(test_flush_within_exec, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
