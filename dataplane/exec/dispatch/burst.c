@@ -271,7 +271,8 @@ uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, s
     return permitted;
 }
 
-uint32_t burst_permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride)
+/* As burst_permitted_gets(), for SETs without options. */
+static uint32_t permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride)
 {
     enum { AHEAD_MAX = 32 }; /* as for GETs */
     const struct session *s = hint->session;
@@ -284,6 +285,15 @@ uint32_t burst_permitted_sets(const struct command_hint *hint, uint32_t count, s
             break;
     }
     return permitted;
+}
+
+hot_noinline uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count,
+                                             size_t stride)
+{
+    struct burst *b = &hint->session->worker->exec->burst;
+    if (b->writer != hint->session)
+        count = permitted_sets(hint, count, stride);
+    return burst_run_sets(b, hint, count, stride, b->logs);
 }
 
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)

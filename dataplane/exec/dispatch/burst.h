@@ -64,8 +64,6 @@ bool burst_permits(const struct command_hint *hint);
 /* For a restricted user that may run the GET at hint: returns how many of the client's consecutive
  * GETs it may run, that one included. */
 uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride);
-/* The same for SETs without options. */
-uint32_t burst_permitted_sets(const struct command_hint *hint, uint32_t count, size_t stride);
 /* A sentinel for burst.reader and burst.writer: the node's state has been checked, but the client
  * has a restricted user, so permissions are checked for every key. */
 extern const struct session burst_each_time;
@@ -192,43 +190,31 @@ void burst_log_end(struct session *s);
  * command_execute(). */
 bool burst_sets_with_ttl(const struct command_hint *hint);
 
-static inline bool burst_replaces(const struct burst *b, const struct command_hint *hint)
+static inline bool burst_replaces(const struct burst *b, const struct command_hint *hint, bool logs)
 {
-    if (likely_false(b->logs))
+    if (logs)
         return burst_replaces_logged(hint);
     return ks_replace(hint->session->worker->ks, &b->replaces, &hint->first, hint->argv[2]);
 }
 
-/* The SET fast path, for a short string that replaces another. Runs this SET and the client's
- * consecutive SETs after it. Returns their number; if it is 0, the caller uses
- * command_execute(). */
-static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t stride)
+/* Runs up to count admitted SETs. `logs` is a parameter so that the usual caller has a constant. */
+static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint *hint,
+                                      uint32_t count, size_t stride, bool logs)
 {
     struct session *s = hint->session;
-    struct worker *w = s->worker;
-    struct burst *b = &w->exec->burst;
-    uint32_t done = 0;
-    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5))
-        return 0;
-    if (likely_false(b->writer != s &&
-                     !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
-        return 0;
-    if (likely_false(hint->database != s->database))
-        return 0;
-    if (likely_false(hint->argc == 5))
-        return burst_sets_with_ttl(hint);
-    if (likely_false(b->logs) && !burst_log_begin(s))
-        return 0;
-    if (likely_false(b->writer != s))
-        count = burst_permitted_sets(hint, count, stride);
+    const struct worker *w = s->worker;
     const struct command_hint *last = hint, *next = hint;
-    while (likely_true(!w->write_limits && burst_has_view(b, next)) && burst_replaces(b, next)) {
+    uint32_t done = 0;
+    if (logs && !burst_log_begin(s))
+        return 0;
+    while (likely_true(!w->write_limits && burst_has_view(b, next)) &&
+           burst_replaces(b, next, logs)) {
         last = next;
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
         if (++done == count || next->session != s || !next->again)
             break;
     }
-    if (likely_false(b->logs))
+    if (logs)
         burst_log_end(s);
     if (likely_false(done == 0))
         return 0;
@@ -242,6 +228,30 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     b->argv = last->argv;
     b->argc = 3;
     return done;
+}
+
+/* burst_run_sets() for a restricted user, or with the replication log. */
+uint32_t burst_run_checked_sets(const struct command_hint *hint, uint32_t count, size_t stride);
+
+/* The SET fast path, for a short string that replaces another. Runs this SET and the client's
+ * consecutive SETs after it. Returns their number; if it is 0, the caller uses
+ * command_execute(). */
+static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, size_t stride)
+{
+    struct session *s = hint->session;
+    struct burst *b = &s->worker->exec->burst;
+    if (!hint->command || hint->command->role != ROLE_SET || (hint->argc != 3 && hint->argc != 5))
+        return 0;
+    if (likely_false(b->writer != s &&
+                     !burst_allows_fast_path(&b->writer, hint, burst_begins_sets)))
+        return 0;
+    if (likely_false(hint->database != s->database))
+        return 0;
+    if (likely_false(hint->argc == 5))
+        return burst_sets_with_ttl(hint);
+    if (likely_false(b->logs || b->writer != s))
+        return burst_run_checked_sets(hint, count, stride);
+    return burst_run_sets(b, hint, count, stride, false);
 }
 
 /* Tries the GET and SET fast paths. Returns the number of commands executed, starting at hint. They
