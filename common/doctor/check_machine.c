@@ -18,9 +18,8 @@ static void describe_no_hugepages(const struct doctor_machine *m, struct doctor_
              m->page_bytes == 0 ? "this kernel has no hugepage support"
                                 : "the configuration disables hugepages");
     snprintf(found->remedy, sizeof(found->remedy),
-             m->page_bytes == 0
-                 ? INSTALL_KERNEL "   # Debian's kernel supports hugepages"
-                 : "set \"hugepages auto\" in the configuration");
+             m->page_bytes == 0 ? INSTALL_KERNEL "   # Debian's kernel supports hugepages"
+                                : "set \"hugepages auto\" in the configuration");
 }
 
 static void describe_no_hugetlbfs(struct doctor_finding *found)
@@ -327,8 +326,7 @@ static void check_kernel(const struct doctor_machine *m, const struct doctor_dev
     struct doctor_finding *found = doctor_add_finding(findings, DOCTOR_KERNEL, false);
     snprintf(found->what, sizeof(found->what), "Linux %d.%d %s", m->linux_major, m->linux_minor,
              lacks);
-    snprintf(found->remedy, sizeof(found->remedy),
-             INSTALL_KERNEL "   # then reboot the machine");
+    snprintf(found->remedy, sizeof(found->remedy), INSTALL_KERNEL "   # then reboot the machine");
 }
 
 static void check_lock(const struct doctor_machine *m, const struct doctor_needs *needs,

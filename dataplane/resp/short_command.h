@@ -59,8 +59,8 @@ struct short_head {
 static inline bool short_head_equal(const struct short_head *head, const uint8_t *at, uint32_t len)
 {
     const uint8_t *back = head->bytes + len - SHORT_HEAD_MIN;
-    return vec_both_equal(vec_load(at), vec_load(head->bytes),
-                          vec_load(at + len - SHORT_HEAD_MIN), vec_load(back));
+    return vec_both_equal(vec_load(at), vec_load(head->bytes), vec_load(at + len - SHORT_HEAD_MIN),
+                          vec_load(back));
 }
 
 /* The layout of a request with the cached head, up to the end of argv[1]. That is the whole of a
