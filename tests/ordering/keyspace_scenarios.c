@@ -223,7 +223,7 @@ static void one_read_is_new(void)
     CHECK(results[0] == NEW || results[1] == NEW);
 }
 
-/* ---- locks and claims; counter stands for an aggregate that changes in place ---- */
+/* ---- locks and claims; counter represents an aggregate that changes in place ---- */
 
 static int counter;
 static struct claim *claim;

@@ -47,7 +47,7 @@ struct step {
 static struct thread_views views[THREADS];
 static struct location locations[LOCATIONS_MAX];
 static unsigned location_count;
-static unsigned sc_time;            /* seq_cst operations so far; its address stands for them all */
+static unsigned sc_time;            /* seq_cst operations so far; its address represents them all */
 static struct vector_clock sc_seen; /* visible to any seq_cst fence so far */
 static struct step steps[STEPS_MAX];
 static unsigned step_count;

@@ -12,8 +12,8 @@ static void chunk_release(void *arg)
 
 /* Chunks whose references cost as much as one element, nearly. */
 #define REPLY_CHUNK_COST 2
-/* What is copied between two looks at the clock: 56 KB, in memory that is not in the cache, nor
- * mapped yet on the other side. */
+/* Bytes copied between two checks of the clock: 56 KB. The source may be uncached, and the
+ * destination may still need page faults. */
 #define WRITE_STEP (4 * (size_t)BIGSTR_CHUNK)
 #define WRITE_COST 2 /* per 1024 bytes */
 #define LEND_COST 8  /* per step of what is not copied */

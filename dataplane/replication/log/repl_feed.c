@@ -189,9 +189,9 @@ hot_noinline static struct repl_record *record_grow(struct repl_record *old, siz
     return r;
 }
 
-/* Room for len more bytes, MULTI and EXEC; NULL: there is no memory. The record of a unit that is
- * late, or large, has memory of its own; the others are written where they stay, behind the last
- * one of the block. */
+/* Reserves len more bytes, plus MULTI and EXEC. Returns NULL if out of memory. The record of a late
+ * or large unit gets its own allocation; the others are written in place, after the block's last
+ * record. */
 static uint8_t *unit_room(struct repl_feed *f, struct repl_unit *u, size_t len)
 {
     size_t used = u->record ? u->record->skip + u->record->len : MULTI_LEN;
