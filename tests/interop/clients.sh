@@ -9,9 +9,9 @@ cli ping | grep -qx PONG
 [ "$(cli -3 set k v)" = OK ] && [ "$(cli get k)" = v ]
 printf 'set a 1\nincr a\nget a\n' | cli | tail -1 | grep -qx 2
 python3 -c 'import sys
-for i in range(20000): sys.stdout.write("SET pipe:%d %d\r\n" % (i, i))' | cli --pipe | grep -q 'errors: 0, replies: 20000'
+for i in range(20000): sys.stdout.write("SET pipe:%d %d\r\n" % (i, i))' | cli --pipe | grep 'errors: 0, replies: 20000' > /dev/null
 [ "$(cli --scan --pattern 'pipe:*' | sort -u | wc -l)" = 20000 ]
-cli --bigkeys | grep -q 'Biggest string'
+cli --bigkeys | grep 'Biggest string' > /dev/null
 script=$(mktemp)
 echo "redis.call('SET', KEYS[1], ARGV[1] + ARGV[2]) return redis.call('GET', KEYS[1])" > "$script"
 [ "$(cli --eval "$script" sum , 40 2)" = 42 ]

@@ -22,9 +22,9 @@ expect v1 cli 1 get k
 expect v2 cli 2 get k
 
 echo "the kernel pings both nodes, IPv4 and IPv6"
-lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.1 | grep -q ' 0% packet loss'
-lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.2 | grep -q ' 0% packet loss'
-lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep -q ' 0% packet loss'
+lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.1 | grep ' 0% packet loss' > /dev/null
+lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.2 | grep ' 0% packet loss' > /dev/null
+lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep ' 0% packet loss' > /dev/null
 expect PONG lab exec timeout 10 redis-cli -h fd77::2 ping
 
 echo "paused, flooded, resumed (no signal kills a node whose queue ran over)"
@@ -60,15 +60,15 @@ for mtu in 1000 9000 1500; do
   lab node 1 stop
   echo "mtu $mtu" >> "$conf"
   lab node 1 start
-  lab exec ping -M do -s $((mtu - 28)) -c 1 -W 5 -q 10.77.0.1 | grep -q ' 0% packet loss'
+  lab exec ping -M do -s $((mtu - 28)) -c 1 -W 5 -q 10.77.0.1 | grep ' 0% packet loss' > /dev/null
   cli 1 -x set value < "$value" | grep -qx OK
   cli 1 --raw get value | cmp -n "$(stat -c %s "$value")" - "$value"
 done
-lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep -q ' 0% packet loss'
+lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep ' 0% packet loss' > /dev/null
 
 echo "down, by the quick start's --stop: every verb says so"
-"$root/scripts/quickstart" --stop | grep -q "Stopped lab '$SLOTWIRE_LAB'" || { echo "FAIL: --stop ended another lab"; exit 1; }
-"$root/scripts/quickstart" --stop | grep -q "nothing to stop" || { echo "FAIL: a second --stop"; exit 1; }
+"$root/scripts/quickstart" --stop | grep "Stopped lab '$SLOTWIRE_LAB'" > /dev/null || { echo "FAIL: --stop ended another lab"; exit 1; }
+"$root/scripts/quickstart" --stop | grep "nothing to stop" > /dev/null || { echo "FAIL: a second --stop"; exit 1; }
 expect "lab '$SLOTWIRE_LAB' is down" lab status
 for verb in "node 1 pid" "node 1 start" "exec true"; do
   # shellcheck disable=SC2086  # words
