@@ -5,7 +5,7 @@ import socket
 import struct
 import time
 
-from cluster import expect
+from cluster import expect, within
 from resp import encode
 
 COUNT = 1500
@@ -50,9 +50,11 @@ def run(shard, mix, times):
         add, length, move = rng.choice(TYPES)
         admin.pipeline([("DEL", *KEYS)] + [add(i) for i in range(COUNT)])
         body = SPIN + "if redis.call('EXISTS', KEYS[1]) == 0 then return end\n" + move + "\nredis.call('DEL', KEYS[1])"
+        client_ids = []
         for keys in KEYS, KEYS[::-1], KEYS:
             client = mix.connect(admin.host)
             client_id = client.call("CLIENT", "ID")
+            client_ids.append(client_id)
             client.send_raw(b"".join(map(encode, request(rng, admin, body, keys))))
             time.sleep(rng.random() * 0.005)
             if rng.random() < 0.5:
@@ -60,3 +62,5 @@ def run(shard, mix, times):
             reset(client)
             lengths = admin.pipeline([("MULTI",), (length, KEYS[0]), (length, KEYS[1]), ("EXEC",)])[-1]
             expect("%s of both keys after a client went away" % length, sorted(lengths), [0, COUNT])
+        # Another lcore may not have read a request yet. It must not run while the next keys are being filled.
+        within(60, "the clients are gone", lambda: admin.call("CLIENT", "LIST", "ID", *client_ids) == b"")

@@ -9,7 +9,7 @@ import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within  # noqa: E402
-from cluster_replies import Side, compare, differences, link_list, run, shard_list, tables  # noqa: E402
+from cluster_replies import Side, compare, differences, link_list, node_lines, run, shard_list, tables  # noqa: E402
 
 # What is shown is what the lines before it made.
 ALONE = """
@@ -146,6 +146,10 @@ def replicas_of(node, primary, name="REPLICAS"):
     return sorted((w[0], w[1], w[2].replace("myself,", ""), w[3], *w[6:]) for w in lines)
 
 
+def config_epoch(observer, node):
+    return node_lines(observer)[node.id()][3]
+
+
 def as_replicas(ours, second, stock):
     """stock[0] is the primary of stock[1], of ours, and of our second."""
     primary = stock[0]
@@ -162,6 +166,9 @@ def as_replicas(ours, second, stock):
         within(20, "%r sees all online" % node,
                lambda n=node: all(f[b"health"] == b"online" for shard in shard_list(n).values() for f in shard))
         within(20, "%r has its links" % node, lambda n=node: len(link_list(n)) == 6)
+        # A collision with the epoch of a node that has just joined may have raised it.
+        within(20, "%r knows the primary's epoch" % node,
+               lambda n=node: config_epoch(n, primary) == config_epoch(primary, primary))
     tables(ours, stock[1])
     for name in ("REPLICAS", "SLAVES"):
         compare("CLUSTER " + name, replicas_of(ours, primary, name), replicas_of(stock[1], primary, name))
@@ -172,6 +179,9 @@ def as_replicas(ours, second, stock):
     expect("the length of a shard's name", len(shard), 40)
     within(20, "its replica has the same", lambda: ours.call("CLUSTER", "MYSHARDID") == shard)
     within(20, "the stock node follows it, too", lambda: len(replicas_of(stock[1], second)) == 3)
+    for node in ours, stock[1]:  # CLUSTER RESET is refused while a full resync is being loaded
+        within(30, "%r replicates from it" % node,
+               lambda n=node: n.call("ROLE")[:4] == [b"slave", second.host.encode(), second.port, b"connected"])
     run("leaving", LEAVING, [Place(ours, stock[1], second), Place(stock[1], ours, second)])
 
 

@@ -5,6 +5,7 @@ whether it may start.
 
 Runs in a lab with one node."""
 import os
+import select
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -75,34 +76,35 @@ class Sides:
             self.compare(state + ", MULTI", words, replies)
 
 
-def waits(client, words):
-    """Returns whether the command blocks during the pause."""
-    client.send(*words)
-    client.sock.settimeout(0.1)
-    try:
-        client.read()
-        return False
-    except TimeoutError:
-        return True
-    finally:
-        client.sock.settimeout(20)
+def answers(client, seconds):
+    return bool(select.select([client.sock], [], [], seconds)[0])
+
+
+def unpause(client):
+    other = Client(client.host, client.port)
+    other.call("CLIENT", "UNPAUSE")
+    other.close()
 
 
 def paused(sides):
     """CLIENT PAUSE WRITE blocks the scripts that may write."""
+    ours, theirs = sides.both
+    watcher = Client(theirs.host, theirs.port)
     for words in CALLS:
         if words[0] in ("SCRIPT", "FUNCTION"):
             continue
         sides.do("CLIENT", "PAUSE", "100000", "WRITE")
-        held = []
+        theirs.send(*words)
+        wait_for("Redis to answer or block", lambda: answers(theirs, 0.001) or info(watcher, "clients")["blocked_clients"] == "1")
+        theirs_held = not answers(theirs, 0)
+        # A reply that is due may be late on a busy machine. The pause outlasts the longer wait.
+        ours.send(*words)
+        ours_held = not answers(ours, 0.1 if theirs_held else 20)
         for c in sides.both:
-            held.append(waits(c, words))
-            other = Client(c.host, c.port)
-            other.call("CLIENT", "UNPAUSE")
-            other.close()
-            if held[-1]:
-                c.read()
-        sides.compare("CLIENT PAUSE WRITE", words, held)
+            unpause(c)
+            c.read()
+        sides.compare("CLIENT PAUSE WRITE", words, [ours_held, theirs_held])
+    watcher.close()
 
 
 def connect(host, port):

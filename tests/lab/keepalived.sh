@@ -59,6 +59,8 @@ within() {
   exit 1
 }
 ask() { timeout 1 redis-cli -h "$@" 2>&1; }
+# For a command that is not retried.
+ask_once() { timeout 20 redis-cli -h "$@" 2>&1; }
 run_id() { ask "$1" info server | grep ^run_id; }
 # has I WHEN: both addresses are served by node I.
 has() { within "$2: node $1 has the addresses" serves "$1"; }
@@ -80,21 +82,22 @@ end() {
 }
 
 if [ -n "$REPLICA" ]; then
-  ask 10.77.0.1 set k 1
+  ask_once 10.77.0.1 set k 1
   keepalived_start 1
   has 1 "the first keepalived"
   keepalived_start 2
   within "node 2 is its replica" has_value 10.77.0.2 1
   lab node 1 kill
   has 2 "node 1 has died"
-  has_value 10.77.0.100 1 && [ "$(ask 10.77.0.100 set k 2)" = OK ] || { echo "FAIL: node 2 has no data, or takes none"; exit 1; }
+  [ "$(ask_once 10.77.0.100 get k)" = 1 ] && [ "$(ask_once 10.77.0.100 set k 2)" = OK ] ||
+    { echo "FAIL: node 2 has no data, or takes none"; exit 1; }
   lab node 1 start
   within "node 1 is back, as a replica" has_value 10.77.0.1 2
   sleep 5 # longer than an election takes
   has 2 "node 1 has the higher priority, and leaves them there"
   kill "${keepalived[2]}"
   has 1 "keepalived 2 has ended"
-  [ "$(ask fd77::100 set k 3)" = OK ] || { echo "FAIL: node 1 takes no data"; exit 1; }
+  [ "$(ask_once fd77::100 set k 3)" = OK ] || { echo "FAIL: node 1 takes no data"; exit 1; }
   within "node 2 is its replica again" has_value 10.77.0.2 3
   end
   exit
