@@ -74,7 +74,7 @@ if cmocka.found()
   foreach name : ['tls_stream', 'tls_bad_input', 'tls_seal', 'tls_peers']
     test('common/' + name,
       executable(name + '_test', 'tls' / name + '_test.c', link_with: [test_tls_lib, test_stream_lib, test_folder_lib], dependencies: [common_dep, cmocka]),
-      suite: ['unit', 'race-tsan'], timeout: 120)
+      suite: ['unit', 'race-tsan'], timeout: 300)
   endforeach
   test('common/tls_memory',
     executable('tls_memory_test', 'tls/tls_memory_test.c', link_with: [test_tls_lib, test_stream_lib],

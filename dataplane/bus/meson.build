@@ -26,5 +26,5 @@ if cmocka.found()
   endforeach
   test('bus/bus_race',
     executable('bus_race_test', 'bus_race_test.c', dependencies: [bus_peers_dep, cmocka]),
-    suite: ['unit', 'race-tsan'])
+    suite: ['unit', 'race-tsan'], timeout: 120)
 endif

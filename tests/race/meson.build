@@ -12,7 +12,7 @@ test('race/history',
 
 test('race/bus_ends',
   executable('race_bus_ends_test', 'bus_ends_test.c', dependencies: [bus_peers_dep, admin_dep, cluster_dep, cmocka]),
-  suite: ['race', 'race-tsan'])
+  suite: ['race', 'race-tsan'], timeout: 120)
 
 test('race/replay',
   executable('race_replay_test', 'replay_test.c', dependencies: [race_dep, cmocka]),
