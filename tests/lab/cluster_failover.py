@@ -12,7 +12,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
 from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, stock_nodes,  # noqa: E402
                      tool_ok, within)
-from stock import info  # noqa: E402
+from stock import info, wait_for  # noqa: E402
 from shard_writer import ShardWriter, tag_in  # noqa: E402
 
 TIMEOUT_MS = 2000
@@ -162,6 +162,7 @@ def restarted(primaries, replicas):
     over, instead of taking the last copy along."""
     pair = [primaries[1], replicas[1]]
     if not isinstance(pair[0], Ours):
+        is_known(pair[1], pair[0], primaries + replicas)
         expect("CLUSTER FAILOVER", pair[1].call("CLUSTER", "FAILOVER"), b"OK")
         within(15, "%r leads" % pair[1], lambda: role(pair[1]) == "master")
         follows(*pair)
@@ -178,9 +179,34 @@ def restarted(primaries, replicas):
     finish(shards, [primaries[0], new, primaries[2]])
     print("restarted: %r, then %r; no writes for %.1f s" % (old, new, took), flush=True)
     if new is not primaries[1]:
+        is_known(old, new, primaries + replicas)
         expect("CLUSTER FAILOVER", primaries[1].call("CLUSTER", "FAILOVER"), b"OK")
         within(15, "%r leads again" % old, lambda: role(primaries[1]) == "master")
         follows(new, old)
+
+
+def reset(node):
+    """A replica rejects CLUSTER RESET while it loads a full resync. Any other error fails the test."""
+    def accepted():
+        reply = node.call("CLUSTER", "RESET", "HARD")
+        if reply.startswith(b"LOADING "):
+            return False
+        expect("RESET of %r" % node, reply, b"OK")
+        return True
+    wait_for("%r to finish loading" % node, accepted, 60)
+
+
+def dissolve(primaries, replicas):
+    """Empties and resets all nodes. The stories may have swapped the roles, and no replica may outlive its primary."""
+    pairs = [pair if role(pair[0]) == "master" else pair[::-1] for pair in zip(primaries, replicas)]
+    for primary, replica in pairs:
+        follows(replica, primary)
+        expect("FLUSHALL, FUNCTION FLUSH", primary.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH")]), [b"OK", b"OK"])
+        within(40, "%r is empty" % replica, lambda r=replica: r.call("DBSIZE") == 0 and r.call("FUNCTION", "LIST") == [])
+    for _, replica in pairs:
+        reset(replica)
+    for primary, _ in pairs:
+        reset(primary)
 
 
 KINDS, STORIES = ("stock", "ours"), {"commanded": commanded, "restarted": restarted, "killed": killed}
@@ -203,10 +229,7 @@ def main():
                     same_data(primary, replica)
                 for story in stories:
                     story(primaries, replicas)
-                for node in primaries + replicas:
-                    node.pipeline([("FLUSHALL",), ("FUNCTION", "FLUSH")]) if role(node) == "master" else None
-                for node in replicas + primaries:
-                    expect("RESET", node.call("CLUSTER", "RESET", "HARD"), b"OK")
+                dissolve(primaries, replicas)
         finally:
             end_stock(stock)
 

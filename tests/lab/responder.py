@@ -142,6 +142,8 @@ def main():
         node("start")
         with Stock(HERE, STOCK_PORT) as server:
             stock.append(time_until_closed(waiting(HERE, STOCK_PORT), server.process.kill))
+    # The last restart causes a full resync, and a replica rejects CLUSTER RESET while it loads.
+    within(30, "the replica follows", link_is("up"))
     expect("RESET", replica().call("CLUSTER", "RESET"), b"OK")
     within(30, "the replica leaves", lambda: info(Client(DYING))["connected_slaves"] == "0")
     show("slotwire", ours)
