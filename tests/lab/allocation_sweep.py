@@ -180,7 +180,7 @@ class Sweep:
         def settled():
             now = info_fields(self.admin_call(1, "INFO", "persistence"))
             return (now["aof_rewrite_in_progress"] == now["aof_rewrite_scheduled"] == "0" and
-                    now["aof_last_write_status"] == "ok")
+                    now["aof_last_write_status"] == "ok" and now.get("aof_has_dataset") == "1")
         within(60, "the AOF is complete", settled)
         digest = self.admin_call(1, "DEBUG", "DIGEST")
         expect("%s: DEBUG LOADAOF" % what, self.admin_call(1, "DEBUG", "LOADAOF"), b"OK")

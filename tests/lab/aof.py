@@ -41,6 +41,11 @@ def start():
     return connect()
 
 
+def flushed(client):
+    """Waits until every write is in the file. The AOF thread may lag for as long as an fsync takes."""
+    within(60, "all is written", lambda: persistence(client)["aof_buffer_length"] == "0")
+
+
 def kept():
     """The node has its file, also after a restart."""
     client = connect()
@@ -112,6 +117,7 @@ def switched():
     expect("CONFIG REWRITE", client.call("CONFIG", "REWRITE"), b"OK")
     time.sleep(1.2)  # everysec
     found = digest(client)
+    flushed(client)
     client = restart()
     expect("the digest behind a restart", digest(client), found)
     check_folder()
@@ -169,7 +175,7 @@ def hasty():
         within(10, "the writer goes on", lambda: writer.acknowledged > seen)
         if fsync == "everysec":
             writer.stop()
-            within(10, "all is written", lambda: persistence(client)["aof_buffer_length"] == "0")
+            flushed(client)
         os.kill(int(node_pid()), signal.SIGKILL)
         writer.stop()
         client = start()
@@ -204,6 +210,7 @@ def killed():
     client = kept()
     fill(client, "killed", 50000, 500)
     found = digest(client)
+    flushed(client)
     for wait_ms in (5, 20, 50, 100, 200):
         pid = int(node_pid())
         client.call("BGREWRITEAOF")
@@ -229,6 +236,7 @@ def grown():
     # It may be about to begin again, and the next stories write it anew themselves: none but one can be under way.
     client.call("CONFIG", "SET", "auto-aof-rewrite-percentage", "0")
     rewritten(client)
+    flushed(client)
     size = int(persistence(client)["aof_current_size"])
     if not 0 < size < 4 << 20:
         raise Failed("the append-only file has %d bytes" % size)
@@ -244,6 +252,7 @@ def damaged():
     fill(client, "more")
     time.sleep(0.1)
     found = digest(client)
+    flushed(client)
     lab("kill")
     copy = FOLDER + "-copy"
     shutil.copytree(FOLDER, copy)
@@ -279,11 +288,12 @@ def full():
     client = start()
     expect("keys from dump.rdb, which is on another disk", client.call("DBSIZE"), 10)
     written = until_refused()
-    within(2, "its lcore refuses, too", lambda: client.call("SET", "more", "1")[:14] == b"MISCONF Errors")
+    within(10, "its lcore refuses, too", lambda: client.call("SET", "more", "1")[:14] == b"MISCONF Errors")
     expect("GET", client.call("GET", "full:0"), b"v" * 4000)
     expect("aof_last_write_status", persistence(client)["aof_last_write_status"], "err")
     subprocess.run(["mount", "-o", "remount,size=6m", FOLDER], check=True)
     within(10, "writes are taken again", lambda: client.call("SET", "more", "1") == b"OK")
+    flushed(client)
     client = restart()
     expect("keys", client.call("DBSIZE"), written + 11)
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
@@ -351,6 +361,7 @@ def reloaded():
         expect("BLPOP", waiter.read(), [b"queue", b"3"])
         waiter.close()
     before = digest(client)
+    flushed(client)
     expect("the digest behind a restart", digest(restart()), before)
     print("reloaded: %d keys were written meanwhile" % len(written), flush=True)
 
@@ -379,6 +390,7 @@ def synchronised():
         expect("SET", primary.client.call("SET", "later", "1"), b"OK")
         within(10, "it is there", lambda: client.call("GET", "later") == b"1")
         time.sleep(0.1)
+        flushed(client)
         expect("the digest of the new data set", digest(restart()), digest(primary.client))
     print("synchronised: killed, there was %s" % ", ".join(seen), flush=True)
 
@@ -416,12 +428,14 @@ def lost():
     fill(client, "lost")
     with Stock(HERE, 7406, "--replicaof", HOST, "6379") as replica:
         within(30, "the replica has all", lambda: replica.client.call("DBSIZE") == KEYS)
+        flushed(client)
         client = restart()
         expect("keys of the primary, whose files are there", client.call("DBSIZE"), KEYS)
         client.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
         # The replica itself may still take the link to the killed node for one that is up.
         within(30, "the replica follows", lambda: "state=online" in info(client).get("slave0", ""))
         time.sleep(1)  # the marker is on its way to the disk
+        within(30, "the marker is written", lambda: os.path.exists(os.path.join(NODE, "dump.rdb.replicas")))
         lab("kill")
         shutil.rmtree(FOLDER)
         lab("start")
@@ -445,6 +459,7 @@ def shared():
     expect("the second node's exit code", second.returncode, 1)
     if "in use by another node" not in second.stdout:
         raise Failed("the second node said: %s" % second.stdout)
+    flushed(client)
     expect("keys of the first after a restart", restart().call("DBSIZE"), KEYS)
 
 

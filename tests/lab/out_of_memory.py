@@ -188,6 +188,8 @@ def primary():
     same_data()
     digest = client.call("DEBUG", "DIGEST")
     limit(1, None)
+    # A rewrite that has failed for lack of memory is retried after a pause.
+    within(60, "the AOF has the dataset", lambda: info(client, "persistence")["aof_has_dataset"] == "1")
     expect("DEBUG LOADAOF", client.call("DEBUG", "LOADAOF"), b"OK")
     expect("the AOF's data", client.call("DEBUG", "DIGEST"), digest)
     connect(2).call("REPLICAOF", "NO", "ONE")
@@ -205,8 +207,11 @@ def replica():
     within(30, "the replica logs it", lambda: "memory" in lab(2, "log"))
     expect("INFO", info(connect(2))["role"], "slave")
     limit(2, None)
-    copy.call("REPLICAOF", "10.77.0.1", 6379)  # it gives up after two full synchronisations that do not fit
-    same_data()
+    # It gives up after two full synchronisations that do not fit, and the second may still be ending. REPLICAOF
+    # restarts a replica that has given up, and has no effect otherwise.
+    within(60, "the replica resumes",
+           lambda: copy.call("REPLICAOF", "10.77.0.1", 6379).startswith(b"OK") and
+           info(copy)["master_link_status"] == "up" and copy.call("DEBUG", "DIGEST") == client.call("DEBUG", "DIGEST"))
     copy.call("REPLICAOF", "NO", "ONE")
 
 
