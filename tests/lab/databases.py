@@ -14,7 +14,7 @@ import time
 
 from follower import HERE, NODE, ROOT, SECOND, Load, alone, counters, expect, follow, same, up
 from resp import Client
-from stock import Stock, info
+from stock import Stock, info, wait_for
 
 COUNT = 16
 OPTIONS = ("--repl-diskless-sync-delay", "0", "--repl-backlog-size", "200mb")
@@ -40,6 +40,15 @@ def used(client):
     return sum(name.startswith("db") for name in info(client, "keyspace"))
 
 
+def wait_until_synced(source, replicas):
+    """Checks the replication ID too: the link of a chained replica may still be up from its primary's earlier history."""
+    def synced(replica):
+        state = info(replica)
+        return state["master_link_status"] == "up" and state["master_replid"] == info(source)["master_replid"]
+    for replica in replicas:
+        wait_for("a replica with the primary's history", lambda r=replica: synced(r), 60)
+
+
 def disconnect_replicas(clients, replicas, args):
     """Disconnects replicas at random times; each must recover by partial resync. Returns the number of disconnects."""
     rng, cuts = random.Random(args.seed), 0
@@ -61,8 +70,7 @@ def chain(node, second, args):
             follow(node, first)
             expect("REPLICAOF", second.call("REPLICAOF", *NODE), b"OK")
             replicas = [node, second, last.client]
-            for c in replicas:
-                up(c)
+            wait_until_synced(first.client, replicas)
             cuts = disconnect_replicas([first.client, node, second], replicas, args)
         for what, c in zip(("node", "second", "last"), replicas):
             offset = same(first.client, c, "chain: " + what)
@@ -88,8 +96,7 @@ def primary(node, second, args):
         with Everywhere(NODE, args.seed + 2) as load:
             expect("REPLICAOF", second.call("REPLICAOF", *NODE), b"OK")
             replicas = [redis_replica.client, second, last.client]
-            for c in replicas:
-                up(c)
+            wait_until_synced(node, replicas)
             cuts = disconnect_replicas([node, second], replicas, args)
         for what, c in zip(("stock", "second", "last"), replicas):
             offset = same(node, c, "primary: " + what)

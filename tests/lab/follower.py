@@ -67,6 +67,17 @@ def differences(primary, replica):
     return found
 
 
+def repoint(node, *target):
+    """Sends REPLICAOF to a server that may be loading a full resync, during which it rejects the command."""
+    def accepted():
+        reply = node.call("REPLICAOF", *target)
+        if reply.startswith(b"LOADING "):
+            return False
+        expect("REPLICAOF: %r" % reply, reply[:2], b"OK")
+        return True
+    wait_for("the end of loading", accepted, 60)
+
+
 def alone(node):
     """A node that is loading a data set says so until it has."""
     wait_for("REPLICAOF NO ONE", lambda: node.call("REPLICAOF", "NO", "ONE") == b"OK")
@@ -136,6 +147,9 @@ def chain(node, args):
     with Stock(HERE, 7502, "--repl-diskless-sync-delay", "0") as first, \
             Stock(HERE, 7503, "--replicaof", NODE[0], str(NODE[1])) as last:
         node.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
+        # A PING that the old primary appends just after a promotion would force a full resync.
+        for c in (first.client, node):
+            expect("CONFIG SET", c.call("CONFIG", "SET", "repl-ping-replica-period", "3600"), b"OK")
         with Load((HERE, 7502), args.seed + 2):
             follow(node, first)
             up(node)
@@ -166,6 +180,7 @@ def chain(node, args):
         same(first.client, last.client, "chain: back again, last")
         expect("chain: full synchronisations of the node", counters(first.client)[0], 1)
     alone(node)
+    expect("CONFIG SET", node.call("CONFIG", "SET", "repl-ping-replica-period", "10"), b"OK")
 
 
 class Plain(Load):
@@ -230,10 +245,10 @@ def turmoil(node, args):
             changes += 1
             time.sleep(rng.random() ** 3)
         for last in range(4):  # each has its turn as the one whom the others follow
-            clients[last].call("REPLICAOF", "NO", "ONE")
+            repoint(clients[last], "NO", "ONE")
             for i in range(4):
                 if i != last:
-                    clients[i].call("REPLICAOF", *places[last])
+                    repoint(clients[i], *places[last])
             for i in range(4):
                 if i != last:
                     up(clients[i])
@@ -304,8 +319,9 @@ def settings(node, args):
         node.call("CONFIG", "SET", "masterauth", "word", "masteruser", "copy", "replica-announce-port", "1234")
         client.call("CLIENT", "KILL", "TYPE", "replica")
         wait_for("a replica with the announced port", lambda: "port=1234" in info(client).get("slave0", ""))
+        up(node)  # the primary lists a replica before that has read the reply to PSYNC
         expect("ROLE", node.call("ROLE")[:4], [b"slave", HERE.encode(), 7509, b"connected"])
-        expect("flags of the primary's client", b" flags=M " in node.call("CLIENT", "LIST", "TYPE", "master"), True)
+        wait_for("flags of the primary's client", lambda: b" flags=M " in node.call("CLIENT", "LIST", "TYPE", "master"))
         code = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
         expect("FUNCTION LOAD", client.call("FUNCTION", "LOAD", code), b"lib")
         # A key that has expired is hidden, and there until the primary says otherwise.

@@ -40,6 +40,7 @@ class Member(Ours):
         self.remove("appendonlydir", "dump.rdb", "dump.rdb.replicas", "nodes.conf")
         self.configure(*directives)
         self.start()
+        within(60, "%r has loaded" % self, lambda: call(self, "PING") == b"PONG")
 
     def remove(self, *names):
         for path in map(self.path, names):

@@ -77,7 +77,7 @@ def around(clients, addresses):
     for a, b in ((0, 1), (1, 2), (2, 0), (0, 2), (2, 1), (1, 0)):
         move(clients[a], clients[b], addresses[b], keys)
     move(clients[0], clients[1], addresses[1], keys, "COPY")
-    reply = clients[0].call("MIGRATE", *addresses[1], "small", 0, 1000)
+    reply = clients[0].call("MIGRATE", *addresses[1], "small", 0, 10000)
     expect("without REPLACE", reply,
            Error(b"ERR Target instance replied with error: BUSYKEY Target key name already exists."))
     move(clients[0], clients[1], addresses[1], keys, "REPLACE")
@@ -130,11 +130,11 @@ def stopped_peer(node, redis, redis_process):
            Error(b"IOERR error or timeout connecting to the client"))
     expect("no such address", node.call("MIGRATE", "10.77.0.99", 1, "k", 0, 500),
            Error(b"IOERR error or timeout connecting to the client"))
-    expect("authentication", node.call("MIGRATE", *REDIS, "k", 0, 500, "AUTH", "wrong")[:38],
+    expect("authentication", node.call("MIGRATE", *REDIS, "k", 0, 10000, "AUTH", "wrong")[:38],
            b"ERR Target instance replied with error")
     redis.call("CONFIG", "SET", "requirepass", "secret")
     redis.call("DEL", "k")
-    expect("a password", node.call("MIGRATE", *REDIS, "k", 0, 500, "AUTH2", "default", "secret"), b"OK")
+    expect("a password", node.call("MIGRATE", *REDIS, "k", 0, 10000, "AUTH2", "default", "secret"), b"OK")
     expect("the key", node.call("EXISTS", "k"), 0)
 
 

@@ -201,7 +201,7 @@ def handover(node, args):
         expect("writes", node.call("SET", "a", 1), b"OK")
         r.process.send_signal(signal.SIGSTOP)
         node.call("SET", "a", 2)
-        expect("FAILOVER", node.call("FAILOVER", "TIMEOUT", 500), b"OK")
+        expect("FAILOVER", node.call("FAILOVER", "TIMEOUT", 2000), b"OK")
         expect("its state", info(node)["master_failover_state"], "waiting-for-sync")
         expect("a write behind it", node.call("SET", "a", 3), b"OK")
         expect("its state", info(node)["master_failover_state"], "no-failover")
@@ -313,6 +313,7 @@ def waiting(node, args):
         wait_for("writes with two", lambda: node.call("SET", "a", 1) == b"OK")
         other.process.send_signal(signal.SIGSTOP)
         node.call("SET", "a", 2)
+        expect("WAIT for the one that runs", node.call("WAIT", 1, 20000), 1)
         expect("WAIT for one that is stopped", node.call("WAIT", 2, 100), 1)
         wait_for("writes with one", lambda: node.call("SET", "a", 1) == Error(
             b"NOREPLICAS Not enough good replicas to write."))
@@ -367,7 +368,7 @@ def silent(node, args):
         s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         s.sendall(encode(["REPLCONF", "capa", "eof"]) + encode(["SYNC"]))
         connections.append(s)
-    peak, until = 0, time.monotonic() + 15
+    peak, until = 0, time.monotonic() + 60
     while time.monotonic() < until and (peak == 0 or info(node)["connected_slaves"] != "0"):
         peak = max(peak, int(info(node, "memory")["used_memory"]) - before)
         node.call("SET", "still", "there")
@@ -492,6 +493,12 @@ def sentinel(folder, port):
     return subprocess.Popen(["redis-server", path, "--sentinel"])
 
 
+def wait_for_marker():
+    """The node records on disk that its replicas have data. The pause lets it remove an earlier marker first."""
+    time.sleep(1)
+    wait_for("the marker file", lambda: os.path.exists(os.path.join(os.environ["LAB_DIR"], "node-1", "dump.rdb.replicas")))
+
+
 def emptied(_, args):
     """A primary without a file is killed and starts at once. Redis takes its replica's data along. The node serves
     nobody until Sentinel has put the replica in its place, or until it is told to."""
@@ -513,7 +520,7 @@ def emptied(_, args):
         node.pipeline([[b"SET", b"key:%d" % i, b"value"] for i in range(keys)])
         same(node, r, "emptied")
         digest = r.client.call("DEBUG", "DIGEST")
-        time.sleep(1)  # the marker is on its way to the disk
+        wait_for_marker()
         node = node_starts_anew()
         expect("PING", node.call("PING")[:8], b"ERR This")
         expect("GET", node.call("GET", "key:1")[:8], b"LOADING ")
@@ -541,7 +548,7 @@ def emptied(_, args):
         expect("CONFIG REWRITE, as Sentinel did", node.call("CONFIG", "REWRITE"), b"OK")
     with replica(7523) as r:
         synced(r)
-        time.sleep(1)
+        wait_for_marker()
         node = node_starts_anew()
         expect("PING", node.call("PING")[:8], b"ERR This")
         node.call("CONFIG", "SET", "empty-primary-restart", "serve", "repl-diskless-sync-delay", 0)

@@ -20,7 +20,7 @@ def watch(folder):
     path = os.path.join(folder, "sentinel.conf")
     with open(path, "w", encoding="ascii") as f:
         f.write("port %d\nbind %s\nprotected-mode no\ndir %s\nlogfile sentinel.log\nsentinel monitor lab %s 6379 1\n"
-                "sentinel down-after-milliseconds lab 1000\nsentinel failover-timeout lab 3000\n"
+                "sentinel down-after-milliseconds lab 3000\nsentinel failover-timeout lab 3000\n"
                 "sentinel parallel-syncs lab 2\n" % (PORT, HERE, folder, NODES[0]))
     return subprocess.Popen(["redis-server", path, "--sentinel"])
 

@@ -102,6 +102,9 @@ def switched(nodes, tls_too):
     for node in nodes:
         within(20, "%r has all links" % node, lambda n=node: len(n.call("CLUSTER", "LINKS")) == 2 * (len(nodes) - 1))
     all_ok(nodes)
+    plain = {(n.host, n.port) for n in nodes}
+    within(20, "%r shows the primaries' plaintext ports" % nodes[0],
+           lambda: all((r[2][0].decode(), r[2][1]) in plain for r in nodes[0].call("CLUSTER", "SLOTS")))
     verify(nodes, "tls-cluster %s" % tls_too)
 
 
@@ -118,7 +121,7 @@ def hello(port, context, host="10.77.0.1"):
 
 def strangers_are_refused(nodes):
     """Connects to the bus port with plaintext, with no, an untrusted or an expired certificate, and without sending."""
-    before = [n.info()["cluster_stats_messages_received"] for n in nodes]
+    before = [int(n.info()["cluster_stats_messages_received"]) for n in nodes]
 
     def refused():
         return int(info(nodes[0], "slotwire")["tls_handshakes_failed"])
@@ -135,8 +138,8 @@ def strangers_are_refused(nodes):
             count = refused()
             hello(TLS_PORT + 10000, tls.context(name))
             within(10, "certificate %s is refused" % name, lambda n=count: refused() > n)
-    within(10, "bus traffic continues", lambda: all(n.info()["cluster_stats_messages_received"] > b and
-                                                n.info()["cluster_state"] == "ok" for n, b in zip(nodes, before)))
+    within(10, "bus traffic continues", lambda: all(int(n.info()["cluster_stats_messages_received"]) > b and
+                                                    n.info()["cluster_state"] == "ok" for n, b in zip(nodes, before)))
     for s in silent:
         s.close()
     report("strangers on the bus are refused")

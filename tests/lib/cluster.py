@@ -231,7 +231,9 @@ def check_clean(node, seconds=20):
 def all_ok(nodes, seconds=20):
     def is_ok(node):
         info = node.info()  # empty while it is loading
-        return info.get("cluster_state") == "ok" and info.get("cluster_known_nodes") == str(len(nodes))
+        # cluster_known_nodes also counts nodes in handshake, whose ids are not known yet.
+        return (info.get("cluster_state") == "ok" and info.get("cluster_known_nodes") == str(len(nodes))
+                and b"handshake" not in node.call("CLUSTER", "NODES"))
 
     for node in nodes:
         within(seconds, "%r is ok and knows %d" % (node, len(nodes)), lambda n=node: is_ok(n))
