@@ -11,6 +11,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import arguments  # noqa: E402
+import oracle  # noqa: E402
 from corrected import is_corrected  # noqa: E402
 from resp import Client  # noqa: E402
 
@@ -93,6 +94,8 @@ class Game:
         c = self.rng.choice
         keys = self.keys()
         streams = [self.stream() for _ in range(c((1, 1, 2)))]
+        if oracle.differs("blocking:several keys"):
+            keys, streams = keys[:1], streams[:1]
         return c((
             lambda: [c((b"BLPOP", b"BRPOP"))] + keys + [b"0"],
             lambda: [c((b"BLPOP", b"BRPOP"))] + keys + [b"0"],

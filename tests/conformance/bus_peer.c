@@ -10,6 +10,8 @@
 #include "test_bus.h"
 
 #define READ_SIZE 65536
+#define SECRET_TYPE 4
+#define SECRET_SIZE 48 /* with the extension's header */
 
 static const struct bus_limits limits = {BUS_FRAME_MAX, BUS_PUBLISH_MAX, false};
 
@@ -90,18 +92,41 @@ void bus_peer_send(struct bus_peer *p, int conn, uint16_t type)
     (void)send(p->conns[conn].fd, buf, len, MSG_NOSIGNAL);
 }
 
+/* Copies the message without the internal secret of Redis 8, an extension that the codec skips.
+ * Returns the length of the copy. */
+static size_t copy_without_secret(const struct bus_message *m, uint8_t *copy)
+{
+    memcpy(copy, m->frame.data, m->frame.len);
+    if (!bus_type_is_ping(m->header.type) || m->extension_count == 0)
+        return m->frame.len;
+    uint8_t *at = copy + (m->extensions.data - m->frame.data);
+    for (unsigned i = 0; i < m->extension_count; i++, at += bus_load32(at + BUS_EXT_LENGTH)) {
+        if (bus_load16(at + BUS_EXT_TYPE) != SECRET_TYPE ||
+            bus_load32(at + BUS_EXT_LENGTH) != SECRET_SIZE)
+            continue;
+        size_t len = m->frame.len - SECRET_SIZE;
+        memmove(at, at + SECRET_SIZE, len - (size_t)(at - copy));
+        bus_store32(copy + BUS_AT_TOTLEN, (uint32_t)len);
+        bus_store16(copy + BUS_AT_EXTENSIONS, (uint16_t)(m->extension_count - 1));
+        return len;
+    }
+    return m->frame.len;
+}
+
 static void check_rebuilt(struct bus_peer *p, const struct bus_message *m)
 {
-    uint8_t *again;
+    uint8_t *again, *expected = malloc(m->frame.len);
+    CHECK(expected);
     size_t len = test_bus_rebuild(m, &again);
-    if (len != m->frame.len || memcmp(again, m->frame.data, len) != 0) {
+    if (len != copy_without_secret(m, expected) || memcmp(again, expected, len) != 0) {
         size_t at = 0;
-        while (at < len && again[at] == m->frame.data[at])
+        while (at < len && again[at] == expected[at])
             at++;
         fprintf(stderr, "a %s differs at byte %zu of %zu\n", bus_type_text(m->header.type), at,
                 m->frame.len);
         p->differing++;
     }
+    free(expected);
     free(again);
 }
 

@@ -8,6 +8,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import oracle  # noqa: E402
 from cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within  # noqa: E402
 from cluster_replies import Side, compare, differences, link_list, node_lines, run, shard_list, tables  # noqa: E402
 
@@ -193,7 +194,8 @@ def syntax(node):
 def alone(nodes):
     ours, stock = nodes
     later = (b"FLUSHSLOT ", b"MYSHARDID", b"SLOT-STATS ")  # than Redis 7.0
-    compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], syntax(stock))
+    theirs = [line for line in syntax(stock) if not oracle.differs("cluster|%s:help" % line.decode().lower())]
+    compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], theirs)
     # Else it would not know its address before another node tells it.
     expect("CONFIG SET", stock.call("CONFIG", "SET", "cluster-announce-ip", stock.host), b"OK")
     within(10, "the size is counted", lambda: stock.info()["cluster_size"] == "0")

@@ -12,9 +12,13 @@ for ((i = 0; i < 200; i++)); do
   sleep 0.05
 done
 
+here=$(dirname "$0")
+later=$(PYTHONPATH=$here:$here/../lib python3 -B -c 'import oracle; print(*oracle.names_with("directive"))')
+
 # name and value on a line each; an empty value is quoted.
 redis-cli -s "$dir/redis.sock" config get '*' > "$dir/all"
 while IFS= read -r name && IFS= read -r value; do
+  [[ " $later " != *" $name "* ]] || continue
   case $name in
     port) value=6379 ;; # there it is 0
   esac

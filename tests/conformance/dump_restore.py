@@ -17,9 +17,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import arguments  # noqa: E402
+import oracle  # noqa: E402
 from resp import Client, Closed, Error  # noqa: E402
 
 POLY = 0x95ac9329ac4bc9b5  # 0xad93d23594c935a9, reflected
+FOOTER_BYTES = 10  # the RDB version and the checksum
 
 
 def crc_table():
@@ -223,11 +225,22 @@ class Sides:
     def both(self, *args):
         return self.ours.call(*args), self.theirs.call(*args)
 
+    def same_value(self, key):
+        return oracle.value_digest(self.ours, key) == oracle.value_digest(self.theirs, key)
+
     def same(self, what, *args):
         a, b = self.both(*args)
-        if a != b or type(a) is not type(b):
+        x, y = oracle.comparable(os.fsencode(args[0]), a, b)
+        if x != y or type(x) is not type(y):
             raise Difference("%s: %r\n  ours   %r\n  theirs %r" % (what, args, a, b))
         return a
+
+
+def payloads_differ(name, mine, yours):
+    """Compares the payloads of a value that the command with this name has created."""
+    if oracle.differs(name + ":payload"):
+        return False
+    return mine[:-FOOTER_BYTES] != yours[:-FOOTER_BYTES] if oracle.differs("rdb_version") else mine != yours
 
 
 def exchange(sides, values, key):
@@ -237,7 +250,8 @@ def exchange(sides, values, key):
     mine, yours = sides.both("DUMP", key)
     encoding = sides.same("encoding", "OBJECT", "ENCODING", key)
     # The order of a table's elements is each side's own; longer strings are compressed in pieces here.
-    if encoding != b"hashtable" and max(map(len, command)) < 16000 and mine != yours:
+    limit = 8000 if command[0] == b"RPUSH" and oracle.differs("plain list nodes") else 16000
+    if encoding != b"hashtable" and max(map(len, command)) < limit and payloads_differ(command[0].decode(), mine, yours):
         raise Difference("payloads of %r\n  ours   %s\n  theirs %s" % (command, mine.hex(), yours.hex()))
     for reply in (sides.theirs.call("RESTORE", b"copy", "1000000", mine, "REPLACE"),
                   sides.ours.call("RESTORE", b"copy", "1000000", yours, "REPLACE")):
@@ -245,17 +259,17 @@ def exchange(sides, values, key):
             raise Difference("restoring %r: %r" % (command, reply))
     sides.same("encoding of the copy", "OBJECT", "ENCODING", b"copy")
     sides.both("PERSIST", b"copy")
-    digests = {c.call("DEBUG", "DIGEST-VALUE", k)[0] for c in (sides.ours, sides.theirs) for k in (key, b"copy")}
+    digests = {oracle.value_digest(c, k) for c in (sides.ours, sides.theirs) for k in (key, b"copy")}
     if len(digests) != 1:
         raise Difference("digests after %r: %r" % (command, digests))
 
 
 def exchange_stream(sides, values, key, groups):
     sides.both("DEL", key)
-    for command in values.stream_commands(key, groups):
+    for command in oracle.prepared(values.stream_commands(key, groups)):
         sides.same("made", *command)
     mine, yours = sides.both("DUMP", key)
-    if not groups and mine != yours:
+    if not groups and payloads_differ("XADD", mine, yours):
         raise Difference("payloads of a stream\n  ours   %s\n  theirs %s" % (mine.hex(), yours.hex()))
     for reply in (sides.theirs.call("RESTORE", b"copy", "0", mine, "REPLACE"), sides.ours.call("RESTORE", b"copy", "0", yours, "REPLACE")):
         if reply != b"OK":
@@ -263,7 +277,8 @@ def exchange_stream(sides, values, key, groups):
     sides.same("value of a stream's copy", "DEBUG", "DIGEST-VALUE", b"copy", key)
     for group in (b"g", b"h") if groups else ():
         sides.same("pending", "XPENDING", b"copy", group)
-        sides.same("what is new", "XREADGROUP", "GROUP", group, b"c", "STREAMS", b"copy", ">")
+        for command in oracle.prepared([[b"XREADGROUP", b"GROUP", group, b"c", b"STREAMS", b"copy", b">"]]):
+            sides.same("what is new", *command)
     sides.same("groups", "XINFO", "GROUPS", b"copy")
     last = sides.same("last entry", "XREVRANGE", b"copy", "+", "-", "COUNT", "1")
     sides.same("trimmed", "XTRIM", b"copy", "MAXLEN", "3")
@@ -313,7 +328,7 @@ def restore_damaged(sides, tries):
             raise Difference("%s is refused" % seal(body).hex())
     commands = [[b"DEBUG", b"DIGEST-VALUE", b"d%d" % i] for i in both]
     for i, ours, theirs in zip(both, sides.ours.pipeline(commands), sides.theirs_all(commands)):
-        if ours != theirs:
+        if ours != theirs and not sides.same_value(b"d%d" % i):
             raise Difference("value of %s\n  ours   %r\n  theirs %r" % (seal(tries[i][0]).hex(), ours, theirs))
     return len(both)
 
@@ -344,7 +359,7 @@ def run(sides, rng, count, damages):
         exchange(sides, values, b"k%d" % (i % 50))
         if i % 20 == 0:
             exchange_stream(sides, values, b"stream", i % 40 == 0)
-    pool = [d[:-10] for d in (sides.ours.call("DUMP", b"k%d" % i) for i in range(50)) if d and len(d) < 400]
+    pool = [d[:-FOOTER_BYTES] for d in (sides.ours.call("DUMP", b"k%d" % i) for i in range(50)) if d and len(d) < 400]
     tried = taken = 0
     while tried < damages:
         tries = payloads_to_try(values, pool, 100)

@@ -17,6 +17,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import generate_sort
+import oracle
 import resp
 from corrected import with_sound_range
 from generate import Generator
@@ -106,6 +107,16 @@ class Ours:
         self.process.wait()
 
 
+class Caller:
+    """Gives Ours the call() of a client."""
+
+    def __init__(self, ours):
+        self.ours = ours
+
+    def call(self, *words):
+        return parsed(self.ours.call([words])[0])[0]
+
+
 def parsed(data):
     return resp.Parsed(data).all()
 
@@ -160,6 +171,14 @@ def without_consumers(ours, theirs):
     return kept[1:-1] if kept[:1] == [[b"MULTI"]] and len(kept) <= 3 else kept
 
 
+def with_only_pxat(command):
+    """Returns a SET with PXAT as Redis 7.0 propagates it: in upper case, and without its other options."""
+    options = [word.upper() for word in command[3:]]
+    if command[0].upper() != b"SET" or b"PXAT" not in options:
+        return command
+    return [b"SET", *command[1:3], b"PXAT", options[-options[::-1].index(b"PXAT")]]
+
+
 class Comparison:
     def __init__(self, tool, folder):
         self.first, self.second = Stock(folder, "first"), Stock(folder, "second")
@@ -189,6 +208,8 @@ class Comparison:
         ours, theirs, broken = self.run(commands)
         if "XREADGROUP" in repr(commands).upper():
             ours, theirs = without_progress(without_consumers(ours, theirs)), without_progress(theirs)
+        if oracle.differs("effects:PXAT"):
+            theirs = [with_only_pxat(command) for command in theirs]
         if same(ours, theirs) or broken or same(without_growth(ours, theirs), theirs):
             return
         self.differences += 1
@@ -196,8 +217,7 @@ class Comparison:
             print("%s\n  ours:  %s\n  Redis: %s" % (shown(commands), shown(ours), shown(theirs)))
 
     def check_digest(self, when):
-        ours = parsed(self.ours.call([[b"DEBUG", b"DIGEST"]])[0])[0]
-        if ours == self.second_client.call("DEBUG", "DIGEST"):
+        if oracle.same_data(Caller(self.ours), self.second_client):
             return
         keys = set(self.second_client.call("KEYS", "*")) | set(parsed(self.ours.call([[b"KEYS", b"*"]])[0])[0])
         wrong = []
@@ -222,6 +242,7 @@ def steps(rng, count):
         if not batch:
             continue
         count -= len(batch)
+        batch = oracle.prepared(batch)
         if rng.random() < 0.2:
             # Twice: a script that is known runs in another way than a new one.
             batch = [timeless(with_sound_range(c)) for c in batch]

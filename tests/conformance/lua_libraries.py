@@ -16,6 +16,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import generate_lua
+import oracle
 from seed import default_seed
 
 # Runs ARGV[1] and returns its results as text, including the order of table entries unless that depends on addresses.
@@ -145,7 +146,7 @@ def main():
         try:
             ours = open_ours(a.ours, directory)
             with open(EDGES, "rb") as f:
-                different = compare(ours, theirs, f.read().splitlines())
+                different = compare(ours, theirs, [text for text in f.read().splitlines() if not oracle.omits_script(text.decode("latin1"))])
             for done in range(0, a.cases, BATCH):
                 if different > 20:
                     break

@@ -69,7 +69,7 @@ def consumers_of(command):
 
 
 def fields(commands, *names):
-    """Returns the items COMMAND:FIELD for these fields of COMMAND INFO or COMMAND DOCS."""
+    """Returns the items COMMAND:FIELD, such as for these fields of COMMAND INFO or COMMAND DOCS."""
     return {f"{command}:{name}" for command in commands.split() for name in names}
 
 
@@ -92,7 +92,9 @@ DIFFERENCES = [
     Difference(V7_2, "redis.set_repl's error text",
                wording=(rb"set_repl\(\) requires one argument", b"set_repl() requires two arguments")),
     Difference(V7_2, "the version itself", script=r"REDIS_VERSION"),
-    Difference(V7_2, "FUNCTION DUMP ends with a later RDB version", items={"rdb_version"}),
+    Difference(V7_2, "DUMP and FUNCTION DUMP end with a later RDB version", items={"rdb_version"}),
+    Difference(V7_2, "DUMP has new types for small sets and streams, and scores in their shortest form",
+               items=fields("SADD XADD ZADD", "payload")),
     Difference(V7_2, "CLUSTER MEET's error texts", wording=(rb"Invalid (base|bus) port", rb"Invalid TCP \1 port")),
     Difference(V7_2, "the error for a forbidden command",
                wording=(rb"NOPERM User \S+ has no permissions", b"NOPERM this user has no permissions")),
@@ -108,6 +110,7 @@ DIFFERENCES = [
     Difference(V7_2, "the error for a forbidden channel in a script", wording=(
         rb"ACL failure in script: No permissions to access a channel",
         b"The user executing the script can't publish to the channel mentioned in the command")),
+    Difference(V7_2, "ACL DRYRUN names the user", wording=(rb"^User \S+ has no permissions", b"This user has no permissions")),
     Difference(V7_2, "NaN has no sign", script=r"double = 0/0"),
     Difference(V7_2, "COMMAND DOCS renames many arguments", items={"argument names"}),
     Difference(V7_2, "COMMAND DOCS describes arguments differently", items=fields(
@@ -124,7 +127,24 @@ DIFFERENCES = [
         "client|setname acl|deluser acl|save acl|setuser config|resetstat config|rewrite latency|reset randomkey scan "
         "msetnx", "tips")),
     Difference(V7_2, "commands that are allowed while loading", items=fields("cluster|shards cluster|slots", "flags")),
+    Difference(V7_2, "CLUSTER MYSHARDID", items={"cluster|myshardid:help"}),
+    Difference(V7_2, "a push message follows the reply of its command", items={"DEBUG PROTOCOL push"}),
+    Difference(V7_2, "new users have the flag sanitize-payload", items={"acl:sanitize-payload"}),
+    Difference(V7_2, "a woken command runs again on all its keys, not only on the one that is ready",
+               items={"blocking:several keys"}),
+    Difference(V7_2, "SET with PXAT is propagated as the client wrote it", items={"effects:PXAT"}),
+    Difference(V7_2, "new INFO fields", items=fields(
+        "acl_access_denied_auth acl_access_denied_channel acl_access_denied_cmd acl_access_denied_key eventloop_cycles "
+        "eventloop_duration_cmd_sum eventloop_duration_sum instantaneous_eventloop_cycles_per_sec "
+        "instantaneous_eventloop_duration_usec listener0 total_blocking_keys total_blocking_keys_on_nokey", "info")),
+    Difference(V7_2, "new directives", items=fields("cluster-announce-human-nodename", "directive")),
     Difference(V7_4, "scripts have the os library", script=r"return os\b|pairs\(_G\)"),
+    Difference(V7_4, "a list element that exceeds a listpack's limit is stored as it is", items={"plain list nodes"}),
+    Difference(V7_4, "new INFO fields", items=fields(
+        "allocator_muzzy client_output_buffer_limit_disconnections client_query_buffer_limit_disconnections "
+        "expired_subkeys mem_overhead_db_hashtable_rehashing pubsub_clients total_watched_keys watching_clients", "info")),
+    Difference(V7_4, "new directives", items=fields(
+        "aof-rewrite-cpulist bgsave-cpulist bio-cpulist server-cpulist hide-user-data-from-log", "directive")),
     Difference(V7_4, "SORT takes BY and GET patterns in a cluster",
                cluster_command=lambda w: w[0].startswith(b"SORT") and (b"BY" in w or b"GET" in w)),
     Difference(V7_4, "a cluster node has only one database", cluster_command=lambda w: w[0] == b"COPY" and b"DB" in w),
@@ -142,6 +162,10 @@ DIFFERENCES = [
     Difference(V8_0, "redis.acl_check_cmd checks the command's arity", script=r"acl_check_cmd"),
     Difference(V8_0, "corrected key specifications",
                items=fields("sinterstore georadius georadiusbymember xread xreadgroup", "key specifications")),
+    Difference(V8_0, "new INFO fields",
+               items=fields("db0_distrib_strings_sizes io_thread_0 mem_replica_full_sync_buffer module", "info")),
+    Difference(V8_0, "new directives",
+               items=fields("cluster-compatibility-sample-ratio replica-full-sync-buffer-limit", "directive")),
     Difference(V8_0, "vector sets", items=fields(
         "VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VREM VSETATTR VSIM", "new")),
 ]
@@ -178,6 +202,11 @@ def differs(item):
     return any(item in names for names in rules("items"))
 
 
+def names_with(suffix):
+    """Returns each NAME of the items NAME:SUFFIX that apply to the oracle."""
+    return sorted(item.removesuffix(":" + suffix) for names in rules("items") for item in names if item.endswith(":" + suffix))
+
+
 def omits_command(command, kind="command"):
     return any(matches([word.upper() for word in command]) for matches in rules(kind))
 
@@ -210,18 +239,23 @@ def comparable(name, ours, theirs):
     return ours, theirs
 
 
+def value_digest(client, key):
+    """Returns DEBUG DIGEST-VALUE, or the members and scores of a sorted set if the oracle hashes them differently."""
+    if differs("digest:zset") and client.call("TYPE", key) == b"zset":
+        reply = doubles_as(b"%.17g")(client.call("ZRANGE", key, 0, -1, "WITHSCORES"))
+        pairs = reply if isinstance(reply[0], list) else zip(reply[::2], reply[1::2])  # RESP3 or RESP2
+        return repr(sorted(map(tuple, pairs))), client.call("TTL", key) == -1
+    return client.call("DEBUG", "DIGEST-VALUE", key)[0]
+
+
 def contents(client):
-    """Returns a digest of each key of each database. For a sorted set it has the members and scores instead."""
+    """Returns the value_digest() of each key of each database."""
     selected = re.search(rb" db=(\d+)", client.call("CLIENT", "INFO"))[1]
     found = {}
     for db in re.findall(rb"db(\d+):", client.call("INFO", "keyspace")):
         client.call("SELECT", db)
         for key in client.call("KEYS", "*"):
-            if client.call("TYPE", key) == b"zset":
-                members = client.call("ZRANGE", key, 0, -1, "WITHSCORES")
-                found[db, key] = repr(doubles_as(b"%.17g")(members)), client.call("TTL", key) == -1
-            else:
-                found[db, key] = client.call("DEBUG", "DIGEST-VALUE", key)
+            found[db, key] = value_digest(client, key)
     client.call("SELECT", selected)
     return found
 

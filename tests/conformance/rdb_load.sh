@@ -10,6 +10,10 @@ lab() { "$root/scripts/lab" "$@"; }
 trap 'code=$?; [ $code = 0 ] || tail -n 20 "$dir/slotwire.log"; lab down; exit $code' EXIT
 ours() { lab exec timeout 20 redis-cli -h 10.77.0.1 "$@"; }
 theirs() { lab exec timeout 20 redis-cli -p 7400 "$@"; }
+same_data() {
+  lab exec env "PYTHONPATH=$here:$root/tests/lib" python3 -B -c 'import sys, oracle, resp
+sys.exit(not oracle.same_data(resp.Client("10.77.0.1"), resp.Client("127.0.0.1", 7400)))'
+}
 fail() { echo "FAIL: $*"; exit 1; }
 
 lab up 1 standalone > /dev/null
@@ -36,7 +40,7 @@ for ((round = 0; round < rounds; round++)); do
   theirs debug reload > /dev/null
   lab node 1 start
   want=$(theirs debug digest) got=$(ours debug digest)
-  [ "$want" = "$got" ] || fail "round $round: $(theirs dbsize) keys with digest $want became $(ours dbsize) with $got"
+  [ "$want" = "$got" ] || same_data || fail "round $round: $(theirs dbsize) keys with digest $want became $(ours dbsize) with $got"
   [ "$(theirs dbsize)" = "$(ours dbsize)" ] || fail "round $round: $(theirs dbsize) keys became $(ours dbsize)"
   echo "ok   $(ours dbsize) keys, $(stat -c %s "$dir/dump.rdb") bytes, digest $got"
 done
@@ -61,7 +65,7 @@ sed -i '/key-load-delay/d;/^save/d' "$dir/slotwire.conf"
 echo "a damaged file"
 printf '\x55' | dd of="$dir/dump.rdb" bs=1 seek=$(($(stat -c %s "$dir/dump.rdb") / 2)) conv=notrunc 2> /dev/null
 before=$(sha1sum "$dir/dump.rdb")
-lab exec timeout 30 "${SLOTWIRE_BUILD:-$root/build}/main/slotwire" "$dir/slotwire.conf" > /dev/null && fail "it started"
+lab exec timeout 30 "${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$root/build}/main/slotwire}" "$dir/slotwire.conf" > /dev/null && fail "it started"
 [ "$before" = "$(sha1sum "$dir/dump.rdb")" ] || fail "the file was changed"
 grep -q 'Fatal error loading the DB: dump.rdb, at byte' "$dir/slotwire.log" || fail "the log does not say why"
 rm "$dir/dump.rdb"

@@ -13,6 +13,7 @@ import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import oracle  # noqa: E402
 from resp import Client, Closed, Error  # noqa: E402
 from seed import default_seed  # noqa: E402
 
@@ -77,13 +78,14 @@ class Pair:
         self.clients = [Client(*server) for server in servers]
 
     def call(self, *words):
-        ours, theirs = (normalise(c.call(*words)) for c in self.clients)
+        ours, theirs = map(normalise, self.both(*words))
         if ours != theirs or type(ours) is not type(theirs):
             sys.exit(f"{words}\n  here:  {ours!r}\n  redis: {theirs!r}")
         return ours
 
     def both(self, *words):
-        return [c.call(*words) for c in self.clients]
+        ours, theirs = (c.call(*words) for c in self.clients)
+        return oracle.comparable(words[0].upper().encode(), ours, theirs)
 
     def close(self):
         for c in self.clients:
@@ -123,6 +125,8 @@ class Test:
             assert ours == theirs, (name, ours, theirs)
             return
         ours, theirs = fields(ours), fields(theirs)
+        if oracle.differs("acl:sanitize-payload") and not any(b"sanitize" in flag for flag in ours[b"flags"]):
+            theirs[b"flags"].remove(b"sanitize-payload")
         pairs = [(ours, theirs)] + [(fields(a), fields(b)) for a, b in zip(ours[b"selectors"], theirs[b"selectors"])]
         assert len(ours.pop(b"selectors")) == len(theirs.pop(b"selectors"))
         for a, b in pairs:
@@ -144,7 +148,7 @@ class Test:
     def check_commands(self, name):
         commands = [("ACL", "DRYRUN", name, *self.a_command(command)) for command in self.arity]
         ours, theirs = (client.pipeline(commands) for client in self.admin.clients)
-        for words, a, b in zip(commands, ours, theirs):
+        for words, a, b in zip(commands, ours, oracle.in_old_words(theirs)):
             if a != b and not self.is_malformed(words[3:]):
                 rules = self.admin.both("ACL", "LIST")
                 sys.exit(f"{words}\n  here:  {a}\n  redis: {b}\n{rules}")
