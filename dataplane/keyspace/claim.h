@@ -16,7 +16,9 @@
  * no claim comes before the owner's first look. Counts go down by release and are read by acquire,
  * so a short command that sees no claim any more also sees what its owner did between its locks. A
  * claim of several keys that changes some makes tx_seq odd in their slots from ks_claim_open() to
- * ks_claim_close(): lock-free readers of those slots lock, and meet the claim.
+ * ks_claim_close(): lock-free readers of those slots lock, and meet the claim. For a claim of the
+ * whole keyspace, ks_claim_open() locks only the noted slots. Its owner must lock any other slot
+ * once before it keeps an entry from there.
  *
  * While a claim is granted its keys are neither expired nor evicted, so entries and objects found
  * under it live across quiescent states. */

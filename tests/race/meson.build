@@ -22,6 +22,10 @@ test('race/series',
   executable('race_series_test', 'series_test.c', dependencies: [race_dep, cmocka]),
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 120)
 
+test('race/whole_claim',
+  executable('race_whole_claim_test', 'whole_claim_test.c', dependencies: [race_dep, cmocka]),
+  suite: ['race', 'race-tsan'])
+
 flush_test = executable('race_flush_test', 'flush_test.c', dependencies: [race_dep, cmocka])
 test('race/flush', flush_test, suite: 'race', is_parallel: false, priority: -10, timeout: 300)
 test('race/flush_short', flush_test, args: ['60'], suite: 'race-tsan', is_parallel: false, priority: -10, timeout: 300)

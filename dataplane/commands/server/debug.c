@@ -250,8 +250,11 @@ static void digest_database(struct digest_scan *d, unsigned number)
     struct ks_database in = c->ks->databases[number];
     digest_database_begin(d->digester, &d->all, number);
     for (uint32_t slot = in.first; slot <= (uint32_t)in.first + in.mask; slot++) {
-        if (ks_slot_count(c->ks->shared, (uint16_t)slot) > 0)
+        if (ks_slot_count(c->ks->shared, (uint16_t)slot) > 0) {
+            ks_lock(c->ks, (uint16_t)slot); /* waits for a writer that preceded the claim */
+            ks_unlock(c->ks, (uint16_t)slot);
             ks_scan_slot(c->ks, (uint16_t)slot, 0, UINT32_MAX, digest_entry, d);
+        }
         call_pace(c, slot % 8 == 0);
     }
 }
