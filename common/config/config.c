@@ -169,6 +169,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 }
 
 static _Atomic(struct config *) published;
+static _Atomic(int) published_appendfsync;
 
 static struct retirement retirement; /* w: the control thread */
 
@@ -180,8 +181,10 @@ static void config_free_retired(void *config)
 void config_publish(struct config *config)
 {
     static uint64_t versions;
-    if (config)
+    if (config) {
         config->version = ++versions;
+        atomic_store_explicit(&published_appendfsync, config->appendfsync, memory_order_release);
+    }
     struct config *before = atomic_exchange_explicit(&published, config, memory_order_acq_rel);
     if (before)
         retire(&retirement, before, config_free_retired);
@@ -190,6 +193,11 @@ void config_publish(struct config *config)
 const struct config *config_get(void)
 {
     return atomic_load_explicit(&published, memory_order_acquire);
+}
+
+int config_appendfsync(void)
+{
+    return atomic_load_explicit(&published_appendfsync, memory_order_acquire);
 }
 
 void config_unpublish(void)

@@ -165,5 +165,7 @@ int config_option_find(struct slice name); /* -1: unknown */
  * as retired.h says. config_get(): acquire, pairs with publish's release. */
 void config_publish(struct config *config);
 const struct config *config_get(void);
+/* The published value of appendfsync. Any thread may call this, also one that holds no snapshot. */
+int config_appendfsync(void);
 /* When no reader is left: frees what is published and retired. */
 void config_unpublish(void);

@@ -30,11 +30,6 @@ static bool has_to_stop(const struct aof *a)
     return atomic_load_explicit(&a->stop, memory_order_acquire);
 }
 
-static enum aof_sync sync_of(const struct aof *a)
-{
-    return (enum aof_sync)atomic_load_explicit(&a->sync, memory_order_acquire);
-}
-
 static void rest(long us)
 {
     nanosleep(&(struct timespec){.tv_nsec = us * 1000}, NULL);
@@ -67,7 +62,7 @@ static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
 
 bool aof_error(struct aof *a, const char *what)
 {
-    if (sync_of(a) == AOF_SYNC_ALWAYS)
+    if (config_appendfsync() == AOF_SYNC_ALWAYS)
         aof_fatal(a, what);
     return trouble_goes_on(a, what, strerror(errno));
 }
@@ -141,7 +136,7 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
 
 static void sync_if_due(struct aof *a)
 {
-    enum aof_sync sync = sync_of(a);
+    enum aof_sync sync = (enum aof_sync)config_appendfsync();
     bool due = a->tail.len >= TAIL_BYTES || clock_now_us() - a->synced_us >= SYNC_US;
     if (a->unsynced && (sync == AOF_SYNC_ALWAYS || (sync == AOF_SYNC_EVERYSEC && due)))
         aof_sync_now(a);
@@ -175,7 +170,7 @@ static void thread_rest(struct aof *a, uint64_t some)
                 (void)poll(&woken, 1, SLEEP_MS);
             mailbox_sleep_end(&a->orders);
         }
-    } else if (some < ROUND_BYTES && sync_of(a) != AOF_SYNC_ALWAYS) {
+    } else if (some < ROUND_BYTES && config_appendfsync() != AOF_SYNC_ALWAYS) {
         rest(REST_US);
     }
 }
@@ -226,7 +221,6 @@ static void begin_anew(struct aof *a, const struct config *config)
     snprintf(a->name, sizeof(a->name), "%s", config->appendfilename);
     snprintf(a->folder, sizeof(a->folder), "%s", config->appenddirname);
     snprintf(a->saved, sizeof(a->saved), "%s", config->db_filename);
-    atomic_store_explicit(&a->sync, config->appendfsync, memory_order_relaxed);
 }
 
 bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_SIZE])

@@ -56,7 +56,6 @@ struct aof {
     _Atomic(bool) unwanted;    /* appendonly is no: nobody waits for room; w: the first lcore */
     _Atomic(bool) runs;        /* w: who starts it, then the thread, last of all */
     _Atomic(bool) opened;      /* its files are known; w: who opens them */
-    _Atomic(int) sync;         /* enum aof_sync; w: the first lcore */
     _Atomic(uint64_t) cut_at;  /* the last increment ends there; w: in a barrier, then the thread */
     _Atomic(uint64_t) written; /* log offsets; w: the thread */
     _Atomic(uint64_t) synced;  /* the same */

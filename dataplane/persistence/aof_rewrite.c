@@ -186,7 +186,6 @@ static void switch_cron(struct worker *w, struct aof *a)
 {
     struct aof_switch_input seen = look(w, a);
     enum aof_action action = aof_switch_tick(&a->turn, &seen);
-    atomic_store_explicit(&a->sync, w->config->appendfsync, memory_order_release);
     atomic_store_explicit(&a->unwanted, !seen.wanted, memory_order_relaxed);
     if (action == AOF_ACTION_BARRIER)
         write_barrier(w, on_still, w);
@@ -234,8 +233,7 @@ void aof_cron(struct worker *w)
 
 static bool is_waited_for(const struct node *node, const struct aof *a)
 {
-    return atomic_load_explicit(&a->sync, memory_order_relaxed) == AOF_SYNC_ALWAYS &&
-           follows_log(node, a);
+    return config_appendfsync() == AOF_SYNC_ALWAYS && follows_log(node, a);
 }
 
 /* Until it was so: a node that begins to follow a primary must not wait for its old log. */

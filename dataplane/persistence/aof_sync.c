@@ -13,7 +13,7 @@
 
 static bool is_kept(struct aof *a)
 {
-    bool kept = atomic_load_explicit(&a->sync, memory_order_relaxed) == AOF_SYNC_EVERYSEC;
+    bool kept = config_appendfsync() == AOF_SYNC_EVERYSEC;
     if (!kept)
         outbuf_clear(&a->tail);
     return kept;

@@ -297,7 +297,6 @@ def full():
     client = restart()
     expect("keys", client.call("DBSIZE"), written + 11)
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
-    time.sleep(0.3)
     acknowledged = until_refused(written)
     within(20, "the node ends", lambda: not node_pid())
     subprocess.run(["mount", "-o", "remount,size=20m", FOLDER], check=True)
