@@ -83,6 +83,7 @@ lab_aof = {
   'hasty': ['hasty'],
   'full': ['full'],
   'reloaded': ['reloaded'],
+  'outdated': ['outdated'],
   'peers': ['synchronised', 'lost', 'shared'],
 }
 foreach name, stories : lab_aof
