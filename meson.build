@@ -93,7 +93,7 @@ test_program = declare_dependency(compile_args: test_args, link_args: test_args 
 if cmocka.found()
   cmocka = declare_dependency(dependencies: [cmocka, test_program])
 endif
-jemalloc = sanitize ? declare_dependency() : dependency('jemalloc')
+jemalloc = sanitize ? declare_dependency() : dependency('jemalloc', version: '>=5.3')
 crypto = dependency('libcrypto')
 ssl = dependency('libssl')
 
