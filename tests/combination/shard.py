@@ -35,7 +35,10 @@ class Server(Ours):
         with open(self.config, "w") as f:
             f.write(self.lab_config + "".join(" ".join(words) + "\n" for words in directives))
         self.binary = self.allocator.wrapper(BINARY) if failing else BINARY
+        calls = self.allocator.calls
         self.start()
+        if failing:  # the dynamic linker only warns about a module that it cannot preload
+            expect("the node uses %s" % self.allocator.module, self.allocator.calls > calls, True)
 
     def start(self):
         subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"], check=True,
