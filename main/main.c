@@ -229,13 +229,15 @@ static bool on_stopped(void *arg)
     return stopped;
 }
 
-/* A long script is not a hang: SCRIPT KILL can end it without the data loss of a restart. */
-static bool is_hung(struct run *run)
+/* A script that advances is not a hang: SCRIPT KILL can end it without a restart's data loss. */
+static bool is_hung(struct run *run, uint64_t now_us)
 {
+    const uint64_t recent_us = now_us > 1000000 ? now_us - 1000000 : 0;
     bool stalled = false;
     for (unsigned i = 0; i < run->machine->lcore_count; i++)
         stalled |= run->machine->heart_stopped[i];
-    return stalled && run->serves && !run->saves_last && !script_running_any(&run->machine->node);
+    return stalled && run->serves && !run->saves_last &&
+           !script_running_advanced(&run->machine->node, recent_us);
 }
 
 static void on_tick(void *arg, uint64_t now_us)
@@ -245,7 +247,7 @@ static void on_tick(void *arg, uint64_t now_us)
     reload_aof_tick(&run->reload, now_us);
     crash_report_configuration(config_get());
     warn_of_new_lockout(run);
-    if (!is_hung(run))
+    if (!is_hung(run, now_us))
         supervisor_alive(now_us);
     if (!run->serves || run->saves_last)
         supervisor_busy(now_us, run->serves ? "Saving the data" : "Loading the data");

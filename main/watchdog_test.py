@@ -92,6 +92,8 @@ def main() -> int:
                 return SKIPPED
             check_hang(systemd, log, thread)
             check_script(systemd, log, directory + "/socket")
+            assert ptrace(PTRACE_SEIZE, thread)
+            check_hang(systemd, log, thread)  # the script is still running, and must not hide the hang
         finally:
             for guard in subprocess.run(["pgrep", "-P", str(node.pid)], capture_output=True, check=False).stdout.split():
                 os.kill(int(guard), 9)  # it would write a file into the directory that is being removed

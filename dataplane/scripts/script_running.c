@@ -54,6 +54,16 @@ bool script_running_any(struct node *node)
     return any;
 }
 
+bool script_running_advanced(struct node *node, uint64_t since_us)
+{
+    pthread_mutex_lock(&lock);
+    const struct script_running *r = node->exec->scripts_running;
+    while (r && atomic_load_explicit(&r->advanced_us, memory_order_relaxed) < since_us)
+        r = r->next;
+    pthread_mutex_unlock(&lock);
+    return r != NULL;
+}
+
 bool script_running_show(struct node *node,
                          void (*visit)(void *arg, const struct script_running *r), void *arg)
 {

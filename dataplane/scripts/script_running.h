@@ -19,8 +19,9 @@ struct script_running {
     _Atomic(uint8_t) fate;               /* enum script_kill_state; written by any thread */
     bool function, applied /* sent by the primary: cannot be killed */, busy;
     uint64_t start_us;
-    const char *name;         /* function name or digest; NULL while compiling or loading */
-    const struct slice *argv; /* of the EVAL or FCALL */
+    _Atomic(uint64_t) advanced_us; /* when it last ran; written by the run's lcore */
+    const char *name;              /* function name or digest; NULL while compiling or loading */
+    const struct slice *argv;      /* of the EVAL or FCALL */
     uint32_t argc;
 };
 
@@ -40,6 +41,8 @@ static inline bool script_running_is_killed(const struct script_running *r)
 }
 
 bool script_running_any(struct node *node);
+/* Returns true if a script has run at or after since_us, on the clock of worker.now_us. */
+bool script_running_advanced(struct node *node, uint64_t since_us);
 /* Calls visit() with the longest-running function. It holds the mutex, so the entry is valid only
  * during that call. Returns false if no function is running. */
 bool script_running_show(struct node *node,

@@ -76,6 +76,7 @@ static void track_long_run(struct script_run *run)
 {
     struct worker *w = run->call->worker;
     struct script_running *r = &run->running;
+    atomic_store_explicit(&r->advanced_us, w->now_us, memory_order_relaxed);
     if (!r->listed) {
         r->start_us = w->now_us;
         r->name = run->script ? script_name(run->script) : NULL;
