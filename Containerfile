@@ -2,10 +2,10 @@
 ARG BASE=docker.io/library/debian:12-slim
 FROM $BASE
 
-COPY build-package/slotwire_*_amd64.deb /tmp/
+COPY build-package/slotwire_*.deb /tmp/
 RUN apt-get update -q && \
-    apt-get install -y -q --no-install-recommends /tmp/slotwire_*_amd64.deb redis-tools && \
-    rm -rf /tmp/slotwire_*_amd64.deb /var/lib/apt/lists/*
+    apt-get install -y -q --no-install-recommends /tmp/slotwire_*.deb redis-tools && \
+    rm -rf /tmp/slotwire_*.deb /var/lib/apt/lists/*
 
 USER slotwire
 VOLUME /var/lib/slotwire
