@@ -20,6 +20,13 @@ static size_t chunk_mem(const struct part *chunk)
     return ks_mem_usable(chunk_bytes(chunk)) + (chunk->left & CHUNK_LENT ? chunk_len(chunk) : 0);
 }
 
+/* What replacing the chunk saves. Lent bytes remain counted, because any other chunk in the same
+ * buffer keeps all of it allocated. */
+static size_t chunk_replaced_mem(const struct part *chunk)
+{
+    return ks_mem_usable(chunk_bytes(chunk));
+}
+
 static void part_get(struct part *part)
 {
     if (part)
@@ -141,7 +148,7 @@ static struct part *chunk_write(struct write *w, struct part *old, size_t base)
         memset(chunk->data + keep, 0, begin - keep);
     memcpy(chunk->data + begin, w->data.data + (base + begin - w->offset), end - begin);
     w->added_bytes += chunk_mem(&chunk->part);
-    w->replaced_bytes += old ? chunk_mem(old) : 0;
+    w->replaced_bytes += old ? chunk_replaced_mem(old) : 0;
     return &chunk->part;
 }
 
@@ -330,7 +337,7 @@ static bool tree_write_own(struct write *w, struct part **at, unsigned height, s
         return false;
     }
     if (own)
-        w->replaced_own_bytes += chunk_mem(old);
+        w->replaced_own_bytes += chunk_replaced_mem(old);
     tree_put(old, height);
     return true;
 }

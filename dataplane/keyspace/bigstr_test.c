@@ -205,6 +205,24 @@ static void test_own(void **state)
     }
 }
 
+/* One remaining chunk keeps the whole lent buffer allocated, next to the copies of the others. */
+static void test_a_lent_buffer_counts_after_an_overwrite(void **state)
+{
+    const size_t len = 70 * (size_t)BIGSTR_CHUNK, changed = len - BIGSTR_CHUNK;
+    uint8_t *buffer = calloc(1, len), *data = calloc(1, changed);
+    struct lent *lent = lent_new(buffer);
+    struct bigstr *b = bigstr_new(slice_from("", 0));
+    assert_true(bigstr_write_lent(b, 0, slice_from(buffer, len), lent));
+    lent_put(lent);
+    assert_in_range(bigstr_mem_bytes(b), len, len + len / 16);
+    struct bigstr *next = bigstr_write(b, 0, slice_from(data, changed));
+    assert_in_range(bigstr_mem_bytes(next), len + changed, 2 * len + len / 8);
+    assert_in_range(bigstr_shared_bytes(next, b), len, bigstr_mem_bytes(b));
+    bigstr_put(b);
+    bigstr_put(next);
+    free(data);
+}
+
 /* Single bytes, whole writes and held versions in between; what it says of its memory adds up. */
 static void test_patches(void **state)
 {
@@ -261,6 +279,7 @@ int main(void)
         cmocka_unit_test(test_append_shares), cmocka_unit_test(test_zeros_take_no_memory),
         cmocka_unit_test(test_limits),        cmocka_unit_test(test_put_in_pieces),
         cmocka_unit_test(test_own),           cmocka_unit_test(test_patches),
+        cmocka_unit_test(test_a_lent_buffer_counts_after_an_overwrite),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

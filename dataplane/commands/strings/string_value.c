@@ -20,7 +20,8 @@ static void chunk_release(void *arg)
 
 bool string_fill(struct call *c, struct bigstr *b, size_t offset, struct slice data)
 {
-    struct lent *lent = call_lend(c, data);
+    /* Data that overwrites chunks is copied, so keeping its buffer for the rest would waste it. */
+    struct lent *lent = offset >= bigstr_len(b) ? call_lend(c, data) : NULL;
     while (data.len > 0) {
         size_t step = WRITE_STEP - offset % BIGSTR_CHUNK;
         if (step > data.len)
