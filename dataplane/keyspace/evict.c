@@ -43,7 +43,9 @@ bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
 
 static enum evict_result evict_one(struct ks *ks, int policy)
 {
-    if (eviction_is_s3fifo(policy) && s3fifo_is_on(ks->shared) && s3fifo_evict_step(ks))
+    /* The queues follow a change of policy only at the next upkeep. */
+    enum s3fifo_mode wanted = eviction_is_volatile(policy) ? S3FIFO_VOLATILE : S3FIFO_ALLKEYS;
+    if (eviction_is_s3fifo(policy) && s3fifo_mode(ks->shared) == wanted && s3fifo_evict_step(ks))
         return EVICT_AGAIN;
     return evict_pool_step(ks, policy);
 }

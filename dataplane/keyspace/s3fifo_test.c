@@ -364,6 +364,17 @@ static void test_switching_on_and_off(void **state)
     assert_int_equal(atomic_load(&ks->p->share->account_bytes), 0);
 }
 
+/* A write may need room between CONFIG SET and the upkeep that applies the new policy. */
+static void test_a_switch_to_volatile_protects_persistent_keys_at_once(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    store(ks, 0, KEYS, EXPIRY_NONE);
+    test_config("maxmemory-policy", "volatile-s3fifo");
+    limit_set(ks_used_bytes(ks->shared) / 2);
+    assert_int_equal(ks_make_room(ks, 100), KS_ROOM_NONE);
+    assert_int_equal(ks_count(ks->shared), KEYS);
+}
+
 static void test_keys_without_records_are_evicted_and_queued(void **state)
 {
     struct ks *ks = start(state, "allkeys-s3fifo");
@@ -489,6 +500,7 @@ int main(void)
         TEST(test_expired_keys_go_first),
         TEST(test_stale_records_are_bounded),
         TEST(test_switching_on_and_off),
+        TEST(test_a_switch_to_volatile_protects_persistent_keys_at_once),
         TEST(test_keys_without_records_are_evicted_and_queued),
         TEST(test_a_loaded_data_set_is_queued),
         TEST(test_a_replica_keeps_its_queues_for_promotion),
