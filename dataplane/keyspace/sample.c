@@ -31,12 +31,17 @@ bool slot_pick(struct ks *ks, _Atomic(uint64_t) *map, struct slot_span in, uint1
     uint32_t count = map_count(map, in);
     if (count == 0)
         return false;
-    uint64_t nth = rng_below(rng, count);
+    uint64_t nth = rng_below(rng, count), last_word = 0;
+    unsigned last = 0;
     for (unsigned i = in.first / 64; i < in.end / 64; i++) {
         uint64_t word = map_word(map, i);
         uint32_t here = (uint32_t)__builtin_popcountll(word);
         if (nth >= here) {
             nth -= here;
+            if (word) {
+                last_word = word;
+                last = i;
+            }
             continue;
         }
         for (; nth > 0; nth--)
@@ -44,7 +49,10 @@ bool slot_pick(struct ks *ks, _Atomic(uint64_t) *map, struct slot_span in, uint1
         *slot = (uint16_t)(i * 64 + (unsigned)__builtin_ctzll(word));
         return true;
     }
-    return false; /* slots emptied while we counted */
+    /* Another lcore has emptied slots since the count. Any remaining one will do. */
+    if (last_word)
+        *slot = (uint16_t)(last * 64 + (unsigned)__builtin_ctzll(last_word));
+    return last_word != 0;
 }
 
 const struct bucket *bucket_pick(struct ks *ks, uint16_t slot)
