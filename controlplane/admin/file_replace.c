@@ -4,9 +4,11 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "log.h"
 
 static bool write_all(int fd, const char *data, size_t len)
 {
@@ -26,7 +28,8 @@ bool file_replace(const char *path, const char *data, size_t len)
 {
     char temporary[PATH_MAX];
     struct stat old;
-    mode_t mode = stat(path, &old) == 0 ? old.st_mode & 0777 : 0644;
+    bool exists = stat(path, &old) == 0;
+    mode_t mode = exists ? old.st_mode & 0777 : 0644;
     if (snprintf(temporary, sizeof(temporary), "%s.%d-XXXXXX", path, (int)getpid()) >=
         (int)sizeof(temporary)) {
         errno = ENAMETOOLONG;
@@ -35,6 +38,9 @@ bool file_replace(const char *path, const char *data, size_t len)
     int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd < 0)
         return false;
+    /* A node that root started by hand must not take the file away from the service's user. */
+    if (exists && geteuid() == 0 && fchown(fd, old.st_uid, old.st_gid) != 0)
+        log_warning("Cannot keep the owner of %s: %s", path, strerror(errno));
     bool done = write_all(fd, data, len) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     done = done && rename(temporary, path) == 0;
     int why = errno;
