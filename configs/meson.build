@@ -9,8 +9,9 @@ paths = {
   'lib': prefix / 'lib' / 'slotwire',
   'log': state_dir / 'log' / 'slotwire',
 }
+# Not world-readable, because the operator may add passwords.
 slotwire_conf = configure_file(input: 'slotwire.conf.in', output: 'slotwire.conf', configuration: paths)
-meson.add_install_script('install', slotwire_conf, paths['conf'], install_tag: 'config')
+meson.add_install_script('install', slotwire_conf, paths['conf'], '640', install_tag: 'config')
 
 # Instances of the template unit must not share files, even if their configurations are copies of the default one.
 instance_dir = paths['data'] / '%i'
@@ -30,8 +31,8 @@ configure_file(input: 'slotwire-root.service.in', output: 'slotwire-root.service
   install_dir: paths['lib'], install_tag: 'config')
 configure_file(input: 'setup-service.in', output: 'setup-service', configuration: paths,
   install_dir: paths['lib'], install_mode: 'rwxr-xr-x', install_tag: 'config')
-configure_file(input: 'logrotate.in', output: 'slotwire', configuration: paths,
-  install_dir: get_option('sysconfdir') / 'logrotate.d', install_tag: 'config')
+meson.add_install_script('install', configure_file(input: 'logrotate.in', output: 'slotwire', configuration: paths),
+  prefix / get_option('sysconfdir') / 'logrotate.d', '644', install_tag: 'config')
 install_data('completion.bash', rename: 'slotwire',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions', install_tag: 'config')
 install_emptydir(paths['data'], install_mode: 'rwxr-x---', install_tag: 'config')

@@ -53,9 +53,11 @@ if [[ $(systemd-analyze --help 2> /dev/null) == *--offline* ]]; then
     tail -n 1 || fail "the unit's exposure is above 2.5"
 fi
 
-echo "# mine" >> "$config"
+rotation=$work/tree/usr/local/etc/logrotate.d/slotwire
+echo "# mine" | tee -a "$rotation" >> "$config"
 install_again
 grep -q "# mine" "$config" || fail "the operator's configuration was replaced"
+grep -q "# mine" "$rotation" || fail "the operator's logrotate rule was replaced"
 [ -f "$config.new" ] || fail "slotwire.conf.new was not installed"
 
 # shellcheck disable=SC2016
