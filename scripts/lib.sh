@@ -8,7 +8,8 @@ node_binary=${SLOTWIRE_BINARY:-$build_dir/main/slotwire}
 # su keeps a user's PATH, which lacks the tools of the administrator.
 export PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
 
-build_packages=(gcc libc6-dev mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev
+# gcc needs make to run link-time optimisation on several CPUs.
+build_packages=(gcc libc6-dev make mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev
   libcmocka-dev libxxhash-dev libssl-dev libbsd-dev libxdp-dev libbpf-dev libelf-dev libnuma-dev
   libjansson-dev libpcap-dev libibverbs-dev zlib1g-dev libhiredis-dev liblzf-dev libisal-dev liblua5.1-0-dev)
 run_packages=(redis-server redis-tools iproute2 procps)

@@ -56,6 +56,9 @@ platform_test() {
     "SLOTWIRE_MESON_OPTIONS=-Dstrict=true $options ${SLOTWIRE_MESON_OPTIONS:-}")
   tree_create "$tree" "$suite" > "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
   tree_update "$tree" || return 1
+  # need_packages tolerates a failed update, and would then install from the package lists that debootstrap left.
+  inside "$tree" apt-get update -qq --error-on=any < /dev/null ||
+    { say "apt cannot update the package lists of $suite from $(mirror); set SLOTWIRE_VM_MIRROR to use another mirror"; return 1; }
   if [ "$architecture" = arm64 ]; then
     "${run[@]}" tests/arm64.sh < /dev/null
     return
