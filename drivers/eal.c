@@ -141,7 +141,7 @@ static bool init_explained(const struct eal *eal, const char *nic, char err[EAL_
     struct port_spec spec;
     if (!port_spec_parse(nic, &spec, (char[PORT_SPEC_ERROR_SIZE]){0}))
         return false;
-    port_explain(&spec, eal->hugepages ? 0 : eal->memory_bytes, why, sizeof(why));
+    port_explain(&spec, eal->memory_bytes, eal->hugepages, why, sizeof(why));
     if (why[0] != '\0')
         snprintf(err, EAL_ERROR_SIZE, "nic %s: %s", nic, why);
     return why[0] != '\0';

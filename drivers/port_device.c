@@ -45,18 +45,32 @@ int port_device_node(const struct port_spec *spec)
     return node;
 }
 
-void port_device_driver(const struct port_spec *spec, char *name, size_t size)
+/* Stores the last component of the target of a link in the device's directory, or "". */
+static void link_name(const struct port_spec *spec, const char *link, char *name, size_t size)
 {
     char path[PATH_MAX], target[PATH_MAX];
     name[0] = '\0';
     if (!sysfs_path(spec, path))
         return;
-    strcat(path, "/driver");
+    strcat(path, link);
     ssize_t len = readlink(path, target, sizeof(target) - 1);
     target[len > 0 ? len : 0] = '\0';
     const char *slash = strrchr(target, '/');
     if (slash != NULL)
         snprintf(name, size, "%s", slash + 1);
+}
+
+void port_device_driver(const struct port_spec *spec, char *name, size_t size)
+{
+    link_name(spec, "/driver", name, size);
+}
+
+bool port_device_group(const struct port_spec *spec, char group[PORT_DEVICE_GROUP_SIZE])
+{
+    char number[32];
+    link_name(spec, "/iommu_group", number, sizeof(number));
+    snprintf(group, PORT_DEVICE_GROUP_SIZE, "/dev/vfio/%s", number);
+    return number[0] != '\0';
 }
 
 bool port_device_wakes(const struct port_spec *spec, const char *driver)

@@ -1,10 +1,12 @@
 #include "port_privileges.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/if_tun.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 #include <rte_version.h>
@@ -88,6 +90,48 @@ void port_privileges_explain(const struct port_spec *spec, uint16_t mtu, uint64_
     snprintf(text, size, "run as root or with %s%s", list, other);
 }
 
+static bool is_bound_to_vfio(const struct port_spec *spec)
+{
+    char driver[32];
+    port_device_driver(spec, driver, sizeof(driver));
+    return strcmp(driver, "vfio-pci") == 0;
+}
+
+/* Unlike access(), open() also meets the device rules of the cgroup. */
+static bool is_denied(const char *path)
+{
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    if (fd < 0)
+        return errno == EACCES || errno == EPERM;
+    close(fd);
+    return false;
+}
+
+static bool may_lock(size_t bytes)
+{
+    struct rlimit limit;
+    return (capabilities_effective() & CAPABILITY(CAP_IPC_LOCK)) != 0 ||
+           getrlimit(RLIMIT_MEMLOCK, &limit) != 0 || limit.rlim_cur >= bytes;
+}
+
+void port_privileges_explain_vfio(const struct port_spec *spec, size_t memory_bytes, char *text,
+                                  size_t size)
+{
+    char group[PORT_DEVICE_GROUP_SIZE], access[160] = "", locking[96] = "";
+    text[0] = '\0';
+    if (!is_bound_to_vfio(spec) || !port_device_group(spec, group))
+        return;
+    if (is_denied(group))
+        snprintf(access, sizeof(access), "access to the IOMMU group (as root: chown %u %s)",
+                 (unsigned)geteuid(), group);
+    if (!may_lock(memory_bytes))
+        snprintf(locking, sizeof(locking),
+                 "%s%zu MB of locked memory (ulimit -l unlimited, or CAP_IPC_LOCK)",
+                 access[0] == '\0' ? "" : " and ", memory_bytes >> 20);
+    if (access[0] != '\0' || locking[0] != '\0')
+        snprintf(text, size, "missing permissions for VFIO: the node needs %s%s", access, locking);
+}
+
 /* Returns false if the interface could not be configured, or belongs to a running node. */
 static bool tap_persist(const struct port_spec *spec, uint16_t mtu)
 {
@@ -108,13 +152,11 @@ static bool tap_persist(const struct port_spec *spec, uint16_t mtu)
 
 static uint64_t superfluous(const struct port_spec *spec, uint16_t mtu)
 {
-    char driver[32];
     if (port_kind_get(spec->kind)->vdev != NULL)
         return (NET_ADMIN | NET_RAW | SYS_ADMIN) & ~needed(spec, mtu);
     /* mlx4, mlx5 and netvsc configure a kernel interface. Without an IOMMU, DPDK needs
      * CAP_SYS_ADMIN to read physical addresses. */
-    port_device_driver(spec, driver, sizeof(driver));
-    return strcmp(driver, "vfio-pci") == 0 ? NET_ADMIN | NET_RAW : 0;
+    return is_bound_to_vfio(spec) ? NET_ADMIN | NET_RAW : 0;
 }
 
 void port_privileges_reduce(const struct port_spec *spec, uint16_t mtu)

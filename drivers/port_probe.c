@@ -21,6 +21,8 @@
 #include "doctor_arguments.h"
 #include "doctor_report.h"
 #include "startup_retry.h"
+#include "port_device.h"
+#include "port_privileges.h"
 #include "port_standby.h"
 
 #define TUN_DEVICE "/dev/net/tun"
@@ -155,7 +157,8 @@ static bool probe_socket(const struct port_spec *spec, char *err)
     return fail(err, spec, why);
 }
 
-void port_explain(const struct port_spec *spec, size_t small_bytes, char *text, size_t size)
+void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages, char *text,
+                  size_t size)
 {
     static const struct doctor_files files = {.root = ""};
     static struct doctor_findings findings;
@@ -170,9 +173,11 @@ void port_explain(const struct port_spec *spec, size_t small_bytes, char *text, 
     doctor_device_probe(&files, &program, spec->target, &device);
     doctor_machine_probe(&files, &machine);
     doctor_check_device(&device, &machine, &findings);
-    doctor_check_small_pages(&device, &machine, small_bytes, &findings);
+    doctor_check_small_pages(&device, &machine, hugepages ? 0 : memory_bytes, &findings);
     doctor_program_close(&program);
     doctor_format_fatal(&findings, text, size);
+    if (text[0] == '\0')
+        port_privileges_explain_vfio(spec, memory_bytes, text, size);
 }
 
 bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
@@ -197,21 +202,16 @@ static bool probe_device(const struct port_spec *spec, char *err)
     char why[PROBE_ERROR_SIZE - 64];
     if (rte_eth_dev_count_avail() > 0)
         return true;
-    port_explain(spec, rte_eal_has_hugepages() ? 0 : rte_eal_get_physmem_size(), why, sizeof(why));
+    port_explain(spec, rte_eal_get_physmem_size(), rte_eal_has_hugepages(), why, sizeof(why));
     return why[0] == '\0' || fail(err, spec, why);
 }
 
 /* One process at a time may open the group of a device that is bound to vfio-pci. */
-static bool pci_in_use(const char *address)
+static bool pci_in_use(const struct port_spec *spec)
 {
-    char path[PATH_MAX], target[PATH_MAX];
-    snprintf(path, sizeof(path), "/sys/bus/pci/devices/%s/iommu_group", address);
-    ssize_t len = readlink(path, target, sizeof(target) - 1);
-    target[len > 0 ? len : 0] = '\0';
-    const char *group = strrchr(target, '/');
-    if (group == NULL)
+    char path[PORT_DEVICE_GROUP_SIZE];
+    if (!port_device_group(spec, path))
         return false;
-    snprintf(path, sizeof(path), "/dev/vfio%.32s", group);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return errno == EBUSY;
@@ -224,7 +224,7 @@ static bool is_in_use(const struct port_spec *spec)
     if (spec->kind == PORT_KIND_TAP)
         return tap_in_use(spec->target);
     if (spec->kind == PORT_KIND_PCI)
-        return pci_in_use(spec->target);
+        return pci_in_use(spec);
     return spec->server && doctor_socket_used(spec->target);
 }
 

@@ -13,9 +13,10 @@ bool port_await(const struct port_spec *spec);
 /* mtu: the one wanted. A socket path that a dead process left is removed. False: err. */
 bool port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE]);
 /* Why DPDK cannot open a device that the node is to have for itself, with the commands that help; ""
- * when the machine shows no cause, and for other kinds of ports. small_bytes: EAL's memory
- * when it is not in hugepages, else 0. */
-void port_explain(const struct port_spec *spec, size_t small_bytes, char *text, size_t size);
+ * when the machine shows no cause, and for other kinds of ports. memory_bytes and hugepages
+ * describe EAL's memory. */
+void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages, char *text,
+                  size_t size);
 /* Whether this program's drivers can know the arguments that the device's driver gets. EAL need not
  * run, nor the device be here. False: err. */
 bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE]);

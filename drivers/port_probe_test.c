@@ -153,7 +153,7 @@ static void test_device(void **state)
     assert_true(
         is_told("pci:0000:ff:1f.7", "nic pci:0000:ff:1f.7: there is no device 0000:ff:1f.7"));
     assert_true(port_spec_parse("tap:swt0", &spec, text));
-    port_explain(&spec, 0, text, sizeof(text));
+    port_explain(&spec, 0, true, text, sizeof(text));
     assert_string_equal(text, "");
 }
 
