@@ -197,6 +197,7 @@ static bool eal_begin(const struct eal_options *options, struct eal *eal, char e
     int cpus[EAL_LCORES_MAX];
     (void)eal_hugetlbfs_each(eal_pages_sweep, options->file_prefix);
     eal_machine_look(&machine, options->nic);
+    machine.runtime_dir_denied = eal_folders_denied();
     machine.companion_count = eal_devices_choose(options->nic, machine.companion);
     eal->lcore_count = eal_lcores_parse(options->lcores, &machine, cpus, err);
     if (eal->lcore_count == 0)

@@ -390,6 +390,10 @@ void eal_args_build(struct eal_args *args, const struct eal_options *options, co
         arg_add(args, "--in-memory");
         arg_add(args, "--single-file-segments");
     }
+    /* Without a runtime directory, all processes would share one telemetry socket in /tmp, and EAL
+     * fails if that exists. */
+    if (machine->runtime_dir_denied)
+        arg_add(args, "--no-telemetry");
     if (!port_spec_parse(options->nic, &spec, ignored))
         memset(&spec, 0, sizeof(spec));
     args_devices(args, &spec, machine);

@@ -31,6 +31,7 @@ struct eal_machine {
     uint32_t dpdk_nodes;
     struct eal_hugepages hugepages[EAL_NODES_MAX]; /* of that size, on each */
     bool hugetlbfs_mounted;
+    bool runtime_dir_denied; /* see eal_folders_denied() */
     int pid;
     int companion_count; /* for a vmbus port only */
     char companion[EAL_COMPANIONS_MAX][EAL_PCI_ADDRESS_SIZE];

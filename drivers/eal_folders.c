@@ -10,11 +10,24 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 #include <rte_eal.h>
 
 #define TELEMETRY_SOCKET "dpdk_telemetry.v2"
+
+bool eal_folders_denied(void)
+{
+    /* EAL has no function that returns its choice before it starts. */
+    char parent[PATH_MAX];
+    const char *base = getenv("RUNTIME_DIRECTORY");
+    if (base == NULL)
+        base = getuid() == 0 ? "/var/run" : getenv("XDG_RUNTIME_DIR");
+    snprintf(parent, sizeof(parent), "%s/dpdk", base == NULL ? "/tmp" : base);
+    return (mkdir(parent, 0700) != 0 && errno != EEXIST) ||
+           faccessat(AT_FDCWD, parent, W_OK | X_OK, AT_EACCESS) != 0;
+}
 
 void eal_folder_remove(const char *path)
 {

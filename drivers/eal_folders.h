@@ -7,6 +7,9 @@
 /* The file prefix of a process that has none of its own is this and its process id. */
 #define EAL_PREFIX "slotwire"
 
+/* Returns true if EAL will not be able to create the process's runtime directory. For example, the
+ * first ordinary user who runs any DPDK program owns /tmp/dpdk and closes it to all others. */
+bool eal_folders_denied(void);
 /* Removes the runtime folders of dead processes with such a prefix. After rte_eal_init. */
 void eal_folders_sweep(void);
 /* Removes a folder of plain files and sockets. */

@@ -18,6 +18,8 @@ mount -t tmpfs none "$work/tun"
 mknod -m 666 "$work/tun/tun" c 10 200
 mount --bind "$work/tun/tun" /dev/net/tun
 export ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 # the leak checker needs ptrace, which a user may be denied
+# As after su, or if another user owns /tmp/dpdk, the user cannot create DPDK's runtime directory.
+export XDG_RUNTIME_DIR=$work/root
 net_admin=$((1 << 12)) net_raw=$((1 << 13))
 # From DPDK 25.11, a TAP port always needs CAP_NET_ADMIN.
 tap_needs=0
