@@ -104,7 +104,7 @@ bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
         return false;
     }
     /* The keys are held, so they cannot change and the entries stay valid across yields. A claim of
-     * the whole keyspace has not waited for earlier writers (claim.h); ks_find() does, by locking. */
+     * the whole keyspace has not waited for earlier writers (claim.h), so ks_find() locks. */
     for (uint32_t i = 0; i < c->key_count; i++) {
         const struct key *key = &c->keys[i];
         found->at[i] = c->paced ? ks_find(c->ks, key, flags) : ks_get(c->ks, key, flags);
