@@ -6,10 +6,11 @@
  * silent, and at least every LOCAL_POLL_MAX_US.
  *
  * Bounds: a stream holds the result of one read, and is read again only when its user has consumed
- * that. Bytes that the kernel does not accept stay in stream->out, where the output limits count
- * them. One loop iteration makes at most LOCAL_CALLS_MAX reads and as many writes, and starts no
- * further one after LOCAL_BYTES_MAX in that direction. A closed stream still sends its queue, until
- * the client has accepted nothing for LOCAL_LINGER_US. */
+ * that; the end of the input is reported as soon as the socket is empty. Bytes that the kernel does
+ * not accept stay in stream->out, where the output limits count them. One loop iteration makes at
+ * most LOCAL_CALLS_MAX reads and as many writes, and starts no further one after LOCAL_BYTES_MAX in
+ * that direction. A user's read_into() comes on top of that. A closed stream still sends its queue,
+ * until the client has accepted nothing for LOCAL_LINGER_US. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

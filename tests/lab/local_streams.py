@@ -84,6 +84,20 @@ def input_waits_behind_a_blocked_command(kind: str) -> None:
     wait_for("the blocked client to go", lambda: info("blocked_clients") == 0)
 
 
+def blocked_client_leaves_with_unread_input(kind: str) -> None:
+    """An element must not go to a client that has disconnected behind its BLPOP."""
+    for before, waits in (0, True), (0, False), (1000, False):
+        client = connect(kind)
+        client.call("PING")  # the node has accepted it
+        client.send_raw(encode(("CLIENT", "REPLY", "OFF")) + encode(("PING",)) * before + encode(("BLPOP", "list", 0)) +
+                        encode(("PING",)))
+        if waits:
+            wait_for("the client to block", lambda: info("blocked_clients") == 1)
+        client.close()
+        wait_for("the blocked client to go", lambda: info("connected_clients") == 1)
+        assert [admin.call("RPUSH", "list", "x"), admin.call("LPOP", "list")] == [1, b"x"]
+
+
 def large_arguments_in_parts(kind: str) -> None:
     client = connect(kind)
     value = LARGE[:100000]
@@ -144,6 +158,7 @@ def replica_on_the_loopback() -> None:
 
 for kind in ("unix", "tcp", "tls"):
     for check in (values_of_all_sizes, replies_outlive_the_session, half_close, input_waits_behind_a_blocked_command,
+                  blocked_client_leaves_with_unread_input,
                   large_arguments_in_parts, disconnects, subscribe_precedes_publish_on_another_lcore):
         print(kind, check.__name__, flush=True)
         wait_for("earlier clients to go", lambda: info("connected_clients") == 1)
