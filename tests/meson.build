@@ -203,7 +203,9 @@ subdir('conformance')
 
 # It builds the node for several processors, in folders of its own.
 if is_variable('launcher')
-  test('package/debian', files('package/debian.sh'), suite: 'package', timeout: 7200, depends: launcher)
+  test('package/debian', files('package/debian.sh'), suite: 'package', timeout: 7200, depends: launcher,
+    is_parallel: false)
+  test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
 # It builds the previous release.
 test('package/rolling_upgrade', files('package/rolling_upgrade.sh'), suite: 'package', env: tests_env, timeout: 1800,

@@ -1,18 +1,21 @@
 #!/usr/bin/env bash
 # Installs the Debian package and its dependencies on a minimal root file system, runs a node with the packaged
-# configuration, also under systemd, and checks that purging the package leaves no files.
+# configuration, a cluster as an ordinary user, and the service under systemd in a container. The root file system has
+# the host's Debian release. packages.sh describes how to supply packages instead of building them.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../../scripts/lib.sh"
 
 # A private mount namespace, so that the mounts disappear with this process.
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 work=$(mktemp -d /tmp/slotwire-debian.XXXXXX)
-tree=$work/tree netns=slotwire-package-$$ node='' container=''
+tree=$work/tree netns=slotwire-package-$$ node='' container='' slowdown=1 deb=current.deb
+# shellcheck source=tests/package/packages.sh
+. "$root/tests/package/packages.sh"
 # shellcheck source=tests/package/service.sh
 . "$root/tests/package/service.sh"
 finish() {
   local code=$?
-  [ $code = 0 ] || [ -z "$container" ] || in_container journalctl --no-pager -u 'slotwire*' > "$work/journal.log" || true
+  [ $code = 0 ] || [ -z "$container" ] || on_system journalctl --no-pager -u 'slotwire*' > "$work/journal.log" || true
   [ $code = 0 ] || tail -n 20 "$work"/*.log "$tree"/var/log/slotwire/*.log 2> /dev/null || true
   [ -z "$node" ] || kill -KILL "$node" 2> /dev/null || true
   container_stop
@@ -25,15 +28,34 @@ trap finish EXIT
 trap 'exit 130' INT TERM
 fail() { echo "FAIL: $*"; exit 1; }
 inside() { chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive LC_ALL=C "$@"; }
+on_system() { nsenter --target "$init" --all env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "$@"; }
+find_init() { init=$(pgrep -P "$container" -x systemd); }
 
-"$root/scripts/package" "$work"
-deb=$(basename "$work"/slotwire_*.deb)
+container_start() {
+  # With --private-network, the container would lack /sys/module, without which EAL does not start.
+  unshare --net systemd-nspawn --quiet --directory "$tree" --machine "slotwire-$$" --boot --register=no --keep-unit \
+    --capability=CAP_NET_ADMIN --bind /dev/net/tun --link-journal=no --resolv-conf=off --timezone=off --console=passive \
+    &> "$work/container.log" &
+  container=$!
+  eventually find_init
+  eventually on_system systemctl is-active multi-user.target
+}
+
+container_stop() {
+  [ -n "$container" ] || return 0
+  kill "$container"
+  wait "$container" || true
+  container=''
+}
+
+current_package "$work/$deb"
 lintian --fail-on error "$work/$deb" || fail "lintian reports errors"
-debootstrap --variant=minbase bookworm "$tree" "$(mirror)" > "$work/debootstrap.log" 2>&1 || fail "debootstrap"
+debootstrap --variant=minbase "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$tree" "$(mirror)" \
+  > "$work/debootstrap.log" 2>&1 || fail "debootstrap"
 mount -t proc proc "$tree/proc"
 mount --rbind /sys "$tree/sys"
 mkdir -p "$tree/dev/net"
-mknod "$tree/dev/net/tun" c 10 200
+mknod -m 666 "$tree/dev/net/tun" c 10 200
 files() { (cd "$tree" && find etc usr/bin usr/lib usr/share var/lib var/log -path var/lib/dpkg -prune -o -name '*slotwire*' -print); }
 
 cp "$work/$deb" "$tree/"
@@ -87,6 +109,11 @@ for level in x86-64-v2 ""; do
   ip netns del "$netns"
 done
 
+say "== a cluster of three as an ordinary user"
+inside apt-get install -y --no-install-recommends iproute2 redis-tools >> "$work/apt.log" 2>&1 || fail "apt-get install"
+cp "$root/tests/package/cluster.sh" "$tree/"
+inside /cluster.sh
+
 say "== unsupported CPU"
 output=$(qemu-x86_64 -cpu core2duo "$tree/usr/bin/slotwire" --version 2>&1) && fail "the node started on an unsupported CPU: $output"
 [[ $output == *"DPDK needs SSE4.2"* ]] || fail "unexpected message on an unsupported CPU: $output"
@@ -102,4 +129,16 @@ inside dpkg --purge slotwire >> "$work/remove.log" 2>&1 || fail "dpkg --purge fa
 [ -z "$(files)" ] || fail "files remain after the purge: $(files)"
 
 umount -l "$tree/proc" "$tree/sys" # the container mounts its own
-test_service
+inside apt-get install -y --no-install-recommends systemd logrotate "${previous_needs[@]}" >> "$work/apt.log" 2>&1 ||
+  fail "apt-get install"
+previous_package "$tree/previous.deb"
+container_start
+if [ -e "$tree/previous.deb" ]; then
+  test_upgrades_as_root
+  test_default_upgrade
+fi
+test_new_installation
+test_logrotate
+test_template
+test_watchdog
+test_removal
