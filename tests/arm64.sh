@@ -6,20 +6,27 @@
 
 # Tests that cannot pass here, and what they lack.
 excluded=(
-  keyspace/ks_memory # madvise(), which qemu-user ignores
-  cluster/nodes_file # ptrace()
-  main/doctor        # a second user in the user namespace
-  missing_packages   # native libraries
+  keyspace/huge_pages      # madvise(), which qemu-user ignores
+  keyspace/ks_memory       # the same
+  cluster/nodes_file       # ptrace()
+  drivers/port_tap         # the socket option PACKET_IGNORE_OUTGOING
+  lab/aof_peers            # /proc/PID/exe of a node, which is qemu
+  lab/out_of_memory_copies # a data limit that spares qemu itself
+  lab/vlan                 # slotwire-guard
+  main/doctor              # a second user in the user namespace
+  missing_packages         # native libraries
 )
 
 # The oracle is Redis for arm64, because long double and out-of-range conversions depend on the architecture.
-packages=(gcc-aarch64-linux-gnu pkgconf:arm64 qemu-user)
+packages=(gcc-aarch64-linux-gnu pkgconf:arm64 qemu-user nodejs npm)
 for package in "${build_packages[@]}" "${run_packages[@]}"; do
   if [[ $package == @(*-dev|redis-*) ]]; then packages+=("$package:arm64"); else packages+=("$package"); fi
 done
 dpkg --add-architecture arm64
 need_packages "${packages[@]}" "${test_packages[@]}"
 build_node --cross-file "$root/configs/arm64-cross.ini"
+# with_arm64 has no network, so the npm packages of interop/clients are installed first.
+SLOTWIRE_BUILD=$build_dir bash -e "$root/tests/interop/packages.sh"
 
 mapfile -t tests < <({
   meson test -C "$build_dir" --no-rebuild --list --suite unit | sed 's|.* / ||'
