@@ -82,7 +82,13 @@ void port_privileges_explain(const struct port_spec *spec, uint16_t mtu, uint64_
         if (missing & names[i].bit)
             len += (size_t)snprintf(list + len, sizeof(list) - len, "%s%s", len == 0 ? "" : ", ",
                                     names[i].name);
-    if (spec->kind == PORT_KIND_TAP && !TAP_ALWAYS_NEEDS_ADMIN)
+    bool preparable = spec->kind == PORT_KIND_TAP && !TAP_ALWAYS_NEEDS_ADMIN;
+    if (preparable && interface_ioctl(spec, SIOCGIFFLAGS, &(struct ifreq){0}))
+        snprintf(other, sizeof(other),
+                 ", or, because the interface is down or has another MTU, run as root: ip link set "
+                 "%.15s mtu %u up",
+                 spec->target, mtu);
+    else if (preparable)
         snprintf(other, sizeof(other),
                  ", or prepare the interface as root: ip tuntap add %.15s mode tap multi_queue "
                  "user %u; ip link set %.15s mtu %u up",

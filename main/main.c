@@ -549,6 +549,8 @@ static int doctor(int argc, char **argv, struct config_trace *trace)
     if (config != NULL && !start_test(config, trace, err))
         snprintf(refused, sizeof(refused), "%s%s", config_trace_place(trace, err, place), err);
     enum doctor_outcome outcome = doctor_run(&files, config, trace, refused);
+    if (config != NULL)
+        resources_print_capabilities(config->nic, (uint16_t)config->mtu);
     config_free(config);
     return (int)outcome;
 }

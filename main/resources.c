@@ -7,6 +7,7 @@
 #include "cpu_claims.h"
 #include "eal_args.h"
 #include "log.h"
+#include "port_privileges.h"
 
 static void quota_check(int lcores)
 {
@@ -75,4 +76,17 @@ void resources_check_maxmemory(uint64_t maxmemory_bytes)
                     maxmemory_bytes >> 20, maxmemory_bytes == 0 ? ", no limit" : "",
                     limited ? "the cgroup's memory.max" : "the machine's memory", bytes >> 20,
                     (bytes >> 20) * 2 / 3);
+}
+
+void resources_print_capabilities(const char *nic, uint16_t mtu)
+{
+    struct port_spec spec;
+    char text[EAL_ERROR_SIZE];
+    if (nic[0] == '\0' || !port_spec_parse(nic, &spec, text))
+        return;
+    uint64_t missing = port_privileges_missing(&spec, mtu);
+    if (missing == 0)
+        return;
+    port_privileges_explain(&spec, mtu, missing, text, sizeof(text));
+    printf("The current user cannot open this port: %s.\n", text);
 }

@@ -10,3 +10,6 @@ const char *resources_claim_cpus(const char *lcores, const char *nic);
 /* Warns if maxmemory does not fit the cgroup or the machine. Does nothing if the value is the same
  * as in the previous call. */
 void resources_check_maxmemory(uint64_t maxmemory_bytes);
+/* For slotwire doctor: prints a line if this process lacks capabilities that the port needs. It is
+ * not a finding, because the service or another user may start the node. */
+void resources_print_capabilities(const char *nic, uint16_t mtu);

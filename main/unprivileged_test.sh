@@ -73,6 +73,9 @@ ip link add v0 type veth peer name v1
 
 echo "== one message names all missing capabilities"
 refused "run as root or with CAP_NET_ADMIN" "" tap:sw0
+setpriv --reuid $user --regid $user --clear-groups "$work/slotwire" doctor --nic tap:sw0 --ip 10.77.0.1/24 &> "$work/output" ||
+  true # findings about this host
+grep -q "cannot open this port: run as root or with CAP_NET_ADMIN" "$work/output" || fail "doctor names no capability"
 refused "with CAP_NET_RAW, CAP_NET_ADMIN, CAP_IPC_LOCK" "" af_packet:v0
 refused "with CAP_NET_RAW, CAP_SYS_ADMIN, CAP_IPC_LOCK" +net_admin af_xdp:v0
 
@@ -111,7 +114,7 @@ if [ $tap_needs = 0 ]; then
   echo "== a TAP that was prepared for the user needs none"
   ip tuntap add sw1 mode tap multi_queue user $user
   ip addr add 10.77.0.254/24 dev sw1
-  refused "ip link set sw1 mtu 1500 up" "" tap:sw1
+  refused "another MTU, run as root: ip link set sw1 mtu 1500 up" "" tap:sw1
   ip link set sw1 up
   start $user "" tap:sw1 --maxmemory 1000000gb
   serves
