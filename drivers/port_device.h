@@ -11,8 +11,8 @@ bool port_device_wakes(const struct port_spec *spec, const char *driver);
 /* Stores the name of the device's kernel driver in name, or "" if there is none. */
 void port_device_driver(const struct port_spec *spec, char *name, size_t size);
 #define PORT_DEVICE_GROUP_SIZE 48
-/* Stores the path of the device's VFIO group, such as "/dev/vfio/12". Returns false if the device is
- * in no IOMMU group. */
+/* Stores the path of the device's VFIO group, such as "/dev/vfio/12". Returns false if the device
+ * is in no IOMMU group. */
 bool port_device_group(const struct port_spec *spec, char group[PORT_DEVICE_GROUP_SIZE]);
 /* The queue counts of a kernel interface, from ethtool; 1 if the interface does not report them. */
 struct port_device_queues {
