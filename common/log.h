@@ -12,7 +12,13 @@
 #include <stddef.h>
 #include "slice.h"
 
-enum log_level { LOG_LEVEL_DEBUG, LOG_LEVEL_VERBOSE, LOG_LEVEL_NOTICE, LOG_LEVEL_WARNING };
+enum log_level {
+    LOG_LEVEL_DEBUG,
+    LOG_LEVEL_VERBOSE,
+    LOG_LEVEL_NOTICE,
+    LOG_LEVEL_WARNING,
+    LOG_LEVEL_NOTHING, /* a threshold only: no message has this level */
+};
 
 /* Bytes of a message, its NUL included. */
 #define LOG_TEXT_SIZE 960

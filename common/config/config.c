@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include "check.h"
+#include "compat.h"
 #include "config_table.h"
 #include "name_lookup.h"
 #include "numbers.h"
@@ -170,6 +171,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 
 static _Atomic(struct config *) published;
 static _Atomic(int) published_appendfsync;
+_Atomic(int) compat_published_level;
 
 static struct retirement retirement; /* w: the control thread */
 
@@ -184,6 +186,8 @@ void config_publish(struct config *config)
     if (config) {
         config->version = ++versions;
         atomic_store_explicit(&published_appendfsync, config->appendfsync, memory_order_release);
+        atomic_store_explicit(&compat_published_level, config->redis_compatibility,
+                              memory_order_relaxed);
     }
     struct config *before = atomic_exchange_explicit(&published, config, memory_order_acq_rel);
     if (before)
