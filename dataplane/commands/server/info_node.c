@@ -8,6 +8,7 @@
 #include "channels.h"
 #include "clock.h"
 #include "cluster_view.h"
+#include "compat.h"
 #include "defrag_status.h"
 #include "functions.h"
 #include "info.h"
@@ -35,7 +36,7 @@ void info_server(const struct worker *w, struct text *t)
     uint64_t up_s = (w->now_us - node->start_us) / 1000000;
     uname(&os);
     text_printf(t,
-                "redis_version:7.0.15\r\n"
+                "redis_version:%s\r\n"
                 "slotwire_version:" SLOTWIRE_VERSION "\r\n"
                 "redis_git_sha1:%s\r\n"
                 "redis_git_dirty:%d\r\n"
@@ -46,7 +47,7 @@ void info_server(const struct worker *w, struct text *t)
                 "monotonic_clock:TSC @ %llu ticks/us\r\n"
                 "multiplexing_api:dpdk\r\n"
                 "atomicvar_api:c11-builtin\r\n",
-                version_commit.hash, version_commit.dirty,
+                compat_version(), version_commit.hash, version_commit.dirty,
                 node->cluster != NULL ? "cluster" : "standalone", os.sysname, os.release,
                 os.machine, sizeof(void *) * 8, (unsigned long long)(clock_tsc_hz() / 1000000));
     text_printf(t,

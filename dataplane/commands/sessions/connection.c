@@ -3,12 +3,12 @@
 #include "aggregate.h"
 #include "blocking.h"
 #include "client_attr.h"
+#include "compat.h"
 #include "monitor.h"
 #include "numbers.h"
 #include "session.h"
 #include "subscribe.h"
 
-#define VERSION_COMPATIBLE "7.0.15" /* the Redis whose protocol and replies this node has */
 
 void cmd_ping(struct call *c)
 {
@@ -152,7 +152,7 @@ static void hello_reply(struct call *c)
     reply_bulk_str(r, "server");
     reply_bulk_str(r, "redis");
     reply_bulk_str(r, "version");
-    reply_bulk_str(r, VERSION_COMPATIBLE);
+    reply_bulk_str(r, compat_version());
     reply_bulk_str(r, "proto");
     reply_i64(r, r->protocol);
     reply_bulk_str(r, "id");
