@@ -9,7 +9,6 @@
 #include "session.h"
 #include "subscribe.h"
 
-
 void cmd_ping(struct call *c)
 {
     if (c->argc > 2) {
