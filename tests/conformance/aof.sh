@@ -4,5 +4,5 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 factor=1
 [ -z "${SLOTWIRE_LONG:-}" ] || factor=20
-export SLOTWIRE_EXTRA="lcores 2;appendonly yes;appendfsync always;save \"\";unixsocket aof.sock"
+export SLOTWIRE_EXTRA="lcores 2;appendonly yes;appendfsync always;save \"\";unixsocket aof.sock;${SLOTWIRE_EXTRA:-}"
 exec "$here/../lib/with_lab" 1 standalone python3 "$here/aof.py" --rounds $((2 * factor)) --kills $((10 * factor))

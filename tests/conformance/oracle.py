@@ -1,8 +1,10 @@
 """The version of the installed redis-server, which is the tests' oracle, and its known differences from Redis 7.0.
 
-slotwire replies as Redis 7.0 does. Against that version on x86-64 no row of DIFFERENCES applies, and every function here
-returns its input unchanged. Against a later version, the rows up to that version apply, and nothing else is exempt.
-The rows were checked against Redis 8.0 only, so a row may name an earlier or later release than the one that changed."""
+By default slotwire replies as Redis 7.0 does. Against that version on x86-64 no row of DIFFERENCES applies, and every
+function here returns its input unchanged. Against a later version, the rows up to that version apply, and nothing else is
+exempt. Under tests/conformance/at_7.4 the node has redis-compatibility 7.4, and a row up to 7.4 applies only if it says
+why it stays. SLOTWIRE_EXEMPT is a pattern of further rows to apply, for debugging one difference at a time.
+The rows were checked against Redis 7.4 and 8.0, so a row may name an earlier release than the one that changed."""
 import functools
 import os
 import re
@@ -24,6 +26,7 @@ class Difference(NamedTuple):
     reply: tuple = None  # a pattern of command names, and a function that removes the difference from a reply
     prepare: object = None  # a function that returns the commands to send before a command
     items: set = None  # names that single tests look up with differs()
+    stays: str = None  # why the node also differs at redis-compatibility 7.4
 
 
 def each_leaf(function, reply):
@@ -74,9 +77,11 @@ def fields(commands, *names):
 
 
 V7_2, V7_4, V8_0 = (7, 2), (7, 4), (8, 0)
+STORED = "stored formats do not depend on the level, so that Redis 7.0 can read them"
 DIFFERENCES = [
     Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
-    Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"}),
+    Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"},
+               stays="nodes of both levels must have the same digest"),
     Difference(V7_2, "Lua numbers are passed to commands in their shortest form", script=r"1e15 \*|\* 1e15"),
     Difference(V7_2, "small lists and sets are listpacks, and the number of arguments can select the encoding",
                reply=(rb"OBJECT", any_collection_encoding)),
@@ -92,9 +97,10 @@ DIFFERENCES = [
     Difference(V7_2, "redis.set_repl's error text",
                wording=(rb"set_repl\(\) requires one argument", b"set_repl() requires two arguments")),
     Difference(V7_2, "the version itself", script=r"REDIS_VERSION"),
-    Difference(V7_2, "DUMP and FUNCTION DUMP end with a later RDB version", items={"rdb_version"}),
+    Difference(V7_2, "DUMP and FUNCTION DUMP end with a later RDB version", items={"rdb_version"},
+               stays=STORED),
     Difference(V7_2, "DUMP has new types for small sets and streams, and scores in their shortest form",
-               items=fields("SADD XADD ZADD", "payload")),
+               items=fields("SADD XADD ZADD", "payload"), stays=STORED),
     Difference(V7_2, "CLUSTER MEET's error texts", wording=(rb"Invalid (base|bus) port", rb"Invalid TCP \1 port")),
     Difference(V7_2, "the error for a forbidden command",
                wording=(rb"NOPERM User \S+ has no permissions", b"NOPERM this user has no permissions")),
@@ -132,7 +138,8 @@ DIFFERENCES = [
     Difference(V7_2, "new users have the flag sanitize-payload", items={"acl:sanitize-payload"}),
     Difference(V7_2, "a woken command runs again on all its keys, not only on the one that is ready",
                items={"blocking:several keys"}),
-    Difference(V7_2, "SET with PXAT is propagated as the client wrote it", items={"effects:PXAT"}),
+    Difference(V7_2, "SET with PXAT is propagated as the client wrote it", items={"effects:PXAT"},
+               stays="the replication stream does not depend on the level"),
     Difference(V7_2, "new INFO fields", items=fields(
         "acl_access_denied_auth acl_access_denied_channel acl_access_denied_cmd acl_access_denied_key eventloop_cycles "
         "eventloop_duration_cmd_sum eventloop_duration_sum instantaneous_eventloop_cycles_per_sec "
@@ -177,7 +184,7 @@ def is_arm64():
 
 
 if is_arm64():
-    DIFFERENCES.append(Difference((7, 0), "a timeout that overflows is accepted",
+    DIFFERENCES.append(Difference((7, 0), "a timeout that overflows is accepted", stays="the node rejects it on every CPU",
                                   command=lambda w: w[0].startswith((b"BL", b"BR", b"BZ")) and b"1E400" in w))
 
 
@@ -192,10 +199,20 @@ def version():
     return found
 
 
+def level():
+    """Returns (major, minor) of the node's redis-compatibility."""
+    return V7_4 if "redis-compatibility 7.4" in os.environ.get("SLOTWIRE_EXTRA", "") else (7, 0)
+
+
+def applies(row):
+    exempt = os.environ.get("SLOTWIRE_EXEMPT")
+    return row.since <= version() and bool(row.since > level() or row.stays or exempt and re.search(exempt, row.what))
+
+
 @functools.cache
 def rules(kind):
     """Returns this field of each difference that has it and applies to the oracle."""
-    return [getattr(row, kind) for row in DIFFERENCES if row.since <= version() and getattr(row, kind)]
+    return [getattr(row, kind) for row in DIFFERENCES if applies(row) and getattr(row, kind)]
 
 
 def differs(item):
