@@ -8,21 +8,21 @@ from resp import Client, Closed
 
 
 class Stock:
-    """A redis-server 7.0 with files of its own.
+    """A redis-server with files of its own. program selects another server, such as one that with_peer provides.
 
     with Stock("10.77.0.254", 7500, "--replicaof", "10.77.0.1", "6379") as replica:
         replica.client.call("ROLE")
     """
 
-    def __init__(self, host, port, *options):
-        self.host, self.port, self.options = host, port, options
+    def __init__(self, host, port, *options, program="redis-server"):
+        self.host, self.port, self.options, self.program = host, port, options, program
         self.folder = tempfile.TemporaryDirectory()
         self.process = None
         self.client = None
 
     def start(self):
         self.process = subprocess.Popen(
-            ["redis-server", "--bind", self.host, "--port", str(self.port), "--protected-mode", "no", "--save", "",
+            [self.program, "--bind", self.host, "--port", str(self.port), "--protected-mode", "no", "--save", "",
              "--appendonly", "no", "--enable-debug-command", "yes", "--dir", self.folder.name, "--logfile", "redis.log",
              *self.options])
         for _ in range(200):
