@@ -21,6 +21,7 @@ static struct {
     bool owned;      /* fd is ours to close */
     bool poll_first; /* fd may block: ask before each write */
     _Atomic(int) level;
+    _Atomic(bool) hides_user_data;
     _Atomic(bool) queued; /* log_start() was called */
     _Atomic(uint64_t) dropped_count;
     uint64_t dropped_reported; /* w: the pumping thread */
@@ -106,6 +107,26 @@ void log_level_set(enum log_level level)
     atomic_store_explicit(&log_state.level, (int)level, memory_order_relaxed);
 }
 
+bool log_is_on(void)
+{
+    return atomic_load_explicit(&log_state.level, memory_order_relaxed) != LOG_LEVEL_NOTHING;
+}
+
+void log_hide_user_data(bool hide)
+{
+    atomic_store_explicit(&log_state.hides_user_data, hide, memory_order_relaxed);
+}
+
+bool log_hides_user_data(void)
+{
+    return atomic_load_explicit(&log_state.hides_user_data, memory_order_relaxed);
+}
+
+const char *log_user_data(const char *text)
+{
+    return log_hides_user_data() ? "(redacted)" : text;
+}
+
 static int64_t log_now_ms(void)
 {
     struct timespec now;
@@ -175,7 +196,7 @@ entry_format(struct log_entry *entry, enum log_level level, const char *format, 
 static bool dropped_report(void)
 {
     uint64_t dropped = atomic_load_explicit(&log_state.dropped_count, memory_order_relaxed);
-    if (dropped == log_state.dropped_reported)
+    if (dropped == log_state.dropped_reported || !log_is_on())
         return true;
     struct log_entry entry;
     entry_format(&entry, LOG_LEVEL_WARNING,
@@ -264,7 +285,7 @@ void log_line(enum log_level level, const char *format, ...)
 void log_raw(const char *text, size_t len)
 {
     static int waited_ms; /* whoever crashes: they share the time */
-    while (len > 0) {
+    while (len > 0 && log_is_on()) {
         ssize_t written = write(log_state.fd, text, len);
         if (written > 0) {
             text += written;

@@ -31,6 +31,13 @@ bool log_open(const char *path, enum log_level level);
  */
 void log_follow(void);
 void log_level_set(enum log_level level);
+/* Returns false with "loglevel nothing". */
+bool log_is_on(void);
+/* Applies hide-user-data-from-log. A text that may contain keys, values or command arguments must
+ * pass through log_user_data(), which returns it or "(redacted)". Any thread. */
+void log_hide_user_data(bool hide);
+bool log_hides_user_data(void);
+const char *log_user_data(const char *text);
 /* From now on all lines are queued; log_pump() writes them out. Both belong to the calling thread
  * (control), whose own lines are pumped at once. */
 void log_start(void);
@@ -46,7 +53,7 @@ void log_line(enum log_level level, const char *format, ...) __attribute__((form
 #define log_warning(...) log_line(LOG_LEVEL_WARNING, __VA_ARGS__)
 
 /* From a signal handler of a process that crashes: text as it is, at once, in front of lines that
- * still wait. Waits for a full sink, LOG_RAW_WAIT_MS in all. */
+ * still wait. Waits for a full sink, LOG_RAW_WAIT_MS in all. Writes nothing unless log_is_on(). */
 #define LOG_RAW_WAIT_MS 1000
 void log_raw(const char *text, size_t len);
 

@@ -356,7 +356,14 @@ struct ks_wait {
     struct ks_wait *next, *prev;
     struct ks_wait_queue *queue; /* NULL: in none */
     uint64_t sequence;           /* ascending within the queue */
+    bool also_gone;              /* set by the caller: deleting the key ends the wait too */
 };
+/* Returns the numbers of distinct keys that clients watch or wait for. Any thread. */
+struct ks_interest {
+    uint32_t watched, waited;
+    uint32_t waited_also_gone; /* keys with a waiter that has also_gone */
+};
+struct ks_interest ks_interest(const struct keyspace *k);
 /* [locked] False: out of memory. */
 bool ks_wait_add(struct ks *ks, const struct key *key, enum obj_type type, struct ks_wait *w);
 void ks_wait_remove(struct ks *ks, uint16_t slot, struct ks_wait *w);

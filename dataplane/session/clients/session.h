@@ -51,6 +51,9 @@ enum session_flags {
     SESSION_CACHING = 1 << 30,     /* CLIENT CACHING came before this command, or MULTI */
 };
 
+/* CLIENT CAPA REDIRECT. It is a session flag too, but does not fit into an enum. */
+#define SESSION_REDIRECTS (UINT32_C(1) << 31)
+
 #define SESSION_NO_COMMAND UINT16_MAX
 #define QUERY_LONG_BYTES (64 * 1024)
 #define SESSION_TIME_MASK ((UINT64_C(1) << 48) - 1) /* nine years of microseconds */
@@ -168,6 +171,11 @@ void session_pause(struct session *s);
 void session_hold(struct session *s);
 /* How many are held back now, on all lcores. */
 uint32_t session_paused_count(const struct node *node);
+/* Returns the numbers of clients with subscriptions and with watched keys, on all lcores. */
+struct session_totals {
+    uint32_t subscribers, watchers;
+};
+struct session_totals session_totals(const struct node *node);
 /* Set by lcore/ before the first session: puts s into the parse list, unless it is in it already
  * (SESSION_READABLE is lcore/'s mark for that). */
 extern void (*session_wake)(struct session *s);
@@ -184,6 +192,8 @@ enum client_class session_class(const struct session *s);
 void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE]);
 /* One line of CLIENT LIST / INFO, without the newline, allocated. */
 char *session_describe(const struct session *s);
+/* The same for the log: hide-user-data-from-log redacts the names of the client and its user. */
+char *session_describe_for_log(const struct session *s);
 
 /* Everything a client can set goes back to what it was when it connected (RESET). */
 void session_reset(struct session *s);
