@@ -10,7 +10,7 @@
 #define LFU_INIT 5u
 
 _Static_assert(OBJ_TYPES <= HEAD_TYPE_MASK + 1, "the type fits its bits");
-_Static_assert(ENC_HASHTABLE_TIMES < ENC_STORED_BIG, "the encoding fits its bits");
+_Static_assert(ENC_STREAM_EXTENDED < ENC_STORED_BIG, "the encoding fits its bits");
 
 static size_t varint_len(size_t value)
 {
@@ -198,7 +198,7 @@ const char *entry_encoding_name(enum obj_encoding e)
     static const char *const names[] = {
         "int",       "embstr",    "raw",      "listpack", "intset",
         "hashtable", "quicklist", "skiplist", "stream",   [ENC_LISTPACK_TIMES] = "listpackex",
-        "hashtable"};
+        "hashtable", "stream"};
     CHECK((unsigned)e < count_of(names) && names[e]);
     return names[e];
 }

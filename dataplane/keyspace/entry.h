@@ -36,6 +36,9 @@ enum obj_encoding {
      * counts them; their number makes that cheap (HEAD_COUNTED). */
     ENC_LISTPACK_TIMES = 12,
     ENC_HASHTABLE_TIMES,
+    /* A stream with idempotent producers or released entries. The keyspace asks it for its first
+     * expiry too, but does not count it. */
+    ENC_STREAM_EXTENDED,
 };
 
 static inline bool encoding_has_times(enum obj_encoding enc)

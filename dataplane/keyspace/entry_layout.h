@@ -32,7 +32,7 @@ struct entry {
 #define ENC_STORED_BIG 15u
 /* What a slot counts: keys with an expiry; hashes of which fields have one. Two heads that are the
  * same here need not be looked at further. */
-#define HEAD_COUNTED (HEAD_EXPIRY | 12u << HEAD_ENC_SHIFT)
+#define HEAD_COUNTED (HEAD_EXPIRY | HEAD_TYPE_MASK | 12u << HEAD_ENC_SHIFT)
 
 static inline uint32_t entry_head(const struct entry *e)
 {
@@ -56,7 +56,7 @@ static inline bool head_is_inline(uint32_t head)
 
 static inline bool head_has_times(uint32_t head)
 {
-    return head_type(head) != OBJ_STRING && encoding_has_times((enum obj_encoding)head_enc(head));
+    return head_type(head) == OBJ_HASH && encoding_has_times((enum obj_encoding)head_enc(head));
 }
 
 /* The parts of one entry; pointers into it. */
