@@ -39,6 +39,7 @@ spec:
               nic pci:env:PCIDEVICE_INTEL_COM_SRIOV_VFIO
               ip 192.0.2.$((10 + ${HOSTNAME##*-}))/24
               gateway 192.0.2.1
+              redis-compatibility 7.4
               lcores 2
               hugepages yes
               maxmemory 4gb

@@ -125,15 +125,35 @@ def entries_of(reply):
     return reply["s"][0] if isinstance(reply, dict) else reply[0][1]
 
 
-def check_cache():
-    """redis-py enables its cache only for servers that report Redis 7.4 or later, which slotwire does not."""
+def check_cache_refused():
+    """redis-py enables its cache only for servers that report Redis 7.4 or later."""
     try:
         with connect(protocol=3, cache_config=CacheConfig()) as cached:
             cached.get("v")
     except redis.ConnectionError as error:
         assert "supported by Redis 7.4 or later" in str(error), error
         return
-    sys.exit("redis-py keeps a cache now: docs/guide/client-caching.md says that it refuses")
+    sys.exit("redis-py keeps a cache at level 7.0: docs/guide/client-caching.md says that it refuses")
+
+
+def check_cache(writer):
+    """Repeated reads must not reach the node, and every kind of change must reach the cache."""
+    def gets():
+        return writer.info("commandstats")["cmdstat_get"]["calls"]
+
+    with connect(protocol=3, cache_config=CacheConfig()) as cached:
+        writer.set("price", "1")
+        assert cached.get("price") == "1"
+        before = gets()
+        assert [cached.get("price") for _ in range(100)] == ["1"] * 100 and gets() == before
+        changes = [(lambda: writer.incr("price"), "2"),
+                   (lambda: writer.eval("redis.call('set', KEYS[1], '3')", 1, "price"), "3"),
+                   (lambda: writer.pexpire("price", 1), None),
+                   (lambda: writer.set("price", "4"), "4"),
+                   (writer.flushall, None)]
+        for change, value in changes:
+            change()
+            wait_until(lambda: cached.get("price") == value, "the cache does not get the value %s" % value)
 
 
 with redis.Redis(HOST, PORT, **tls.redis_py()) as admin:
@@ -145,5 +165,9 @@ for version in 2, 3:
                       check_conditional_writes, check_streams):
             check(shared)
             print("ok   %s in RESP%d" % (check.__name__[6:].replace("_", " "), version), flush=True)
-check_cache()
-print("ok   no cache of its own")
+with connect() as shared:
+    shared.config_set("redis-compatibility", "7.0")
+    check_cache_refused()
+    shared.config_set("redis-compatibility", "7.4")
+    check_cache(shared)
+print("ok   client-side cache")

@@ -62,6 +62,7 @@ test_default_upgrade() {
   upgrade_from_old ""
   is_unprivileged || fail "the service runs as user $(status_field Uid)"
   [ "$(service_cli set written after)" = OK ] && [ "$(service_cli save)" = OK ] || fail "the node cannot write its files"
+  [[ $(service_cli info server) = *redis_version:7.0.* ]] || fail "the upgrade has changed redis-compatibility"
 
   say "== an upgraded installation can still add the host address after each start"
   for _ in 1 2; do
