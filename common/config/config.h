@@ -29,6 +29,8 @@ enum end_word {
     END_NOSAVE = 1 << 1,
     END_NOW = 1 << 2,
     END_FORCE = 1 << 3,
+    END_SAFE = 1 << 4,
+    END_FAILOVER = 1 << 5,
 };
 /* text: a value that config_set() has taken. */
 unsigned config_end_words(const char *text);
