@@ -7,9 +7,15 @@ fuzz_random = files('testing/fuzz_random.c')
 lzf = dependency('liblzf')
 isal = dependency('libisal')
 
-common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl]
+# For std::to_chars() in double_shortest.c. The versioned name needs no development package.
+stdcxx = declare_dependency(link_args: '-l:libstdc++.so.6')
+if not cc.has_function('_ZSt8to_charsPcS_dSt12chars_format', dependencies: stdcxx)
+  error('libstdc++.so.6 of GCC 11 or later is required')
+endif
+
+common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
-  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'glob.c', 'keyhash.c',
+  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'glob.c', 'keyhash.c',
   'log.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'version.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c',
@@ -54,7 +60,7 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
+  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
            'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',

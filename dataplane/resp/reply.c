@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "bytes_copy.h"
+#include "compat.h"
+#include "double_shortest.h"
 #include "error_counts.h"
 #include "hot.h"
 #include "metrics.h"
@@ -336,7 +338,9 @@ static void double_text(struct reply *r, const char *text, size_t len)
 void reply_double(struct reply *r, double value)
 {
     char text[DOUBLE_TEXT_SIZE];
-    double_text(r, text, format_double(text, value));
+    bool shortest = compat(COMPAT_SHORTEST_DOUBLES);
+    double_text(r, text,
+                shortest ? format_double_shortest(text, value) : format_double(text, value));
 }
 
 void reply_double_human(struct reply *r, double value)

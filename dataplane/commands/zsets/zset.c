@@ -2,6 +2,8 @@
  * members out or draws them in zset_pop.c, commands on several sets in zset_algebra.c. */
 #include "zset.h"
 #include <stdlib.h>
+#include "compat.h"
+#include "double_shortest.h"
 #include "families.h"
 #include "scan_elements.h"
 #include "zset_args.h"
@@ -242,9 +244,28 @@ void cmd_zrevrank(struct call *c)
     rank_command(c, true);
 }
 
+struct scan_target {
+    void (*each)(void *arg, const struct dict_item *item);
+    void *arg;
+};
+
+static void scan_shortest(void *arg, const struct dict_item *item)
+{
+    const struct scan_target *target = arg;
+    struct dict_item shortened = *item;
+    char text[NUMBER_TEXT_SIZE];
+    double score;
+    if (parse_double(item->value, &score))
+        shortened.value = slice_from(text, format_double_shortest(text, score));
+    target->each(target->arg, &shortened);
+}
+
+/* Redis 7.4's ZSCAN has the shortest form only for a listpack, and 17 digits for a skiplist. */
 static uint64_t zset_scan_step(const void *object, uint64_t cursor,
                                void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
+    if (compat(COMPAT_SHORTEST_DOUBLES) && zset_encoding(object) == ENC_LISTPACK)
+        return zset_scan(object, cursor, scan_shortest, &(struct scan_target){each, arg});
     return zset_scan(object, cursor, each, arg);
 }
 

@@ -1,0 +1,10 @@
+/* Doubles as Redis 7.2 and later print them: with the fewest digits that parse back to the same
+ * value. Pure. Stored formats and DEBUG DIGEST use format_double() of numbers.h at every level of
+ * redis-compatibility. */
+#pragma once
+#include <stddef.h>
+#include "numbers.h"
+
+/* Writes the text without a NUL, and returns its length. Integers up to 2^62 have all their digits.
+ * The special values are "inf", "-inf", "-0" and "nan". */
+size_t format_double_shortest(char buf[NUMBER_TEXT_SIZE], double value);
