@@ -1,5 +1,6 @@
 #include "debug_tests.h"
 #include <stdatomic.h>
+#include "compat.h"
 #include "hash.h"
 #include "numbers.h"
 #include "set.h"
@@ -53,11 +54,16 @@ static void protocol_push(struct reply *r)
         reply_error(r, "ERR RESP2 is not supported by this command");
         return;
     }
+    /* A push is not a reply, so the command needs one as well. */
+    static const char text[] = "Some real reply following the push reply";
+    bool reply_first = compat(COMPAT_PUSH_AFTER_REPLY);
+    if (reply_first)
+        reply_bulk_str(r, text);
     reply_push(r, 2);
     reply_bulk_str(r, "server-cpu-usage");
     reply_i64(r, 42);
-    /* A push is nobody's answer. */
-    reply_bulk_str(r, "Some real reply following the push reply");
+    if (!reply_first)
+        reply_bulk_str(r, text);
 }
 
 static void protocol_string(struct reply *r)
