@@ -65,6 +65,7 @@ lab_tests = {
   'path_mtu': [files('lab/path_mtu.sh')],
   'vlan': [files('lab/vlan.sh')],
   'waitaof': [files('lab/waitaof.sh')],
+  'levels': [files('lab/levels.sh')],
   'nics': [files('lab/nics.sh')],
 }
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',
