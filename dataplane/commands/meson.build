@@ -62,8 +62,8 @@ command_tests = {
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
-  'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_memory',
-    'script_time', 'script_undo', 'short_script'],
+  'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_level',
+    'script_memory', 'script_time', 'script_undo', 'short_script'],
   'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_attrs', 'pubsub', 'maint_notifications', 'tracking', 'transactions'],
 }
 foreach room, names : command_tests

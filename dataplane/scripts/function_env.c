@@ -3,6 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 #include "function_register.h"
+#include "redis_api.h"
 #include "registry.h"
 #include "sandbox.h"
 #include "script_run.h"
@@ -39,23 +40,21 @@ static void copy_except(lua_State *L, int from, const char *const *names)
     }
 }
 
-/* Pushes the real "redis" table of EVAL scripts, then the copy that running functions see. */
-static void push_redis(lua_State *L)
+/* Pushes the copy of EVAL's table, at index from, that running functions see. */
+static void push_api_to_run(lua_State *L, int from, enum api_table table)
 {
     static const char *const eval[] = {"breakpoint", "debug", "replicate_commands", NULL};
-    lua_getglobal(L, "redis");
-    unwrap_proxy(L);
     lua_newtable(L);
-    copy_except(L, lua_gettop(L) - 1, eval);
+    copy_except(L, from, eval);
+    redis_api_add_versions(L, table);
     sandbox_protect(L);
 }
 
-/* Pushes the "redis" table that a loading library sees. from is the index of EVAL's table. */
-static void push_redis_to_load(lua_State *L, int from)
+/* Pushes the table that a loading library sees. from is the index of EVAL's table. */
+static void push_api_to_load(lua_State *L, int from, enum api_table table)
 {
-    static const char *const names[] = {
-        "log",         "LOG_DEBUG",     "LOG_VERBOSE",       "LOG_NOTICE",
-        "LOG_WARNING", "REDIS_VERSION", "REDIS_VERSION_NUM", NULL};
+    static const char *const names[] = {"log",        "LOG_DEBUG",   "LOG_VERBOSE",
+                                        "LOG_NOTICE", "LOG_WARNING", NULL};
     lua_newtable(L);
     for (const char *const *name = names; *name; name++) {
         lua_getfield(L, from, *name);
@@ -63,8 +62,24 @@ static void push_redis_to_load(lua_State *L, int from)
     }
     lua_pushcfunction(L, function_register);
     lua_setfield(L, -2, "register_function");
+    redis_api_add_versions(L, table);
     sandbox_refuse_unknown(L);
     sandbox_protect(L);
+}
+
+/* Sets "redis" or "server" in the globals of running functions and of loading libraries, which are
+ * at these indexes. */
+static void api_set(lua_State *L, enum api_table table, int running, int loading)
+{
+    const char *name = redis_api_name(table);
+    lua_getglobal(L, name);
+    unwrap_proxy(L);
+    int from = lua_gettop(L);
+    push_api_to_run(L, from, table);
+    lua_setfield(L, running, name);
+    push_api_to_load(L, from, table);
+    lua_setfield(L, loading, name);
+    lua_pop(L, 1);
 }
 
 /* The environment's __index. Upvalues: the globals of running functions, and of loading
@@ -79,25 +94,23 @@ static int look_up(lua_State *L)
 
 static void make(lua_State *L)
 {
-    static const char *const own[] = {"KEYS", "ARGV", "redis", "_G", "__redis__err__handler", NULL};
-    int base = lua_gettop(L);
+    static const char *const own[] = {"KEYS", "ARGV", "_G", "__redis__err__handler", NULL};
+    int base = lua_gettop(L), eval = base + 1, loading = base + 2, running = base + 3;
     lua_pushvalue(L, LUA_GLOBALSINDEX);
     unwrap_proxy(L);
-    push_redis(L);   /* base + 2: EVAL's "redis"; base + 3: the copy */
-    lua_newtable(L); /* base + 4 */
-    copy_except(L, base + 1, own);
-    lua_pushvalue(L, base + 3);
-    lua_setfield(L, -2, "redis");
+    lua_newtable(L);
+    lua_newtable(L);
+    copy_except(L, eval, own);
+    api_set(L, API_REDIS, running, loading);
+    api_set(L, API_SERVER, running, loading);
     sandbox_refuse_unknown(L);
+    lua_pushvalue(L, running);
+    sandbox_protect(L); /* the environment */
     lua_pushvalue(L, -1);
-    sandbox_protect(L); /* base + 5: the environment */
-    lua_pushvalue(L, -1);
-    lua_setfield(L, base + 4, "_G");
+    lua_setfield(L, running, "_G");
     lua_getmetatable(L, -1);
-    lua_pushvalue(L, base + 4);
-    lua_createtable(L, 0, 1);
-    push_redis_to_load(L, base + 2);
-    lua_setfield(L, -2, "redis");
+    lua_pushvalue(L, running);
+    lua_pushvalue(L, loading);
     lua_pushcclosure(L, look_up, 2);
     lua_setfield(L, -2, "__index");
     lua_pop(L, 1);

@@ -2,8 +2,11 @@
 #include <lauxlib.h>
 #include <stdio.h>
 #include <string.h>
+#include "clock.h"
+#include "compat.h"
 #include "log.h"
 #include "lua_values.h"
+#include "registry.h"
 #include "sandbox.h"
 #include "script_call.h"
 #include "script_pace.h"
@@ -106,7 +109,8 @@ static int api_set_repl(lua_State *L)
 {
     struct script_run *run = run_of(L, "redis.set_repl");
     if (lua_gettop(L) != 1)
-        return raise(L, "redis.set_repl() requires two arguments.");
+        return raise(L, compat(COMPAT_SCRIPT_ERRORS) ? "redis.set_repl() requires one argument."
+                                                     : "redis.set_repl() requires two arguments.");
     int flags = (int)lua_tonumber(L, 1);
     if (flags & ~(REPL_AOF | REPL_REPLICA))
         return raise(L, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or "
@@ -125,7 +129,8 @@ static int api_log(lua_State *L)
         return raise(L, "First argument must be a number (log level).");
     int level = (int)lua_tonumber(L, 1);
     if (level < 0 || level > 3)
-        return raise(L, "Invalid debug level.");
+        return raise(L,
+                     compat(COMPAT_SCRIPT_ERRORS) ? "Invalid log level." : "Invalid debug level.");
     luaL_Buffer text;
     luaL_buffinit(L, &text);
     for (int i = 2; i <= count; i++) {
@@ -165,7 +170,72 @@ static int api_nothing(lua_State *L)
     return 0;
 }
 
-void redis_api_open(lua_State *L)
+/* Redis returns the process's CPU time, which here would include every polling lcore. Scripts use
+ * it to measure their own duration, so this is the monotonic clock. */
+static int os_clock(lua_State *L)
+{
+    lua_pushnumber(L, (lua_Number)clock_now_us() / 1e6);
+    return 1;
+}
+
+/* ---- the tables "redis" and "server" ---- */
+
+/* Its address is the registry key of the set of real tables that have the version. */
+static char versioned;
+
+static void version_set(lua_State *L)
+{
+    lua_pushstring(L, compat_version());
+    lua_setfield(L, -2, "REDIS_VERSION");
+    lua_pushinteger(L, compat_version_number());
+    lua_setfield(L, -2, "REDIS_VERSION_NUM");
+}
+
+void redis_api_add_versions(lua_State *L, enum api_table table)
+{
+    version_set(L);
+    if (table == API_SERVER) { /* the first Valkey release that has the name "server" */
+        lua_pushliteral(L, "slotwire");
+        lua_setfield(L, -2, "SERVER_NAME");
+        lua_pushliteral(L, "7.2.5");
+        lua_setfield(L, -2, "VALKEY_VERSION");
+        lua_pushinteger(L, 0x070205);
+        lua_setfield(L, -2, "VALKEY_VERSION_NUM");
+    }
+    registry_get(L, &versioned);
+    lua_pushvalue(L, -2);
+    lua_pushboolean(L, true);
+    lua_rawset(L, -3);
+    lua_pop(L, 1);
+}
+
+static int versions_update(lua_State *L)
+{
+    registry_get(L, &versioned);
+    for (lua_pushnil(L); lua_next(L, -2) != 0;) {
+        lua_pop(L, 1);
+        version_set(L);
+    }
+    return 0;
+}
+
+void redis_api_follow_level(struct script_state *state)
+{
+    bool reports_7_4 = compat(COMPAT_VERSION);
+    state->unlimited = true;
+    if (lua_cpcall(state->L, versions_update, NULL) == 0)
+        state->reports_7_4 = reports_7_4;
+    else
+        lua_pop(state->L, 1); /* out of memory: the next run tries again */
+    state->unlimited = false;
+}
+
+const char *redis_api_name(enum api_table table)
+{
+    return table == API_SERVER ? "server" : "redis";
+}
+
+static void api_table_open(lua_State *L, enum api_table table)
 {
     static const luaL_Reg functions[] = {
         {"call", api_call},
@@ -195,7 +265,6 @@ void redis_api_open(lua_State *L)
         {"REPL_SLAVE", REPL_REPLICA},
         {"REPL_REPLICA", REPL_REPLICA},
         {"REPL_ALL", REPL_AOF | REPL_REPLICA},
-        {"REDIS_VERSION_NUM", 0x0007000f},
     };
     lua_newtable(L);
     for (const luaL_Reg *f = functions; f->name; f++) {
@@ -206,8 +275,21 @@ void redis_api_open(lua_State *L)
         lua_pushinteger(L, numbers[i].value);
         lua_setfield(L, -2, numbers[i].name);
     }
-    lua_pushliteral(L, "7.0.15");
-    lua_setfield(L, -2, "REDIS_VERSION");
+    redis_api_add_versions(L, table);
     sandbox_protect(L);
-    sandbox_set_global(L, "redis");
+    sandbox_set_global(L, redis_api_name(table));
+}
+
+void redis_api_open(lua_State *L)
+{
+    script_state_of(L)->reports_7_4 = compat(COMPAT_VERSION);
+    lua_newtable(L);
+    registry_set(L, &versioned);
+    api_table_open(L, API_REDIS);
+    api_table_open(L, API_SERVER);
+    lua_createtable(L, 0, 1);
+    lua_pushcfunction(L, os_clock);
+    lua_setfield(L, -2, "clock");
+    sandbox_protect(L);
+    sandbox_set_global(L, "os");
 }

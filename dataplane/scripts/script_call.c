@@ -8,7 +8,9 @@
 #include "admit.h"
 #include "claim.h"
 #include "clock.h"
+#include "compat.h"
 #include "cut.h"
+#include "double_shortest.h"
 #include "exec_worker.h"
 #include "handler.h"
 #include "lua_layout.h"
@@ -75,14 +77,18 @@ static bool reject(struct script_run *run, lua_State *L, const struct command *c
 
 /* ---- arguments ---- */
 
-/* Formats a number as "%.17g" does, and returns the length. Integers, the usual case, avoid
- * snprintf(), which takes longer than most commands. Zero may have a sign, which is printed. */
-static size_t number_format(char text[NUMBER_TEXT_SIZE], lua_Number number)
+/* Formats a number as "%.17g" does or in its shortest form, and returns the length. Integers, the
+ * usual case, avoid snprintf(), which takes longer than most commands. Only Redis 6 and earlier
+ * replicate scripts, so a replicated script has 17 digits at every level. */
+static size_t number_format(lua_State *L, char text[NUMBER_TEXT_SIZE], lua_Number number)
 {
     if (fabs(number) < 1e17 && number == (lua_Number)(int64_t)number &&
         (number != 0 || !signbit(number)))
         return format_i64(text, (int64_t)number);
-    return (size_t)snprintf(text, NUMBER_TEXT_SIZE, "%.17g", number);
+    if (!compat(COMPAT_SCRIPT_NUMBERS) || isnan(number) ||
+        call_is_applied(script_state_of(L)->running->call))
+        return (size_t)snprintf(text, NUMBER_TEXT_SIZE, "%.17g", number);
+    return format_double_shortest(text, number == 0 ? 0 : number); /* Redis 7.4 passes -0 as 0 */
 }
 
 /* Reads the argument at that stack index, converting a number to a string in place, with full
@@ -91,7 +97,7 @@ static bool argument(lua_State *L, int at, struct slice *out)
 {
     if (likely_false(layout_at(L, at)->type == LUA_TNUMBER)) {
         char text[NUMBER_TEXT_SIZE];
-        lua_pushlstring(L, text, number_format(text, lua_tonumber(L, at)));
+        lua_pushlstring(L, text, number_format(L, text, lua_tonumber(L, at)));
         lua_replace(L, at);
     }
     const struct layout_string *string = layout_string_at(L, at);
@@ -124,6 +130,12 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
     return texts[permit];
 }
 
+/* Returns true for the commands that Redis 7.0 forbids in scripts only because they can block. */
+static bool may_wait(const struct command *command)
+{
+    return command->flags & CMD_BLOCKING || strcmp(command->full_name, "wait") == 0;
+}
+
 /* Returns Redis's error if a script may not call this command, or NULL. */
 static const char *refusal(const struct script_run *run, const struct command *command,
                            const struct slice *argv, uint32_t argc)
@@ -132,7 +144,8 @@ static const char *refusal(const struct script_run *run, const struct command *c
         return "ERR Unknown Redis command called from script";
     if (!command_arity_fits(command, argc))
         return "ERR Wrong number of args calling Redis command from script";
-    if (command->flags & CMD_NOSCRIPT)
+    if (likely_false(command->flags & CMD_NOSCRIPT) &&
+        !(compat(COMPAT_SCRIPT_BLOCKING) && may_wait(command)))
         return "ERR This Redis command is not allowed from script";
     if (!(command->flags & CMD_STALE) && admit_is_stale(run->call))
         return "ERR Can not execute the command on a stale replica";
@@ -193,6 +206,28 @@ static bool slot_has_moved(const struct script_run *run, const struct call *call
            !redirect_owns(call, call->keys[0].slot, false);
 }
 
+/* Returns a script's error for this error of redirect_check(). The text may be on L's stack. */
+static const char *redirect_refusal(lua_State *L, const struct call *call, const char *redirect)
+{
+    static const struct {
+        const char *prefix, *format;
+    } precise[] = {
+        {"CROSSSLOT", "ERR Command '%s' in script attempted to access keys that don't hash to the "
+                      "same slot"},
+        {"TRYAGAIN", "ERR Unable to execute command '%s' in script because undeclared keys were "
+                     "accessed during rehashing of the slot"},
+        {"CLUSTERDOWN Hash slot", "ERR Script attempted to access a slot not served"},
+        {"CLUSTERDOWN The cluster is down and", "ERR Script attempted to execute a write command "
+                                                "while the cluster is down and readonly"},
+    };
+    for (size_t i = 0; i < count_of(precise) && compat(COMPAT_SCRIPT_ERRORS); i++)
+        if (strncmp(redirect, precise[i].prefix, strlen(precise[i].prefix)) == 0)
+            return lua_pushfstring(L, precise[i].format, call->command->full_name);
+    return strncmp(redirect, "CLUSTERDOWN", 11) == 0
+               ? "ERR Script attempted to execute a command while the cluster is down"
+               : "ERR Script attempted to access a non local key in a cluster node";
+}
+
 /* In cluster mode, returns an error unless this node serves all keys of the call; otherwise
  * NULL. */
 static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct call *call)
@@ -207,9 +242,7 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
         return crosses_slots(run, call)
                    ? "ERR Script attempted to access keys that do not hash to the same slot"
                    : NULL;
-    return strncmp(text, "CLUSTERDOWN", 11) == 0
-               ? "ERR Script attempted to execute a command while the cluster is down"
-               : "ERR Script attempted to access a non local key in a cluster node";
+    return redirect_refusal(L, call, text);
 }
 
 static bool is_declared(const struct call *c, const struct key *key)

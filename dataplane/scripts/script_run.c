@@ -1,6 +1,7 @@
 #include "script_run.h"
 #include <lauxlib.h>
 #include <stdlib.h>
+#include "compat.h"
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
@@ -9,8 +10,10 @@
 #include "monitor_line.h"
 #include "protected_calls.h"
 #include "redirect.h"
+#include "redis_api.h"
 #include "registry.h"
 #include "script_pace.h"
+#include "script_time.h"
 #include "script_yield.h"
 #include "script_undo.h"
 
@@ -168,6 +171,8 @@ void script_run_hold(struct script_run *run)
 
 bool script_run_begin(struct script_run *run)
 {
+    if (likely_false(run->state->reports_7_4 != compat(COMPAT_VERSION)))
+        redis_api_follow_level(run->state);
     run->thread = thread_take(run->state);
     if (likely_false(!run->thread)) {
         script_state_collect(run->state, run->call);
@@ -175,6 +180,14 @@ bool script_run_begin(struct script_run *run)
     }
     run->state->running = run;
     return true;
+}
+
+int64_t script_frozen_time_us(const struct call *c, int64_t now_us)
+{
+    struct script_run *run = c->worker->scripts->running;
+    if (run->time_us == 0)
+        run->time_us = now_us;
+    return run->time_us;
 }
 
 /* Changes in Lua memory are reported to INFO once they add up to this size. */

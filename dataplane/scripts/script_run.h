@@ -53,6 +53,7 @@ struct script_run {
     bool waits;            /* the restart claims only its keys, not the whole keyspace */
     uint8_t end;           /* enum script_end */
     uint32_t steps;        /* not yet passed to call_pace(); under locks, the total so far */
+    int64_t time_us;       /* script_time.h; 0 until the script calls TIME */
     struct reply reply;    /* receives the reply of each redis.call() */
     struct outbuf own_out; /* its buffer, if another run has borrowed the state's */
     struct lua_result result;

@@ -27,7 +27,7 @@ BODIES = [
     "return type(redis.breakpoint)", "return type(redis.register_function)", "return redis.sha1hex('')",
     "redis.setresp(3) return redis.call('HGETALL', 'none')", "return _G.KEYS", "_G.x = 1", "return loadstring('return nope')()",
     "return tostring(pcall(redis.call, 'nope'))", "return redis.call('FCALL', 'f', 0)", "return #cjson.encode({1})",
-    "local t = {} for k in pairs(_G) do t[#t + 1] = k end table.sort(t) return t",
+    "local t = {} for k in pairs(_G) do if k ~= 'os' and k ~= 'server' then t[#t + 1] = k end end table.sort(t) return t",
     "local t = {} for k in pairs(redis) do t[#t + 1] = k end table.sort(t) return t",
 ]
 # Library code that runs at load time, when most of the API is unavailable.

@@ -16,7 +16,8 @@ FAMILIES = ["string", "generic", "expiry", "bits", "hash", "list", "set", "zset"
 # Blocking commands, which never block inside a script.
 BLOCKING = [[b"BLPOP", b"k1", b"k2", b"0"], [b"BRPOP", b"k3", b"1"], [b"BLMOVE", b"k1", b"k3", b"LEFT", b"RIGHT", b"0"], [b"BRPOPLPUSH", b"k2", b"k1", b"0"],
             [b"BLMPOP", b"0", b"1", b"k2", b"LEFT"], [b"BZPOPMIN", b"k4", b"0"], [b"BZPOPMAX", b"k5", b"k1", b"0"], [b"BZMPOP", b"0", b"1", b"k6", b"MIN"],
-            [b"XREAD", b"BLOCK", b"0", b"STREAMS", b"k7", b"$"], [b"BLPOP", b"k1", b"-1"], [b"BLPOP", b"k1", b"x"]]
+            [b"XREAD", b"BLOCK", b"0", b"STREAMS", b"k7", b"$"], [b"BLPOP", b"k1", b"-1"], [b"BLPOP", b"k1", b"x"],
+            [b"WAIT", b"1", b"0"]]
 ADDRESS = re.compile(rb"0x[0-9a-f]{6,}")
 
 
@@ -207,7 +208,7 @@ class Statements(Values):
                  "return loadstring('x = 1')()", "return loadstring('return (')", "return loadstring('return KEYS')()", "function f() end", "local function f() return f end",
                  "return redis.nope", "return redis.nope()", "return _G.redis.call('PING')", "return math.x", "math.pi = 3", "return ('x'):nope()", "return nope.nope",
                  "return #nil", "return {} + 1", "return {} < {}", "return 1 .. {}", "local a a()", "return redis()", "for i in 1 do end", "return unpack({}, 1, 1e8)",
-                 "local t = {} t[nil] = 1", "table.insert(_G, 1)", "table.insert(KEYS, 'a') return KEYS", "return type(debug)", "return print", "return os",
+                 "local t = {} t[nil] = 1", "table.insert(_G, 1)", "table.insert(KEYS, 'a') return KEYS", "return type(debug)", "return print", "return io",
                  "return next(_G) ~= nil", "return select('#', redis.log(0, 'a'))", "return ...", "return collectgarbage('count') > 0", "return type(__redis__err__handler)",
                  "return coroutine.wrap(function() return redis.call('PING') end)()", "return coroutine.wrap(function() redis.call('nope') end)()",
                  "return coroutine.resume(coroutine.create(function() error({err = 'X a'}) end))", "coroutine.yield(1)", "return (", "return 1 1", "goto x", "\x1bLua"]

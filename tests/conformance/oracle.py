@@ -24,6 +24,7 @@ class Difference(NamedTuple):
     script: str = None  # a pattern: the generators omit scripts that match it
     wording: tuple = None  # a pattern in the oracle's replies, and its text in Redis 7.0
     reply: tuple = None  # a pattern of command names, and a function that removes the difference from a reply
+    their_reply: tuple = None  # the same, with a function of both replies that returns the oracle's without the difference
     prepare: object = None  # a function that returns the commands to send before a command
     items: set = None  # names that single tests look up with differs()
     stays: str = None  # why the node also differs at redis-compatibility 7.4
@@ -42,6 +43,23 @@ def doubles_as(form):
             return form % float(leaf)
         return float(form % leaf) if isinstance(leaf, float) else leaf
     return functools.partial(each_leaf, convert)
+
+
+def significant_digits(text):
+    """Returns the digits of a number without its sign, exponent and outer zeros; or b"" if text is not a number."""
+    match = re.fullmatch(rb"-?(\d+)\.?(\d*)(e[-+]\d+)?", text) if type(text) is bytes else None
+    return (match[1] + match[2]).strip(b"0") if match else b""
+
+
+def with_our_shortest(ours, theirs):
+    """Returns theirs with our text for each double of 16 or 17 digits, if ours is the same value in its shortest form."""
+    shortest = {}
+
+    def note(leaf):
+        if significant_digits(leaf) and significant_digits(leaf) == significant_digits(repr(float(leaf)).encode()):
+            shortest[float(leaf)] = leaf
+    each_leaf(note, ours)
+    return each_leaf(lambda leaf: shortest.get(float(leaf), leaf) if len(significant_digits(leaf)) > 15 else leaf, theirs)
 
 
 def without_fields(*names):
@@ -80,6 +98,8 @@ V7_2, V7_4, V8_0 = (7, 2), (7, 4), (8, 0)
 STORED = "stored formats do not depend on the level, so that Redis 7.0 can read them"
 DIFFERENCES = [
     Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
+    Difference(V7_2, "doubles are printed by Grisu2", their_reply=(rb"B?Z.*|EVAL", with_our_shortest),
+               stays="Grisu2 sometimes misses the shortest or the closest digits; the values are equal"),
     Difference(V7_2, "DEBUG DIGEST hashes the shortest form of scores", items={"digest:zset"},
                stays="nodes of both levels must have the same digest"),
     Difference(V7_2, "Lua numbers are passed to commands in their shortest form", script=r"1e15 \*|\* 1e15"),
@@ -94,6 +114,8 @@ DIFFERENCES = [
         rb"Unbalanced 'xread(group)?' list of streams: for each stream key an ID[^.]* must",
         b"Unbalanced XREAD list of streams: for each stream key an ID or '$' must")),
     Difference(V7_2, "scripts may call blocking commands", items={"scripts:blocking"}),
+    Difference(V7_2, "a script's uncaught error keeps its line breaks", script=r"\\01[03]|(error|assert)\(.*ARGV",
+               stays="a bug of Redis 7.4.7, which corrupts the protocol"),
     Difference(V7_2, "redis.set_repl's error text",
                wording=(rb"set_repl\(\) requires one argument", b"set_repl() requires two arguments")),
     Difference(V7_2, "the version itself", script=r"REDIS_VERSION"),
@@ -145,7 +167,7 @@ DIFFERENCES = [
         "eventloop_duration_cmd_sum eventloop_duration_sum instantaneous_eventloop_cycles_per_sec "
         "instantaneous_eventloop_duration_usec listener0 total_blocking_keys total_blocking_keys_on_nokey", "info")),
     Difference(V7_2, "new directives", items=fields("cluster-announce-human-nodename", "directive")),
-    Difference(V7_4, "scripts have the os library", script=r"return os\b|pairs\(_G\)"),
+    Difference(V7_4, "redis.log's error text", wording=(rb"Invalid log level", b"Invalid debug level")),
     Difference(V7_4, "a list element that exceeds a listpack's limit is stored as it is", items={"plain list nodes"}),
     Difference(V7_4, "new INFO fields", items=fields(
         "allocator_muzzy client_output_buffer_limit_disconnections client_query_buffer_limit_disconnections "
@@ -165,7 +187,6 @@ DIFFERENCES = [
     Difference(V8_0, "coordinates have their shortest form", reply=(rb"GEO.*", doubles_as(b"%.17f"))),
     Difference(V8_0, "score ranges are parsed by fast_float, which rejects leading spaces and hexadecimal numbers",
                command=lambda w: w[0].startswith(b"Z") and b" 1" in w, script=r"ZREMRANGEBYSCORE.*ARGV"),
-    Difference(V8_0, "redis.log's error text", wording=(rb"Invalid log level", b"Invalid debug level")),
     Difference(V8_0, "redis.acl_check_cmd checks the command's arity", script=r"acl_check_cmd"),
     Difference(V8_0, "corrected key specifications",
                items=fields("sinterstore georadius georadiusbymember xread xreadgroup", "key specifications")),
@@ -253,6 +274,9 @@ def comparable(name, ours, theirs):
     for names, convert in rules("reply"):
         if re.fullmatch(names, name):
             ours, theirs = convert(ours), convert(theirs)
+    for names, convert in rules("their_reply"):
+        if re.fullmatch(names, name) and repr(ours) != repr(theirs):
+            theirs = convert(ours, theirs)
     return ours, theirs
 
 

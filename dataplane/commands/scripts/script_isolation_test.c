@@ -98,6 +98,8 @@ static void test_shared_tables_stay_read_only(void **state)
 {
     static const char *const tables[] = {"_G",
                                          "redis",
+                                         "server",
+                                         "os",
                                          "string",
                                          "table",
                                          "math",

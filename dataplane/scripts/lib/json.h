@@ -17,7 +17,11 @@ struct json_settings {
     int encode_invalid, decode_invalid; /* enum json_invalid */
     int precision;                      /* significant digits */
     int keep_buffer;                    /* accepted, but has no effect */
+    int mark_arrays;                    /* decoded arrays get a metatable with JSON_ARRAY_MARK */
 };
+
+/* A table whose metatable has this field is encoded as an array, even if it is empty. */
+#define JSON_ARRAY_MARK "__is_cjson_array"
 
 /* Replaces the value on top of the stack with its JSON text. */
 void json_encode(lua_State *L, const struct json_settings *settings);

@@ -45,6 +45,7 @@ struct decoder {
      * value. */
     struct script_buffer levels;
     int depth;
+    int array_metatable; /* its stack index, or 0 if arrays get none */
 };
 
 /* ---- tokens ---- */
@@ -266,6 +267,10 @@ static bool open_table(struct decoder *d)
         luaL_error(d->L, "Found too many nested data structures (%d) at character %d", d->depth,
                    (int)(d->at - d->text));
     lua_newtable(d->L);
+    if (d->array_metatable && !object) {
+        lua_pushvalue(d->L, d->array_metatable);
+        lua_setmetatable(d->L, -2);
+    }
     next_token(d);
     if (d->token == (object ? OBJECT_END : ARRAY_END)) {
         d->depth--;
@@ -337,6 +342,12 @@ void json_decode(lua_State *L, const struct json_settings *settings, const char 
     int bottom = lua_gettop(L);
     script_buffer_open(&d.unescaped, L);
     script_buffer_open(&d.levels, L);
+    if (settings->mark_arrays) { /* a new metatable for each call, so that scripts share none */
+        lua_createtable(L, 0, 1);
+        lua_pushboolean(L, true);
+        lua_setfield(L, -2, JSON_ARRAY_MARK);
+        d.array_metatable = lua_gettop(L);
+    }
     next_token(&d);
     do {
         script_pace(L, 3);

@@ -12,8 +12,8 @@ enum { ELEMENT_STEPS = 3 };
 /* A table that is being encoded. The Lua stack holds the table, the current key if it is an object,
  * and the last value. */
 struct level {
-    int next, length; /* of an array; length is 0 for an object */
-    bool begun;
+    int next, length; /* of an array */
+    bool object, begun;
 };
 
 struct encoder {
@@ -119,17 +119,29 @@ static int array_length(struct encoder *e)
     return highest > 0 ? highest : 0;
 }
 
+/* Returns true if the metatable of the table on top of the stack marks it as an array. */
+static bool is_marked_array(lua_State *L)
+{
+    if (!luaL_getmetafield(L, -1, JSON_ARRAY_MARK))
+        return false;
+    bool marked = lua_toboolean(L, -1);
+    lua_pop(L, 1);
+    return marked;
+}
+
 /* Starts encoding the table on top of the stack. Pushes nil as a placeholder for the last value. */
 static void open_table(struct encoder *e)
 {
     if (++e->depth > e->settings->encode_max_depth || !lua_checkstack(e->L, 3))
         luaL_error(e->L, "Cannot serialise, excessive nesting (%d)", e->depth);
-    struct level level = {.next = 1, .length = array_length(e)};
+    bool marked = is_marked_array(e->L);
+    int length = marked ? (int)lua_objlen(e->L, -1) : array_length(e);
+    struct level level = {.next = 1, .length = length, .object = !marked && length == 0};
     memcpy(script_buffer_end(&e->levels, sizeof level), &level, sizeof level);
     e->levels.length += sizeof level;
-    script_buffer_add_byte(&e->out, level.length > 0 ? '[' : '{');
+    script_buffer_add_byte(&e->out, level.object ? '{' : '[');
     lua_pushnil(e->L);
-    if (level.length == 0)
+    if (level.object)
         lua_pushnil(e->L);
 }
 
@@ -180,7 +192,7 @@ static void add_key(struct encoder *e)
 static bool next_element(struct encoder *e, struct level *level)
 {
     lua_pop(e->L, 1);
-    bool object = level->length == 0;
+    bool object = level->object;
     if (object ? !lua_next(e->L, -2) : level->next > level->length) {
         script_buffer_add_byte(&e->out, object ? '}' : ']');
         return false;

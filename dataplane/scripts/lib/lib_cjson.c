@@ -114,6 +114,12 @@ static int cjson_decode_invalid_numbers(lua_State *L)
     return 1;
 }
 
+static int cjson_decode_array_with_array_mt(lua_State *L)
+{
+    set_choice(L, 1, &check_count(L, 1)->mark_arrays, off_on);
+    return 1;
+}
+
 /* Also serves as cjson.new(), which creates a copy of the library with its own settings. */
 int lib_cjson_open(lua_State *L)
 {
@@ -127,6 +133,7 @@ int lib_cjson_open(lua_State *L)
         {"encode_keep_buffer", cjson_encode_keep_buffer},
         {"encode_invalid_numbers", cjson_encode_invalid_numbers},
         {"decode_invalid_numbers", cjson_decode_invalid_numbers},
+        {"decode_array_with_array_mt", cjson_decode_array_with_array_mt},
         {"new", lib_cjson_open},
         {NULL, NULL},
     };
