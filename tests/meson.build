@@ -195,6 +195,16 @@ endforeach
 test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
   files('conformance/lua_libraries.py'), '10.77.0.1:6379'], suite: 'conformance', env: tests_env,
   timeout: 300, depends: slotwire)
+# The node at redis-compatibility 7.4, against Redis 7.4.
+at_7_4 = {
+  'doubles': [files('conformance/doubles.sh')],
+  'functions': [files('conformance/functions.sh')],
+  'tracking': [files('conformance/tracking.sh'), 'standalone'],
+}
+foreach name, args : at_7_4
+  test('conformance/7.4_' + name, files('conformance/at_7.4'), args: args, suite: 'conformance', env: tests_env,
+    timeout: 900, depends: slotwire)
+endforeach
 test('conformance/combination', files('combination/run.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: [slotwire, failing_allocator], priority: 10)
 test('conformance/config_file', files('conformance/config_file.sh'), args: slotwire, suite: 'conformance',
@@ -245,6 +255,8 @@ foreach name, args : applications
 endforeach
 test('interop/tls', files('interop/tls.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
 test('interop/redis_py', files('interop/redis_py.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
+test('interop/valkey_benchmark', files('interop/valkey_benchmark.sh'), suite: 'interop', env: tests_env,
+  timeout: 400, depends: slotwire)
 test('interop/cluster_types', files('interop/cluster_types.sh'), suite: 'interop', env: tests_env,
   timeout: 300, depends: slotwire)
 test('interop/client_cache', files('interop/client_cache.sh'), suite: 'interop', env: tests_env,
