@@ -6,6 +6,8 @@ static const enum metric_id rate_metric[RATES] = {
     [RATE_OUTPUT_BYTES] = METRIC_net_output_bytes,
     [RATE_REPL_INPUT_BYTES] = METRIC_net_repl_input_bytes,
     [RATE_REPL_OUTPUT_BYTES] = METRIC_net_repl_output_bytes,
+    [RATE_BUSY_LOOPS] = METRIC_lcore_busy_loops,
+    [RATE_BUSY_CYCLES] = METRIC_lcore_busy_cycles,
 };
 
 /* w: the control thread. */

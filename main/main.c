@@ -474,6 +474,8 @@ static int process_run(struct config *config, const char *path, struct config_tr
     process_pidfile_remove();
     if (status == EXIT_SUCCESS)
         log_notice("slotwire is now ready to exit, bye bye...");
+    else if (!log_is_on())
+        (void)fail("exiting after an error. With a loglevel other than 'nothing', the log shows it");
     log_close();
     return status;
 }

@@ -102,6 +102,7 @@ static void selector_drop(struct rules_selector *selector)
     selector_drop_keys(selector);
     selector_drop_channels(selector);
     selector_drop_first_args(selector);
+    free(selector->given);
 }
 
 static struct rules_selector selector_copy(const struct rules_selector *from)
@@ -109,6 +110,7 @@ static struct rules_selector selector_copy(const struct rules_selector *from)
     struct rules_selector copy = *from;
     patterns_copy(&copy.keys, &from->keys);
     patterns_copy(&copy.channels, &from->channels);
+    copy.given = from->given ? must_strdup(from->given) : NULL;
     copy.first_args = NULL;
     copy.first_arg_count = 0;
     for (uint32_t i = 0; i < from->first_arg_count; i++)
@@ -143,7 +145,7 @@ struct rules *rules_edit(const struct rules *from, bool open_channels)
     rules->fast = (struct rules_fast){0};
     rules->passwords = NULL;
     rules->selectors = NULL;
-    rules->text = NULL;
+    rules->text = rules->text_7_4 = NULL;
     rules->password_count = rules->selector_count = 0;
     for (uint32_t i = 0; from && i < from->password_count; i++)
         rules_add_password(rules, &from->passwords[i]);
@@ -162,6 +164,7 @@ void rules_free(struct rules *rules)
     free(rules->selectors);
     free(rules->passwords);
     free(rules->text);
+    free(rules->text_7_4);
     free(rules);
 }
 
@@ -221,5 +224,7 @@ void rules_compile(struct rules *rules)
     if (!rules->everything)
         rules->fast = fast_of(&rules->selectors[0]);
     free(rules->text);
-    rules->text = rules_print(rules);
+    free(rules->text_7_4);
+    rules->text = rules_print(rules, COMPAT_LEVEL_7_0);
+    rules->text_7_4 = rules_print(rules, COMPAT_LEVEL_7_4);
 }

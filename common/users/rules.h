@@ -58,6 +58,9 @@ struct rules_selector {
     struct rules_patterns keys, channels; /* empty when all are allowed */
     struct rules_first_arg *first_args;
     uint32_t first_arg_count;
+    /* The command rules since the last +@all or -@all, each after a space and in lower case. NULL
+     * if there is none. */
+    char *given;
 };
 
 /* A copy of the root selector's data for the single-key fast path. It is empty for an unrestricted
@@ -81,8 +84,13 @@ struct rules {
     uint32_t password_count;
     struct rules_selector *selectors; /* [0], the root selector, always exists */
     uint32_t selector_count;
-    char *text; /* as in ACL LIST after the name; applied to a new user, it gives the same rules */
+    /* As in ACL LIST after the name; applied to a new user, each gives the same permissions. Both
+     * are kept because CONFIG SET can change redis-compatibility. */
+    char *text, *text_7_4;
 };
+
+/* Returns the text for the current level of redis-compatibility. */
+const char *rules_text(const struct rules *rules);
 
 /* ---- building ---- */
 
@@ -101,6 +109,7 @@ enum rules_error {
     RULES_BAD_HASH,
     RULES_SUB_ARGUMENT, /* a first argument of a subcommand */
     RULES_UNMATCHED,    /* "(" */
+    RULES_DATABASES,    /* a rule of Valkey that restricts databases */
 };
 /* Returns Redis's error text. */
 const char *rules_error_text(enum rules_error fault);
@@ -122,6 +131,8 @@ bool rules_has_space(struct slice text);
 
 /* Formatted as in ACL GETUSER: "-@all +get", "~a* %R~b*", "&news". */
 char *rules_print_commands(const struct rules_selector *selector);
+/* The same permissions as rules_print_commands(), but with the rules as they were given. */
+char *rules_print_given(const struct rules_selector *selector);
 char *rules_print_keys(const struct rules_selector *selector);
 char *rules_print_channels(const struct rules_selector *selector);
 

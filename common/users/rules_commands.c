@@ -1,9 +1,11 @@
 /* A selector's allowed commands: set by command name or category, and printed in the same form. */
+#include <ctype.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include "categories.h"
 #include "check.h"
+#include "reserve.h"
 #include "rules_private.h"
 #include "text.h"
 
@@ -65,6 +67,8 @@ void selector_set_all_commands(struct rules_selector *selector, bool allowed)
     for (unsigned i = 0; i < row_count && allowed; i++)
         bit_set(selector, i, true);
     selector->later_commands = allowed;
+    free(selector->given);
+    selector->given = NULL;
     selector_drop_first_args(selector);
 }
 
@@ -127,7 +131,7 @@ static enum rules_error argument_allow(struct rules_selector *selector, struct s
     return RULES_OK;
 }
 
-enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
+static enum rules_error commands_apply(struct rules_selector *selector, struct slice what,
                                        bool allowed)
 {
     if (what.len > 0 && what.data[0] == '@') {
@@ -145,6 +149,43 @@ enum rules_error selector_set_commands(struct rules_selector *selector, struct s
         return RULES_UNKNOWN;
     command_set(selector, (unsigned)command, allowed);
     return RULES_OK;
+}
+
+/* Appends a valid rule to selector->given. Drops the earlier rules that it overrides by name: those
+ * for the same command or category, and those for its subcommands or first arguments. */
+static void given_add(struct rules_selector *selector, struct slice what, bool allowed)
+{
+    const char *at = selector->given ? selector->given : "";
+    size_t before = strlen(at), len = 0;
+    char *given = must_malloc(before + what.len + 3);
+    char *name = given + before + 2; /* beyond all rules that are kept */
+    for (size_t i = 0; i < what.len; i++)
+        name[i] = (char)tolower(what.data[i]);
+    while (*at != '\0') {
+        size_t name_len = strcspn(at + 2, " ");
+        bool overridden = name_len >= what.len && memcmp(at + 2, name, what.len) == 0 &&
+                          (name_len == what.len || at[2 + what.len] == '|');
+        if (!overridden) {
+            memcpy(given + len, at, 2 + name_len);
+            len += 2 + name_len;
+        }
+        at += 2 + name_len;
+    }
+    given[len++] = ' ';
+    given[len++] = allowed ? '+' : '-';
+    memmove(given + len, name, what.len);
+    given[len + what.len] = '\0';
+    free(selector->given);
+    selector->given = given;
+}
+
+enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
+                                       bool allowed)
+{
+    enum rules_error fault = commands_apply(selector, what, allowed);
+    if (fault == RULES_OK)
+        given_add(selector, what, allowed);
+    return fault;
 }
 
 /* ---- printing ---- */

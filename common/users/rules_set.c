@@ -24,6 +24,8 @@ const char *rules_error_text(enum rules_error fault)
                            "lowercase hexadecimal characters",
         [RULES_SUB_ARGUMENT] = "Allowing first-arg of a subcommand is not supported",
         [RULES_UNMATCHED] = "Unmatched parenthesis in acl selector",
+        [RULES_DATABASES] = "Restricting a user to some databases is not supported. Use 'alldbs', "
+                            "and separate the users by key patterns",
     };
     return texts[fault];
 }
@@ -107,6 +109,11 @@ static enum rules_error selector_set(struct rules_selector *selector, struct sli
         selector_set_all_commands(selector, true);
     else if (slice_equal_word(word, "nocommands") || slice_equal_word(word, "-@all"))
         selector_set_all_commands(selector, false);
+    else if (slice_equal_word(word, "alldbs"))
+        return RULES_OK; /* Valkey 9.1 saves this rule, which holds for every user here */
+    else if (slice_equal_word(word, "resetdbs") ||
+             (word.len >= 3 && slice_equal_word(slice_from(word.data, 3), "db=")))
+        return RULES_DATABASES;
     else if (word.data[0] == '~' || word.data[0] == '%')
         return add_keys(selector, word);
     else if (word.data[0] == '&')

@@ -8,10 +8,13 @@
 _Atomic(uint32_t) users_version;
 /* The table before the first publication: the default user is unrestricted. It has no selectors, so
  * its text is a constant. */
-static const struct rules first_rules = {.enabled = true,
-                                         .any_password = true,
-                                         .everything = true,
-                                         .text = (char *)(uintptr_t) "on nopass ~* &* +@all"};
+static const struct rules first_rules = {
+    .enabled = true,
+    .any_password = true,
+    .everything = true,
+    .text = (char *)(uintptr_t) "on nopass ~* &* +@all",
+    .text_7_4 = (char *)(uintptr_t) "on nopass sanitize-payload ~* &* +@all",
+};
 static uint32_t first_names[1];
 static struct users first = {
     .row_count = 1,

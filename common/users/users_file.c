@@ -144,7 +144,7 @@ bool users_file_read(struct slice text, const char *place, bool open_channels,
         r.line++;
         if (count >= 2 && slice_equal(words[0], slice_str("user")))
             user_read(&r, file, words + 1, count - 1);
-        else if (count > 0)
+        else if (count > 0 && words[0].data[0] != '#')
             complain(&r, "the line must start with 'user' followed by the username.");
         free(words);
         len += end != NULL;
@@ -214,7 +214,7 @@ static void print_line(struct text *text, struct slice name, const struct rules 
 {
     text_append(text, "user ", 5);
     text_append(text, (const char *)name.data, name.len);
-    text_printf(text, " %s\n", rules->text);
+    text_printf(text, " %s\n", rules_text(rules));
 }
 
 char *users_print(const struct users *users)
@@ -232,12 +232,13 @@ char *users_print(const struct users *users)
 static void print_words(struct text *text, struct slice name, const struct rules *rules,
                         const struct rules *of_default)
 {
-    if (slice_equal(name, slice_str(USERS_DEFAULT)) && strcmp(rules->text, of_default->text) == 0)
+    if (slice_equal(name, slice_str(USERS_DEFAULT)) &&
+        strcmp(rules_text(rules), rules_text(of_default)) == 0)
         return;
     text_append(text, (const char *)name.data, name.len);
     text_append(text, "\n", 1);
     size_t from = text->len;
-    text_printf(text, "%s\n\n", rules->text);
+    text_printf(text, "%s\n\n", rules_text(rules));
     for (size_t i = from; i < text->len; i++) {
         if (text->data[i] == ' ')
             text->data[i] = '\n';

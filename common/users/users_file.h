@@ -15,9 +15,9 @@ struct users_file { /* sorted by name */
     uint32_t count;
 };
 
-/* Parses all lines, skipping blank ones. Returns false on error; file is then empty, and err lists
- * as many invalid lines as fit, with passwords redacted. place names the source of the text in
- * err. */
+/* Parses all lines, skipping blank ones and those that start with "#". Returns false on error; file
+ * is then empty, and err lists as many invalid lines as fit, with passwords redacted. place names
+ * the source of the text in err. */
 bool users_file_read(struct slice text, const char *place, bool open_channels,
                      struct users_file *file, char err[USERS_ERROR_SIZE]);
 /* Like users_file_read(), for the user directives stored in struct config's users. */

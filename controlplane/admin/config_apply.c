@@ -134,6 +134,7 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
         return refuse(err, "can't get the absolute path of dir '%.256s'", config->dir);
     if (!log_open(config->logfile, (enum log_level)config->loglevel))
         return refuse(err, "can't open logfile '%.256s': %s", config->logfile, strerror(errno));
+    log_hide_user_data(config->hide_user_data_from_log);
     struct tls_contexts tls;
     if (!tls_contexts_make(config, &tls, reason))
         return refuse(err, "%s", reason);
@@ -215,7 +216,7 @@ static void set_log(const struct config *next, const struct config *before,
             continue; /* of Redis, without effect here */
         bool secret = (config_option_flags(config_option_find(words[i])) & SECRET) != 0;
         log_verbose("CONFIG SET %s %s", LOG_BYTES(words[i]),
-                    secret ? "(not logged)" : LOG_BYTES(words[i + 1]));
+                    secret ? "(not logged)" : log_user_data(LOG_BYTES(words[i + 1])));
     }
 }
 
@@ -280,6 +281,7 @@ static bool set_take_effect(struct config *next, const struct config *before,
         return false;
     }
     log_level_set((enum log_level)next->loglevel);
+    log_hide_user_data(next->hide_user_data_from_log);
     return true;
 }
 

@@ -7,7 +7,7 @@ exec_sources = files(
   'blocking/blocking_serve.c',
   'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/command_prefetch.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
   'dispatch/acl_recheck.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
-  'dispatch/transaction_run.c',
+  'dispatch/primary_redirect.c', 'dispatch/transaction_run.c',
   'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/call_tracking.c', 'effects/deferred_messages.c',
   'jobs/admin_ask.c', 'jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/fiber.c', 'jobs/job.c', 'jobs/slot_drop.c',
   'jobs/work.c',

@@ -70,6 +70,8 @@ struct keyspace {
     /* Indexes that FLUSHDB took away and that are being freed; w, r: all, relaxed. */
     _Atomic(uint32_t) dropped_parts;
     _Atomic(uint32_t) watch_count; /* and waiting keys: slots that FLUSHALL must visit */
+    /* For ks_interest(); w: the holder of the key's slot lock, r: any, relaxed. */
+    _Atomic(uint32_t) watched_keys, waited_keys, waited_keys_also_gone;
     _Alignas(CACHE_LINE) _Atomic(uint32_t)
         expire_next;               /* bitmap word that active expiry takes next */
     _Atomic(int64_t) due_first_ms; /* of all slots; 0: of none, or somebody sees to it: … */

@@ -11,6 +11,7 @@ struct ks_wait_queue {
     struct ks_wait *first, *last;
     uint64_t sequence; /* the highest */
     uint32_t swaps;    /* ks_swaps() when one moved here last */
+    uint32_t also_gone; /* waiters with that flag */
     bool mixed;        /* those that moved here are not in order yet */
     enum obj_type type;
     size_t name_len;
@@ -42,6 +43,27 @@ static struct ks_wait_queue *queue_find(const struct ks_wait_table *t, const str
             return q;
     }
     return NULL;
+}
+
+/* Returns true if clients wait for the same key with another type. */
+static bool queue_has_twin(const struct ks_wait_table *t, const struct ks_wait_queue *q)
+{
+    struct slice name = slice_from(q->name, q->name_len);
+    for (struct chain_node *n = chain_first(&t->queues, q->node.hash); n; n = chain_next(n)) {
+        const struct ks_wait_queue *other = queue_of(n);
+        if (other != q && slice_equal(slice_from(other->name, other->name_len), name))
+            return true;
+    }
+    return false;
+}
+
+struct ks_interest ks_interest(const struct keyspace *k)
+{
+    return (struct ks_interest){
+        .watched = atomic_load_explicit(&k->watched_keys, memory_order_relaxed),
+        .waited = atomic_load_explicit(&k->waited_keys, memory_order_relaxed),
+        .waited_also_gone = atomic_load_explicit(&k->waited_keys_also_gone, memory_order_relaxed),
+    };
 }
 
 static void table_drop(struct keyspace *k, uint16_t slot, struct ks_wait_table *t)
@@ -85,6 +107,8 @@ static struct ks_wait_queue *queue_make(struct keyspace *k, const struct key *ke
     q->name_len = key->name.len;
     if (q->name_len > 0)
         memcpy(q->name, key->name.data, q->name_len);
+    if (!queue_has_twin(t, q))
+        atomic_fetch_add_explicit(&k->waited_keys, 1, memory_order_relaxed);
     return q;
 }
 
@@ -100,6 +124,13 @@ static void queue_append(struct ks_wait_queue *q, struct ks_wait *w)
     q->last = w;
 }
 
+static void queue_enter(struct keyspace *k, struct ks_wait_queue *q, struct ks_wait *w)
+{
+    queue_append(q, w);
+    if (w->also_gone && q->also_gone++ == 0)
+        atomic_fetch_add_explicit(&k->waited_keys_also_gone, 1, memory_order_relaxed);
+}
+
 bool ks_wait_add(struct ks *ks, const struct key *key, enum obj_type type, struct ks_wait *w)
 {
     struct keyspace *k = ks->shared;
@@ -108,7 +139,7 @@ bool ks_wait_add(struct ks *ks, const struct key *key, enum obj_type type, struc
     if (!q)
         return false;
     w->sequence = ++q->sequence;
-    queue_append(q, w);
+    queue_enter(k, q, w);
     atomic_fetch_add_explicit(&k->watch_count, 1, memory_order_acq_rel);
     return true;
 }
@@ -130,9 +161,13 @@ void ks_wait_remove(struct ks *ks, uint16_t slot, struct ks_wait *w)
         q->last = w->prev;
     w->queue = NULL;
     atomic_fetch_sub_explicit(&k->watch_count, 1, memory_order_relaxed);
+    if (w->also_gone && --q->also_gone == 0)
+        atomic_fetch_sub_explicit(&k->waited_keys_also_gone, 1, memory_order_relaxed);
     if (q->first)
         return;
     struct ks_wait_table *t = table_of(k, slot);
+    if (!queue_has_twin(t, q))
+        atomic_fetch_sub_explicit(&k->waited_keys, 1, memory_order_relaxed);
     chain_table_remove(&t->queues, &q->node);
     free(q);
     table_drop(k, slot, t);
@@ -154,7 +189,7 @@ bool ks_wait_move(struct ks *ks, uint16_t from, const struct key *key, enum obj_
     q->mixed |= q->sequence > w->sequence;
     if (q->sequence < w->sequence)
         q->sequence = w->sequence;
-    queue_append(q, w);
+    queue_enter(ks->shared, q, w);
     atomic_fetch_add_explicit(&ks->shared->watch_count, 1, memory_order_acq_rel);
     ks_unlock(ks, key->slot);
     return first;

@@ -40,10 +40,12 @@ static void table_add(struct keyspace *k, struct ks_watch *w)
     w->next = w->prev ? w->prev->next : NULL;
     if (w->next)
         w->next->prev = w;
-    if (w->prev)
+    if (w->prev) {
         w->prev->next = w;
-    else
-        MUST(chain_table_add(t, &w->node));
+        return;
+    }
+    MUST(chain_table_add(t, &w->node));
+    atomic_fetch_add_explicit(&k->watched_keys, 1, memory_order_relaxed);
 }
 
 static void table_remove(struct keyspace *k, struct ks_watch *w)
@@ -58,6 +60,8 @@ static void table_remove(struct keyspace *k, struct ks_watch *w)
     }
     if (w->next)
         MUST(chain_table_add(t, &w->next->node));
+    else
+        atomic_fetch_sub_explicit(&k->watched_keys, 1, memory_order_relaxed);
     chain_table_remove(t, &w->node);
     if (t->count > 0)
         return;

@@ -392,7 +392,8 @@ static void log_unusable(struct function_library *source, const char *error)
     if (!atomic_exchange_explicit(&source->told, true, memory_order_relaxed))
         log_warning("Function library '%.*s' failed to load: %s. It stays in the dataset, but its "
                     "functions cannot be called; replace it with FUNCTION LOAD REPLACE.",
-                    (int)(name.len < 128 ? name.len : 128), (const char *)name.data, error);
+                    (int)(name.len < 128 ? name.len : 128), (const char *)name.data,
+                    log_user_data(error));
 }
 
 /* Compiles and adds a library of the node; one that fails to compile is added without functions.

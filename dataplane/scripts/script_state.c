@@ -114,7 +114,7 @@ static int panic(lua_State *L)
         lua_pushliteral(resumer, "not enough memory");
         lua_error(resumer);
     }
-    log_warning("Lua: uncaught error: %s", lua_tostring(L, -1));
+    log_warning("Lua: uncaught error: %s", log_user_data(lua_tostring(L, -1)));
     CHECK(!"an error is caught");
     return 0;
 }

@@ -177,7 +177,7 @@ void cmd_asking(struct call *c)
 
 void cmd_readonly(struct call *c)
 {
-    if (!cluster_is_enabled(c))
+    if (!(c->session->flags & SESSION_REDIRECTS) && !cluster_is_enabled(c))
         return;
     c->session->flags |= SESSION_READONLY;
     reply_ok(c->reply);
@@ -185,7 +185,7 @@ void cmd_readonly(struct call *c)
 
 void cmd_readwrite(struct call *c)
 {
-    if (!cluster_is_enabled(c))
+    if (!(c->session->flags & SESSION_REDIRECTS) && !cluster_is_enabled(c))
         return;
     c->session->flags &= ~(uint32_t)SESSION_READONLY;
     reply_ok(c->reply);

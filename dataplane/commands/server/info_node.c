@@ -1,6 +1,7 @@
 /* INFO's sections about the node as it stands. */
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -27,6 +28,43 @@ static const char *supervisor_name(const struct config *config)
 {
     bool wanted = config->supervised == SUPERVISED_SYSTEMD || config->supervised == SUPERVISED_AUTO;
     return wanted && getenv("NOTIFY_SOCKET") ? "systemd" : "no";
+}
+
+/* Appends ",bind=ADDRESS" for each word of addresses, without its prefix length. */
+static void bind_fields(struct text *t, const char *addresses)
+{
+    while (*addresses != '\0') {
+        text_printf(t, ",bind=%.*s", (int)strcspn(addresses, "/ "), addresses);
+        addresses += strcspn(addresses, " ");
+        addresses += strspn(addresses, " ");
+    }
+}
+
+static void port_listener(struct text *t, const struct config *config, const char *head,
+                          int64_t port)
+{
+    if (port == 0)
+        return;
+    text_printf(t, "%s", head);
+    bind_fields(t, config->ip);
+    bind_fields(t, config->ip6);
+    bind_fields(t, config->floating_ip);
+    text_printf(t, ",port=%lld\r\n", (long long)port);
+}
+
+/* Writes a configured text up to its first line break, which would start another field. */
+static void text_line(struct text *t, const char *head, const char *value)
+{
+    text_printf(t, "%s%.*s\r\n", head, (int)strcspn(value, "\r\n"), value);
+}
+
+/* As in Redis, each kind of listener has a fixed number. */
+static void listener_lines(struct text *t, const struct config *config)
+{
+    port_listener(t, config, "listener0:name=tcp", config->port);
+    if (config->unixsocket[0] != '\0')
+        text_line(t, "listener1:name=unix,bind=", config->unixsocket);
+    port_listener(t, config, "listener2:name=tls", config->tls_port);
 }
 
 void info_server(const struct worker *w, struct text *t)
@@ -76,6 +114,8 @@ void info_server(const struct worker *w, struct text *t)
     if (until_us > 0)
         text_printf(t, "shutdown_in_milliseconds:%lld\r\n",
                     until_us > w->now_us ? (long long)((until_us - w->now_us) / 1000) : 0LL);
+    text_line(t, "availability_zone:", w->config->availability_zone);
+    listener_lines(t, w->config);
 }
 
 /* As Redis counts them: one link to and one from every other known node. */
@@ -90,6 +130,8 @@ void info_clients(const struct worker *w, struct text *t)
     const struct node *node = w->node;
     uint32_t clients = atomic_load_explicit(&node->client_count, memory_order_relaxed);
     uint32_t replicas = repl_replicas_count(&w->node->repl); /* are told apart, as in Redis */
+    struct session_totals sessions = session_totals(node);
+    struct ks_interest keys = ks_interest(w->ks->shared);
     text_printf(t,
                 "connected_clients:%u\r\n"
                 "cluster_connections:%u\r\n"
@@ -98,12 +140,18 @@ void info_clients(const struct worker *w, struct text *t)
                 "client_recent_max_output_buffer:0\r\n"
                 "blocked_clients:%u\r\n"
                 "tracking_clients:%llu\r\n"
-                "clients_in_timeout_table:0\r\n",
+                "pubsub_clients:%u\r\n"
+                "watching_clients:%u\r\n"
+                "clients_in_timeout_table:0\r\n"
+                "total_watched_keys:%u\r\n"
+                "total_blocking_keys:%u\r\n"
+                "total_blocking_keys_on_nokey:%u\r\n",
                 clients - (replicas < clients ? replicas : clients), cluster_connections(node),
                 (long long)w->config->maxclients,
                 blocking_clients(node) + session_paused_count(node) +
                     atomic_load_explicit(&node->repl.waiting_clients, memory_order_relaxed),
-                (unsigned long long)tracking_totals(node).clients);
+                (unsigned long long)tracking_totals(node).clients, sessions.subscribers,
+                sessions.watchers, keys.watched, keys.waited, keys.waited_also_gone);
 }
 
 static unsigned long long links_bytes(const struct worker *w)
@@ -165,13 +213,14 @@ static void memory_use(struct text *t, const struct memory_view *m)
                 "used_memory_dataset_perc:%.2f%%\r\n"
                 "allocator_allocated:%zu\r\n"
                 "allocator_active:%zu\r\n"
-                "allocator_resident:%zu\r\n",
+                "allocator_resident:%zu\r\n"
+                "allocator_muzzy:%zu\r\n",
                 100 * ratio(m->heap.used, m->heap.peak), (unsigned long long)m->overhead,
                 (unsigned long long)m->heap.startup, (unsigned long long)m->data,
                 m->data < besides ? 100 * ratio(m->data, besides)
                 : m->data         ? 100.0
                                   : 0.0,
-                m->heap.allocated, m->heap.active, m->heap.resident);
+                m->heap.allocated, m->heap.active, m->heap.resident, m->heap.muzzy);
     memory_line(t, "total_system_memory", m->heap.system_total);
 }
 
@@ -236,6 +285,7 @@ void info_memory(const struct worker *w, struct text *t)
                 "mem_cluster_links:%llu\r\n"
                 "mem_aof_buffer:0\r\n"
                 "mem_allocator:%s\r\n"
+                "mem_overhead_db_hashtable_rehashing:0\r\n"
                 "active_defrag_running:%u\r\n"
                 "lazyfree_pending_objects:0\r\n"
                 "lazyfreed_objects:%llu\r\n",
@@ -396,6 +446,40 @@ static void defrag_lines(struct text *t)
                 (unsigned long long)defrag_status_current_ms());
 }
 
+static unsigned long long cycles_us(double cycles)
+{
+    return (unsigned long long)(cycles * 1e6 / (double)clock_tsc_hz());
+}
+
+/* Only iterations that had work count: an idle lcore may poll millions of times per second. */
+static void event_loop_lines(struct text *t)
+{
+    uint64_t loops = rate_per_second(RATE_BUSY_LOOPS);
+    text_printf(t,
+                "eventloop_cycles:%llu\r\n"
+                "eventloop_duration_sum:%llu\r\n"
+                "eventloop_duration_cmd_sum:%llu\r\n"
+                "instantaneous_eventloop_cycles_per_sec:%llu\r\n"
+                "instantaneous_eventloop_duration_usec:%llu\r\n",
+                sum(METRIC_lcore_busy_loops), cycles_us((double)sum(METRIC_lcore_busy_cycles)),
+                cycles_us((double)sum(METRIC_cycles_commands)), (unsigned long long)loops,
+                cycles_us(ratio(rate_per_second(RATE_BUSY_CYCLES), loops)));
+}
+
+static void refusal_lines(struct text *t)
+{
+    text_printf(t,
+                "client_query_buffer_limit_disconnections:%llu\r\n"
+                "client_output_buffer_limit_disconnections:%llu\r\n"
+                "acl_access_denied_auth:%llu\r\n"
+                "acl_access_denied_cmd:%llu\r\n"
+                "acl_access_denied_key:%llu\r\n"
+                "acl_access_denied_channel:%llu\r\n",
+                sum(METRIC_clients_query_limit), sum(METRIC_clients_output_limit),
+                sum(METRIC_acl_access_denied_auth), sum(METRIC_acl_access_denied_cmd),
+                sum(METRIC_acl_access_denied_key), sum(METRIC_acl_access_denied_channel));
+}
+
 void info_stats(const struct worker *w, struct text *t)
 {
     const struct node *node = w->node;
@@ -405,6 +489,7 @@ void info_stats(const struct worker *w, struct text *t)
                 "sync_full:%llu\r\n"
                 "sync_partial_ok:%llu\r\n"
                 "sync_partial_err:%llu\r\n"
+                "expired_subkeys:%llu\r\n"
                 "expired_keys:%llu\r\n"
                 "expired_stale_perc:%.2f\r\n"
                 "evicted_keys:%llu\r\n"
@@ -427,7 +512,8 @@ void info_stats(const struct worker *w, struct text *t)
                 "io_threaded_reads_processed:0\r\n"
                 "io_threaded_writes_processed:0\r\n",
                 counter(&node->repl.sync_full), counter(&node->repl.sync_partial_ok),
-                counter(&node->repl.sync_partial_err), sum(METRIC_expired_keys),
+                counter(&node->repl.sync_partial_err), sum(METRIC_expired_fields),
+                sum(METRIC_expired_keys),
                 100 * ks_expiry_means(w->ks->shared, 0).stale, sum(METRIC_evicted_keys),
                 sum(METRIC_clients_evicted), sum(METRIC_evicted_scripts), sum(METRIC_keyspace_hits),
                 sum(METRIC_keyspace_misses),
@@ -438,6 +524,8 @@ void info_stats(const struct worker *w, struct text *t)
                 (unsigned long long)tracking.items, (unsigned long long)tracking.prefixes,
                 sum(METRIC_errors_replied));
     defrag_lines(t);
+    event_loop_lines(t);
+    refusal_lines(t);
 }
 
 static void cpu_lines(struct text *t, int who, const char *suffix)
@@ -474,7 +562,7 @@ void info_keyspace(const struct worker *w, struct text *t)
         text_printf(t, "db%u:keys=%llu,expires=%llu,avg_ttl=%.0f", i, (unsigned long long)size.keys,
                     (unsigned long long)size.expiring, ks_expiry_means(k, i).ttl_ms);
         uint64_t timed = ks_timed(k, i);
-        if (timed > 0) /* as Redis 7.4; clients of 7.0 do not expect it */
+        if (timed > 0 || compat(COMPAT_ZERO_FIELDS))
             text_printf(t, ",subexpiry=%llu", (unsigned long long)timed);
         text_printf(t, "\r\n");
     }

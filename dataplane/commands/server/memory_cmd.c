@@ -56,7 +56,7 @@ static void stats_db(struct reply *r, uint64_t keys)
     pair_i64(r, "overhead.hashtable.slot-to-keys", 0);
 }
 
-#define STATS_FIELDS 27
+#define STATS_FIELDS 31
 
 void cmd_memory_stats(struct call *c)
 {
@@ -76,7 +76,11 @@ void cmd_memory_stats(struct call *c)
     pair_i64(r, "lua.caches", script_store_size(c->worker->node->scripts).bytes);
     pair_i64(r, "functions.caches", functions_size(c->worker->node->persistence).bytes);
     stats_db(r, keys);
+    pair_i64(r, "overhead.db.hashtable.lut", keys * INDEX_WORD_BYTES);
+    /* The index grows one segment at a time, within a command: it never has two tables. */
+    pair_i64(r, "overhead.db.hashtable.rehashing", 0);
     pair_i64(r, "overhead.total", m.overhead);
+    pair_i64(r, "db.dict.rehashing.count", 0);
     pair_i64(r, "keys.count", keys);
     pair_i64(r, "keys.bytes-per-key", keys ? m.data / keys : 0);
     pair_i64(r, "dataset.bytes", m.data);
@@ -85,6 +89,7 @@ void cmd_memory_stats(struct call *c)
     pair_i64(r, "allocator.allocated", m.heap.allocated);
     pair_i64(r, "allocator.active", m.heap.active);
     pair_i64(r, "allocator.resident", m.heap.resident);
+    pair_i64(r, "allocator.muzzy", m.heap.muzzy);
     pair_ratio(r, "allocator-fragmentation.ratio", m.heap.active, m.heap.allocated);
     pair_i64(r, "allocator-fragmentation.bytes", m.heap.active - m.heap.allocated);
     pair_ratio(r, "allocator-rss.ratio", m.heap.resident, m.heap.active);

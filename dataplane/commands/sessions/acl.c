@@ -4,6 +4,7 @@
 #include "acl_log.h"
 #include "admin_ask.h"
 #include "aggregate.h"
+#include "compat.h"
 #include "families.h"
 #include "numbers.h"
 #include "permit.h"
@@ -96,7 +97,7 @@ void cmd_acl_list(struct call *c)
     reply_array(c->reply, users->count);
     for (uint32_t i = 0; i < users->count; i++) {
         const struct users_row *row = &users->rows[users->by_name[i]];
-        struct slice text = slice_str(row->rules->text);
+        struct slice text = slice_str(rules_text(row->rules));
         reply_bulk_begin(c->reply, 6 + row->name.len + text.len);
         reply_raw(c->reply, slice_str("user "));
         reply_raw(c->reply, row->name);
@@ -116,21 +117,24 @@ static void reply_text(struct reply *r, const char *name, char *text)
 
 static void reply_selector(struct reply *r, const struct rules_selector *selector)
 {
-    reply_text(r, "commands", rules_print_commands(selector));
+    reply_text(r, "commands",
+               compat(COMPAT_ACL_RULES) ? rules_print_given(selector)
+                                        : rules_print_commands(selector));
     reply_text(r, "keys", rules_print_keys(selector));
     reply_text(r, "channels", rules_print_channels(selector));
 }
 
 static void reply_flags(struct reply *r, const struct rules *rules)
 {
+    bool sanitizes = compat(COMPAT_ACL_SANITIZE) ? !rules->skips_sanitizing : rules->sanitizes;
     reply_bulk_str(r, "flags");
-    reply_set(r, 1ull + rules->any_password + rules->skips_sanitizing + rules->sanitizes);
+    reply_set(r, 1ull + rules->any_password + rules->skips_sanitizing + sanitizes);
     reply_bulk_str(r, rules->enabled ? "on" : "off");
     if (rules->any_password)
         reply_bulk_str(r, "nopass");
     if (rules->skips_sanitizing)
         reply_bulk_str(r, "skip-sanitize-payload");
-    if (rules->sanitizes)
+    if (sanitizes)
         reply_bulk_str(r, "sanitize-payload");
 }
 
@@ -199,15 +203,17 @@ void cmd_acl_cat(struct call *c)
 static void reply_permit(struct call *c, enum permit permit, const struct command *cmd,
                          struct slice refused)
 {
-    char text[512];
+    char text[PERMIT_USER_SIZE + 384], user[PERMIT_USER_SIZE] = "This user";
+    if (compat(COMPAT_ACL_ERRORS))
+        permit_user_text(c->argv[2], user);
     int len = refused.len < 256 ? (int)refused.len : 256;
     if (permit == PERMIT_GIVEN)
         reply_ok(c->reply);
     else if (permit == PERMIT_NO_COMMAND)
-        snprintf(text, sizeof(text), "This user has no permissions to run the '%s' command",
+        snprintf(text, sizeof(text), "%s has no permissions to run the '%s' command", user,
                  cmd->full_name);
     else
-        snprintf(text, sizeof(text), "This user has no permissions to access the '%.*s' %s", len,
+        snprintf(text, sizeof(text), "%s has no permissions to access the '%.*s' %s", user, len,
                  (const char *)refused.data, permit == PERMIT_NO_KEY ? "key" : "channel");
     if (permit != PERMIT_GIVEN)
         reply_bulk_str(c->reply, text);

@@ -9,8 +9,7 @@
 #include "session.h"
 #include "visit.h"
 
-bool client_attr_accept(struct call *c, enum client_attr which, struct slice what,
-                        struct slice word)
+bool client_attr_check(struct call *c, struct slice what, struct slice word)
 {
     for (size_t i = 0; i < word.len; i++) {
         if (word.data[i] < '!' || word.data[i] > '~') {
@@ -20,6 +19,14 @@ bool client_attr_accept(struct call *c, enum client_attr which, struct slice wha
             return false;
         }
     }
+    return true;
+}
+
+bool client_attr_accept(struct call *c, enum client_attr which, struct slice what,
+                        struct slice word)
+{
+    if (!client_attr_check(c, what, word))
+        return false;
     if (client_attr_set(c->session, which, word))
         return true;
     reply_error(c->reply, REPLY_OOM);
@@ -51,6 +58,20 @@ void cmd_client_setinfo(struct call *c)
     } else if (client_attr_accept(c, is_name ? CLIENT_LIB_NAME : CLIENT_LIB_VERSION, what, word)) {
         reply_ok(c->reply);
     }
+}
+
+/* Unknown capabilities are ignored, so that a client can announce those of later servers. RESET
+ * keeps the capabilities. */
+void cmd_client_capa(struct call *c)
+{
+    if (call_is_long(c, c->argc))
+        return;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        if (slice_equal_word(c->argv[i], "redirect"))
+            c->session->flags |= SESSION_REDIRECTS;
+        call_pace(c, 1);
+    }
+    reply_ok(c->reply);
 }
 
 void cmd_client_id(struct call *c)
@@ -187,6 +208,9 @@ void cmd_client_help(struct call *c)
         "CACHING (YES|NO)",
         "    Track (YES) or do not track (NO) the keys that the next command reads. Requires",
         "    TRACKING with OPTIN or OPTOUT.",
+        "CAPA <capability> [<capability> ...]",
+        "    Announce what this client can handle. With REDIRECT, a standalone replica redirects",
+        "    the client to its primary.",
         "GETNAME",
         "    Return the name of this connection.",
         "GETREDIR",
@@ -213,7 +237,7 @@ void cmd_client_help(struct call *c)
         "      Exclude this connection (default: yes).",
         "    * MAXAGE <seconds>, IDLE <seconds>",
         "      Connected, or idle, for at least <seconds>.",
-        "    * NAME, LIB-NAME, LIB-VER, FLAGS, DB, IP",
+        "    * NAME, LIB-NAME, LIB-VER, FLAGS, CAPA, DB, IP",
         "      The value that CLIENT LIST shows.",
         "    The prefix NOT- inverts any filter except SKIPME, MAXAGE and IDLE.",
         "LIST [options ...]",

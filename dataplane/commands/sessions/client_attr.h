@@ -8,4 +8,6 @@
  * what names the attribute in the error text. */
 bool client_attr_accept(struct call *c, enum client_attr which, struct slice what,
                         struct slice word);
+/* Only validates word, with the same error. */
+bool client_attr_check(struct call *c, struct slice what, struct slice word);
 #define CLIENT_NAMES slice_str("Client names")

@@ -13,7 +13,7 @@ static const char *const filter_words[FILTERS] = {
     [FILTER_ADDR] = "addr",         [FILTER_LADDR] = "laddr",     [FILTER_NAME] = "name",
     [FILTER_LIB_NAME] = "lib-name", [FILTER_LIB_VER] = "lib-ver", [FILTER_IP] = "ip",
     [FILTER_FLAGS] = "flags",       [FILTER_DB] = "db",           [FILTER_IDLE] = "idle",
-    [FILTER_MAXAGE] = "maxage",
+    [FILTER_MAXAGE] = "maxage",     [FILTER_CAPA] = "capa",
 };
 
 void client_filter_free(struct client_filter *f)
@@ -98,6 +98,21 @@ static bool flags_parse(struct call *c, struct slice letters, struct client_term
     return text_set(c, t, slice_from(once, count));
 }
 
+/* The only capability is "r". An empty list matches every client. */
+static bool capa_parse(struct call *c, struct slice letters, struct client_term *t, bool negated)
+{
+    for (size_t i = 0; i < letters.len; i++) {
+        if (letters.data[i] != 'r') {
+            reply_errorf(c->reply, "ERR Unknown capa found in the %s filter: %.*s",
+                         negated ? "NOT-CAPA" : "provided", shown(letters),
+                         (const char *)letters.data);
+            return false;
+        }
+    }
+    t->number = letters.len > 0;
+    return true;
+}
+
 static bool time_parse(struct call *c, const char *what, struct slice word, int64_t *seconds)
 {
     if (!parse_i64(word, seconds))
@@ -160,6 +175,8 @@ static bool term_parse(struct call *c, enum client_filter_by by, uint32_t *at,
         return user_parse(c, value, t);
     case FILTER_FLAGS:
         return flags_parse(c, value, t, negated);
+    case FILTER_CAPA:
+        return capa_parse(c, value, t, negated);
     case FILTER_DB:
         return db_parse(c, value, &t->number, negated ? "NOT-DB" : "DB");
     case FILTER_IDLE:
@@ -274,6 +291,8 @@ static bool term_matches(enum client_filter_by by, const struct client_term *t,
         return attr_matches(s, CLIENT_LIB_VERSION, text);
     case FILTER_FLAGS:
         return flags_match(s, t->text);
+    case FILTER_CAPA:
+        return !t->number || s->flags & SESSION_REDIRECTS;
     case FILTER_DB:
         return t->number == s->database;
     case FILTER_IDLE:

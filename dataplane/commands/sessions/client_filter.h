@@ -17,6 +17,7 @@ enum client_filter_by {
     FILTER_LIB_VER,
     FILTER_IP,
     FILTER_FLAGS,
+    FILTER_CAPA,
     FILTER_DB,
     FILTER_IDLE,   /* idle for at least this many seconds */
     FILTER_MAXAGE, /* connected for at least this many seconds */

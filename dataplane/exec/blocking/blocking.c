@@ -10,6 +10,7 @@
 #include "monitor_line.h"
 #include "numbers.h"
 #include "permit.h"
+#include "primary_redirect.h"
 #include "redirect.h"
 #include "call_tracking.h"
 #include "handler.h"
@@ -120,6 +121,7 @@ static bool places_enter(struct ks *ks, struct block_wait *wait, uint32_t first,
         const struct key *key = &wait->call.keys[first + i];
         p->owner = wait;
         p->key = first + i;
+        p->wait.also_gone = wait->also_gone;
         bool locked = block_slot_enter(ks, key->slot);
         bool added = ks_wait_add(ks, key, wait->type, &p->wait);
         if (locked)
@@ -190,6 +192,8 @@ static void wait_link(struct block_wait *wait)
     b->first = wait;
     block_deadline_add(b, wait);
     count_add(b, 1);
+    /* The node may be a primary too briefly for follow_role() to notice. */
+    b->followed &= atomic_load_explicit(&wait->call.worker->node->follows, memory_order_relaxed);
 }
 
 /* Nobody finds it here any more. */
@@ -352,7 +356,7 @@ void blocking_follow_user(struct session *s)
     if (permit == PERMIT_GIVEN)
         return;
     acl_log_refused(&call, permit, at, ACL_IN_NOTHING);
-    wait_end(s->parked, permit_text(permit, call.command, text));
+    wait_end(s->parked, permit_text(permit, &call, text));
 }
 
 /* Whether a key is there is for the command to find out: it is run again. */
@@ -378,35 +382,39 @@ void blocking_follow_databases(struct worker *w)
 
 /* ---- in a cluster ---- */
 
-static bool refused_by_replica(struct block_wait *wait, char *text)
-{
-    snprintf(text, REDIRECT_TEXT_SIZE, BLOCKING_ROLE_ERROR);
-    return true;
-}
-
-/* False: some are being served at the moment. */
-static bool end_all(struct blocking *b, bool (*refused)(struct block_wait *wait, char *text))
+/* Applies end_one to every wait. end_one returns false if the wait must be examined again, because
+ * it is being served at the moment. Returns false if that happened to any. */
+static bool end_all(struct blocking *b, bool (*end_one)(struct block_wait *wait))
 {
     struct block_wait *next;
     bool all = true;
     for (struct block_wait *wait = b->first; wait; wait = next) {
-        char text[REDIRECT_TEXT_SIZE];
-        struct session *s = wait->session;
         next = wait->next;
-        if (!refused(wait, text))
-            continue;
-        if (!wait_end(wait, text))
-            all = false; /* it may wait on */
-        else if (refused == refused_by_replica)
-            session_close(s, true); /* so that it looks for the primary */
+        all &= end_one(wait);
     }
     return all;
 }
 
-static bool refused_elsewhere(struct block_wait *wait, char *text)
+static bool end_on_replica(struct block_wait *wait)
 {
+    char text[PRIMARY_REDIRECT_SIZE];
+    struct session *s = wait->session;
+    enum primary_redirect redirect = primary_redirect(s, wait->call.command->flags, text);
+    if (redirect != PRIMARY_REDIRECT_NONE)
+        return redirect == PRIMARY_REDIRECT_NOW && wait_end(wait, text);
+    if (s->flags & SESSION_READONLY && !(wait->call.command->flags & CMD_WRITE))
+        return true; /* the client has asked to read from a replica */
+    if (!wait_end(wait, BLOCKING_ROLE_ERROR))
+        return false;
+    session_close(s, true); /* so that it looks for the primary */
+    return true;
+}
+
+static bool end_if_elsewhere(struct block_wait *wait)
+{
+    char text[REDIRECT_TEXT_SIZE];
     struct call call = block_call(wait);
-    return !redirect_check_waiting(&call, text);
+    return redirect_check_waiting(&call, text) || wait_end(wait, text);
 }
 
 /* Who waits for what only writers get is sent away when the node becomes a replica. In a cluster the
@@ -417,7 +425,7 @@ static void follow_role(struct worker *w)
     bool follows = atomic_load_explicit(&w->node->follows, memory_order_relaxed);
     if (likely_true(follows == b->followed) || admit_reloads(w->node))
         return;
-    b->followed = follows && (w->node->cluster || end_all(b, refused_by_replica));
+    b->followed = follows && (w->node->cluster || end_all(b, end_on_replica));
 }
 
 void blocking_follow_view(struct worker *w)
@@ -431,7 +439,7 @@ void blocking_follow_view(struct worker *w)
     bool lease = cluster_lease_holds(shared, w->now_us);
     if (view->version == b->view_version && lease == b->lease_before)
         return;
-    b->view_version = end_all(b, refused_elsewhere) ? view->version : 0;
+    b->view_version = end_all(b, end_if_elsewhere) ? view->version : 0;
     b->lease_before = lease;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "exec_worker.h"
+#include "metrics.h"
 #include "reserve.h"
 #include "spin.h"
 
@@ -17,8 +18,8 @@ struct acl_entry {
     struct acl_entry *older, *newer;
     _Atomic(uint32_t) references;
     uint8_t reason, context;
-    uint64_t count;
-    int64_t time_ms;
+    uint64_t id, count;
+    int64_t created_ms, time_ms;
     struct slice object, user; /* point into bytes */
     char *client;              /* in the format of CLIENT LIST */
     uint8_t bytes[];
@@ -28,6 +29,7 @@ struct acl_log {
     struct spin lock;
     struct acl_entry *newest, *oldest;
     uint64_t len;
+    uint64_t next_id; /* ACL LOG RESET keeps it */
 };
 
 struct acl_log *acl_log_new(void)
@@ -97,7 +99,7 @@ static struct acl_entry *entry_new(const struct call *c, struct slice object, st
     struct acl_entry *e = must_calloc(1, sizeof(*e) + object.len + user.len);
     atomic_init(&e->references, 1);
     e->count = 1;
-    e->time_ms = c->worker->now_ms;
+    e->created_ms = e->time_ms = c->worker->now_ms;
     e->object = put(e->bytes, object);
     e->user = put(e->bytes + object.len, user);
     e->client = session_describe(c->session);
@@ -123,7 +125,8 @@ static struct acl_entry *find_similar(const struct acl_log *log, const struct ac
     return NULL;
 }
 
-/* Inserts e and takes ownership of it. A similar entry is replaced, and its count is added to e. */
+/* Inserts e and takes ownership of it. A similar entry is replaced: e inherits its ID and its
+ * creation time, and adds its count. */
 static void entry_add(struct worker *w, struct acl_entry *e)
 {
     struct acl_log *log = w->exec->acl_log;
@@ -132,7 +135,9 @@ static void entry_add(struct worker *w, struct acl_entry *e)
     unsigned drops = 0;
     spin_lock(&log->lock);
     struct acl_entry *same = find_similar(log, e);
+    e->id = same ? same->id : log->next_id++;
     if (same) {
+        e->created_ms = same->created_ms;
         e->count += same->count;
         entry_unlink(log, same);
         dropped[drops++] = same;
@@ -155,12 +160,16 @@ void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum ac
                 : why == PERMIT_NO_KEY   ? REASON_KEY
                                          : REASON_CHANNEL;
     e->context = (uint8_t)context;
+    metric_add(acl_access_denied_cmd, why == PERMIT_NO_COMMAND);
+    metric_add(acl_access_denied_key, why == PERMIT_NO_KEY);
+    metric_add(acl_access_denied_channel, why == PERMIT_NO_CHANNEL);
     entry_add(c->worker, e);
 }
 
 void acl_log_wrong_password(const struct call *c, struct slice user)
 {
     struct acl_entry *e = entry_new(c, c->argv[0], user);
+    metric_inc(acl_access_denied_auth);
     e->reason = REASON_AUTH;
     e->context = c->session->flags & SESSION_MULTI ? ACL_IN_MULTI : ACL_IN_NOTHING;
     entry_add(c->worker, e);
@@ -172,7 +181,7 @@ static void entry_reply(struct reply *r, const struct acl_entry *e, int64_t now_
 {
     static const char *const reasons[] = {"command", "key", "channel", "auth"};
     static const char *const contexts[] = {"toplevel", "multi", "lua"};
-    reply_map(r, 7);
+    reply_map(r, 10);
     reply_bulk_str(r, "count");
     reply_i64(r, (int64_t)e->count);
     reply_bulk_str(r, "reason");
@@ -187,6 +196,12 @@ static void entry_reply(struct reply *r, const struct acl_entry *e, int64_t now_
     reply_double(r, (double)(now_ms - e->time_ms) / 1000);
     reply_bulk_str(r, "client-info");
     reply_bulk_str(r, e->client);
+    reply_bulk_str(r, "entry-id");
+    reply_i64(r, (int64_t)e->id);
+    reply_bulk_str(r, "timestamp-created");
+    reply_i64(r, e->created_ms);
+    reply_bulk_str(r, "timestamp-last-updated");
+    reply_i64(r, e->time_ms);
 }
 
 void acl_log_reply(struct call *c, uint64_t most)

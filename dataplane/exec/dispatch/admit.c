@@ -7,11 +7,13 @@
 #include "cluster_view.h"
 #include "eviction_policy.h"
 #include "exec_worker.h"
+#include "hot.h"
 #include "log.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "pause.h"
 #include "permit.h"
+#include "primary_redirect.h"
 #include "redirect.h"
 #include "repl_feed.h"
 #include "reserve.h"
@@ -188,7 +190,7 @@ static enum admit_result check_user(struct call *c)
     }
     acl_log_refused(c, permit, at,
                     c->session->flags & SESSION_MULTI ? ACL_IN_MULTI : ACL_IN_NOTHING);
-    return refuse(c, permit_text(permit, c->command, text));
+    return refuse(c, permit_text(permit, c, text));
 }
 
 static enum admit_result check_protected(struct call *c)
@@ -214,11 +216,8 @@ static inline bool is_in_own_slot(const struct call *c)
 }
 
 /* Unlike other refusals this one leaves no EXECABORT behind: EXEC itself is redirected. */
-static enum admit_result check_redirect(struct call *c)
+static enum admit_result redirect(struct call *c, const char *text)
 {
-    char text[REDIRECT_TEXT_SIZE];
-    if (redirect_check(c, text))
-        return ADMIT_RUN;
     stat_add(&c->worker->exec->command_stats[c->command->id].rejected, 1);
     if (c->command->flags & CMD_EXEC)
         transaction_discard(c->session);
@@ -226,6 +225,12 @@ static enum admit_result check_redirect(struct call *c)
         c->session->flags |= SESSION_MULTI_FAILED;
     reply_error(c->reply, text);
     return ADMIT_DONE;
+}
+
+static enum admit_result check_redirect(struct call *c)
+{
+    char text[REDIRECT_TEXT_SIZE];
+    return redirect_check(c, text) ? ADMIT_RUN : redirect(c, text);
 }
 
 /* The transaction's commands count for EXEC itself. */
@@ -237,6 +242,26 @@ static uint32_t effective_flags(const struct call *c)
         flags |= s->transaction->command_flags &
                  (CMD_WRITE | CMD_READONLY | CMD_DENYOOM | CMD_MAY_REPLICATE);
     return flags;
+}
+
+static hot_noinline enum admit_result check_primary_redirect(struct call *c)
+{
+    char text[PRIMARY_REDIRECT_SIZE];
+    switch (primary_redirect(c->session, effective_flags(c), text)) {
+    case PRIMARY_REDIRECT_NOW:
+        return redirect(c, text);
+    case PRIMARY_REDIRECT_LATER:
+        session_pause(c->session);
+        return ADMIT_DONE;
+    default:
+        return ADMIT_RUN;
+    }
+}
+
+/* A replica's own lack of memory or disk space must not keep a client from finding the primary. */
+static enum admit_result refuse_write(struct call *c, const char *text)
+{
+    return check_primary_redirect(c) == ADMIT_RUN ? refuse(c, text) : ADMIT_DONE;
 }
 
 /* Whether an old copy will do, for each command of a transaction that ends. */
@@ -321,21 +346,21 @@ static enum admit_result check_memory(struct call *c)
     uint8_t limits = c->worker->write_limits;
     if (likely_false(limits & WRITES_REFUSED) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse(c, REPLY_MISCONF);
+        return refuse_write(c, REPLY_MISCONF);
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse(c, REPLY_MISCONF_AOF);
+        return refuse_write(c, REPLY_MISCONF_AOF);
     if (flags & CMD_WRITE && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
         return hold(c);
     if (likely_false(limits & WRITES_NO_MEMORY) && grows)
-        return refuse(c, REPLY_OOM);
+        return refuse_write(c, REPLY_OOM);
     if (!(grows || may_grow) || !c->worker->config->maxmemory_bytes)
         return ADMIT_RUN;
     switch (ks_make_room(c->ks, request_bytes(c))) {
     case KS_ROOM_LATER:
         return hold(c);
     case KS_ROOM_NONE:
-        return grows ? refuse(c, REPLY_OOM) : ADMIT_RUN;
+        return grows ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
     default:
         return ADMIT_RUN;
     }
@@ -585,6 +610,8 @@ bool admit_copy_is_readable(const struct worker *w)
 static enum admit_result check_copy(struct call *c)
 {
     struct node *node = c->worker->node;
+    if (c->session->flags & SESSION_REDIRECTS)
+        TRY(check_primary_redirect(c));
     if (effective_flags(c) & CMD_WRITE && is_taking_over(node))
         return refuse(c, "CLUSTERDOWN The cluster is down and only accepts read commands");
     if (!admit_may_write(c))

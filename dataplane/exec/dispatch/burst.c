@@ -128,7 +128,11 @@ static bool may_group_timing(const struct worker *w)
 static hot_noinline bool replica_serves_reads(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
-    if (b->view && !b->view->primary)
+    if (!b->view) {
+        b->owner = CLUSTER_VIEW_NONE; /* so that burst_allows_gets() checks each client */
+        return admit_copy_is_readable(w);
+    }
+    if (!b->view->primary)
         b->owner = b->view->self_primary;
     return b->owner != CLUSTER_VIEW_NONE && admit_copy_is_readable(w);
 }

@@ -19,6 +19,7 @@
 #include "metrics.h"
 #include "monitor_line.h"
 #include "permit.h"
+#include "primary_redirect.h"
 #include "repl_feed.h"
 #include "session.h"
 
@@ -90,7 +91,9 @@ static inline bool burst_allows_gets(struct burst *b, const struct command_hint 
         return false;
     if (likely_true(b->owner == CLUSTER_VIEW_SELF) || hint->session->flags & SESSION_READONLY)
         return true;
-    b->reader = NULL; /* a replica in a cluster redirects this client */
+    if (!b->view && primary_redirect_spares_reads(hint->session))
+        return true;
+    b->reader = NULL; /* the replica redirects this client */
     return false;
 }
 

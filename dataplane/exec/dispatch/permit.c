@@ -1,6 +1,7 @@
 #include "permit.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include "compat.h"
 #include "handler.h"
 #include "reserve.h"
 
@@ -200,8 +201,48 @@ enum permit permit_check_slow(struct call *c, uint32_t *at)
     return PERMIT_GIVEN;
 }
 
-const char *permit_text(enum permit permit, const struct command *cmd, char text[PERMIT_TEXT_SIZE])
+void permit_user_text(struct slice name, char text[PERMIT_USER_SIZE])
 {
+    snprintf(text, PERMIT_USER_SIZE, "User %.*s", name.len < 256 ? (int)name.len : 256,
+             (const char *)name.data);
+}
+
+/* Formats the wording of Redis 7.2, which is the same for clients and scripts after the prefix. */
+static const char *unified_text(const char *prefix, enum permit permit, const struct call *c,
+                                char text[PERMIT_TEXT_SIZE])
+{
+    char user[PERMIT_USER_SIZE];
+    permit_user_text(session_user_name(c->session), user);
+    if (permit == PERMIT_NO_COMMAND)
+        snprintf(text, PERMIT_TEXT_SIZE, "%.32s %s has no permissions to run the '%.48s' command",
+                 prefix, user, c->command->full_name);
+    else
+        snprintf(text, PERMIT_TEXT_SIZE, "%s No permissions to access a %s", prefix,
+                 permit == PERMIT_NO_KEY ? "key" : "channel");
+    return text;
+}
+
+const char *permit_script_text(enum permit permit, const struct call *c)
+{
+    static const char *const texts[] = {
+        [PERMIT_NO_COMMAND] =
+            "ERR The user executing the script can't run this command or subcommand",
+        [PERMIT_NO_KEY] = "ERR The user executing the script can't access at least one of the keys "
+                          "mentioned in the command arguments",
+        [PERMIT_NO_CHANNEL] = "ERR The user executing the script can't publish to the channel "
+                              "mentioned in the command",
+    };
+    /* A buffer on the caller's stack would add a stack canary to every redis.call(). */
+    static _Thread_local char text[PERMIT_TEXT_SIZE];
+    return compat(COMPAT_ACL_ERRORS) ? unified_text("ERR ACL failure in script:", permit, c, text)
+                                     : texts[permit];
+}
+
+const char *permit_text(enum permit permit, const struct call *c, char text[PERMIT_TEXT_SIZE])
+{
+    const struct command *cmd = c->command;
+    if (compat(COMPAT_ACL_ERRORS))
+        return unified_text("NOPERM", permit, c, text);
     if (permit == PERMIT_NO_COMMAND)
         snprintf(text, PERMIT_TEXT_SIZE,
                  "NOPERM this user has no permissions to run the '%s' command", cmd->full_name);

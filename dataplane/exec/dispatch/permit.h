@@ -75,9 +75,14 @@ static inline enum permit call_permit(struct call *c, uint32_t *at)
                : permit_check_slow(c, at);
 }
 
-/* Formats the NOPERM error, with the wording of Redis. */
-#define PERMIT_TEXT_SIZE 192
-const char *permit_text(enum permit permit, const struct command *cmd, char text[PERMIT_TEXT_SIZE]);
+/* Formats "User NAME", as errors name a user. A long name is truncated. */
+#define PERMIT_USER_SIZE 264
+void permit_user_text(struct slice name, char text[PERMIT_USER_SIZE]);
+/* Formats the NOPERM error for a denied call, with the wording of Redis. */
+#define PERMIT_TEXT_SIZE (PERMIT_USER_SIZE + 128)
+const char *permit_text(enum permit permit, const struct call *c, char text[PERMIT_TEXT_SIZE]);
+/* Returns the error for a denied call of a script. It is valid until the thread calls again. */
+const char *permit_script_text(enum permit permit, const struct call *c);
 
 /* For SORT with BY or GET: returns true if one selector allows the command and reading all keys. */
 bool call_may_read_all(const struct call *c);

@@ -15,6 +15,7 @@
 #include "lent.h"
 #include "metrics.h"
 #include "permit.h"
+#include "primary_redirect.h"
 #include "propagate.h"
 #include "redirect.h"
 #include "reserve.h"
@@ -235,7 +236,9 @@ static void work_main(void *arg)
     }
     /* The node may also have become a replica, if the command waited for that write barrier. */
     if (!c->wait && !admit_may_write(c)) {
-        work_refuse(c, admit_write_refusal(c));
+        char primary[PRIMARY_REDIRECT_SIZE];
+        bool redirects = primary_redirect(c->session, CMD_WRITE, primary) != PRIMARY_REDIRECT_NONE;
+        work_refuse(c, redirects ? primary : admit_write_refusal(c));
         return;
     }
     /* The user's permissions may have changed too. For a command with many keys, this is the only
@@ -245,7 +248,7 @@ static void work_main(void *arg)
     if (permit != PERMIT_GIVEN) {
         char refusal[PERMIT_TEXT_SIZE];
         acl_log_refused(c, permit, at, ACL_IN_NOTHING);
-        work_refuse(c, permit_text(permit, c->command, refusal));
+        work_refuse(c, permit_text(permit, c, refusal));
         return;
     }
     while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_SLICE))

@@ -1,5 +1,6 @@
 #include "redact.h"
 #include <string.h>
+#include "compat.h"
 #include "config.h"
 
 static void redact(struct slice room[REDACT_ARGS_MAX], uint32_t index)
@@ -44,13 +45,22 @@ static void redact_config(const struct slice *argv, uint32_t argc, struct slice 
     }
 }
 
+/* Returns true if all arguments of this ACL subcommand are redacted. */
+static bool names_users(const struct command *cmd)
+{
+    const char *name = cmd->full_name;
+    return strcmp(name, "acl|setuser") == 0 ||
+           (compat(COMPAT_ACL_REDACT) &&
+            (strcmp(name, "acl|getuser") == 0 || strcmp(name, "acl|deluser") == 0));
+}
+
 const struct slice *redact_secrets(const struct command *cmd, const struct slice *argv,
                                    uint32_t argc, struct slice room[REDACT_ARGS_MAX])
 {
     bool auth = strcmp(cmd->full_name, "auth") == 0;
     bool hello = strcmp(cmd->full_name, "hello") == 0;
     bool migrate = strcmp(cmd->full_name, "migrate") == 0;
-    bool user = strcmp(cmd->full_name, "acl|setuser") == 0;
+    bool user = names_users(cmd);
     /* ACL DRYRUN user AUTH password: whatever the command, its arguments. */
     bool dryrun = strcmp(cmd->full_name, "acl|dryrun") == 0;
     if (!auth && !hello && !migrate && !user && !dryrun &&

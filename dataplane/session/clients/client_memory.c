@@ -129,7 +129,7 @@ static bool is_limited(const struct session *s)
 
 static void evict(struct session *s)
 {
-    char *text = session_describe(s);
+    char *text = session_describe_for_log(s);
     metric_inc(clients_evicted);
     log_notice("Evicting client: %s", text ? text : "(no memory to describe it)");
     free(text);

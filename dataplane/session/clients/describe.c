@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_names.h"
+#include "compat.h"
+#include "log.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "rules.h"
@@ -53,6 +55,8 @@ void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE
         *at++ = 'c';
     if (s->flags & SESSION_UNIX)
         *at++ = 'U';
+    if (s->flags & SESSION_READONLY)
+        *at++ = 'r';
     if (s->flags & SESSION_NO_EVICT)
         *at++ = 'e';
     if (s->flags & SESSION_NO_TOUCH)
@@ -84,8 +88,14 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
 
 #define DESCRIBE_BYTES 1024
 
-char *session_describe(const struct session *s)
+/* Some client libraries reject a line with a field that they do not know. So capa is shown only for
+ * a client that has a capability, and at level 7.0 watch is shown only if it is not 0. */
+static char *describe(const struct session *s, bool redacted)
 {
+    char watch[32] = "";
+    uint32_t watched = s->transaction ? s->transaction->watched_table.count : 0;
+    if (watched > 0 || compat(COMPAT_ZERO_FIELDS))
+        snprintf(watch, sizeof(watch), " watch=%u", watched);
     char peer[STREAM_NAME_SIZE] = "?:0", local[STREAM_NAME_SIZE] = "?:0";
     char flags[SESSION_FLAGS_TEXT_SIZE];
     if (s->stream) {
@@ -98,6 +108,10 @@ char *session_describe(const struct session *s)
     const char *lib_version = client_attr(s, CLIENT_LIB_VERSION);
     const struct tracking_state *tracking = tracking_of(s);
     struct slice user = session_user_name(s);
+    if (redacted) {
+        name = "(redacted)";
+        user = slice_str(name);
+    }
     size_t size = DESCRIBE_BYTES + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
     char *text = malloc(size);
     if (!text) { /* the client controls the length of the names */
@@ -110,17 +124,27 @@ char *session_describe(const struct session *s)
     snprintf(
         text, size,
         "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
-        "ssub=%u multi=%d qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
+        "ssub=%u multi=%d%s qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
         "oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%.*s redir=%lld resp=%u "
-        "lib-name=%s lib-ver=%s",
+        "lib-name=%s lib-ver=%s%s",
         (unsigned long long)s->id, peer, local, name, age_s,
         (unsigned long long)((s->worker->now_us - session_active_us(s)) / 1000000), flags,
         (unsigned)s->database, subscriptions_count(s, CHANNEL_NAME),
         subscriptions_count(s, CHANNEL_PATTERN), subscriptions_count(s, CHANNEL_SHARD),
-        s->flags & SESSION_MULTI ? (int)s->transaction->count : -1, n.query, n.query_free,
+        s->flags & SESSION_MULTI ? (int)s->transaction->count : -1, watch, n.query, n.query_free,
         n.arguments, n.transaction, n.out, n.blocks, n.out_mem, n.total, n.out > 0 ? "rw" : "r",
         s->last_command == SESSION_NO_COMMAND ? "NULL" : rules_command_name(s->last_command),
         (int)user.len, (const char *)user.data, tracking ? (long long)tracking->redirect : -1LL,
-        s->reply.protocol, lib, lib_version);
+        s->reply.protocol, lib, lib_version, s->flags & SESSION_REDIRECTS ? " capa=r" : "");
     return text;
+}
+
+char *session_describe(const struct session *s)
+{
+    return describe(s, false);
+}
+
+char *session_describe_for_log(const struct session *s)
+{
+    return describe(s, log_hides_user_data());
 }

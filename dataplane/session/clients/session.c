@@ -268,6 +268,17 @@ uint32_t session_paused_count(const struct node *node)
     return count;
 }
 
+struct session_totals session_totals(const struct node *node)
+{
+    struct session_totals totals = {0};
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        const struct session_list *l = node->workers[i]->sessions;
+        totals.subscribers += atomic_load_explicit(&l->subscribers, memory_order_relaxed);
+        totals.watchers += atomic_load_explicit(&l->watchers, memory_order_relaxed);
+    }
+    return totals;
+}
+
 static void session_resume(struct session *s)
 {
     s->flags &= ~(uint32_t)(SESSION_PAUSED | SESSION_PAUSED_ALL);

@@ -25,8 +25,8 @@ void session_protocol_error(struct session *s, const char *what)
     metric_inc(protocol_errors);
     if (s->stream)
         s->stream->ops->name_peer(s->stream, peer);
-    log_verbose("Protocol error (%s) from client id=%llu addr=%s", what, (unsigned long long)s->id,
-                peer);
+    log_verbose("Protocol error (%s) from client id=%llu addr=%s", log_user_data(what),
+                (unsigned long long)s->id, peer);
     s->reply.muted = !s->stream;
     reply_errorf(&s->reply, "ERR Protocol error: %s", what);
     session_close(s, true);
@@ -41,7 +41,7 @@ enum client_class session_class(const struct session *s)
 
 static void output_limit_close(struct session *s, const char *kind)
 {
-    char *text = session_describe(s);
+    char *text = session_describe_for_log(s);
     metric_inc(clients_output_limit);
     log_warning("Client %s closed for overcoming of its output buffer limit (%s).", text, kind);
     free(text);

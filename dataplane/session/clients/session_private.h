@@ -23,7 +23,16 @@ struct session_list {
     struct client_memory *memory; /* client_memory.h */
     bool orphans_evicted;         /* client_memory_sweep() has streams to abort */
     uint64_t refusal_log_due_us;  /* no refused client is logged before this time */
+    /* Clients with subscriptions, and with watched keys; w: this lcore, r: INFO on any, relaxed. */
+    _Atomic(uint32_t) subscribers, watchers;
 };
+
+/* Changes a counter of the calling lcore's list. */
+static inline void session_count_add(_Atomic(uint32_t) *count, int delta)
+{
+    uint32_t before = atomic_load_explicit(count, memory_order_relaxed);
+    atomic_store_explicit(count, before + (uint32_t)delta, memory_order_relaxed);
+}
 
 /* session.c: consumes all received bytes. */
 void stream_discard_input(struct stream *stream);

@@ -95,6 +95,8 @@ void transaction_watch(struct session *s, const struct key *key)
     ks_watch(s->worker->ks, key, &k->watch, &t->dirty);
     k->node.hash = key->hash;
     MUST(chain_table_add(&t->watched_table, &k->node));
+    if (!t->watched)
+        session_count_add(&s->worker->sessions->watchers, 1);
     k->next = t->watched;
     t->watched = k;
 }
@@ -105,6 +107,8 @@ static bool unwatch_some(struct transaction *t, uint32_t *budget)
     for (; t->watched && *budget > 0; --*budget) {
         struct watched_key *k = t->watched;
         t->watched = k->next;
+        if (!t->watched)
+            session_count_add(&t->worker->sessions->watchers, -1);
         chain_table_remove(&t->watched_table, &k->node);
         ks_unwatch(t->worker->ks, &k->watch);
         free(k->watch.name);

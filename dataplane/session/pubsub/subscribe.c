@@ -8,6 +8,7 @@
 #include "out_of_memory.h"
 #include "reserve.h"
 #include "session.h"
+#include "session_private.h"
 
 /* A channel or pattern that clients of this lcore listen to. */
 struct topic {
@@ -177,6 +178,8 @@ bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice n
     MUST(chain_table_add(&p->subscriptions, &sub->node));
     subscription_link(sub, kind);
     channels_add(s->worker->node->channels, kind, name, s->worker->id);
+    if (!(s->flags & SESSION_PUBSUB))
+        session_count_add(&s->worker->sessions->subscribers, 1);
     s->flags |= SESSION_PUBSUB;
     return true;
 }
@@ -202,6 +205,7 @@ static void subscription_remove(struct subscription *sub, enum channel_kind kind
     free(s->subscriptions);
     s->subscriptions = NULL;
     s->flags &= ~(uint32_t)SESSION_PUBSUB;
+    session_count_add(&s->worker->sessions->subscribers, -1);
 }
 
 bool subscriptions_remove(struct session *s, enum channel_kind kind, struct slice name)
