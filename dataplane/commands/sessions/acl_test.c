@@ -236,7 +236,7 @@ static void test_log(void **state)
     TEST_SEND(client, "ACL LOG\r\n");
     const char *log = test_replies(client, NULL);
     static const char first[] =
-        "*3\r\n*14\r\n$5\r\ncount\r\n:1\r\n$6\r\nreason\r\n$7\r\ncommand\r\n";
+        "*3\r\n*20\r\n$5\r\ncount\r\n:1\r\n$6\r\nreason\r\n$7\r\ncommand\r\n";
     assert_int_equal(strncmp(log, first, sizeof(first) - 1), 0);
     assert_non_null(strstr(log, "$6\r\nobject\r\n$1\r\nb\r\n"));
     assert_non_null(strstr(log, "$5\r\ncount\r\n:2\r\n$6\r\nreason\r\n$4\r\nauth\r\n"));

@@ -316,11 +316,14 @@ static void fast_paths_can_be_turned_off(void **state)
 static void a_new_session_flag_turns_fast_paths_off(void **state)
 {
     struct session *s = client->stream->stream.user;
-    const uint32_t unassigned = 1u << 31;
+    /* All bits are assigned. Like a new flag, this one is not listed, and alone has no effect. */
+    const uint32_t unlisted = SESSION_PAUSED_ALL;
     TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
-    s->flags |= unassigned;
+    s->flags |= unlisted;
     assert_int_equal(fast_path_commands(), 2); /* the STRLENs, each admitted in full */
-    s->flags &= ~unassigned;
+    s->flags &= ~unlisted;
+    TEST_SAYS(client, "CLIENT CAPA redirect\r\n", "+OK\r\n");
+    assert_int_equal(fast_path_commands(), 5);
 }
 
 /* In subscriber mode, RESP3 allows reads and RESP2 does not. */
