@@ -120,8 +120,9 @@ static bool set_events(struct config *config, const struct option *option, struc
                        char *err)
 {
     char text[NOTIFY_TEXT_SIZE];
-    if (!notify_classes_parse(letters, &config->notify_events))
-        return refuse(err, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+    const char *reason = notify_classes_parse(letters, &config->notify_events);
+    if (reason)
+        return refuse(err, "%s", reason);
     notify_classes_print(config->notify_events, text);
     char **field = option_field(config, option);
     free(*field);

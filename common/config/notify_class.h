@@ -19,13 +19,16 @@ enum notify_class {
     NOTIFY_EVICTED = 1 << 11,  /* e */
     NOTIFY_KEY_MISS = 1 << 12, /* m: not in A */
     NOTIFY_NEW = 1 << 13,      /* n: not in A */
+    NOTIFY_OVERWRITTEN = 1 << 14,  /* o: not in A */
+    NOTIFY_TYPE_CHANGED = 1 << 15, /* c: not in A */
+    NOTIFY_ARRAY = 1 << 16,        /* a: accepted, there are no arrays */
     /* A */
     NOTIFY_ALL = NOTIFY_GENERIC | NOTIFY_STRING | NOTIFY_LIST | NOTIFY_SET | NOTIFY_HASH |
                  NOTIFY_ZSET | NOTIFY_STREAM | NOTIFY_MODULE | NOTIFY_EXPIRED | NOTIFY_EVICTED,
 };
 
-/* False: a letter is unknown. */
-bool notify_classes_parse(struct slice letters, uint32_t *classes);
+/* Returns NULL, or the reason why a letter is rejected. */
+const char *notify_classes_parse(struct slice letters, uint32_t *classes);
 /* In Redis' order. */
-#define NOTIFY_TEXT_SIZE 16
+#define NOTIFY_TEXT_SIZE 24
 void notify_classes_print(uint32_t classes, char text[NOTIFY_TEXT_SIZE]);

@@ -121,11 +121,26 @@ static const struct entry *store(struct call *c, const struct key *key, enum obj
 
 bool aggregate_store(struct call *c, const struct key *key, enum obj_type type, void *object)
 {
-    if (!object_is_void(type, object))
-        return store(c, key, type, object) != NULL;
-    object_free(type, object);
-    ks_delete(c->ks, key);
+    if (object_is_void(type, object)) {
+        object_free(type, object);
+        ks_delete(c->ks, key);
+        return true;
+    }
+    enum obj_type old_type = call_notify_old_type(c, key);
+    if (!store(c, key, type, object))
+        return false;
+    call_notify_overwritten(c, key, old_type, type);
     return true;
+}
+
+void aggregate_converted(struct call *c, struct aggregate *a)
+{
+    enum obj_encoding encoding = object_encoding(a->type, a->object);
+    if (a->fresh || encoding == entry_encoding(a->entry))
+        return;
+    size_t bytes = object_mem_bytes(a->type, a->object);
+    ks_converted(c->ks, a->key, encoding, (int64_t)bytes - (int64_t)a->mem_bytes_before);
+    a->mem_bytes_before = bytes;
 }
 
 /* Gives a changed object an entry of the right size, if it has outgrown its entry or shrunk. */

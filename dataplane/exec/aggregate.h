@@ -38,6 +38,9 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed);
  * one is none. */
 bool aggregate_close_event(struct call *c, struct aggregate *a, bool changed,
                            enum notify_class class, const char *event);
+/* Records a change of the object's encoding, if there was one. Needed only if aggregate_close() may
+ * be told that nothing has changed. */
+void aggregate_converted(struct call *c, struct aggregate *a);
 /* Stores object under key, whatever was there, without expiry; an empty one deletes the key. Takes
  * it over. False: it could not be stored, which was replied. */
 bool aggregate_store(struct call *c, const struct key *key, enum obj_type type, void *object);

@@ -343,7 +343,7 @@ void reply_double(struct reply *r, double value)
                 shortest ? format_double_shortest(text, value) : format_double(text, value));
 }
 
-void reply_double_human(struct reply *r, double value)
+void reply_double_human(struct reply *r, long double value)
 {
     char text[LONG_DOUBLE_TEXT_SIZE];
     double_text(r, text, format_long_double_human(text, value));

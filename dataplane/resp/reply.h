@@ -46,7 +46,7 @@ void reply_verbatim_as(struct reply *r, const char *format, struct slice text);
 void reply_null(struct reply *r);       /* RESP2 "$-1", RESP3 "_" */
 void reply_null_array(struct reply *r); /* RESP2 "*-1", RESP3 "_" */
 void reply_double(struct reply *r, double value);
-void reply_double_human(struct reply *r, double value); /* without exponent, as coordinates */
+void reply_double_human(struct reply *r, long double value); /* without exponent, as coordinates */
 void reply_bool(struct reply *r, bool value);           /* RESP2 :1 / :0 */
 void reply_array(struct reply *r, uint64_t count);
 void reply_map(struct reply *r, uint64_t pairs); /* RESP2: array of 2 × pairs */

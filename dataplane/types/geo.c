@@ -18,10 +18,6 @@ struct cell {
     unsigned step; /* 0: no cell */
 };
 
-struct area {
-    struct geo_point min, max;
-};
-
 /* ---- bits ---- */
 
 /* Every other bit becomes a bit of its own place. */
@@ -75,10 +71,10 @@ static double coordinate_at(double index, double max, unsigned step)
     return -max + (index * 1.0 / (double)(UINT64_C(1) << step)) * (max - -max);
 }
 
-static struct area cell_area(struct cell c)
+static struct geo_area cell_area(struct cell c)
 {
     double lon = c.lon, lat = c.lat;
-    return (struct area){
+    return (struct geo_area){
         {coordinate_at(lon, GEO_LON_MAX, c.step), coordinate_at(lat, GEO_LAT_MAX, c.step)},
         {coordinate_at(lon + 1, GEO_LON_MAX, c.step), coordinate_at(lat + 1, GEO_LAT_MAX, c.step)}};
 }
@@ -111,7 +107,7 @@ double geo_score(struct geo_point p)
 struct geo_point geo_point_of(double score)
 {
     /* The score need not come from GEOADD, so it may be out of range. */
-    struct area a = cell_area(cell_of_bits(number_to_u64(score)));
+    struct geo_area a = cell_area(cell_of_bits(number_to_u64(score)));
     return (struct geo_point){clamp((a.min.lon + a.max.lon) / 2, GEO_LON_MAX),
                               clamp((a.min.lat + a.max.lat) / 2, GEO_LAT_MAX)};
 }
@@ -170,6 +166,57 @@ double geo_unit_m(struct slice name)
     return 0;
 }
 
+/* ---- polygons ---- */
+
+void geo_polygon_add(struct geo_polygon *polygon, struct geo_point p)
+{
+    struct geo_area *b = &polygon->bounds;
+    if (polygon->count == 0)
+        *b = (struct geo_area){p, p};
+    b->min = (struct geo_point){fmin(b->min.lon, p.lon), fmin(b->min.lat, p.lat)};
+    b->max = (struct geo_point){fmax(b->max.lon, p.lon), fmax(b->max.lat, p.lat)};
+    polygon->vertices[polygon->count++] = p;
+    polygon->x += cos(radians(p.lat)) * cos(radians(p.lon));
+    polygon->y += cos(radians(p.lat)) * sin(radians(p.lon));
+    polygon->z += sin(radians(p.lat));
+}
+
+struct geo_point geo_polygon_center(const struct geo_polygon *polygon)
+{
+    double x = polygon->x, y = polygon->y;
+    return (struct geo_point){degrees(atan2(y, x)),
+                              degrees(atan2(polygon->z, sqrt(x * x + y * y)))};
+}
+
+/* The even-odd rule: a ray from p to the east crosses an odd number of edges if p is inside. */
+static bool polygon_contains(const struct geo_polygon *polygon, struct geo_point p)
+{
+    if (p.lat < polygon->bounds.min.lat || p.lat > polygon->bounds.max.lat)
+        return false;
+    unsigned crossings = 0;
+    struct geo_point from = polygon->vertices[polygon->count - 1];
+    for (uint32_t i = 0; i < polygon->count; from = polygon->vertices[i++]) {
+        struct geo_point to = polygon->vertices[i];
+        if ((from.lat > p.lat) == (to.lat > p.lat))
+            continue;
+        double edge_lon = to.lon + (from.lon - to.lon) * (p.lat - to.lat) / (from.lat - to.lat);
+        crossings += edge_lon > p.lon;
+    }
+    return crossings % 2 == 1;
+}
+
+/* Returns the distance from center to the farthest corner of an area. */
+static double area_radius_m(const struct geo_area *a, struct geo_point center)
+{
+    double radius = 0;
+    for (unsigned i = 0; i < 4; i++) {
+        struct geo_point corner = {i & 1 ? a->max.lon : a->min.lon,
+                                   i & 2 ? a->max.lat : a->min.lat};
+        radius = fmax(radius, geo_distance_m(center, corner));
+    }
+    return radius;
+}
+
 /* ---- shapes ---- */
 
 /* What lies just outside is left to the exact comparison. */
@@ -205,7 +252,7 @@ static bool is_far(const struct geo_sieve *s, struct geo_point p)
 bool geo_sieve_takes(const struct geo_sieve *sieve, struct geo_point p, double *distance)
 {
     const struct geo_shape *s = &sieve->shape;
-    if (is_far(sieve, p))
+    if (s->polygon ? !polygon_contains(s->polygon, p) : is_far(sieve, p))
         return false;
     if (s->is_box) {
         double width_m = s->width * s->unit_m, height_m = s->height * s->unit_m;
@@ -215,18 +262,20 @@ bool geo_sieve_takes(const struct geo_sieve *sieve, struct geo_point p, double *
             return false;
     }
     *distance = distance_m(s->center, sieve->center_lat_cos, p);
-    return s->is_box || !(*distance > s->radius * s->unit_m);
+    return s->is_box || s->polygon || !(*distance > s->radius * s->unit_m);
 }
 
 /* Coordinates that the shape reaches to. Meridians are closest on the side of the pole. */
-static struct area shape_bounds(const struct geo_shape *s)
+static struct geo_area shape_bounds(const struct geo_shape *s)
 {
+    if (s->polygon)
+        return s->polygon->bounds;
     double height = s->unit_m * (s->is_box ? s->height / 2 : s->radius);
     double width = s->unit_m * (s->is_box ? s->width / 2 : s->radius);
     double lat_delta = degrees(height / EARTH_RADIUS_M);
     double widest = s->center.lat < 0 ? s->center.lat - lat_delta : s->center.lat + lat_delta;
     double lon_delta = degrees(width / EARTH_RADIUS_M / cos(radians(widest)));
-    return (struct area){{s->center.lon - lon_delta, s->center.lat - lat_delta},
+    return (struct geo_area){{s->center.lon - lon_delta, s->center.lat - lat_delta},
                          {s->center.lon + lon_delta, s->center.lat + lat_delta}};
 }
 
@@ -256,7 +305,7 @@ static struct cell cell_beside(struct cell c, int columns, int rows)
 }
 
 /* Whether the cells around c do not reach to the bounds. */
-static bool grid_is_too_fine(struct cell c, const struct area *bounds)
+static bool grid_is_too_fine(struct cell c, const struct geo_area *bounds)
 {
     return cell_area(cell_beside(c, 0, 1)).max.lat < bounds->max.lat ||
            cell_area(cell_beside(c, 0, -1)).min.lat > bounds->min.lat ||
@@ -266,6 +315,8 @@ static bool grid_is_too_fine(struct cell c, const struct area *bounds)
 
 static double shape_radius_m(const struct geo_shape *s)
 {
+    if (s->polygon)
+        return area_radius_m(&s->polygon->bounds, s->center);
     double radius = s->radius;
     if (s->is_box)
         radius = sqrt((s->width / 2) * (s->width / 2) + (s->height / 2) * (s->height / 2));
@@ -286,7 +337,7 @@ static const struct {
                             {1, 1}, {-1, 1}, {1, -1}, {-1, -1}};
 
 /* Cells around the centre's that the shape does not touch. */
-static bool is_useless(const struct area *center, const struct area *bounds, unsigned i)
+static bool is_useless(const struct geo_area *center, const struct geo_area *bounds, unsigned i)
 {
     return (around[i].rows < 0 && center->min.lat < bounds->min.lat) ||
            (around[i].rows > 0 && center->max.lat > bounds->max.lat) ||
@@ -296,12 +347,14 @@ static bool is_useless(const struct area *center, const struct area *bounds, uns
 
 unsigned geo_shape_ranges(const struct geo_shape *s, struct geo_range ranges[GEO_RANGES_MAX])
 {
-    struct area bounds = shape_bounds(s);
+    struct geo_area bounds = shape_bounds(s);
     unsigned step = step_estimate(shape_radius_m(s), s->center.lat), count = 0;
-    struct cell c = cell_of(s->center, GEO_LAT_MAX, step);
+    /* The center of a polygon can be closer to the pole than any valid point. */
+    struct geo_point center = {s->center.lon, clamp(s->center.lat, GEO_LAT_MAX)};
+    struct cell c = cell_of(center, GEO_LAT_MAX, step);
     if (step > 1 && grid_is_too_fine(c, &bounds))
-        c = cell_of(s->center, GEO_LAT_MAX, --step);
-    struct area area = cell_area(c);
+        c = cell_of(center, GEO_LAT_MAX, --step);
+    struct geo_area area = cell_area(c);
     for (unsigned i = 0; i < GEO_RANGES_MAX; i++) {
         if (step >= 2 && is_useless(&area, &bounds, i))
             continue;

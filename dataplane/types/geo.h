@@ -4,6 +4,7 @@
  * within a radius. Pure. Source: Web Mercator's limits of latitude, the haversine formula. */
 #pragma once
 #include <stdbool.h>
+#include <stdint.h>
 #include "slice.h"
 
 #define GEO_LON_MAX 180.0
@@ -30,7 +31,24 @@ double geo_distance_m(struct geo_point a, struct geo_point b);
 /* Metres in m, km, ft, mi; 0: unknown. */
 double geo_unit_m(struct slice name);
 
+struct geo_area {
+    struct geo_point min, max;
+};
+
+/* Edges are straight lines in the plane of longitude and latitude, as in Valkey. */
+struct geo_polygon {
+    struct geo_point *vertices; /* owned by the caller */
+    uint32_t count;
+    struct geo_area bounds;
+    double x, y, z; /* the sum of the vertices as unit vectors */
+};
+/* Appends a valid point. The polygon starts zeroed, except for vertices, which must have room. */
+void geo_polygon_add(struct geo_polygon *polygon, struct geo_point p);
+/* Returns the mean of the vertices on the sphere, from which distances are measured. */
+struct geo_point geo_polygon_center(const struct geo_polygon *polygon);
+
 struct geo_shape {
+    const struct geo_polygon *polygon; /* if not NULL, only center and unit_m also apply */
     struct geo_point center;
     bool is_box;
     double unit_m;                /* what the following are in */

@@ -46,5 +46,42 @@ struct list *list_copy(const struct list *l, const struct pace *pace)
         list_free(copy);
         return NULL;
     }
+    if (copy)
+        copy->elements.outgrown = l->elements.outgrown;
     return copy;
+}
+
+void list_encoding_grow(struct list *l, const struct slice *values, size_t count, int fill)
+{
+    struct quicklist *q = &l->elements;
+    if (q->outgrown)
+        return;
+    size_t bytes = LISTPACK_EMPTY_BYTES, bytes_max = quicklist_node_bytes_max(fill);
+    /* There can be a second node, because a node keeps some bytes in reserve. */
+    for (const struct quicklist_node *n = q->head; n; n = n->next)
+        bytes += n->plain ? n->bytes : n->bytes - LISTPACK_EMPTY_BYTES;
+    q->outgrown = q->count + count > quicklist_node_count_max(fill);
+    for (size_t i = 0; i < count && !q->outgrown; i++)
+        bytes += values[i].len;
+    q->outgrown |= bytes > bytes_max;
+}
+
+static bool is_one_listpack(const struct quicklist *q)
+{
+    return q->node_count == 1 && !q->head->plain;
+}
+
+void list_encoding_shrink(struct list *l, int fill)
+{
+    struct quicklist *q = &l->elements;
+    if (!q->outgrown || !is_one_listpack(q))
+        return;
+    q->outgrown = fill < 0 ? q->head->bytes > quicklist_node_bytes_max(fill) / 2
+                           : q->count > quicklist_node_count_max(fill) / 2;
+}
+
+void list_encoding_select(struct list *l, int fill)
+{
+    l->elements.outgrown = !is_one_listpack(&l->elements);
+    list_encoding_grow(l, NULL, 0, fill);
 }

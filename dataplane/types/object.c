@@ -1,4 +1,5 @@
 #include "object.h"
+#include "compat.h"
 #include "config.h"
 #include "check.h"
 #include "hash.h"
@@ -144,7 +145,7 @@ enum obj_encoding object_encoding(enum obj_type type, const void *object)
     case OBJ_HASH:
         return hash_encoding(object);
     case OBJ_LIST:
-        return ENC_QUICKLIST;
+        return list_encoding(object);
     case OBJ_ZSET:
         return zset_encoding(object);
     case OBJ_STREAM:
@@ -153,6 +154,13 @@ enum obj_encoding object_encoding(enum obj_type type, const void *object)
         CHECK(type == OBJ_SET);
         return set_encoding(object);
     }
+}
+
+const char *object_encoding_name(enum obj_type type, enum obj_encoding encoding)
+{
+    if (encoding == ENC_LISTPACK && !compat(COMPAT_LISTPACK_NAME))
+        encoding = type == OBJ_LIST ? ENC_QUICKLIST : type == OBJ_SET ? ENC_HASHTABLE : encoding;
+    return entry_encoding_name(encoding);
 }
 
 void *object_copy(enum obj_type type, const void *object, const struct pace *pace)
@@ -215,6 +223,8 @@ struct type_limits type_limits_of(const struct config *config)
         .hash_listpack_entries = config->hash_max_listpack_entries,
         .hash_listpack_value_bytes = (int64_t)config->hash_max_listpack_value,
         .set_intset_entries = config->set_max_intset_entries,
+        .set_listpack_entries = compat(COMPAT_SET_LISTPACK) ? config->set_max_listpack_entries : 0,
+        .set_listpack_value_bytes = config->set_max_listpack_value,
         .list_listpack_size = (int)config->list_max_listpack_size,
         .stream_node_bytes = config->stream_node_max_bytes,
         .stream_node_entries = config->stream_node_max_entries,

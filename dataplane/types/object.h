@@ -13,6 +13,7 @@
 struct type_limits {
     int64_t hash_listpack_entries, hash_listpack_value_bytes;
     int64_t set_intset_entries;
+    int64_t set_listpack_entries, set_listpack_value_bytes;
     int list_listpack_size;
     uint64_t stream_node_bytes; /* 0: no limit, of entries too */
     int64_t stream_node_entries;
@@ -28,6 +29,8 @@ extern const struct object_ops *const object_ops[OBJ_TYPES];
 size_t object_count(enum obj_type type, const void *object);
 size_t object_mem_bytes(enum obj_type type, const void *object);
 enum obj_encoding object_encoding(enum obj_type type, const void *object);
+/* Returns the name that clients see at the node's compatibility level. */
+const char *object_encoding_name(enum obj_type type, enum obj_encoding encoding);
 
 /* A copy of an aggregate (COPY); NULL: no memory. It must not change meanwhile. */
 void *object_copy(enum obj_type type, const void *object, const struct pace *pace);

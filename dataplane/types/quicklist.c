@@ -14,15 +14,14 @@
 #define NODE_COUNT_MAX 65000
 #define NODE_COPY_BYTES_PER_STEP 1024 /* that cost about as much as one element elsewhere */
 
-/* Largest listpack of a node. */
-static size_t node_bytes_max(int fill)
+size_t quicklist_node_bytes_max(int fill)
 {
     if (fill >= 0)
         return COUNTED_NODE_BYTES_MAX;
     return (size_t)4096 << (fill < -5 ? 4 : -fill - 1);
 }
 
-static uint32_t node_count_max(int fill)
+uint32_t quicklist_node_count_max(int fill)
 {
     if (fill < 0 || fill > NODE_COUNT_MAX)
         return NODE_COUNT_MAX;
@@ -31,14 +30,15 @@ static uint32_t node_count_max(int fill)
 
 static bool value_is_large(struct slice value, int fill)
 {
-    return value.len + ELEMENT_OVERHEAD + LISTPACK_HEADER_BYTES + 1 > node_bytes_max(fill);
+    return value.len + ELEMENT_OVERHEAD + LISTPACK_HEADER_BYTES + 1 >
+           quicklist_node_bytes_max(fill);
 }
 
 static bool node_has_room(const struct quicklist_node *n, struct slice value, int fill)
 {
-    if (!n || n->plain || n->count >= node_count_max(fill))
+    if (!n || n->plain || n->count >= quicklist_node_count_max(fill))
         return false;
-    return n->bytes + value.len + ELEMENT_OVERHEAD <= node_bytes_max(fill);
+    return n->bytes + value.len + ELEMENT_OVERHEAD <= quicklist_node_bytes_max(fill);
 }
 
 static size_t node_mem(const struct quicklist_node *n)
@@ -374,8 +374,9 @@ static bool node_split(struct quicklist *q, struct quicklist_node *n, const uint
 static void node_merge_next(struct quicklist *q, struct quicklist_node *n, int fill)
 {
     struct quicklist_node *next = n ? n->next : NULL;
-    if (!next || n->plain || next->plain || n->bytes + next->bytes > node_bytes_max(fill) ||
-        n->count + next->count > node_count_max(fill))
+    if (!next || n->plain || next->plain ||
+        n->bytes + next->bytes > quicklist_node_bytes_max(fill) ||
+        n->count + next->count > quicklist_node_count_max(fill))
         return;
     if (!listpack_append_from(&n->data, next->data, listpack_first(next->data)))
         return;
@@ -462,7 +463,7 @@ bool quicklist_replace(struct quicklist *q, struct quicklist_pos at, struct slic
         element_note(q, replaced_undo, index_of(q, at), at);
     /* Within twice its limit a node takes a longer value in place. */
     if (n->plain || value_is_large(value, fill) ||
-        n->bytes + value.len + ELEMENT_OVERHEAD > 2 * node_bytes_max(fill))
+        n->bytes + value.len + ELEMENT_OVERHEAD > 2 * quicklist_node_bytes_max(fill))
         return replace_by_node(q, at, value, fill);
     if (!listpack_replace(&n->data, at.p, value))
         return false;

@@ -29,6 +29,7 @@ struct quicklist {
     size_t count;     /* elements */
     size_t mem_bytes; /* nodes and their data */
     uint32_t node_count;
+    bool outgrown; /* for list_encoding(); stored here because it fits in the padding */
     struct quicklist_node *defrag_next; /* where defragmentation continues, or NULL */
 };
 
@@ -55,6 +56,10 @@ struct quicklist_pos quicklist_prev(struct quicklist_pos at);
 /* The element's bytes: in the list, or in buf. */
 struct slice quicklist_get(struct quicklist_pos at, char buf[NUMBER_TEXT_SIZE]);
 bool quicklist_equal(struct quicklist_pos at, const struct listpack_needle *needle);
+
+/* The limits of one node for a list-max-listpack-size. */
+size_t quicklist_node_bytes_max(int fill);
+uint32_t quicklist_node_count_max(int fill);
 
 /* fill: list-max-listpack-size. */
 bool quicklist_push(struct quicklist *q, struct slice value, bool at_head, int fill);

@@ -89,8 +89,14 @@ static bool expect_nothing(struct rdb_decoder *d, uint64_t count)
     return true;
 }
 
+/* A listpack is saved as a plain set for Redis 7.0, so a small plain set must keep its order even
+ * if it starts with integers. */
 static bool expect_members(struct rdb_decoder *d, uint64_t count)
 {
+    if (count <= (uint64_t)d->limits.set_listpack_entries) {
+        set_start_listpack(d->object);
+        return true;
+    }
     return count <= (uint64_t)d->limits.set_intset_entries || set_convert(d->object);
 }
 
@@ -106,10 +112,10 @@ static const struct rdb_object objects[OBJ_TYPES] = {
     [OBJ_ZSET] = {rdb_zset_new, rdb_zset_add, rdb_zset_expect, true},
 };
 
-/* A field or member is searched for in the whole listpack while a hash or sorted set is one. */
+/* Adding to a hash, set or sorted set searches its whole listpack. */
 static int64_t element_cost(const struct rdb_decoder *d)
 {
-    if (!objects[d->row->type].pairs || object_encoding(d->row->type, d->object) != ENC_LISTPACK)
+    if (d->row->type == OBJ_LIST || object_encoding(d->row->type, d->object) != ENC_LISTPACK)
         return ELEMENT_COST;
     return ELEMENT_COST + 4 * (int64_t)object_count(d->row->type, d->object);
 }
@@ -338,6 +344,9 @@ static enum rdb_result blob_start(struct rdb_decoder *d, size_t len, bool *done)
     enum rdb_result result = object_start(d);
     if (result == RDB_DONE && !is_foreign(d->row) && !objects[d->row->type].expect(d, UINT64_MAX))
         return RDB_NO_MEMORY;
+    if (result == RDB_DONE && is_foreign(d->row) && d->row->type == OBJ_SET &&
+        !expect_members(d, 1))
+        return RDB_NO_MEMORY;
     return result;
 }
 
@@ -556,6 +565,8 @@ enum rdb_result rdb_decoder_step(struct rdb_decoder *d, struct rdb_reader *r)
 
 void rdb_decoder_take(struct rdb_decoder *d, struct rdb_value *v)
 {
+    if (d->object && d->row->type == OBJ_LIST)
+        list_encoding_select(d->object, d->limits.list_listpack_size);
     *v = (struct rdb_value){
         .type = d->row->type, .text = d->text, .big = d->big, .object = d->object};
     d->big = NULL;

@@ -8,6 +8,13 @@
 
 /* An intset's own limit, whatever the configuration says. */
 #define INTSET_ENTRIES_MAX (((uint64_t)1 << 30) - 1)
+/* Below this count, a listpack's header holds its length. */
+#define LISTPACK_ENTRIES_MAX (UINT16_MAX - 1)
+
+static bool is_listpack(struct container c)
+{
+    return c.form == FORM_LISTPACK || c.form == FORM_LISTPACK_TABLE;
+}
 
 struct set *set_from_intset(uint8_t *is)
 {
@@ -43,7 +50,8 @@ void set_free(struct set *s)
 
 enum obj_encoding set_encoding(const struct set *s)
 {
-    return container_get(s).form == FORM_INTSET ? ENC_INTSET : ENC_HASHTABLE;
+    unsigned form = container_get(s).form;
+    return form == FORM_INTSET ? ENC_INTSET : form == FORM_LISTPACK ? ENC_LISTPACK : ENC_HASHTABLE;
 }
 
 size_t set_count(const struct set *s)
@@ -94,8 +102,22 @@ static bool block_to_dict(struct set *s)
     return false;
 }
 
-static bool intset_to_listpack(struct set *s)
+static bool empty_to_listpack(struct set *s, enum container_form form)
 {
+    uint8_t *lp = block_resize(container_get(s).body, LISTPACK_EMPTY_BYTES);
+    if (!lp)
+        return false;
+    listpack_init(lp);
+    container_body_set(s, lp);
+    container_form_set(s, form);
+    return true;
+}
+
+static bool intset_to_listpack(struct set *s, enum container_form form)
+{
+    /* Every new set of strings comes here, so the block is reused. */
+    if (intset_count(container_get(s).body) == 0)
+        return empty_to_listpack(s, form);
     uint8_t *lp = listpack_new();
     struct set_iter it;
     struct slice member;
@@ -103,7 +125,7 @@ static bool intset_to_listpack(struct set *s)
     set_iter_init(&it, s);
     while (done && set_iter_next(&it, &member))
         done = listpack_append(&lp, member);
-    if (done && container_replace(s, lp, FORM_LISTPACK_TABLE))
+    if (done && container_replace(s, lp, form))
         return true;
     free(lp);
     return false;
@@ -112,19 +134,59 @@ static bool intset_to_listpack(struct set *s)
 bool set_convert(struct set *s)
 {
     struct container c = container_get(s);
-    if (c.form != FORM_INTSET)
+    if (c.form == FORM_INTSET)
+        return intset_count(c.body) < LISTPACK_TABLE_ITEMS_MAX
+                   ? intset_to_listpack(s, FORM_LISTPACK_TABLE)
+                   : block_to_dict(s);
+    if (c.form != FORM_LISTPACK)
         return true;
-    if (intset_count(c.body) > 0)
-        return intset_count(c.body) < LISTPACK_TABLE_ITEMS_MAX ? intset_to_listpack(s)
-                                                               : block_to_dict(s);
-    /* Every new set of strings comes here, so the block is reused. */
-    uint8_t *lp = block_resize(c.body, LISTPACK_EMPTY_BYTES);
-    if (!lp)
-        return false;
-    listpack_init(lp);
-    container_body_set(s, lp);
+    if (listpack_count_up_to(c.body) > LISTPACK_TABLE_ITEMS_MAX ||
+        listpack_bytes(c.body) > LISTPACK_TABLE_BYTES_MAX)
+        return block_to_dict(s);
     container_form_set(s, FORM_LISTPACK_TABLE);
     return true;
+}
+
+void set_start_listpack(struct set *s)
+{
+    CHECK(set_encoding(s) == ENC_INTSET && set_count(s) == 0);
+    (void)empty_to_listpack(s, FORM_LISTPACK);
+}
+
+void set_expect(struct set *s, struct slice first, uint64_t count, const struct type_limits *limits)
+{
+    bool fits_intset = count <= (uint64_t)limits->set_intset_entries;
+    bool fits_listpack = count <= (uint64_t)limits->set_listpack_entries;
+    int64_t value;
+    if (likely_true(fits_intset && fits_listpack))
+        return;
+    bool is_intset = set_encoding(s) == ENC_INTSET, is_new = is_intset && set_count(s) == 0;
+    if (is_new && fits_listpack)
+        set_start_listpack(s);
+    else if (is_intset ? !fits_intset || (is_new && !parse_i64(first, &value)) : !fits_listpack)
+        (void)set_convert(s);
+}
+
+/* Returns true if a listpack of count members may take one more of len bytes. */
+static bool listpack_takes(uint64_t count, size_t len, const struct type_limits *limits)
+{
+    return count < (uint64_t)limits->set_listpack_entries && count < LISTPACK_ENTRIES_MAX &&
+           len <= (uint64_t)limits->set_listpack_value_bytes;
+}
+
+/* Converts an intset for a new member of len bytes that is not an integer. Returns false when out
+ * of memory. */
+static bool intset_leave(struct set *s, size_t len, const struct type_limits *limits)
+{
+    const uint8_t *is = container_get(s).body;
+    uint32_t count = intset_count(is);
+    char text[NUMBER_TEXT_SIZE];
+    bool fits = listpack_takes(count, len, limits);
+    /* The smallest or the largest integer has the longest text. */
+    if (fits && count > 0)
+        fits = listpack_takes(count, format_i64(text, intset_at(is, 0)), limits) &&
+               listpack_takes(count, format_i64(text, intset_at(is, count - 1)), limits);
+    return fits ? intset_to_listpack(s, FORM_LISTPACK) : set_convert(s);
 }
 
 /* Returns the member's element, or NULL. */
@@ -146,14 +208,23 @@ static enum set_result dict_member_add(struct set *s, struct slice member)
     }
 }
 
-static enum set_result listpack_member_add(struct set *s, struct slice member)
+static enum set_result listpack_member_add(struct set *s, struct slice member,
+                                           const struct type_limits *limits)
 {
-    uint8_t *lp = container_get(s).body;
+    struct container c = container_get(s);
+    uint8_t *lp = c.body;
     if (member_find(lp, member))
         return SET_PRESENT;
-    if (listpack_count_up_to(lp) >= LISTPACK_TABLE_ITEMS_MAX ||
-        listpack_bytes(lp) + listpack_entry_bytes(member) > LISTPACK_TABLE_BYTES_MAX)
-        return block_to_dict(s) ? dict_member_add(s, member) : SET_NO_MEMORY;
+    unsigned count = listpack_count_up_to(lp);
+    size_t added_bytes = listpack_entry_bytes(member);
+    if (c.form != FORM_LISTPACK || !listpack_takes(count, member.len, limits) ||
+        !listpack_fits(lp, added_bytes)) {
+        if (count >= LISTPACK_TABLE_ITEMS_MAX ||
+            listpack_bytes(lp) + added_bytes > LISTPACK_TABLE_BYTES_MAX)
+            return block_to_dict(s) ? dict_member_add(s, member) : SET_NO_MEMORY;
+        if (c.form == FORM_LISTPACK)
+            container_form_set(s, FORM_LISTPACK_TABLE);
+    }
     if (!listpack_append(&lp, member))
         return SET_NO_MEMORY;
     container_body_set(s, lp);
@@ -201,11 +272,11 @@ enum set_result set_add(struct set *s, struct slice member, const struct type_li
     if (container_get(s).form == FORM_INTSET) {
         if (parse_i64(member, &value) && set_count(s) < INTSET_ENTRIES_MAX)
             return intset_member_add(s, value, limits);
-        if (!set_convert(s))
+        if (!intset_leave(s, member.len, limits))
             return SET_NO_MEMORY;
     }
     return container_get(s).form == FORM_TABLE ? dict_member_add(s, member)
-                                               : listpack_member_add(s, member);
+                                               : listpack_member_add(s, member, limits);
 }
 
 bool set_remove(struct set *s, struct slice member)
@@ -262,7 +333,7 @@ void set_iter_init(struct set_iter *it, const struct set *s)
 {
     it->set = container_get(s);
     it->index = 0;
-    it->p = it->set.form == FORM_LISTPACK_TABLE ? listpack_first(it->set.body) : NULL;
+    it->p = is_listpack(it->set) ? listpack_first(it->set.body) : NULL;
     if (it->set.form == FORM_TABLE)
         dict_iter_init(&it->dict, it->set.body);
 }
@@ -276,7 +347,7 @@ bool set_iter_next(struct set_iter *it, struct slice *member)
         *member = item.key;
         return true;
     }
-    if (it->set.form == FORM_LISTPACK_TABLE) {
+    if (is_listpack(it->set)) {
         if (!it->p)
             return false;
         *member = listpack_get(it->p, it->text);
@@ -295,7 +366,7 @@ struct slice set_random(const struct set *s, struct rng *rng, char text[NUMBER_T
     if (c.form == FORM_TABLE)
         return dict_random(c.body, rng).key;
     uint32_t index = (uint32_t)rng_below(rng, set_count(s));
-    if (c.form == FORM_LISTPACK_TABLE)
+    if (is_listpack(c))
         return listpack_get(listpack_seek(c.body, index), text);
     return slice_from(text, format_i64(text, intset_at(c.body, index)));
 }
@@ -328,7 +399,7 @@ void set_validate(const struct set *s)
         CHECK(intset_validate(slice_from(c.body, bytes)));
         return;
     }
-    CHECK(c.form == FORM_LISTPACK_TABLE && listpack_validate(slice_from(c.body, bytes), NULL));
+    CHECK(is_listpack(c) && listpack_validate(slice_from(c.body, bytes), NULL));
     for (const uint8_t *p = listpack_first(c.body); p; p = listpack_next(p))
         CHECK(member_find(c.body, listpack_get(p, text)) == p);
 }

@@ -1,6 +1,7 @@
-/* A set: an intset while all members are integers and few (set-max-intset-entries), else a dict. A
- * set never goes back to an intset. A small set of other members is stored as a listpack, but
- * reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
+/* A set: an intset while all members are integers and few (set-max-intset-entries), a listpack in
+ * insertion order within set-max-listpack-*, and otherwise a hash table. A set never returns to an
+ * earlier encoding. A small hash table is stored as a listpack too (FORM_LISTPACK_TABLE in
+ * container.h), and a large one as a dict.
  *
  * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
 #pragma once
@@ -30,6 +31,12 @@ bool set_remove(struct set *s, struct slice member);
 bool set_contains(const struct set *s, struct slice member);
 /* Gives it the encoding of a dict, if it does not have it. False: no memory. */
 bool set_convert(struct set *s);
+/* Makes an empty intset a listpack. Without memory it stays an intset, which is harmless. */
+void set_start_listpack(struct set *s);
+/* Selects the encoding as Redis 7.4 does before it adds count members, starting with first. Without
+ * memory the encoding stays, which is harmless. */
+void set_expect(struct set *s, struct slice first, uint64_t count,
+                const struct type_limits *limits);
 /* A copy; NULL: no memory. */
 struct set *set_copy(const struct set *s, const struct pace *pace);
 

@@ -34,6 +34,7 @@ CASES = {
         ("", "MSET MANY; MGET MANY"), ("SET n 1", "INCR n; INCRBYFLOAT n 0.5; GETEX n EX 1000; GETDEL n"),
         ("SET a LONG", "SETBIT b 90000 1; BITOP OR c a b; BITFIELD c SET u8 200000 1"),
         ("SET a abcdef; SET b badcfe", "LCS a b IDX"), ("PFADD p a", "PFADD q MANY; PFMERGE p q; PFCOUNT p"),
+        ("SET n 1", "INCREX n BYINT 5 EX 1000; INCREX f BYFLOAT 0.5"),
         ("SET s a", "GETSET s HUGE; GETRANGE s 1 70000; SETEX t 1000 LONG; MSETNX u 1 v LONG; SET s b KEEPTTL GET")],
     "hashes": [
         ("HSET h a 1", "HSET h WIDE; HGETALL none; HINCRBYFLOAT h a 0.5"), ("HSET h a 1 b 2", "HDEL h a b"),
@@ -49,12 +50,15 @@ CASES = {
     "sets": [
         ("SADD s 1", "SADD s 2 70000 WIDE"), ("SADD s WIDE; SADD t 1", "SMOVE t s 1; SUNIONSTORE u s t; SINTERCARD 2 s u"),
         ("SADD s 1 2; SADD t 3", "SMOVE s t 1; SDIFF s t"), ("SADD s MANY", "~SPOP s 15; SRANDMEMBER s 3; SSCAN s 0"),
-        ("SADD s CROWD; SADD t 1 2 a", "SINTERSTORE i s t; SDIFFSTORE d t s; SREM s 1; SMISMEMBER s MANY")],
+        ("CONFIG SET redis-compatibility 7.4; SADD s 1; SADD t 2 1 a", "SADD s 2 b; SINTERSTORE i s t; SADD t WIDE"),
+        ("CONFIG SET redis-compatibility 7.0; SADD s CROWD; SADD t 1 2 a",
+         "SINTERSTORE i s t; SDIFFSTORE d t s; SREM s 1; SMISMEMBER s MANY")],
     "zsets": [
         ("ZADD z 9 a", "ZADD z SCORED; ZINCRBY z 1 a; ZRANGE z 0 -1 WITHSCORES"),
         ("ZADD z SCORED; ZADD y 1 a", "ZUNIONSTORE u 2 z y; ZRANGESTORE r u 0 2; ZINTER 2 u r"),
         ("ZADD z 1 a 2 b 3 c", "ZADD z 100000.5 a; ZPOPMIN z; ZREMRANGEBYRANK z 0 0"),
         ("GEOADD g 1 1 a", "GEOADD g 1.1 1 b 1.2 1 c; GEOSEARCHSTORE d g FROMMEMBER a BYRADIUS 99 km ASC"),
+        ("GEOADD g 1 1 a 2 2 b", "GEOSEARCHSTORE d g BYPOLYGON 3 0 0 5 0 2 5; ZUNIONSTORE u 2 g d AGGREGATE COUNT"),
         ("ZADD z SCORED; SADD s a", "~ZDIFFSTORE d 2 z s; ZRANDMEMBER z 1; ZSCAN z 0; BZMPOP 0 1 z MIN COUNT 2")],
     "streams": [
         (STREAM, "XADD x MAXLEN 2 3-1 c LONG; XRANGE x - +; XDEL x 2-1"),

@@ -1,5 +1,6 @@
 #include "field_args.h"
 #include "aggregate.h"
+#include "compat.h"
 #include "expire_time.h"
 #include "hash.h"
 #include "set_options.h"
@@ -59,20 +60,48 @@ bool field_time_parse(struct call *c, struct slice text, bool seconds, bool abso
     if (time < 0)
         return reject(c, "ERR invalid expire time, must be >= 0");
     if (!expire_time_resolve(time, seconds, absolute ? 0 : c->ks->now_ms, when_ms) ||
-        *when_ms > HASH_TIME_MAX) {
+        (*when_ms > HASH_TIME_MAX && !call_is_applied(c))) {
         reply_bad_expire(c);
         return false;
     }
+    /* A Valkey primary accepts later times. The limit is in the year 4199. */
+    if (*when_ms > HASH_TIME_MAX)
+        *when_ms = HASH_TIME_MAX;
     return true;
 }
 
-bool field_args_expire(struct call *c, struct field_options *o)
+/* Returns the EXPIRE_* flag of NX, XX, GT or LT, and 0 for any other word. */
+static unsigned condition_of(struct slice word)
 {
     static const struct {
         const char *word;
         unsigned flag;
     } words[] = {{"nx", EXPIRE_NX}, {"xx", EXPIRE_XX}, {"gt", EXPIRE_GT}, {"lt", EXPIRE_LT}};
+    for (unsigned i = 0; i < count_of(words); i++)
+        if (slice_equal_word(word, words[i].word))
+            return words[i].flag;
+    return 0;
+}
+
+/* Rejects a malformed HEXPIRE with Redis 7.4's texts. Redis 8's form, with the condition after the
+ * fields, remains valid. */
+static bool expire_is_well_formed(struct call *c)
+{
+    uint32_t at = condition_of(c->argv[3]) ? 4 : 3;
+    int64_t count, left = c->argc - at - 2;
+    if (!slice_equal_word(c->argv[at], "fields"))
+        return reject(c, "ERR Mandatory argument FIELDS is missing or not at the right position");
+    if (!parse_count(c->argv[at + 1], &count))
+        return reject(c, "ERR Parameter `numFields` should be greater than 0");
+    return count == left || (at == 3 && count == left - 1 && condition_of(c->argv[c->argc - 1])) ||
+           reject(c, "ERR The `numfields` parameter must match the number of arguments");
+}
+
+bool field_args_expire(struct call *c, struct field_options *o)
+{
     *o = (struct field_options){.fields.width = 1};
+    if (compat(COMPAT_HEXPIRE_ERRORS) && !call_is_applied(c) && !expire_is_well_formed(c))
+        return false;
     for (uint32_t i = 3; i < c->argc;) {
         if (slice_equal_word(c->argv[i], "fields")) {
             if (i + 2 >= c->argc)
@@ -82,12 +111,10 @@ bool field_args_expire(struct call *c, struct field_options *o)
                 return false;
             continue;
         }
-        unsigned w = 0;
-        while (w < count_of(words) && !slice_equal_word(c->argv[i], words[w].word))
-            w++;
-        if (w == count_of(words))
+        unsigned condition = condition_of(c->argv[i]);
+        if (!condition)
             return reject_unknown(c, c->argv[i]);
-        o->conditions |= words[w].flag;
+        o->conditions |= condition;
         i++;
     }
     if (o->fields.count == 0)
@@ -148,6 +175,11 @@ static bool parse_options(struct call *c, struct field_options *o, const char *k
             if (o->conditions)
                 return reject(c, "ERR Only one of FXX or FNX arguments can be specified");
             o->conditions = is_xx ? EXPIRE_XX : EXPIRE_NX;
+            i++;
+        } else if (sets && condition_of(word) & (EXPIRE_NX | EXPIRE_XX)) {
+            o->key_condition |= condition_of(word);
+            if (o->key_condition == (EXPIRE_NX | EXPIRE_XX))
+                return reject(c, REPLY_SYNTAX);
             i++;
         } else {
             return reject_unknown(c, word);

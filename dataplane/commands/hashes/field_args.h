@@ -1,4 +1,5 @@
-/* Argument parsing for the hash field TTL commands. The error texts are those of Redis 8. */
+/* Argument parsing for the hash field TTL commands. The error texts are those of Redis 8, except
+ * for COMPAT_HEXPIRE_ERRORS. */
 #pragma once
 #include "command.h"
 
@@ -22,6 +23,7 @@ struct field_options {
     enum field_expire expire;
     int64_t when_ms;
     unsigned conditions; /* EXPIRE_* of expire_time.h; FNX and FXX map to NX and XX */
+    unsigned key_condition; /* HSETEX: EXPIRE_NX or EXPIRE_XX for the key itself, or 0 */
 };
 
 /* All functions below return false after an error reply. */

@@ -193,7 +193,7 @@ void cmd_hsetex(struct call *c)
     struct field_results r;
     if (!field_args_setex(c, &o) || !hash_open(c, &a))
         return;
-    if (!conditions_hold(c, a.object, &o)) {
+    if (o.key_condition == (a.fresh ? EXPIRE_XX : EXPIRE_NX) || !conditions_hold(c, a.object, &o)) {
         aggregate_close(c, &a, false);
         reply_i64(c->reply, 0);
     } else if (!field_results_init(c, &r, o.fields.count)) {

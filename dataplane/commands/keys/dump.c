@@ -262,11 +262,13 @@ static enum stored restore_put(struct call *c, const struct restore *r, struct e
     bool old = ks_find(c->ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     bool busy = old && !r->replace;
     if (!busy && e) {
+        enum obj_type old_type = call_notify_old_type(c, key);
         ks_put(c->ks, key, e);
         restore_past(c, r, e);
         if (old)
             call_replaced(c, key, entry_type(e));
         call_notify(c, NOTIFY_GENERIC, "restore", key);
+        call_notify_overwritten(c, key, old_type, entry_type(e));
     } else if (!busy && ks_delete(c->ks, key)) {
         call_says(c, SAY_DEL(c->worker->config->lazyfree_lazy_server_del), key->name);
         call_notify_del(c, key);

@@ -3,6 +3,7 @@
 #include "families.h"
 #include "metrics.h"
 #include "numbers.h"
+#include "object.h"
 
 #define SHARED_INTEGERS \
     10000 /* Redis shares one object per small number, and says INT_MAX references */
@@ -24,7 +25,7 @@ void cmd_object_encoding(struct call *c)
 {
     const struct entry *e = object_find(c);
     if (e)
-        reply_bulk_str(c->reply, entry_encoding_name(entry_encoding(e)));
+        reply_bulk_str(c->reply, object_encoding_name(entry_type(e), entry_encoding(e)));
 }
 
 void cmd_object_refcount(struct call *c)

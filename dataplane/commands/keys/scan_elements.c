@@ -1,4 +1,5 @@
 #include "scan_elements.h"
+#include "compat.h"
 #include "hash.h"
 #include "numbers.h"
 
@@ -66,27 +67,37 @@ bool scan_cursor_parse(struct slice text, uint64_t *cursor)
             return false;
     }
     *cursor = negative ? 0 - value : value;
-    return true;
+    return (text.len > 0 && (!negative || value == 0)) || !compat(COMPAT_SCAN_CURSOR);
+}
+
+void scan_reject_option(struct call *c, struct slice word)
+{
+    if (slice_equal_word(word, "novalues") && compat(COMPAT_SCAN_NOVALUES_ERROR))
+        reply_error(c->reply, "ERR NOVALUES option can only be used in HSCAN");
+    else
+        reply_error(c->reply, REPLY_SYNTAX);
 }
 
 /* False: an error was replied. */
-static bool options_parse(struct call *c, int64_t *count, struct slice *pattern)
+static bool options_parse(struct call *c, enum obj_type type, int64_t *count, struct elements *e)
 {
+    const char *names_only = type == OBJ_HASH ? "novalues" : type == OBJ_ZSET ? "noscores" : NULL;
     *count = 10;
-    *pattern = slice_from(NULL, 0);
-    for (uint32_t i = 3; i < c->argc; i += 2) {
+    for (uint32_t i = 3; i < c->argc; i++) {
         bool has_value = i + 1 < c->argc;
         if (has_value && slice_equal_word(c->argv[i], "count")) {
-            if (!arg_i64(c, c->argv[i + 1], count))
+            if (!arg_i64(c, c->argv[++i], count))
                 return false;
             if (*count < 1) {
                 reply_error(c->reply, REPLY_SYNTAX);
                 return false;
             }
         } else if (has_value && slice_equal_word(c->argv[i], "match")) {
-            *pattern = c->argv[i + 1];
+            e->pattern = c->argv[++i];
+        } else if (names_only && slice_equal_word(c->argv[i], names_only)) {
+            e->with_values = false;
         } else {
-            reply_error(c->reply, REPLY_SYNTAX);
+            scan_reject_option(c, c->argv[i]);
             return false;
         }
     }
@@ -117,7 +128,7 @@ void scan_elements(struct call *c, enum obj_type type, scan_step step, bool with
         reply_array(c->reply, 0);
         return;
     }
-    if (!options_parse(c, &count, &e.pattern))
+    if (!options_parse(c, type, &count, &e))
         return;
     if (type == OBJ_HASH && hash_has_times(a.object))
         e.times = a.object;

@@ -4,9 +4,12 @@
 #include "aggregate.h"
 #include "check.h"
 #include "claim.h"
+#include "cluster_view.h"
 #include "families.h"
 #include "hash.h"
+#include "keyhash.h"
 #include "list.h"
+#include "propagate_stored.h"
 #include "set.h"
 #include "string_value.h"
 #include "zset.h"
@@ -299,8 +302,52 @@ static void store_items(struct sorting *w)
         return;
     }
     int64_t count = (int64_t)list_count(result);
-    if (aggregate_store_event(c, &c->keys[c->key_count - 1], OBJ_LIST, result, "sortstore"))
-        reply_i64(c->reply, count);
+    const struct key *destination = &c->keys[c->key_count - 1];
+    list_encoding_select(result, call_type_limits(c).list_listpack_size);
+    if (!aggregate_store_event(c, destination, OBJ_LIST, result, "sortstore"))
+        return;
+    reply_i64(c->reply, count);
+    /* A Redis 7.0 replica in a cluster would reject the patterns. */
+    if (c->worker->node->cluster && (s->get_count > 0 || sort_reads_any_key(c->argv, c->argc)))
+        propagate_stored(c, destination);
+}
+
+/* ---- slot migration ---- */
+
+static bool slot_is_moving(const struct call *c)
+{
+    struct cluster_shared *cluster = c->worker->node->cluster;
+    const struct cluster_view *view = cluster ? cluster_view_get(cluster) : NULL;
+    if (!view || call_is_applied(c))
+        return false;
+    unsigned entry = cluster_view_entry(view, key_slot(c->argv[1]));
+    return entry & (CLUSTER_VIEW_MIGRATING | CLUSTER_VIEW_IMPORTING);
+}
+
+static bool name_is_missing(struct sorting *w, const struct sort_pattern *p, struct slice element)
+{
+    struct slice name;
+    if (p->kind < PATTERN_STRING || !name_make(w, p, element, &name))
+        return false;
+    struct key key = call_key(w->call, name);
+    call_pace(w->call, LOOK_COST);
+    return call_may_read_key(w->call, &key) &&
+           !ks_find(w->call->ks, &key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
+}
+
+/* Returns true if a key that the patterns name may be on the other node of a slot migration. */
+static bool names_may_have_moved(struct sorting *w)
+{
+    const struct sort *s = &w->sort;
+    if (!slot_is_moving(w->call))
+        return false;
+    bool missing = false;
+    for (size_t i = 0; i < w->count && !missing; i++) {
+        missing = s->by_pattern && name_is_missing(w, &s->by, w->items[i].value);
+        for (uint32_t g = 0; g < s->get_count && !missing; g++)
+            missing = name_is_missing(w, &s->get[g], w->items[i].value);
+    }
+    return missing && !call_is_deferred(w->call);
 }
 
 /* ---- the command ---- */
@@ -347,6 +394,10 @@ static void sort_run(struct sorting *w)
     limit_resolve(w);
     if (!items_load(w)) {
         reply_error(c->reply, REPLY_OOM);
+        return;
+    }
+    if (names_may_have_moved(w)) {
+        reply_error(c->reply, "TRYAGAIN Multiple keys request during rehashing of slot");
         return;
     }
     if (!w->sort.keep_order) {

@@ -1,7 +1,9 @@
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
+#include "compat.h"
 #include "families.h"
+#include "keyhash.h"
 #include "numbers.h"
 #include "permit.h"
 #include "sort.h"
@@ -69,11 +71,27 @@ static int option_words(const struct slice *argv, uint32_t argc, uint32_t at)
     return -1;
 }
 
-/* It names keys that are not among the arguments. */
-static bool refuse_pattern(struct call *c, const char *option)
+/* Returns true if every key that the pattern can name is in the slot of key. As in Redis, no glob
+ * character may precede the end of the hash tag, although only '*' is special to SORT. */
+static bool pattern_is_in_slot_of(struct slice pattern, struct slice key)
 {
-    if (c->worker->node->cluster)
-        reply_errorf(c->reply, "ERR %s option of SORT denied in Cluster mode.", option);
+    size_t fixed = 0;
+    while (fixed < pattern.len && !memchr("*?[\\", pattern.data[fixed], 4))
+        fixed++;
+    const uint8_t *open = memchr(pattern.data, '{', fixed);
+    const uint8_t *close = open ? memchr(open, '}', fixed - (size_t)(open - pattern.data)) : NULL;
+    bool has_tag = close && close > open + 1;
+    return (has_tag || fixed == pattern.len) && key_slot(pattern) == key_slot(key);
+}
+
+/* A pattern names keys that are not among the arguments. Returns true after an error reply. */
+static bool refuse_pattern(struct call *c, const char *option, struct slice pattern)
+{
+    if (c->worker->node->cluster && !pattern_is_in_slot_of(pattern, c->argv[1]))
+        reply_errorf(c->reply, "ERR %s option of SORT denied in Cluster mode%s.", option,
+                     compat(COMPAT_SORT_SLOT_ERROR)
+                         ? " when keys formed by the pattern may be in different slots"
+                         : "");
     else if (!call_may_read_all(c))
         reply_errorf(c->reply, "ERR %s option of SORT denied due to insufficient ACL permissions.",
                      option);
@@ -98,7 +116,7 @@ static bool option_take(struct call *c, struct sort *s, uint32_t at)
     } else if (slice_equal_word(word, "store")) {
         s->store = true;
     } else if (slice_equal_word(word, "get")) {
-        if (!slice_equal_word(value, "#") && refuse_pattern(c, "GET"))
+        if (!slice_equal_word(value, "#") && refuse_pattern(c, "GET", value))
             return false;
         s->get[s->get_count++] = pattern_parse(value);
     } else if (!has_star(value)) {
@@ -106,7 +124,7 @@ static bool option_take(struct call *c, struct sort *s, uint32_t at)
         s->by_pattern = true;
         s->by = pattern_parse(value);
     } else {
-        if (refuse_pattern(c, "BY"))
+        if (refuse_pattern(c, "BY", value))
             return false;
         s->by_pattern = true;
         s->by = pattern_parse(value);

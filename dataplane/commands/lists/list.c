@@ -22,6 +22,7 @@ static void push_all(struct call *c, struct aggregate *a, bool at_head)
 {
     int fill = list_fill(c);
     bool pushed = true;
+    list_encoding_grow(a->object, c->argv + 2, c->argc - 2, fill);
     for (uint32_t i = 2; i < c->argc && pushed; i++) {
         pushed = quicklist_push(elements_of(a), c->argv[i], at_head, fill);
         call_pace(c, work_cost(c->argv[i].len));
@@ -84,7 +85,8 @@ void list_pop_many(struct call *c, struct aggregate *a, bool at_head, uint64_t c
 {
     list_reply_range(c, elements_of(a), at_head ? 0 : -1, count, at_head);
     list_cut(c, elements_of(a), at_head, count);
-    aggregate_close_event(c, a, count > 0, NOTIFY_LIST, pop_event(at_head));
+    if (count > 0)
+        list_close_shrunk(c, a, pop_event(at_head));
 }
 
 void list_pop_one(struct call *c, struct aggregate *a, bool at_head)
@@ -94,7 +96,7 @@ void list_pop_one(struct call *c, struct aggregate *a, bool at_head)
     struct quicklist_pos at = quicklist_seek(q, at_head ? 0 : -1);
     reply_bulk(c->reply, quicklist_get(at, text));
     quicklist_delete(q, at, true);
-    aggregate_close_event(c, a, true, NOTIFY_LIST, pop_event(at_head));
+    list_close_shrunk(c, a, pop_event(at_head));
 }
 
 static void pop(struct call *c, bool at_head)
@@ -233,6 +235,7 @@ static bool rotate(struct call *c, struct aggregate *a, struct slice value, bool
         quicklist_delete(q, quicklist_seek(q, from_head ? 1 : -2), true);
     else
         remove_end(q, from_head);
+    list_encoding_shrink(a->object, list_fill(c));
     aggregate_close(c, a, true);
     call_notify(c, NOTIFY_LIST, push_event(to_head), a->key);
     call_notify(c, NOTIFY_LIST, pop_event(from_head), a->key);
@@ -246,13 +249,16 @@ static bool move_across(struct call *c, struct aggregate *from, struct slice val
     struct aggregate to;
     if (!aggregate_open(c, &c->keys[1], OBJ_LIST, &to))
         return true;
+    list_encoding_grow(to.object, &value, 1, list_fill(c));
     bool pushed = quicklist_push(elements_of(&to), value, to_head, list_fill(c));
+    if (!pushed)
+        aggregate_converted(c, &to);
     if (!aggregate_close_event(c, &to, pushed, NOTIFY_LIST, push_event(to_head)))
         return true;
     if (!pushed)
         return false;
     remove_end(elements_of(from), from_head);
-    aggregate_close_event(c, from, true, NOTIFY_LIST, pop_event(from_head));
+    list_close_shrunk(c, from, pop_event(from_head));
     reply_bulk(c->reply, value);
     return true;
 }

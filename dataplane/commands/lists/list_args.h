@@ -22,7 +22,14 @@ static inline int64_t length_of(const struct aggregate *a)
 
 static inline int list_fill(const struct call *c)
 {
-    return call_type_limits(c).list_listpack_size;
+    return (int)c->worker->config->list_max_listpack_size;
+}
+
+/* Like aggregate_close_event(), after elements were removed. */
+static inline void list_close_shrunk(struct call *c, struct aggregate *a, const char *event)
+{
+    list_encoding_shrink(a->object, list_fill(c));
+    aggregate_close_event(c, a, true, NOTIFY_LIST, event);
 }
 
 /* Nodes to walk from the nearer end to an element: an estimate, for call_is_long(). */

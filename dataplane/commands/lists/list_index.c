@@ -81,16 +81,19 @@ void cmd_lset(struct call *c)
     if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(elements_of(&a), index)))
         return;
     struct quicklist_pos at = list_seek(c, elements_of(&a), index);
+    list_encoding_grow(a.object, &c->argv[3], 1, list_fill(c));
+    aggregate_converted(c, &a);
     if (!at.node) {
         reply_error(c->reply, REPLY_OUT_OF_RANGE);
         return;
     }
     bool replaced = quicklist_replace(elements_of(&a), at, c->argv[3], list_fill(c));
-    aggregate_close_event(c, &a, replaced, NOTIFY_LIST, "lset");
-    if (replaced)
-        reply_ok(c->reply);
-    else
+    if (!replaced) {
         reply_error(c->reply, REPLY_OOM);
+        return;
+    }
+    list_close_shrunk(c, &a, "lset");
+    reply_ok(c->reply);
 }
 
 /* Positions as LRANGE and LTRIM take them, within [0, length): how many elements they span. */
@@ -145,9 +148,13 @@ void cmd_ltrim(struct call *c)
             return;
         list_cut(c, q, true, before);
         list_cut(c, q, false, after);
-        aggregate_close_event(c, &a, before + after > 0, NOTIFY_LIST, "ltrim");
-        if (before + after == 0)
+        if (before + after > 0) {
+            list_close_shrunk(c, &a, "ltrim");
+        } else {
+            list_encoding_shrink(a.object, list_fill(c));
+            aggregate_converted(c, &a);
             call_notify(c, NOTIFY_LIST, "ltrim", &c->keys[0]);
+        }
     }
     reply_ok(c->reply);
 }
@@ -180,7 +187,8 @@ void cmd_lrem(struct call *c)
             }
             call_pace(c, 1);
         }
-        aggregate_close_event(c, &a, removed > 0, NOTIFY_LIST, "lrem");
+        if (removed > 0)
+            list_close_shrunk(c, &a, "lrem");
     }
     reply_i64(c->reply, (int64_t)removed);
 }
@@ -201,6 +209,8 @@ void cmd_linsert(struct call *c)
     }
     if (call_is_long(c, (uint64_t)length_of(&a)))
         return;
+    list_encoding_grow(a.object, &c->argv[4], 1, list_fill(c));
+    aggregate_converted(c, &a);
     struct listpack_needle needle = listpack_needle(c->argv[3]);
     struct quicklist_pos at = quicklist_seek(elements_of(&a), 0);
     while (at.node && !quicklist_equal(at, &needle)) {

@@ -101,7 +101,7 @@ static void debug_object(struct call *c)
         snprintf(text, sizeof(text),
                  "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%llu "
                  "lru_seconds_idle:%llu",
-                 (const void *)e, entry_encoding_name(entry_encoding(e)), bytes,
+                 (const void *)e, object_encoding_name(entry_type(e), entry_encoding(e)), bytes,
                  (unsigned long long)(((uint64_t)c->ks->now_ms / 1000 - idle_s) & 0xffffff),
                  (unsigned long long)idle_s);
         reply_status(c->reply, text);

@@ -1,6 +1,7 @@
 /* Commands on single sets. Those on several stand in set_algebra.c, random ones in set_random.c. */
 #include "set.h"
 #include "aggregate.h"
+#include "compat.h"
 #include "families.h"
 #include "scan_elements.h"
 
@@ -17,11 +18,16 @@ void cmd_sadd(struct call *c)
     int64_t added = 0;
     if (!aggregate_open(c, &c->keys[0], OBJ_SET, &a))
         return;
+    bool expects = c->argc > 3 && compat(COMPAT_ENCODING_BY_ARGUMENTS);
+    if (expects)
+        set_expect(a.object, c->argv[2], c->argc - 2, &limits);
     for (uint32_t i = 2; i < c->argc && result != SET_NO_MEMORY; i++) {
         result = set_add(a.object, c->argv[i], &limits);
         added += result == SET_ADDED;
         call_pace(c, work_cost(c->argv[i].len));
     }
+    if (added == 0 && (expects || result == SET_NO_MEMORY))
+        aggregate_converted(c, &a);
     if (!aggregate_close_event(c, &a, added > 0, NOTIFY_SET, "sadd"))
         return;
     if (result == SET_NO_MEMORY)

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "aggregate.h"
 #include "check.h"
+#include "compat.h"
 #include "families.h"
 #include "set.h"
 
@@ -92,6 +93,21 @@ static void store_result(struct call *c, struct set *result, const char *event)
         reply_i64(c->reply, count);
 }
 
+/* False: no memory. */
+static bool add_members(struct call *c, struct set *to, const struct set *from)
+{
+    struct type_limits limits = call_type_limits(c);
+    struct set_iter it;
+    struct slice member;
+    set_iter_init(&it, from);
+    while (set_iter_next(&it, &member)) {
+        if (set_add(to, member, &limits) == SET_NO_MEMORY)
+            return false;
+        call_pace(c, work_cost(member.len));
+    }
+    return true;
+}
+
 /* ---- intersection ---- */
 
 /* The smallest goes first, since its members are looked up in all others. None is absent. */
@@ -180,6 +196,28 @@ void cmd_smembers(struct call *c)
     cmd_sinter(c);
 }
 
+/* Returns the members of s as an intset, and frees s. Returns s itself if they do not fit one. */
+static struct set *intset_if_possible(struct call *c, struct set *s)
+{
+    struct set_iter it;
+    struct slice member;
+    int64_t value;
+    if (set_count(s) > (uint64_t)call_type_limits(c).set_intset_entries)
+        return s;
+    set_iter_init(&it, s);
+    while (set_iter_next(&it, &member)) {
+        if (!parse_i64(member, &value))
+            return s;
+        call_pace(c, 1);
+    }
+    struct set *integers = set_new();
+    if (!integers)
+        return s;
+    bool done = add_members(c, integers, s);
+    call_object_free(c, OBJ_SET, done ? s : integers);
+    return done ? integers : s;
+}
+
 /* NULL: no memory. */
 static struct set *intersection_of(struct call *c, struct sources *s)
 {
@@ -190,13 +228,17 @@ static struct set *intersection_of(struct call *c, struct sources *s)
     if (!result || s->absent)
         return result;
     intersection_init(&x, c, s);
+    /* The result has the order of the smallest set, unless all its members are integers. */
+    bool ordered = compat(COMPAT_SET_LISTPACK) && set_encoding(s->set[0]) != ENC_INTSET;
+    if (ordered)
+        set_start_listpack(result);
     while (intersection_next(&x, &member)) {
         if (set_add(result, member, &limits) == SET_NO_MEMORY) {
             call_object_free(c, OBJ_SET, result);
             return NULL;
         }
     }
-    return result;
+    return ordered ? intset_if_possible(c, result) : result;
 }
 
 void cmd_sinterstore(struct call *c)
@@ -253,21 +295,6 @@ void cmd_sintercard(struct call *c)
 }
 
 /* ---- union ---- */
-
-/* False: no memory. */
-static bool add_members(struct call *c, struct set *to, const struct set *from)
-{
-    struct type_limits limits = call_type_limits(c);
-    struct set_iter it;
-    struct slice member;
-    set_iter_init(&it, from);
-    while (set_iter_next(&it, &member)) {
-        if (set_add(to, member, &limits) == SET_NO_MEMORY)
-            return false;
-        call_pace(c, work_cost(member.len));
-    }
-    return true;
-}
 
 /* NULL: no memory. */
 static struct set *union_of(struct call *c, const struct sources *s)

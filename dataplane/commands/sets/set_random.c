@@ -1,5 +1,6 @@
 /* SPOP and SRANDMEMBER. */
 #include "aggregate.h"
+#include "compat.h"
 #include "families.h"
 #include "propagate.h"
 #include "random_elements.h"
@@ -61,6 +62,8 @@ static struct set *draw_members(struct call *c, const struct set *s, uint64_t co
     char text[NUMBER_TEXT_SIZE];
     struct type_limits limits = call_type_limits(c);
     struct set *drawn = set_new();
+    if (drawn && compat(COMPAT_SET_LISTPACK) && set_encoding(s) != ENC_INTSET)
+        set_start_listpack(drawn);
     while (drawn && set_count(drawn) < count) {
         if (set_add(drawn, random_member(c, s, text), &limits) == SET_NO_MEMORY) {
             call_object_free(c, OBJ_SET, drawn);
@@ -112,7 +115,8 @@ static void pop_many(struct call *c, struct aggregate *a, uint64_t count)
         call_notify_del(c, a->key);
         return;
     }
-    if (left > count / POP_REST_SHARE) {
+    /* Drawing the rest would change the order of a listpack. */
+    if (left > count / POP_REST_SHARE || set_encoding(a->object) == ENC_LISTPACK) {
         reply_set(c->reply, count);
         pop_few(c, a->object, count);
     } else {

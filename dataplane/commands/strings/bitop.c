@@ -223,8 +223,7 @@ static void bitop_store(struct call *c, const struct bitop *b)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    ks_put(c->ks, &c->keys[0], e);
-    call_notify(c, NOTIFY_STRING, "set", &c->keys[0]);
+    call_put_string(c, &c->keys[0], e);
     reply_i64(c->reply, (int64_t)b->len);
 }
 

@@ -91,8 +91,7 @@ static enum mset_result mset_store_held(struct call *c, struct mset_request *q)
     }
     for (uint32_t i = 0; i < c->key_count; i++) {
         string_note_use(c, &c->keys[i]);
-        ks_put(c->ks, &c->keys[i], q->e[i]);
-        call_notify(c, NOTIFY_STRING, "set", &c->keys[i]);
+        call_put_string(c, &c->keys[i], q->e[i]);
         if (q->flags & SET_TIMES)
             call_notify(c, NOTIFY_GENERIC, "expire", &c->keys[i]);
         if (c->command->handler == cmd_msetex)

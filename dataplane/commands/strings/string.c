@@ -161,9 +161,8 @@ static enum set_result set_store_locked(struct call *c, struct set_request *q, s
     }
     if (!q->old)
         string_note_use(c, key);
-    ks_put(c->ks, key, *e);
+    call_put_string(c, key, *e);
     *e = NULL;
-    call_notify(c, NOTIFY_STRING, "set", key);
     if (q->told_expiry)
         call_notify(c, NOTIFY_GENERIC, "expire", key);
     return SET_DONE;
@@ -224,8 +223,7 @@ static void set_plain(struct call *c)
         return;
     }
     string_note_use(c, key);
-    ks_put(c->ks, key, e);
-    call_notify(c, NOTIFY_STRING, "set", key);
+    call_put_string(c, key, e);
     call_leave(c);
     reply_ok(c->reply);
 }

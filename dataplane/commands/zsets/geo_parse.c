@@ -1,4 +1,5 @@
 #include "geo_parse.h"
+#include <stdlib.h>
 #include "families.h"
 #include "geo_args.h"
 
@@ -150,9 +151,43 @@ static uint32_t common_parse(struct call *c, struct geo_search *s, uint32_t i)
     return flag_parse(c, s, i);
 }
 
+/* BYPOLYGON at argv[i]: the number of vertices, then their coordinates. */
+static uint32_t polygon_parse(struct call *c, struct geo_search *s, uint32_t i)
+{
+    int64_t count;
+    if (!arg_range(c, c->argv[i + 1], INT32_MIN, INT32_MAX, "ERR invalid number of vertices",
+                   &count))
+        return OPTION_FAILED;
+    if (count < 3 || count > (c->argc - i - 2) / 2) {
+        reply_error(c->reply, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+        return OPTION_FAILED;
+    }
+    free(s->polygon.vertices);
+    s->polygon = (struct geo_polygon){.vertices = malloc((size_t)count * sizeof(struct geo_point))};
+    if (!s->polygon.vertices) {
+        reply_error(c->reply, REPLY_OOM);
+        return OPTION_FAILED;
+    }
+    for (uint32_t v = 0; v < count; v++) {
+        struct geo_point p;
+        if (!arg_geo_point(c, i + 2 + 2 * v, &p))
+            return OPTION_FAILED;
+        geo_polygon_add(&s->polygon, p);
+        call_pace(c, 2);
+    }
+    s->shape = (struct geo_shape){
+        .polygon = &s->polygon, .center = geo_polygon_center(&s->polygon), .unit_m = 1};
+    return 2 + 2 * (uint32_t)count;
+}
+
 static uint32_t shape_parse(struct call *c, struct geo_search *s, const struct zset *z, uint32_t i)
 {
     uint32_t behind = c->argc - i - 1;
+    bool has_other = s->from_member || s->from_point || s->by_radius || s->by_box;
+    if (behind >= 2 && !has_other && is_word(c, i, "bypolygon"))
+        return polygon_parse(c, s, i);
+    if (s->shape.polygon)
+        return 0;
     if (behind >= 1 && !s->from_point && is_word(c, i, "frommember")) {
         s->from_member = true;
         return taken_if(center_of_member(c, s, z, i + 1), 2);
@@ -206,9 +241,10 @@ bool geo_search_parse(struct call *c, struct geo_search *s, const struct zset *z
                      search ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
         return false;
     }
-    if (search && !s->from_member && !s->from_point)
+    bool needs_center = search && !s->shape.polygon;
+    if (needs_center && !s->from_member && !s->from_point)
         return reply_exactly_one(c, "FROMMEMBER or FROMLONLAT");
-    if (search && !s->by_radius && !s->by_box)
+    if (needs_center && !s->by_radius && !s->by_box)
         return reply_exactly_one(c, "BYRADIUS and BYBOX");
     if (s->any && s->limit == 0) {
         reply_error(c->reply, "ERR the ANY argument requires COUNT argument");

@@ -13,6 +13,7 @@ struct geo_search {
     const struct key *store; /* NULL: reply; the caller's for GEOSEARCHSTORE */
     bool store_distance;     /* distances become scores */
     struct geo_shape shape;  /* when the source is there */
+    struct geo_polygon polygon; /* the caller frees its vertices, also after an error */
     enum geo_sort sort;
     bool any;
     uint64_t limit; /* 0: none */

@@ -1,9 +1,10 @@
-/* Places within a circle or a box: GEOSEARCH, GEOSEARCHSTORE, and GEORADIUS with its kind. */
+/* Places within a circle, box or polygon: GEOSEARCH, GEOSEARCHSTORE and the GEORADIUS commands. */
 #include <stdlib.h>
 #include "call_sort.h"
 #include "families.h"
 #include "geo_args.h"
 #include "geo_parse.h"
+#include "propagate_stored.h"
 
 /* A place that was found. */
 struct found {
@@ -47,6 +48,12 @@ static void found_keep(struct results *results, const struct zset_item *item)
     results->sorted[results->count++] = f;
 }
 
+/* Returns the extra cost, in elements, of testing one place against the polygon. */
+static uint32_t polygon_cost(const struct geo_search *s)
+{
+    return s->polygon.count / 32;
+}
+
 /* With ANY the search ends as soon as there are enough. */
 static void span_search(struct call *c, const struct geo_search *s, const struct zset *z,
                         struct zset_span span, struct results *results)
@@ -62,7 +69,7 @@ static void span_search(struct call *c, const struct geo_search *s, const struct
         f->point = geo_point_of(item.score);
         if (geo_sieve_takes(&sieve, f->point, &f->distance_m))
             found_keep(results, &item);
-        call_pace(c, 2);
+        call_pace(c, 2 + polygon_cost(s));
     }
 }
 
@@ -151,6 +158,8 @@ static void results_store(struct call *c, const struct geo_search *s, const stru
         zset_store(c, s->store, z, s->family == GEO_SEARCH ? "geosearchstore" : "georadiusstore");
     else
         reply_error(c->reply, REPLY_OOM);
+    if (s->shape.polygon)
+        propagate_stored(c, s->store);
 }
 
 static void absent_reply(struct call *c, const struct geo_search *s)
@@ -168,7 +177,7 @@ static void search(struct call *c, const struct geo_search *s, const struct zset
     struct reach reach;
     struct results results;
     reach_find(z, &s->shape, &reach);
-    if (call_is_long(c, reach.members))
+    if (call_is_long(c, reach.members * (1 + polygon_cost(s))))
         return;
     bool done = results_find(c, s, z, &reach, &results);
     if (done && s->sort != GEO_SORT_NONE)
@@ -195,12 +204,13 @@ static void search_command(struct call *c, enum geo_family family, bool stores)
     bool stores_first = family == GEO_SEARCH && stores;
     if (stores_first)
         s.store = &c->keys[0];
-    if (!zset_find(c, &c->keys[stores_first], &a) || !geo_search_parse(c, &s, a.object))
-        return;
-    if (a.object)
-        search(c, &s, a.object);
-    else
-        absent_reply(c, &s);
+    if (zset_find(c, &c->keys[stores_first], &a) && geo_search_parse(c, &s, a.object)) {
+        if (a.object)
+            search(c, &s, a.object);
+        else
+            absent_reply(c, &s);
+    }
+    free(s.polygon.vertices);
 }
 
 void cmd_georadius(struct call *c)

@@ -145,6 +145,9 @@ void zset_add_pairs(struct call *c, const struct zset_pairs *pairs)
         return;
     if (a.object) {
         members_add(c, a.object, pairs, &out);
+        if (pairs->count > c->worker->config->zset_max_listpack_entries &&
+            compat(COMPAT_ENCODING_BY_ARGUMENTS) && zset_convert(a.object))
+            aggregate_converted(c, &a);
         if (!aggregate_close_event(c, &a, out.added + out.updated > 0, NOTIFY_ZSET,
                                    pairs->flags & ZSET_INCR ? "zincr" : "zadd"))
             return;
@@ -226,12 +229,29 @@ static void rank_command(struct call *c, bool reverse)
 {
     struct aggregate a;
     uint64_t rank;
+    bool with_score = c->argc == 4;
+    if (c->argc > 4) {
+        command_reply_arity(c);
+        return;
+    }
+    if (with_score && !slice_equal_word(c->argv[3], "withscore")) {
+        reply_error(c->reply, REPLY_SYNTAX);
+        return;
+    }
     if (!zset_find(c, &c->keys[0], &a))
         return;
-    if (!a.object || !zset_rank(a.object, c->argv[2], &rank))
-        reply_null(c->reply);
-    else
-        reply_i64(c->reply, (int64_t)(reverse ? zset_count(a.object) - 1 - rank : rank));
+    if (!a.object || !zset_rank(a.object, c->argv[2], &rank)) {
+        if (with_score)
+            reply_null_array(c->reply);
+        else
+            reply_null(c->reply);
+        return;
+    }
+    if (with_score)
+        reply_array(c->reply, 2);
+    reply_i64(c->reply, (int64_t)(reverse ? zset_count(a.object) - 1 - rank : rank));
+    if (with_score)
+        reply_score(c, a.object, c->argv[2]);
 }
 
 void cmd_zrank(struct call *c)

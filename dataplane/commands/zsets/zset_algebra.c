@@ -5,6 +5,7 @@
 #include "call_sort.h"
 #include "check.h"
 #include "families.h"
+#include "propagate_stored.h"
 #include "set.h"
 #include "zset_args.h"
 
@@ -16,7 +17,7 @@ struct source {
     double weight;
 };
 
-enum aggregate_by { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX };
+enum aggregate_by { AGGREGATE_SUM, AGGREGATE_MIN, AGGREGATE_MAX, AGGREGATE_COUNT };
 
 /* Which options a command takes. */
 enum algebra_flags {
@@ -153,7 +154,7 @@ static bool weights_parse(struct call *c, struct algebra *a, uint32_t at)
 
 static bool aggregate_parse(struct call *c, struct algebra *a, struct slice word)
 {
-    static const char *const words[] = {"sum", "min", "max"};
+    static const char *const words[] = {"sum", "min", "max", "count"};
     for (unsigned i = 0; i < count_of(words); i++) {
         if (slice_equal_word(word, words[i])) {
             a->aggregate = (enum aggregate_by)i;
@@ -248,10 +249,10 @@ static uint64_t algebra_steps(const struct algebra *a, bool intersection)
 
 /* ---- scores ---- */
 
-/* Infinity times 0, and infinities that cancel out, are 0. */
-static double weighted(const struct source *s, double score)
+/* Infinity times 0, and infinities that cancel out, are 0. AGGREGATE COUNT sums the weights. */
+static double weighted(const struct algebra *a, const struct source *s, double score)
 {
-    double product = score * s->weight;
+    double product = a->aggregate == AGGREGATE_COUNT ? s->weight : score * s->weight;
     return isnan(product) ? 0 : product;
 }
 
@@ -302,7 +303,7 @@ static bool union_add(struct call *c, const struct algebra *a, struct zset *resu
     struct zset_item item;
     source_iter_init(&it, s);
     while (source_iter_next(&it, &item)) {
-        double score = weighted(s, item.score), before;
+        double score = weighted(a, s, item.score), before;
         if (zset_score(result, item.member, &before)) {
             score = combined(a->aggregate, before, score);
             /* To zset_add() 0 is no other score than -0. */
@@ -329,12 +330,12 @@ static struct zset *union_of(struct call *c, struct algebra *a)
 /* Whether all sources have the member; its score. */
 static bool intersect(const struct algebra *a, const struct zset_item *item, double *score)
 {
-    *score = weighted(&a->sources[0], item->score);
+    *score = weighted(a, &a->sources[0], item->score);
     for (uint32_t i = 1; i < a->count; i++) {
         double other;
         if (!source_find(&a->sources[i], item->member, &other))
             return false;
-        *score = combined(a->aggregate, *score, weighted(&a->sources[i], other));
+        *score = combined(a->aggregate, *score, weighted(a, &a->sources[i], other));
     }
     return true;
 }
@@ -407,6 +408,8 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
             struct pace pace = call_pacer(c);
             zset_pack(result, &a.type_limits, &pace);
             zset_store(c, &c->keys[0], result, c->command->name);
+            if (a.aggregate == AGGREGATE_COUNT)
+                propagate_stored(c, &c->keys[0]);
         } else {
             result_reply(c, &a, result);
         }

@@ -48,6 +48,32 @@ void notify_tell(struct worker *w, const char *event, const struct key *key)
         publish_event(w, "keyevent", database, slice_str(event), key->name);
 }
 
+enum obj_type call_notify_old_type(struct call *c, const struct key *key)
+{
+    if (likely_true(!(c->worker->config->notify_events & NOTIFY_REPLACED)))
+        return OBJ_TYPES;
+    const struct entry *old = ks_find(c->ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
+    return old ? entry_type(old) : OBJ_TYPES;
+}
+
+void call_notify_overwritten(struct call *c, const struct key *key, enum obj_type old_type,
+                             enum obj_type type)
+{
+    if (old_type == OBJ_TYPES)
+        return;
+    call_notify(c, NOTIFY_OVERWRITTEN, "overwritten", key);
+    if (old_type != type)
+        call_notify(c, NOTIFY_TYPE_CHANGED, "type_changed", key);
+}
+
+void notify_put_string(struct call *c, const struct key *key, struct entry *e)
+{
+    enum obj_type old_type = call_notify_old_type(c, key);
+    ks_put(c->ks, key, e);
+    call_notify_overwritten(c, key, old_type, OBJ_STRING);
+    call_notify(c, NOTIFY_STRING, "set", key);
+}
+
 static void on_delete(void *arg, const struct key *key, int why)
 {
     struct worker *w = arg;

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# Runs sort_cluster.py in a lab with two cluster nodes.
+set -euo pipefail
+[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs TAP ports"; exit 77; }
+here=$(cd "$(dirname "$0")" && pwd)
+# The links of the cluster bus stay open, so there is no baseline of connections to return to.
+EXPECT_NODE_DEAD=yes SLOTWIRE_EXTRA="lcores 2;${SLOTWIRE_EXTRA:-}" exec "$here/at_7.4" "$here/../lib/with_lab" 2 cluster \
+  python3 "$here/sort_cluster.py"
