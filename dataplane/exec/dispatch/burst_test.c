@@ -322,7 +322,7 @@ static void a_new_session_flag_turns_fast_paths_off(void **state)
     s->flags |= unlisted;
     assert_int_equal(fast_path_commands(), 2); /* the STRLENs, each admitted in full */
     s->flags &= ~unlisted;
-    TEST_SAYS(client, "CLIENT CAPA redirect\r\n", "+OK\r\n");
+    s->flags |= SESSION_REDIRECTS; /* listed */
     assert_int_equal(fast_path_commands(), 5);
 }
 
