@@ -178,6 +178,8 @@ test('conformance/cluster_settings', files('conformance/cluster_settings.sh'), s
   timeout: 120, depends: slotwire)
 test('conformance/command_table', files('conformance/command_table.sh'), suite: 'conformance', env: tests_env,
   timeout: 120, depends: slotwire)
+test('conformance/missing_commands', files('conformance/missing_commands.sh'), suite: 'conformance', env: tests_env,
+  timeout: 900, depends: slotwire)
 test('conformance/debug_replies', files('conformance/debug_replies.sh'), suite: 'conformance', env: tests_env,
   timeout: 120, depends: slotwire)
 test('conformance/counters', files('conformance/counters.sh'), suite: 'conformance', env: tests_env,
@@ -197,6 +199,7 @@ test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'stand
   timeout: 300, depends: slotwire)
 # The node at redis-compatibility 7.4, against Redis 7.4.
 at_7_4 = {
+  'command_table': [files('conformance/command_table.sh')],
   'doubles': [files('conformance/doubles.sh')],
   'functions': [files('conformance/functions.sh')],
   'tracking': [files('conformance/tracking.sh'), 'standalone'],

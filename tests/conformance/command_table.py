@@ -80,6 +80,15 @@ def argument_shape(arguments):
             for a in arguments if not is_later(a.get("since", "0"))]
 
 
+def with_free_text(ours, theirs):
+    """Returns our arguments, with a string where the oracle has one and we list the keywords that it can be."""
+    def described_alike(a, b):
+        if b["type"] == "string" and {child["type"] for child in a.get("arguments", [])} == {"pure-token"}:
+            return {k: v for k, v in a.items() if k != "arguments"} | {"type": "string"}
+        return a | {"arguments": with_free_text(a["arguments"], b.get("arguments", []))} if "arguments" in a else a
+    return [*map(described_alike, ours, theirs), *ours[len(theirs):]]
+
+
 def without_later(docs):
     """Without a history that begins behind Redis 7.0."""
     if all(is_later(version) for version, _ in docs.get("history", [])):
@@ -94,6 +103,7 @@ def compare_docs(name, ours, theirs):
         a, b = ours.get(field), theirs.get(field)
         if field == "arguments":
             a, b = argument_shape(a or []), argument_shape(b or [])
+            a = with_free_text(a, b)
         elif field == "history":
             a, b = [[version for version, _ in rows or [] if not is_later(version)] for rows in (a, b)]
         elif field == "replaced_by":

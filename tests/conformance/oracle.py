@@ -96,6 +96,7 @@ def fields(commands, *names):
 
 V7_2, V7_4, V8_0 = (7, 2), (7, 4), (8, 0)
 STORED = "stored formats do not depend on the level, so that Redis 7.0 can read them"
+SAME_DOCS = "COMMAND DOCS is the same at both levels, and describes the same syntax"
 DIFFERENCES = [
     Difference(V7_2, "doubles have their shortest form", reply=(rb"B?Z.*|EVAL", doubles_as(b"%.17g"))),
     Difference(V7_2, "doubles are printed by Grisu2", their_reply=(rb"B?Z.*|EVAL", with_our_shortest),
@@ -140,17 +141,20 @@ DIFFERENCES = [
         b"The user executing the script can't publish to the channel mentioned in the command")),
     Difference(V7_2, "ACL DRYRUN names the user", wording=(rb"^User \S+ has no permissions", b"This user has no permissions")),
     Difference(V7_2, "NaN has no sign", script=r"double = 0/0"),
-    Difference(V7_2, "COMMAND DOCS renames many arguments", items={"argument names"}),
+    Difference(V7_2, "COMMAND DOCS renames many arguments", items={"argument names"}, stays=SAME_DOCS),
     Difference(V7_2, "COMMAND DOCS describes arguments differently", items=fields(
         "client|kill client|list command|getkeys command|getkeysandflags config|get migrate bitop pfmerge hscan zrank "
-        "zrevrank geohash geopos georadius georadiusbymember xinfo|stream psubscribe", "arguments")),
+        "zrevrank geohash geopos georadius georadiusbymember xinfo|stream psubscribe", "arguments"), stays=SAME_DOCS),
     Difference(V7_2, "corrections in COMMAND DOCS", items=fields("client|pause", "since") | fields("xread", "complexity") |
-               fields("georadius_ro georadiusbymember georadiusbymember_ro", "history")),
+               fields("georadius_ro georadiusbymember georadiusbymember_ro", "history"), stays=SAME_DOCS),
     Difference(V7_2, "deprecated commands",
-               items=fields("quit psetex setex setnx", "doc_flags", "deprecated_since", "replaced_by")),
-    Difference(V7_2, "arities", items=fields("zrank zrevrank command|getkeys command|getkeysandflags", "arity")),
-    Difference(V7_2, "blocking commands lose the flag noscript", items=fields("wait", "ACL categories") |
-               fields("blpop brpop blmove brpoplpush bzpopmin bzpopmax wait", "flags")),
+               items=fields("quit psetex setex setnx", "doc_flags", "deprecated_since", "replaced_by"), stays=SAME_DOCS),
+    Difference(V7_2, "COMMAND GETKEYS takes a command without arguments",
+               items=fields("command|getkeys command|getkeysandflags", "arity"), stays="that is an error in both versions"),
+    Difference(V7_2, "WAIT is in the category @blocking", items=fields("wait", "ACL categories"),
+               stays="ACL rules grant the same permissions at both levels"),
+    Difference(V7_2, "blocking commands lose the flag noscript",
+               items=fields("blpop brpop blmove brpoplpush bzpopmin bzpopmax wait", "flags")),
     Difference(V7_2, "routing tips", items=fields(
         "client|setname acl|deluser acl|save acl|setuser config|resetstat config|rewrite latency|reset randomkey scan "
         "msetnx", "tips")),
@@ -184,12 +188,17 @@ DIFFERENCES = [
         rb"Command '\w+' in script attempted to access keys that don't hash to the same slot"
         rb"|Unable to execute command '\w+' in script because undeclared keys were accessed during rehashing of the slot",
         b"Script attempted to access a non local key in a cluster node")),
+    Difference(V7_4, "Redis 7.4 rejects HEXPIRE when memory is full, and HTTL has no tips",
+               items=fields("hexpire hpexpire hexpireat hpexpireat", "flags") | fields("httl hpttl", "tips"),
+               stays="the node has these commands as Redis 8 corrected them"),
+    Difference(V7_4, "SINTERSTORE's destination has the flag OW", items=fields("sinterstore", "key specifications"),
+               stays="both flags need the same permission"),
     Difference(V8_0, "coordinates have their shortest form", reply=(rb"GEO.*", doubles_as(b"%.17f"))),
     Difference(V8_0, "score ranges are parsed by fast_float, which rejects leading spaces and hexadecimal numbers",
                command=lambda w: w[0].startswith(b"Z") and b" 1" in w, script=r"ZREMRANGEBYSCORE.*ARGV"),
     Difference(V8_0, "redis.acl_check_cmd checks the command's arity", script=r"acl_check_cmd"),
     Difference(V8_0, "corrected key specifications",
-               items=fields("sinterstore georadius georadiusbymember xread xreadgroup", "key specifications")),
+               items=fields("georadius georadiusbymember xread xreadgroup", "key specifications")),
     Difference(V8_0, "new INFO fields",
                items=fields("db0_distrib_strings_sizes io_thread_0 mem_replica_full_sync_buffer module", "info")),
     Difference(V8_0, "new directives",

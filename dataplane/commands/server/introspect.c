@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include "call_glob.h"
 #include "check.h"
+#include "command_revisions.h"
 #include "families.h"
 
 struct flag_name {
@@ -195,10 +196,10 @@ static void reply_key_specs(struct reply *r, const struct command *cmd)
 
 /* ---- COMMAND, COMMAND INFO ---- */
 
-static uint64_t tip_count(const struct command *cmd)
+static uint64_t tip_count(const char *const *tips)
 {
     uint64_t n = 0;
-    while (cmd->tips && cmd->tips[n])
+    while (tips && tips[n])
         n++;
     return n;
 }
@@ -231,15 +232,15 @@ static void reply_command_alone(struct reply *r, const struct command *cmd)
     reply_array(r, 10);
     reply_bulk_str(r, cmd->full_name);
     reply_i64(r, cmd->arity);
-    uint32_t unsaid = cmd->flags & CMD_LOADING_UNSAID ? CMD_LOADING : 0;
-    reply_flags(r, command_flag_names, cmd->flags & ~unsaid);
+    struct command_description described = command_described(cmd);
+    reply_flags(r, command_flag_names, described.flags);
     reply_i64(r, first);
     reply_i64(r, last);
     reply_i64(r, step);
     reply_categories(r, cmd->acl);
-    reply_set(r, tip_count(cmd));
-    for (uint64_t i = 0; i < tip_count(cmd); i++)
-        reply_bulk_str(r, cmd->tips[i]);
+    reply_set(r, tip_count(described.tips));
+    for (uint64_t i = 0; i < tip_count(described.tips); i++)
+        reply_bulk_str(r, described.tips[i]);
     reply_key_specs(r, cmd);
 }
 
