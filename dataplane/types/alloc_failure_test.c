@@ -18,6 +18,8 @@
 static const struct type_limits limits = {.hash_listpack_entries = 4,
                                           .hash_listpack_value_bytes = 20,
                                           .set_intset_entries = 4,
+                                          .set_listpack_entries = 6,
+                                          .set_listpack_value_bytes = 24,
                                           .list_listpack_size = -1,
                                           .zset_listpack_entries = 4,
                                           .zset_listpack_value_bytes = 20};

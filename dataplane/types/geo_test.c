@@ -159,7 +159,7 @@ static void shapes_of_any_size_have_ranges(void **state)
     struct geo_range ranges[GEO_RANGES_MAX];
     for (unsigned i = 0; i < count_of(sizes); i++) {
         for (int lat = -85; lat <= 85; lat += 17) {
-            struct geo_shape s = {{180, lat}, i % 2, 1609.34, sizes[i], sizes[i], sizes[i]};
+            struct geo_shape s = {NULL, {180, lat}, i % 2, 1609.34, sizes[i], sizes[i], sizes[i]};
             unsigned count = geo_shape_ranges(&s, ranges);
             assert_in_range(count, 1, GEO_RANGES_MAX);
             for (unsigned r = 0; r < count; r++)

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "mem.h"
+#include "undo_log.h"
 
 struct list *list_new(void)
 {
@@ -51,19 +52,34 @@ struct list *list_copy(const struct list *l, const struct pace *pace)
     return copy;
 }
 
+static void outgrown_undo(void *object, const struct undo_step *step,
+                          const struct type_limits *limits)
+{
+    ((struct list *)object)->elements.outgrown = step->number;
+}
+
+static void outgrown_set(struct list *l, bool outgrown)
+{
+    struct undo_log *log = undo_log_of(l);
+    if (log)
+        undo_log_add(log, &(struct undo_step){.undo = outgrown_undo, .number = !outgrown});
+    l->elements.outgrown = outgrown;
+}
+
 void list_encoding_grow(struct list *l, const struct slice *values, size_t count, int fill)
 {
-    struct quicklist *q = &l->elements;
+    const struct quicklist *q = &l->elements;
     if (q->outgrown)
         return;
-    size_t bytes = LISTPACK_EMPTY_BYTES, bytes_max = quicklist_node_bytes_max(fill);
+    bool too_many = q->count + count > quicklist_node_count_max(fill);
+    size_t bytes = LISTPACK_EMPTY_BYTES;
     /* There can be a second node, because a node keeps some bytes in reserve. */
-    for (const struct quicklist_node *n = q->head; n; n = n->next)
+    for (const struct quicklist_node *n = q->head; n && !too_many; n = n->next)
         bytes += n->plain ? n->bytes : n->bytes - LISTPACK_EMPTY_BYTES;
-    q->outgrown = q->count + count > quicklist_node_count_max(fill);
-    for (size_t i = 0; i < count && !q->outgrown; i++)
+    for (size_t i = 0; i < count && !too_many; i++)
         bytes += values[i].len;
-    q->outgrown |= bytes > bytes_max;
+    if (too_many || bytes > quicklist_node_bytes_max(fill))
+        outgrown_set(l, true);
 }
 
 static bool is_one_listpack(const struct quicklist *q)
@@ -73,11 +89,14 @@ static bool is_one_listpack(const struct quicklist *q)
 
 void list_encoding_shrink(struct list *l, int fill)
 {
-    struct quicklist *q = &l->elements;
-    if (!q->outgrown || !is_one_listpack(q))
+    const struct quicklist *q = &l->elements;
+    if (!q->outgrown || q->node_count > 1)
         return;
-    q->outgrown = fill < 0 ? q->head->bytes > quicklist_node_bytes_max(fill) / 2
-                           : q->count > quicklist_node_count_max(fill) / 2;
+    /* An emptied list counts too, so that the rollback of a script restores its encoding. */
+    if (q->count == 0 ||
+        (is_one_listpack(q) && (fill < 0 ? q->head->bytes <= quicklist_node_bytes_max(fill) / 2
+                                         : q->count <= quicklist_node_count_max(fill) / 2)))
+        outgrown_set(l, false);
 }
 
 void list_encoding_select(struct list *l, int fill)

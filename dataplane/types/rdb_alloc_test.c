@@ -17,6 +17,8 @@ static const struct type_limits limits = {
     .hash_listpack_entries = 16,
     .hash_listpack_value_bytes = 32,
     .set_intset_entries = 16,
+    .set_listpack_entries = 8,
+    .set_listpack_value_bytes = 24,
     .list_listpack_size = 8,
 };
 

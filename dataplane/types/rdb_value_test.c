@@ -114,6 +114,8 @@ static void assert_same_times(const struct hash *a, const struct hash *b)
 
 static void there_and_back(const struct rdb_value *v)
 {
+    if (v->type == OBJ_LIST)
+        list_encoding_select(v->object, limits.list_listpack_size);
     for (unsigned i = 0; i < 2; i++) {
         struct decoded d;
         struct bytes b = encode(v, i == 0, i == 0 ? 1 : 100000);

@@ -87,6 +87,9 @@ static void test_random_changes_against_a_model(void **state)
         size_t count = 0;
         unsigned strings_from = round % 3 == 0 ? 14 : MEMBERS;
         unsigned range = round % 3 == 2 ? 16 : MEMBERS;
+        struct type_limits chosen = limits;
+        chosen.set_listpack_entries = round % 2 * (int64_t)round;
+        chosen.set_listpack_value_bytes = 64;
         struct set *s = set_new();
         for (unsigned i = 0; i < 150; i++) {
             char text[NUMBER_TEXT_SIZE];
@@ -94,7 +97,7 @@ static void test_random_changes_against_a_model(void **state)
             struct slice member = member_n(text, n, strings_from);
             bool add = rng_below(&rng, 3);
             if (add)
-                assert_int_equal(set_add(s, member, &limits), present[n] ? SET_PRESENT : SET_ADDED);
+                assert_int_equal(set_add(s, member, &chosen), present[n] ? SET_PRESENT : SET_ADDED);
             else
                 assert_int_equal(set_remove(s, member), present[n]);
             count += (size_t)add - present[n];
@@ -107,6 +110,28 @@ static void test_random_changes_against_a_model(void **state)
         assert_model(present, count, strings_from, copy);
         set_free(copy);
     }
+}
+
+/* The directives may allow a listpack more than a small hash table's block holds. */
+static void test_a_large_listpack_keeps_its_order_and_then_becomes_a_dict(void **state)
+{
+    enum { COUNT = 2 * LISTPACK_TABLE_ITEMS_MAX };
+    const struct type_limits large = {.set_listpack_entries = COUNT, .set_listpack_value_bytes = 8};
+    char text[NUMBER_TEXT_SIZE];
+    struct set_iter it;
+    struct slice member;
+    struct set *s = set_new();
+    set_expect(s, number(text, COUNT), COUNT, &large);
+    for (int64_t n = COUNT; n > 0; n--)
+        assert_int_equal(set_add(s, number(text, n), &large), SET_ADDED);
+    assert_int_equal(set_encoding(s), ENC_LISTPACK);
+    set_iter_init(&it, s);
+    for (int64_t n = COUNT; n > 0; n--)
+        assert_true(set_iter_next(&it, &member) && slice_equal(member, number(text, n)));
+    assert_int_equal(set_add(s, number(text, 0), &large), SET_ADDED);
+    assert_int_equal(container_get(s).form, FORM_TABLE);
+    assert_int_equal(set_count(s), COUNT + 1);
+    set_free(s);
 }
 
 static void test_random_member_is_fair_in_an_intset(void **state)
@@ -141,6 +166,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_encoding_changes_at_the_limits),
         cmocka_unit_test(test_random_changes_against_a_model),
+        cmocka_unit_test(test_a_large_listpack_keeps_its_order_and_then_becomes_a_dict),
         cmocka_unit_test(test_random_member_is_fair_in_an_intset),
         cmocka_unit_test(test_takes_a_validated_intset_over),
     };

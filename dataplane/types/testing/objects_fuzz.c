@@ -18,6 +18,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static const struct type_limits limits = {.hash_listpack_entries = 8,
                                           .hash_listpack_value_bytes = 24,
                                           .set_intset_entries = 8,
+                                          .set_listpack_entries = 12,
+                                          .set_listpack_value_bytes = 24,
                                           .list_listpack_size = 4,
                                           .zset_listpack_entries = 8,
                                           .zset_listpack_value_bytes = 24};
