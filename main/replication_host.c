@@ -43,9 +43,9 @@ static void log_off(void *arg)
     replica_log_off_order(first_lcore(arg));
 }
 
-static void snapshot(void *arg, const char *replid, bool file)
+static void snapshot(void *arg, const char *replid, bool file, bool for_valkey)
 {
-    replica_snapshot_order(first_lcore(arg), replid, file, control_snapshot_news);
+    replica_snapshot_order(first_lcore(arg), replid, file, for_valkey, control_snapshot_news);
 }
 
 static void follow(void *arg, bool follows, bool logs)
@@ -84,6 +84,7 @@ static void refuse(void *arg, bool refuses)
 struct repl_host replication_host_make(struct machine *machine)
 {
     machine->node.replica_seat_run = control_replica_seat;
+    role_promoted = follower_abort_moves;
     return (struct repl_host){.arg = machine,
                               .shared = &machine->node.repl,
                               .log = log_range,

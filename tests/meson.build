@@ -66,6 +66,7 @@ lab_tests = {
   'vlan': [files('lab/vlan.sh')],
   'waitaof': [files('lab/waitaof.sh')],
   'levels': [files('lab/levels.sh')],
+  'later_replicas': [files('lab/later_replicas.sh')],
   'nics': [files('lab/nics.sh')],
 }
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',

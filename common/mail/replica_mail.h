@@ -45,6 +45,7 @@ struct replica_seat {
     int64_t offset;            /* of the first byte wanted, from 1 on */
     bool takeover;             /* our primary: it wants to follow us from now on */
     bool eof;                  /* it takes payloads that end with a mark */
+    bool valkey;               /* it needs snapshots in Valkey's format */
     /* With answer. */
     enum replica_answer answered;
     unsigned place; /* in repl_shared; REPL_PLACE_NONE: refused */

@@ -11,6 +11,14 @@
 #define RDB_VERSION_TTL 12     /* Redis 7.4, which adds hash field TTLs */
 #define RDB_VERSION_VALKEY 80  /* the first Valkey-specific version */
 
+/* The server that an encoded value is written for. Redis and Valkey reject each other's versions.
+ */
+enum rdb_dialect {
+    RDB_FOR_REDIS, /* also for slotwire */
+    RDB_FOR_VALKEY,
+    RDB_FOR_ALL, /* omits hash field TTLs, which the caller sends as commands */
+};
+
 /* ORed into Valkey's type bytes from RDB_TYPES_SHARED up. */
 #define RDB_OF_VALKEY 0x100
 

@@ -35,6 +35,23 @@ static bool waits_for(const struct primary_place *place, bool file)
     return place->phase == PRIMARY_WAITING && place->file == file;
 }
 
+static bool can_load_snapshot(const struct primary *p, const struct primary_place *place)
+{
+    return waits_for(place, p->snapshot_file) && place->valkey == p->snapshot_valkey;
+}
+
+/* Returns the format of the replica that has waited longest, so that neither format starves. */
+static bool oldest_is_valkey(const struct primary *p, bool file)
+{
+    const struct primary_place *oldest = NULL;
+    for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
+        const struct primary_place *place = &p->places[i];
+        if (waits_for(place, file) && (!oldest || place->since_us < oldest->since_us))
+            oldest = place;
+    }
+    return oldest && oldest->valkey;
+}
+
 /* Long enough for a cut: at once by way of a file, else once nobody else is waited for. */
 static bool snapshot_due(const struct primary *p, bool file, uint64_t now_us)
 {
@@ -74,7 +91,10 @@ static void snapshot_want(struct primary *p, const struct primary_event *e,
         repl_ids_renew(p->ids, p->rng);
     p->snapshot = PRIMARY_SNAPSHOT_WANTED;
     p->snapshot_file = file;
-    act(actions, PRIMARY_SNAPSHOT)->file = file;
+    p->snapshot_valkey = oldest_is_valkey(p, file);
+    struct primary_action *a = act(actions, PRIMARY_SNAPSHOT);
+    a->file = file;
+    a->valkey = p->snapshot_valkey;
 }
 
 static void attach(struct primary *p, unsigned place, struct primary_actions *actions)
@@ -94,7 +114,7 @@ static void on_cut(struct primary *p, const struct primary_event *e,
     p->snapshot = PRIMARY_SNAPSHOT_RUNS;
     p->snapshot_offset = e->offset;
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
-        if (waits_for(&p->places[i], p->snapshot_file))
+        if (can_load_snapshot(p, &p->places[i]))
             attach(p, i, actions);
     }
 }
@@ -154,8 +174,9 @@ static void on_sync(struct primary *p, const struct primary_event *e,
     }
     *place = (struct primary_place){.phase = PRIMARY_WAITING,
                                     .file = !p->config.diskless || !e->sync.eof,
+                                    .valkey = e->sync.valkey,
                                     .since_us = e->now_us};
-    if (p->snapshot == PRIMARY_SNAPSHOT_RUNS && p->snapshot_file && place->file &&
+    if (p->snapshot == PRIMARY_SNAPSHOT_RUNS && p->snapshot_file && can_load_snapshot(p, place) &&
         log_has(&e->log, (int64_t)p->snapshot_offset + 1))
         attach(p, e->place, actions);
     snapshot_want(p, e, actions);

@@ -5,7 +5,8 @@
  * A replica has a place (replication_shared.h) from its PSYNC or SYNC until its link ends. Those
  * that need everything wait for the next cut; a diskless snapshot is delayed so that several share
  * it. Who asks after the cut waits for the next one, but for a snapshot that goes to a file: as
- * long as it is written, the log still has what follows it.
+ * long as it is written, the log still has what follows it. Valkey 9 replicas share snapshots only
+ * with each other, because Valkey has its own RDB format.
  *
  * Bounds: REPL_REPLICAS_MAX places, one snapshot at a time. The next one waits while more than
  * PRIMARY_SLOW_MAX replicas fetch earlier ones, so that few of those are kept, and a slow replica
@@ -44,6 +45,7 @@ struct primary_sync {
     char id[REPL_ID_SIZE + 1]; /* "": everything is wanted (SYNC, PSYNC ? -1) */
     int64_t offset;            /* of the first byte wanted, from 1 on */
     bool eof;                  /* it takes a payload whose length is not known in advance */
+    bool valkey;               /* it needs a snapshot in Valkey's format */
 };
 
 struct primary_event {
@@ -69,6 +71,7 @@ struct primary_action {
     unsigned place;
     uint64_t offset; /* bytes that the replica has, or will have with the snapshot */
     bool file;
+    bool valkey; /* PRIMARY_SNAPSHOT: in Valkey's format */
 };
 
 #define PRIMARY_ACTIONS_MAX (REPL_REPLICAS_MAX + 2)
@@ -87,7 +90,8 @@ enum primary_phase {
 
 struct primary_place {
     enum primary_phase phase;
-    bool file; /* waits for one that goes to a file */
+    bool file;   /* waits for one that goes to a file */
+    bool valkey; /* waits for one in Valkey's format */
     uint64_t since_us;
 };
 
@@ -99,7 +103,7 @@ struct primary {
     struct primary_config config;
     struct primary_place places[REPL_REPLICAS_MAX];
     enum primary_snapshot snapshot;
-    bool snapshot_file;
+    bool snapshot_file, snapshot_valkey;
     uint64_t snapshot_offset;
     uint64_t alone_since_us; /* no replica; 0: there are some */
     uint64_t retry_us;       /* after a failure, not before */

@@ -103,6 +103,32 @@ static void test_diskless(void **state)
     assert_int_equal(t.primary.sync_partial_err, 0);
 }
 
+/* Valkey replicas and other replicas get separate snapshots, in the order in which they asked. */
+static void test_formats(void **state)
+{
+    for (unsigned diskless = 0; diskless < 2; diskless++) {
+        struct trace t;
+        trace_begin(&t);
+        t.primary.config.diskless = diskless;
+        t.primary.config.delay_s = 0;
+        struct primary_event valkey = sync_of(0, "", -1, true);
+        valkey.sync.valkey = true;
+        assert_string_equal(step(&t, 0, valkey), diskless ? "snapshot" : "snapshot file");
+        assert_true(t.actions.list[0].valkey);
+        t.log.on = true;
+        assert_string_equal(step(&t, 1, sync_of(2, "", -1, true)), "");
+        assert_string_equal(step(&t, 2, cut(0)), diskless ? "full 0@0" : "full file 0@0");
+        assert_string_equal(step(&t, 3, sync_of(3, "", -1, true)), "");
+        valkey.place = 1;
+        assert_string_equal(step(&t, 4, valkey), diskless ? "" : "full file 1@0");
+        step(&t, 5, complete);
+        assert_int_equal(t.actions.list[t.actions.count - 1].kind, PRIMARY_SNAPSHOT);
+        assert_false(t.actions.list[t.actions.count - 1].valkey);
+        assert_string_equal(step(&t, 6, cut(0)),
+                            diskless ? "full 2@0, full 3@0" : "full file 2@0, full file 3@0");
+    }
+}
+
 /* repl-diskless-sync-max-replicas: that many need not wait. */
 static void test_enough(void **state)
 {
@@ -233,11 +259,11 @@ static void test_places(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_diskless), cmocka_unit_test(test_enough),
-        cmocka_unit_test(test_file),     cmocka_unit_test(test_partial),
-        cmocka_unit_test(test_slow),     cmocka_unit_test(test_promoted),
-        cmocka_unit_test(test_failure),  cmocka_unit_test(test_ttl),
-        cmocka_unit_test(test_places),
+        cmocka_unit_test(test_diskless), cmocka_unit_test(test_formats),
+        cmocka_unit_test(test_enough),   cmocka_unit_test(test_file),
+        cmocka_unit_test(test_partial),  cmocka_unit_test(test_slow),
+        cmocka_unit_test(test_promoted), cmocka_unit_test(test_failure),
+        cmocka_unit_test(test_ttl),      cmocka_unit_test(test_places),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "functions.h"
+#include "persistence_worker.h"
 #include "reserve.h"
 #include "tracking.h"
 #include "visit.h"
@@ -26,6 +27,8 @@ static void exchange(struct placing *p)
     result->data = NULL;
     functions_replace(p->worker->node->persistence, result->info.functions);
     result->info.functions = NULL;
+    slot_moves_replace(&p->worker->node->persistence->moves, result->info.moves);
+    result->info.moves = NULL;
 }
 
 static void placing_end(struct placing *p)
@@ -86,6 +89,7 @@ static void drop_old(struct worker *w, void *arg)
     ks_flush_all(w->ks);
     tracking_flush(w);
     functions_replace(w->node->persistence, NULL);
+    slot_moves_replace(&w->node->persistence->moves, NULL);
     d->dropped(d->arg, d->log_end);
     clients_hold_back(w->node, false);
     write_barrier_end(d->barrier);

@@ -179,6 +179,7 @@ static void load_end(struct load *l)
 {
     l->result.info = l->load.info;
     l->load.info.functions = NULL;
+    l->load.info.moves = NULL;
     rdb_load_fini(&l->load);
     progress_end(l);
     if (!l->ks)
@@ -244,6 +245,7 @@ struct load_result *load_result(struct load *l)
 void load_free(struct load *l)
 {
     function_libraries_free(l->result.info.functions);
+    slot_move_list_free(l->result.info.moves);
     keyspace_free(l->result.data);
     free(l);
 }

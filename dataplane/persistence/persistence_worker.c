@@ -10,6 +10,7 @@ bool persistence_node_new(struct node *node)
     if (!node->persistence)
         return false;
     pthread_mutex_init(&node->persistence->functions_lock, NULL);
+    slot_moves_init(&node->persistence->moves);
     node->persistence->rdb_saves = rdb_saves_new();
     node->persistence->aof = aof_new();
     return node->persistence->rdb_saves && node->persistence->aof;
@@ -23,6 +24,7 @@ void persistence_node_free(struct node *node)
     function_libraries_free(node->persistence->functions);
     rdb_saves_free(node->persistence->rdb_saves);
     pthread_mutex_destroy(&node->persistence->functions_lock);
+    slot_moves_fini(&node->persistence->moves);
     free(node->persistence);
 }
 

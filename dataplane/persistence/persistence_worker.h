@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include "slot_moves.h"
 #include "worker.h"
 
 struct aof;
@@ -28,6 +29,7 @@ struct persistence_node {
     struct function_library *functions;
     pthread_mutex_t functions_lock;
     _Atomic(uint64_t) functions_generation; /* incremented by each change */
+    struct slot_moves moves;
 };
 
 /* Returns false if out of memory; persistence_node_free() then frees the partial state. */

@@ -217,8 +217,23 @@ static enum rdb_result read_slots(struct rdb_file *f, struct rdb_reader *r)
     enum rdb_result result = rdb_read_length(r, &ranges);
     if (result != RDB_DONE)
         return result;
-    f->skipped = 2 * ranges;
+    f->ranges = ranges;
     return ranges <= SLOTS ? RDB_DONE : RDB_INVALID;
+}
+
+static enum rdb_result read_slot_range(struct rdb_file *f, struct rdb_reader *r)
+{
+    struct slice before = r->in;
+    enum rdb_result result = rdb_read_length(r, &f->first_slot);
+    if (result == RDB_DONE)
+        result = rdb_read_length(r, &f->last_slot);
+    if (result == RDB_MORE)
+        r->in = before;
+    if (result != RDB_DONE)
+        return result;
+    f->ranges--;
+    f->begun = RDB_ITEM_SLOT_RANGE;
+    return f->first_slot <= f->last_slot && f->last_slot < SLOTS ? RDB_DONE : RDB_INVALID;
 }
 
 /* The strings of the item that has begun. */
@@ -240,10 +255,8 @@ static enum rdb_result read_rest(struct rdb_file *f, struct rdb_reader *r)
 static enum rdb_result next(struct rdb_file *f, struct rdb_reader *r)
 {
     enum rdb_result result = f->version == 0 ? read_head(f, r) : RDB_DONE;
-    while (result == RDB_DONE && f->skipped > 0) {
-        result = skip_lengths(r, 1);
-        f->skipped -= result == RDB_DONE;
-    }
+    if (f->ranges > 0)
+        return read_slot_range(f, r);
     while (result == RDB_DONE && f->begun == RDB_ITEM_NONE) {
         struct slice before = r->in;
         uint8_t code;

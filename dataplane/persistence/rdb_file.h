@@ -19,13 +19,15 @@ enum rdb_item {
     RDB_ITEM_KEY, /* name, type …; its value comes next and must be read before the next item */
     RDB_ITEM_FUNCTION, /* text: the code of a library of functions */
     RDB_ITEM_SLOTS, /* some were on their way to the writer, and not all of their keys are here */
-    RDB_ITEM_END,   /* and the checksum, if there is one, is right; bytes behind it are others' */
+    RDB_ITEM_SLOT_RANGE, /* first_slot, last_slot: a range of the preceding RDB_ITEM_SLOTS */
+    RDB_ITEM_END, /* and the checksum, if there is one, is right; bytes behind it are others' */
 };
 
 struct rdb_file {
     enum rdb_item item;      /* read last */
     struct slice name, text; /* until the next item */
     uint64_t database;
+    uint64_t first_slot, last_slot;
     unsigned type;     /* enum rdb_type, or something unknown */
     int64_t expiry_ms; /* -1: none */
     int64_t idle_s;    /* -1: not given */
@@ -35,7 +37,7 @@ struct rdb_file {
     /* For rdb_file.c. */
     enum rdb_item begun; /* an item of which strings are still to come */
     bool has_name, ended;
-    uint64_t skipped; /* lengths that come next, and do not matter */
+    uint64_t ranges; /* slot ranges that come next */
     struct rdb_string first, second;
     const uint8_t *summed_to; /* in the window */
     uint64_t crc;

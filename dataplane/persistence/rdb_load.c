@@ -77,6 +77,7 @@ void rdb_load_fini(struct rdb_load *l)
         rdb_decoder_fini(&l->decoder);
     rdb_file_fini(&l->file);
     function_libraries_free(l->info.functions);
+    slot_move_list_free(l->info.moves);
 }
 
 static enum rdb_result wrong(struct rdb_load *l, enum rdb_result result, const char *error)
@@ -117,6 +118,21 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.written_s);
     else if (slice_equal(name, slice_str("used-mem")))
         aux_number(text, &l->info.used_mem);
+}
+
+static enum rdb_result redis_move_take(struct rdb_load *l)
+{
+    if (!l->options.followed || !slice_equal(l->file.name, slice_str("cluster-asm-task")))
+        return RDB_DONE;
+    return slot_move_list_task(&l->info.moves, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
+}
+
+static enum rdb_result valkey_move_take(struct rdb_load *l)
+{
+    if (!l->options.followed)
+        return wrong(l, RDB_UNSUPPORTED,
+                     "the file was saved during a slot import and contains incomplete slots");
+    return slot_move_list_import(&l->info.moves, l->file.name) ? RDB_DONE : RDB_NO_MEMORY;
 }
 
 static enum rdb_result function_take(struct rdb_load *l)
@@ -294,14 +310,15 @@ static enum rdb_result item_read(struct rdb_load *l)
     switch (l->file.item) {
     case RDB_ITEM_AUX:
         aux_take(l);
-        return RDB_DONE;
+        return redis_move_take(l);
     case RDB_ITEM_FUNCTION:
         return function_take(l);
     case RDB_ITEM_SLOTS:
-        return l->options.followed
-                   ? RDB_DONE
-                   : wrong(l, RDB_UNSUPPORTED,
-                           "the file was saved during a slot import and contains incomplete slots");
+        return valkey_move_take(l);
+    case RDB_ITEM_SLOT_RANGE:
+        hash_slot_set_add(&l->info.moves->slots, (unsigned)l->file.first_slot,
+                          (unsigned)l->file.last_slot);
+        return RDB_DONE;
     case RDB_ITEM_KEY:
         return key_read(l);
     default:

@@ -33,6 +33,8 @@ struct snapshot_options {
     /* The node's last save: w holds all writers already (write_barrier_begin()), until on_end.
      * Asking for a barrier or a claim would be waiting for those who wait for its end. */
     bool writers_stand;
+    /* The reader is Valkey 9 or later, which has its own format for hash field TTLs. */
+    bool for_valkey;
 };
 
 /* On w's lcore. NULL: there is one already, or no memory, or only the node's last save may begin

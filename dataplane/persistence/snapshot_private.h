@@ -106,8 +106,16 @@ void snapshot_write_entry(struct snapshot_part *p, uint16_t slot, const struct e
 unsigned snapshot_database(const struct snapshot *s, uint16_t slot);
 /* What comes next on out, which is in *at, is a record of database. */
 void snapshot_select(const struct snapshot *s, struct outbuf *out, unsigned *at, unsigned database);
+/* Returns e's value, to be encoded for the snapshot's reader. */
+static inline struct rdb_value snapshot_value_of(const struct snapshot *s, const struct entry *e)
+{
+    struct rdb_value value = rdb_value_of(e);
+    value.dialect = s->options.for_valkey ? RDB_FOR_VALKEY : RDB_FOR_REDIS;
+    return value;
+}
 /* The record's begin, without the value. */
-void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct entry *e);
+void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct entry *e,
+                        const struct rdb_value *value);
 
 /* ---- snapshot_value.c ---- */
 /* e's value, to be written in pieces. NULL: no memory. */

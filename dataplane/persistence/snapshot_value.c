@@ -13,14 +13,14 @@ struct snapshot_value *snapshot_value_new(struct snapshot_part *p, const struct 
     struct snapshot_value *v = calloc(1, sizeof(*v) + key->name.len);
     if (!v)
         return NULL;
-    struct rdb_value value = rdb_value_of(e);
+    struct rdb_value value = snapshot_value_of(p->snapshot, e);
     outbuf_init(&v->out);
     v->writer = (struct rdb_writer){.out = &v->out, .compress = w->config->rdb_compression};
     v->database = NO_DATABASE;
     if (likely_false(p->snapshot->selects))
         snapshot_select(p->snapshot, &v->out, &v->database,
                         snapshot_database(p->snapshot, key->slot));
-    snapshot_write_key(w, &v->writer, e);
+    snapshot_write_key(w, &v->writer, e, &value);
     rdb_encoder_init(&v->encoder, &value);
     v->key = *key;
     if (key->name.len > 0)

@@ -68,8 +68,11 @@ void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_en
     char magic[16];
     const struct keyspace *k = s->worker->ks->shared;
     struct rdb_writer w = {.out = out};
-    snprintf(magic, sizeof(magic), "REDIS%04d",
-             ks_may_have_times(k) ? RDB_VERSION_TTL : RDB_VERSION_WRITTEN);
+    bool times = ks_may_have_times(k);
+    if (times && s->options.for_valkey)
+        snprintf(magic, sizeof(magic), "VALKEY%03d", RDB_VERSION_VALKEY);
+    else
+        snprintf(magic, sizeof(magic), "REDIS%04d", times ? RDB_VERSION_TTL : RDB_VERSION_WRITTEN);
     outbuf_append(out, magic, strlen(magic));
     aux(&w, "redis-ver", "7.0.15");
     aux_number(&w, "redis-bits", 64);
@@ -129,16 +132,16 @@ static void write_past(struct worker *w, struct rdb_writer *out, const struct en
     }
 }
 
-void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct entry *e)
+void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct entry *e,
+                        const struct rdb_value *value)
 {
     struct slice key = entry_key(e);
-    struct rdb_value value = rdb_value_of(e);
     if (entry_expiry_ms(e) != EXPIRY_NONE) {
         rdb_write_byte(out, RDB_EXPIRY_MS);
         append_le(out->out, (uint64_t)entry_expiry_ms(e));
     }
     write_past(w, out, e);
-    rdb_write_byte(out, rdb_value_type(&value));
+    rdb_write_byte(out, rdb_value_type(value));
     text_write(out, key);
 }
 
@@ -146,10 +149,10 @@ void snapshot_write_entry(struct snapshot_part *p, uint16_t slot, const struct e
                           bool compress)
 {
     struct rdb_writer writer = {.out = &p->out, .compress = compress};
-    struct rdb_value value = rdb_value_of(e);
+    struct rdb_value value = snapshot_value_of(p->snapshot, e);
     if (likely_false(p->snapshot->selects))
         snapshot_select(p->snapshot, &p->out, &p->database, snapshot_database(p->snapshot, slot));
-    snapshot_write_key(p->worker, &writer, e);
+    snapshot_write_key(p->worker, &writer, e, &value);
     if (likely_true(value.type == OBJ_STRING)) {
         rdb_write_string(&writer, value.text);
         return;

@@ -37,14 +37,16 @@ uint8_t rdb_value_type(const struct rdb_value *v)
     default:
         CHECK(v->type == OBJ_HASH);
         if (hash_has_times(v->object))
-            return RDB_HASH_TTL;
+            return rdb_hash_type(v->dialect);
         return hash_is_compact(v->object) ? RDB_HASH_LISTPACK : RDB_HASH;
     }
 }
 
 unsigned rdb_value_version(const struct rdb_value *v)
 {
-    return rdb_value_type(v) == RDB_HASH_TTL ? RDB_VERSION_TTL : RDB_VERSION_WRITTEN;
+    if (v->type == OBJ_HASH && hash_has_times(v->object))
+        return rdb_hash_version(v->dialect);
+    return RDB_VERSION_WRITTEN;
 }
 
 /* ---- strings ---- */
@@ -180,7 +182,8 @@ static bool hash_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
     if (hash_encoding(e->value.object) == ENC_LISTPACK)
         return block_next(e, listpack_bytes);
-    bool more = hash_has_times(e->value.object) ? rdb_hash_next(e, w) : pair_next(e, w);
+    bool timed = hash_has_times(e->value.object) && e->value.dialect != RDB_FOR_ALL;
+    bool more = timed ? rdb_hash_next(e, w) : pair_next(e, w);
     if (more) {
         text_push(e, e->pair.field);
         text_push(e, e->pair.value);

@@ -223,13 +223,48 @@ enum rdb_result rdb_hash_read_compact(struct rdb_decoder *d, struct rdb_reader *
 
 /* ---- writing ---- */
 
-bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w)
+uint8_t rdb_hash_type(enum rdb_dialect dialect)
+{
+    static const uint8_t types[] = {[RDB_FOR_REDIS] = RDB_HASH_TTL,
+                                    [RDB_FOR_VALKEY] = RDB_VALKEY_HASH_TTL & UINT8_MAX,
+                                    [RDB_FOR_ALL] = RDB_HASH};
+    return types[dialect];
+}
+
+unsigned rdb_hash_version(enum rdb_dialect dialect)
+{
+    static const unsigned versions[] = {[RDB_FOR_REDIS] = RDB_VERSION_TTL,
+                                        [RDB_FOR_VALKEY] = RDB_VERSION_VALKEY,
+                                        [RDB_FOR_ALL] = RDB_VERSION_WRITTEN};
+    return versions[dialect];
+}
+
+static void write_time(struct rdb_writer *w, int64_t when_ms)
+{
+    for (unsigned i = 0; i < 8; i++)
+        rdb_write_byte(w, (uint8_t)((uint64_t)when_ms >> (8 * i)));
+}
+
+/* The expiry time follows the value, so each call first completes the previous field. */
+static bool next_for_valkey(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    _Static_assert(EXPIRY_NONE == -1, "Valkey's value for a field without a TTL");
+    const struct hash *h = e->value.object;
+    if (e->started) {
+        write_time(w, hash_time(h, e->pair.field));
+    } else {
+        rdb_write_length(w, hash_count(h));
+        hash_iter_init(&e->fields, h);
+    }
+    return hash_iter_next(&e->fields, &e->pair);
+}
+
+static bool next_for_redis(struct rdb_encoder *e, struct rdb_writer *w)
 {
     const struct hash *h = e->value.object;
     int64_t first_ms = hash_time_first(h);
     if (!e->started) {
-        for (unsigned i = 0; i < 8; i++)
-            rdb_write_byte(w, (uint8_t)((uint64_t)first_ms >> (8 * i)));
+        write_time(w, first_ms);
         rdb_write_length(w, hash_count(h));
         hash_iter_init(&e->fields, h);
     }
@@ -238,4 +273,9 @@ bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w)
     int64_t when_ms = hash_time(h, e->pair.field);
     rdb_write_length(w, when_ms == EXPIRY_NONE ? 0 : (uint64_t)(when_ms - first_ms) + 1);
     return true;
+}
+
+bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    return e->value.dialect == RDB_FOR_VALKEY ? next_for_valkey(e, w) : next_for_redis(e, w);
 }

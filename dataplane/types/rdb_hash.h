@@ -8,7 +8,8 @@
  * - Valkey 9: the field count; then for each field its name, value and expiry time (8 bytes, little
  *   endian; -1 for no TTL).
  *
- * The node always writes the counted format, whatever the size of the hash. */
+ * The node writes the counted format for Redis, whatever the size of the hash, and Valkey's format
+ * for Valkey. */
 #pragma once
 #include "rdb_value.h"
 
@@ -17,6 +18,10 @@ enum rdb_result rdb_hash_read_compact(struct rdb_decoder *d, struct rdb_reader *
 enum rdb_result rdb_hash_read_counted_early(struct rdb_decoder *d, struct rdb_reader *r);
 enum rdb_result rdb_hash_read_compact_early(struct rdb_decoder *d, struct rdb_reader *r);
 enum rdb_result rdb_hash_read_valkey(struct rdb_decoder *d, struct rdb_reader *r);
+
+/* Return the type byte and the RDB version of a hash that has field TTLs. */
+uint8_t rdb_hash_type(enum rdb_dialect dialect);
+unsigned rdb_hash_version(enum rdb_dialect dialect);
 
 /* Writes the bytes that precede the next field and stores that field in e->pair. Returns false if
  * no field is left. */

@@ -14,6 +14,7 @@
 #include "hash.h"
 #include "object.h"
 #include "quicklist.h"
+#include "rdb_format.h"
 #include "rdb_read.h"
 #include "rdb_stream.h"
 #include "rdb_walk.h"
@@ -27,6 +28,8 @@ struct rdb_value {
     struct slice text;  /* strings up to ENTRY_EMBED_MAX */
     struct bigstr *big; /* longer ones */
     void *object;       /* aggregates */
+    /* For encoding: selects the format of the types that Redis and Valkey do not share. */
+    enum rdb_dialect dialect;
 };
 /* That of an entry, borrowed. */
 struct rdb_value rdb_value_of(const struct entry *e);

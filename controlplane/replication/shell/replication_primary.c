@@ -75,11 +75,12 @@ static void act_complete(struct repl_shell *s, struct replica_seat *seat)
     seat_mail_post_lcore(&seat->complete);
 }
 
-static void act_snapshot(struct repl_shell *s, bool file)
+static void act_snapshot(struct repl_shell *s, const struct primary_action *a)
 {
     repl_shell_publish(s);
-    log_notice("Starting a snapshot for replicas, %s.", file ? "disk-based" : "diskless");
-    s->host.snapshot(s->host.arg, s->ids.replid, file);
+    log_notice("Starting a snapshot for replicas, %s%s.", a->file ? "disk-based" : "diskless",
+               a->valkey ? ", in Valkey's format" : "");
+    s->host.snapshot(s->host.arg, s->ids.replid, a->file, a->valkey);
 }
 
 static void act_log_off(struct repl_shell *s)
@@ -101,7 +102,7 @@ static void act(struct repl_shell *s, const struct primary_action *a)
         act_full(s, seat, a);
         break;
     case PRIMARY_SNAPSHOT:
-        act_snapshot(s, a->file);
+        act_snapshot(s, a);
         break;
     case PRIMARY_COMPLETE:
         act_complete(s, seat);
@@ -237,6 +238,7 @@ void repl_primary_ask(struct repl_shell *s, struct replica_seat *seat)
     memcpy(event.sync.id, seat->id, sizeof(event.sync.id));
     event.sync.offset = seat->offset;
     event.sync.eof = seat->eof;
+    event.sync.valkey = seat->valkey;
     step(s, &event);
 }
 

@@ -32,9 +32,10 @@ struct repl_host {
     void (*log_append)(void *arg, struct slice raw);
     /* Soon, in a write barrier: changes are not recorded any more. */
     void (*log_off)(void *arg);
-    /* Takes a snapshot soon, with this id in its head; file: by way of a file. What becomes of it
-     * comes as mail (struct snapshot_news) for control_snapshot_news(). */
-    void (*snapshot)(void *arg, const char *replid, bool file);
+    /* Takes a snapshot soon, with this id in its head; file: by way of a file; for_valkey: in
+     * Valkey's format. What becomes of it comes as mail (struct snapshot_news) for
+     * control_snapshot_news(). */
+    void (*snapshot)(void *arg, const char *replid, bool file, bool for_valkey);
     /* Soon, in a write barrier: the node begins or ends to be a replica; logs: its own changes are
      * recorded from then on. News come for control_role_news(). */
     void (*follow)(void *arg, bool follows, bool logs);

@@ -24,7 +24,7 @@ static struct byte_chain *chain; /* the log */
 static struct mailbox lcore;
 static struct replica_seat *seats[SEATS];
 static unsigned answers, completes, cuts, released, snapshots, appended;
-static bool log_is_on, by_file;
+static bool log_enabled, by_file;
 static struct barrier_mail *ordered;
 static unsigned ends;
 static uint64_t offset_held, keys, saves;
@@ -35,7 +35,7 @@ static char snapshot_id[REPL_ID_SIZE + 1];
 static struct primary_log host_log(void *arg)
 {
     return (struct primary_log){
-        .on = log_is_on, .start = byte_chain_start(chain), .end = byte_chain_end(chain)};
+        .on = log_enabled, .start = byte_chain_start(chain), .end = byte_chain_end(chain)};
 }
 
 static bool host_log_open(void *arg, struct chain_reader *r, uint64_t offset)
@@ -50,10 +50,10 @@ static void host_log_append(void *arg, struct slice raw)
 
 static void host_log_off(void *arg)
 {
-    log_is_on = false;
+    log_enabled = false;
 }
 
-static void host_snapshot(void *arg, const char *replid, bool file)
+static void host_snapshot(void *arg, const char *replid, bool file, bool for_valkey)
 {
     snapshots++;
     by_file = file;
@@ -127,7 +127,7 @@ static int setup(void **state)
     config_publish(config_new());
     shared = calloc(1, sizeof(*shared));
     chain = byte_chain_new(0, 64);
-    log_is_on = by_file = false;
+    log_enabled = by_file = false;
     answers = completes = cuts = released = snapshots = appended = 0;
     assert_true(shared && chain && mailbox_init(&lcore));
     shell_begin();
@@ -181,7 +181,7 @@ static void news(enum snapshot_stage stage, uint64_t offset)
     if (stage == SNAPSHOT_CUT) {
         assert_true(chain_reader_open(&n->log, chain, offset));
         assert_true(chain_reader_open(&n->payload, chain, 0));
-        log_is_on = true;
+        log_enabled = true;
     }
     repl_shell_snapshot(shell, n);
     mailbox_run(&lcore, NULL, 100);
@@ -427,7 +427,7 @@ static void restart(void)
     tell(0, &seats[0]->gone);
     repl_shell_free(shell);
     keys = saves = 0;
-    log_is_on = false;
+    log_enabled = false;
     shell_begin();
 }
 
@@ -557,7 +557,7 @@ static void test_restart_without_the_append_only_file(void **state)
     replica_comes_online();
     round_at(now_us);
     restart();
-    log_is_on = true;
+    log_enabled = true;
     saves = 1;
     file_loads(now_us);
     assert_true(marker_is_there());

@@ -69,7 +69,8 @@ void cmd_dump(struct call *c)
 
 struct restore {
     struct slice payload;
-    unsigned version; /* of RDB */
+    unsigned version;  /* of RDB */
+    uint8_t *portable; /* owns payload if that was re-encoded for the replicas; otherwise NULL */
     bool replace, absolute;
     int64_t expiry_ms, idle_s, frequency; /* the last two: -1: not given */
 };
@@ -161,7 +162,7 @@ static bool restore_verify(struct call *c, struct restore *r, uint64_t *cost)
             r->version = check.version;
             return true;
         case DUMP_WRONG_FOOTER:
-            reply_error(c->reply, "ERR DUMP payload version or checksum are wrong");
+            reply_error(c->reply, DUMP_FOOTER_ERROR);
             return false;
         default:
             if (!restore_goes_on(c, cost))
@@ -237,19 +238,98 @@ static void restore_past(struct call *c, const struct restore *r, struct entry *
         entry_idle_set(e, c->ks->now_ms, (uint64_t)r->idle_s);
 }
 
+/* ---- propagation ---- */
+
+#define TTL_BATCH_FIELDS 32
+
+static bool has_field_ttls(enum obj_type type, const void *object)
+{
+    return type == OBJ_HASH && hash_has_times(object);
+}
+
+/* Replaces r->payload with a copy of the complete p. Returns false as make_portable() does. */
+static bool payload_replace(struct call *c, struct restore *r, struct dump_payload *p)
+{
+    struct outbuf_cursor cursor;
+    if (p->out.failed || !(r->portable = malloc(p->out.len))) {
+        reply_error(c->reply, REPLY_OOM);
+        return false;
+    }
+    outbuf_cursor_reset(&p->out, &cursor);
+    for (size_t at = 0, len; at < p->out.len; at += len) {
+        len = p->out.len - at < DUMP_STEP_BUDGET ? p->out.len - at : DUMP_STEP_BUDGET;
+        outbuf_copy(&p->out, &cursor, r->portable + at, len);
+        call_pace(c, work_cost(len));
+    }
+    r->payload = slice_from(r->portable, p->out.len);
+    return true;
+}
+
+/* Redis and Valkey replicas reject payloads of a later version or of the other vendor, and continue
+ * without the key. Such a payload is therefore propagated in the version that all of them read.
+ * Returns false after an error reply, or if the call is deferred. */
+static bool make_portable(struct call *c, struct restore *r, const struct rdb_value *v,
+                          uint64_t *cost)
+{
+    if (!repl_is_on(c->worker) || call_is_applied(c) ||
+        (r->version <= RDB_VERSION_WRITTEN && !has_field_ttls(v->type, v->object)))
+        return true;
+    struct dump_payload p;
+    struct rdb_value value = *v;
+    bool continues = true;
+    value.dialect = RDB_FOR_ALL;
+    dump_payload_begin(&p, &value, c->worker->config->rdb_compression);
+    while (continues && !dump_payload_step(&p))
+        continues = restore_goes_on(c, cost);
+    bool done = continues && payload_replace(c, r, &p);
+    dump_payload_fini(&p);
+    return done;
+}
+
+/* Propagates the field TTLs that a portable payload omits. Fields with the same expiry time share a
+ * command. */
+static void say_field_ttls(struct call *c, const struct hash *h)
+{
+    enum { HEAD = 5 };
+    char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
+    struct slice argv[HEAD + TTL_BATCH_FIELDS] = {SAY("HPEXPIREAT"),
+                                                  c->argv[1], [3] = SAY("FIELDS")};
+    struct zset_item items[TTL_BATCH_FIELDS];
+    struct zset_iter it;
+    uint32_t count;
+    zset_iter_init(&it, hash_ttl(h), 0, false);
+    do {
+        for (count = 0; count < TTL_BATCH_FIELDS && zset_iter_next(&it, &items[count]);)
+            count++;
+        for (uint32_t first = 0, end = 0; first < count; first = end) {
+            for (; end < count && items[end].score == items[first].score; end++)
+                argv[HEAD + end - first] = items[end].member;
+            argv[2] = call_number(time, (int64_t)items[first].score);
+            argv[4] = call_number(number, end - first);
+            repl_command(c->worker, argv, HEAD + end - first);
+        }
+        call_pace(c, 2 * count);
+    } while (count == TTL_BATCH_FIELDS);
+}
+
 /* With the time when it expires, not how long it lives. */
 static void say_restored(struct call *c, const struct restore *r)
 {
-    if (!repl_is_on(c->worker) || r->absolute || r->expiry_ms == EXPIRY_NONE)
+    bool relative = !r->absolute && r->expiry_ms != EXPIRY_NONE;
+    if (!repl_is_on(c->worker) || (!relative && !r->portable))
         return;
     struct slice *argv = must_malloc((c->argc + 1) * sizeof(*argv));
     char text[NUMBER_TEXT_SIZE];
     memcpy(argv, c->argv, c->argc * sizeof(*argv));
-    argv[2] = call_number(text, r->expiry_ms);
+    if (relative)
+        argv[2] = call_number(text, r->expiry_ms);
+    argv[3] = r->payload;
     argv[c->argc] = SAY("ABSTTL");
-    repl_command(c->worker, argv, c->argc + 1);
+    repl_command(c->worker, argv, c->argc + relative);
     free(argv);
 }
+
+/* ---- storing ---- */
 
 enum stored { STORED, STORED_BUSY, STORED_BLOCKED };
 
@@ -273,8 +353,15 @@ static enum stored restore_put(struct call *c, const struct restore *r, struct e
         call_says(c, SAY_DEL(c->worker->config->lazyfree_lazy_server_del), key->name);
         call_notify_del(c, key);
     }
+    /* The field TTLs are read from the stored hash, which needs the lock. */
+    bool timed =
+        !busy && e && r->portable && entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
+    if (timed) {
+        say_restored(c, r);
+        say_field_ttls(c, entry_object(e));
+    }
     call_leave(c);
-    if (!busy && e)
+    if (!busy && e && !timed)
         say_restored(c, r);
     return busy ? STORED_BUSY : STORED;
 }
@@ -322,9 +409,10 @@ void cmd_restore(struct call *c)
     rdb_decoder_init(&decoder, rdb_type_of(r.version, type), &limits);
     bool decoded = restore_decode(c, &decoder, &in, &cost);
     rdb_decoder_take(&decoder, &value);
-    if (decoded)
+    if (decoded && make_portable(c, &r, &value, &cost))
         restore_store(c, &r, &value);
     else
         value_drop(c, &value);
     rdb_decoder_fini(&decoder);
+    free(r.portable);
 }

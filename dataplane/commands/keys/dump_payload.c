@@ -78,14 +78,16 @@ enum dump_verdict dump_check_step(struct dump_check *check, struct slice payload
         return DUMP_WRONG_FOOTER;
     const uint8_t *footer = payload.data + payload.len - DUMP_FOOTER_BYTES;
     check->version = footer[0] | (unsigned)footer[1] << 8;
+    uint64_t stated = 0;
+    for (unsigned i = CRC_BYTES; i-- > 0;)
+        stated = stated << 8 | footer[2 + i];
+    if (stated == 0 && check->version >= RDB_VERSION_TTL && check->version < RDB_VERSION_VALKEY)
+        return DUMP_VALID;
     size_t left = payload.len - CRC_BYTES - check->summed;
     size_t len = left < SUM_BYTES_PER_STEP ? left : SUM_BYTES_PER_STEP;
     check->crc = rdb_crc(check->crc, payload.data + check->summed, len);
     check->summed += len;
     if (len < left)
         return DUMP_GOES_ON;
-    uint64_t stated = 0;
-    for (unsigned i = CRC_BYTES; i-- > 0;)
-        stated = stated << 8 | footer[2 + i];
     return stated == check->crc ? DUMP_VALID : DUMP_WRONG_FOOTER;
 }

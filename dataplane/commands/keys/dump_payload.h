@@ -10,6 +10,7 @@
 #include "rdb_value.h"
 
 #define DUMP_FOOTER_BYTES 10
+#define DUMP_FOOTER_ERROR "ERR DUMP payload version or checksum are wrong"
 /* What one step may do, in terms of rdb_value.h. */
 #define DUMP_STEP_BUDGET 8192
 
@@ -40,5 +41,6 @@ struct dump_check {
     size_t summed;
     uint64_t crc;
 };
-/* The footer of an untrusted payload, its checksum in steps; zero at first. */
+/* The footer of an untrusted payload, its checksum in steps; zero at first. A checksum of zero is
+ * not verified in Redis's own RDB versions: Redis 8 omits it during slot migration. */
 enum dump_verdict dump_check_step(struct dump_check *check, struct slice payload);

@@ -223,6 +223,21 @@ static void test_times(void **state)
     free(hello.data);
 }
 
+/* The string "v", in RDB version 14 and in two versions whose servers always send a checksum. */
+static void test_zero_checksum(void **state)
+{
+    uint8_t payload[13] = {0, 1, 'v', 14};
+    restore_says("a", "0", slice_from(payload, sizeof(payload)), "", OK);
+    SAYS("GET a", "$1\r\nv\r\n");
+    payload[12] = 1;
+    restore_says("b", "0", slice_from(payload, sizeof(payload)), "", WRONG);
+    payload[12] = 0;
+    payload[3] = 10;
+    restore_says("b", "0", slice_from(payload, sizeof(payload)), "", WRONG);
+    payload[3] = 80;
+    restore_says("b", "0", slice_from(payload, sizeof(payload)), "", WRONG);
+}
+
 static void test_idle_time_and_frequency(void **state)
 {
     struct text hello = from_hex(golden[0].hex), list = from_hex(golden[3].hex);
@@ -505,6 +520,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_rdbcompression_is_obeyed, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_that_are_there, setup, teardown),
         cmocka_unit_test_setup_teardown(test_times, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_zero_checksum, setup, teardown),
         cmocka_unit_test_setup_teardown(test_idle_time_and_frequency, setup, teardown),
         cmocka_unit_test_setup_teardown(test_footers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_payloads_of_other_versions, setup, teardown),

@@ -28,11 +28,14 @@ enum migrate_key_state {
     MIGRATE_KEY_ABSENT, /* or expired before its turn */
     MIGRATE_KEY_SENT,
     MIGRATE_KEY_TAKEN, /* the peer has it */
+    MIGRATE_KEY_REFUSED,
+    MIGRATE_KEY_RESEND, /* refused in Redis's format; to be sent again in Valkey's */
 };
 
 struct migrate_key {
     struct key key;
     enum migrate_key_state state;
+    bool redis_only; /* it was sent in an RDB version that Valkey rejects */
 };
 
 enum migrate_phase {
@@ -81,6 +84,7 @@ struct migrate {
     uint32_t greetings_due; /* replies to AUTH and SELECT still to come */
     uint32_t reply_next;    /* the key that the next reply is about */
     bool any_reply;
+    bool resends, resending; /* some keys are MIGRATE_KEY_RESEND; the second pass is running */
     bool spoilt;                       /* AUTH or SELECT was refused: no key is taken */
     bool opened;                       /* the claim shows its changes */
     bool deleted, known;               /* some keys are gone; no command thinks otherwise */

@@ -23,6 +23,7 @@ struct migrate_link {
     uint16_t port;
     bool connected;
     int64_t database; /* that was selected; -1: none */
+    bool valkey;      /* the target has accepted a payload in Valkey's format */
     uint64_t idle_since_us;
     void (*event)(void *user); /* connected, bytes, room or end */
     void *user;

@@ -1,4 +1,8 @@
-/* MIGRATE's conversation: AUTH, SELECT, one RESTORE per key, all in one go; then the replies. */
+/* MIGRATE's conversation: AUTH, SELECT, one RESTORE per key, all in one go; then the replies.
+ *
+ * Redis and Valkey have incompatible formats for hash field TTLs. A key that the target rejects for
+ * its RDB version is sent again in Valkey's format, in a second pass. Unlike asking the target for
+ * its version, this needs no further ACL permission, and costs other keys nothing. */
 #include <stdio.h>
 #include <string.h>
 #include "migrate.h"
@@ -133,6 +137,10 @@ static void encode_begin(struct migrate *m)
 {
     struct ks *ks = m->job.ks;
     struct migrate_key *k = &m->keys[m->next];
+    if (m->resending && k->state != MIGRATE_KEY_RESEND) {
+        m->next++;
+        return;
+    }
     ks_claim_enter(ks, m->claim, m->job.worker->now_ms);
     const struct entry *e = ks_find(ks, &k->key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     ks_claim_leave(ks);
@@ -143,6 +151,8 @@ static void encode_begin(struct migrate *m)
     }
     /* The claim keeps the entry, and what it holds, as they are. */
     struct rdb_value value = rdb_value_of(e);
+    value.dialect = m->resending || m->link->valkey ? RDB_FOR_VALKEY : RDB_FOR_REDIS;
+    k->redis_only = value.dialect == RDB_FOR_REDIS && rdb_value_version(&value) >= RDB_VERSION_TTL;
     m->expiry_ms = entry_expiry_ms(e);
     dump_payload_begin(&m->payload, &value, m->job.worker->config->rdb_compression);
     m->encoding = true;
@@ -222,7 +232,7 @@ static void refused(struct migrate *m, const char *line)
 /* Passes over keys that were not sent; false: no reply is due. */
 static bool reply_due(struct migrate *m)
 {
-    while (m->reply_next < m->next && m->keys[m->reply_next].state == MIGRATE_KEY_ABSENT)
+    while (m->reply_next < m->next && m->keys[m->reply_next].state != MIGRATE_KEY_SENT)
         m->reply_next++;
     return m->greetings_due > 0 || m->reply_next < m->next;
 }
@@ -232,16 +242,23 @@ static void reply_take(struct migrate *m, const char *line)
 {
     bool good = line[0] == '+';
     m->any_reply = true;
-    if (!good)
-        refused(m, line);
     if (m->greetings_due > 0) {
+        if (!good)
+            refused(m, line);
         m->greetings_due--;
         m->spoilt |= !good;
         return;
     }
-    if (good && !m->spoilt)
-        m->keys[m->reply_next].state = MIGRATE_KEY_TAKEN;
-    m->reply_next++;
+    struct migrate_key *k = &m->keys[m->reply_next++];
+    if (k->redis_only && !m->spoilt && strcmp(line, "-" DUMP_FOOTER_ERROR) == 0) {
+        k->state = MIGRATE_KEY_RESEND;
+        m->resends = true;
+        return;
+    }
+    if (!good)
+        refused(m, line);
+    k->state = good && !m->spoilt ? MIGRATE_KEY_TAKEN : MIGRATE_KEY_REFUSED;
+    m->link->valkey |= good && m->resending;
 }
 
 /* False: what the peer says is no reply. */
@@ -294,6 +311,11 @@ enum migrate_step migrate_transfer(struct migrate *m)
     if (!read_replies(m))
         return link_failed(m, false);
     if (m->next == m->key_count && !reply_due(m)) {
+        if (m->resends && !m->resending) {
+            m->resending = true;
+            m->next = m->reply_next = 0;
+            return MIGRATE_AGAIN;
+        }
         if (m->error[0] == '\0')
             m->link->database = m->database;
         migrate_link_keep(m->link);

@@ -41,6 +41,16 @@ static void set_capability(struct replica_link *link, struct slice value)
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
 }
 
+/* Only Valkey sends its version, as MAJOR.MINOR.PATCH. Any other text is ignored. */
+static void set_version(struct replica_link *link, struct slice value)
+{
+    const uint8_t *dot = value.len > 0 ? memchr(value.data, '.', value.len) : NULL;
+    int64_t major;
+    if (dot && parse_i64(slice_from(value.data, (size_t)(dot - value.data)), &major) && major > 0 &&
+        major <= UINT32_MAX)
+        link->version = (uint32_t)major;
+}
+
 /* Words that name what is wanted: functions, or nothing at all. */
 static bool set_filter(struct call *c, struct replica_link *link, struct slice value)
 {
@@ -95,7 +105,9 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
         return CONF_SILENT; /* from a primary, whose stream does not come this way */
     if (slice_equal_word(name, "capa"))
         set_capability(link, value);
-    else if (!slice_equal_word(name, "version")) {
+    else if (slice_equal_word(name, "version"))
+        set_version(link, value);
+    else {
         reply_errorf(c->reply, "ERR Unrecognized REPLCONF option: %.*s",
                      (int)(name.len < 128 ? name.len : 128), (const char *)name.data);
         return CONF_REFUSED;

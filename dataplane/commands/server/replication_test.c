@@ -70,6 +70,35 @@ static void test_fields_that_expire_need_a_replica_that_knows_them(void **state)
                                                      "FIELDS\r\n$1\r\n1\r\n$1\r\na\r\n");
 }
 
+/* Returns true if a replica that sends this REPLCONF may ask for a full resync. */
+static bool is_admitted(const char *replconf)
+{
+    char text[128];
+    unsigned before = asked;
+    replica = test_connect(node, 0);
+    snprintf(text, sizeof(text), "REPLCONF %s\r\nPSYNC ? -1\r\n", replconf);
+    test_stream_push(replica->stream, text, strlen(text));
+    run();
+    return asked > before;
+}
+
+static void test_replicas_that_support_field_ttls(void **state)
+{
+    TEST_SAYS(client, "HSETEX h EX 1000 FIELDS 1 a 1\r\n", ":1\r\n");
+    assert_true(is_admitted("version 9.0.0"));
+    assert_true(seat->valkey);
+    assert_true(is_admitted("capa rdb-channel-repl"));
+    assert_false(seat->valkey);
+    assert_false(is_admitted("capa psync2"));
+    assert_false(is_admitted("version 9"));
+    test_node_config(node, "repl-assume-field-ttl", "yes");
+    test_node_advance(node, 1000);
+    run();
+    assert_true(is_admitted("capa psync2"));
+    assert_false(seat->valkey);
+    assert_false(is_admitted("version 8.1.0"));
+}
+
 /* Creates the only field with a TTL and expires it, without running the replica's lcore. */
 static void field_comes_and_goes(void)
 {
@@ -191,6 +220,7 @@ int main(void)
         TEST(test_replconf),
         TEST(test_partial),
         TEST(test_fields_that_expire_need_a_replica_that_knows_them),
+        TEST(test_replicas_that_support_field_ttls),
         TEST(test_the_log_remembers_fields_that_expired),
         TEST(test_no_replies),
         TEST(test_psync_ends_other_client_modes),

@@ -16,6 +16,7 @@
 #include "tracking.h"
 
 #define NEWLINE_US 1000000
+#define VALKEY_WITH_FIELD_TTL 9 /* major version; also the first with its own RDB format */
 
 /* An RDB file without keys; its checksum is left out. */
 static const char empty_payload[] = "REDIS0010\xff\0\0\0\0\0\0\0";
@@ -178,6 +179,13 @@ static bool payload_run(struct replica_link *link)
     return sent;
 }
 
+static bool supports_field_ttl(const struct replica_link *link)
+{
+    if (link->field_ttl || link->version >= VALKEY_WITH_FIELD_TTL)
+        return true;
+    return link->version == 0 && link->session->worker->config->repl_assume_field_ttl;
+}
+
 /* Fields of hashes that expire are there, or have gone since, but not from what it is to get. */
 static bool meets_times(const struct replica_link *link)
 {
@@ -191,10 +199,11 @@ static bool meets_times(const struct replica_link *link)
  * log. One that wants a file has others to read it. */
 static bool cut_ignorant(struct replica_link *link)
 {
-    if (likely_true(link->field_ttl || link->payload_only || !meets_times(link)))
+    if (likely_true(supports_field_ttl(link) || link->payload_only || !meets_times(link)))
         return false;
     link_cut(link, "the dataset has hash fields with a TTL, and the replica has not announced "
-                   "support for them with REPLCONF capa, as Redis 8 does");
+                   "support for them, as Redis 8 and Valkey 9 do. If it runs Redis 7.4, set "
+                   "repl-assume-field-ttl yes");
     return true;
 }
 
@@ -336,7 +345,7 @@ static void card_fill(const struct replica_link *link, struct repl_replica_info 
 static bool log_is_strange(const struct replica_link *link, int64_t offset)
 {
     const struct repl_log *log = link->session->worker->node->repl_log;
-    return !link->field_ttl && offset <= (int64_t)repl_log_times_end(log);
+    return !supports_field_ttl(link) && offset <= (int64_t)repl_log_times_end(log);
 }
 
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
@@ -357,6 +366,7 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     snprintf(seat->id, sizeof(seat->id), "%s", id);
     seat->offset = offset;
     seat->eof = link->eof;
+    seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL;
     seat->takeover = link->takeover;
     link->seat = seat;
     link->phase = REPLICA_PHASE_ASKED;

@@ -2,14 +2,14 @@
  * the payload of a full synchronisation, then the stream, sent from the log by reference.
  *
  * The connection is a client's session. Once it has said PSYNC or SYNC, replies to it are swallowed
- * (SESSION_REPLICA): a byte that is not in the log would shift its offsets (docs/internals/cluster-rules.md,
- * 19). The control thread decides what it gets (common/mail/replica_mail.h); from then on it is
- * served here alone.
+ * (SESSION_REPLICA): a byte that is not in the log would shift its offsets
+ * (docs/internals/cluster-rules.md, 19). The control thread decides what it gets
+ * (common/mail/replica_mail.h); from then on it is served here alone.
  *
  * One that does not know fields of hashes that expire (Redis 7.0) could not load the payload, nor
  * do what the stream says: while there may be such fields it is cut, and later it gets all data
- * rather than a part of the log that has some. Redis 7.4, which does, says nothing that tells it
- * from 7.0.
+ * rather than a part of the log that has some. The handshake of Redis 7.4, which supports them,
+ * equals that of 7.0, so it needs repl-assume-field-ttl.
  *
  * Owner: the lcore of the session. Bounds: REPLICA_LINKS_MAX per lcore. REPLICA_WINDOW bytes in
  * the send queue wait to be sent, and with those that are under way there are REPLICA_QUEUE_MAX, or
@@ -46,6 +46,7 @@ struct replica_link {
     uint16_t port;
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
+    uint32_t version;  /* Valkey's major version (REPLCONF version); 0: not announced */
     bool no_keys;      /* rdb-filter-only: the payload is to be without them, … */
     bool functions;    /* … but with functions */
     bool payload_only; /* rdb-only */

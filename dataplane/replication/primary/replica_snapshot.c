@@ -17,7 +17,7 @@ struct snapshot_order {
     struct snapshot *snapshot;
     void (*news_run)(struct mail *mail, void *control);
     char replid[REPL_ID_SIZE + 1];
-    bool file;
+    bool file, for_valkey;
     struct replica_spool *spool; /* with file; NULL: it could not begin */
 };
 
@@ -78,14 +78,17 @@ static void on_end(void *arg, bool ok)
 static void order_run(struct mail *mail, void *worker)
 {
     struct snapshot_order *order = (struct snapshot_order *)mail;
-    const struct snapshot_options options = {
-        .repl_id = order->replid, .on_cut = on_cut, .on_end = on_end, .arg = order};
+    const struct snapshot_options options = {.repl_id = order->replid,
+                                             .on_cut = on_cut,
+                                             .on_end = on_end,
+                                             .arg = order,
+                                             .for_valkey = order->for_valkey};
     order->snapshot = snapshot_start(worker, &options);
     if (!order->snapshot)
         on_end(order, false);
 }
 
-void replica_snapshot_order(struct worker *w, const char *replid, bool file,
+void replica_snapshot_order(struct worker *w, const char *replid, bool file, bool for_valkey,
                             void (*news_run)(struct mail *mail, void *control))
 {
     struct snapshot_order *order = must_calloc(1, sizeof(*order));
@@ -93,6 +96,7 @@ void replica_snapshot_order(struct worker *w, const char *replid, bool file,
     order->worker = w;
     order->news_run = news_run;
     order->file = file;
+    order->for_valkey = for_valkey;
     snprintf(order->replid, sizeof(order->replid), "%s", replid);
     mail_post(&w->mailbox, &order->mail);
 }

@@ -8,7 +8,7 @@
 #include "worker.h"
 
 /* Any thread; on w, soon. news_run: what the mail to the control thread runs. */
-void replica_snapshot_order(struct worker *w, const char *replid, bool file,
+void replica_snapshot_order(struct worker *w, const char *replid, bool file, bool for_valkey,
                             void (*news_run)(struct mail *mail, void *control));
 /* The same: changes are not recorded any more. */
 void replica_log_off_order(struct worker *w);

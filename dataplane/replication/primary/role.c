@@ -14,6 +14,8 @@ struct role_change {
     void (*news_run)(struct mail *mail, void *control);
 };
 
+void (*role_promoted)(struct worker *w);
+
 static void role_set(struct node *node, struct keyspace *keyspace, bool follows)
 {
     atomic_store_explicit(&node->follows, follows, memory_order_relaxed);
@@ -30,10 +32,13 @@ static void change(void *arg, uint64_t log_end)
                                .follows = c->follows,
                                .logged = repl_log_on(node->repl_log),
                                .end = repl_log_end(node->repl_log)};
+    bool promoted = atomic_load_explicit(&node->follows, memory_order_relaxed) && !c->follows;
     role_set(node, c->worker->ks->shared, c->follows);
     bool logs = c->logs || (aof_is_on(node->persistence->aof) && !c->follows);
     if (news->logged != logs)
         repl_log_switch(node->repl_log, logs);
+    if (promoted && role_promoted)
+        role_promoted(c->worker);
     mail_post(node->control, &news->mail);
     free(c);
 }

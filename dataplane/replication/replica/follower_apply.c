@@ -6,6 +6,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "pause.h"
+#include "persistence_worker.h"
 #include "rdb_read.h"
 #include "session.h"
 
@@ -131,8 +132,11 @@ static void foreign_count(const struct follower *f, const struct command_hint *h
     if (!view || view->primary || !command_hint_has_key(hint))
         return;
     unsigned owner = cluster_view_entry(view, hint->first.key.slot) & CLUSTER_VIEW_OWNER;
-    if (owner != view->self_primary)
-        metric_inc(primary_foreign_keys);
+    if (owner == view->self_primary)
+        return;
+    metric_inc(primary_foreign_keys);
+    if (hint->command->flags & CMD_DENYOOM)
+        slot_moves_written(&f->worker->node->persistence->moves, key_slot(hint->first.key.name));
 }
 
 static void command_done(struct follower *f, size_t end)

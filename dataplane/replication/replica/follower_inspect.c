@@ -135,9 +135,9 @@ static bool is_container_without_data(const struct command *command)
     return false;
 }
 
-/* Valkey 9 sends CLUSTER SYNCSLOTS while it imports slots. That only records the state of the
- * import: the keys, and their deletion if it fails, come as ordinary commands. */
-static bool is_import_state(const struct follower_command *c)
+/* Valkey 9 and Redis 8.4 send CLUSTER SYNCSLOTS during an atomic slot migration. That only records
+ * its state: the keys, and their deletion, come as ordinary commands. */
+static bool is_migration_state(const struct follower_command *c)
 {
     return strcmp(c->hint.command->name, "cluster") == 0 &&
            slice_equal_word(c->hint.argv[1], "syncslots");
@@ -149,7 +149,9 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
     const struct command *sub = command_sub_lookup(container, c->hint.argv[1]);
     if (sub != NULL && sub->flags & CMD_WRITE) /* CLUSTER FLUSHSLOT is for all databases */
         return f->foreign && sub->keys[0].begin != 0 ? foreign_inspect(f, c) : INSPECTED_RUN;
-    if (sub != NULL || is_container_without_data(container) || is_import_state(c))
+    if (is_migration_state(c))
+        return follower_moves_inspect(f, c);
+    if (sub != NULL || is_container_without_data(container))
         return INSPECTED_DONE;
     follower_fail(f, FOLLOWER_STUCK, "unknown subcommand '%s %s' in the command stream",
                   container->name, LOG_BYTES(c->hint.argv[1]));

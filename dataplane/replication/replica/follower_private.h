@@ -99,6 +99,10 @@ enum inspected follower_inspect(struct follower *f, const struct follower_comman
 /* The stream is in that one. */
 void follower_select(struct follower *f, uint16_t database);
 
+/* ---- follower_moves.c ---- */
+/* Handles CLUSTER SYNCSLOTS. */
+enum inspected follower_moves_inspect(struct follower *f, const struct follower_command *c);
+
 /* ---- follower_ttl.c ---- */
 /* Before it is executed. */
 void follower_ttl_look(struct follower *f, const struct follower_command *c);

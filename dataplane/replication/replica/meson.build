@@ -1,7 +1,7 @@
 inc_repl_replica = include_directories('.')
 
 repl_replica_sources = files('follower.c', 'follower_apply.c', 'follower_inspect.c', 'follower_load.c',
-  'follower_session.c', 'follower_ttl.c')
+  'follower_moves.c', 'follower_session.c', 'follower_ttl.c')
 repl_replica_lib = static_library('repl_replica', repl_replica_sources,
   include_directories: inc_repl_replica,
   dependencies: exec_dep)

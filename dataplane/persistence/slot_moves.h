@@ -1,0 +1,88 @@
+/* The atomic slot migrations of a Redis 8.4 or Valkey 9 primary, as its replica sees them. They are
+ * announced in the full resync and in the replication stream. The replica hides the keys of slots
+ * that are being imported, and cleans up if it is promoted (follower_abort_moves()).
+ *
+ * A list belongs to one thread, such as the loader. The node's list is in struct slot_moves, whose
+ * functions any thread may call. They take its mutex only while the list is not empty.
+ *
+ * Bound: about 2 KB for each migration that the primary has not ended. */
+#pragma once
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include "keyhash.h"
+#include "slice.h"
+
+/* A set of hash slots. */
+struct hash_slot_set {
+    uint64_t words[SLOTS / 64];
+};
+
+static inline bool hash_slot_set_has(const struct hash_slot_set *set, unsigned slot)
+{
+    return set->words[slot / 64] >> (slot % 64) & 1;
+}
+/* Adds the slots from first to last, which must be below SLOTS. */
+void hash_slot_set_add(struct hash_slot_set *set, unsigned first, unsigned last);
+/* Parses one slot number. Returns false if it is not in range. */
+bool slot_number_parse(struct slice word, unsigned *slot);
+
+enum slot_move_state {
+    SLOT_MOVE_IMPORTING,
+    SLOT_MOVE_EXPORTING,
+    SLOT_MOVE_UNTRIMMED, /* it has ended, and the primary has yet to delete the keys */
+};
+
+struct slot_move {
+    struct slot_move *next;
+    enum slot_move_state state;
+    bool of_redis;
+    struct hash_slot_set slots;
+    size_t len;
+    /* Valkey: the job's name. Redis: the task's description, with the state "failed". */
+    uint8_t text[];
+};
+
+/* ---- lists ---- */
+
+/* Adds a Valkey import without slots, as the first element. Returns false if out of memory. */
+bool slot_move_list_import(struct slot_move **list, struct slice name);
+/* Applies a Redis task description, "ID:SOURCE:TARGET:OPERATION:STATE:RANGES". Text in another form
+ * is ignored. Returns false if out of memory. */
+bool slot_move_list_task(struct slot_move **list, struct slice task);
+void slot_move_list_free(struct slot_move *list);
+
+/* ---- the node's list ---- */
+
+struct slot_moves {
+    pthread_mutex_t lock;
+    struct slot_move *list;
+    _Atomic(bool) any; /* list is not empty; relaxed, because it only saves taking the lock */
+};
+
+void slot_moves_init(struct slot_moves *m);
+void slot_moves_fini(struct slot_moves *m);
+/* Takes over the list of a dataset that has just been loaded, and frees the previous one. */
+void slot_moves_replace(struct slot_moves *m, struct slot_move *list);
+/* Removes the list and returns it. */
+struct slot_move *slot_moves_take(struct slot_moves *m);
+
+/* Start and end a Valkey import, and apply a Redis task description. Return false if out of
+ * memory. */
+bool slot_moves_import(struct slot_moves *m, struct slice name, const struct hash_slot_set *slots);
+void slot_moves_finish(struct slot_moves *m, struct slice name);
+bool slot_moves_task(struct slot_moves *m, struct slice task);
+
+/* The keys of these slots have been deleted. */
+void slot_moves_trimmed(struct slot_moves *m, const struct hash_slot_set *slots);
+/* The primary has added data to a slot that it does not serve. If that slot was waiting to be
+ * trimmed, it is now being imported key by key, and its keys must survive a promotion. */
+void slot_moves_written(struct slot_moves *m, unsigned slot);
+
+static inline bool slot_moves_any(const struct slot_moves *m)
+{
+    return atomic_load_explicit(&m->any, memory_order_relaxed);
+}
+/* Returns true if the slot is being imported, so that clients must not see its keys. */
+bool slot_moves_hide(struct slot_moves *m, unsigned slot);
