@@ -48,6 +48,14 @@ void tls_contexts_publish(struct tls_contexts *contexts)
     tls_contexts_free(&before);
 }
 
+uint64_t tls_contexts_files_stamp(void)
+{
+    pthread_mutex_lock(&lock);
+    uint64_t stamp = published.files_stamp;
+    pthread_mutex_unlock(&lock);
+    return stamp;
+}
+
 void tls_contexts_free(struct tls_contexts *contexts)
 {
     SSL_CTX_free(contexts->server);
@@ -233,6 +241,7 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
         snprintf(err, CONFIG_ERROR_SIZE, "%s", lack);
         return false;
     }
+    made->files_stamp = tls_files_stamp(config);
     X509_STORE *ca_store = tls_ca_load(config, err);
     bool done = ca_store != NULL && contexts_fill(config, ca_store, made, err);
     X509_STORE_free(ca_store);

@@ -7,6 +7,7 @@
 #pragma once
 #include <openssl/types.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include "config.h"
 
 /* Return a new reference to the current context (release it with SSL_CTX_free()), or NULL if TLS is
@@ -21,6 +22,7 @@ SSL_CTX *tls_context_client(void);
 
 struct tls_contexts {
     SSL_CTX *server, *bus, *client; /* all NULL if TLS is not in use */
+    uint64_t files_stamp;           /* tls_files_stamp() before the files were read */
 };
 
 /* Returns true if any part of the node uses TLS. Otherwise the other tls-* directives are not
@@ -33,3 +35,5 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
 void tls_contexts_free(struct tls_contexts *contexts);
 /* Takes ownership of the contexts and releases the previous ones. At exit, publish an empty set. */
 void tls_contexts_publish(struct tls_contexts *contexts);
+/* Returns files_stamp of the published contexts. */
+uint64_t tls_contexts_files_stamp(void);

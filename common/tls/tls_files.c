@@ -1,5 +1,7 @@
 #include "tls_files.h"
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <openssl/decoder.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -8,7 +10,9 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "check.h"
 #include "log.h"
+#include "rdb_crc.h"
 
 static bool __attribute__((format(printf, 2, 3)))
 refuse(char err[CONFIG_ERROR_SIZE], const char *format, ...)
@@ -100,6 +104,13 @@ bool tls_identity_load(SSL_CTX *ctx, const struct tls_identity *identity,
     SSL_CTX_set_default_passwd_cb(ctx, NULL);
     SSL_CTX_set_default_passwd_cb_userdata(ctx, NULL);
     return loaded;
+}
+
+bool tls_identity_is_current(const SSL_CTX *ctx)
+{
+    const X509 *cert = SSL_CTX_get0_certificate(ctx);
+    return X509_cmp_current_time(X509_get0_notAfter(cert)) >= 0 &&
+           X509_cmp_current_time(X509_get0_notBefore(cert)) <= 0;
 }
 
 void tls_identity_warn(const SSL_CTX *ctx, const char *directive)
@@ -195,4 +206,37 @@ bool tls_dh_params_load(SSL_CTX *ctx, const char *path, char err[CONFIG_ERROR_SI
     EVP_PKEY_free(params);
     return refuse(err, "tls-dh-params-file '%.128s' contains no usable DH parameters in PEM format",
                   path);
+}
+
+/* ---- detecting changes ---- */
+
+/* A missing file counts as a state of its own. */
+static uint64_t file_stamp(uint64_t stamp, int directory_fd, const char *path)
+{
+    struct stat file;
+    if (fstatat(directory_fd, path, &file, 0) != 0)
+        file = (struct stat){0};
+    const int64_t facts[] = {(int64_t)file.st_ino, file.st_size,        file.st_mtim.tv_sec,
+                             file.st_mtim.tv_nsec, file.st_ctim.tv_sec, file.st_ctim.tv_nsec};
+    return rdb_crc(stamp, facts, sizeof(facts));
+}
+
+uint64_t tls_files_stamp(const struct config *config)
+{
+    const char *const paths[] = {config->tls_cert_file,        config->tls_key_file,
+                                 config->tls_client_cert_file, config->tls_client_key_file,
+                                 config->tls_ca_cert_file,     config->tls_dh_params_file};
+    uint64_t stamp = 0;
+    for (size_t i = 0; i < count_of(paths); i++)
+        stamp = file_stamp(stamp, AT_FDCWD, paths[i]);
+    DIR *directory = opendir(config->tls_ca_cert_dir);
+    if (directory == NULL)
+        return stamp;
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        if (entry->d_name[0] != '.') /* a sum does not depend on the order of the entries */
+            stamp += file_stamp(rdb_crc(0, entry->d_name, strlen(entry->d_name)), dirfd(directory),
+                                entry->d_name);
+    }
+    closedir(directory);
+    return stamp;
 }

@@ -40,6 +40,7 @@ void tls_handshake_free(struct tls_stream *s)
         return;
     SSL_CTX_free(h->ctx);
     outbuf_clear(&h->out);
+    tls_names_free(h->names);
     free(h->host);
     free(h->in);
     free(h->sent.last);
@@ -145,6 +146,16 @@ static void seal(struct tls_stream *s)
     s->ssl = NULL;
 }
 
+/* Without the names, the client would silently run as another user, so the handshake fails. */
+static void names_read(struct tls_stream *s)
+{
+    struct tls_handshake *h = s->handshake;
+    if (!h->identified || (h->names = tls_names_new(s->ssl, h->name_field)) != NULL)
+        return;
+    h->step = STEP_FAILED;
+    snprintf(h->why, sizeof(h->why), "out of memory");
+}
+
 static void step(struct tls_stream *s)
 {
     struct tls_handshake *h = s->handshake;
@@ -159,6 +170,7 @@ static void step(struct tls_stream *s)
     int done = SSL_do_handshake(s->ssl);
     if (done == 1) {
         h->step = STEP_DONE;
+        names_read(s);
     } else if (SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ) {
         h->step = STEP_MORE;
     } else {
@@ -169,7 +181,7 @@ static void step(struct tls_stream *s)
     h->ctx = NULL;
     if (h->may_seal)
         h->may_seal = sent_note(&h->sent, &h->out, has_keys);
-    if (done == 1)
+    if (h->step == STEP_DONE)
         seal(s);
     ERR_clear_error();
 }

@@ -35,6 +35,10 @@ struct tls_handshake {
     struct tls_secrets secrets;
     bool may_seal;        /* the SSL object may be replaced by struct tls_seal */
     struct tls_sent sent; /* used only if may_seal */
+    /* See tls_identify(). The last step sets names. */
+    enum tls_name_field name_field;
+    struct tls_names *names;
+    void (*identified)(struct stream *s, const struct tls_names *names);
     uint32_t steps;
     enum { STEP_MORE, STEP_DONE, STEP_FAILED } step;
     char why[160];

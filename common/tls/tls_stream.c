@@ -365,6 +365,8 @@ static const struct stream_ops tls_stream_ops = {
 void tls_opened(struct tls_stream *s)
 {
     metric_inc(tls_handshakes);
+    if (s->handshake->identified && !s->user_left)
+        s->handshake->identified(&s->stream, s->handshake->names);
     tls_handshake_trim(s);
     tls_state_set(s, s->user_left ? TLS_CLOSING : TLS_OPEN);
     if (s->stream.out.len > 0 || s->user_left)
@@ -415,6 +417,13 @@ struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, co
 void tls_prioritize(struct stream *s)
 {
     tls_of(s)->prioritized = true;
+}
+
+void tls_identify(struct stream *s, enum tls_name_field field,
+                  void (*identified)(struct stream *s, const struct tls_names *names))
+{
+    tls_of(s)->handshake->name_field = field;
+    tls_of(s)->handshake->identified = identified;
 }
 
 static void turn_run(struct mail *mail, void *receiver)

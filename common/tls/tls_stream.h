@@ -22,6 +22,7 @@
 #include <stdint.h>
 #include "mailbox.h"
 #include "stream.h"
+#include "tls_names.h"
 
 #define TLS_AHEAD_BYTES 65536
 #define TLS_IN_FLIGHT_BYTES (16u << 20) /* fills a path of 400 Mbit/s at 300 ms */
@@ -77,6 +78,12 @@ struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, co
 /* Gives the handshake priority over those of clients, as tls_connect() does, so that the node's own
  * links do not wait when thousands of clients reconnect. Call immediately after tls_accept(). */
 void tls_prioritize(struct stream *s);
+
+/* Requests the names in the client's certificate. `identified` is called when the handshake has
+ * completed, before any data is readable, unless the user has closed the stream. It must not
+ * close the stream itself. Call immediately after tls_accept(). */
+void tls_identify(struct stream *s, enum tls_name_field field,
+                  void (*identified)(struct stream *s, const struct tls_names *names));
 
 /* Encrypts the output of kicked streams. Call in each loop iteration, before below transmits. */
 void tls_flush(struct tls *t);

@@ -22,6 +22,7 @@
 #include "qsbr.h"
 #include "replication_shell.h"
 #include "reserve.h"
+#include "tls_reload.h"
 
 #define MAIL_BURST 256
 #define EVENT_BURST 64
@@ -35,6 +36,7 @@ struct control {
     struct control_source mail_source, signal_source;
     int epoll_fd, signal_fd;
     struct local_listeners ways;
+    struct tls_reload tls_reload;
     struct mailbox *const *lcores;
     unsigned lcore_count;
     _Atomic(const char *) stop_why; /* w: any thread; NULL: runs on */
@@ -303,6 +305,7 @@ static void control_tick(struct control *c, uint64_t now_us)
     c->tick_due_us = now_us + CONTROL_TICK_US;
     log_follow();
     local_listeners_tick(&c->ways, now_us);
+    tls_reload_tick(&c->tls_reload, config_get(), now_us);
     links_tick(c->server.links, now_us);
     if (!c->server.ending)
         capture_desk_tick(&c->server.capture);

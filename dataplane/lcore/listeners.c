@@ -2,8 +2,7 @@
 #include "log.h"
 #include "session.h"
 #include "protected_mode.h"
-#include "tls_context.h"
-#include "tls_stream.h"
+#include "tls_client.h"
 
 static bool accept_plain(void *arg, struct stream *stream)
 {
@@ -19,8 +18,7 @@ static bool accept_plain(void *arg, struct stream *stream)
 static bool accept_tls(void *arg, struct stream *below)
 {
     struct lcore *l = arg;
-    SSL_CTX *ctx = tls_context_server();
-    struct stream *stream = ctx != NULL ? tls_accept(l->worker.tls, below, ctx) : NULL;
+    struct stream *stream = tls_client_accept(&l->worker, below);
     if (stream == NULL)
         return false;
     (void)accept_plain(l, stream);

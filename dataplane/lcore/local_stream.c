@@ -10,8 +10,7 @@
 #include "metrics.h"
 #include "reserve.h"
 #include "session.h"
-#include "tls_context.h"
-#include "tls_stream.h"
+#include "tls_client.h"
 
 #define EVENTS_MAX 128
 #define VECTORS_MAX 64
@@ -385,10 +384,7 @@ void local_streams_fini(struct local_streams *set)
 /* Returns the stream for the session, or NULL if TLS cannot be set up. */
 static struct stream *stream_secure(struct local_stream *ls)
 {
-    if (!ls->socket->tls)
-        return &ls->stream;
-    SSL_CTX *ctx = tls_context_server();
-    return ctx != NULL ? tls_accept(ls->set->worker->tls, &ls->stream, ctx) : NULL;
+    return ls->socket->tls ? tls_client_accept(ls->set->worker, &ls->stream) : &ls->stream;
 }
 
 void local_streams_add(struct local_streams *set, struct local_socket *socket)

@@ -2,7 +2,7 @@ inc_lcore = include_directories('.')
 lcore_deps = [common_dep, net_dep, tcp_dep, resp_dep, keyspace_dep, types_dep, session_dep, bus_dep,
               commands_dep, dpdk_headers]
 lcore_lib = static_library('lcore', 'addresses.c', 'lcore.c', 'listeners.c', 'loop.c', 'low_memory.c', 'batch.c', 'batch_parse.c', 'link_stream.c', 'node_stream.c', 'steer.c', 'protected_mode.c',
-  'idle.c', 'local_stream.c', 'defrag_cycle.c',
+  'idle.c', 'local_stream.c', 'defrag_cycle.c', 'tls_client.c',
   dependencies: lcore_deps)
 lcore_dep = declare_dependency(include_directories: inc_lcore, link_with: lcore_lib,
   dependencies: lcore_deps)
@@ -15,7 +15,7 @@ if cmocka.found()
     executable('link_stream_test', 'link_stream_test.c', dependencies: [lcore_dep, tcp_test_dep]),
     suite: 'unit')
   test('lcore/local_stream',
-    executable('local_stream_test', 'local_stream_test.c', 'local_stream.c', dependencies: [session_dep, cmocka]),
+    executable('local_stream_test', 'local_stream_test.c', dependencies: [lcore_dep, cmocka]),
     suite: 'unit')
   test('lcore/protected_mode',
     executable('protected_mode_test', 'protected_mode_test.c', dependencies: [lcore_dep, tcp_test_dep]),

@@ -12,7 +12,7 @@
 #define OBJECT_BYTES_MAX 512 /* longer names are truncated */
 #define TRIM_MAX 16          /* most entries dropped per insertion */
 
-enum reason { REASON_COMMAND, REASON_KEY, REASON_CHANNEL, REASON_AUTH };
+enum reason { REASON_COMMAND, REASON_KEY, REASON_CHANNEL, REASON_AUTH, REASON_CERTIFICATE };
 
 struct acl_entry {
     struct acl_entry *older, *newer;
@@ -92,17 +92,17 @@ static struct slice put(uint8_t *to, struct slice text)
     return slice_from(to, text.len);
 }
 
-static struct acl_entry *entry_new(const struct call *c, struct slice object, struct slice user)
+static struct acl_entry *entry_new(const struct session *s, struct slice object, struct slice user)
 {
     object = truncated(object);
     user = truncated(user);
     struct acl_entry *e = must_calloc(1, sizeof(*e) + object.len + user.len);
     atomic_init(&e->references, 1);
     e->count = 1;
-    e->created_ms = e->time_ms = c->worker->now_ms;
+    e->created_ms = e->time_ms = s->worker->now_ms;
     e->object = put(e->bytes, object);
     e->user = put(e->bytes + object.len, user);
-    e->client = session_describe(c->session);
+    e->client = session_describe(s);
     return e;
 }
 
@@ -155,7 +155,7 @@ static void entry_add(struct worker *w, struct acl_entry *e)
 void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum acl_context context)
 {
     struct slice object = why == PERMIT_NO_COMMAND ? slice_str(c->command->full_name) : c->argv[at];
-    struct acl_entry *e = entry_new(c, object, session_user_name(c->session));
+    struct acl_entry *e = entry_new(c->session, object, session_user_name(c->session));
     e->reason = why == PERMIT_NO_COMMAND ? REASON_COMMAND
                 : why == PERMIT_NO_KEY   ? REASON_KEY
                                          : REASON_CHANNEL;
@@ -168,18 +168,27 @@ void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum ac
 
 void acl_log_wrong_password(const struct call *c, struct slice user)
 {
-    struct acl_entry *e = entry_new(c, c->argv[0], user);
+    struct acl_entry *e = entry_new(c->session, c->argv[0], user);
     metric_inc(acl_access_denied_auth);
     e->reason = REASON_AUTH;
     e->context = c->session->flags & SESSION_MULTI ? ACL_IN_MULTI : ACL_IN_NOTHING;
     entry_add(c->worker, e);
 }
 
+void acl_log_unknown_certificate(const struct session *s, struct slice name)
+{
+    struct acl_entry *e = entry_new(s, slice_str(""), name);
+    metric_inc(acl_access_denied_tls_cert);
+    e->reason = REASON_CERTIFICATE;
+    e->context = ACL_IN_NOTHING;
+    entry_add(s->worker, e);
+}
+
 /* ---- ACL LOG ---- */
 
 static void entry_reply(struct reply *r, const struct acl_entry *e, int64_t now_ms)
 {
-    static const char *const reasons[] = {"command", "key", "channel", "auth"};
+    static const char *const reasons[] = {"command", "key", "channel", "auth", "tls-cert"};
     static const char *const contexts[] = {"toplevel", "multi", "lua"};
     reply_map(r, 10);
     reply_bulk_str(r, "count");

@@ -18,6 +18,8 @@ enum acl_context { ACL_IN_NOTHING, ACL_IN_MULTI, ACL_IN_SCRIPT };
 void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum acl_context context);
 /* Logs a failed login as user. */
 void acl_log_wrong_password(const struct call *c, struct slice user);
+/* Logs that a name in the client's certificate is not that of an enabled user. */
+void acl_log_unknown_certificate(const struct session *s, struct slice name);
 
 /* Replies to ACL LOG with the newest entries, up to `most` of them. */
 void acl_log_reply(struct call *c, uint64_t most);
