@@ -218,6 +218,11 @@ static void begin_anew(struct aof *a, const struct config *config)
     atomic_store_explicit(&a->failed, false, memory_order_relaxed);
     atomic_store_explicit(&a->rewrite_failed, false, memory_order_relaxed);
     atomic_store_explicit(&a->cut_at, UINT64_MAX, memory_order_relaxed);
+    aof_names_set(a, config);
+}
+
+void aof_names_set(struct aof *a, const struct config *config)
+{
     snprintf(a->name, sizeof(a->name), "%s", config->appendfilename);
     snprintf(a->folder, sizeof(a->folder), "%s", config->appenddirname);
     snprintf(a->saved, sizeof(a->saved), "%s", config->db_filename);

@@ -26,7 +26,19 @@
 
 enum aof_sync { AOF_SYNC_ALWAYS, AOF_SYNC_EVERYSEC, AOF_SYNC_NO }; /* as appendfsync's words */
 
+struct rdb_writer_thread;
 struct snapshot;
+
+/* See aof_detached.h. While it runs, its writer's thread owns the names and files of struct aof. */
+struct aof_detached {
+    _Atomic(bool) requested; /* w: any lcore */
+    _Atomic(bool) runs;      /* w: the first lcore, which owns the other fields */
+    bool given_up;
+    struct snapshot *snapshot; /* NULL once it has ended */
+    struct rdb_writer_thread *writer;
+    uint64_t saves;       /* the number of successful saves before it */
+    uint64_t fingerprint; /* of dbfilename; the writer's thread owns it */
+};
 
 /* One for the node's life; what is not named otherwise is only good while it is on. */
 struct aof {
@@ -75,6 +87,7 @@ struct aof {
     _Atomic(uint64_t) rewrites, failures; /* all that ended; the last that failed in a row */
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
+    struct aof_detached detached;
 };
 
 /* Off. NULL: out of memory. */
@@ -130,4 +143,8 @@ void aof_cut(struct aof *a, const struct chain_reader *log, uint64_t restarts, u
 enum aof_outcome { AOF_REWRITTEN, AOF_GIVEN_UP, AOF_FAILED };
 /* The file AOF_BASE_NAME for that cut is in its place, or will not be. */
 void aof_base_done(struct aof *a, enum aof_outcome outcome);
+/* Updates the statistics when a rewrite has ended. */
+void aof_rewrite_note(struct aof *a, bool ok);
+/* Copies the file names from the configuration. No thread may be using the files. */
+void aof_names_set(struct aof *a, const struct config *config);
 void aof_base_name(const struct aof *a, char name[AOF_NAME_SIZE]);

@@ -10,10 +10,12 @@
 #include <sys/ioctl.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 #include "config.h"
 #include "dir_sync.h"
 #include "log.h"
+#include "rdb_crc.h"
 #include "startup_retry.h"
 
 #define MANIFEST_MAX_BYTES ((off_t)8 << 20)
@@ -435,6 +437,102 @@ bool aof_set_aside(const struct config *config, const char *label, char error[AO
     return done;
 }
 
+/* ---- a detached AOF ---- */
+
+/* The header contains the time of the save, and the trailer the checksum. */
+uint64_t aof_rdb_fingerprint(const struct aof *a)
+{
+    enum { PART_BYTES = 4096 };
+    uint8_t ends[2][PART_BYTES] = {0};
+    struct stat stat;
+    int fd = open(a->saved, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return AOF_FINGERPRINT_NO_FILE;
+    bool good = fstat(fd, &stat) == 0 && pread(fd, ends[0], PART_BYTES, 0) >= 0 &&
+                (stat.st_size <= PART_BYTES ||
+                 pread(fd, ends[1], PART_BYTES, stat.st_size - PART_BYTES) >= 0);
+    close(fd);
+    if (!good)
+        return AOF_FINGERPRINT_NO_FILE;
+    /* In reverse, because the CRC of a short file that ends in its own CRC is a constant. */
+    uint64_t crc = (uint64_t)stat.st_size;
+    for (size_t at = sizeof(ends); at > 0; at--)
+        crc = rdb_crc(crc, (const uint8_t *)ends + at - 1, 1);
+    return crc > AOF_FINGERPRINT_NO_FILE ? crc : AOF_FINGERPRINT_NO_FILE + 1;
+}
+
+static bool link_into(const struct aof *a, const char *label, const char *name)
+{
+    char to[2 * MANIFEST_NAME_SIZE];
+    snprintf(to, sizeof(to), "%s/%s", label, name);
+    return linkat(a->folder_fd, name, a->folder_fd, to, 0) == 0 || errno == ENOENT;
+}
+
+/* The node may never have loaded these files, as after a start with appendonly no by mistake. Hard
+ * links leave the AOF complete at every moment. */
+static bool files_keep(const struct aof *a, char error[AOF_ERROR_SIZE])
+{
+    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE], label[64];
+    const struct aof_file *newest = &a->manifest.files[a->manifest.count - 1];
+    manifest_names(a, manifest, temporary);
+    snprintf(label, sizeof(label), "before-rewrite-%lld-%llu", (long long)time(NULL),
+             (unsigned long long)(aof_manifest_seq(&a->manifest, AOF_BASE) + newest->seq));
+    bool good = mkdirat(a->folder_fd, label, 0755) == 0;
+    for (size_t i = 0; i < a->manifest.count && good; i++)
+        good = link_into(a, label, a->manifest.files[i].name);
+    if (good && link_into(a, label, manifest)) {
+        log_notice("The previous append-only file is kept in %s/%s", a->folder, label);
+        return true;
+    }
+    snprintf(error, AOF_ERROR_SIZE,
+             "cannot keep the previous files in %.128s/%s: %s. Move them out of the directory",
+             a->folder, label, strerror(errno));
+    return false;
+}
+
+bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE])
+{
+    struct aof_manifest old = a->manifest;
+    struct aof_file base = {.seq = aof_manifest_seq(&old, AOF_BASE) + 1, .type = AOF_BASE};
+    aof_base_name(a, base.name);
+    bool good = aof_manifest_is_detached(&old) || aof_is_empty(a, 0) || files_keep(a, error);
+    a->manifest = (struct aof_manifest){.files = &base, .count = 1, .detached = fingerprint};
+    bool replaced = good && aof_manifest_write(a);
+    good = replaced && aof_directory_sync(a);
+    a->manifest = old;
+    if (!good && error[0] == '\0')
+        snprintf(error, AOF_ERROR_SIZE, "cannot write the manifest: %s", strerror(errno));
+    if (!replaced)
+        (void)unlinkat(a->folder_fd, base.name, 0);
+    for (size_t i = 0; i < old.count && good; i++)
+        (void)unlinkat(a->folder_fd, old.files[i].name, 0);
+    return good;
+}
+
+/* Replaces the base of a detached AOF with dbfilename, if that was saved after the base. */
+static bool base_refresh(struct aof *a, char error[AOF_ERROR_SIZE])
+{
+    char kept[MANIFEST_NAME_SIZE];
+    if (!aof_manifest_is_detached(&a->manifest) || access(a->saved, F_OK) != 0)
+        return true;
+    uint64_t fingerprint = aof_rdb_fingerprint(a);
+    if (fingerprint == a->manifest.detached && fingerprint != AOF_FINGERPRINT_NO_FILE)
+        return true;
+    const char *base = a->manifest.files[0].name;
+    snprintf(kept, sizeof(kept), "%s.outdated.rdb", a->name);
+    (void)unlinkat(a->folder_fd, kept, 0);
+    bool is_kept = linkat(a->folder_fd, base, a->folder_fd, kept, 0) == 0;
+    if (!base_copy(a, a->saved, base) || !aof_directory_sync(a)) {
+        snprintf(error, AOF_ERROR_SIZE, "cannot copy %.200s to the AOF's base: %s", a->saved,
+                 strerror(errno));
+        return false;
+    }
+    log_warning("%s has changed since BGREWRITEAOF wrote the append-only file, and was copied to "
+                "become its base%s%s",
+                a->saved, is_kept ? ". The previous base is kept as " : "", is_kept ? kept : "");
+    return true;
+}
+
 /* ---- the marker of a failed sync ---- */
 
 static void unsynced_marker_name(const struct aof *a, char name[AOF_NAME_SIZE + 16])
@@ -512,7 +610,7 @@ bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
         aof_files_close(a);
         return false;
     }
-    if (starts && !files_begin_late(a, error)) {
+    if (starts && (!files_begin_late(a, error) || !base_refresh(a, error))) {
         aof_files_close(a);
         return false;
     }

@@ -20,3 +20,12 @@ bool aof_incr_new(struct aof *a);
 bool aof_incr_last(struct aof *a);
 /* Bytes in all files of the manifest, and in the base. */
 void aof_sizes_read(struct aof *a);
+
+/* ---- for aof_detached.h ---- */
+#define AOF_FINGERPRINT_NO_FILE 1
+/* Returns a non-zero value that identifies the contents of dbfilename, also in a copy of the file. */
+uint64_t aof_rdb_fingerprint(const struct aof *a);
+/* Makes the new base, aof_base_name(), the only file of the manifest. If the replaced files have
+ * recorded writes, they are kept in a subdirectory. Returns false, with the reason in error, if the
+ * old manifest may still apply. */
+bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE]);

@@ -6,6 +6,7 @@
 #include "reserve.h"
 
 #define LINE_SIZE 1024
+#define DETACHED "# detached "
 
 void aof_manifest_free(struct aof_manifest *m)
 {
@@ -98,6 +99,8 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
         memcpy(line, text.data, len);
         line[len] = '\0';
         text = slice_from(end + 1, text.len - len - 1);
+        if (strncmp(line, DETACHED, strlen(DETACHED)) == 0)
+            m->detached = strtoull(line + strlen(DETACHED), NULL, 16);
         if (line[0] == '#')
             continue;
         if (!line_parse(line, &file))
@@ -120,7 +123,8 @@ char *aof_manifest_print(const struct aof_manifest *m, size_t *len)
     FILE *out = open_memstream(&text, len);
     if (!out)
         return NULL;
-    bool whole = true;
+    bool whole = !aof_manifest_is_detached(m) ||
+                 fprintf(out, DETACHED "%016llx\n", (unsigned long long)m->detached) > 0;
     for (size_t i = 0; i < m->count; i++)
         whole &= fprintf(out, "file %s seq %llu type %c\n", m->files[i].name,
                          (unsigned long long)m->files[i].seq, (char)m->files[i].type) > 0;

@@ -5,7 +5,12 @@
  *   file appendonly.aof.1.incr.aof seq 1 type i
  *
  * Files of type h are history, which nobody needs any more. Newer versions add pairs, which are
- * passed over. Pure. */
+ * passed over. A detached AOF (aof_detached.h) has only a base, and a comment line with a
+ * fingerprint, which Redis and older versions ignore:
+ *
+ *   # detached 5c1d0e6f2a9b7c43
+ *
+ * Pure. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -27,7 +32,13 @@ struct aof_file {
 struct aof_manifest {
     struct aof_file *files; /* [count]: the base, if there is one, then increments */
     size_t count;
+    uint64_t detached; /* the fingerprint; 0: none. An incremental file invalidates it. */
 };
+
+static inline bool aof_manifest_is_detached(const struct aof_manifest *m)
+{
+    return m->detached != 0 && m->count == 1 && m->files[0].type == AOF_BASE;
+}
 
 void aof_manifest_free(struct aof_manifest *m);
 /* What it lists, without history, whose names history(arg, name) is told. False: error says why,

@@ -145,7 +145,7 @@ static void base_remove(const struct aof *a)
     (void)unlinkat(a->folder_fd, name, 0);
 }
 
-static void rewrite_note(struct aof *a, bool ok)
+void aof_rewrite_note(struct aof *a, bool ok)
 {
     uint64_t began_us = atomic_load_explicit(&a->began_us, memory_order_relaxed);
     uint64_t failures = atomic_load_explicit(&a->failures, memory_order_relaxed);
@@ -167,7 +167,7 @@ static void base_done_run(struct mail *mail, void *receiver)
     if (is_there && !ok)
         base_remove(a);
     if (done->outcome != AOF_GIVEN_UP)
-        rewrite_note(a, ok);
+        aof_rewrite_note(a, ok);
     atomic_store_explicit(&a->rewriting, false, memory_order_release);
     free(done);
 }

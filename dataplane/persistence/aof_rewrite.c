@@ -1,6 +1,7 @@
 #include "aof_rewrite.h"
 #include <stdlib.h>
 #include <time.h>
+#include "aof_detached.h"
 #include "barrier.h"
 #include "check.h"
 #include "config.h"
@@ -71,7 +72,8 @@ static bool rewrite_start(struct worker *w)
     aof_base_name(a, name);
     *r = (struct rewrite){.worker = w};
     const struct snapshot_options options = {.on_cut = on_cut, .on_end = on_end, .arg = r};
-    r->writer = rdb_writer_thread_new(w, &(struct rdb_place){a->folder_fd, name}, on_written, r);
+    const struct rdb_place place = {.folder_fd = a->folder_fd, .name = name};
+    r->writer = rdb_writer_thread_new(w, &place, on_written, r);
     if (r->writer)
         r->snapshot = snapshot_start(w, &options);
     a->snapshot = r->snapshot;
@@ -152,7 +154,17 @@ static struct aof_switch_input look(const struct worker *w, const struct aof *a)
 bool aof_is_rewritten(const struct worker *w, bool *waits)
 {
     struct aof_switch_input seen = look(w, w->node->persistence->aof);
-    return aof_switch_rewrites(&seen, waits);
+    bool detached_waits, detached = aof_detached_rewrites(w, &detached_waits);
+    bool rewrites = aof_switch_rewrites(&seen, waits) || detached;
+    *waits = !rewrites && (*waits || detached_waits);
+    return rewrites;
+}
+
+void aof_rewrite_request(const struct worker *w)
+{
+    struct aof *a = w->node->persistence->aof;
+    atomic_store_explicit(w->config->appendonly ? &a->scheduled : &a->detached.requested, true,
+                          memory_order_relaxed);
 }
 
 /* ---- on and off ---- */
@@ -184,6 +196,9 @@ static void on_still(void *arg, uint64_t log_end)
 
 static void switch_cron(struct worker *w, struct aof *a)
 {
+    aof_detached_cron(w, a->turn.state == AOF_SWITCH_OFF && !aof_runs(a));
+    if (atomic_load_explicit(&a->detached.runs, memory_order_relaxed))
+        return; /* the AOF stays off until that rewrite has closed the files */
     struct aof_switch_input seen = look(w, a);
     enum aof_action action = aof_switch_tick(&a->turn, &seen);
     atomic_store_explicit(&a->unwanted, !seen.wanted, memory_order_relaxed);

@@ -11,6 +11,8 @@ void aof_cron(struct worker *w);
 /* Any lcore: a new base is being written, or will be at once; waits: as soon as another snapshot
  * has ended. */
 bool aof_is_rewritten(const struct worker *w, bool *waits);
+/* Any lcore: asks for a new base. With appendonly no, it is a detached one (aof_detached.h). */
+void aof_rewrite_request(const struct worker *w);
 /* Any thread: the files have the data set, but for what waits. */
 bool aof_is_whole(const struct node *node);
 /* Any thread: they cannot be written, or the rewrite that was to give them the data set failed. It

@@ -98,7 +98,6 @@ static const char *content(const char *name)
 static void test_on_and_off(void **state)
 {
     SAYS("SET a 1", OK);
-    SAYS("BGREWRITEAOF", "-ERR Cannot rewrite the AOF: appendonly is disabled\r\n");
     turn_on();
     assert_string_equal(content(MANIFEST), "file appendonly.aof.1.base.rdb seq 1 type b\n"
                                            "file appendonly.aof.2.incr.aof seq 2 type i\n");
@@ -201,6 +200,32 @@ static void test_rewrite_clears_the_unsynced_marker(void **state)
     touch(DIR "appendonly.aof.unsynced");
     turn_on();
     assert_int_not_equal(access(DIR "appendonly.aof.unsynced", F_OK), 0);
+}
+
+/* tests/conformance/detached_aof.py covers the next start. */
+static void test_bgrewriteaof_while_off(void **state)
+{
+    SAYS("SET a 1", OK);
+    SAYS("BGREWRITEAOF\r\nBGREWRITEAOF",
+         "+Background append only file rewriting started\r\n"
+         "-ERR Background append only file rewriting already in progress\r\n");
+    wait_info("aof_rewrite_in_progress:0\r\n");
+    assert_true(info_has("aof_rewrites:1\r\n"));
+    assert_string_equal(content(MANIFEST), "# detached 0000000000000001\n"
+                                           "file appendonly.aof.1.base.rdb seq 1 type b\n");
+    /* The AOF is enabled at different stages of such a rewrite. */
+    for (int steps = 0; steps < 200; steps += 50) {
+        SAYS("BGREWRITEAOF", "+Background append only file rewriting started\r\n");
+        for (int i = 0; i < steps; i++)
+            some_time();
+        test_node_config(node, "appendonly", "yes");
+        wait_info("aof_has_dataset:1\r\n");
+        wait_info("aof_rewrite_in_progress:0\r\n");
+        assert_null(strstr(content(MANIFEST), "detached"));
+        test_node_config(node, "appendonly", "no");
+        wait_ended();
+    }
+    assert_true(info_has("aof_rewrites_consecutive_failures:0\r\n"));
 }
 
 static void test_bgrewriteaof(void **state)
@@ -492,6 +517,7 @@ int main(void)
         TEST(test_switched_at_any_moment),
         TEST(test_leftovers_of_a_killed_node),
         TEST(test_rewrite_clears_the_unsynced_marker),
+        TEST(test_bgrewriteaof_while_off),
         TEST(test_bgrewriteaof),
         TEST(test_a_new_file_names_the_database),
         TEST(test_waitaof),

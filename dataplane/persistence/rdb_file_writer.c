@@ -16,7 +16,6 @@
 
 #define SYNC_BYTES (4u << 20)
 #define POLL_NS 1000000
-#define ERROR_SIZE 256
 
 enum { NOT_BEGUN, BEGUN, CANCELLED };
 
@@ -26,6 +25,8 @@ struct rdb_writer_thread {
     struct rdb_saves *saves;
     void (*written)(void *arg, const char *error);
     void *arg;
+    const struct rdb_place_ops *ops;
+    _Atomic(int) *cancellation;
     struct chain_reader bytes; /* the lcore's until BEGUN, then the thread's */
     _Atomic(int) stage;        /* w: the lcore, release */
     _Atomic(bool) ended;       /* the same */
@@ -33,9 +34,9 @@ struct rdb_writer_thread {
     /* The thread's, until the mail. */
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
-    char name[256], temporary[64];
+    char name[RDB_WRITER_NAME_SIZE], temporary[64];
     char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
-    char error[ERROR_SIZE];
+    char error[RDB_WRITER_ERROR_SIZE];
 };
 
 static void fail(struct rdb_writer_thread *t, const char *what)
@@ -59,6 +60,8 @@ static bool stopped(const struct rdb_writer_thread *t)
 static void file_open(struct rdb_writer_thread *t)
 {
     const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
+    if (t->ops && (t->place_fd = t->ops->open(t->arg, t->name, t->error)) < 0)
+        return;
     t->folder_fd = openat(t->place_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
@@ -66,8 +69,22 @@ static void file_open(struct rdb_writer_thread *t)
         fail(t, "can't create the temporary file");
 }
 
+/* Fails the file if it was cancelled. With `commit`, a later cancellation is impossible. */
+static void cancellation_check(struct rdb_writer_thread *t, bool commit)
+{
+    int state = RDB_CANCELLABLE;
+    if (!t->cancellation || t->error[0])
+        return;
+    (void)atomic_compare_exchange_strong_explicit(t->cancellation, &state,
+                                                  commit ? RDB_NOT_CANCELLABLE : RDB_CANCELLABLE,
+                                                  memory_order_relaxed, memory_order_relaxed);
+    if (state == RDB_CANCELLED)
+        snprintf(t->error, sizeof(t->error), "the save was cancelled");
+}
+
 static void file_write(struct rdb_writer_thread *t, struct slice text)
 {
+    cancellation_check(t, false);
     while (text.len > 0 && !t->error[0]) {
         ssize_t done = write(t->fd, text.data, text.len);
         if (done < 0 && errno == EINTR)
@@ -90,6 +107,7 @@ static void file_finish(struct rdb_writer_thread *t)
 {
     if (!t->error[0] && fsync(t->fd) != 0)
         fail(t, "can't sync the temporary file");
+    cancellation_check(t, true);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
@@ -103,6 +121,8 @@ static void file_finish(struct rdb_writer_thread *t)
         (void)unlinkat(t->folder_fd, t->temporary, 0);
     if (t->folder_fd >= 0)
         close(t->folder_fd);
+    if (t->ops && t->place_fd >= 0)
+        t->ops->close(t->arg, t->error);
 }
 
 /* ---- the thread ---- */
@@ -184,7 +204,9 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     t->arg = arg;
     t->fd = t->folder_fd = -1;
     t->place_fd = place->folder_fd;
-    snprintf(t->name, sizeof(t->name), "%s", place->name);
+    t->ops = place->ops;
+    t->cancellation = place->cancellation;
+    snprintf(t->name, sizeof(t->name), "%s", place->ops ? "" : place->name);
     snprintf(t->temporary, sizeof(t->temporary), "temp-%d.rdb", (int)getpid());
     if (place->folder_fd == AT_FDCWD && w->config->appendonly)
         snprintf(t->manifest, sizeof(t->manifest), "%s/%s.manifest", w->config->appenddirname,

@@ -3,15 +3,33 @@
  * Owner: the lcore that made it, where written() is called. The thread reads the chain at its own
  * pace and is told where the bytes end. */
 #pragma once
+#include <stdatomic.h>
 #include <stdint.h>
 #include "byte_chain.h"
 #include "worker.h"
 
 struct rdb_writer_thread;
 
+#define RDB_WRITER_NAME_SIZE 256
+#define RDB_WRITER_ERROR_SIZE 512
+
+/* Decides between cancelling a file and putting it in place. Both sides leave RDB_CANCELLABLE by
+ * compare-and-swap, so exactly one of them succeeds. Relaxed: it publishes no other data. */
+enum rdb_cancellation { RDB_NOT_CANCELLABLE, RDB_CANCELLABLE, RDB_CANCELLED };
+
+/* For a place that needs file I/O to be found. The writer's thread calls both functions. */
+struct rdb_place_ops {
+    /* Returns the directory's descriptor and sets the file's name, or returns -1 and sets error. */
+    int (*open)(void *arg, char name[RDB_WRITER_NAME_SIZE], char error[RDB_WRITER_ERROR_SIZE]);
+    /* Follows a successful open(). error is empty if the file is in place, and may then be set. */
+    void (*close)(void *arg, char error[RDB_WRITER_ERROR_SIZE]);
+};
+
 struct rdb_place {
     int folder_fd; /* stays the caller's; AT_FDCWD: dir */
     const char *name;
+    const struct rdb_place_ops *ops; /* replaces the two fields above; may be NULL */
+    _Atomic(int) *cancellation;      /* enum rdb_cancellation; may be NULL */
 };
 
 /* Opens the temporary file soon. written(arg, error): once, last of all; error NULL: the file is in

@@ -63,16 +63,20 @@ static void on_written(void *arg, const char *error)
     struct worker *w = save->worker;
     struct rdb_saves *s = saves_of(w);
     bool given_up = error && save->given_up;
+    bool cancelled = atomic_exchange_explicit(&s->cancellation, RDB_NOT_CANCELLABLE,
+                                              memory_order_relaxed) == RDB_CANCELLED;
     uint64_t began_us = atomic_load_explicit(&s->began_us, memory_order_relaxed);
     atomic_store_explicit(&s->took_s, (int64_t)((w->now_us - began_us) / 1000000),
                           memory_order_relaxed);
     if (!error)
         succeed(s, save);
+    else if (cancelled)
+        log_notice("Background saving was cancelled");
     else
         log_warning("Background saving error: %s", error);
-    if (given_up)
+    if (given_up && !cancelled)
         atomic_store_explicit(&s->scheduled, true, memory_order_relaxed);
-    else
+    else if (!cancelled)
         atomic_store_explicit(&s->failed, error != NULL, memory_order_release);
     atomic_store_explicit(&s->running, false, memory_order_release);
     if (save->done)
@@ -90,6 +94,7 @@ static void on_cut(void *arg, uint64_t log_end)
 static void on_end(void *arg, bool ok)
 {
     struct save *save = arg;
+    atomic_store_explicit(&saves_of(save->worker)->snapshot_owner, NULL, memory_order_relaxed);
     save->given_up = !ok && snapshot_was_given_up(save->snapshot);
     rdb_writer_thread_end(save->writer, ok ? byte_chain_end(snapshot_bytes(save->snapshot)) : 0);
 }
@@ -127,7 +132,9 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
         *save = (struct save){.worker = w, .done = done, .arg = arg};
         const struct snapshot_options options = {
             .on_cut = on_cut, .on_end = on_end, .arg = save, .writers_stand = last};
-        const struct rdb_place place = {AT_FDCWD, w->config->db_filename};
+        const struct rdb_place place = {.folder_fd = AT_FDCWD,
+                                        .name = w->config->db_filename,
+                                        .cancellation = &s->cancellation};
         save->writer = rdb_writer_thread_new(w, &place, on_written, save);
         if (save->writer)
             save->snapshot = snapshot_start(w, &options);
@@ -141,6 +148,11 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
         return result;
     }
     atomic_store_explicit(&s->began_us, w->now_us, memory_order_relaxed);
+    s->snapshot = save->snapshot;
+    atomic_store_explicit(&s->snapshot_owner, w, memory_order_relaxed);
+    /* The writer cannot have committed yet: it waits for on_end(), which runs on this lcore. */
+    if (!done)
+        atomic_store_explicit(&s->cancellation, RDB_CANCELLABLE, memory_order_relaxed);
     log_notice("Background saving started");
     return SAVE_STARTED;
 }
@@ -148,6 +160,24 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
 enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg)
 {
     return save_start(w, false, done, arg);
+}
+
+/* The writer discards the bytes of a cancelled save; this stops the lcores from encoding them. */
+static void cancellation_follow(struct worker *w)
+{
+    struct rdb_saves *s = saves_of(w);
+    if (atomic_load_explicit(&s->snapshot_owner, memory_order_relaxed) == w &&
+        atomic_load_explicit(&s->cancellation, memory_order_relaxed) == RDB_CANCELLED)
+        snapshot_give_up(s->snapshot);
+}
+
+bool rdb_save_cancel(struct worker *w)
+{
+    int state = RDB_CANCELLABLE;
+    (void)atomic_compare_exchange_strong_explicit(&saves_of(w)->cancellation, &state, RDB_CANCELLED,
+                                                  memory_order_relaxed, memory_order_relaxed);
+    cancellation_follow(w);
+    return state != RDB_NOT_CANCELLABLE;
 }
 
 void rdb_saves_loaded(struct worker *w)
@@ -197,6 +227,7 @@ void rdb_save_cron(struct worker *w)
     const char *at = w->config->save;
     struct save_point point;
     limits_follow(w);
+    cancellation_follow(w);
     /* Acquire: the save points must be checked against the results of the last save. */
     if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_acquire) ||
         snapshot_runs(w->node))

@@ -11,6 +11,8 @@
 #include <stdint.h>
 #include "worker.h"
 
+struct snapshot;
+
 struct rdb_saves {
     _Atomic(bool) running;
     _Atomic(bool) scheduled;         /* BGSAVE SCHEDULE: start as soon as possible */
@@ -24,6 +26,10 @@ struct rdb_saves {
     _Atomic(bool) last;              /* the final save is running: no other snapshot starts */
     _Atomic(uint32_t) threads;       /* running threads of rdb_file_writer.h */
     _Atomic(bool) threads_stop;      /* asks those threads to exit */
+    _Atomic(int) cancellation;       /* of the running save: enum rdb_cancellation */
+    /* The running save's snapshot, until it ends. Only the lcore of snapshot_owner accesses it. */
+    _Atomic(struct worker *) snapshot_owner;
+    struct snapshot *snapshot;
     /* The final save's barrier and lcore; accessed only by that lcore. */
     struct write_barrier *last_barrier;
     struct worker *last_worker;
@@ -40,6 +46,10 @@ enum save_start {
     SAVE_FAILED, /* no memory or no thread: logged, and counted as a failed save */
 };
 enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg);
+/* Cancels the running save, unless it was started with a `done` function or is already replacing the
+ * file. Returns true if the file will stay as it is. The save ends shortly afterwards, and does not
+ * count as failed. Any lcore. */
+bool rdb_save_cancel(struct worker *w);
 /* Returns the wall-clock time of the last successful save, or of the node's start if there was
  * none. */
 int64_t rdb_last_save_ms(const struct node *node);

@@ -83,6 +83,46 @@ static void test_bgsave(void **state)
     assert_int_equal(atomic_load(&saves()->count), 2);
 }
 
+#define NOT_SAVING "-ERR Background saving is currently not in progress or scheduled\r\n"
+
+static void test_bgsave_cancel(void **state)
+{
+    SAYS("SET a 1\r\nBGSAVE CANCEL", OK NOT_SAVING);
+    SAYS("BGSAVE\r\nBGSAVE CANCEL",
+         "+Background saving started\r\n+Background saving cancelled\r\n");
+    saved();
+    assert_int_equal(file_size("dump.rdb"), 0);
+    assert_false(atomic_load(&saves()->failed) || atomic_load(&saves()->scheduled));
+    assert_int_equal(rdb_changes_unsaved(test_node_shared(node)), 1);
+    /* From another lcore. A save that a client waits for cannot be cancelled. */
+    assert_int_equal(rdb_save_start(test_worker(node, 0), NULL, NULL), SAVE_STARTED);
+    assert_true(rdb_save_cancel(test_worker(node, 1)));
+    saved();
+    assert_int_equal(atomic_load(&saves()->count), 0);
+    TEST_SEND(client, "SAVE\r\n");
+    assert_false(rdb_save_cancel(test_worker(node, 1)));
+    saved();
+    assert_int_equal(atomic_load(&saves()->count), 1);
+}
+
+static void on_snapshot_cut(void *arg, uint64_t log_end)
+{
+}
+
+static void on_snapshot_end(void *arg, bool ok)
+{
+}
+
+static void test_bgsave_cancel_scheduled(void **state)
+{
+    const struct snapshot_options options = {.on_cut = on_snapshot_cut, .on_end = on_snapshot_end};
+    assert_non_null(snapshot_start(test_worker(node, 0), &options));
+    SAYS("BGSAVE SCHEDULE\r\nBGSAVE CANCEL\r\nBGSAVE CANCEL",
+         "+Background saving scheduled\r\n+Scheduled background saving cancelled\r\n" NOT_SAVING);
+    while (snapshot_runs(test_node_shared(node)))
+        test_node_run(node);
+}
+
 /* A save point must not pass over them. */
 static void test_functions_are_changes(void **state)
 {
@@ -616,7 +656,7 @@ static void test_the_end_leaves_no_temporary_file(void **state)
     char name[64];
     snprintf(name, sizeof(name), "temp-%d.rdb", (int)getpid());
     struct byte_chain *bytes = byte_chain_new(0, 4096);
-    const struct rdb_place place = {AT_FDCWD, "dump.rdb"};
+    const struct rdb_place place = {.folder_fd = AT_FDCWD, .name = "dump.rdb"};
     struct rdb_writer_thread *writer =
         rdb_writer_thread_new(test_worker(node, 0), &place, NULL, NULL);
     assert_true(bytes && writer);
@@ -637,6 +677,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_bgsave),
+        TEST(test_bgsave_cancel),
+        TEST(test_bgsave_cancel_scheduled),
         TEST(test_functions_are_changes),
         TEST(test_save_answers_when_it_is_there),
         TEST(test_save_points),

@@ -344,7 +344,8 @@ static void aof_lines(const struct worker *w, struct text *t)
 {
     const struct aof *a = w->node->persistence->aof;
     bool waits, rewritten = aof_is_rewritten(w, &waits);
-    bool runs = atomic_load_explicit(&a->rewriting, memory_order_acquire);
+    bool runs = atomic_load_explicit(&a->rewriting, memory_order_acquire) ||
+                atomic_load_explicit(&a->detached.runs, memory_order_acquire);
     uint64_t began_us = atomic_load_explicit(&a->began_us, memory_order_relaxed);
     text_printf(t,
                 "aof_enabled:%d\r\n"
@@ -474,10 +475,12 @@ static void refusal_lines(struct text *t)
                 "acl_access_denied_auth:%llu\r\n"
                 "acl_access_denied_cmd:%llu\r\n"
                 "acl_access_denied_key:%llu\r\n"
-                "acl_access_denied_channel:%llu\r\n",
+                "acl_access_denied_channel:%llu\r\n"
+                "acl_access_denied_tls_cert:%llu\r\n",
                 sum(METRIC_clients_query_limit), sum(METRIC_clients_output_limit),
                 sum(METRIC_acl_access_denied_auth), sum(METRIC_acl_access_denied_cmd),
-                sum(METRIC_acl_access_denied_key), sum(METRIC_acl_access_denied_channel));
+                sum(METRIC_acl_access_denied_key), sum(METRIC_acl_access_denied_channel),
+                sum(METRIC_acl_access_denied_tls_cert));
 }
 
 void info_stats(const struct worker *w, struct text *t)

@@ -116,7 +116,7 @@ static bool is_in_stats(enum metric_id id)
 {
     return id == METRIC_expired_keys || id == METRIC_evicted_keys || id == METRIC_keyspace_hits ||
            id == METRIC_keyspace_misses || id == METRIC_evicted_scripts ||
-           (id >= METRIC_acl_access_denied_auth && id <= METRIC_acl_access_denied_channel);
+           (id >= METRIC_acl_access_denied_auth && id <= METRIC_acl_access_denied_tls_cert);
 }
 
 static void metric_lines(const struct worker *w, struct text *t, bool has_stats)

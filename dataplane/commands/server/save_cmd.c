@@ -34,10 +34,23 @@ static void bgsave_later(struct call *c, bool schedule)
     reply_status(c->reply, "Background saving scheduled");
 }
 
+static void bgsave_cancel(struct call *c)
+{
+    struct rdb_saves *saves = c->worker->node->persistence->rdb_saves;
+    if (rdb_save_cancel(c->worker))
+        reply_status(c->reply, "Background saving cancelled");
+    else if (atomic_exchange_explicit(&saves->scheduled, false, memory_order_relaxed))
+        reply_status(c->reply, "Scheduled background saving cancelled");
+    else
+        reply_error(c->reply, "ERR Background saving is currently not in progress or scheduled");
+}
+
 void cmd_bgsave(struct call *c)
 {
     bool schedule = c->argc == 2 && slice_equal_word(c->argv[1], "schedule");
-    if (c->argc > 1 && !schedule)
+    if (c->argc == 2 && slice_equal_word(c->argv[1], "cancel"))
+        bgsave_cancel(c);
+    else if (c->argc > 1 && !schedule)
         reply_error(c->reply, REPLY_SYNTAX);
     else if (is_saving(c))
         reply_error(c->reply, "ERR Background save already in progress");
@@ -52,14 +65,11 @@ void cmd_bgsave(struct call *c)
 /* The first lcore begins with it, within a tenth of a second. */
 void cmd_bgrewriteaof(struct call *c)
 {
-    struct node *node = c->worker->node;
     bool waits;
-    if (!c->worker->config->appendonly) {
-        reply_error(c->reply, "ERR Cannot rewrite the AOF: appendonly is disabled");
-    } else if (aof_is_rewritten(c->worker, &waits)) { /* or is about to be */
+    if (aof_is_rewritten(c->worker, &waits)) { /* or is about to be */
         reply_error(c->reply, "ERR Background append only file rewriting already in progress");
     } else {
-        atomic_store_explicit(&node->persistence->aof->scheduled, true, memory_order_relaxed);
+        aof_rewrite_request(c->worker);
         (void)aof_is_rewritten(c->worker, &waits);
         reply_status(c->reply, waits ? "Background append only file rewriting scheduled"
                                      : "Background append only file rewriting started");
