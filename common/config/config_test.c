@@ -104,7 +104,8 @@ static void test_refusals_are_worded_as_redis_does(void **state)
                    "argument must be between 1048576 and 9223372036854775807 inclusive");
     expect_refused("daemonize", "maybe", "argument must be 'yes' or 'no'");
     expect_refused("loglevel", "loud",
-                   "argument(s) must be one of the following: debug, verbose, notice, warning");
+                   "argument(s) must be one of the following: debug, verbose, notice, warning, "
+                   "nothing");
     expect_refused("maxmemory-policy", "x",
                    "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
                    "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "

@@ -107,7 +107,7 @@ static void test_refusals(void **state)
     expect_refused("maxmemory|x", FAILED("maxmemory", "argument must be a memory value"));
     expect_refused("loglevel|foo",
                    FAILED("loglevel", "argument(s) must be one of the following: debug, verbose, "
-                                      "notice, warning"));
+                                      "notice, warning, nothing"));
     expect_refused("client-output-buffer-limit|normal",
                    FAILED("client-output-buffer-limit",
                           "Wrong number of arguments in buffer limit configuration."));

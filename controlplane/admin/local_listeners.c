@@ -100,6 +100,7 @@ bool local_listeners_open(struct local_listeners *listeners, const struct accept
     struct acceptor_options options = *common;
     options.path = config->unixsocket;
     options.permissions = (unsigned)config->unixsocketperm;
+    options.group = config->unixsocketgroup;
     listeners->unix_socket = acceptor_new(&options, err, err_size);
     return listeners->unix_socket != NULL;
 }

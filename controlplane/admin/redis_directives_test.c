@@ -69,14 +69,7 @@ static void test_what_has_no_meaning_is_accepted(void **state)
     accepted("active-defrag-max-scan-fields 500",
              "active-defrag-max-scan-fields: values of any size are defragmented in time slices");
     accepted("syslog-enabled yes", "syslog-enabled: the log goes to logfile or standard output");
-    accepted("set-max-listpack-entries 128",
-             "set-max-listpack-entries: sets are encoded as intsets or hash tables, never as "
-             "listpacks");
     accepted("socket-mark-id 0", "socket-mark-id: the node does not use the kernel's TCP stack");
-    accepted("tls-auth-clients-user off",
-             "tls-auth-clients-user: clients authenticate with AUTH, not with their certificate");
-    accepted("tls-auto-reload-interval 0",
-             "tls-auto-reload-interval: use CONFIG SET tls-cert-file to reload certificates");
     accepted("latency-tracking-info-percentiles 50 99",
              "latency-tracking-info-percentiles: INFO latencystats always reports p50, p99 and "
              "p99.9");
@@ -89,9 +82,8 @@ static void test_what_somebody_relies_on_is_refused(void **state)
     refused("socket-mark-id 7",
             "socket-mark-id is not available: the node does not use the kernel's TCP stack; only 0 "
             "is accepted");
-    refused("tls-auth-clients-user CN",
-            "tls-auth-clients-user is not available: clients authenticate with AUTH, not with their "
-            "certificate; only off is accepted");
+    refused("rdma-port 6379",
+            "rdma-port is not available: RDMA is not supported; only 0 is accepted");
     refused("loadmodule /x.so", "loadmodule is not available: modules are not supported");
     refused("io-threads", "wrong number of arguments");
 }

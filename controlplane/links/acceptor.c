@@ -182,7 +182,7 @@ struct acceptor *acceptor_new(const struct acceptor_options *options, char *err,
 {
     bool tcp = options->path == NULL;
     int fd = tcp ? tcp_listen_at(options, err, err_size)
-                 : unix_listen(options->path, options->permissions, err, err_size);
+                 : unix_listen(options->path, options->permissions, options->group, err, err_size);
     if (fd < 0)
         return NULL;
     struct acceptor *p = must_calloc(1, sizeof(*p));

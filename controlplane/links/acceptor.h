@@ -24,6 +24,7 @@ struct acceptor;
 struct acceptor_options {
     const char *path;     /* NULL: TCP at address and port (loopback.h) */
     unsigned permissions; /* 0: as the umask has it */
+    const char *group;    /* of the socket file; NULL or empty: that of the process */
     const char *address;
     uint16_t port;
     bool tls; /* its clients speak TLS */
@@ -51,7 +52,8 @@ unsigned acceptor_clients(const struct acceptor *p);
 void acceptor_free(struct acceptor *p);
 
 /* unix_listen.c: the listening socket of path, as a stream socket that does not block; -1: err. */
-int unix_listen(const char *path, unsigned permissions, char *err, size_t err_size);
+int unix_listen(const char *path, unsigned permissions, const char *group, char *err,
+                size_t err_size);
 /* Whether path can name a socket: what stands there now is one, or nothing. False: err, as above.
  */
 bool unix_listen_test(const char *path, char *err, size_t err_size);

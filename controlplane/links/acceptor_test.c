@@ -1,6 +1,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <grp.h>
 #include <setjmp.h>
 #include <cmocka.h>
 #include <arpa/inet.h>
@@ -407,14 +408,38 @@ static void test_a_stale_socket_is_replaced_and_a_live_one_not(void **state)
 static void test_one_that_still_listens_is_waited_for(void **state)
 {
     char err[256];
-    int fd = unix_listen(test_path(&bench.folder, "d"), 0, err, sizeof(err));
+    int fd = unix_listen(test_path(&bench.folder, "d"), 0, NULL, err, sizeof(err));
     assert_true(fd >= 0);
     dying_begin();
     close(fd);
-    fd = unix_listen(test_path(&bench.folder, "d"), 0, err, sizeof(err));
+    fd = unix_listen(test_path(&bench.folder, "d"), 0, NULL, err, sizeof(err));
     assert_true(fd >= 0);
     close(fd);
     assert_int_equal(dying, 0);
+}
+
+static void test_group(void **state)
+{
+    char err[256];
+    struct stat file;
+    const char *path = test_path(&bench.folder, "grouped");
+    assert_int_equal(unix_listen(path, 0, "no such group", err, sizeof(err)), -1);
+    assert_string_equal(err, "can't set unixsocketgroup 'no such group': no such group");
+    assert_int_equal(stat(path, &file), -1);
+    /* Root may choose any group, except in a user namespace. */
+    const struct group *group = getgrgid(geteuid() == 0 ? 1 : getegid());
+    if (!group)
+        skip();
+    char name[64];
+    gid_t id = group->gr_gid;
+    snprintf(name, sizeof(name), "%s", group->gr_name);
+    int fd = unix_listen(path, 0770, name, err, sizeof(err));
+    if (fd < 0 && strstr(err, strerror(EINVAL)))
+        skip();
+    assert_true(fd >= 0);
+    assert_int_equal(stat(path, &file), 0);
+    assert_int_equal(file.st_gid, id);
+    close(fd);
 }
 
 static void test_permissions(void **state)
@@ -453,9 +478,9 @@ static void test_impossible_paths(void **state)
     char path[200];
     memset(path, 'a', sizeof(path));
     path[108] = '\0';
-    assert_int_equal(unix_listen(path, 0, err, sizeof(err)), -1);
+    assert_int_equal(unix_listen(path, 0, NULL, err, sizeof(err)), -1);
     assert_non_null(strstr(err, "the path is longer than 107 bytes"));
-    assert_int_equal(unix_listen("/no/such/folder/s", 0, err, sizeof(err)), -1);
+    assert_int_equal(unix_listen("/no/such/folder/s", 0, NULL, err, sizeof(err)), -1);
     assert_string_equal(err, "can't listen on unixsocket '/no/such/folder/s': No such file or "
                              "directory");
 }
@@ -475,6 +500,7 @@ int main(void)
         TEST(test_no_descriptors_left),
         TEST(test_a_stale_socket_is_replaced_and_a_live_one_not),
         TEST(test_one_that_still_listens_is_waited_for),
+        TEST(test_group),
         TEST(test_permissions),
         TEST(test_other_files_are_left_alone),
         TEST(test_impossible_paths),

@@ -1,4 +1,5 @@
 #include <errno.h>
+#include <grp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -58,7 +59,21 @@ static const char *remove_stale(const struct sockaddr_un *address)
     return unlink(address->sun_path) == 0 || errno == ENOENT ? NULL : strerror(errno);
 }
 
-int unix_listen(const char *path, unsigned permissions, char *err, size_t err_size)
+/* Returns false, with the reason in err, if the group is unknown or the process may not use it. */
+static bool group_set(const char *path, const char *group, char *err, size_t err_size)
+{
+    if (group == NULL || group[0] == '\0')
+        return true;
+    const struct group *entry = getgrnam(group);
+    if (entry != NULL && lchown(path, (uid_t)-1, entry->gr_gid) == 0)
+        return true;
+    snprintf(err, err_size, "can't set unixsocketgroup '%.64s': %s", group,
+             entry != NULL ? strerror(errno) : "no such group");
+    return false;
+}
+
+int unix_listen(const char *path, unsigned permissions, const char *group, char *err,
+                size_t err_size)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     bool exists;
@@ -76,11 +91,15 @@ int unix_listen(const char *path, unsigned permissions, char *err, size_t err_si
      * umask narrows what bind makes. */
     bool done = (permissions == 0 || fchmod(fd, (mode_t)permissions) == 0) &&
                 bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
-                (permissions == 0 || chmod(path, (mode_t)permissions) == 0) &&
-                /* As many as may come at once; a connect() that does not block finds no room
-                 * beyond. The kernel's bound is net.core.somaxconn. */
-                listen(fd, UNIX_BACKLOG) == 0;
-    if (done)
+                (permissions == 0 || chmod(path, (mode_t)permissions) == 0);
+    if (done && !group_set(path, group, err, err_size)) {
+        (void)unlink(path);
+        close(fd);
+        return -1;
+    }
+    /* As many as may come at once; a connect() that does not block finds no room beyond. The
+     * kernel's bound is net.core.somaxconn. */
+    if (done && listen(fd, UNIX_BACKLOG) == 0)
         return fd;
     refuse(err, err_size, path, strerror(errno));
     close(fd);

@@ -1,0 +1,106 @@
+"""The configuration of Redis 7.4, Redis 8.8 and Valkey 9.1. Run it with admin.sh.
+
+Every directive in a server's CONFIG GET * is known to the node. The node starts with the server's default values,
+followed by a file that the server's CONFIG REWRITE wrote. Valkey's aliases share their values and their secrecy.
+"""
+import os
+import subprocess
+import tempfile
+
+from aof_node import NODE, connect, lab
+from cluster import expect, within
+from resp import Client, Error
+from stock import Stock
+
+CONF = os.path.join(NODE, "slotwire.conf")
+# These name the server's own files and sockets.
+LOCAL = {b"dir", b"logfile", b"pidfile", b"port", b"bind", b"unixsocket"}
+CHANGED = {b"maxmemory": b"104857600", b"maxmemory-policy": b"allkeys-lfu", b"masterauth": b"two words",
+           b"slowlog-max-len": b"7", b"set-max-listpack-entries": b"9", b"replica-priority": b"3"}
+ALIASES = {b"masterauth": b"primaryauth", b"slowlog-max-len": b"commandlog-slow-execution-max-len",
+           b"replica-priority": b"slave-priority"}
+
+
+def settings(client, pattern="*"):
+    reply = client.call("CONFIG", "GET", pattern)
+    return dict(zip(reply[::2], reply[1::2]))
+
+
+def read(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def start_with(lines, own):
+    """Restarts the node with these lines after its own."""
+    lab("stop")
+    with open(CONF, "wb") as f:
+        f.write(own + b"".join(line + b"\n" for line in lines if line.split(b" ")[0] not in LOCAL))
+    lab("start")
+    return connect()
+
+
+def rewritten_file(program):
+    """Returns the lines that the server's CONFIG REWRITE adds to an empty file."""
+    with tempfile.TemporaryDirectory() as folder:
+        path, socket = os.path.join(folder, "server.conf"), os.path.join(folder, "socket")
+        with open(path, "wb"):
+            pass
+        with subprocess.Popen([program, path, "--port", "0", "--unixsocket", socket, "--dir", folder],
+                              stdout=subprocess.DEVNULL) as process:
+            try:
+                within(30, program + " answers", lambda: Client(socket).call("PING") == b"PONG")
+                client = Client(socket)
+                for words in (["CONFIG", "SET", *(word for pair in CHANGED.items() for word in pair)],
+                              ["ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+@read"], ["CONFIG", "REWRITE"]):
+                    expect(words[1], client.call(*words), b"OK")
+            finally:
+                process.kill()
+        return read(path).splitlines()
+
+
+def check_server(program, own):
+    with Stock("127.0.0.1", 7404, program=program) as server:
+        defaults = settings(server.client)
+    assert len(defaults) > 180, defaults
+    node = connect()
+    implemented = settings(node)
+    for name in sorted(defaults.keys() - implemented.keys()):
+        expect("CONFIG SET %s" % name.decode(), node.call("CONFIG", "SET", name, defaults[name]), b"OK")
+    lines = [b"%s %s" % (name, value or b'""') for name, value in sorted(defaults.items())]
+    node = start_with(lines + rewritten_file(program), own)
+    values, wanted = settings(node), defaults | CHANGED | {ALIASES[name]: CHANGED[name] for name in ALIASES}
+    expect("values that differ from those in the file",
+           {name: (values[name], wanted[name]) for name in (values.keys() & wanted.keys()) - LOCAL
+            if values[name] != wanted[name]}, {})
+    expect("the rewritten user", node.call("AUTH", "app", "secret"), b"OK")
+    print("%s: %d directives, %d implemented" % (program, len(defaults), len(defaults.keys() & implemented.keys())))
+
+
+def check_aliases(own):
+    node = start_with([b"primaryauth hush-1", b"primaryuser hush-2", b"loglevel verbose", b"slowlog-log-slower-than 0"], own)
+    expect("the file's aliases", settings(node, "master*"), {b"masterauth": b"hush-1", b"masteruser": b"hush-2"})
+    expect("CONFIG SET", node.call("CONFIG", "SET", "primaryauth", b"hush\0-3", "PrimaryUser", "hush-4"), b"OK")
+    wanted = {b"primaryauth": b"hush\0-3", b"primaryuser": b"hush-4"}
+    expect("CONFIG GET", settings(node, "primary*"), wanted)
+    expect("a secret in the slow log", "hush" in repr(node.call("SLOWLOG", "GET", -1)), False)
+    expect("CONFIG REWRITE", node.call("CONFIG", "REWRITE"), b"OK")
+    expect("the old secrets in the file", [word for word in (b"hush-1", b"hush-2") if word in read(CONF)], [])
+    lab("stop")
+    expect("a secret in the log", b"hush" in read(os.path.join(NODE, "slotwire.log")), False)
+    lab("start")
+    node = connect()
+    expect("after a restart", settings(node, "primary*"), wanted)
+    refusal = node.call("CONFIG", "SET", "import-mode", "yes")
+    assert isinstance(refusal, Error) and b"import-mode is not available: " in refusal, refusal
+
+
+def main():
+    own = read(CONF)
+    for program in "redis-7.4-server", "redis-8.8-server", "valkey-9.1-server":
+        check_server(program, own)
+    check_aliases(own)
+
+
+if __name__ == "__main__":
+    main()
