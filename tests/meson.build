@@ -209,6 +209,10 @@ foreach name, args : at_7_4
   test('conformance/7.4_' + name, files('conformance/at_7.4'), args: args, suite: 'conformance', env: tests_env,
     timeout: 900, depends: slotwire)
 endforeach
+foreach name : ['commandlog', 'detached_aof', 'directives', 'tls_users']
+  test('conformance/' + name, files('conformance/admin.sh'), args: name, suite: 'conformance', env: tests_env,
+    timeout: 900, depends: slotwire)
+endforeach
 test('conformance/combination', files('combination/run.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: [slotwire, failing_allocator], priority: 10)
 test('conformance/config_file', files('conformance/config_file.sh'), args: slotwire, suite: 'conformance',

@@ -180,11 +180,20 @@ static void config_free_retired(void *config)
     config_free(config);
 }
 
+/* A threshold of -1, which disables its log, becomes the largest value. */
+static bool logs_short_commands(const struct config *config)
+{
+    return (uint64_t)config->slowlog_log_slower_than_us < CONFIG_SHORT_COMMAND_US ||
+           (uint64_t)config->commandlog_request_bytes < CONFIG_SHORT_COMMAND_BYTES ||
+           (uint64_t)config->commandlog_reply_bytes < CONFIG_SHORT_COMMAND_BYTES;
+}
+
 void config_publish(struct config *config)
 {
     static uint64_t versions;
     if (config) {
         config->version = ++versions;
+        config->logs_short_commands = logs_short_commands(config);
         atomic_store_explicit(&published_appendfsync, config->appendfsync, memory_order_release);
         atomic_store_explicit(&compat_published_level, config->redis_compatibility,
                               memory_order_relaxed);

@@ -43,6 +43,11 @@ struct output_limit {
     int64_t soft_s;
 };
 
+/* Short commands are timed in groups and not measured, unless a threshold of the command logs is
+ * below these values. */
+#define CONFIG_SHORT_COMMAND_US 1000
+#define CONFIG_SHORT_COMMAND_BYTES 8192
+
 struct config {
 #define OPT_INT(name, field, def, min, max, flags, help) int64_t field;
 #define OPT_MEM(name, field, def, min, max, flags, help) uint64_t field;
@@ -65,6 +70,7 @@ struct config {
     uint32_t notify_events;  /* notify-keyspace-events: enum notify_class */
     bool save_given;         /* by the file or the command line */
     uint32_t floating_named; /* bits, by the places in floating_ip: config_floating_named() */
+    bool logs_short_commands; /* by config_publish(): see CONFIG_SHORT_COMMAND_US */
     uint64_t version;        /* by config_publish(), ascending; an address may come again */
 };
 

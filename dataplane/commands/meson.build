@@ -4,7 +4,7 @@ command_rows = files(
   'strings/string.def', 'strings/bitmap.def', 'strings/hyperloglog.def',
   'keys/generic.def', 'keys/dump.def', 'keys/migrate.def', 'keys/sort.def',
   'hashes/hash.def', 'hashes/field_ttl.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
-  'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
+  'server/module.def', 'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
   'scripts/eval.def', 'scripts/function.def', 'sessions/acl.def', 'sessions/connection.def', 'sessions/pubsub.def', 'sessions/transactions.def')
 
 families_h = custom_target('families.h',
@@ -34,7 +34,7 @@ command_rooms = {
     'server/config_cmd.c', 'server/databases.c', 'server/debug.c', 'server/debug_tests.c',
     'server/info.c',
     'server/info_node.c', 'server/info_tables.c', 'server/introspect.c', 'server/latency_cmd.c', 'server/lolwut.c', 'server/memory_cmd.c',
-    'server/reload.c', 'server/replica_wait.c', 'server/replication.c', 'server/replication_info.c', 'server/save_cmd.c',
+    'server/module_cmd.c', 'server/reload.c', 'server/replica_wait.c', 'server/replication.c', 'server/replication_info.c', 'server/save_cmd.c',
     'server/server.c', 'server/server_worker.c', 'server/slot_stats_cmd.c', 'server/slowlog_cmd.c'),
   'scripts': files('scripts/eval.c', 'scripts/fcall.c', 'scripts/function.c', 'scripts/function_load.c', 'scripts/script_admit.c',
     'scripts/script_cache.c', 'scripts/script_header.c'),

@@ -64,6 +64,8 @@ static struct command commands[] = {
 #include "eval.def"
 #include "cluster.def"
 #include "pubsub.def"
+/* Last, so that ACL LIST keeps the order of rules that earlier versions had. */
+#include "server/module.def"
 };
 
 void commands_init(void)

@@ -38,7 +38,7 @@ class Server:
 
 
 # Commands that Redis 7.0 does not have: only that they describe themselves is looked at.
-OWN = {"capture", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
+OWN = {"capture", "commandlog", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
        "httl", "hpttl", "hexpiretime", "hpexpiretime", "hpersist", "hgetex", "hsetex", "hgetdel", "msetex", "delex",
        "delifeq", "digest", "increx", "client|no-touch", "client|setinfo", "client|capa",
        "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex"}

@@ -46,7 +46,7 @@ def rewritten_file(program):
         path, socket = os.path.join(folder, "server.conf"), os.path.join(folder, "socket")
         with open(path, "wb"):
             pass
-        with subprocess.Popen([program, path, "--port", "0", "--unixsocket", socket, "--dir", folder],
+        with subprocess.Popen([program, path, "--port", "0", "--unixsocket", socket, "--dir", folder, "--save", ""],
                               stdout=subprocess.DEVNULL) as process:
             try:
                 within(30, program + " answers", lambda: Client(socket).call("PING") == b"PONG")

@@ -144,7 +144,8 @@ DIFFERENCES = [
     Difference(V7_2, "COMMAND DOCS renames many arguments", items={"argument names"}, stays=SAME_DOCS),
     Difference(V7_2, "COMMAND DOCS describes arguments differently", items=fields(
         "client|kill client|list command|getkeys command|getkeysandflags config|get migrate bitop pfmerge hscan zrank "
-        "zrevrank geohash geopos georadius georadiusbymember xinfo|stream psubscribe", "arguments"), stays=SAME_DOCS),
+        "zrevrank geohash geopos georadius georadiusbymember xinfo|stream psubscribe module|loadex", "arguments"),
+        stays=SAME_DOCS),
     Difference(V7_2, "corrections in COMMAND DOCS", items=fields("client|pause", "since") | fields("xread", "complexity") |
                fields("georadius_ro georadiusbymember georadiusbymember_ro", "history"), stays=SAME_DOCS),
     Difference(V7_2, "deprecated commands",

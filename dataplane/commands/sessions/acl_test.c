@@ -279,7 +279,7 @@ static void test_commands_that_only_redis_has(void **state)
     struct test_client *ann = log_in("ann x");
     TEST_SAYS(ann, "SCRIPT FLUSH\r\nCLUSTER\r\n",
               OK "-ERR wrong number of arguments for 'cluster' command\r\n");
-    TEST_SAYS(ann, "MODULE\r\n", "-ERR unknown command 'MODULE', with args beginning with: \r\n");
+    TEST_SAYS(ann, "MODULE LIST\r\n", DENIED("module|list"));
     SAYS("ACL SETUSER ann +@all -module|load -module|loadex -module|unload", OK);
     assert_string_equal(commands_of_ann(), "+@all -module|load -module|loadex -module|unload");
     SAYS("ACL SETUSER ann -@all +module|list +module|help +script|debug", OK);

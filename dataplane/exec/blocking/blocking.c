@@ -14,6 +14,7 @@
 #include "redirect.h"
 #include "call_tracking.h"
 #include "handler.h"
+#include "slowlog.h"
 
 struct blocking *blocking_new(void)
 {
@@ -270,6 +271,7 @@ void block_finish(struct block_wait *wait)
     if (s) {
         struct call call = block_call(wait);
         command_account(&call, wait->cycles);
+        slowlog_note_call(&call, wait->out.len);
         if (wait->repl_ticket)
             session_wrote(s, wait->repl_ticket);
         if (s->stream && !s->reply.muted)

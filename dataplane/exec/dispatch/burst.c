@@ -4,10 +4,13 @@
 #include "hot.h"
 #include "metrics.h"
 #include "numbers.h"
-#include "redact.h"
 #include "session.h"
+#include "slowlog.h"
 #include "stats.h"
 #include "watching.h"
+
+_Static_assert(2 * ENTRY_EMBED_MAX <= CONFIG_SHORT_COMMAND_BYTES,
+               "the GET fast path must not serve a reply that a command log would record");
 
 static uint64_t cycles_to_us(uint64_t cycles)
 {
@@ -21,13 +24,6 @@ static uint64_t cycles_to_us(uint64_t cycles)
     return (uint64_t)((unsigned __int128)cycles * factor >> 40);
 }
 
-static void note_slow(struct call *c, uint64_t us)
-{
-    struct slice redacted[REDACT_ARGS_MAX];
-    const struct slice *argv = redact_secrets(c->command, c->argv, c->argc, redacted);
-    slowlog_note(c->worker, c->session, argv, c->argc, us);
-}
-
 /* Feeds the latency histogram, the slow log and the latency monitor. If several calls were timed
  * together, the slow log and the latency monitor attribute the total to the last call. */
 static void note_duration(struct call *c, uint32_t calls, uint64_t cycles)
@@ -37,10 +33,8 @@ static void note_duration(struct call *c, uint32_t calls, uint64_t cycles)
     uint64_t us = cycles_to_us(cycles);
     if (config->latency_tracking)
         latency_sample(w, c->command, us / calls, calls);
-    if (likely_false(config->slowlog_log_slower_than_us >= 0 &&
-                     us >= (uint64_t)config->slowlog_log_slower_than_us &&
-                     !(c->command->flags & CMD_SKIP_SLOWLOG)))
-        note_slow(c, us);
+    if (likely_false(us >= (uint64_t)config->slowlog_log_slower_than_us)) /* -1: never */
+        slowlog_note(c, SLOWLOG_SLOW, us);
     if (likely_false(config->latency_monitor_threshold_ms > 0 &&
                      us >= (uint64_t)config->latency_monitor_threshold_ms * 1000))
         latency_note(w, c->command->flags & CMD_FAST ? "fast-command" : "command", us / 1000);
@@ -120,7 +114,7 @@ static const struct cluster_view *serving_view(const struct worker *w)
 /* The conditions of burst_counts() that concern the node. */
 static bool may_group_timing(const struct worker *w)
 {
-    return w->exec->burst.open && (uint64_t)w->config->slowlog_log_slower_than_us >= BURST_SLOW_US;
+    return w->exec->burst.open && !w->config->logs_short_commands;
 }
 
 /* For a replica: returns true if its data is recent enough to be read. In a cluster, it also

@@ -25,10 +25,8 @@
 
 /* Most commands in a timing group (about 2 us). The GET and SET fast paths are not limited. */
 #define BURST_TIMED_MAX 16
-/* With a lower slow log threshold, every command is timed individually. */
-#define BURST_SLOW_US 1000
-/* A command in a timing group has at most this many arguments, and a value and a reply of at most
- * this many bytes. */
+/* A command in a timing group has at most this many arguments. Its arguments after the key, and its
+ * reply, have at most this many bytes. */
 #define BURST_ARGS_MAX 6
 #define BURST_WRITE_MAX 1024
 
@@ -274,6 +272,14 @@ static inline void burst_execute(struct command_hint *hint)
 
 /* ---- timing groups ---- */
 
+static inline bool burst_args_are_short(const struct call *c)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 2; i < c->argc; i++)
+        bytes += c->argv[i].len;
+    return bytes <= BURST_WRITE_MAX;
+}
+
 /* Called after a call. Returns true if the call has joined the pending timing group, false if the
  * caller must account for it. */
 static inline bool burst_counts(const struct call *c, size_t reply_bytes)
@@ -282,10 +288,9 @@ static inline bool burst_counts(const struct call *c, size_t reply_bytes)
     uint32_t flags = c->command->flags;
     bool is_short = flags & CMD_ONE_KEY && flags & (CMD_FAST | CMD_LOCK_SELF) &&
                     c->argc <= BURST_ARGS_MAX && reply_bytes <= BURST_WRITE_MAX &&
-                    (c->argc < 3 || c->argv[2].len + c->argv[c->argc - 1].len <= BURST_WRITE_MAX);
+                    burst_args_are_short(c);
     if (!b->open || !is_short || c->nested || c->reply->failed || b->count >= BURST_TIMED_MAX - 1 ||
-        monitor_is_on(c->worker) ||
-        (uint64_t)c->worker->config->slowlog_log_slower_than_us < BURST_SLOW_US)
+        monitor_is_on(c->worker) || c->worker->config->logs_short_commands)
         return false;
     b->count++;
     b->command = c->command;

@@ -153,7 +153,7 @@ static void short_writes_count_together(void **state)
 static void the_slow_log_shows_the_right_arguments(void **state)
 {
     struct worker *w = test_worker(node, 0);
-    slowlog_clear(w->exec->slowlog);
+    slowlog_clear(w, SLOWLOG_SLOW);
     command_burst_begin(w);
     run_set("1");
     assert_int_equal(w->exec->burst.count, 1);
@@ -202,12 +202,12 @@ static void a_low_slow_log_threshold_logs_every_call(void **state)
 {
     struct worker *w = test_worker(node, 0);
     test_node_config(node, "slowlog-log-slower-than", "0");
-    slowlog_clear(w->exec->slowlog);
+    slowlog_clear(w, SLOWLOG_SLOW);
     command_burst_begin(w);
     for (unsigned i = 0; i < BURST_TIMED_MAX; i++)
         run("get", "k");
     command_burst_end(w);
-    assert_int_equal(slowlog_len(w->exec->slowlog), BURST_TIMED_MAX);
+    assert_int_equal(slowlog_len(w, SLOWLOG_SLOW), BURST_TIMED_MAX);
     test_node_config(node, "slowlog-log-slower-than", "10000");
 }
 

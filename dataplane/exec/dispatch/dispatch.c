@@ -15,6 +15,7 @@
 #include "reserve.h"
 #include "session.h"
 #include "slot_stats.h"
+#include "slowlog.h"
 #include "stats.h"
 #include "call_tracking.h"
 #include "watching.h"
@@ -205,6 +206,8 @@ static void call_account(struct call *c, size_t replied_before)
     c->worker->tsc = now;
     burst_account(c, cycles);
     slot_stats_note(c, cycles, c->reply->out->len - replied_before);
+    if (c->nested != NESTED_IN_SCRIPT) /* no client has sent it or receives its reply */
+        slowlog_note_call(c, c->reply->out->len - replied_before);
 }
 
 static inline __attribute__((always_inline)) void command_call(struct call *c)

@@ -64,7 +64,7 @@ static void commands_can_be_renamed(void **state)
     TEST_SAYS(client, "SET k x\r\n", "+OK\r\n");
 }
 
-static void commands_that_only_redis_has_can_be_renamed(void **state)
+static void module_can_be_renamed(void **state)
 {
     static const char unknown[] = "No such command in rename-command";
     assert_string_equal(command_rename(slice_str("MODULES"), slice_str("")), unknown);
@@ -73,8 +73,7 @@ static void commands_that_only_redis_has_can_be_renamed(void **state)
                         "Target command name already exists");
     assert_null(command_rename(slice_str("MODULE"), slice_str("secret")));
     assert_string_equal(command_rename(slice_str("MODULE"), slice_str("")), unknown);
-    TEST_SAYS(client, "secret\r\n",
-              "-ERR unknown command 'secret', with args beginning with: \r\n");
+    TEST_SAYS(client, "secret LIST\r\n", "*0\r\n");
     assert_null(command_rename(slice_str("SECRET"), slice_str("")));
     assert_string_equal(command_rename(slice_str(""), slice_str("")), unknown);
     commands_init();
@@ -323,7 +322,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_NODE(every_row_is_found_in_any_case),
         WITH_NODE(commands_can_be_renamed),
-        WITH_NODE(commands_that_only_redis_has_can_be_renamed),
+        WITH_NODE(module_can_be_renamed),
         WITH_NODE(names_fold_exactly),
         WITH_NODE(unknown_commands_are_named),
         WITH_NODE(arguments_are_counted),

@@ -24,24 +24,14 @@ struct rename {
 static struct rename renames[COMMAND_RENAMES_MAX];
 static unsigned rename_count;
 
-/* The commands of Redis 7.0 that this node lacks; subcommands follow their container. Hardened
- * configurations name them, so ACL rules and rename-command accept them. Each has a command id and
- * its categories in Redis, but no entry in the lookup table. */
-#define ACL_ADMIN_COMMAND (ACL_ADMIN | ACL_SLOW | ACL_DANGEROUS)
+/* The subcommands of Redis 7.0 that this node lacks. Hardened configurations name them, so ACL
+ * rules accept them. Each has a command id and its categories in Redis. */
 static const struct {
     const char *name;
     uint32_t categories;
 } absent[] = {
     {"script|debug", ACL_SLOW | ACL_SCRIPTING},
-    {"module", ACL_SLOW},
-    {"module|help", ACL_SLOW},
-    {"module|list", ACL_ADMIN_COMMAND},
-    {"module|load", ACL_ADMIN_COMMAND},
-    {"module|loadex", ACL_ADMIN_COMMAND},
-    {"module|unload", ACL_ADMIN_COMMAND},
 };
-/* Their names after rename-command. Empty for subcommands, which cannot be renamed. */
-static char absent_names[count_of(absent)][COMMAND_NAME_MAX + 1];
 
 static void lookup_insert(const struct command *cmd, const struct name_key *key)
 {
@@ -115,19 +105,6 @@ static void absent_subcommands_add(const char *container, uint16_t container_id)
     }
 }
 
-static void absent_commands_add(void)
-{
-    for (size_t i = 0; i < count_of(absent); i++) {
-        if (strchr(absent[i].name, '|'))
-            continue;
-        CHECK(command_ids < RULES_COMMANDS_MAX);
-        uint16_t id = (uint16_t)command_ids++;
-        rules_commands[id] = (struct rules_command){absent[i].name, absent[i].categories, id};
-        strcpy(absent_names[i], absent[i].name);
-        absent_subcommands_add(absent[i].name, id);
-    }
-}
-
 void command_table_set(struct command *commands, unsigned count)
 {
     CHECK(count * 2 * 4 <= LOOKUP_SIZE);
@@ -142,7 +119,6 @@ void command_table_set(struct command *commands, unsigned count)
         rules_command_add(&commands[i], commands[i].id);
         absent_subcommands_add(commands[i].name, commands[i].id);
     }
-    absent_commands_add();
     rules_commands_set(rules_commands, command_ids);
 }
 
@@ -183,22 +159,11 @@ static void lookup_remove(const struct command *cmd)
     }
 }
 
-/* Returns the buffer with this name if an absent command has it, otherwise NULL. */
-static char *absent_name_find(struct slice name)
-{
-    for (size_t i = 0; i < count_of(absent); i++) {
-        if (name.len > 0 && slice_equal_word(name, absent_names[i]))
-            return absent_names[i];
-    }
-    return NULL;
-}
-
 const char *command_rename(struct slice from, struct slice to)
 {
     const struct command *cmd = command_lookup(from);
     struct rename *rename = cmd ? &renames[rename_count] : rename_find(from);
-    char *name = rename ? rename->to : absent_name_find(from);
-    if (!name)
+    if (!rename)
         return "No such command in rename-command";
     if (to.len > 0 && (command_lookup(to) || rename_find(to)))
         return "Target command name already exists";
@@ -212,8 +177,8 @@ const char *command_rename(struct slice from, struct slice to)
         rename->command = cmd;
         rename_count++;
     }
-    memcpy(name, to.data, to.len);
-    name[to.len] = '\0';
+    memcpy(rename->to, to.data, to.len);
+    rename->to[to.len] = '\0';
     return NULL;
 }
 

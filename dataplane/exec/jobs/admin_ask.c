@@ -10,6 +10,7 @@
 #include "redirect.h"
 #include "reserve.h"
 #include "session.h"
+#include "slowlog.h"
 #include "tracking.h"
 #include "slot_stats.h"
 #include "stats.h"
@@ -75,7 +76,8 @@ static bool counts_later(enum admin_kind kind)
     return kind == ADMIN_CONFIG_SET || kind == ADMIN_CONFIG_RESETSTAT;
 }
 
-static void ask_account(struct worker *w, struct session *s, const struct admin_request *request)
+static void ask_account(struct worker *w, struct session *s, const struct admin_request *request,
+                        size_t reply_bytes)
 {
     bool sets = request->kind == ADMIN_CONFIG_SET;
     struct slice *argv = must_malloc((2 + request->word_count) * sizeof(*argv));
@@ -91,6 +93,7 @@ static void ask_account(struct worker *w, struct session *s, const struct admin_
                      .argv = argv,
                      .argc = 2 + request->word_count};
     command_account(&c, request->cycles);
+    slowlog_note_call(&c, reply_bytes);
     free(argv);
 }
 
@@ -101,10 +104,11 @@ static void ask_reply(struct mail *mail, void *receiver)
     if (request->kind == ADMIN_CONFIG_SET)
         tracking_enforce_limit(receiver);
     if (s && s->parked == request) {
+        size_t before = s->reply.out->len;
         s->reply.failed = false;
         ask_answer(&s->reply, request);
         if (request->command)
-            ask_account(receiver, s, request);
+            ask_account(receiver, s, request, s->reply.out->len - before);
         session_unpark(s);
         session_flush(s);
     }

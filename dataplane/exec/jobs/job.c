@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
+#include "slowlog.h"
 #include "tracking.h"
 #include "work.h"
 
@@ -79,6 +80,21 @@ static void job_account(struct job *j)
         return;
     j->call.reply = j->reply;
     command_account(&j->call, j->cycles + cycles_of(j->waited_us));
+    slowlog_note_call(&j->call, j->reply_bytes);
+}
+
+/* Reads the stream's queue, because the reply may be redirected while its length is unknown. */
+static size_t queued_bytes(const struct session *s)
+{
+    return s && s->stream ? s->stream->out.len : 0;
+}
+
+static bool job_step_measured(struct job *j)
+{
+    size_t before = queued_bytes(j->session);
+    bool finished = j->step(j);
+    j->reply_bytes += queued_bytes(j->session) - before;
+    return finished;
 }
 
 /* In EXEC: it has a stack of its own to wait on. */
@@ -131,6 +147,7 @@ bool job_start(struct call *c, struct job *j)
     j->session = c->session;
     j->reply = c->reply;
     j->ks = c->ks;
+    j->reply_bytes = 0;
     if (c->held) {
         held_wait(c, j);
         while (!j->step(j))
@@ -138,7 +155,7 @@ bool job_start(struct call *c, struct job *j)
         j->free(j);
         return false;
     }
-    if (j->due_us == 0 && j->step(j)) { /* most are done at once */
+    if (j->due_us == 0 && job_step_measured(j)) { /* most are done at once */
         j->free(j);
         return false;
     }
@@ -168,7 +185,7 @@ static bool job_piece(struct job *j)
         return j->step(j);
     uint64_t start = clock_tsc();
     j->reply->failed = false;
-    bool finished = j->step(j);
+    bool finished = job_step_measured(j);
     j->cycles += clock_tsc() - start;
     return finished;
 }

@@ -27,6 +27,7 @@ struct job {
     struct call call;
     struct kept_args args;
     uint64_t cycles;    /* that its pieces took so far */
+    size_t reply_bytes; /* that its pieces wrote so far */
     uint64_t waited_us; /* set by the caller: counts as if it had been worked */
     struct job *next;
 };

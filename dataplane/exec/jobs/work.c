@@ -22,6 +22,7 @@
 #include "session.h"
 #include "slot_stats.h"
 #include "call_tracking.h"
+#include "slowlog.h"
 #include "transaction.h"
 #include "deferred_messages.h"
 
@@ -52,6 +53,7 @@ struct work {
     struct reply reply; /* writes to out, not to the client's send queue */
     struct outbuf out;
     int64_t now_ms;                     /* fixed for the whole command */
+    size_t request_bytes;               /* for the command log */
     uint64_t cycles, part_cycles;       /* in total, and of the current command of an EXEC */
     uint32_t units, units_checked;      /* cost of this slice so far, and at the last clock check */
     struct deferred_messages *deferred; /* worker->exec->deferred, saved between slices */
@@ -251,6 +253,7 @@ static void work_main(void *arg)
         work_refuse(c, permit_text(permit, c, refusal));
         return;
     }
+    w->request_bytes = slowlog_request_bytes(c, true);
     while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_SLICE))
         call_pace(c, WORK_SLICE);
     w->now_ms = ks_claim_time(c->ks);
@@ -389,6 +392,7 @@ static void work_end(struct work *w)
         return;
     command_account(c, w->cycles);
     slot_stats_note(c, w->cycles, w->out.len);
+    slowlog_note_sizes(c, w->request_bytes, w->out.len);
     struct session *s = c->session;
     s->reply.failed = w->reply.failed;
     s->reply.failed_within = w->reply.failed_within;

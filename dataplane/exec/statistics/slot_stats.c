@@ -1,6 +1,7 @@
 #include "slot_stats.h"
 #include <stdlib.h>
 #include "keyhash.h"
+#include "slowlog.h"
 #include "stats.h"
 
 struct slot_row {
@@ -86,30 +87,12 @@ struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot)
     return sum;
 }
 
-/* Returns the length of a RESP header such as "$3" or "*3", with its CRLF. */
-static size_t head_bytes(size_t number)
-{
-    size_t digits = 1;
-    for (; number >= 10; number /= 10)
-        digits++;
-    return digits + 3;
-}
-
-/* Returns the size of the request as a RESP array, even if it was an inline command. */
-static size_t request_bytes(const struct call *c)
-{
-    size_t bytes = head_bytes(c->argc);
-    for (uint32_t i = 0; i < c->argc; i++)
-        bytes += head_bytes(c->argv[i].len) + c->argv[i].len + 2;
-    return bytes;
-}
-
 void slot_stats_add(struct call *c, uint64_t cycles, size_t replied)
 {
     if (c->key_count == 0 || c->nested == NESTED_IN_SCRIPT)
         return;
     struct slot_row *row = &c->worker->exec->slot_stats->rows[c->keys[0].slot];
     stat_add(&row->cycles, cycles);
-    stat_add(&row->bytes_in, request_bytes(c));
+    stat_add(&row->bytes_in, slowlog_request_bytes(c, false));
     stat_add(&row->bytes_out, replied);
 }

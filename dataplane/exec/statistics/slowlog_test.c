@@ -12,7 +12,6 @@
 #include "exec_worker.h"
 #include "families.h"
 #include "session.h"
-#include "watching.h"
 
 #define RACE_NOTES 3000
 #define RACE_LEN 40
@@ -33,12 +32,20 @@ static void lcore_init(struct lcore *l)
                         .exec = {.slowlog = slowlog}};
 }
 
+static void note_slow(struct lcore *l, const struct slice *argv, uint32_t argc, uint64_t us)
+{
+    static const struct command get = {.full_name = "get"};
+    const struct call call = {
+        .worker = &l->worker, .session = &l->session, .command = &get, .argv = argv, .argc = argc};
+    slowlog_note(&call, SLOWLOG_SLOW, us);
+}
+
 static void *race_notes(void *arg)
 {
     struct lcore *l = arg;
     struct slice argv[2] = {slice_str("get"), slice_str("some-key")};
     for (uint64_t i = 0; i < RACE_NOTES; i++)
-        slowlog_note(&l->worker, &l->session, argv, 2, i);
+        note_slow(l, argv, 2, i);
     atomic_fetch_sub(&running, 1);
     return NULL;
 }
@@ -93,11 +100,11 @@ static void test_trims_after_the_limit_was_lowered(void **state)
     slowlog = slowlog_new();
     lcore_init(&l);
     for (int i = 0; i < RACE_LEN; i++)
-        slowlog_note(&l.worker, &l.session, argv, 2, 1);
+        note_slow(&l, argv, 2, 1);
     size_t before = run(&l, cmd_slowlog_get, argv, 3);
     config.slowlog_max_len = 2;
     for (int i = 0; i < 3; i++)
-        slowlog_note(&l.worker, &l.session, argv, 2, 1);
+        note_slow(&l, argv, 2, 1);
     assert_true(run(&l, cmd_slowlog_get, argv, 3) < before / 10);
     config.slowlog_max_len = RACE_LEN;
     slowlog_free(slowlog);
@@ -119,7 +126,7 @@ static void test_many_arguments_are_cut_a_little(void **state)
     slowlog = slowlog_new();
     lcore_init(&l);
     for (int i = 0; i < RACE_LEN; i++)
-        slowlog_note(&l.worker, &l.session, argv, ARGS, 1);
+        note_slow(&l, argv, ARGS, 1);
     ask(&l, cmd_slowlog_get, words, 3, &out);
     size_t len = outbuf_take(&out, (uint8_t *)reply, sizeof(reply));
     for (const char *at = reply; (at = memmem(at, (size_t)(reply + len - at), note, strlen(note)));
@@ -139,7 +146,7 @@ static void test_lowered_max_len_applies_without_a_new_entry(void **state)
     lcore_init(&l);
     outbuf_init(&out);
     for (uint64_t i = 0; i < RACE_LEN; i++)
-        slowlog_note(&l.worker, &l.session, argv, 2, i);
+        note_slow(&l, argv, 2, i);
     config.slowlog_max_len = 3;
     ask(&l, cmd_slowlog_len, argv, 2, &out);
     config.slowlog_max_len = RACE_LEN;
