@@ -1,13 +1,14 @@
 #include "cluster_host.h"
 #include "clock.h"
 #include "control.h"
+#include "hash_slots.h"
 #include "slot_drop.h"
 #include "subscribe.h"
 
 static uint64_t slot_key_count(void *arg, unsigned slot)
 {
     const struct cluster_seat *seat = arg;
-    return ks_slot_count(seat->machine->keyspace, (uint16_t)slot);
+    return ks_hash_slot_total(seat->machine->keyspace, (uint16_t)slot);
 }
 
 static uint64_t key_count(void *arg)

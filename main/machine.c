@@ -9,6 +9,7 @@
 #include "command.h"
 #include "control.h"
 #include "defrag_status.h"
+#include "hash_slots.h"
 #include "huge_pages.h"
 #include "keyspace.h"
 #include "orphan_file.h"
@@ -338,7 +339,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     users_file_apply(&users, c->requirepass);
     if (c->aclfile[0] != '\0')
         users_warn_open(c);
-    m->keyspace = keyspace_new(object_ops, ks_databases_wanted(c));
+    m->keyspace = keyspace_new_configured(object_ops, c);
     if (m->keyspace == NULL) {
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");
         return false;

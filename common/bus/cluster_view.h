@@ -58,7 +58,9 @@ struct cluster_view_move {
 
 struct cluster_view {
     uint64_t version;
-    uint16_t slots[SLOTS];
+    /* By hash slot. The entries above SLOTS are NONE, so that a fast path can index the table with
+     * any keyspace slot: a key outside database 0 takes the slow path without a test of its own. */
+    uint16_t slots[UINT16_MAX + 1];
     bool ok;      /* cluster_state; false: -CLUSTERDOWN, by the options about reads when down */
     bool primary; /* our role */
     uint16_t self_primary; /* a replica: the index of its primary, or NONE; a primary: SELF */
@@ -104,7 +106,6 @@ static inline bool cluster_lease_holds(struct cluster_shared *shared, uint64_t n
     return now_us < atomic_load_explicit(&shared->lease_until_us, memory_order_relaxed);
 }
 
-/* slot < SLOTS. */
 static inline unsigned cluster_view_entry(const struct cluster_view *view, unsigned slot)
 {
     return view->slots[slot];

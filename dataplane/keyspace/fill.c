@@ -24,7 +24,7 @@ static bool fill_one(struct ks *ks, const struct key *key, struct entry *e)
     index_make_room(ks, key->slot, key->hash);
     stock_release(&ks->p->stock);
     entry_account(ks, key->slot, e);
-    slot_count_add(ks, key->slot, 1);
+    slot_count_key(ks, key, 1);
     slot_counted(ks, key->slot, 0, entry_head(e));
     index_insert(ks, key->slot, key->hash, e);
     return true;
@@ -75,6 +75,7 @@ static void slot_take(struct ks *ks, struct keyspace *from, uint16_t slot)
     section_change(ks, slot);
     k->writes[slot].buckets = source->buckets;
     slot_count_add(ks, slot, (int)atomic_load_explicit(&source->count, memory_order_relaxed));
+    hash_slot_counts_set(k, slot, from);
     slot_expiring_add(ks, slot, (int)atomic_load_explicit(&source->expiring, memory_order_relaxed));
     if (source->timed)
         slot_timed_add(ks, slot, (int)source->timed);

@@ -128,6 +128,7 @@ static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale
     uint32_t count = atomic_load_explicit(&write->count, memory_order_relaxed);
     uint32_t expiring = atomic_load_explicit(&write->expiring, memory_order_relaxed);
     slot_count_add(ks, slot, -(int)count);
+    hash_slot_counts_set(k, slot, NULL);
     slot_expiring_add(ks, slot, -(int)expiring);
     if (stale) {
         struct ks_tally *tally = &k->stale[slot_range(k, slot)];

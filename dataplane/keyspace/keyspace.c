@@ -2,11 +2,14 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include "config.h"
+#include "hash_slots.h"
 #include "ks_internal.h"
 #include "s3fifo.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
 #define RANGE_BITS_MAX 8
+/* In a cluster, as many slots as fit: work on one hash slot scans the others in its slot too. */
+#define RANGE_BITS_MAX_CLUSTER 14
 
 /* Pages that are not touched cost nothing: slots without keys are free. */
 static void *pages_new(size_t size)
@@ -36,9 +39,9 @@ static size_t tallies_bytes(const struct keyspace *k)
 }
 
 /* The cluster's slots first; what is left is shared out to the others, RANGE_BITS_MAX at most. */
-static bool databases_lay(struct keyspace *k, unsigned count)
+static bool databases_lay(struct keyspace *k, unsigned count, unsigned range_bits_max)
 {
-    k->range_bits = RANGE_BITS_MAX;
+    k->range_bits = range_bits_max;
     while ((count - 1) << k->range_bits > KS_SLOTS_MAX - SLOTS)
         k->range_bits--;
     k->slots = SLOTS + ((count - 1) << k->range_bits);
@@ -59,14 +62,24 @@ static bool databases_lay(struct keyspace *k, unsigned count)
     return true;
 }
 
-struct keyspace *keyspace_new(const struct object_ops *const ops[OBJ_TYPES], unsigned databases)
+static size_t hash_slot_counts_bytes(const struct keyspace *k)
+{
+    return (size_t)(k->database_count - 1) * SLOTS * sizeof(*k->hash_slot_counts);
+}
+
+static struct keyspace *keyspace_make(const struct object_ops *const ops[OBJ_TYPES],
+                                      unsigned databases, bool clustered)
 {
     CHECK(databases >= 1 && databases <= KS_DATABASES_MAX);
     ks_mem_init();
     struct keyspace *k = pages_new(sizeof(*k));
     if (!k)
         return NULL;
-    bool laid = databases_lay(k, databases);
+    bool laid = databases_lay(k, databases, clustered ? RANGE_BITS_MAX_CLUSTER : RANGE_BITS_MAX);
+    if (laid && clustered && databases > 1) {
+        k->hash_slot_counts = pages_new(hash_slot_counts_bytes(k));
+        laid = k->hash_slot_counts != NULL;
+    }
     k->due_ms = pages_new(k->slots * sizeof(*k->due_ms));
     k->s3fifo = s3fifo_new(k->slots);
     if (!slots_new(k) || !laid || !k->due_ms || !k->s3fifo) {
@@ -76,6 +89,17 @@ struct keyspace *keyspace_new(const struct object_ops *const ops[OBJ_TYPES], uns
     memcpy(k->ops, ops, sizeof(k->ops));
     k->retired_cap_bytes = RETIRED_CAP_BYTES;
     return k;
+}
+
+struct keyspace *keyspace_new(const struct object_ops *const ops[OBJ_TYPES], unsigned databases)
+{
+    return keyspace_make(ops, databases, false);
+}
+
+struct keyspace *keyspace_new_configured(const struct object_ops *const ops[OBJ_TYPES],
+                                         const struct config *config)
+{
+    return keyspace_make(ops, ks_databases_wanted(config), config->cluster_enabled);
 }
 
 void keyspace_free(struct keyspace *k)
@@ -100,6 +124,8 @@ void keyspace_free(struct keyspace *k)
         munmap(k->timed, k->database_count * sizeof(*k->timed));
     if (k->mean_ttl_ms)
         munmap(k->mean_ttl_ms, k->database_count * sizeof(*k->mean_ttl_ms));
+    if (k->hash_slot_counts)
+        munmap(k->hash_slot_counts, hash_slot_counts_bytes(k));
     s3fifo_free(k->s3fifo);
     munmap(k, sizeof(*k));
 }
@@ -116,7 +142,7 @@ unsigned ks_databases(const struct keyspace *k)
 
 unsigned ks_databases_wanted(const struct config *config)
 {
-    int64_t wanted = config->cluster_enabled ? 1 : config->databases;
+    int64_t wanted = config->cluster_enabled ? config->cluster_databases : config->databases;
     return wanted < KS_DATABASES_MAX ? (unsigned)wanted : KS_DATABASES_MAX;
 }
 

@@ -52,6 +52,9 @@ struct keyspace {
     struct ks_tally *tallies; /* [LCORES_MAX][tally_stride] */
     const struct object_ops *ops[OBJ_TYPES];
     struct s3fifo *s3fifo;
+    /* hash_slots.h; [database_count - 1][SLOTS]; NULL outside a cluster. w: the holder of the
+     * keyspace slot's lock, r: any thread; relaxed. */
+    _Atomic(uint32_t) *hash_slot_counts;
     _Alignas(CACHE_LINE) _Atomic(uint32_t) epoch; /* of FLUSHALL; w: any lcore (rare), r: all */
     /* Claims of the whole keyspace, queued or granted; w: under claims.lock, r: all, a hint. */
     _Atomic(uint32_t) claims_all;
@@ -268,6 +271,15 @@ static inline void bitmap_clear(_Atomic(uint64_t) *map, uint16_t slot)
     atomic_fetch_and_explicit(&map[slot / 64], ~(UINT64_C(1) << (slot % 64)), memory_order_relaxed);
 }
 
+/* ---- hash_slots.c ---- */
+static inline bool has_hash_slot_counts(const struct keyspace *k, uint16_t slot)
+{
+    return likely_false(slot >= SLOTS) && k->hash_slot_counts;
+}
+void hash_slot_count_add(struct keyspace *k, const struct key *key, int delta);
+/* Copies a keyspace slot's counters from another keyspace, or clears them if from is NULL. */
+void hash_slot_counts_set(struct keyspace *k, uint16_t slot, const struct keyspace *from);
+
 /* ---- keyspace.c ---- */
 /* Those of to, which has as many, lie as those of from do. */
 void databases_copy(struct keyspace *to, const struct keyspace *from);
@@ -333,6 +345,8 @@ static inline void section_change(struct ks *ks, uint16_t slot)
 /* ks_lock_many() for the slots of keys. */
 void section_begin_keys(struct ks *ks, const struct key *keys, unsigned n);
 void slot_count_add(struct ks *ks, uint16_t slot, int delta);
+/* The same for one key that is added (1) or removed (-1). */
+void slot_count_key(struct ks *ks, const struct key *key, int delta);
 void slot_expiring_add(struct ks *ks, uint16_t slot, int delta);
 void slot_timed_add(struct ks *ks, uint16_t slot, int delta);
 /* An entry with the head was was replaced by one with the head is, or has changed to it; 0: none

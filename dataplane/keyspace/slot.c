@@ -299,6 +299,13 @@ void slot_count_add(struct ks *ks, uint16_t slot, int delta)
         bitmap_set(k->occupied, slot);
 }
 
+void slot_count_key(struct ks *ks, const struct key *key, int delta)
+{
+    if (has_hash_slot_counts(ks->shared, key->slot))
+        hash_slot_count_add(ks->shared, key, delta);
+    slot_count_add(ks, key->slot, delta);
+}
+
 void slot_expiring_add(struct ks *ks, uint16_t slot, int delta)
 {
     struct keyspace *k = ks->shared;

@@ -89,7 +89,7 @@ bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum 
         section_change(ks, key->slot);
     }
     bool taken = cut_lives(ks->shared) && cut_change(ks, key, reason != DROP_DETACH ? e : NULL);
-    slot_count_add(ks, key->slot, -1);
+    slot_count_key(ks, key, -1);
     slot_counted(ks, key->slot, entry_head(e), 0);
     index_remove(ks, key->slot, key->hash, place);
     watch_touch(ks, key,
@@ -219,7 +219,7 @@ static hot_noinline void put(struct ks *ks, const struct key *key, struct entry 
         index_make_room(ks, key->slot, key->hash);
         stock_release(&p->stock);
         entry_account(ks, key->slot, e);
-        slot_count_add(ks, key->slot, 1);
+        slot_count_key(ks, key, 1);
         index_insert(ks, key->slot, key->hash, e);
     } else {
         stock_release(&p->stock);

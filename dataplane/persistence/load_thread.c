@@ -11,6 +11,7 @@
 #include "config.h"
 #include "eviction_policy.h"
 #include "functions.h"
+#include "hash_slots.h"
 #include "ks_memory.h"
 #include "log.h"
 #include "metrics.h"
@@ -156,7 +157,7 @@ static void load_begin(struct load *l)
     int policy = config->maxmemory_policy;
     if (!l->options.check_only) {
         struct keyspace *k;
-        MUST(k = keyspace_new(object_ops, ks_databases_wanted(config)));
+        MUST(k = keyspace_new_configured(object_ops, config));
         if (l->options.place_of)
             ks_lay_as(k, l->options.place_of);
         MUST(l->ks = ks_new(k, 0, (uint64_t)clock_now_us()));

@@ -290,7 +290,7 @@ static enum rdb_result key_read(struct rdb_load *l)
     if (l->file.database >= l->options.databases)
         return wrong(l, RDB_UNSUPPORTED,
                      "the file has keys in a database that this node does not have: increase "
-                     "'databases' (a cluster has only database 0)");
+                     "'databases' (in a cluster, 'cluster-databases')");
     if (l->file.database != l->burst_database && l->burst_len > 0) {
         enum rdb_result result = burst_store(l);
         if (result != RDB_DONE)

@@ -13,6 +13,7 @@
 #include "double_shortest.h"
 #include "exec_worker.h"
 #include "handler.h"
+#include "hash_slots.h"
 #include "lua_layout.h"
 #include "lua_values.h"
 #include "monitor_line.h"
@@ -166,9 +167,9 @@ static bool crosses_slots(struct script_run *run, const struct call *call)
 {
     if (run->script->flags & (SCRIPT_PLAIN | SCRIPT_CROSS_SLOT) || call->key_count == 0)
         return false;
-    uint16_t slot = call->keys[0].slot;
+    uint16_t slot = key_hash_slot(call->keys);
     if (!run->has_slot)
-        run->slot = run->call->key_count ? run->call->keys[0].slot : slot;
+        run->slot = run->call->key_count ? key_hash_slot(run->call->keys) : slot;
     run->has_slot = true;
     return slot != run->slot;
 }
@@ -191,9 +192,9 @@ static bool is_settled(const struct script_run *run, const struct call *call)
 {
     if (!run->settled || call->key_count == 0)
         return false;
-    uint16_t slot = run->call->keys[0].slot;
+    uint16_t slot = key_hash_slot(run->call->keys);
     for (uint32_t i = 0; i < call->key_count; i++)
-        if (call->keys[i].slot != slot)
+        if (key_hash_slot(&call->keys[i]) != slot)
             return false;
     return true;
 }
@@ -203,7 +204,7 @@ static bool is_settled(const struct script_run *run, const struct call *call)
 static bool slot_has_moved(const struct script_run *run, const struct call *call)
 {
     return !has_written(run) && !call_is_nested(run->call) &&
-           !redirect_owns(call, call->keys[0].slot, false);
+           !redirect_owns(call, call->keys, false);
 }
 
 /* Returns a script's error for this error of redirect_check(). The text may be on L's stack. */
@@ -220,7 +221,7 @@ static const char *redirect_refusal(lua_State *L, const struct call *call, const
         {"CLUSTERDOWN The cluster is down and", "ERR Script attempted to execute a write command "
                                                 "while the cluster is down and readonly"},
     };
-    for (size_t i = 0; i < count_of(precise) && compat(COMPAT_SCRIPT_ERRORS); i++)
+    for (size_t i = 0; i < count_of(precise) && compat(COMPAT_CLUSTER_SCRIPT_ERRORS); i++)
         if (strncmp(redirect, precise[i].prefix, strlen(precise[i].prefix)) == 0)
             return lua_pushfstring(L, precise[i].format, call->command->full_name);
     return strncmp(redirect, "CLUSTERDOWN", 11) == 0
@@ -353,7 +354,8 @@ static bool select_database(struct script_run *run, lua_State *L, const struct c
         error = REPLY_NOT_INTEGER;
     else if (number < INT32_MIN || number > INT32_MAX)
         error = "ERR value is out of range, value must between -2147483648 and 2147483647";
-    else if (number != 0 && run->call->worker->node->cluster)
+    else if (number != 0 && run->call->worker->node->cluster &&
+             run->call->worker->config->cluster_databases == 1)
         error = REPLY_NO_SELECT;
     else if (number < 0 || number >= ks_databases(run->call->ks->shared))
         error = REPLY_NO_DATABASE;

@@ -340,7 +340,7 @@ static struct script_run run_new(const struct arguments *a)
         .script = script,
         .database = c->database,
         .read_only = a->read_only,
-        .settled = c->key_count > 0 && redirect_owns(c, c->keys[0].slot, true),
+        .settled = c->key_count > 0 && redirect_owns(c, c->keys, true),
         .running = {.function = script->flags & SCRIPT_FUNCTION, .applied = call_is_applied(c)},
     };
 }

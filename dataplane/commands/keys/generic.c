@@ -5,6 +5,7 @@
 #include "bigstr.h"
 #include "blocking.h"
 #include "check.h"
+#include "compat.h"
 #include "databases.h"
 #include "entry_copy.h"
 #include "families.h"
@@ -177,6 +178,11 @@ void cmd_renamenx(struct call *c)
 
 /* ---- to another database ---- */
 
+static bool is_single_database_cluster(const struct call *c)
+{
+    return c->worker->node->cluster && c->worker->config->cluster_databases == 1;
+}
+
 /* False: there is none of that number, which was replied. */
 static bool database_parse(struct call *c, struct slice text, int64_t *database)
 {
@@ -215,7 +221,7 @@ void cmd_move(struct call *c)
 {
     const struct key *from = &c->keys[0], *to = &c->keys[1];
     int64_t database;
-    if (c->worker->node->cluster) {
+    if (is_single_database_cluster(c)) {
         reply_error(c->reply, "ERR MOVE is not allowed in cluster mode");
         return;
     }
@@ -249,8 +255,9 @@ static bool copy_parse(struct call *c, bool *replace)
         if (slice_equal_word(c->argv[i], "replace")) {
             *replace = true;
         } else if (slice_equal_word(c->argv[i], "db") && i + 1 < c->argc) {
-            /* A cluster refuses any other database below, once all options are parsed. */
-            bool other = c->worker->node->cluster && parse_i64(c->argv[i + 1], &db) && db > 0 &&
+            /* Redis 7.0 refuses any other database below, once all options are parsed. */
+            bool other = is_single_database_cluster(c) && !compat(COMPAT_CLUSTER_COPY_ERROR) &&
+                         parse_i64(c->argv[i + 1], &db) && db > 0 &&
                          db < c->worker->config->databases;
             if (!other && !database_parse(c, c->argv[i + 1], &db))
                 return false;
@@ -260,7 +267,7 @@ static bool copy_parse(struct call *c, bool *replace)
             return false;
         }
     }
-    if (c->worker->node->cluster && db != 0) {
+    if (is_single_database_cluster(c) && db != 0) {
         reply_error(c->reply, "ERR Copying to another database is not allowed in cluster mode");
         return false;
     }

@@ -6,6 +6,7 @@
 #include "check.h"
 #include "cluster_cmd.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "keyhash.h"
 #include "numbers.h"
 #include "session.h"
@@ -59,8 +60,10 @@ void cmd_cluster_countkeysinslot(struct call *c)
     if (slot < 0 || slot >= SLOTS)
         reply_error(c->reply, "ERR Invalid slot");
     else
-        reply_i64(c->reply, ks_slot_count(c->ks->shared, (uint16_t)slot));
+        reply_i64(c->reply, ks_hash_slot_count(c->ks->shared, c->database, (uint16_t)slot));
 }
+
+#define BUCKET_COST 4 /* in elements (work.h) */
 
 /* Names of keys, replied as they are found: their entries live until the lcore is quiescent. */
 struct slot_keys {
@@ -88,13 +91,21 @@ void cmd_cluster_getkeysinslot(struct call *c)
         reply_error(c->reply, "ERR Invalid slot or number of keys");
         return;
     }
+    struct ks_hash_slot_scan scan = {c->database, (uint16_t)slot, 0};
+    struct ks_database in = c->ks->databases[c->database];
+    uint64_t stored = ks_hash_slot_count(c->ks->shared, c->database, scan.hash_slot);
+    /* Keys of other hash slots may have to be skipped, however few keys the client wants. */
+    if (stored > 0 && in.mask != SLOTS - 1 &&
+        call_is_long(c, ks_slot_count(c->ks->shared, ks_slot_in(in, scan.hash_slot))))
+        return;
     struct slot_keys keys = {.reply = c->reply, .left = (uint64_t)max};
     struct reply_deferred deferred;
-    uint64_t cursor = 0;
     reply_defer_begin(c->reply, &deferred);
-    do {
-        cursor = ks_scan_slot(c->ks, (uint16_t)slot, cursor, 1, slot_key_reply, &keys);
-    } while (cursor != 0 && keys.left > 0);
+    bool more = stored > 0;
+    while (more && keys.left > 0) {
+        more = ks_hash_slot_scan(c->ks, &scan, slot_key_reply, &keys);
+        more &= call_pace(c, BUCKET_COST);
+    }
     reply_defer_end(c->reply, &deferred, '*', keys.count);
 }
 

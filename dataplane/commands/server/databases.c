@@ -4,6 +4,7 @@
 #include "cluster_cmd.h"
 #include "each_lcore.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "keyhash.h"
 #include "notify.h"
 #include "numbers.h"
@@ -104,7 +105,6 @@ const struct command_claims flushdb_claims = {flushdb_claim, flushdb_note};
 #define FLUSH_BATCH_KEYS 32
 
 struct flush_batch {
-    uint16_t hash_slot;
     struct slice names[FLUSH_BATCH_KEYS];
     unsigned count;
     bool overflowed;
@@ -119,18 +119,9 @@ static bool hash_slot_parse(struct slice word, uint16_t *hash_slot)
     return true;
 }
 
-/* Returns the keyspace slot that stores a database's keys of hash_slot. Outside cluster mode, that
- * slot also stores keys of other hash slots. */
-static uint16_t slot_in(struct ks_database in, uint16_t hash_slot)
-{
-    return (uint16_t)(in.first + (hash_slot & in.mask));
-}
-
 static void flush_batch_add(void *arg, const struct entry *e)
 {
     struct flush_batch *batch = arg;
-    if (key_slot(entry_key(e)) != batch->hash_slot)
-        return;
     if (batch->count < FLUSH_BATCH_KEYS)
         batch->names[batch->count++] = entry_key(e);
     else
@@ -139,24 +130,27 @@ static void flush_batch_add(void *arg, const struct entry *e)
 
 /* Propagated as one DEL for each key, because Redis and older replicas do not know the command.
  * The DEL comes first: the name belongs to the entry, and call_says() may yield. */
-static void hash_slot_flush(struct call *c, struct ks_database in, uint16_t hash_slot, bool lazy)
+static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slot, bool lazy)
 {
-    uint64_t cursor = 0;
-    struct flush_batch batch = {.hash_slot = hash_slot};
+    struct ks_hash_slot_scan scan = {database, hash_slot, 0};
+    struct flush_batch batch;
+    if (repl_is_on(c->worker))
+        repl_runs(c->worker, database, true);
     do {
+        uint64_t cursor = scan.cursor;
         batch.count = 0;
         batch.overflowed = false;
-        uint64_t next =
-            ks_scan_slot(c->ks, slot_in(in, hash_slot), cursor, 1, flush_batch_add, &batch);
+        ks_hash_slot_scan(c->ks, &scan, flush_batch_add, &batch);
         for (unsigned i = 0; i < batch.count; i++) {
-            const struct key key = key_in(in, batch.names[i]);
+            const struct key key = key_in(c->ks->databases[database], batch.names[i]);
             call_says(c, SAY_DEL(lazy), key.name);
             if (ks_delete(c->ks, &key))
                 call_notify_del(c, &key);
         }
         call_pace(c, 1 + 2 * batch.count);
-        cursor = batch.overflowed ? cursor : next;
-    } while (cursor != 0 || batch.overflowed);
+        if (batch.overflowed)
+            scan.cursor = cursor;
+    } while (scan.cursor != 0 || batch.overflowed);
 }
 
 /* A standalone node also executes it when it comes from a cluster primary or from an AOF. */
@@ -177,7 +171,7 @@ void cmd_cluster_flushslot(struct call *c)
     if (!drain_writers(c))
         return;
     for (unsigned database = 0; database < ks_databases(c->ks->shared); database++)
-        hash_slot_flush(c, c->ks->databases[database], hash_slot, lazy);
+        hash_slot_flush(c, (uint16_t)database, hash_slot, lazy);
     reply_ok(c->reply);
 }
 
@@ -188,7 +182,7 @@ static bool flushslot_note(struct call *c, struct claim *claim)
     if (!hash_slot_parse(c->argv[2], &hash_slot))
         return true;
     for (unsigned database = 0; database < ks_databases(c->ks->shared) && noted; database++)
-        noted = claim_note_slot(claim, slot_in(c->ks->databases[database], hash_slot));
+        noted = claim_note_slot(claim, ks_slot_in(c->ks->databases[database], hash_slot));
     return noted;
 }
 

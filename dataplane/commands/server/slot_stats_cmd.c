@@ -5,6 +5,7 @@
 #include "cluster_cmd.h"
 #include "cluster_view.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "numbers.h"
 #include "slot_stats.h"
 
@@ -116,7 +117,7 @@ static void row_fill(const struct call *c, const struct slot_query *q, unsigned 
                      struct slot_row *row)
 {
     *row = (struct slot_row){.slot = (uint16_t)slot};
-    row->values[METRIC_KEYS] = ks_slot_count(c->ks->shared, row->slot);
+    row->values[METRIC_KEYS] = ks_hash_slot_total(c->ks->shared, row->slot);
     if (q->metrics == 1)
         return;
     struct slot_costs costs = slot_stats_sum(c->worker->node, row->slot);

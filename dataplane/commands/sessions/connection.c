@@ -37,7 +37,7 @@ void cmd_select(struct call *c)
     int64_t index;
     if (!arg_range(c, c->argv[1], INT32_MIN, INT32_MAX, NULL, &index))
         return;
-    if (index != 0 && c->worker->node->cluster)
+    if (index != 0 && c->worker->node->cluster && c->worker->config->cluster_databases == 1)
         reply_error(c->reply, REPLY_NO_SELECT);
     else if (index < 0 || index >= ks_databases(c->ks->shared))
         reply_error(c->reply, REPLY_NO_DATABASE);

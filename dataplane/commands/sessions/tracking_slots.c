@@ -5,12 +5,17 @@
 #include "follow_view.h"
 #include "tracking.h"
 
-/* Returns true if this node's shard does not serve the slot. */
+/* Returns true if this node's shard does not serve one of the hash slots in a keyspace slot. */
 static bool is_elsewhere(const struct worker *w, uint16_t slot)
 {
     const struct cluster_view *view = cluster_view_get(w->node->cluster);
-    unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
-    return owner == CLUSTER_VIEW_NONE || owner != view->self_primary;
+    struct ks_database in = w->ks->databases[ks_database_of(w->ks->shared, slot)];
+    for (unsigned hash_slot = slot - in.first; hash_slot < SLOTS; hash_slot += in.mask + 1u) {
+        unsigned owner = cluster_view_entry(view, hash_slot) & CLUSTER_VIEW_OWNER;
+        if (owner == CLUSTER_VIEW_NONE || owner != view->self_primary)
+            return true;
+    }
+    return false;
 }
 
 void tracking_follow_view(struct worker *w)

@@ -90,7 +90,7 @@ static inline __attribute__((always_inline)) void keys_find(struct call *c, stru
 }
 
 /* Returns a prefetched key of the command if all its keys are in that key's slot, and otherwise
- * NULL. Only used in cluster mode, which has a single database. */
+ * NULL. Only used in cluster mode. The key may be in the database selected at the prefetch. */
 static inline const struct key *key_for_routing(const struct worker *w,
                                                 const struct command_hint *hint)
 {

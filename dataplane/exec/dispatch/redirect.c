@@ -4,8 +4,10 @@
 #include <string.h>
 #include "check.h"
 #include "cluster_view.h"
+#include "hash_slots.h"
 #include "session.h"
 #include "transaction.h"
+#include "transaction_run.h"
 #include "handler.h"
 
 /* What has been found out about the keys so far. */
@@ -14,11 +16,13 @@ struct route {
     const struct cluster_view *view;
     struct slice first_key; /* data NULL: no key yet */
     uint16_t slot;
+    uint16_t database; /* of the command whose keys are being looked at */
     unsigned entry; /* of the view */
     bool crossing;  /* slots differ */
     bool several;   /* different keys */
     bool sharded;   /* they are names of sharded channels */
     bool partial;   /* there are more keys than may be looked at now */
+    bool spanning;  /* a command uses two databases; only known of a slot that moves */
     bool met;       /* one is being moved at this moment */
     uint32_t left;  /* arguments that may still be looked at now */
     uint32_t missing, existing;
@@ -33,6 +37,15 @@ static bool slot_moves(unsigned entry)
 }
 
 /* ---- every key ---- */
+
+/* Called before the keys of each command. MOVE and COPY could put a key into a database whose part
+ * of a migrating slot has already been moved. */
+static void command_begin(struct route *r, const struct call *c)
+{
+    r->database = c->database;
+    if (likely_false(slot_moves(r->entry)) && c->command->other_database)
+        r->spanning |= command_spans_databases(c);
+}
 
 /* In one go: as many arguments as are left. */
 static void each_of_command(struct route *r, const struct command *command,
@@ -71,6 +84,8 @@ static void each_of_transaction(struct route *r, route_key_fn look)
     const struct transaction *t = r->call->session->transaction;
     const struct queued_command *q = t != NULL ? t->first : NULL;
     for (; q != NULL && !r->partial; q = q->next) {
+        struct call queued = call_within(r->call, q->command, q->argv, q->argc, q->database);
+        command_begin(r, &queued);
         if (r->call->paced)
             each_of_paced(r, q, look);
         else
@@ -94,6 +109,7 @@ static void route_each(struct route *r, route_key_fn look)
 {
     struct call *c = r->call;
     r->left = WORK_ARGS_MAX;
+    command_begin(r, c);
     if (likely_false(r->sharded)) {
         each_of_channels(r, look);
     } else if (likely_true(c->command->flags & CMD_ONE_KEY) && c->first_key != NULL) {
@@ -114,7 +130,7 @@ static void route_each(struct route *r, route_key_fn look)
 
 static void look_slot(struct route *r, struct slice name, const struct key *known)
 {
-    uint16_t slot = known != NULL ? known->slot : key_slot(name);
+    uint16_t slot = known != NULL ? key_hash_slot(known) : key_slot(name);
     if (r->first_key.data == NULL) {
         r->first_key = name;
         r->slot = slot;
@@ -130,6 +146,7 @@ static void look_presence(struct route *r, struct slice name, const struct key *
 {
     struct ks *ks = r->call->ks;
     struct key key = known != NULL ? *known : key_of(name);
+    key_move(&key, ks->databases[r->database]);
     ks->met_claim = false;
     if (ks_get(ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS) != NULL)
         r->existing++;
@@ -197,6 +214,10 @@ static bool route_moving(const struct route *r, char text[REDIRECT_TEXT_SIZE], b
     *ours = true;
     if (strcmp(r->call->command->name, "migrate") == 0)
         return true;
+    if (r->spanning) {
+        *ours = try_again(text);
+        return true;
+    }
     if (r->entry & CLUSTER_VIEW_MIGRATING) {
         if (r->missing == 0)
             return false;
@@ -259,6 +280,7 @@ static void route_presence(struct route *r, struct cluster_shared *shared)
     do {
         before = r->entry;
         r->missing = r->existing = 0;
+        r->spanning = false;
         if (slot_moves(before) && !r->sharded && !r->partial && !r->crossing)
             route_each(r, look_presence);
         r->view = cluster_view_get(shared);
@@ -301,7 +323,7 @@ bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
     if (view == NULL || c->key_count == 0)
         return true;
     struct route r = {
-        .call = c, .view = view, .first_key = c->keys[0].name, .slot = c->keys[0].slot};
+        .call = c, .view = view, .first_key = c->keys[0].name, .slot = key_hash_slot(c->keys)};
     r.entry = cluster_view_entry(view, r.slot);
     const char *refused =
         route_refused(&r, !view->ok || !cluster_lease_holds(shared, c->worker->now_us));
@@ -315,12 +337,25 @@ bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
     return stays || may_read || point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text);
 }
 
-bool redirect_owns(const struct call *c, uint16_t slot, bool settled)
+bool redirect_check_slot(struct call *c, uint16_t slot, char text[REDIRECT_TEXT_SIZE])
+{
+    struct cluster_shared *shared = c->worker->node->cluster;
+    struct route r = {.call = c, .view = cluster_view_get(shared), .slot = slot};
+    if (r.view == NULL) {
+        snprintf(text, REDIRECT_TEXT_SIZE, "CLUSTERDOWN The cluster is down");
+        return false;
+    }
+    r.entry = cluster_view_entry(r.view, slot);
+    bool down = !r.view->ok || !cluster_lease_holds(shared, c->worker->now_us);
+    return route_decide(&r, down, text) && (!slot_moves(r.entry) || try_again(text));
+}
+
+bool redirect_owns(const struct call *c, const struct key *key, bool settled)
 {
     struct cluster_shared *shared = c->worker->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
     if (view == NULL || !view->ok || !cluster_lease_holds(shared, c->worker->now_us))
         return false;
-    unsigned entry = cluster_view_entry(view, slot);
+    unsigned entry = cluster_view_entry(view, key_hash_slot(key));
     return cluster_entry_is_ours(entry) && !(settled && slot_moves(entry));
 }

@@ -25,5 +25,8 @@ bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE]);
 /* The same for a command that has waited for its keys since it was let in: a slot that moves keeps
  * it until it has gone. */
 bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE]);
-/* In a cluster that serves: the slot is this node's; settled: and does not move. */
-bool redirect_owns(const struct call *c, uint16_t slot, bool settled);
+/* The same for a read of all keys of a hash slot. While the slot migrates, no node has them all:
+ * the error is TRYAGAIN. Cluster mode only. */
+bool redirect_check_slot(struct call *c, uint16_t slot, char text[REDIRECT_TEXT_SIZE]);
+/* In a cluster that serves: the key's slot is this node's; settled: and does not move. */
+bool redirect_owns(const struct call *c, const struct key *key, bool settled);

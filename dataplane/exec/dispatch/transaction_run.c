@@ -22,18 +22,29 @@ void call_unwatch(struct call *c)
 
 /* ---- which keys ---- */
 
-/* MOVE, and COPY with DB: not all of its keys are in the command's database. */
-static bool reaches_elsewhere(struct ks *ks, const struct queued_command *q)
+bool command_spans_databases(const struct call *of)
 {
     struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
-    struct call c = {
-        .ks = ks, .command = q->command, .argv = q->argv, .argc = q->argc, .database = q->database};
+    struct call c = {.ks = of->ks,
+                     .command = of->command,
+                     .argv = of->argv,
+                     .argc = of->argc,
+                     .database = of->database};
     bool elsewhere = false;
     command_keys_find(&c, room, &allocated);
     for (uint32_t i = 0; i < c.key_count; i++)
-        elsewhere |= ks_database_of(ks->shared, c.keys[i].slot) != q->database;
+        elsewhere |= ks_database_of(c.ks->shared, c.keys[i].slot) != c.database;
     free(allocated);
     return elsewhere;
+}
+
+static bool reaches_elsewhere(struct ks *ks, const struct queued_command *q)
+{
+    return command_spans_databases(&(struct call){.ks = ks,
+                                                  .command = q->command,
+                                                  .argv = q->argv,
+                                                  .argc = q->argc,
+                                                  .database = q->database});
 }
 
 /* It may look at any, or change them. */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "claim.h"
+#include "hash_slots.h"
 #include "keyhash.h"
 #include "keyspace.h"
 #include "repl_feed.h"
@@ -9,17 +10,20 @@
 #include "tracking.h"
 
 #define PIECE_KEYS 64
+#define PIECE_BUCKETS 256
 
 struct slot_drop {
     struct mail mail; /* first */
     unsigned slot;
+    struct ks_hash_slot_scan scan;
+    bool found;        /* keys, in this pass over scan.database */
     uint64_t piece_us; /* the round of the last piece */
     struct worker *worker;
     struct claim *claim; /* of all keys */
 };
 
 struct piece {
-    struct ks *ks;
+    struct ks_database in;
     struct key keys[PIECE_KEYS];
     unsigned count;
 };
@@ -28,36 +32,56 @@ static void piece_add(void *arg, const struct entry *e)
 {
     struct piece *p = arg;
     if (p->count < PIECE_KEYS)
-        p->keys[p->count++] = key_of(entry_key(e)); /* of a cluster's slot */
+        p->keys[p->count++] = key_in(p->in, entry_key(e));
 }
 
-static void key_drop(struct worker *w, const struct key *key)
+static void key_drop(struct worker *w, uint16_t database, const struct key *key)
 {
     bool lazy = w->config->lazyfree_lazy_server_del;
     const struct slice del[] = {slice_str(lazy ? "UNLINK" : "DEL"), key->name};
     if (ks_delete(w->ks, key))
-        repl_record(w, 0, del, 2);
+        repl_record(w, database, del, 2);
+}
+
+/* Returns false if no database from the current one on has keys in the slot. */
+static bool database_find(struct slot_drop *d, const struct keyspace *k)
+{
+    struct ks_hash_slot_scan *scan = &d->scan;
+    while (scan->database < ks_databases(k) &&
+           ks_hash_slot_count(k, scan->database, scan->hash_slot) == 0) {
+        scan->database++;
+        scan->cursor = 0;
+        d->found = false;
+    }
+    return scan->database < ks_databases(k);
 }
 
 /* Names live until the lcore is quiescent, so they outlive their entries here. Keys that somebody
- * works on are left for another piece. The role is looked at under the lock: the barrier in which
- * it changes is over then, or has not begun. True: more is left. */
-static bool drop_piece(struct worker *w, uint16_t slot)
+ * works on are left for another pass. The role is looked at under the lock: the barrier in which
+ * it changes is over then, or has not begun. True: more may be left. */
+static bool drop_piece(struct slot_drop *d, struct worker *w)
 {
     struct ks *ks = w->ks;
-    struct piece p = {.ks = ks};
-    uint64_t cursor = 0;
-    do {
-        cursor = ks_scan_slot(ks, slot, cursor, 1, piece_add, &p);
-    } while (cursor != 0 && p.count < PIECE_KEYS);
+    if (!database_find(d, ks->shared))
+        return false;
+    struct piece p = {.in = ks->databases[d->scan.database]};
+    uint16_t slot = ks_slot_in(p.in, d->scan.hash_slot);
+    bool more = true;
+    for (unsigned i = 0; more && i < PIECE_BUCKETS && p.count < PIECE_KEYS; i++)
+        more = ks_hash_slot_scan(ks, &d->scan, piece_add, &p);
     bool claimed = ks_lock(ks, slot);
-    if (atomic_load_explicit(&w->node->follows, memory_order_relaxed))
-        p.count = 0;
-    for (unsigned i = 0; i < p.count; i++)
+    bool follows = atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+    for (unsigned i = 0; i < p.count && !follows; i++)
         if (!claimed || ks_claim_allows(ks, &p.keys[i], true))
-            key_drop(w, &p.keys[i]);
+            key_drop(w, d->scan.database, &p.keys[i]);
     ks_unlock(ks, slot);
-    return p.count > 0;
+    d->found |= p.count > 0;
+    if (!more) {
+        if (!d->found)
+            d->scan.database++; /* only expired keys are left */
+        d->found = false;
+    }
+    return !follows;
 }
 
 /* On whichever lcore let the claim in. */
@@ -94,7 +118,7 @@ static void drop_run(struct mail *mail, void *receiver)
         more = false;
     } else if (w->now_us != d->piece_us) {
         d->piece_us = w->now_us;
-        more = drop_piece(w, (uint16_t)d->slot);
+        more = drop_piece(d, w);
     }
     if (more)
         mail_post(&w->mailbox, &d->mail);
@@ -107,6 +131,7 @@ void slot_drop_order(struct worker *w, unsigned slot)
     struct slot_drop *d = must_calloc(1, sizeof(*d));
     d->mail.run = drop_run;
     d->slot = slot;
+    d->scan.hash_slot = (uint16_t)slot;
     d->worker = w;
     mail_post(&w->mailbox, &d->mail);
 }

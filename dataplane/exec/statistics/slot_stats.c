@@ -1,5 +1,6 @@
 #include "slot_stats.h"
 #include <stdlib.h>
+#include "hash_slots.h"
 #include "keyhash.h"
 #include "slowlog.h"
 #include "stats.h"
@@ -91,7 +92,7 @@ void slot_stats_add(struct call *c, uint64_t cycles, size_t replied)
 {
     if (c->key_count == 0 || c->nested == NESTED_IN_SCRIPT)
         return;
-    struct slot_row *row = &c->worker->exec->slot_stats->rows[c->keys[0].slot];
+    struct slot_row *row = &c->worker->exec->slot_stats->rows[key_hash_slot(c->keys)];
     stat_add(&row->cycles, cycles);
     stat_add(&row->bytes_in, slowlog_request_bytes(c, false));
     stat_add(&row->bytes_out, replied);

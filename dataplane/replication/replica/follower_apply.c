@@ -3,6 +3,7 @@
 #include "cluster_view.h"
 #include "command.h"
 #include "follower_private.h"
+#include "hash_slots.h"
 #include "log.h"
 #include "metrics.h"
 #include "pause.h"
@@ -131,12 +132,13 @@ static void foreign_count(const struct follower *f, const struct command_hint *h
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
     if (!view || view->primary || !command_hint_has_key(hint))
         return;
-    unsigned owner = cluster_view_entry(view, hint->first.key.slot) & CLUSTER_VIEW_OWNER;
+    uint16_t slot = key_hash_slot(&hint->first.key);
+    unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
     if (owner == view->self_primary)
         return;
     metric_inc(primary_foreign_keys);
     if (hint->command->flags & CMD_DENYOOM)
-        slot_moves_written(&f->worker->node->persistence->moves, key_slot(hint->first.key.name));
+        slot_moves_written(&f->worker->node->persistence->moves, slot);
 }
 
 static void command_done(struct follower *f, size_t end)

@@ -101,7 +101,7 @@ static enum inspected foreign_inspect(struct follower *f, const struct follower_
         return INSPECTED_DONE;
     follower_fail(f, FOLLOWER_STUCK,
                   "the command stream writes to database %u, which this node does not have: "
-                  "increase 'databases' (a cluster has only database 0)",
+                  "increase 'databases' (in a cluster, 'cluster-databases')",
                   f->foreign_database);
     return INSPECTED_STOP;
 }

@@ -388,8 +388,9 @@ static void test_missing_database_matters_only_for_writes(void **state)
     feed(SET_A_B);
     assert_int_equal(gone, 1);
     assert_true(link.stuck);
-    assert_string_equal(link.why, "the command stream writes to database 99, which this node does "
-                                  "not have: increase 'databases' (a cluster has only database 0)");
+    assert_string_equal(link.why,
+                        "the command stream writes to database 99, which this node does "
+                        "not have: increase 'databases' (in a cluster, 'cluster-databases')");
     end();
     assert_int_equal(repl_log_database(test_node_shared(node)->repl_log), 99);
     begin("*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n" SET_A_B);

@@ -191,7 +191,7 @@ void tracking_drop_slots(struct worker *w, bool (*is_lost)(const struct worker *
 {
     struct tracking *t = w->tracking;
     t->slot_is_lost = is_lost;
-    t->slots_left = SLOTS;
+    t->slots_left = ks_slots(w->ks->shared);
     qsbr_grace_free(t->grace);
     t->grace = qsbr_grace_begin();
     trim_post(t);
