@@ -29,7 +29,7 @@ command_rooms = {
     'streams/stream_pending.c', 'streams/stream_read.c', 'streams/stream_reclaim.c', 'streams/stream_says.c'),
   'zsets': files('zsets/geo.c', 'zsets/geo_parse.c', 'zsets/geo_search.c', 'zsets/zset.c', 'zsets/zset_algebra.c',
     'zsets/zset_args.c', 'zsets/zset_block.c', 'zsets/zset_pop.c', 'zsets/zset_range_cmd.c'),
-  'server': files('server/capture.c', 'server/cluster.c', 'server/command_docs.c', 'server/command_getkeys.c',
+  'server': files('server/capture.c', 'server/cluster.c', 'server/clusterscan.c', 'server/command_docs.c', 'server/command_getkeys.c',
     'server/command_history.c', 'server/command_revisions.c',
     'server/config_cmd.c', 'server/databases.c', 'server/debug.c', 'server/debug_tests.c',
     'server/info.c',

@@ -1,5 +1,6 @@
 /* SCAN and KEYS. KEYS gives SCAN's guarantee and runs as a job; both look at a bounded number of
  * buckets at a time. */
+#include "scan.h"
 #include <stdlib.h>
 #include "check.h"
 #include "client_memory.h"
@@ -118,27 +119,23 @@ static int type_of_name(struct slice name)
     return OBJ_TYPES;
 }
 
-/* False: an error was replied. */
-static bool scan_parse(struct call *c, struct scan_found *f, int64_t *count)
+bool scan_option_parse(struct call *c, uint32_t at, struct scan_options *options)
 {
-    *count = 10;
-    for (uint32_t i = 2; i < c->argc; i += 2) {
-        bool has_value = i + 1 < c->argc;
-        if (has_value && slice_equal_word(c->argv[i], "count")) {
-            if (!string_parse_i64(c, c->argv[i + 1], count))
-                return false;
-            if (*count < 1) {
-                reply_error(c->reply, REPLY_SYNTAX);
-                return false;
-            }
-        } else if (has_value && slice_equal_word(c->argv[i], "match")) {
-            f->pattern = is_star(c->argv[i + 1]) ? slice_from(NULL, 0) : c->argv[i + 1];
-        } else if (has_value && slice_equal_word(c->argv[i], "type")) {
-            f->type = type_of_name(c->argv[i + 1]);
-        } else {
+    bool has_value = at + 1 < c->argc;
+    if (has_value && slice_equal_word(c->argv[at], "count")) {
+        if (!string_parse_i64(c, c->argv[at + 1], &options->count))
+            return false;
+        if (options->count < 1) {
             reply_error(c->reply, REPLY_SYNTAX);
             return false;
         }
+    } else if (has_value && slice_equal_word(c->argv[at], "match")) {
+        options->pattern = is_star(c->argv[at + 1]) ? slice_from(NULL, 0) : c->argv[at + 1];
+    } else if (has_value && slice_equal_word(c->argv[at], "type")) {
+        options->type = type_of_name(c->argv[at + 1]);
+    } else {
+        reply_error(c->reply, REPLY_SYNTAX);
+        return false;
     }
     return true;
 }
@@ -179,45 +176,37 @@ static bool scan_is_long(struct call *c, const struct scan_found *f)
     return likely_false(f->slow || f->steps > STEPS_PER_PIECE) && call_is_long(c, UINT64_MAX);
 }
 
-/* *count: how many are wanted, then how many were found. The next cursor. */
-static uint64_t scan_some(struct call *c, struct scan_found *f, uint64_t cursor, uint64_t *count)
+/* Returns the number of keys that were replied. */
+static uint64_t scan_some(struct call *c, struct scan_found *f, struct scan_walk *walk,
+                          uint64_t wanted)
 {
-    uint64_t wanted = *count;
     uint64_t buckets =
         wanted > INT64_MAX / SCAN_BUCKETS_PER_KEY ? INT64_MAX : wanted * SCAN_BUCKETS_PER_KEY;
-    struct ks_database in = c->ks->databases[c->database];
-    *count = 0;
+    uint64_t count = 0;
     bool more;
     do {
         size_t steps = f->steps;
-        cursor = ks_scan(c->ks, in, cursor, 1, scan_collect, f);
+        more = walk->step(c, walk, scan_collect, f);
         if (scan_is_long(c, f))
-            return cursor;
-        scan_reply_found(c, f, count);
+            break;
+        scan_reply_found(c, f, &count);
         uint32_t cost = SCAN_BUCKET_COST + (uint32_t)((f->steps - steps) / STEPS_PER_ELEMENT);
-        scan_reply_slow(c, f, count);
-        more = call_pace(c, cost) && cursor != 0 && --buckets > 0;
-    } while (more && *count < wanted && !f->failed);
-    return cursor;
+        scan_reply_slow(c, f, &count);
+        more = call_pace(c, cost) && more && --buckets > 0;
+    } while (more && count < wanted && !f->failed);
+    return count;
 }
 
-void cmd_scan(struct call *c)
+void scan_reply(struct call *c, const struct scan_options *options, struct scan_walk *walk)
 {
-    struct scan_found f = {.type = -1};
-    uint64_t cursor;
-    int64_t wanted;
-    if (!scan_cursor_parse(c->argv[1], &cursor)) {
-        reply_error(c->reply, "ERR invalid cursor");
+    struct scan_found f = {.pattern = options->pattern, .type = options->type};
+    uint64_t wanted = (uint64_t)options->count;
+    if (call_is_long(c, wanted > INT32_MAX ? INT32_MAX : wanted * SCAN_KEY_COST))
         return;
-    }
-    if (!scan_parse(c, &f, &wanted) ||
-        call_is_long(c, wanted > INT32_MAX ? INT32_MAX : (uint64_t)wanted * SCAN_KEY_COST))
-        return;
-    uint64_t count = (uint64_t)wanted;
     struct reply_deferred keys;
-    char text[NUMBER_TEXT_SIZE];
+    char text[SCAN_CURSOR_SIZE];
     reply_defer_begin(c->reply, &keys);
-    cursor = scan_some(c, &f, cursor, &count);
+    uint64_t count = scan_some(c, &f, walk, wanted);
     scan_found_free(&f);
     if (f.failed || call_is_deferred(c)) {
         outbuf_clear(&keys.inner);
@@ -229,9 +218,46 @@ void cmd_scan(struct call *c)
     /* The cursor is known only now, and stands before the keys. */
     c->reply->out = keys.outer;
     reply_array(c->reply, 2);
-    reply_bulk(c->reply, slice_from(text, format_u64(text, cursor)));
+    reply_bulk(c->reply, slice_from(text, walk->cursor_format(walk, text)));
     c->reply->out = &keys.inner;
     reply_defer_end(c->reply, &keys, '*', count);
+}
+
+/* ---- SCAN ---- */
+
+struct database_walk {
+    struct scan_walk walk; /* first */
+    struct ks_database in;
+    uint64_t cursor;
+};
+
+static bool database_step(struct call *c, struct scan_walk *walk,
+                          void (*each)(void *arg, const struct entry *e), void *arg)
+{
+    struct database_walk *w = (struct database_walk *)walk;
+    w->cursor = ks_scan(c->ks, w->in, w->cursor, 1, each, arg);
+    return w->cursor != 0;
+}
+
+static size_t database_cursor_format(const struct scan_walk *walk, char text[SCAN_CURSOR_SIZE])
+{
+    _Static_assert(SCAN_CURSOR_SIZE >= NUMBER_TEXT_SIZE, "the buffer holds any number");
+    return format_u64(text, ((const struct database_walk *)walk)->cursor);
+}
+
+void cmd_scan(struct call *c)
+{
+    struct scan_options options = SCAN_OPTIONS_DEFAULT;
+    struct database_walk w = {.walk = {database_step, database_cursor_format},
+                              .in = c->ks->databases[c->database]};
+    if (!scan_cursor_parse(c->argv[1], &w.cursor)) {
+        reply_error(c->reply, "ERR invalid cursor");
+        return;
+    }
+    for (uint32_t i = 2; i < c->argc; i += 2)
+        if (!scan_option_parse(c, i, &options))
+            return;
+    scan_reply(c, &options, &w.walk);
 }
 
 /* ---- KEYS ---- */
