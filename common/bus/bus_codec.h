@@ -167,10 +167,10 @@ bool bus_gossip_next(struct bus_gossip_iter *i, struct bus_gossip *entry);
 /* type says which fields are there. */
 struct bus_extension {
     uint16_t type;
-    struct slice text;   /* HOSTNAME, HUMAN_NAME, CLIENT_IP…: without the NUL */
+    struct slice text;   /* HOSTNAME, HUMAN_NAME, CLIENT_IP…, ZONE: without the NUL */
     const uint8_t *name; /* FORGOTTEN: node id; SHARD_ID: shard id */
     uint64_t ttl_s;      /* FORGOTTEN */
-    uint16_t port;       /* CLIENT_PORT */
+    uint16_t port;       /* CLIENT_PORT, CLIENT_TLS_PORT */
 };
 
 struct bus_extension_iter {
@@ -178,8 +178,8 @@ struct bus_extension_iter {
     uint16_t left;
 };
 void bus_extension_first(const struct bus_message *m, struct bus_extension_iter *i);
-/* Skips unknown types, human names that no file could hold, and what is no address. False: there
- * are no more. */
+/* Skips unknown types, names and zones that no file could hold, and what is no address. False:
+ * there are no more. */
 bool bus_extension_next(struct bus_extension_iter *i, struct bus_extension *extension);
 
 /* ---- single values ---- */
@@ -188,6 +188,10 @@ bool bus_extension_next(struct bus_extension_iter *i, struct bus_extension *exte
 bool bus_name_valid(const uint8_t *name);
 /* A hostname as Redis accepts it: [A-Za-z0-9.-], at most BUS_EXT_TEXT_MAX; empty: none. */
 bool bus_hostname_valid(struct slice text);
+/* Returns true for a human name or zone that every kind of node can store in its nodes.conf. */
+bool bus_label_valid(struct slice text);
+/* Returns true if the text is an address of that family, for CLIENT_IP4 or CLIENT_IP6. */
+bool bus_client_ip_valid(struct slice text, bool v6);
 #define BUS_ADDRESS_SIZE 16
 /* IPv4 (as ::ffff:a.b.c.d) or IPv6 that a node can have: not unspecified, multicast or broadcast.
  */

@@ -32,11 +32,13 @@ bool bus_hostname_valid(struct slice text)
 }
 
 /* As Redis 7.2 restricts them, and nothing that separates fields or words in nodes.conf. */
-static bool human_name_valid(struct slice text)
+bool bus_label_valid(struct slice text)
 {
+    if (text.len > BUS_EXT_TEXT_MAX)
+        return false;
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.data[i];
-        if (c <= ' ' || c == 0x7f || strchr("!#$%&()*+,:;<=>?@[]^{|}~", c))
+        if (c <= ' ' || c == 0x7f || strchr("!\"#$%&'()*+,:;<=>?@[\\]^{|}~", c))
             return false;
     }
     return true;
@@ -148,11 +150,10 @@ void bus_extension_first(const struct bus_message *m, struct bus_extension_iter 
     *i = (struct bus_extension_iter){.at = m->extensions.data, .left = m->extension_count};
 }
 
-static bool client_ip_read(struct slice data, bool v6, struct slice *text)
+bool bus_client_ip_valid(struct slice text, bool v6)
 {
     uint8_t address[BUS_ADDRESS_SIZE];
-    return text_take(data.data, data.len, text) && text->len < BUS_IP_SIZE &&
-           bus_address_parse(*text, address) && (memchr(text->data, ':', text->len) != NULL) == v6;
+    return bus_address_parse(text, address) && (memchr(text.data, ':', text.len) != NULL) == v6;
 }
 
 /* False: of a kind that means nothing to us. */
@@ -164,7 +165,8 @@ static bool extension_read(const uint8_t *at, uint32_t len, struct bus_extension
     case BUS_EXT_HOSTNAME:
         return text_take(data, len - BUS_EXT_DATA, &e->text);
     case BUS_EXT_HUMAN_NAME:
-        return text_take(data, len - BUS_EXT_DATA, &e->text) && human_name_valid(e->text);
+    case BUS_EXT_ZONE:
+        return text_take(data, len - BUS_EXT_DATA, &e->text) && bus_label_valid(e->text);
     case BUS_EXT_FORGOTTEN:
         e->ttl_s = bus_load64(at + BUS_EXT_FORGOTTEN_TTL);
         e->name = data;
@@ -174,9 +176,10 @@ static bool extension_read(const uint8_t *at, uint32_t len, struct bus_extension
         return true;
     case BUS_EXT_CLIENT_IP4:
     case BUS_EXT_CLIENT_IP6:
-        return client_ip_read(slice_from(data, len - BUS_EXT_DATA), e->type == BUS_EXT_CLIENT_IP6,
-                              &e->text);
+        return text_take(data, len - BUS_EXT_DATA, &e->text) &&
+               bus_client_ip_valid(e->text, e->type == BUS_EXT_CLIENT_IP6);
     case BUS_EXT_CLIENT_PORT:
+    case BUS_EXT_CLIENT_TLS_PORT:
         if (len >= BUS_EXT_DATA + sizeof(e->port))
             e->port = bus_load16(data);
         return e->port != 0;

@@ -93,9 +93,10 @@ size_t bus_extension_size(const struct bus_extension *extension)
     case BUS_EXT_SHARD_ID:
         return BUS_EXT_SHARD_SIZE;
     case BUS_EXT_CLIENT_PORT:
+    case BUS_EXT_CLIENT_TLS_PORT:
         return BUS_EXT_PORT_SIZE;
     default:
-        CHECK(extension->type <= BUS_EXT_CLIENT_IP6);
+        CHECK(extension->type <= BUS_EXT_ZONE);
         CHECK(extension->text.len <= BUS_EXT_TEXT_MAX);
         return (BUS_EXT_DATA + extension->text.len + 1 + 7) / 8 * 8;
     }
@@ -119,6 +120,7 @@ void bus_write_extension(struct bus_writer *w, const struct bus_extension *exten
         memcpy(at + BUS_EXT_DATA, extension->name, BUS_NAME_SIZE);
         return;
     case BUS_EXT_CLIENT_PORT:
+    case BUS_EXT_CLIENT_TLS_PORT:
         bus_store16(at + BUS_EXT_DATA, extension->port);
         return;
     default:

@@ -71,7 +71,8 @@ enum bus_node_flags {
     BUS_NODE_MEET = 1 << 7,
     BUS_NODE_MIGRATE_TO = 1 << 8,
     BUS_NODE_NOFAILOVER = 1 << 9,
-    BUS_NODE_EXT_SUPPORTED = 1 << 10, /* Valkey, from here on */
+    /* Valkey's, from here on. Redis shows none of them in its own header. */
+    BUS_NODE_EXT_SUPPORTED = 1 << 10,
     BUS_NODE_LIGHT_PUBLISH = 1 << 11,
     BUS_NODE_LIGHT_MODULE = 1 << 12,
     BUS_NODE_MY_PRIMARY_FAIL = 1 << 13,
@@ -107,18 +108,28 @@ enum bus_extension_offset {
     BUS_EXT_PORT_SIZE = 16,
 };
 
-/* 4 and above are Valkey's. Redis 7.4 sends a secret of 40 bytes as 4, which is no address. */
+/* 4 and above are Valkey's. Redis 8 uses 4 for its internal secret, and would adopt an address as
+ * the secret; see enum cluster_dialect. */
 enum bus_extension_type {
     BUS_EXT_HOSTNAME = 0,   /* text with NUL; the only one of 7.0 */
     BUS_EXT_HUMAN_NAME = 1, /* text with NUL */
     BUS_EXT_FORGOTTEN = 2,  /* name, ttl */
     BUS_EXT_SHARD_ID = 3,   /* name */
     /* Where clients find the node, when that is not where the other nodes do. */
-    BUS_EXT_CLIENT_IP4 = 4,  /* text with NUL */
-    BUS_EXT_CLIENT_IP6 = 5,  /* text with NUL */
-    BUS_EXT_CLIENT_PORT = 6, /* u16, 6 bytes of padding */
+    BUS_EXT_CLIENT_IP4 = 4,      /* text with NUL */
+    BUS_EXT_CLIENT_IP6 = 5,      /* text with NUL */
+    BUS_EXT_CLIENT_PORT = 6,     /* the plain port: u16, 6 bytes of padding */
+    BUS_EXT_CLIENT_TLS_PORT = 7, /* the same */
+    BUS_EXT_ZONE = 8,            /* availability zone: text with NUL */
 };
 #define BUS_EXT_TEXT_MAX 255 /* bytes of text without the NUL */
+
+/* What a node announces about itself in the optional extensions. Empty or 0: not announced. */
+struct bus_announced {
+    char human_name[BUS_EXT_TEXT_MAX + 1], zone[BUS_EXT_TEXT_MAX + 1];
+    char client_ip4[BUS_IP_SIZE], client_ip6[BUS_IP_SIZE];
+    uint16_t client_port, client_tls_port;
+};
 
 /* Bodies, from the end of the header. */
 enum bus_body_offset {

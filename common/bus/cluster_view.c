@@ -19,7 +19,8 @@ const struct cluster_view_node *cluster_view_move_peer(const struct cluster_view
     return &view->nodes[view->moves[low].node];
 }
 
-bool cluster_peer_extends(const struct bus_message *m)
+/* Returns true if the peer sets EXT_DATA and sends no extension, or one other than HOSTNAME. */
+static bool peer_extends(const struct bus_message *m)
 {
     struct bus_extension_iter i;
     struct bus_extension extension;
@@ -34,11 +35,21 @@ bool cluster_peer_extends(const struct bus_message *m)
     return false;
 }
 
-struct slice cluster_pong_for(const struct cluster_pong *pong, const struct bus_message *m)
+enum cluster_dialect cluster_peer_dialect(const struct bus_message *m)
 {
-    if (cluster_peer_extends(m))
-        return slice_from(pong->full, pong->full_len);
-    return slice_from(pong->plain, pong->plain_len);
+    /* Valkey 8.0 shows only the second flag. */
+    if (m->header.flags & (BUS_NODE_EXT_SUPPORTED | BUS_NODE_LIGHT_PUBLISH))
+        return CLUSTER_DIALECT_VALKEY;
+    return peer_extends(m) ? CLUSTER_DIALECT_FULL : CLUSTER_DIALECT_PLAIN;
+}
+
+struct slice cluster_pong_in(const struct cluster_pong *pong, enum cluster_dialect dialect)
+{
+    if (dialect == CLUSTER_DIALECT_PLAIN)
+        return slice_from(pong->plain, pong->plain_len);
+    if (dialect == CLUSTER_DIALECT_VALKEY && pong->valkey_len > 0)
+        return slice_from(pong->valkey, pong->valkey_len);
+    return slice_from(pong->full, pong->full_len);
 }
 
 struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count, size_t text_size,
@@ -55,13 +66,15 @@ struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count
     return view;
 }
 
-struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len)
+struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len)
 {
-    struct cluster_pong *pong = must_malloc(sizeof(*pong) + plain_len + full_len);
+    struct cluster_pong *pong = must_malloc(sizeof(*pong) + plain_len + full_len + valkey_len);
     pong->plain_len = plain_len;
     pong->full_len = full_len;
     pong->plain = (uint8_t *)(pong + 1);
     pong->full = pong->plain + plain_len;
+    pong->valkey_len = valkey_len;
+    pong->valkey = pong->full + full_len;
     return pong;
 }
 

@@ -72,13 +72,21 @@ struct cluster_view {
     char shard_id[BUS_NAME_SIZE + 1];
 };
 
-/* What answers PING and MEET: two complete PONG frames, to patch with bus_patch_offset() in a copy.
- * The second has every extension, for peers whose own frames show that they know more types than
- * HOSTNAME; stock 7.0 nodes, which warn of each, get the first. */
+/* The extensions that a peer understands. It is sent no others. */
+enum cluster_dialect {
+    CLUSTER_DIALECT_PLAIN,  /* HOSTNAME only: Redis 7.0, which logs a warning for any other */
+    CLUSTER_DIALECT_FULL,   /* up to SHARD_ID: later Redis versions, earlier slotwire versions */
+    CLUSTER_DIALECT_VALKEY, /* all: Valkey and slotwire, which show it in their header's flags */
+    CLUSTER_DIALECTS,
+};
+
+/* What answers PING and MEET: a complete PONG frame for each dialect, to patch with
+ * bus_patch_offset() in a copy. */
 struct cluster_pong {
     uint64_t version;
     uint32_t plain_len, full_len;
-    uint8_t *plain, *full; /* in this object's memory */
+    uint32_t valkey_len;            /* 0: the same as full */
+    uint8_t *plain, *full, *valkey; /* in this object's memory */
 };
 
 /* One per process, in the control thread's hands. */
@@ -143,16 +151,20 @@ static inline struct slice cluster_redirect_for(const struct cluster_view_node *
 const struct cluster_view_node *cluster_view_move_peer(const struct cluster_view *view,
                                                        unsigned slot);
 
-/* The peer understands extension types other than HOSTNAME: it says EXT_DATA and sends none, or
- * sends another type. m: PING, PONG or MEET. */
-bool cluster_peer_extends(const struct bus_message *m);
+/* Returns the dialect of the sender of m, a PING, PONG or MEET. */
+enum cluster_dialect cluster_peer_dialect(const struct bus_message *m);
+struct slice cluster_pong_in(const struct cluster_pong *pong, enum cluster_dialect dialect);
 /* The PONG that answers m. */
-struct slice cluster_pong_for(const struct cluster_pong *pong, const struct bus_message *m);
+static inline struct slice cluster_pong_for(const struct cluster_pong *pong,
+                                            const struct bus_message *m)
+{
+    return cluster_pong_in(pong, cluster_peer_dialect(m));
+}
 
 /* One allocation each; plain free() ends them. */
 struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count, size_t text_size,
                                         char **text);
-struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len);
+struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len);
 
 /* Exchange what is published; return the old one, to be freed after a grace period (NULL: none).
  * Control thread. */

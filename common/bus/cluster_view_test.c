@@ -134,7 +134,7 @@ static void pong_by_what_the_peer_knows(void **state)
         {true, false, false, true},   /* knows extensions, has none to send */
         {true, false, true, true},    {true, true, true, true},
     };
-    struct cluster_pong *pong = cluster_pong_alloc(10, 20);
+    struct cluster_pong *pong = cluster_pong_alloc(10, 20, 30);
     for (size_t i = 0; i < count_of(rows); i++) {
         uint8_t frame[4096];
         struct bus_writer w;
@@ -157,6 +157,8 @@ static void pong_by_what_the_peer_knows(void **state)
         assert_int_equal(bus_decode(slice_from(frame, bus_write_end(&w)), &limits, &m, &why),
                          BUS_OK);
         assert_int_equal(cluster_pong_for(pong, &m).len, rows[i].full ? 20 : 10);
+        m.header.flags |= BUS_NODE_EXT_SUPPORTED;
+        assert_int_equal(cluster_pong_for(pong, &m).len, 30);
     }
     free(pong);
 }

@@ -209,11 +209,9 @@ const char *cluster_primary_id(const struct cluster *c)
     return c->self->primary ? c->self->primary->id : NULL;
 }
 
-bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_peer *peer)
+static void peer_fill(const struct cluster *c, const struct cluster_node *n,
+                      struct cluster_peer *peer)
 {
-    const struct cluster_node *n = cluster_node_find(c, id);
-    if (!n)
-        return false;
     memset(peer, 0, sizeof(*peer));
     peer->flags = n->flags;
     peer->config_epoch = n->config_epoch;
@@ -222,8 +220,35 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
     peer->linked = n->link && n->link->up;
     memcpy(peer->ip, n->ip, sizeof(peer->ip));
     peer->port = n->port;
+    peer->pport = n->pport;
     peer->cport = n->cport;
-    return true;
+}
+
+bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_peer *peer)
+{
+    const struct cluster_node *n = cluster_node_find(c, id);
+    if (n)
+        peer_fill(c, n, peer);
+    return n != NULL;
+}
+
+bool cluster_self_votes(const struct cluster *c)
+{
+    return node_votes(c->self);
+}
+
+bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
+{
+    const struct cluster_node *n, *best = NULL;
+    uint32_t i = 0;
+    while (node_votes(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
+        bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
+        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && (!best || n->offset > best->offset))
+            best = n;
+    }
+    if (best)
+        peer_fill(c, best, peer);
+    return best != NULL;
 }
 
 const struct cluster_counts *cluster_counts_get(const struct cluster *c)

@@ -61,6 +61,9 @@ struct cluster_config {
     char announce_ip[BUS_IP_SIZE];
     uint16_t announce_port, announce_tls_port, announce_cport; /* 0: as above */
     char announce_hostname[BUS_EXT_TEXT_MAX + 1];
+    struct bus_announced announced;
+    /* Rows of compat.def. */
+    bool shards_by_id, short_meet_errors;
     enum cluster_endpoint endpoint; /* cluster-preferred-endpoint-type */
     bool require_full_coverage, replica_no_failover, allow_replica_migration;
     uint32_t migration_barrier, replica_validity_factor;
@@ -294,10 +297,16 @@ struct cluster_peer {
     uint32_t report_count; /* failure reports that count now */
     bool linked;           /* our own link to it is up */
     char ip[BUS_IP_SIZE];
-    uint16_t port, cport;
+    uint16_t port, pport, cport;
 };
 /* False: the node is not known. id has BUS_NAME_SIZE characters. */
 bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_peer *peer);
+
+/* Finds the working replica with the highest offset, to take over from this primary. Returns false
+ * if there is none, or if this node has no slots. */
+bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer);
+/* Returns true if this node is a primary with slots. */
+bool cluster_self_votes(const struct cluster *c);
 
 /* What INFO and metrics show. */
 struct cluster_counts {

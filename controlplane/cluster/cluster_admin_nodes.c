@@ -5,16 +5,17 @@
 void admin_meet(struct cluster *c, const struct cluster_admin *admin)
 {
     struct slice ip = admin->argv[1], text = admin->argv[2];
+    const char *tcp = c->config.short_meet_errors ? "" : "TCP ";
     int64_t port, cport;
     if (!parse_i64(text, &port)) {
-        cluster_admin_error(c, admin, "Invalid TCP base port specified: %.*s",
+        cluster_admin_error(c, admin, "Invalid %sbase port specified: %.*s", tcp,
                             (int)(text.len < 64 ? text.len : 64), (const char *)text.data);
         return;
     }
     cport = port <= 65535 ? port + BUS_PORT_OFFSET : 0;
     if (admin->argc == 4 && !parse_i64(admin->argv[3], &cport)) {
         struct slice bus = admin->argv[3];
-        cluster_admin_error(c, admin, "Invalid TCP bus port specified: %.*s",
+        cluster_admin_error(c, admin, "Invalid %sbus port specified: %.*s", tcp,
                             (int)(bus.len < 64 ? bus.len : 64), (const char *)bus.data);
         return;
     }

@@ -35,6 +35,7 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->cport = self->cport;
     h->flags = (uint16_t)(self->flags & ~(BUS_NODE_MASTER | BUS_NODE_SLAVE));
     h->flags |= shown->primary ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
+    h->flags |= BUS_NODE_EXT_SUPPORTED; /* CLUSTER_DIALECT_VALKEY */
     h->mflags = (uint8_t)(mflags | (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
@@ -198,11 +199,47 @@ static void gossip_section(struct cluster *c, struct bus_writer *w, uint32_t wan
     }
 }
 
+#define ANNOUNCED_MAX 6
+
+/* Lists the extensions for what this node announces in a dialect. Returns their number. */
+static unsigned announced_list(const struct cluster *c, enum cluster_dialect dialect,
+                               struct bus_extension list[ANNOUNCED_MAX])
+{
+    if (!c->self->announced || dialect == CLUSTER_DIALECT_PLAIN)
+        return 0;
+    const struct bus_announced *a = c->self->announced;
+    const struct bus_extension all[ANNOUNCED_MAX] = {
+        {.type = BUS_EXT_HUMAN_NAME, .text = slice_str(a->human_name)},
+        {.type = BUS_EXT_CLIENT_IP4, .text = slice_str(a->client_ip4)},
+        {.type = BUS_EXT_CLIENT_IP6, .text = slice_str(a->client_ip6)},
+        {.type = BUS_EXT_CLIENT_PORT, .port = a->client_port},
+        {.type = BUS_EXT_CLIENT_TLS_PORT, .port = a->client_tls_port},
+        {.type = BUS_EXT_ZONE, .text = slice_str(a->zone)},
+    };
+    unsigned count = 0;
+    for (unsigned i = 0; i < ANNOUNCED_MAX; i++) {
+        bool understood = all[i].type == BUS_EXT_HUMAN_NAME || dialect == CLUSTER_DIALECT_VALKEY;
+        if (understood && (all[i].text.len > 0 || all[i].port != 0))
+            list[count++] = all[i];
+    }
+    return count;
+}
+
+static size_t announced_size(const struct cluster *c, enum cluster_dialect dialect)
+{
+    struct bus_extension list[ANNOUNCED_MAX];
+    size_t size = 0;
+    for (unsigned i = announced_list(c, dialect, list); i > 0; i--)
+        size += bus_extension_size(&list[i - 1]);
+    return size;
+}
+
 static size_t extensions_size(const struct cluster *c)
 {
     const char *hostname = c->config.announce_hostname;
     struct bus_extension name = {.type = BUS_EXT_HOSTNAME, .text = slice_str(hostname)};
     return (*hostname ? bus_extension_size(&name) : 0) + BUS_EXT_SHARD_SIZE +
+           announced_size(c, CLUSTER_DIALECT_VALKEY) +
            c->forgotten_count * (size_t)BUS_EXT_FORGOTTEN_SIZE;
 }
 
@@ -221,8 +258,11 @@ static void forgotten_write(const struct cluster *c, struct bus_writer *w)
     }
 }
 
-static void extensions_write(const struct cluster *c, struct bus_writer *w, bool all)
+static void extensions_write(const struct cluster *c, struct bus_writer *w,
+                             enum cluster_dialect dialect)
 {
+    struct bus_extension announced[ANNOUNCED_MAX];
+    bool all = dialect != CLUSTER_DIALECT_PLAIN;
     const char *hostname = c->config.announce_hostname;
     if (*hostname) {
         struct bus_extension name = {.type = BUS_EXT_HOSTNAME, .text = slice_str(hostname)};
@@ -234,6 +274,8 @@ static void extensions_write(const struct cluster *c, struct bus_writer *w, bool
                                       .name = (const uint8_t *)c->shown.shard_id};
         bus_write_extension(w, &shard);
     }
+    for (unsigned i = 0, count = announced_list(c, dialect, announced); i < count; i++)
+        bus_write_extension(w, &announced[i]);
     if (all)
         forgotten_write(c, w);
 }
@@ -244,26 +286,38 @@ static size_t ping_size(const struct cluster *c, uint32_t wanted)
     return BUS_SIZE_PING(entries < GOSSIP_MAX ? entries : GOSSIP_MAX) + extensions_size(c);
 }
 
-struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type, bool extensions,
-                                         uint32_t random)
+struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type,
+                                         enum cluster_dialect dialect, uint32_t random)
 {
     struct bus_writer w;
     uint32_t wanted = gossip_wanted(c, random);
     struct cluster_frame *frame =
         frame_begin(c, &w, ping_size(c, wanted), type, BUS_MFLAG_EXT_DATA);
     gossip_section(c, &w, wanted);
-    extensions_write(c, &w, extensions);
+    extensions_write(c, &w, dialect);
     return frame_end(frame, &w);
+}
+
+static struct cluster_frame *pong_build(struct cluster *c, enum cluster_dialect dialect)
+{
+    return cluster_build_ping(c, BUS_PONG, dialect, CLUSTER_GOSSIP_USUAL);
 }
 
 struct cluster_pong *cluster_build_pong(struct cluster *c)
 {
-    struct cluster_frame *plain = cluster_build_ping(c, BUS_PONG, false, CLUSTER_GOSSIP_USUAL);
-    struct cluster_frame *full = cluster_build_ping(c, BUS_PONG, true, CLUSTER_GOSSIP_USUAL);
-    struct cluster_pong *pong = cluster_pong_alloc(plain->len, full->len);
+    bool differs =
+        announced_size(c, CLUSTER_DIALECT_VALKEY) != announced_size(c, CLUSTER_DIALECT_FULL);
+    struct cluster_frame *plain = pong_build(c, CLUSTER_DIALECT_PLAIN);
+    struct cluster_frame *full = pong_build(c, CLUSTER_DIALECT_FULL);
+    struct cluster_frame *valkey = differs ? pong_build(c, CLUSTER_DIALECT_VALKEY) : NULL;
+    struct cluster_pong *pong = cluster_pong_alloc(plain->len, full->len, valkey ? valkey->len : 0);
     memcpy(pong->plain, plain->bytes, plain->len);
     memcpy(pong->full, full->bytes, full->len);
     cluster_frame_put(plain);
     cluster_frame_put(full);
+    if (valkey) {
+        memcpy(pong->valkey, valkey->bytes, valkey->len);
+        cluster_frame_put(valkey);
+    }
     return pong;
 }

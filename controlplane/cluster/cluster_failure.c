@@ -103,7 +103,8 @@ void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n)
     uint32_t count = cluster_report_count(c, n) + (node_votes(c->self) ? 1 : 0);
     if (count < cluster_quorum(c))
         return;
-    cluster_log(c, LOG_LEVEL_NOTICE, "Marking node %s as failing (quorum reached).", n->id);
+    cluster_log(c, LOG_LEVEL_NOTICE, "Marking node " NODE_FORMAT " as failing (quorum reached).",
+                NODE_ARGS(n));
     failed(c, n);
     struct cluster_frame *frame = cluster_build_fail(c, n);
     cluster_broadcast(c, frame);
@@ -115,7 +116,9 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
 {
     if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF | BUS_NODE_HANDSHAKE))
         return;
-    cluster_log(c, LOG_LEVEL_NOTICE, "FAIL message received from %s about %s", by->id, n->id);
+    cluster_log(c, LOG_LEVEL_NOTICE,
+                "FAIL message received from " NODE_FORMAT " about " NODE_FORMAT, NODE_ARGS(by),
+                NODE_ARGS(n));
     failed(c, n);
     election_on_failed(c, n);
 }
@@ -127,8 +130,9 @@ void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
     else if (!node_has(n, BUS_NODE_FAIL))
         return;
     else if (!node_votes(n))
-        cluster_log(c, LOG_LEVEL_NOTICE, "Clear FAIL state for node %s: %s is reachable again.",
-                    n->id, node_is_primary(n) ? "master without slots" : "replica");
+        cluster_log(c, LOG_LEVEL_NOTICE,
+                    "Clear FAIL state for node " NODE_FORMAT ": %s is reachable again.",
+                    NODE_ARGS(n), node_is_primary(n) ? "master without slots" : "replica");
     else if (c->now_us - n->fail_us > cluster_timeout_us(c) * FAIL_UNDO)
         /* Nobody took its slots in all this time. */
         cluster_log(c, LOG_LEVEL_NOTICE,

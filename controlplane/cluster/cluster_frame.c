@@ -10,7 +10,7 @@ static void answer(struct cluster *c, const struct cluster_event_frame *event)
         return;
     }
     struct cluster_frame *frame =
-        cluster_build_ping(c, BUS_PONG, cluster_peer_extends(event->message), CLUSTER_GOSSIP_USUAL);
+        cluster_build_ping(c, BUS_PONG, cluster_peer_dialect(event->message), CLUSTER_GOSSIP_USUAL);
     cluster_send(c, event->link, frame);
     cluster_frame_put(frame);
 }

@@ -110,12 +110,13 @@ bool cluster_origin_allowed(struct cluster *c, const struct cluster_node *n,
     return true;
 }
 
-/* The port that clients of the other kind are sent to: neither MEET nor nodes.conf has it. */
+/* The port that clients of the other kind are sent to: CLUSTER MEET does not name it. */
 static void other_port_learn(struct cluster *c, struct cluster_node *n, uint16_t port)
 {
     if (n->pport == port)
         return;
     n->pport = port;
+    cluster_persist_soon(c);
     c->view_want = CLUSTER_WANT_NOW;
 }
 
@@ -244,35 +245,52 @@ void cluster_own_ip_learn(struct cluster *c, const struct cluster_link *link, bo
     c->view_want = CLUSTER_WANT_NOW;
 }
 
+/* The decoder has checked the lengths of the texts. */
+static void announced_take(struct bus_announced *a, const struct bus_extension *e)
+{
+    char *text = e->type == BUS_EXT_HUMAN_NAME   ? a->human_name
+                 : e->type == BUS_EXT_ZONE       ? a->zone
+                 : e->type == BUS_EXT_CLIENT_IP4 ? a->client_ip4
+                 : e->type == BUS_EXT_CLIENT_IP6 ? a->client_ip6
+                                                 : NULL;
+    if (text && !text[0])
+        memcpy(text, e->text.data, e->text.len);
+    else if (e->type == BUS_EXT_CLIENT_PORT)
+        a->client_port = e->port;
+    else if (e->type == BUS_EXT_CLIENT_TLS_PORT)
+        a->client_tls_port = e->port;
+}
+
 void cluster_extensions_take(struct cluster *c, struct cluster_node *sender,
                              const struct bus_message *m)
 {
     struct bus_extension_iter i;
     struct bus_extension extension;
-    struct slice hostname = slice_from(NULL, 0), ip4 = hostname, ip6 = hostname;
-    uint16_t port = 0;
-    sender->extends = cluster_peer_extends(m);
+    struct slice hostname = slice_from(NULL, 0);
+    struct bus_announced announced = {0};
+    sender->dialect = (uint8_t)cluster_peer_dialect(m);
+    /* A node that has just started sends no more than its hostname until it knows our dialect. */
+    bool complete = sender->dialect == CLUSTER_DIALECT_PLAIN;
     bus_extension_first(m, &i);
     while (bus_extension_next(&i, &extension)) {
+        complete |= extension.type != BUS_EXT_HOSTNAME;
         if (extension.type == BUS_EXT_HOSTNAME) {
             hostname = extension.text;
         } else if (extension.type == BUS_EXT_SHARD_ID) {
             cluster_node_set_shard_id(c, sender, extension.name);
             if (c->self->primary == sender)
                 cluster_node_set_shard_id(c, c->self, extension.name);
-        } else if (extension.type == BUS_EXT_CLIENT_IP4) {
-            ip4 = extension.text;
-        } else if (extension.type == BUS_EXT_CLIENT_IP6) {
-            ip6 = extension.text;
-        } else if (extension.type == BUS_EXT_CLIENT_PORT) {
-            port = extension.port;
         } else if (extension.type == BUS_EXT_FORGOTTEN) {
             cluster_forgotten_hear(c, sender, extension.name, extension.ttl_s);
+        } else if (extension.type == BUS_EXT_HUMAN_NAME ||
+                   sender->dialect == CLUSTER_DIALECT_VALKEY) {
+            announced_take(&announced, &extension);
         }
     }
-    /* A header without a hostname takes it away, and so with addresses for clients. */
+    /* What a message leaves out is no longer announced. */
     cluster_node_set_hostname(c, sender, hostname);
-    cluster_node_set_client(c, sender, ip4, ip6, port);
+    if (complete)
+        cluster_node_set_announced(c, sender, &announced);
 }
 
 void cluster_announce(struct cluster *c)
@@ -290,6 +308,7 @@ void cluster_announce(struct cluster *c)
     if (config->replica_no_failover)
         self->flags |= BUS_NODE_NOFAILOVER;
     cluster_node_set_hostname(c, self, slice_str(config->announce_hostname));
+    cluster_node_set_announced(c, self, &config->announced);
     c->view_want = CLUSTER_WANT_NOW;
     c->pong_want = CLUSTER_WANT_NOW;
     c->broadcast_want = true;

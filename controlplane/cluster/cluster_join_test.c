@@ -321,17 +321,21 @@ static const char valkey_says[] = "\0\0\0\x10\0\4\0\0"
                                   "\0\0\0\x10\0\6\0\0"
                                   "\x04\xd2\0\0\0\0\0\0";
 
-static void inject_from_valkey(struct test_net *net, unsigned from, unsigned to,
-                               unsigned extensions)
+#define VALKEY_FLAGS (BUS_NODE_EXT_SUPPORTED | BUS_NODE_LIGHT_PUBLISH)
+
+/* A PING from node 1 to node 0, with these flags, with or without the three extensions above, and
+ * with or without a shard ID. */
+static void inject_addresses(struct test_net *net, uint16_t flags, bool addresses, bool shard)
 {
+    const unsigned from = 1, to = 0;
     static const uint8_t no_slots[BUS_SLOTS_SIZE];
-    uint8_t frame[BUS_HEADER_SIZE + sizeof(valkey_says)];
-    size_t len = extensions ? sizeof(valkey_says) - 1 : 0;
+    uint8_t frame[BUS_HEADER_SIZE + BUS_EXT_SHARD_SIZE + sizeof(valkey_says)];
+    size_t len = addresses ? sizeof(valkey_says) - 1 : 0;
     struct cluster *c = test_net_node(net, from);
     struct bus_header h = {.type = BUS_PING,
                            .port = 6379,
                            .cport = 16379,
-                           .flags = BUS_NODE_MASTER,
+                           .flags = BUS_NODE_MASTER | flags,
                            .mflags = BUS_MFLAG_EXT_DATA,
                            .current_epoch = cluster_current_epoch(c),
                            .config_epoch = cluster_config_epoch(c),
@@ -339,11 +343,15 @@ static void inject_from_valkey(struct test_net *net, unsigned from, unsigned to,
                            .slots = no_slots};
     struct bus_writer w;
     bus_write_begin(&w, frame, sizeof(frame), &h);
-    (void)bus_write_end(&w);
-    memcpy(frame + BUS_HEADER_SIZE, valkey_says, len);
-    bus_store16(frame + BUS_AT_EXTENSIONS, (uint16_t)extensions);
-    bus_store32(frame + BUS_AT_TOTLEN, (uint32_t)(BUS_HEADER_SIZE + len));
-    assert_true(test_net_inject(net, from, to, slice_from(frame, BUS_HEADER_SIZE + len)));
+    struct bus_extension id = {.type = BUS_EXT_SHARD_ID,
+                               .name = (const uint8_t *)cluster_self_shard_id(c)};
+    if (shard)
+        bus_write_extension(&w, &id);
+    size_t end = bus_write_end(&w);
+    memcpy(frame + end, valkey_says, len);
+    bus_store16(frame + BUS_AT_EXTENSIONS, (uint16_t)(3 * addresses + shard));
+    bus_store32(frame + BUS_AT_TOTLEN, (uint32_t)(end + len));
+    assert_true(test_net_inject(net, from, to, slice_from(frame, end + len)));
     test_net_run(net, 2);
 }
 
@@ -353,7 +361,12 @@ static void clients_are_told_by_their_family(void **state)
     struct test_net *net = test_net_new(2, 18);
     test_net_join(net);
     test_net_run(net, 1000);
-    inject_from_valkey(net, 1, 0, 3);
+    /* Redis has its own meaning for these extension types. */
+    inject_addresses(net, 0, true, true);
+    assert_null(test_net_view(net, 0)->nodes[CLUSTER_VIEW_SELF + 1].redirect_ip4.data);
+    inject_addresses(net, VALKEY_FLAGS, true, true);
+    /* A node that has just restarted sends no extensions yet. */
+    inject_addresses(net, VALKEY_FLAGS, false, false);
     const struct cluster_view *view = test_net_view(net, 0);
     const struct cluster_view_node *n = &view->nodes[CLUSTER_VIEW_SELF + 1];
     assert_true(
@@ -364,7 +377,7 @@ static void clients_are_told_by_their_family(void **state)
         slice_equal(cluster_redirect_for(n, CLUSTER_FAMILY_NONE), slice_str("10.0.0.2:1234")));
     assert_true(slice_equal(n->ip, slice_str("10.0.0.2")));
     /* They go with a header that has none. */
-    inject_from_valkey(net, 1, 0, 0);
+    inject_addresses(net, VALKEY_FLAGS, false, true);
     n = &test_net_view(net, 0)->nodes[CLUSTER_VIEW_SELF + 1];
     assert_true(
         slice_equal(cluster_redirect_for(n, CLUSTER_FAMILY_IP4), slice_str("10.0.0.2:6379")));

@@ -154,7 +154,7 @@ static void pause_ping(struct cluster *c)
         link = replica->link;
     if (!link)
         return;
-    struct cluster_frame *frame = cluster_build_ping(c, BUS_PING, replica->extends, 0);
+    struct cluster_frame *frame = cluster_build_ping(c, BUS_PING, replica->dialect, 0);
     cluster_send(c, link->id, frame);
     cluster_frame_put(frame);
 }

@@ -19,6 +19,11 @@ static const char *endpoint(const struct cluster *c, const struct cluster_node *
     }
 }
 
+static bool has_other_port(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_port_of_kind(c, n, !c->config.tls) != 0;
+}
+
 struct map {
     struct cluster_view *view;
     uint16_t index[CLUSTER_NODES_MAX + 2]; /* by handle */
@@ -29,8 +34,8 @@ static struct slice redirect_write(const struct cluster *c, struct map *map,
                                    const struct cluster_node *n, enum cluster_family family)
 {
     char *text = map->text;
-    int len =
-        snprintf(text, REDIRECT_MAX, "%s:%u", endpoint(c, n, family), node_client_port(n, family));
+    int len = snprintf(text, REDIRECT_MAX, "%s:%u", endpoint(c, n, family),
+                       node_client_port(c, n, family));
     map->text += len;
     return slice_from(text, (size_t)len);
 }
@@ -39,18 +44,18 @@ static void map_redirects(const struct cluster *c, struct map *map, const struct
                           struct cluster_view_node *to)
 {
     to->redirect = redirect_write(c, map, n, CLUSTER_FAMILY_NONE);
-    if (n->client_ip4[0])
+    if (node_announced(n)->client_ip4[0])
         to->redirect_ip4 = redirect_write(c, map, n, CLUSTER_FAMILY_IP4);
-    if (n->client_ip6[0])
+    if (node_announced(n)->client_ip6[0])
         to->redirect_ip6 = redirect_write(c, map, n, CLUSTER_FAMILY_IP6);
-    if (!n->pport)
+    if (!has_other_port(c, n))
         return;
     struct slice *other = to->redirect_other;
     other[CLUSTER_FAMILY_NONE] = redirect_write(c, map, n, CLUSTER_OTHER_PORT);
-    if (n->client_ip4[0])
+    if (node_announced(n)->client_ip4[0])
         other[CLUSTER_FAMILY_IP4] =
             redirect_write(c, map, n, CLUSTER_OTHER_PORT | CLUSTER_FAMILY_IP4);
-    if (n->client_ip6[0])
+    if (node_announced(n)->client_ip6[0])
         other[CLUSTER_FAMILY_IP6] =
             redirect_write(c, map, n, CLUSTER_OTHER_PORT | CLUSTER_FAMILY_IP6);
 }
@@ -91,11 +96,11 @@ static size_t map_text_size(const struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         size_t redirects = strlen(endpoint(c, n, CLUSTER_FAMILY_NONE)) + 8;
-        if (n->client_ip4[0])
+        if (node_announced(n)->client_ip4[0])
             redirects += strlen(endpoint(c, n, CLUSTER_FAMILY_IP4)) + 8;
-        if (n->client_ip6[0])
+        if (node_announced(n)->client_ip6[0])
             redirects += strlen(endpoint(c, n, CLUSTER_FAMILY_IP6)) + 8;
-        size += strlen(n->ip) + redirects * (n->pport ? 2 : 1);
+        size += strlen(n->ip) + redirects * (has_other_port(c, n) ? 2 : 1);
     }
     return size;
 }

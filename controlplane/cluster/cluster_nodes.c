@@ -130,6 +130,7 @@ static void node_free(struct cluster_node *n)
 {
     free(n->reports);
     free(n->hostname);
+    free(n->announced);
     free(n);
 }
 
@@ -196,25 +197,18 @@ void cluster_node_set_shard_id(struct cluster *c, struct cluster_node *n, const 
         cluster_persist_soon(c);
 }
 
-static bool text_set(char to[BUS_IP_SIZE], struct slice text)
-{
-    if (slice_equal(slice_str(to), text))
-        return false;
-    memset(to, 0, BUS_IP_SIZE);
-    if (text.len > 0)
-        memcpy(to, text.data, text.len);
-    return true;
-}
+const struct bus_announced cluster_nothing_announced;
 
-void cluster_node_set_client(struct cluster *c, struct cluster_node *n, struct slice ip4,
-                             struct slice ip6, uint16_t port)
+void cluster_node_set_announced(struct cluster *c, struct cluster_node *n,
+                                const struct bus_announced *announced)
 {
-    bool changed = text_set(n->client_ip4, ip4);
-    changed |= text_set(n->client_ip6, ip6);
-    changed |= n->client_port != port;
-    n->client_port = port;
-    if (changed)
-        c->view_want = CLUSTER_WANT_NOW;
+    if (memcmp(node_announced(n), announced, sizeof(*announced)) == 0)
+        return;
+    if (!n->announced)
+        n->announced = must_malloc(sizeof(*n->announced));
+    *n->announced = *announced;
+    cluster_persist_soon(c);
+    c->view_want = CLUSTER_WANT_NOW;
 }
 
 void cluster_node_link_primary(struct cluster_node *n, struct cluster_node *primary)

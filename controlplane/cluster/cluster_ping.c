@@ -38,7 +38,7 @@ void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
         type = BUS_MEET;
         n->link->met = true;
     }
-    struct cluster_frame *frame = cluster_build_ping(c, type, n->extends, random);
+    struct cluster_frame *frame = cluster_build_ping(c, type, n->dialect, random);
     cluster_send(c, n->link->id, frame);
     cluster_frame_put(frame);
     if (n->ping_sent_us == 0)
@@ -58,14 +58,14 @@ void cluster_broadcast_pong(struct cluster *c)
 {
     if (c->config.spread == CLUSTER_SPREAD_RING)
         return;
-    struct cluster_frame *frames[2] = {NULL, NULL};
+    struct cluster_frame *frames[CLUSTER_DIALECTS] = {NULL};
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (!n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
-        if (!frames[n->extends])
-            frames[n->extends] = cluster_build_ping(c, BUS_PONG, n->extends, CLUSTER_GOSSIP_USUAL);
-        cluster_send(c, n->link->id, frames[n->extends]);
+        if (!frames[n->dialect])
+            frames[n->dialect] = cluster_build_ping(c, BUS_PONG, n->dialect, CLUSTER_GOSSIP_USUAL);
+        cluster_send(c, n->link->id, frames[n->dialect]);
     }
     for (unsigned i = 0; i < count_of(frames); i++)
         if (frames[i])

@@ -112,9 +112,10 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
 {
     memset(line, 0, sizeof(*line));
     memcpy(line->id, n->id, sizeof(line->id));
-    /* The file is nobody's reply. */
-    snprintf(line->ip, sizeof(line->ip), "%s", node_client_ip(n, c->asker));
-    line->port = c->asker == CLUSTER_FAMILY_NONE ? n->port : node_client_port(n, c->asker);
+    memcpy(line->ip, n->ip, sizeof(line->ip));
+    line->port = n->port;
+    *(c->config.tls ? &line->plain_port : &line->tls_port) = n->pport;
+    line->announced = *node_announced(n);
     line->cport = n->cport;
     if (n->hostname)
         snprintf(line->hostname, sizeof(line->hostname), "%s", n->hostname);
@@ -131,11 +132,15 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
 }
 
 static void line_print(const struct cluster *c, const struct cluster_node *n,
-                       const struct slot_sets *sets, struct nodes_text *text)
+                       const struct slot_sets *sets, bool for_client, struct nodes_text *text)
 {
     struct nodes_conf_node line;
     struct nodes_conf_move *moves = NULL;
     line_fill(c, n, sets, &line);
+    if (for_client) {
+        snprintf(line.ip, sizeof(line.ip), "%s", node_client_ip(n, c->asker));
+        line.port = node_client_port(c, n, c->asker);
+    }
     if (n == c->self)
         line.moves = moves = moves_make(c, &line.move_count);
     nodes_conf_print_node(text, &line, false);
@@ -146,7 +151,7 @@ void cluster_print_nodes(const struct cluster *c, struct nodes_text *text)
 {
     struct slot_sets sets = slot_sets_make(c);
     for (uint32_t i = 0; i < c->node_count; i++)
-        line_print(c, c->nodes[i], &sets, text);
+        line_print(c, c->nodes[i], &sets, true, text);
     slot_sets_free(&sets);
 }
 
@@ -158,7 +163,7 @@ void cluster_print_replicas(const struct cluster *c, const struct cluster_node *
     uint32_t i = 0;
     while ((n = cluster_replica_next(c, primary, &i))) {
         struct nodes_text text = {0};
-        line_print(c, n, &sets, &text);
+        line_print(c, n, &sets, true, &text);
         line(ctx, slice_from(text.data, text.len - 1));
         free(text.data);
     }
@@ -171,12 +176,13 @@ void cluster_print_file(const struct cluster *c, struct nodes_text *text)
     struct nodes_conf_node line;
     for (uint32_t i = 0; i < c->node_count; i++)
         if (!node_has(c->nodes[i], BUS_NODE_HANDSHAKE))
-            line_print(c, c->nodes[i], &sets, text);
+            line_print(c, c->nodes[i], &sets, false, text);
     for (uint32_t i = 0; i < c->node_count; i++) {
         if (node_has(c->nodes[i], BUS_NODE_HANDSHAKE))
             continue;
         line_fill(c, c->nodes[i], &sets, &line);
         nodes_conf_print_shard(text, &line);
+        nodes_conf_print_fields(text, &line);
     }
     nodes_conf_print_vars(text, election_saved_epoch(c), c->last_vote_epoch, true);
     slot_sets_free(&sets);

@@ -64,6 +64,19 @@ static const char *hostname_of(const struct cluster_node *n)
     return n->hostname ? n->hostname : "";
 }
 
+static bool has_zone(const struct cluster_node *n)
+{
+    return node_announced(n)->zone[0] != '\0';
+}
+
+static void zone_reply(struct cluster_reply *r, const struct cluster_node *n)
+{
+    if (!has_zone(n))
+        return;
+    cluster_reply_word(r, "availability-zone");
+    cluster_reply_word(r, node_announced(n)->zone);
+}
+
 static void slots_node(const struct cluster *c, struct cluster_reply *r,
                        const struct cluster_node *n)
 {
@@ -76,12 +89,12 @@ static void slots_node(const struct cluster *c, struct cluster_reply *r,
         cluster_reply_word(r, named ? n->hostname : "?");
     else
         cluster_reply_null(r);
-    cluster_reply_integer(r, node_client_port(n, c->asker));
+    cluster_reply_integer(r, node_client_port(c, n, c->asker));
     cluster_reply_word(r, n->id);
     /* What else is known of where it is. */
     bool show_ip = endpoint != CLUSTER_ENDPOINT_IP;
     bool show_name = endpoint != CLUSTER_ENDPOINT_HOSTNAME && named;
-    cluster_reply_map(r, (size_t)show_ip + show_name);
+    cluster_reply_map(r, (size_t)show_ip + show_name + has_zone(n));
     if (show_ip) {
         cluster_reply_word(r, "ip");
         cluster_reply_word(r, node_client_ip(n, c->asker));
@@ -90,6 +103,7 @@ static void slots_node(const struct cluster *c, struct cluster_reply *r,
         cluster_reply_word(r, "hostname");
         cluster_reply_word(r, n->hostname);
     }
+    zone_reply(r, n);
 }
 
 static uint64_t node_offset(const struct cluster *c, const struct cluster_node *n)
@@ -152,9 +166,8 @@ static void shards_node(const struct cluster *c, struct cluster_reply *r,
 {
     bool named = *hostname_of(n), replica = !node_is_primary(n);
     uint64_t offset = node_offset(c, n);
-    uint16_t port = node_client_port(n, CLUSTER_FAMILY_NONE);
-    uint16_t plain = c->config.tls ? n->pport : port, tls = c->config.tls ? port : n->pport;
-    cluster_reply_map(r, 6u + (plain != 0) + (tls != 0) + named);
+    uint16_t plain = node_port_of_kind(c, n, false), tls = node_port_of_kind(c, n, true);
+    cluster_reply_map(r, 6u + (plain != 0) + (tls != 0) + named + has_zone(n));
     cluster_reply_word(r, "id");
     cluster_reply_word(r, n->id);
     if (plain) {
@@ -181,6 +194,7 @@ static void shards_node(const struct cluster *c, struct cluster_reply *r,
     cluster_reply_word(r, node_has(n, BUS_NODE_FAIL) ? "fail"
                           : (replica && offset == 0) ? "loading"
                                                      : "online");
+    zone_reply(r, n);
 }
 
 static void shards_slots(const struct cluster *c, struct cluster_reply *r,
@@ -200,26 +214,56 @@ static void shards_slots(const struct cluster *c, struct cluster_reply *r,
     }
 }
 
+/* Returns the primary under which CLUSTER SHARDS lists primary n and its replicas. A former primary
+ * that has failed keeps its flag and its shard ID, but no slots. */
+static const struct cluster_node *shard_head(const struct cluster *c, const struct cluster_node *n)
+{
+    if (!c->config.shards_by_id || n->slot_count > 0 || !n->shard_id[0])
+        return n;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (node_votes(c->nodes[i]) && strcmp(c->nodes[i]->shard_id, n->shard_id) == 0)
+            return c->nodes[i];
+    return n;
+}
+
+static void shards_primary(const struct cluster *c, struct cluster_reply *r,
+                           const struct cluster_node *n)
+{
+    const struct cluster_node *replica;
+    uint32_t at = 0;
+    shards_node(c, r, n);
+    while (n->replica_count > 0 && (replica = cluster_replica_next(c, n, &at)))
+        shards_node(c, r, replica);
+}
+
 void cluster_reply_shards(const struct cluster *c, struct cluster_reply *r)
 {
+    const struct cluster_node **heads = must_calloc(c->node_count, sizeof(*heads));
     size_t shards = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        shards += node_is_primary(c->nodes[i]) != 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        heads[i] = node_is_primary(c->nodes[i]) ? shard_head(c, c->nodes[i]) : NULL;
+        shards += heads[i] == c->nodes[i];
+    }
     cluster_reply_array(r, shards);
     for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i], *replica;
-        if (!node_is_primary(n))
+        const struct cluster_node *n = c->nodes[i];
+        if (heads[i] != n)
             continue;
-        uint32_t at = 0;
+        size_t members = 0;
+        for (uint32_t j = 0; j < c->node_count; j++)
+            if (heads[j] == n)
+                members += 1 + (size_t)c->nodes[j]->replica_count;
         cluster_reply_map(r, 2);
         cluster_reply_word(r, "slots");
         shards_slots(c, r, n);
         cluster_reply_word(r, "nodes");
-        cluster_reply_array(r, 1 + (size_t)n->replica_count);
-        shards_node(c, r, n);
-        while (n->replica_count > 0 && (replica = cluster_replica_next(c, n, &at)))
-            shards_node(c, r, replica);
+        cluster_reply_array(r, members);
+        shards_primary(c, r, n);
+        for (uint32_t j = 0; j < c->node_count; j++)
+            if (heads[j] == n && j != i)
+                shards_primary(c, r, c->nodes[j]);
     }
+    free(heads);
 }
 
 /* ---- LINKS ---- */

@@ -13,6 +13,16 @@ char *cluster_save_text(struct cluster *c, size_t *len)
     return text.data;
 }
 
+/* Redis 7.2 and Valkey put the plain port into the address, even if the bus uses TLS. */
+static void load_ports(const struct cluster *c, struct cluster_node *n,
+                       const struct nodes_conf_node *saved)
+{
+    uint16_t of_bus_kind = c->config.tls ? saved->tls_port : saved->plain_port;
+    uint16_t of_other_kind = c->config.tls ? saved->plain_port : saved->tls_port;
+    n->port = of_bus_kind ? of_bus_kind : saved->port;
+    n->pport = of_bus_kind && !of_other_kind ? saved->port : of_other_kind;
+}
+
 static struct cluster_node *load_node(struct cluster *c, const struct nodes_conf_node *saved)
 {
     unsigned flags = saved->flags & (BUS_NODE_MASTER | BUS_NODE_SLAVE | BUS_NODE_FAIL |
@@ -25,10 +35,11 @@ static struct cluster_node *load_node(struct cluster *c, const struct nodes_conf
     if (!n)
         return NULL;
     memcpy(n->ip, saved->ip, sizeof(n->ip));
-    n->port = saved->port;
+    load_ports(c, n, saved);
     n->cport = saved->cport;
     memcpy(n->shard_id, saved->shard_id, sizeof(n->shard_id));
     cluster_node_set_hostname(c, n, slice_str(saved->hostname));
+    cluster_node_set_announced(c, n, &saved->announced);
     if (flags & BUS_NODE_FAIL)
         n->fail_us = c->now_us;
     /* A replica's line shows its primary's epoch, which is not its own. */

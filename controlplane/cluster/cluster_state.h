@@ -34,7 +34,7 @@ struct cluster_node {
     /* The first cache line is what news of the node touches, the second what telling of it does:
      * of each message in a large cluster, that is nearly all. */
     alignas(CACHE_LINE) char id[BUS_NAME_SIZE + 1];
-    bool extends;   /* understands every extension */
+    uint8_t dialect; /* enum cluster_dialect */
     uint16_t flags; /* enum bus_node_flags */
     uint32_t report_count;
     uint64_t ping_sent_us, pong_received_us;
@@ -63,9 +63,7 @@ struct cluster_node {
     struct cluster_report *reports;
     uint32_t report_size;
     struct election_node election;
-    /* What it tells clients instead of its ip and port (Valkey); empty, 0: nothing else. */
-    char client_ip4[BUS_IP_SIZE], client_ip6[BUS_IP_SIZE];
-    uint16_t client_port;
+    struct bus_announced *announced; /* NULL: nothing; see node_announced() */
 };
 
 struct cluster_image {
@@ -213,20 +211,44 @@ static inline bool node_has(const struct cluster_node *n, unsigned flags)
     return n->flags & flags;
 }
 
+extern const struct bus_announced cluster_nothing_announced;
+
+static inline const struct bus_announced *node_announced(const struct cluster_node *n)
+{
+    return n->announced ? n->announced : &cluster_nothing_announced;
+}
+
+/* For log messages: a node's ID, and its human name in parentheses if it has one. */
+#define NODE_FORMAT "%s%s%.40s%s"
+#define NODE_ARGS(n)                                                                      \
+    (n)->id, node_announced(n)->human_name[0] ? " (" : "", node_announced(n)->human_name, \
+        node_announced(n)->human_name[0] ? ")" : ""
+
 /* Where a client of this family finds the node. */
 static inline const char *node_client_ip(const struct cluster_node *n, enum cluster_family family)
 {
+    const struct bus_announced *a = node_announced(n);
     family &= ~CLUSTER_OTHER_PORT;
-    if (family == CLUSTER_FAMILY_IP4 && n->client_ip4[0])
-        return n->client_ip4;
-    return family == CLUSTER_FAMILY_IP6 && n->client_ip6[0] ? n->client_ip6 : n->ip;
+    if (family == CLUSTER_FAMILY_IP4 && a->client_ip4[0])
+        return a->client_ip4;
+    return family == CLUSTER_FAMILY_IP6 && a->client_ip6[0] ? a->client_ip6 : n->ip;
 }
 
-static inline uint16_t node_client_port(const struct cluster_node *n, enum cluster_family family)
+/* Returns the node's TLS or plain port for clients, or 0 if it has none of that kind. */
+static inline uint16_t node_port_of_kind(const struct cluster *c, const struct cluster_node *n,
+                                         bool tls)
 {
-    if (family & CLUSTER_OTHER_PORT && n->pport)
-        return n->pport;
-    return n->client_port ? n->client_port : n->port;
+    uint16_t announced = tls ? node_announced(n)->client_tls_port : node_announced(n)->client_port;
+    if (announced)
+        return announced;
+    return tls == c->config.tls ? n->port : n->pport;
+}
+
+static inline uint16_t node_client_port(const struct cluster *c, const struct cluster_node *n,
+                                        enum cluster_family family)
+{
+    uint16_t other = family & CLUSTER_OTHER_PORT ? node_port_of_kind(c, n, !c->config.tls) : 0;
+    return other ? other : node_port_of_kind(c, n, c->config.tls);
 }
 
 /* Counts for majorities: a primary that owns slots. */
@@ -285,9 +307,9 @@ void cluster_node_remove(struct cluster *c, struct cluster_node *n);
 void cluster_node_rename(struct cluster *c, struct cluster_node *n, const void *id);
 void cluster_node_set_hostname(struct cluster *c, struct cluster_node *n, struct slice hostname);
 void cluster_node_set_shard_id(struct cluster *c, struct cluster_node *n, const void *id);
-/* Texts below BUS_IP_SIZE; empty, 0: clients find it where nodes do. */
-void cluster_node_set_client(struct cluster *c, struct cluster_node *n, struct slice ip4,
-                             struct slice ip6, uint16_t port);
+/* announced is compared bytewise, so its unused bytes must be zero. */
+void cluster_node_set_announced(struct cluster *c, struct cluster_node *n,
+                                const struct bus_announced *announced);
 /* Its primary is now this one (NULL: not known); it becomes a replica. n is not ourselves. */
 void cluster_node_set_replica(struct cluster *c, struct cluster_node *n,
                               struct cluster_node *primary);
@@ -423,8 +445,8 @@ struct cluster_frame *cluster_build_update(struct cluster *c, const struct clust
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p);
 /* random: how many nodes besides the PFAIL ones; CLUSTER_GOSSIP_USUAL for a tenth of them. */
 #define CLUSTER_GOSSIP_USUAL UINT32_MAX
-struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type, bool extensions,
-                                         uint32_t random);
+struct cluster_frame *cluster_build_ping(struct cluster *c, unsigned type,
+                                         enum cluster_dialect dialect, uint32_t random);
 struct cluster_pong *cluster_build_pong(struct cluster *c);
 
 /* ---- cluster_ping.c: the schedule ---- */

@@ -10,6 +10,9 @@
  * bus. A file with a checksum is refused after any other change; a stock file has none, and only
  * what no stock node writes is refused.
  *
+ * The other auxiliary fields of Redis 7.2 and Valkey (nodes_conf_words.h) are written the same way,
+ * as "vars <field>:<node> <value>", and read in both forms.
+ *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
  *
@@ -38,7 +41,8 @@ struct nodes_conf_node {
     uint16_t port, cport;
     char hostname[BUS_EXT_TEXT_MAX + 1];
     char shard_id[BUS_NAME_SIZE + 1];      /* a replica's may be an old one: its primary's counts */
-    char human_name[BUS_EXT_TEXT_MAX + 1]; /* 7.2's nodename= */
+    struct bus_announced announced;
+    uint16_t plain_port, tls_port; /* the other port; `port` is then of the other kind. 0: none */
     uint16_t flags;                        /* enum bus_node_flags: those that have a word */
     char primary[BUS_NAME_SIZE + 1];
     uint64_t ping_sent_ms, pong_received_ms; /* wall clock */
@@ -80,6 +84,8 @@ void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node 
 /* What follows the nodes' lines when they were printed without aux: the shard of one of them (none:
  * nothing is printed). */
 void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node *node);
+/* The same for its other auxiliary fields. */
+void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node);
 /* The last line; out holds the whole file before it. */
 void nodes_conf_print_vars(struct nodes_text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);

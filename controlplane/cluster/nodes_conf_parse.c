@@ -143,6 +143,31 @@ static bool human_name_allowed(struct slice name)
     return name.len > 0;
 }
 
+static const struct nodes_conf_field *field_find(struct slice name)
+{
+    for (size_t i = 0; i < count_of(nodes_conf_fields); i++)
+        if (word_is(name, nodes_conf_fields[i].name))
+            return &nodes_conf_fields[i];
+    return NULL;
+}
+
+/* A value that the bus would not accept is ignored, because its node will announce it again.
+ * Valkey writes such values to its file. */
+static void read_field(struct nodes_conf_node *n, const struct nodes_conf_field *field,
+                       struct slice value)
+{
+    void *at = (char *)n + field->offset;
+    bool label = field->kind == NODES_CONF_LABEL;
+    size_t size = label ? BUS_EXT_TEXT_MAX + 1 : BUS_IP_SIZE;
+    if (field->kind == NODES_CONF_PORT) {
+        (void)parse_port(value, at);
+    } else if (label ? bus_label_valid(value)
+                     : bus_client_ip_valid(value, field->kind == NODES_CONF_IP6)) {
+        memset(at, 0, size);
+        (void)keep(at, size, value);
+    }
+}
+
 static bool read_aux(struct reader *r, struct nodes_conf_node *n, struct slice field)
 {
     struct slice name;
@@ -151,10 +176,11 @@ static bool read_aux(struct reader *r, struct nodes_conf_node *n, struct slice f
         return refuse(r, "expected an auxiliary field of the form name=value");
     if (word_is(name, "shard-id"))
         return keep_name(n->shard_id, field) || refuse(r, "invalid shard id");
-    if (word_is(name, "nodename")) {
-        return (human_name_allowed(field) && keep(n->human_name, sizeof(n->human_name), field)) ||
-               refuse(r, "invalid nodename");
-    }
+    if (word_is(name, "nodename") && (!human_name_allowed(field) || field.len > BUS_EXT_TEXT_MAX))
+        return refuse(r, "invalid nodename");
+    const struct nodes_conf_field *known = field_find(name);
+    if (known)
+        read_field(n, known, field);
     return true;
 }
 
@@ -401,6 +427,19 @@ static bool read_shard(struct reader *r, struct slice id, struct slice value)
     return keep_name(n->shard_id, value) || refuse(r, "invalid shard id");
 }
 
+/* "<field>:<node>". Other variables are ignored. */
+static void read_field_var(struct reader *r, struct slice name, struct slice value)
+{
+    char id[BUS_NAME_SIZE + 1];
+    struct slice word;
+    if (!take_until(&name, ':', &word) || !keep_name(id, name))
+        return;
+    const struct nodes_conf_field *field = field_find(word);
+    struct nodes_conf_node *n = find(r, id);
+    if (field && n)
+        read_field(n, field, value);
+}
+
 static bool read_checksum(struct reader *r, struct slice value, struct vars *seen)
 {
     char digits[NODES_CONF_CHECKSUM_DIGITS + 1];
@@ -436,6 +475,7 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);
+    read_field_var(r, name, value);
     return true;
 }
 

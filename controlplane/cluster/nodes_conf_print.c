@@ -26,14 +26,33 @@ __attribute__((format(printf, 2, 3))) static void text_add(struct nodes_text *ou
     out->len += (size_t)len;
 }
 
+#define VALUE_SIZE (BUS_EXT_TEXT_MAX + 1)
+
+/* Formats the value of an auxiliary field. Returns false if the node has none. */
+static bool field_format(const struct nodes_conf_node *node, const struct nodes_conf_field *field,
+                         char value[VALUE_SIZE])
+{
+    const void *at = (const char *)node + field->offset;
+    value[0] = '\0';
+    if (field->kind != NODES_CONF_PORT)
+        snprintf(value, VALUE_SIZE, "%s", (const char *)at);
+    else if (*(const uint16_t *)at != 0)
+        snprintf(value, VALUE_SIZE, "%u", *(const uint16_t *)at);
+    return value[0] != '\0';
+}
+
 static void print_address(struct nodes_text *out, const struct nodes_conf_node *node, bool aux)
 {
-    bool has_aux = aux && (node->shard_id[0] != '\0' || node->human_name[0] != '\0');
+    char value[VALUE_SIZE];
+    bool has_aux = aux && node->shard_id[0] != '\0';
+    for (size_t i = 0; aux && i < count_of(nodes_conf_fields); i++)
+        has_aux |= field_format(node, &nodes_conf_fields[i], value);
     text_add(out, "%s:%u@%u", node->ip, node->port, node->cport);
     if (node->hostname[0] != '\0' || has_aux)
         text_add(out, ",%s", node->hostname);
-    if (has_aux && node->human_name[0] != '\0')
-        text_add(out, ",nodename=%s", node->human_name);
+    for (size_t i = 0; has_aux && i < count_of(nodes_conf_fields); i++)
+        if (field_format(node, &nodes_conf_fields[i], value))
+            text_add(out, ",%s=%s", nodes_conf_fields[i].name, value);
     if (has_aux && node->shard_id[0] != '\0')
         text_add(out, ",shard-id=%s", node->shard_id);
 }
@@ -87,6 +106,14 @@ void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node
         text_add(out, "vars " NODES_CONF_SHARD_VAR "%s %s\n", node->id, node->shard_id);
 }
 
+void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node)
+{
+    char value[VALUE_SIZE];
+    for (size_t i = 0; i < count_of(nodes_conf_fields); i++)
+        if (field_format(node, &nodes_conf_fields[i], value))
+            text_add(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
+}
+
 /* The address in a line: from its first space to the colon before "port@busport". Empty: it has
  * none, as the lines of vars. */
 static struct slice address_in(struct slice line)
@@ -131,7 +158,9 @@ void nodes_conf_print(struct nodes_text *out, const struct nodes_conf *conf)
 {
     for (uint32_t i = 0; i < conf->node_count; i++)
         nodes_conf_print_node(out, &conf->nodes[i], conf->has_aux);
-    for (uint32_t i = 0; i < conf->node_count && !conf->has_aux; i++)
+    for (uint32_t i = 0; i < conf->node_count && !conf->has_aux; i++) {
         nodes_conf_print_shard(out, &conf->nodes[i]);
+        nodes_conf_print_fields(out, &conf->nodes[i]);
+    }
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);
 }

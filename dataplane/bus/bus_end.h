@@ -5,8 +5,6 @@
 
 #define BUS_WAITING_MAX 2
 
-enum bus_pong_due { PONG_NONE, PONG_PLAIN, PONG_FULL };
-
 struct bus_queue {
     struct bus_send *first, *last;
 };
@@ -32,7 +30,8 @@ struct bus_end {
     struct bus_send *sending;         /* partly in the stream; NULL: none */
     uint32_t send_pos;                /* that many bytes of it */
     struct bus_queue frames, clients; /* not begun yet; clients' messages go last */
-    enum bus_pong_due pong_due;
+    bool pong_due;
+    enum cluster_dialect pong_dialect;
 };
 
 TAILQ_HEAD(bus_end_list, bus_end);

@@ -34,7 +34,8 @@ bool bus_end_answer(struct bus_end *e, const struct bus_message *m)
     if (!pong)
         return false;
     if (bus_end_sends(e)) {
-        e->pong_due = cluster_peer_extends(m) ? PONG_FULL : PONG_PLAIN;
+        e->pong_due = true;
+        e->pong_dialect = cluster_peer_dialect(m);
         return true;
     }
     append_pong(e, cluster_pong_for(pong, m));
@@ -44,13 +45,10 @@ bool bus_end_answer(struct bus_end *e, const struct bus_message *m)
 
 static void answer_due(struct bus_end *e)
 {
-    enum bus_pong_due due = e->pong_due;
-    const struct cluster_pong *pong = due != PONG_NONE ? pong_now(e->all) : NULL;
-    e->pong_due = PONG_NONE;
-    if (pong && due == PONG_FULL)
-        append_pong(e, slice_from(pong->full, pong->full_len));
-    else if (pong)
-        append_pong(e, slice_from(pong->plain, pong->plain_len));
+    const struct cluster_pong *pong = e->pong_due ? pong_now(e->all) : NULL;
+    e->pong_due = false;
+    if (pong)
+        append_pong(e, cluster_pong_in(pong, e->pong_dialect));
 }
 
 /* ---- what control sends ---- */
@@ -126,5 +124,5 @@ void bus_end_write_end(struct bus_end *e)
 {
     while (send_next(e))
         send_finish(e, true);
-    e->pong_due = PONG_NONE;
+    e->pong_due = false;
 }

@@ -1,6 +1,7 @@
 #include "cluster_settings.h"
 #include <stdio.h>
 #include <string.h>
+#include "compat.h"
 
 #define BUS_PORT_ABOVE 10000 /* the client port */
 
@@ -72,6 +73,35 @@ static bool names_from(const struct config *c, struct cluster_config *s, char *e
     return true;
 }
 
+static bool label_from(const char *directive, const char *text, char *to, char *err)
+{
+    if (bus_label_valid(slice_str(text)))
+        return copy_text(to, BUS_EXT_TEXT_MAX + 1, text);
+    snprintf(err, CLUSTER_SETTINGS_ERROR_SIZE,
+             "%s: a cluster allows up to %d letters, digits and the characters - _ . /", directive,
+             BUS_EXT_TEXT_MAX);
+    return false;
+}
+
+static bool client_ip_from(const char *text, bool v6, char *to, char *err)
+{
+    if (text[0] != '\0' && !bus_client_ip_valid(slice_str(text), v6))
+        return refuse(err, v6 ? "Invalid IPv6 address in cluster-announce-client-ipv6"
+                              : "Invalid IPv4 address in cluster-announce-client-ipv4");
+    return copy_text(to, BUS_IP_SIZE, text);
+}
+
+static bool announced_from(const struct config *c, struct bus_announced *a, char *err)
+{
+    a->client_port = (uint16_t)c->cluster_announce_client_port;
+    a->client_tls_port = (uint16_t)c->cluster_announce_client_tls_port;
+    return label_from("cluster-announce-human-nodename", c->cluster_announce_human_nodename,
+                      a->human_name, err) &&
+           label_from("availability-zone", c->availability_zone, a->zone, err) &&
+           client_ip_from(c->cluster_announce_client_ipv4, false, a->client_ip4, err) &&
+           client_ip_from(c->cluster_announce_client_ipv6, true, a->client_ip6, err);
+}
+
 bool cluster_settings_from(const struct config *c, struct cluster_config *s, char *err)
 {
     memset(s, 0, sizeof(*s));
@@ -83,5 +113,7 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->allow_replica_migration = c->cluster_allow_replica_migration;
     s->migration_barrier = (uint32_t)c->cluster_migration_barrier;
     s->replica_validity_factor = (uint32_t)c->cluster_replica_validity_factor;
-    return ports_from(c, s, err) && names_from(c, s, err);
+    s->shards_by_id = compat(COMPAT_CLUSTER_SHARDS);
+    s->short_meet_errors = compat(COMPAT_CLUSTER_MEET_ERRORS);
+    return ports_from(c, s, err) && names_from(c, s, err) && announced_from(c, &s->announced, err);
 }
