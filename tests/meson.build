@@ -127,6 +127,10 @@ foreach story : ['cluster', 'replication']
   test('lab/tls_' + story, files('lab/tls.sh'), args: story, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
+foreach product : ['redis', 'valkey']
+  test('lab/cluster_with_' + product, files('lab/cluster_neighbours.sh'), args: product, suite: 'lab', env: tests_env,
+    timeout: 600, depends: slotwire)
+endforeach
 test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
 test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,

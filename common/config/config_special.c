@@ -126,7 +126,7 @@ bool output_limit_is_default(const struct config *config)
 
 /* ---- shutdown-on-sigterm, shutdown-on-sigint ---- */
 
-static const char *const end_names[] = {"save", "nosave", "now", "force"};
+static const char *const end_names[] = {"save", "nosave", "now", "force", "safe", "failover"};
 
 /* Adds the flag for word to *set; "default" adds none. Returns false if word is unknown. */
 static bool end_word_find(struct slice word, unsigned *set)

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 #include "clock.h"
+#include "cluster_shell.h"
 #include "config.h"
 #include "control.h"
 #include "control_serve.h"
@@ -216,31 +217,51 @@ static void file_round(struct control_server *server)
     }
 }
 
+static void file_or_hold(struct control_server *server)
+{
+    struct control_end *end = &server->end;
+    if (end->safe && !end->force && server->cluster && cluster_shell_votes(server->cluster)) {
+        log_warning("Shutdown refused: SAFE was requested, and this node is a primary with slots. "
+                    "Fail over first, or use SHUTDOWN FORCE.");
+        stay(server, failed);
+    } else if (file_of(end) == CONTROL_FILE_WHOLE) {
+        hold_or_leave(server);
+    } else {
+        log_notice("Waiting for the AOF rewrite to finish before shutting down.");
+        end->stage = CONTROL_END_FILE;
+    }
+}
+
 bool control_end_round(struct control_server *server, uint64_t now_us)
 {
     struct control_end *end = &server->end;
-    if (end->stage == CONTROL_END_FILE)
+    if (end->stage == CONTROL_END_FAILOVER && !cluster_shell_steps_down(server->cluster, now_us))
+        file_or_hold(server);
+    else if (end->stage == CONTROL_END_FILE)
         file_round(server);
     else if (end->stage == CONTROL_END_HOLDS)
         hold_round(server, now_us);
     else if (end->stage == CONTROL_END_WAITS)
         replicas_round(server, now_us);
-    return end->stage >= CONTROL_END_FILE && end->stage <= CONTROL_END_WAITS;
+    return end->stage >= CONTROL_END_FAILOVER && end->stage <= CONTROL_END_WAITS;
 }
 
 /* ---- who asks ---- */
 
-static void begin(struct control_server *server, const char *why, bool now)
+/* words: of enum end_word. A shutdown that is already in progress is past its first stage. */
+static void begin(struct control_server *server, const char *why, unsigned words)
 {
     struct control_end *end = &server->end;
+    bool first = end->stage == CONTROL_END_NONE;
     end->why = why;
-    end->now = now;
-    if (file_of(end) == CONTROL_FILE_WHOLE) {
-        hold_or_leave(server);
-        return;
+    end->now = (words & END_NOW) != 0;
+    end->safe = first && (words & END_SAFE);
+    if (first && (words & END_FAILOVER) && server->cluster != NULL) {
+        end->stage = CONTROL_END_FAILOVER;
+        cluster_shell_step_down(server->cluster, true);
+    } else {
+        file_or_hold(server);
     }
-    log_notice("Waiting for the AOF rewrite to finish before shutting down.");
-    end->stage = CONTROL_END_FILE;
 }
 
 void control_end_signal(struct control_server *server, const char *why)
@@ -257,7 +278,7 @@ void control_end_signal(struct control_server *server, const char *why)
     end->saves =
         end->host.save_order && !end->at_once && ((words & END_SAVE) || config->save[0] != '\0');
     end->force = (words & END_FORCE) != 0;
-    begin(server, why, (words & END_NOW) != 0);
+    begin(server, why, words);
 }
 
 static bool has_word(const struct admin_request *request, const char *word)
@@ -269,13 +290,16 @@ static bool has_word(const struct admin_request *request, const char *word)
     return false;
 }
 
-static enum admin_outcome abort_serve(struct control_end *end, struct admin_request *request)
+static enum admin_outcome abort_serve(struct control_server *server, struct admin_request *request)
 {
+    struct control_end *end = &server->end;
     if (end->stage == CONTROL_END_SAVES)
         return refuse(request, "ERR Shutdown cannot be aborted: the final save has started");
     if (end->stage == CONTROL_END_NONE || end->stage == CONTROL_END_GIVES_UP)
         return refuse(request, "ERR No shutdown in progress.");
     log_notice("Shutdown manually aborted.");
+    if (end->stage == CONTROL_END_FAILOVER)
+        cluster_shell_step_down(server->cluster, false);
     give_up(end, failed);
     return ADMIN_DONE;
 }
@@ -285,7 +309,7 @@ enum admin_outcome control_end_serve(struct control_server *server, struct admin
     struct control_end *end = &server->end;
     bool at_once = has_word(request, "nosave"), force = has_word(request, "force");
     if (has_word(request, "abort"))
-        return abort_serve(end, request);
+        return abort_serve(server, request);
     if (end->stage == CONTROL_END_GIVES_UP)
         return refuse(request, "ERR A previous SHUTDOWN is still being aborted: try again");
     request->next = end->askers;
@@ -299,6 +323,8 @@ enum admin_outcome control_end_serve(struct control_server *server, struct admin
     end->at_once = at_once;
     end->saves = end->host.save_order && has_word(request, "save");
     end->force = force;
-    begin(server, "SHUTDOWN", has_word(request, "now"));
+    begin(server, "SHUTDOWN",
+          (has_word(request, "now") ? END_NOW : 0) | (has_word(request, "safe") ? END_SAFE : 0) |
+              (has_word(request, "failover") ? END_FAILOVER : 0));
     return ADMIN_LATER;
 }

@@ -8,6 +8,9 @@
  * be written: it lacks what clients take for stored. One that cannot be opened has nothing: then it
  * is enough if the data set is saved. FORCE and NOSAVE do not wait.
  *
+ * With FAILOVER, a cluster primary first hands its slots to a replica (cluster_step_down.h). With
+ * SAFE, a node that still has slots then stays, unless FORCE was said.
+ *
  * Writes do not stand still while a script runs. A signal waits for its end. So does SHUTDOWN,
  * until the script is busy: then it is refused. SHUTDOWN NOSAVE does not wait for it, also when
  * another one has begun that does: nothing that such a script has changed is kept.
@@ -46,9 +49,10 @@ struct control_end_host {
 
 enum control_end_stage {
     CONTROL_END_NONE,
-    CONTROL_END_FILE,  /* it waits for the append-only file */
-    CONTROL_END_HOLDS, /* writes are about to stand still */
-    CONTROL_END_WAITS, /* for replicas */
+    CONTROL_END_FAILOVER, /* a replica is taking over */
+    CONTROL_END_FILE,     /* it waits for the append-only file */
+    CONTROL_END_HOLDS,    /* writes are about to stand still */
+    CONTROL_END_WAITS,    /* for replicas */
     CONTROL_END_SAVES,
     CONTROL_END_GIVES_UP, /* writes are about to go on */
 };
@@ -61,7 +65,7 @@ struct control_end {
     enum control_end_stage stage;
     uint64_t until_us; /* no longer for replicas */
     uint64_t tell_us;  /* what is waited for; UINT64_MAX: it was told */
-    bool saves, force, now;
+    bool saves, force, now, safe;
     bool replicas;                /* are waited for */
     bool at_once;                 /* NOSAVE: whatever script runs */
     const char *why, *signal;     /* NULL: none has come */

@@ -178,6 +178,18 @@ class Ours(Node):
         self.forget()
         self.lab("kill")
 
+    def await_exit(self, pid):
+        """Waits until the process has exited by itself. A zombie has no command line."""
+        def has_exited():
+            try:
+                with open("/proc/%d/cmdline" % pid, "rb") as file:
+                    return not file.read()
+            except OSError:
+                return True
+
+        self.forget()
+        within(30, "%r has exited" % self, has_exited)
+
     def pause(self):
         self.lab("pause")
 

@@ -10,6 +10,7 @@
 #include "cluster_messages.h"
 #include "cluster_view_ack.h"
 #include "cluster_settings.h"
+#include "cluster_step_down.h"
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
@@ -58,6 +59,7 @@ struct cluster_shell {
     uint64_t standing_due_us;
     uint64_t catches_up_until_us;
     struct cluster_handover handover;
+    struct cluster_step_down step_down;
     struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
     cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
     size_t owed_count, owed_size;
@@ -719,10 +721,29 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
     cluster_shell_round(s, now_us);
 }
 
+void cluster_shell_step_down(struct cluster_shell *s, bool begin)
+{
+    cluster_step_down_end(&s->step_down);
+    if (begin && !s->loading && !s->handover.yield.on)
+        cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
+                                clock_now_us());
+}
+
+bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
+{
+    return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);
+}
+
+bool cluster_shell_votes(const struct cluster_shell *s)
+{
+    return cluster_self_votes(s->cluster);
+}
+
 void cluster_shell_stop(struct cluster_shell *s)
 {
     bus_port_stop(s->port);
     replica_query_cancel(&s->handover.query);
+    cluster_step_down_end(&s->step_down);
     cluster_messages_drop(&s->messages);
     cluster_view_ack_stop(s->seen);
     if (s->writer != NULL)

@@ -67,6 +67,12 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
 /* A client's message, for the other nodes: goes in one of the next rounds, once their links have
  * room. Takes it. */
 void cluster_shell_publish(struct cluster_shell *s, struct cluster_publication *p);
+/* SHUTDOWN FAILOVER (cluster_step_down.h): starts the failover, or stops waiting for it. */
+void cluster_shell_step_down(struct cluster_shell *s, bool begin);
+/* Returns true while that failover is in progress. */
+bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us);
+/* Returns true if this node is a primary with slots. */
+bool cluster_shell_votes(const struct cluster_shell *s);
 /* The node ends: no event any more, links are reset, the disk gets its last text. Requests that
  * wait are dropped. Lcores read what is published until they have ended. */
 void cluster_shell_stop(struct cluster_shell *s);

@@ -37,7 +37,10 @@ static void on_connected(struct stream *stream)
         replica_request_add(&request, (struct slice[]){auth, user, c->masterauth}, 3);
     else if (q->awaits_auth)
         replica_request_add(&request, (struct slice[]){auth, c->masterauth}, 2);
-    replica_request_add(&request, q->promotes ? failover : info, q->promotes ? 3 : 1);
+    if (q->command == REPLICA_QUERY_INFO)
+        replica_request_add(&request, info, 1);
+    else
+        replica_request_add(&request, failover, q->command == REPLICA_QUERY_FAILOVER_FORCE ? 3 : 2);
     link_deadline(stream, TIMEOUT_US);
     (void)link_send(stream, request.data, request.len); /* a failure ends in the timeout */
     free(request.data);
@@ -54,17 +57,17 @@ static void info_line_take(struct replica_query *q)
 static void line_take(struct replica_query *q)
 {
     int64_t len;
+    bool promotes = q->command != REPLICA_QUERY_INFO;
     if (q->awaits_auth)
         q->awaits_auth = false; /* the command's own reply shows whether it was allowed */
     else if (q->bulk_left > 0)
         info_line_take(q);
-    else if (!q->promotes && q->line[0] == '$' && parse_i64(slice_str(q->line + 1), &len) &&
-             len > 0)
+    else if (!promotes && q->line[0] == '$' && parse_i64(slice_str(q->line + 1), &len) && len > 0)
         q->bulk_left = (uint64_t)len + 2;
     else if (q->line[0] == '-' && q->line[1] != '\0')
         finish(q, q->line + 1);
     else
-        finish(q, q->promotes && q->line[0] == '+' ? "" : "unexpected reply");
+        finish(q, promotes && q->line[0] == '+' ? "" : "unexpected reply");
 }
 
 /* Long lines are truncated. */
@@ -122,8 +125,7 @@ bool replica_query_start(struct replica_query *q, struct links *links, const cha
 {
     struct link_target to = {
         .port = port, .timeout_us = TIMEOUT_US, .tls = config_get()->tls_replication};
-    *q = (struct replica_query){
-        .done = q->done, .arg = q->arg, .promotes = command == REPLICA_QUERY_FAILOVER_FORCE};
+    *q = (struct replica_query){.done = q->done, .arg = q->arg, .command = command};
     if (link_address_parse(ip, to.address))
         q->stream = link_open(links, &to, &user_ops, q);
     return q->stream != NULL;

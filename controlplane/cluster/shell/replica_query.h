@@ -1,5 +1,5 @@
 /* Sends one command to a replica's client port, authenticated with masteruser and masterauth, for a
- * primary that has lost its data (cluster_yield.h).
+ * primary that has lost its data (cluster_yield.h) or shuts down (cluster_step_down.h).
  *
  * Owner: the control thread. One command at a time; the reply is scanned, not stored. */
 #pragma once
@@ -8,6 +8,12 @@
 #include "links.h"
 
 #define REPLICA_QUERY_LINE_SIZE 160
+
+enum replica_query_command {
+    REPLICA_QUERY_INFO,
+    REPLICA_QUERY_FAILOVER,
+    REPLICA_QUERY_FAILOVER_FORCE,
+};
 
 struct replica_query {
     /* Called once for each command that was started and not cancelled. */
@@ -19,13 +25,12 @@ struct replica_query {
     uint64_t keys;                       /* of INFO */
     /* Private to replica_query.c. */
     struct stream *stream; /* NULL: no command is in flight */
-    bool promotes, awaits_auth;
+    enum replica_query_command command;
+    bool awaits_auth;
     uint64_t bulk_left; /* bytes; 0: the reply's first line has not been read */
     char line[REPLICA_QUERY_LINE_SIZE];
     size_t line_len;
 };
-
-enum replica_query_command { REPLICA_QUERY_INFO, REPLICA_QUERY_FAILOVER_FORCE };
 
 /* Returns false if no connection can be opened; done() is not called then. */
 bool replica_query_start(struct replica_query *q, struct links *links, const char *ip,

@@ -19,13 +19,16 @@ enum {
     SHUTDOWN_SAVE = 2,
     SHUTDOWN_NOW = 4,
     SHUTDOWN_FORCE = 8,
-    SHUTDOWN_ABORT = 16
+    SHUTDOWN_ABORT = 16,
+    SHUTDOWN_SAFE = 32,
+    SHUTDOWN_FAILOVER = 64,
 };
 
 /* False: syntax error. */
 static bool shutdown_parse(const struct call *c, unsigned *flags)
 {
-    static const char *const words[] = {"nosave", "save", "now", "force", "abort"};
+    static const char *const words[] = {"nosave", "save", "now",     "force",
+                                        "abort",  "safe", "failover"};
     *flags = 0;
     for (uint32_t i = 1; i < c->argc; i++) {
         unsigned w = 0;
@@ -46,6 +49,10 @@ void cmd_shutdown(struct call *c)
         reply_error(c->reply, REPLY_SYNTAX);
         return;
     }
+    if (flags & SHUTDOWN_FAILOVER && !c->worker->node->cluster) {
+        reply_error(c->reply, "ERR SHUTDOWN FAILOVER is only supported in cluster mode.");
+        return;
+    }
     const char *busy =
         flags & (SHUTDOWN_NOSAVE | SHUTDOWN_ABORT) ? NULL : work_busy(c->worker->node);
     if (busy) {
@@ -54,7 +61,7 @@ void cmd_shutdown(struct call *c)
     }
     bool saves =
         flags & SHUTDOWN_SAVE || (!(flags & SHUTDOWN_NOSAVE) && c->worker->config->save[0]);
-    struct slice words[3];
+    struct slice words[5];
     uint32_t count = 0;
     if (flags & SHUTDOWN_ABORT)
         words[count++] = slice_str("abort");
@@ -66,5 +73,9 @@ void cmd_shutdown(struct call *c)
         words[count++] = slice_str("force");
     if (flags & SHUTDOWN_NOW)
         words[count++] = slice_str("now");
+    if (flags & SHUTDOWN_SAFE)
+        words[count++] = slice_str("safe");
+    if (flags & SHUTDOWN_FAILOVER)
+        words[count++] = slice_str("failover");
     admin_ask(c, ADMIN_SHUTDOWN, words, count);
 }

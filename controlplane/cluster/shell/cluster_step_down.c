@@ -1,0 +1,61 @@
+#include "cluster_step_down.h"
+#include "cluster.h"
+#include "config.h"
+#include "log.h"
+
+#define WAIT_US 6000000 /* the replica gives up a manual failover after 5 s */
+
+static void on_reply(void *arg)
+{
+    struct cluster_step_down *d = arg;
+    if (d->query.error[0] == '\0')
+        return;
+    log_warning("No failover before the shutdown: CLUSTER FAILOVER, sent to the replica with "
+                "masteruser and masterauth, failed: %s",
+                LOG_BYTES(slice_str(d->query.error)));
+    d->until_us = 0;
+}
+
+void cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
+                             struct links *links, uint64_t now_us)
+{
+    const struct config *config = config_get();
+    struct cluster_peer replica;
+    if (!cluster_self_votes(cluster))
+        return;
+    if (!cluster_successor_get(cluster, &replica)) {
+        log_warning("No failover before the shutdown: no reachable replica may take over");
+        return;
+    }
+    bool other_port = config->tls_replication != config->tls_cluster && replica.pport != 0;
+    uint16_t port = other_port ? replica.pport : replica.port;
+    log_notice("Asking replica %s:%u to take over before the shutdown", replica.ip, port);
+    d->query.done = on_reply;
+    d->query.arg = d;
+    if (replica_query_start(&d->query, links, replica.ip, port, REPLICA_QUERY_FAILOVER))
+        d->until_us = now_us + WAIT_US;
+    else
+        log_warning("No failover before the shutdown: cannot open a connection to the replica");
+}
+
+bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t now_us)
+{
+    if (d->until_us == 0)
+        return false;
+    if (!follows && now_us < d->until_us)
+        return true;
+    if (follows)
+        log_notice("A replica has taken over: continuing the shutdown");
+    else
+        log_warning("No failover before the shutdown: the replica was not elected within %d "
+                    "seconds. Its log has the reason",
+                    WAIT_US / 1000000);
+    cluster_step_down_end(d);
+    return false;
+}
+
+void cluster_step_down_end(struct cluster_step_down *d)
+{
+    d->until_us = 0;
+    replica_query_cancel(&d->query);
+}

@@ -1,0 +1,22 @@
+/* SHUTDOWN FAILOVER: a primary asks its best replica for a manual failover, and waits for the
+ * result. The request is an ordinary CLUSTER FAILOVER on the replica's client port, which every
+ * Redis and Valkey version understands, and which loses no write.
+ *
+ * Owner: the control thread. */
+#pragma once
+#include "replica_query.h"
+
+struct cluster;
+
+struct cluster_step_down {
+    struct replica_query query;
+    uint64_t until_us; /* 0: not in progress */
+};
+
+/* Starts the failover. Logs why, if it cannot. */
+void cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
+                             struct links *links, uint64_t now_us);
+/* Returns true while the failover is in progress. follows: this node has become a replica. */
+bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t now_us);
+/* Stops waiting. A replica that already has the request continues with it. */
+void cluster_step_down_end(struct cluster_step_down *d);
