@@ -51,6 +51,24 @@ static void os_has_only_a_clock(void **state)
     EVAL("local start = os.clock() repeat until os.clock() > start return 1", TRUE);
 }
 
+#define TIME_ADVANCES                                                                 \
+    "local function now() return table.concat(redis.call('TIME'), ' ') end "          \
+    "local first, start = now(), os.clock() repeat until os.clock() > start + 0.002 " \
+    "return now() ~= first"
+
+static void time_is_frozen_for_one_run(void **state)
+{
+    char first[64];
+    EVAL(TIME_ADVANCES, TRUE);
+    SET_LEVEL("7.4");
+    TEST_SEND(client, "EVAL \"return redis.call('TIME')\" 0\r\n");
+    snprintf(first, sizeof(first), "%s", test_replies(client, NULL));
+    EVAL(TIME_ADVANCES, NIL);
+    EVAL(TIME_ADVANCES, NIL); /* starts under locks */
+    TEST_SEND(client, "EVAL \"return redis.call('TIME')\" 0\r\n");
+    assert_string_not_equal(test_replies(client, NULL), first);
+}
+
 static void blocking_commands_return_immediately(void **state)
 {
     static const char forbidden[] = "-ERR This Redis command is not allowed from script\r\n";
@@ -116,6 +134,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(version_follows_the_level, setup, teardown),
         cmocka_unit_test_setup_teardown(only_server_has_valkeys_constants, setup, teardown),
         cmocka_unit_test_setup_teardown(os_has_only_a_clock, setup, teardown),
+        cmocka_unit_test_setup_teardown(time_is_frozen_for_one_run, setup, teardown),
         cmocka_unit_test_setup_teardown(blocking_commands_return_immediately, setup, teardown),
         cmocka_unit_test_setup_teardown(blocking_commands_are_rolled_back, setup, teardown),
         cmocka_unit_test_setup_teardown(numbers_are_passed_by_level, setup, teardown),

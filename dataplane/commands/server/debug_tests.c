@@ -56,7 +56,7 @@ static void protocol_push(struct reply *r)
     }
     /* A push is not a reply, so the command needs one as well. */
     static const char text[] = "Some real reply following the push reply";
-    bool reply_first = compat(COMPAT_PUSH_AFTER_REPLY);
+    bool reply_first = compat(COMPAT_DEBUG_PUSH);
     if (reply_first)
         reply_bulk_str(r, text);
     reply_push(r, 2);
