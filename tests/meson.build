@@ -169,6 +169,8 @@ test('conformance/dump_restore', files('conformance/dump_restore.sh'), suite: 'c
   timeout: 600, depends: slotwire, priority: 10)
 test('conformance/effects', find_program('conformance/effects.py'), args: [log_tool, '--commands', '20000'],
   suite: 'conformance', timeout: 600, depends: log_tool, priority: 10)
+test('conformance/streams', files('conformance/streams.sh'), suite: 'conformance', env: tests_env,
+  timeout: 600, depends: slotwire)
 test('conformance/rdb_load', files('conformance/rdb_load.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
 test('conformance/aof', files('conformance/aof.sh'), suite: 'conformance', env: tests_env,

@@ -26,7 +26,8 @@ command_rooms = {
   'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c'),
   'sets': files('sets/set.c', 'sets/set_algebra.c', 'sets/set_random.c'),
   'streams': files('streams/stream.c', 'streams/stream_args.c', 'streams/stream_delete.c', 'streams/stream_group.c', 'streams/stream_info.c',
-    'streams/stream_pending.c', 'streams/stream_read.c', 'streams/stream_reclaim.c', 'streams/stream_says.c'),
+    'streams/stream_pending.c', 'streams/stream_read.c', 'streams/stream_reclaim.c', 'streams/stream_says.c',
+    'streams/stream_idmp.c', 'streams/stream_release.c', 'streams/stream_trim.c'),
   'zsets': files('zsets/geo.c', 'zsets/geo_parse.c', 'zsets/geo_search.c', 'zsets/zset.c', 'zsets/zset_algebra.c',
     'zsets/zset_args.c', 'zsets/zset_block.c', 'zsets/zset_pop.c', 'zsets/zset_range_cmd.c'),
   'server': files('server/capture.c', 'server/cluster.c', 'server/clusterscan.c', 'server/command_docs.c', 'server/command_getkeys.c',
@@ -62,7 +63,7 @@ commands_dep = declare_dependency(
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_conditional'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'sort'],
-  'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
+  'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_level',
     'script_memory', 'script_time', 'script_undo', 'short_script'],

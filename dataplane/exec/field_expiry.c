@@ -7,6 +7,8 @@
 #include "notify.h"
 #include "repl_feed.h"
 #include "repl_log.h"
+#include "xstream.h"
+#include "xstream_idmp.h"
 #include "zset.h"
 
 #define FIELDS_MAX 32     /* deleted per call */
@@ -80,7 +82,7 @@ uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
 
 /* ---- active expiry ---- */
 
-/* The hashes of one bucket that have expired fields. */
+/* The hashes of one bucket that have expired fields, and the streams with expired idempotent IDs. */
 struct due_hashes {
     struct ks *ks;
     struct key keys[HASHES_MAX];
@@ -108,8 +110,9 @@ static void entry_check(void *arg, const struct entry *e)
         next_lower(&due->next_ms, due->now_ms + RETRY_MS);
         return;
     }
-    int64_t first_ms = hash_time_first(entry_object(e));
-    if (first_ms < due->now_ms && !ks_deletes_expired(due->ks))
+    bool is_hash = entry_type(e) == OBJ_HASH;
+    int64_t first_ms = is_hash ? hash_time_first(entry_object(e)) : xstream_due_ms(entry_object(e));
+    if (is_hash && first_ms < due->now_ms && !ks_deletes_expired(due->ks))
         first_ms = due->now_ms + RETRY_MS;
     if (first_ms < due->now_ms && due->count < HASHES_MAX)
         due->keys[due->count++] = key;
@@ -117,9 +120,19 @@ static void entry_check(void *arg, const struct entry *e)
         next_lower(&due->next_ms, first_ms);
 }
 
-/* Deletes expired fields of one hash. Returns the time at which the hash is due again, or
- * INT64_MAX. */
-static int64_t hash_expire(struct worker *w, const struct key *key, uint32_t *deleted)
+/* Every node removes a stream's idempotent IDs by its own clock, so nothing is propagated, and WATCH
+ * sees no change. Returns the time at which the stream is due again. */
+static int64_t stream_expire(struct ks *ks, const struct key *key, struct xstream *s,
+                             uint32_t *deleted)
+{
+    int64_t before = (int64_t)xstream_mem_bytes(s);
+    *deleted += idmp_expire(s->idmp, ks->now_ms, FIELDS_MAX);
+    ks_resized(ks, key, (int64_t)xstream_mem_bytes(s) - before);
+    return xstream_due_ms(s);
+}
+
+/* Deletes expired parts of one value. Returns the time at which it is due again, or INT64_MAX. */
+static int64_t value_expire(struct worker *w, const struct key *key, uint32_t *deleted)
 {
     struct ks *ks = w->ks;
     if (ks_cut_lives(ks) && !ks_cut_keep(ks, key))
@@ -127,6 +140,8 @@ static int64_t hash_expire(struct worker *w, const struct key *key, uint32_t *de
     struct entry *e = ks_find(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e)
         return INT64_MAX;
+    if (entry_type(e) == OBJ_STREAM)
+        return stream_expire(ks, key, entry_object(e), deleted);
     struct hash *h = entry_object(e);
     size_t left = hash_count(h);
     uint32_t count = fields_expire(w, key, h);
@@ -146,7 +161,7 @@ static uint32_t slot_step(struct worker *w, struct field_expiry *x)
     due.claimed = ks_lock(w->ks, due.slot);
     uint64_t next = ks_scan_slot(w->ks, due.slot, x->cursor, 1, entry_check, &due);
     for (unsigned i = 0; i < due.count; i++)
-        next_lower(&due.next_ms, hash_expire(w, &due.keys[i], &deleted));
+        next_lower(&due.next_ms, value_expire(w, &due.keys[i], &deleted));
     if (due.next_ms >= due.now_ms) {
         next_lower(&x->next_ms, due.next_ms);
         x->cursor = next;

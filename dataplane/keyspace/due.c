@@ -1,3 +1,4 @@
+#include "due.h"
 #include "ks_internal.h"
 
 /* A slot with expiring fields is scanned at least this often, however late its earliest expiry is:
@@ -35,9 +36,19 @@ void ks_due_note(struct ks *ks, uint16_t slot, int64_t when_ms)
     due_lower(&ks->shared->due_first_ms, when_ms);
 }
 
+/* Set under a slot lock, before ks_due_note(); seq_cst like the times. */
+static atomic_bool had_extended_streams;
+
+bool ks_has_had_extended_streams(void)
+{
+    return atomic_load(&had_extended_streams);
+}
+
 void due_note_object(struct ks *ks, uint16_t slot, enum obj_type type, const void *object)
 {
     const struct object_ops *ops = ks->shared->ops[type];
+    if (type == OBJ_STREAM && !ks_has_had_extended_streams())
+        atomic_store(&had_extended_streams, true);
     if (ops->due_ms)
         ks_due_note(ks, slot, ops->due_ms(object));
 }

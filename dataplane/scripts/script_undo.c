@@ -79,6 +79,20 @@ static bool sets_expiry(const struct call *c)
     return is_named(c, persist) || (is_named(c, names) && parse_i64(c->argv[2], &time) && time > 0);
 }
 
+/* Returns true if XADD or XTRIM may change idempotent IDs or consumer groups. A field or value that
+ * equals such an option only costs time. */
+static bool changes_more_than_entries(const struct call *c)
+{
+    for (uint32_t i = 2; i < c->argc && !(c->argv[i].len == 1 && c->argv[i].data[0] == '*'); i++) {
+        struct slice word = c->argv[i];
+        if ((word.len == 4 && slice_equal_word(word, "idmp")) ||
+            (word.len == 8 && slice_equal_word(word, "idmpauto")) ||
+            (word.len == 6 && slice_equal_word(word, "delref")))
+            return true;
+    }
+    return false;
+}
+
 /* Returns true if the undo log can record all changes of the command, element by element. */
 static bool is_loggable(const struct call *c)
 {
@@ -86,7 +100,7 @@ static bool is_loggable(const struct call *c)
     static const char *const pop[] = {"spop", NULL};
     const uint32_t acl = c->command->acl;
     if (acl & ACL_STREAM)
-        return is_named(c, streams);
+        return is_named(c, streams) && !changes_more_than_entries(c);
     if (!(acl & (ACL_HASH | ACL_LIST | ACL_SET | ACL_SORTEDSET | ACL_GEO)))
         return sets_expiry(c);
     for (unsigned i = 0; i < KEY_SPECS_MAX; i++)

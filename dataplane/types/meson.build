@@ -4,7 +4,7 @@ types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
 types_lib = static_library('types',
   'bits.c', 'dict.c', 'digest.c', 'geo.c', 'hash.c', 'hash_ttl.c', 'hll.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c',
   'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'rdb_zset.c', 'set.c',
-  'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_node.c', 'object_defrag.c',
+  'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c', 'object_defrag.c',
   'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
   include_directories: inc_types,
   dependencies: types_needs)
@@ -75,14 +75,14 @@ if get_option('fuzz')
     'listpack_pairs.c', 'quicklist.c', 'set.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
-  fuzzers += executable('types_xstream_fuzz', 'testing/xstream_fuzz.c', 'listpack.c', 'ordered_map.c', 'undo_log.c', 'xstream.c', 'xstream_group.c',
+  fuzzers += executable('types_xstream_fuzz', 'testing/xstream_fuzz.c', 'listpack.c', 'ordered_map.c', 'undo_log.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c',
     'xstream_node.c',
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
   fuzzers += executable('types_rdb_value_fuzz', 'testing/rdb_value_fuzz.c', 'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'dict.c',
     'hash.c', 'hash_ttl.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c', 'set.c',
     'rdb_zset.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
-    'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_node.c',
+    'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c',
     files('../../common/rdb/rdb_lzf.c', '../../common/rdb/rdb_read.c', '../../common/rdb/rdb_write.c'),
     include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
     c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)

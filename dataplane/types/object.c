@@ -91,6 +91,11 @@ static size_t stream_op_count(const void *object, enum obj_encoding enc)
     return xstream_parts(object);
 }
 
+static int64_t stream_op_due_ms(const void *object)
+{
+    return xstream_due_ms(object);
+}
+
 static const struct object_ops hash_ops = {hash_op_free_some, hash_op_mem_bytes, hash_op_count,
                                            hash_op_due_ms};
 static const struct object_ops list_ops = {list_op_free_some, list_op_mem_bytes, list_op_count, NULL};
@@ -98,7 +103,7 @@ static const struct object_ops set_ops = {set_op_free_some, set_op_mem_bytes, se
 static const struct object_ops zset_ops = {zset_op_free_some, zset_op_mem_bytes, zset_op_count, NULL};
 
 static const struct object_ops stream_ops = {stream_op_free_some, stream_op_mem_bytes,
-                                             stream_op_count, NULL};
+                                             stream_op_count, stream_op_due_ms};
 
 const struct object_ops *const object_ops[OBJ_TYPES] = {
     [OBJ_HASH] = &hash_ops,     [OBJ_LIST] = &list_ops, [OBJ_SET] = &set_ops,
@@ -149,7 +154,7 @@ enum obj_encoding object_encoding(enum obj_type type, const void *object)
     case OBJ_ZSET:
         return zset_encoding(object);
     case OBJ_STREAM:
-        return ENC_STREAM;
+        return xstream_is_extended(object) ? ENC_STREAM_EXTENDED : ENC_STREAM;
     default:
         CHECK(type == OBJ_SET);
         return set_encoding(object);

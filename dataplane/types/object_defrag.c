@@ -77,7 +77,8 @@ static void nack_move(struct ordered_row *row, struct mover *m)
     struct xstream_nack *nack = mover_wants(m, row->value) ? mover_copy(m, row->value) : NULL;
     if (!nack)
         return;
-    ordered_row(ordered_map_seek(&nack->consumer->pending, row->key))->value = nack;
+    if (nack->consumer)
+        ordered_row(ordered_map_seek(&nack->consumer->pending, row->key))->value = nack;
     mover_release(row->value);
     row->value = nack;
     m->budget -= 8;

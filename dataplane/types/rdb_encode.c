@@ -33,7 +33,7 @@ uint8_t rdb_value_type(const struct rdb_value *v)
     case OBJ_ZSET:
         return rdb_zset_type(v->object);
     case OBJ_STREAM:
-        return RDB_STREAM_LISTPACKS_2;
+        return v->dialect == RDB_FOR_VALKEY ? RDB_STREAM_LISTPACKS_2 : rdb_stream_type(v->object);
     default:
         CHECK(v->type == OBJ_HASH);
         if (hash_has_times(v->object))
@@ -46,6 +46,8 @@ unsigned rdb_value_version(const struct rdb_value *v)
 {
     if (v->type == OBJ_HASH && hash_has_times(v->object))
         return rdb_hash_version(v->dialect);
+    if (v->type == OBJ_STREAM)
+        return rdb_stream_version(rdb_value_type(v));
     return RDB_VERSION_WRITTEN;
 }
 
@@ -240,6 +242,8 @@ static bool value_next(struct rdb_encoder *e, struct rdb_writer *w)
 void rdb_encoder_init(struct rdb_encoder *e, const struct rdb_value *v)
 {
     *e = (struct rdb_encoder){.value = *v};
+    if (v->type == OBJ_STREAM)
+        e->stream.type = rdb_value_type(v);
 }
 
 bool rdb_encoder_step(struct rdb_encoder *e, struct rdb_writer *w, int64_t budget)

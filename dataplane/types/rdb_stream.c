@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "rdb_value.h"
+#include "xstream_idmp.h"
 
 /* What pending entries cost, in terms of the budget; and elements of a node that are looked at. */
 #define PENDING_COST 128
@@ -39,6 +40,7 @@ enum {
     READ_CONSUMER_HEAD,
     READ_CONSUMER_PENDING,
     READ_GROUP_END,
+    READ_RELEASED,
     READ_PRODUCERS,
     READ_PRODUCER,
     READ_PRODUCER_HEAD,
@@ -201,7 +203,6 @@ static enum rdb_result read_group(struct rdb_decoder *d, struct rdb_reader *r)
     if (xstream_group_find(d->object, name))
         return RDB_INVALID;
     sd->group = xstream_group_new(d->object, name, XSTREAM_ID_ZERO, XSTREAM_READ_UNKNOWN);
-    sd->owned = 0;
     sd->groups--;
     sd->due = READ_GROUP_HEAD;
     return sd->group ? RDB_DONE : RDB_NO_MEMORY;
@@ -282,7 +283,7 @@ static enum rdb_result read_consumer(struct rdb_decoder *d, struct rdb_reader *r
     return sd->consumer ? RDB_DONE : RDB_NO_MEMORY;
 }
 
-/* Redis 7.2 tells, besides when it was seen, when it was served last: that is read over. */
+/* Before version 3 there is no active time. As in Redis, it is then the seen time. */
 static enum rdb_result read_consumer_head(struct rdb_decoder *d, struct rdb_reader *r)
 {
     struct rdb_stream_decoder *sd = &d->stream;
@@ -293,6 +294,7 @@ static enum rdb_result read_consumer_head(struct rdb_decoder *d, struct rdb_read
         return result;
     sd->has_raw = false;
     sd->consumer->seen_ms = time_load(sd->raw);
+    sd->consumer->active_ms = time_load(sd->raw + (sd->version >= 3 ? 8 : 0));
     sd->left = sd->numbers[0];
     sd->due = READ_CONSUMER_PENDING;
     return RDB_DONE;
@@ -313,16 +315,14 @@ static enum rdb_result read_consumer_pending(struct rdb_decoder *d, struct rdb_r
     struct xstream_nack *nack = xstream_nack_find(sd->group, id);
     if (!nack || nack->consumer)
         return RDB_INVALID;
-    if (!xstream_nack_assign(nack, id, sd->consumer))
+    if (!xstream_nack_assign(d->object, sd->group, nack, id, sd->consumer))
         return RDB_NO_MEMORY;
     r->budget -= PENDING_COST;
-    sd->owned++;
     sd->left--;
     return RDB_DONE;
 }
 
-/* In Redis 8.8 those that XNACK gave back follow, which belong to no consumer. Nothing here is like
- * that, and to leave them out would be to lose them. */
+/* The pending entries that no consumer has taken must be listed as released. */
 static enum rdb_result read_group_end(struct rdb_decoder *d, struct rdb_reader *r)
 {
     struct rdb_stream_decoder *sd = &d->stream;
@@ -330,40 +330,67 @@ static enum rdb_result read_group_end(struct rdb_decoder *d, struct rdb_reader *
         enum rdb_result result = numbers_read(sd, r, 1);
         if (result != RDB_DONE)
             return result;
-        if (sd->numbers[0] > 0)
-            return RDB_UNSUPPORTED;
     }
-    sd->due = READ_GROUP;
-    return sd->owned == sd->group->pending.count ? RDB_DONE : RDB_INVALID;
+    sd->left = sd->version >= 5 ? sd->numbers[0] : 0;
+    sd->due = READ_RELEASED;
+    return sd->left == sd->group->released ? RDB_DONE : RDB_INVALID;
 }
 
-/* ---- Redis 8.6: what its producers said last, so that nothing is added twice (XADD IDMP). Nobody
- * can ask for that here: it is read over. ---- */
+static enum rdb_result read_released(struct rdb_decoder *d, struct rdb_reader *r)
+{
+    struct rdb_stream_decoder *sd = &d->stream;
+    if (sd->left == 0) {
+        sd->due = READ_GROUP;
+        return RDB_DONE;
+    }
+    enum rdb_result result = raw_read(sd, r, RDB_STREAM_ID_BYTES);
+    if (result != RDB_DONE)
+        return result;
+    sd->has_raw = false;
+    sd->left--;
+    r->budget -= PENDING_COST;
+    const struct xstream_nack *nack = xstream_nack_find(sd->group, id_load(sd->raw));
+    return nack && !nack->consumer ? RDB_DONE : RDB_INVALID;
+}
+
+/* ---- idempotency state ---- */
+
+static struct xstream_idmp *idmp_of(const struct rdb_decoder *d)
+{
+    return ((struct xstream *)d->object)->idmp;
+}
 
 static enum rdb_result read_producers(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    enum rdb_result result = numbers_read(&d->stream, r, 3); /* two limits, their number */
-    d->stream.groups = d->stream.numbers[2];
-    if (result == RDB_DONE)
-        d->stream.due = READ_PRODUCER;
-    return result;
+    struct rdb_stream_decoder *sd = &d->stream;
+    struct xstream *s = d->object;
+    enum rdb_result result = numbers_read(sd, r, 3);
+    if (result != RDB_DONE)
+        return result;
+    uint64_t duration_s = sd->numbers[0], maxsize = sd->numbers[1];
+    if (duration_s < 1 || duration_s > IDMP_DURATION_MAX_S || maxsize < 1 ||
+        maxsize > IDMP_MAXSIZE_MAX)
+        return RDB_INVALID;
+    s->idmp = idmp_new((uint32_t)duration_s, (uint32_t)maxsize);
+    sd->groups = sd->numbers[2];
+    sd->due = READ_PRODUCER;
+    return s->idmp ? RDB_DONE : RDB_NO_MEMORY;
 }
 
 static enum rdb_result read_producer(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    struct slice name;
     struct rdb_stream_decoder *sd = &d->stream;
     if (sd->groups == 0) {
         sd->due = READ_END;
         return RDB_DONE;
     }
-    enum rdb_result result = rdb_read_string(r, &d->first, &name);
+    enum rdb_result result = rdb_read_string(r, &d->first, &sd->pid);
     if (result != RDB_DONE)
         return result;
     r->budget -= ELEMENT_COST;
     sd->groups--;
     sd->due = READ_PRODUCER_HEAD;
-    return RDB_DONE;
+    return rdb_string_keep(&d->first, &sd->pid) ? RDB_DONE : RDB_NO_MEMORY;
 }
 
 static enum rdb_result read_producer_head(struct rdb_decoder *d, struct rdb_reader *r)
@@ -377,35 +404,48 @@ static enum rdb_result read_producer_head(struct rdb_decoder *d, struct rdb_read
 
 static enum rdb_result read_message(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    struct slice name;
     struct rdb_stream_decoder *sd = &d->stream;
     if (sd->left == 0) {
         sd->due = READ_PRODUCER;
         return RDB_DONE;
     }
-    enum rdb_result result = rdb_read_string(r, &d->first, &name);
+    enum rdb_result result = rdb_read_string(r, &d->second, &sd->iid);
     if (result != RDB_DONE)
         return result;
-    r->budget -= ELEMENT_COST;
     sd->left--;
     sd->due = READ_MESSAGE_ID;
-    return RDB_DONE;
+    return rdb_string_keep(&d->second, &sd->iid) ? RDB_DONE : RDB_NO_MEMORY;
 }
 
 static enum rdb_result read_message_id(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    enum rdb_result result = numbers_read(&d->stream, r, 2);
-    if (result == RDB_DONE)
-        d->stream.due = READ_MESSAGE;
-    return result;
+    struct rdb_stream_decoder *sd = &d->stream;
+    enum rdb_result result = numbers_read(sd, r, 2);
+    if (result != RDB_DONE)
+        return result;
+    struct idmp_record *record = idmp_insert(idmp_of(d), sd->pid, sd->iid, number_id(sd->numbers));
+    if (!record)
+        return RDB_NO_MEMORY;
+    idmp_evict(idmp_of(d), record->producer);
+    r->budget -= 2 * PENDING_COST;
+    sd->due = READ_MESSAGE;
+    return RDB_DONE;
 }
 
 static enum rdb_result read_end(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    enum rdb_result result = numbers_read(&d->stream, r, 2); /* how many came, and came again */
-    if (result == RDB_DONE)
-        d->stream.due = READ_STEPS;
-    return result;
+    struct xstream *s = d->object;
+    enum rdb_result result = numbers_read(&d->stream, r, 2);
+    if (result != RDB_DONE)
+        return result;
+    s->idmp->added = d->stream.numbers[0];
+    s->idmp->duplicates = d->stream.numbers[1];
+    if (!xstream_uses_idmp(s)) { /* Redis writes this section for every stream */
+        idmp_free(s->idmp);
+        s->idmp = NULL;
+    }
+    d->stream.due = READ_STEPS;
+    return RDB_DONE;
 }
 
 static enum rdb_result (*const steps[READ_STEPS])(struct rdb_decoder *d, struct rdb_reader *r) = {
@@ -422,6 +462,7 @@ static enum rdb_result (*const steps[READ_STEPS])(struct rdb_decoder *d, struct 
     [READ_CONSUMER_HEAD] = read_consumer_head,
     [READ_CONSUMER_PENDING] = read_consumer_pending,
     [READ_GROUP_END] = read_group_end,
+    [READ_RELEASED] = read_released,
     [READ_PRODUCERS] = read_producers,
     [READ_PRODUCER] = read_producer,
     [READ_PRODUCER_HEAD] = read_producer_head,

@@ -1,4 +1,6 @@
 #include "rdb_stream.h"
+#include "rdb_format.h"
+#include "xstream_idmp.h"
 
 /* Pending entries that are written at once. */
 #define PENDING_AT_ONCE 16
@@ -20,8 +22,29 @@ enum {
     WRITE_GROUP_PENDING,
     WRITE_CONSUMER,
     WRITE_CONSUMER_HEAD,
-    WRITE_CONSUMER_PENDING
+    WRITE_CONSUMER_PENDING,
+    WRITE_RELEASED,
+    WRITE_PRODUCER,
+    WRITE_PRODUCER_HEAD,
+    WRITE_RECORD,
+    WRITE_RECORD_ID,
+    WRITE_DONE
 };
+
+uint8_t rdb_stream_type(const struct xstream *s)
+{
+    if (s->released > 0)
+        return RDB_STREAM_LISTPACKS_5;
+    return xstream_uses_idmp(s) ? RDB_STREAM_LISTPACKS_4 : RDB_STREAM_LISTPACKS_2;
+}
+
+unsigned rdb_stream_version(uint8_t type)
+{
+    enum { VERSION_REDIS_8_6 = 13, VERSION_REDIS_8_8 = 14 };
+    if (type == RDB_STREAM_LISTPACKS_5)
+        return VERSION_REDIS_8_8;
+    return type == RDB_STREAM_LISTPACKS_4 ? VERSION_REDIS_8_6 : RDB_VERSION_WRITTEN;
+}
 
 static void write_id(struct rdb_writer *w, struct xstream_id id)
 {
@@ -62,6 +85,19 @@ static void write_pending(struct rdb_stream_encoder *e, struct rdb_writer *w, bo
     }
 }
 
+/* Writes some of the group's released entries, together with those of owner, which may be NULL. */
+static void write_released(struct rdb_stream_encoder *e, struct rdb_writer *w,
+                           const struct xstream_consumer *owner)
+{
+    for (unsigned i = 0; i < PENDING_AT_ONCE && e->at.leaf; i++, e->at = ordered_next(e->at)) {
+        const struct xstream_nack *nack = ordered_row(e->at)->value;
+        uint8_t id[RDB_STREAM_ID_BYTES];
+        id_store(id, xstream_key_id(ordered_row(e->at)->key));
+        if (!nack->consumer || nack->consumer == owner)
+            outbuf_append(w->out, id, sizeof(id));
+    }
+}
+
 static void push(struct rdb_stream_texts *out, const void *data, size_t len)
 {
     out->texts[out->count++] = slice_from(data, len);
@@ -78,6 +114,63 @@ static void next_node(struct rdb_stream_encoder *e, struct rdb_stream_texts *out
     push(out, e->id, sizeof(e->id));
     push(out, row->value, listpack_bytes(row->value));
     e->at = ordered_next(e->at);
+}
+
+static const struct xstream_consumer *nameless_consumer(const struct xstream_group *g)
+{
+    return xstream_consumer_find(g, slice_str(""));
+}
+
+/* Starts the list of consumers. Version 2 has no released entries, so there the list starts with
+ * the consumer with the empty name, as their owner. */
+static void consumers_begin(struct rdb_stream_encoder *e, struct rdb_writer *w,
+                            const struct xstream_group *g)
+{
+    bool adopts = g->released > 0 && e->type != RDB_STREAM_LISTPACKS_5;
+    const struct xstream_consumer *owner = adopts ? nameless_consumer(g) : NULL;
+    rdb_write_length(w, g->consumers.count + (adopts && !owner));
+    e->consumer = ordered_map_first(&g->consumers);
+    e->due = WRITE_CONSUMER;
+    if (!adopts)
+        return;
+    if (owner) /* the empty name sorts first */
+        e->consumer = ordered_next(e->consumer);
+    rdb_write_length(w, 0);
+    write_time(w, owner ? owner->seen_ms : 0);
+    rdb_write_length(w, g->released + (owner ? owner->pending.count : 0));
+    e->at = ordered_map_first(&g->pending);
+    e->due = WRITE_RELEASED;
+}
+
+static void group_end(struct rdb_stream_encoder *e)
+{
+    e->group = ordered_next(e->group);
+    e->due = WRITE_GROUP;
+}
+
+static void next_released(struct rdb_stream_encoder *e, struct rdb_writer *w)
+{
+    bool adopted = e->type != RDB_STREAM_LISTPACKS_5;
+    write_released(e, w, adopted ? nameless_consumer(ordered_row(e->group)->value) : NULL);
+    if (e->at.leaf)
+        return;
+    if (adopted)
+        e->due = WRITE_CONSUMER;
+    else
+        group_end(e);
+}
+
+static void consumers_end(struct rdb_stream_encoder *e, struct rdb_writer *w)
+{
+    const struct xstream_group *g = ordered_row(e->group)->value;
+    if (e->type == RDB_STREAM_LISTPACKS_5)
+        rdb_write_length(w, g->released);
+    if (e->type != RDB_STREAM_LISTPACKS_5 || g->released == 0) {
+        group_end(e);
+        return;
+    }
+    e->at = ordered_map_first(&g->pending);
+    e->due = WRITE_RELEASED;
 }
 
 static void next_of_group(struct rdb_stream_encoder *e, struct rdb_writer *w,
@@ -98,11 +191,8 @@ static void next_of_group(struct rdb_stream_encoder *e, struct rdb_writer *w,
         break;
     default:
         write_pending(e, w, true);
-        if (e->at.leaf)
-            break;
-        rdb_write_length(w, g->consumers.count);
-        e->consumer = ordered_map_first(&g->consumers);
-        e->due = WRITE_CONSUMER;
+        if (!e->at.leaf)
+            consumers_begin(e, w, g);
         break;
     }
 }
@@ -111,8 +201,7 @@ static void next_of_consumer(struct rdb_stream_encoder *e, struct rdb_writer *w,
                              struct rdb_stream_texts *out)
 {
     if (!e->consumer.leaf) {
-        e->group = ordered_next(e->group);
-        e->due = WRITE_GROUP;
+        consumers_end(e, w);
         return;
     }
     const struct xstream_consumer *consumer = ordered_row(e->consumer)->value;
@@ -123,6 +212,8 @@ static void next_of_consumer(struct rdb_stream_encoder *e, struct rdb_writer *w,
         break;
     case WRITE_CONSUMER_HEAD:
         write_time(w, consumer->seen_ms);
+        if (e->type != RDB_STREAM_LISTPACKS_2)
+            write_time(w, consumer->active_ms);
         rdb_write_length(w, consumer->pending.count);
         e->at = ordered_map_first(&consumer->pending);
         e->due = WRITE_CONSUMER_PENDING;
@@ -133,6 +224,51 @@ static void next_of_consumer(struct rdb_stream_encoder *e, struct rdb_writer *w,
             break;
         e->consumer = ordered_next(e->consumer);
         e->due = WRITE_CONSUMER;
+        break;
+    }
+}
+
+static void producers_begin(struct rdb_stream_encoder *e, const struct xstream *s,
+                            struct rdb_writer *w)
+{
+    const struct xstream_idmp *t = s->idmp;
+    rdb_write_length(w, t ? t->duration_s : IDMP_SETTING_DEFAULT);
+    rdb_write_length(w, t ? t->maxsize : IDMP_SETTING_DEFAULT);
+    rdb_write_length(w, t ? t->producers.count : 0);
+    e->at = t ? ordered_map_first(&t->producers) : (struct ordered_pos){NULL, 0};
+    e->due = WRITE_PRODUCER;
+}
+
+static void next_of_producer(struct rdb_stream_encoder *e, const struct xstream *s,
+                             struct rdb_writer *w, struct rdb_stream_texts *out)
+{
+    if (!e->at.leaf) {
+        rdb_write_length(w, s->idmp ? s->idmp->added : 0);
+        rdb_write_length(w, s->idmp ? s->idmp->duplicates : 0);
+        e->due = WRITE_DONE;
+        return;
+    }
+    const struct idmp_producer *producer = ordered_row(e->at)->value;
+    switch (e->due) {
+    case WRITE_PRODUCER:
+        push(out, producer->name, producer->name_len);
+        e->due = WRITE_PRODUCER_HEAD;
+        break;
+    case WRITE_PRODUCER_HEAD:
+        rdb_write_length(w, producer->records.count);
+        e->record = producer->oldest;
+        e->due = WRITE_RECORD;
+        break;
+    case WRITE_RECORD:
+        push(out, e->record->iid, e->record->iid_len);
+        e->due = WRITE_RECORD_ID;
+        break;
+    default:
+        write_id(w, e->record->id);
+        e->record = e->record->newer;
+        e->due = e->record ? WRITE_RECORD : WRITE_PRODUCER;
+        if (!e->record)
+            e->at = ordered_next(e->at);
         break;
     }
 }
@@ -155,10 +291,19 @@ bool rdb_stream_next(struct rdb_stream_encoder *e, const struct xstream *s, stru
         e->group = ordered_map_first(&s->groups);
         e->due = WRITE_GROUP;
         return true;
+    case WRITE_RELEASED:
+        next_released(e, w);
+        return true;
+    case WRITE_DONE:
+        return false;
     default:
-        if (!e->group.leaf)
+        if (!e->group.leaf && e->type == RDB_STREAM_LISTPACKS_2)
             return false;
-        if (e->due >= WRITE_CONSUMER)
+        if (e->due >= WRITE_PRODUCER)
+            next_of_producer(e, s, w, out);
+        else if (!e->group.leaf)
+            producers_begin(e, s, w);
+        else if (e->due >= WRITE_CONSUMER)
             next_of_consumer(e, w, out);
         else
             next_of_group(e, w, out);

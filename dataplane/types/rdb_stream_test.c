@@ -1,6 +1,7 @@
 #include "check.h"
 #include "rdb_format.h"
 #include "test_rdb.h"
+#include "xstream_idmp.h"
 
 /* What Redis 7.0.15 writes of a stream of three nodes with a deleted entry, a group with two
  * consumers and one without; and the same as Redis 5 and 7.2 have it. */
@@ -145,20 +146,52 @@ static void streams_of_redis_8(void **state)
     struct decoded d;
     for (size_t i = 0; i < count_of(types); i++) {
         struct bytes b = newer(types[i], 0);
-        struct xstream *s = decoded_stream(slice_from(b.data, b.len)),
-                       *same = decoded_stream(SLICE(redis_7_2));
-        struct bytes want =
-            encode(&(struct rdb_value){.type = OBJ_STREAM, .object = same}, true, 100000);
-        assert_encodes_as(s, slice_from(want.data, want.len));
+        struct xstream *s = decoded_stream(slice_from(b.data, b.len));
+        const struct idmp_record *record = idmp_find(s->idmp, slice_str("p"), slice_str("i"));
+        assert_true(record && record->id.ms == 1 && record->id.seq == 2);
+        assert_int_equal(s->idmp->added, 3);
+        assert_int_equal(rdb_stream_type(s), RDB_STREAM_LISTPACKS_4);
         xstream_free(s);
-        xstream_free(same);
-        free(want.data);
         free(b.data);
     }
     damage(newer(RDB_STREAM_LISTPACKS_4, 0));
+    /* A released entry is announced, but every pending entry has a consumer. */
     struct bytes b = newer(RDB_STREAM_LISTPACKS_5, 1);
-    assert_int_equal(decode(&d, slice_from(b.data, b.len), 0, 100), RDB_UNSUPPORTED);
+    assert_int_equal(decode(&d, slice_from(b.data, b.len), 0, 100), RDB_INVALID);
     decoded_free(&d);
+    free(b.data);
+}
+
+/* Encodes s and decodes it again. */
+static struct xstream *reloaded(struct xstream *s, enum rdb_dialect dialect)
+{
+    struct bytes b =
+        encode(&(struct rdb_value){.type = OBJ_STREAM, .object = s, .dialect = dialect}, true, 1);
+    struct xstream *copy = decoded_stream(slice_from(b.data, b.len));
+    damage(b);
+    return copy;
+}
+
+static void released_entries(void **state)
+{
+    struct bytes b = newer(RDB_STREAM_LISTPACKS_4, 0);
+    struct xstream *s = decoded_stream(slice_from(b.data, b.len));
+    struct xstream_group *g = xstream_group_new(s, slice_str("new"), XSTREAM_ID_ZERO, 0);
+    assert_non_null(xstream_nack_new(s, g, (struct xstream_id){7, 0}, NULL));
+    for (size_t owned = 0; owned < 2; owned++) {
+        struct xstream *same = reloaded(s, RDB_FOR_REDIS), *older = reloaded(s, RDB_FOR_VALKEY);
+        assert_int_equal(xstream_group_find(same, slice_str("new"))->released, 1);
+        assert_false(xstream_is_extended(older));
+        const struct xstream_consumer *owner =
+            xstream_consumer_find(xstream_group_find(older, slice_str("new")), slice_str(""));
+        assert_int_equal(owner->pending.count, 1 + owned);
+        xstream_free(same);
+        xstream_free(older);
+        if (owned == 0)
+            assert_non_null(xstream_nack_new(s, g, (struct xstream_id){8, 0},
+                                             xstream_consumer_new(s, g, slice_str(""), 5)));
+    }
+    xstream_free(s);
     free(b.data);
 }
 
@@ -377,6 +410,7 @@ int main(void)
         cmocka_unit_test(bytes_are_those_of_redis),
         cmocka_unit_test(all_is_there),
         cmocka_unit_test(streams_of_redis_8),
+        cmocka_unit_test(released_entries),
         cmocka_unit_test(every_damage_is_survived),
         cmocka_unit_test(nodes_are_checked),
         cmocka_unit_test(flags_that_take_more_room_are_refused),

@@ -3,6 +3,7 @@
 #include "check.h"
 #include "reserve.h"
 #include "undo_log.h"
+#include "xstream_idmp.h"
 
 struct xstream *xstream_new(void)
 {
@@ -17,7 +18,24 @@ struct xstream *xstream_new(void)
 
 size_t xstream_mem_bytes(const struct xstream *s)
 {
-    return s->mem_bytes;
+    return s->mem_bytes + (s->idmp ? s->idmp->mem_bytes : 0);
+}
+
+bool xstream_uses_idmp(const struct xstream *s)
+{
+    const struct xstream_idmp *t = s->idmp;
+    return t && (t->added > 0 || t->by_time.count > 0 || t->duration_s != IDMP_SETTING_DEFAULT ||
+                 t->maxsize != IDMP_SETTING_DEFAULT);
+}
+
+bool xstream_is_extended(const struct xstream *s)
+{
+    return s->released > 0 || xstream_uses_idmp(s);
+}
+
+int64_t xstream_due_ms(const struct xstream *s)
+{
+    return s->idmp ? idmp_due_ms(s->idmp) : IDMP_NEVER_MS;
 }
 
 /* What is pending, by the memory of it all. */
@@ -25,7 +43,8 @@ size_t xstream_mem_bytes(const struct xstream *s)
 
 size_t xstream_parts(const struct xstream *s)
 {
-    return 1 + s->nodes.count + s->groups.count + s->mem_bytes / PART_BYTES;
+    return 1 + s->nodes.count + s->groups.count + s->mem_bytes / PART_BYTES +
+           (s->idmp ? s->idmp->by_time.count : 0);
 }
 
 /* The listpack of a row has changed; it may have moved. */
@@ -464,6 +483,26 @@ static bool copy_nodes(const struct xstream *s, struct xstream *to, const struct
     return true;
 }
 
+/* Copies the entries of pending that belong to owner, which is NULL for released entries. */
+static bool copy_pending(const struct ordered_map *pending, struct xstream *to,
+                         struct xstream_group *g, struct xstream_consumer *owner,
+                         const struct pace *pace)
+{
+    for (struct ordered_pos at = ordered_map_first(pending); at.leaf; at = ordered_next(at)) {
+        const struct xstream_nack *old = ordered_row(at)->value;
+        pace_step(pace, 4);
+        if (!owner && old->consumer)
+            continue;
+        struct xstream_nack *nack =
+            xstream_nack_new(to, g, xstream_key_id(ordered_row(at)->key), owner);
+        if (!nack)
+            return false;
+        nack->delivered_ms = old->delivered_ms;
+        nack->deliveries = old->deliveries;
+    }
+    return true;
+}
+
 static bool copy_consumer(const struct xstream_consumer *from, struct xstream *to,
                           struct xstream_group *g, const struct pace *pace)
 {
@@ -471,18 +510,8 @@ static bool copy_consumer(const struct xstream_consumer *from, struct xstream *t
         xstream_consumer_new(to, g, slice_from(from->name, from->name_len), from->seen_ms);
     if (!consumer)
         return false;
-    for (struct ordered_pos at = ordered_map_first(&from->pending); at.leaf;
-         at = ordered_next(at)) {
-        const struct xstream_nack *old = ordered_row(at)->value;
-        struct xstream_nack *nack =
-            xstream_nack_new(to, g, xstream_key_id(ordered_row(at)->key), consumer);
-        if (!nack)
-            return false;
-        nack->delivered_ms = old->delivered_ms;
-        nack->deliveries = old->deliveries;
-        pace_step(pace, 4);
-    }
-    return true;
+    consumer->active_ms = from->active_ms;
+    return copy_pending(&from->pending, to, g, consumer, pace);
 }
 
 static bool copy_groups(const struct xstream *s, struct xstream *to, const struct pace *pace)
@@ -491,7 +520,7 @@ static bool copy_groups(const struct xstream *s, struct xstream *to, const struc
         const struct xstream_group *from = ordered_row(at)->value;
         struct xstream_group *g = xstream_group_new(to, slice_from(from->name, from->name_len),
                                                     from->last_id, from->entries_read);
-        if (!g)
+        if (!g || (from->released > 0 && !copy_pending(&from->pending, to, g, NULL, pace)))
             return false;
         for (struct ordered_pos c = ordered_map_first(&from->consumers); c.leaf;
              c = ordered_next(c)) {
@@ -508,7 +537,8 @@ struct xstream *xstream_copy(const struct xstream *s, const struct pace *pace)
     struct xstream *to = xstream_new();
     if (!to)
         return NULL;
-    if (!copy_nodes(s, to, pace) || !copy_groups(s, to, pace)) {
+    to->idmp = s->idmp ? idmp_copy(s->idmp, pace) : NULL;
+    if ((s->idmp && !to->idmp) || !copy_nodes(s, to, pace) || !copy_groups(s, to, pace)) {
         while (!xstream_free_some(to, 256))
             pace_step(pace, 256);
         return NULL;

@@ -6,8 +6,8 @@
  * a value like any other: it remembers its last id, and has groups. Counters of entries, and of
  * what groups have read, follow Redis 8, so that "lag" is the same.
  *
- * Every pending entry (nack) belongs to one consumer: it stands in the group's map and in that
- * consumer's. Owner: whoever holds the key's lock. Entries, iterators and pointers to nacks are
+ * Every pending entry (nack) is in its group's map, and in its consumer's map unless XNACK has
+ * released it. Owner: whoever holds the key's lock. Entries, iterators and pointers to nacks are
  * void after a change of what they point into. */
 #pragma once
 #include "object.h"
@@ -25,6 +25,8 @@ struct xstream {
     struct xstream_id last_id, first_id, max_deleted_id;
     bool coarse;               /* has, or had, such a node */
     struct ordered_map groups; /* struct xstream_group by name */
+    size_t released;           /* the sum over all groups */
+    struct xstream_idmp *idmp; /* NULL until the stream uses idempotent IDs (xstream_idmp.h) */
 };
 
 #define XSTREAM_READ_UNKNOWN (-1) /* entries_read: not known */
@@ -35,6 +37,7 @@ struct xstream_group {
     int64_t oldest_ms; /* no entry that is still there is pending since before; 0: not known */
     struct ordered_map pending;   /* struct xstream_nack by id */
     struct ordered_map consumers; /* struct xstream_consumer by name */
+    size_t released;              /* pending entries without a consumer */
     size_t name_len;
     uint8_t name[];
 };
@@ -42,12 +45,13 @@ struct xstream_group {
 struct xstream_consumer {
     struct ordered_map pending; /* the same nacks */
     int64_t seen_ms;
+    int64_t active_ms; /* when an entry last became pending for it; -1: never */
     size_t name_len;
     uint8_t name[];
 };
 
 struct xstream_nack {
-    struct xstream_consumer *consumer; /* NULL: being read from RDB */
+    struct xstream_consumer *consumer; /* NULL: released, or being read from RDB */
     int64_t delivered_ms;
     uint64_t deliveries;
 };
@@ -70,6 +74,12 @@ struct xstream *xstream_copy(const struct xstream *s, const struct pace *pace);
 size_t xstream_mem_bytes(const struct xstream *s);
 /* What is freed one by one: nodes, groups and a share of what is pending. */
 size_t xstream_parts(const struct xstream *s);
+/* Returns true if the stream has idempotency state that differs from Redis's initial one. */
+bool xstream_uses_idmp(const struct xstream *s);
+/* Returns true if the stream has state that Redis 7's formats cannot hold. */
+bool xstream_is_extended(const struct xstream *s);
+/* Returns the time of the next expiry in an extended stream, always below INT64_MAX. */
+int64_t xstream_due_ms(const struct xstream *s);
 
 /* ---- entries ---- */
 enum xstream_result {
@@ -131,13 +141,20 @@ void xstream_consumer_delete(struct xstream *s, struct xstream_group *g,
                              struct xstream_consumer *consumer, const struct pace *pace);
 
 struct xstream_nack *xstream_nack_find(const struct xstream_group *g, struct xstream_id id);
-/* Makes one that is not there yet, for consumer or, while reading RDB, for nobody; NULL: no memory.
- */
+/* Makes one that is not there yet, a released one if consumer is NULL; NULL: no memory. */
 struct xstream_nack *xstream_nack_new(struct xstream *s, struct xstream_group *g,
                                       struct xstream_id id, struct xstream_consumer *consumer);
 /* Hands it over (nothing to do when it is consumer's already). False: no memory. */
-bool xstream_nack_assign(struct xstream_nack *nack, struct xstream_id id,
-                         struct xstream_consumer *consumer);
+bool xstream_nack_assign(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
+                         struct xstream_id id, struct xstream_consumer *consumer);
+/* Takes the entry from its consumer, if it has one, and sets its delivery time to 0. */
+void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
+                          struct xstream_id id);
+/* Counts a delivery. The count stops at INT64_MAX, which is the mark of XNACK FATAL. */
+static inline void xstream_nack_count(struct xstream_nack *nack)
+{
+    nack->deliveries += nack->deliveries != INT64_MAX;
+}
 /* True: it was there. */
 bool xstream_nack_delete(struct xstream *s, struct xstream_group *g, struct xstream_id id);
 

@@ -89,7 +89,7 @@ static bool new_nack(struct xstream *s)
 static bool hand_over(struct xstream *s)
 {
     struct xstream_nack *nack = xstream_nack_find(group_of(s), id_n(1));
-    return xstream_nack_assign(nack, id_n(1), consumer_of(s, "second"));
+    return xstream_nack_assign(s, group_of(s), nack, id_n(1), consumer_of(s, "second"));
 }
 
 static bool copies(struct xstream *s)

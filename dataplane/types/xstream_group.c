@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "xstream.h"
+#include "xstream_idmp.h"
 
 /* ---- groups and consumers ---- */
 
@@ -23,6 +24,7 @@ struct xstream_group *xstream_group_new(struct xstream *s, struct slice name,
     g->last_id = last_id;
     g->entries_read = entries_read;
     g->oldest_ms = 0;
+    g->released = 0;
     g->name_len = name.len;
     if (name.len > 0)
         memcpy(g->name, name.data, name.len);
@@ -56,6 +58,7 @@ struct xstream_consumer *xstream_consumer_new(struct xstream *s, struct xstream_
     if (!consumer)
         return NULL;
     consumer->seen_ms = now_ms;
+    consumer->active_ms = -1;
     consumer->name_len = name.len;
     if (name.len > 0)
         memcpy(consumer->name, name.data, name.len);
@@ -98,16 +101,39 @@ struct xstream_nack *xstream_nack_new(struct xstream *s, struct xstream_group *g
         nack_free(s, nack);
         return NULL;
     }
-    if (consumer && !xstream_nack_assign(nack, id, consumer)) {
-        CHECK(ordered_map_remove(&g->pending, xstream_key(id)) == nack);
-        nack_free(s, nack);
+    g->released++;
+    s->released++;
+    if (consumer && !xstream_nack_assign(s, g, nack, id, consumer)) {
+        xstream_nack_delete(s, g, id);
         return NULL;
     }
     return nack;
 }
 
-bool xstream_nack_assign(struct xstream_nack *nack, struct xstream_id id,
-                         struct xstream_consumer *consumer)
+/* Removes the entry from its consumer's map, or from the counts of released entries. */
+static void nack_detach(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
+                        struct xstream_id id)
+{
+    if (nack->consumer) {
+        CHECK(ordered_map_remove(&nack->consumer->pending, xstream_key(id)) == nack);
+    } else {
+        g->released--;
+        s->released--;
+    }
+}
+
+void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
+                          struct xstream_id id)
+{
+    nack_detach(s, g, nack, id);
+    nack->consumer = NULL;
+    nack->delivered_ms = g->oldest_ms = 0;
+    g->released++;
+    s->released++;
+}
+
+bool xstream_nack_assign(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
+                         struct xstream_id id, struct xstream_consumer *consumer)
 {
     if (nack->consumer == consumer)
         return true;
@@ -115,8 +141,7 @@ bool xstream_nack_assign(struct xstream_nack *nack, struct xstream_id id,
     CHECK(result != ORDERED_PRESENT);
     if (result == ORDERED_NO_MEMORY)
         return false;
-    if (nack->consumer)
-        CHECK(ordered_map_remove(&nack->consumer->pending, xstream_key(id)) == nack);
+    nack_detach(s, g, nack, id);
     nack->consumer = consumer;
     return true;
 }
@@ -126,8 +151,7 @@ bool xstream_nack_delete(struct xstream *s, struct xstream_group *g, struct xstr
     struct xstream_nack *nack = ordered_map_remove(&g->pending, xstream_key(id));
     if (!nack)
         return false;
-    if (nack->consumer)
-        CHECK(ordered_map_remove(&nack->consumer->pending, xstream_key(id)) == nack);
+    nack_detach(s, g, nack, id);
     nack_free(s, nack);
     return true;
 }
@@ -178,7 +202,7 @@ static bool group_clear_some(struct xstream *s, struct xstream_group *g, uint32_
         --*budget;
         consumer_drop(s, g, consumer);
     }
-    /* Those of nobody, when RDB ended before it said whose they are. */
+    /* Released entries, and those of an RDB value that ended before their consumers. */
     while ((at = ordered_map_first(&g->pending)).leaf) {
         if (*budget == 0)
             return false;
@@ -213,6 +237,11 @@ bool xstream_free_some(struct xstream *s, uint32_t budget)
     while ((at = ordered_map_first(&s->groups)).leaf) {
         if (!group_clear_some(s, ordered_row(at)->value, &budget))
             return false;
+    }
+    if (s->idmp) {
+        if (!idmp_clear_some(s->idmp, &budget))
+            return false;
+        idmp_free(s->idmp);
     }
     CHECK(s->mem_bytes == mem_class_bytes(sizeof(*s)));
     free(s);
@@ -325,18 +354,20 @@ static size_t group_validate(const struct xstream_group *g)
         }
         owned += consumer->pending.count;
     }
-    CHECK(owned == g->pending.count);
-    return owned;
+    CHECK(owned + g->released == g->pending.count);
+    return g->pending.count;
 }
 
 void xstream_validate(const struct xstream *s)
 {
-    size_t bytes = mem_class_bytes(sizeof(*s));
+    size_t bytes = mem_class_bytes(sizeof(*s)), released = 0;
     CHECK(nodes_validate(s, &bytes) == s->length);
     ordered_map_validate(&s->groups);
     for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
         const struct xstream_group *g = ordered_row(at)->value;
         bytes += group_bytes(g) + group_validate(g) * mem_class_bytes(sizeof(struct xstream_nack));
+        released += g->released;
     }
+    CHECK(released == s->released);
     CHECK(bytes <= s->mem_bytes);
 }

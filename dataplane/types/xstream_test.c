@@ -257,7 +257,7 @@ static void pending_change(struct xstream *s, struct xstream_group *g, unsigned 
     if (!consumer)
         consumer = xstream_consumer_new(s, g, name_n(n), 7);
     if (owner[i])
-        assert_true(xstream_nack_assign(xstream_nack_find(g, id), id, consumer));
+        assert_true(xstream_nack_assign(s, g, xstream_nack_find(g, id), id, consumer));
     else
         assert_non_null(xstream_nack_new(s, g, id, consumer));
     owner[i] = n + 1;

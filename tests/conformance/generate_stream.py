@@ -1,4 +1,5 @@
 """Random commands on streams: few ids, so that entries, groups and what is pending meet. (generate.py)"""
+import oracle
 
 GROUPS = [b"g1", b"g2", b"g3"]
 CONSUMERS = [b"alice", b"bob", b"", b"c\x00d"]
@@ -8,6 +9,12 @@ ODD_IDS = [b"0-0", b"0", b"$", b">", b"-", b"+", b"*", b"(1", b"(5-1", b"(-", b"
            b"007-01", b" 5", b"+5", b"5-*", b"0-*", b"abc", b"", b"1-2-3", b"1-x", b"9223372036854775808-1", b"5" * 200, b"1\x002"]
 STREAM_KEYS = (b"s1", b"s2", b"s3")
 FAR_ID = b"18446744073709551615-18446744073709551614"
+
+
+def with_last_entry(command):
+    """XREAD's ID + works at every level, but is invalid before Redis 7.4. Later oracles get it in place of an error."""
+    old, new = (b">", b"+") if oracle.version() >= (7, 4) else (b"+", b"-")
+    return [new if word == old else word for word in command]
 
 
 class StreamGenerator:
@@ -68,8 +75,8 @@ class StreamGenerator:
         keys = [self.key() for _ in range(n)]
         r = self.rng.random()
         if r < 0.3:
-            return [b"XREAD"] + self.count() + self.base.maybe(0.02, b"NOACK") + [b"STREAMS"] + keys + [
-                self.rng.choice((b"$", b"0", b"0-0", self.id(), b">") if self.rng.random() < 0.2 else (b"0", self.id())) for _ in keys]
+            return with_last_entry([b"XREAD"] + self.count() + self.base.maybe(0.02, b"NOACK") + [b"STREAMS"] + keys + [
+                self.rng.choice((b"$", b"0", b"0-0", self.id(), b">") if self.rng.random() < 0.2 else (b"0", self.id())) for _ in keys])
         if n > 1 and self.rng.random() < 0.6:
             n, keys = 1, keys[:1]
         return ([b"XREADGROUP", b"GROUP", self.rng.choice(GROUPS), self.rng.choice(CONSUMERS)] + self.count() + self.base.maybe(0.2, b"NOACK") +

@@ -21,7 +21,7 @@ def flat_pairs(items):
 
 
 # What XINFO says of clocks, of an index that is each server's own, and of how far groups are: 7.0 counts what was trimmed.
-INFO_OWN = (b"radix-tree-nodes", b"seen-time", b"idle", b"entries-read", b"lag")
+INFO_OWN = (b"radix-tree-nodes", b"seen-time", b"active-time", b"idle", b"inactive", b"entries-read", b"lag")
 
 
 def without_times(rows):

@@ -36,6 +36,7 @@ struct migrate_key {
     struct key key;
     enum migrate_key_state state;
     bool redis_only; /* it was sent in an RDB version that Valkey rejects */
+    bool valkey_only; /* its payload has Valkey's RDB version */
 };
 
 enum migrate_phase {

@@ -153,6 +153,7 @@ static void encode_begin(struct migrate *m)
     struct rdb_value value = rdb_value_of(e);
     value.dialect = m->resending || m->link->valkey ? RDB_FOR_VALKEY : RDB_FOR_REDIS;
     k->redis_only = value.dialect == RDB_FOR_REDIS && rdb_value_version(&value) >= RDB_VERSION_TTL;
+    k->valkey_only = rdb_value_version(&value) >= RDB_VERSION_VALKEY;
     m->expiry_ms = entry_expiry_ms(e);
     dump_payload_begin(&m->payload, &value, m->job.worker->config->rdb_compression);
     m->encoding = true;
@@ -258,7 +259,7 @@ static void reply_take(struct migrate *m, const char *line)
     if (!good)
         refused(m, line);
     k->state = good && !m->spoilt ? MIGRATE_KEY_TAKEN : MIGRATE_KEY_REFUSED;
-    m->link->valkey |= good && m->resending;
+    m->link->valkey |= good && k->valkey_only;
 }
 
 /* False: what the peer says is no reply. */

@@ -1,10 +1,12 @@
 /* Commands on the entries of streams; XREAD stands in stream_read.c, groups in stream_group.c and
  * stream_pending.c, XINFO in stream_info.c. */
 #include "blocking.h"
+#include "compat.h"
 #include "families.h"
 #include "notify.h"
 #include "propagate.h"
-#include "stream_args.h"
+#include "stream_idmp.h"
+#include "stream_trim.h"
 
 static bool stream_find(struct call *c, struct aggregate *a)
 {
@@ -15,6 +17,7 @@ static bool stream_find(struct call *c, struct aggregate *a)
 
 struct add_args {
     struct stream_trim_args trim;
+    struct stream_idmp idmp;
     struct xstream_id id;
     uint32_t pairs_at; /* index of the first field */
     bool id_given, seq_given, no_stream;
@@ -29,7 +32,12 @@ static bool parse_add(struct call *c, struct add_args *a)
         struct slice word = c->argv[at];
         if (slice_equal_word(word, "*"))
             break;
-        enum stream_arg taken = arg_stream_trim(c, &at, &a->trim);
+        /* No option starts with a digit, so an ID is not compared with them. */
+        bool may_be_option = word.len > 0 && word.data[0] > '9';
+        enum stream_arg taken =
+            may_be_option ? arg_stream_trim(c, &at, &a->trim) : STREAM_ARG_OTHER;
+        if (may_be_option && taken == STREAM_ARG_OTHER)
+            taken = arg_stream_idmp(c, &at, &a->idmp);
         if (taken == STREAM_ARG_WRONG)
             return false;
         if (taken == STREAM_ARG_TAKEN)
@@ -41,6 +49,11 @@ static bool parse_add(struct call *c, struct add_args *a)
             break;
         }
         a->no_stream = true;
+    }
+    if (a->idmp.pid.len > 0 && a->id_given && !call_is_applied(c)) {
+        reply_error(c->reply,
+                    "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
+        return false;
     }
     if (!arg_stream_trim_end(c, &a->trim, false))
         return false;
@@ -73,17 +86,26 @@ static bool next_id(struct call *c, const struct xstream *s, struct add_args *a)
     return a->id_given ? ++a->id.seq != 0 : xstream_id_increment(&a->id);
 }
 
+static struct xstream_pairs add_pairs(const struct call *c, const struct add_args *a)
+{
+    return (struct xstream_pairs){c->argv + a->pairs_at, (c->argc - a->pairs_at) / 2};
+}
+
 /* NULL, or the error to reply. */
 static const char *append(struct call *c, struct xstream *s, struct add_args *a)
 {
     struct type_limits limits = call_type_limits(c);
     struct pace pace = call_pacer(c);
-    struct xstream_pairs pairs = {c->argv + a->pairs_at, (c->argc - a->pairs_at) / 2};
     if (xstream_id_compare(s->last_id, XSTREAM_ID_MAX) == 0)
         return "ERR The stream has exhausted the last possible ID, unable to add more items";
     if (!next_id(c, s, a))
         return SMALL_ID;
-    switch (xstream_append(s, a->id, pairs, &limits, &pace)) {
+    if (a->idmp.pid.len > 0 && !stream_idmp_prepare(c, s, &a->idmp, a->id))
+        return REPLY_OOM;
+    enum xstream_result result = xstream_append(s, a->id, add_pairs(c, a), &limits, &pace);
+    if (result != XSTREAM_OK)
+        stream_idmp_cancel(s, &a->idmp);
+    switch (result) {
     case XSTREAM_OK:
         return NULL;
     case XSTREAM_SMALL_ID:
@@ -95,17 +117,23 @@ static const char *append(struct call *c, struct xstream *s, struct add_args *a)
     }
 }
 
-/* A stream that was made for an entry that could not be added is not stored; of one that was there
- * the size may be another. */
-static void add_failed(struct call *c, struct aggregate *a, const char *error)
+/* Propagates the new entry, and trims the stream. Returns true if entries were deleted. */
+static bool add_finish(struct call *c, const struct aggregate *a, const struct add_args *args)
 {
-    if (a->fresh)
-        object_free(OBJ_STREAM, a->object);
-    else
-        ks_resized(c->ks, a->key,
-                   (int64_t)xstream_mem_bytes(a->object) - (int64_t)a->mem_bytes_before);
-    call_says_nothing(c);
-    reply_error(c->reply, error);
+    struct pace pace = call_pacer(c);
+    if (args->idmp.pid.len > 0 || args->trim.references_given) { /* options that Redis 7 lacks */
+        bool changed = true;
+        stream_says_added(c, args->id, args->pairs_at);
+        if (args->idmp.pid.len > 0)
+            stream_idmp_commit(c, a, &args->idmp);
+        return stream_trim_propagated(c, a, &args->trim, &changed) > 0;
+    }
+    bool trimmed = args->trim.trim.by != XSTREAM_TRIM_NONE &&
+                   xstream_trim(a->object, &args->trim.trim, &pace) > 0;
+    bool id_known = args->id_given && args->seq_given;
+    if (!id_known || args->trim.trim.approx)
+        stream_says_trimmed(c, a->object, &args->trim, id_known ? 0 : args->pairs_at - 1, args->id);
+    return trimmed;
 }
 
 void cmd_xadd(struct call *c)
@@ -120,20 +148,20 @@ void cmd_xadd(struct call *c)
         reply_null(c->reply);
         return;
     }
-    if (call_is_long(c, stream_trim_cost(a.object, &args.trim.trim)) ||
+    if (call_is_long(c, stream_trim_call_cost(a.object, &args.trim, 1)) ||
         call_is_long(c, stream_add_cost(a.object)))
+        return;
+    if (args.idmp.automatic)
+        stream_idmp_hash(c, &args.idmp, add_pairs(c, &args));
+    if (args.idmp.pid.len > 0 &&
+        stream_idmp_reply_duplicate(c, &a, &args.idmp, args.id_given ? &args.id : NULL))
         return;
     const char *error = append(c, a.object, &args);
     if (error) {
-        add_failed(c, &a, error);
+        stream_change_failed(c, &a, error);
         return;
     }
-    struct pace pace = call_pacer(c);
-    bool trimmed = args.trim.trim.by != XSTREAM_TRIM_NONE &&
-                   xstream_trim(a.object, &args.trim.trim, &pace) > 0;
-    bool id_known = args.id_given && args.seq_given;
-    if (!id_known || args.trim.trim.approx)
-        stream_says_trimmed(c, a.object, &args.trim, id_known ? 0 : args.pairs_at - 1, args.id);
+    bool trimmed = add_finish(c, &a, &args);
     if (!aggregate_close(c, &a, true))
         return;
     reply_stream_id(c->reply, args.id);
@@ -162,13 +190,15 @@ void cmd_xtrim(struct call *c)
         reply_i64(c->reply, 0);
         return;
     }
-    if (call_is_long(c, stream_trim_cost(a.object, &t.trim)))
+    if (call_is_long(c, stream_trim_call_cost(a.object, &t, 0)))
         return;
     struct pace pace = call_pacer(c);
-    uint64_t deleted = xstream_trim(a.object, &t.trim, &pace);
-    if (deleted > 0 && t.trim.approx)
+    bool changed = false;
+    uint64_t deleted = t.references_given ? stream_trim_propagated(c, &a, &t, &changed)
+                                          : xstream_trim(a.object, &t.trim, &pace);
+    if (deleted > 0 && t.trim.approx && !t.references_given)
         stream_says_trimmed(c, a.object, &t, 0, XSTREAM_ID_ZERO);
-    aggregate_close(c, &a, deleted > 0);
+    aggregate_close(c, &a, changed || deleted > 0);
     if (deleted > 0)
         call_notify(c, NOTIFY_STREAM, "xtrim", &c->keys[0]);
     reply_i64(c->reply, (int64_t)deleted);
@@ -313,6 +343,9 @@ static const char *setid_conflict(struct call *c, const struct xstream *s,
                                   const struct setid_args *a)
 {
     struct pace pace = call_pacer(c);
+    if (compat(COMPAT_XSETID_DELETED) && !call_is_applied(c) &&
+        xstream_id_compare(a->id, s->max_deleted_id) < 0)
+        return "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id";
     if (s->length == 0)
         return NULL;
     if (xstream_id_compare(a->id, xstream_last_live(s, &pace)) < 0)

@@ -1,7 +1,9 @@
 #include "stream_args.h"
 #include <errno.h>
 #include <stdlib.h>
+#include "compat.h"
 #include "notify.h"
+#include "propagate.h"
 
 /* ---- ids ---- */
 
@@ -143,17 +145,31 @@ static bool trim_limit(struct call *c, struct slice text, struct stream_trim_arg
     return true;
 }
 
+bool stream_references_parse(struct slice word, enum stream_references *references)
+{
+    static const char *const words[] = {"keepref", "delref", "acked"};
+    for (unsigned i = 0; i < count_of(words); i++) {
+        if (slice_equal_word(word, words[i])) {
+            *references = (enum stream_references)i;
+            return true;
+        }
+    }
+    return false;
+}
+
 enum stream_arg arg_stream_trim(struct call *c, uint32_t *at, struct stream_trim_args *t)
 {
     struct slice word = c->argv[*at];
     uint32_t more = c->argc - 1 - *at;
     bool by_id = slice_equal_word(word, "minid");
-    if (more == 0)
-        return STREAM_ARG_OTHER;
-    if (slice_equal_word(word, "limit"))
+    if (more > 0 && slice_equal_word(word, "limit"))
         return trim_limit(c, c->argv[++*at], t) ? STREAM_ARG_TAKEN : STREAM_ARG_WRONG;
-    if (!by_id && !slice_equal_word(word, "maxlen"))
-        return STREAM_ARG_OTHER;
+    if (more == 0 || (!by_id && !slice_equal_word(word, "maxlen"))) {
+        if (t->references_given || !stream_references_parse(word, &t->references))
+            return STREAM_ARG_OTHER;
+        t->references_given = true;
+        return STREAM_ARG_TAKEN;
+    }
     if (t->trim.by != XSTREAM_TRIM_NONE) {
         reply_error(c->reply, "ERR syntax error, MAXLEN and MINID options at the same time are not "
                               "compatible");
@@ -277,6 +293,17 @@ bool reply_stream_one(struct call *c, const struct xstream *s, struct xstream_id
     return true;
 }
 
+void stream_change_failed(struct call *c, struct aggregate *a, const char *error)
+{
+    if (a->fresh)
+        object_free(OBJ_STREAM, a->object);
+    else
+        ks_resized(c->ks, a->key,
+                   (int64_t)xstream_mem_bytes(a->object) - (int64_t)a->mem_bytes_before);
+    call_says_nothing(c);
+    reply_error(c->reply, error);
+}
+
 /* ---- groups ---- */
 
 static int text_len(struct slice text)
@@ -308,6 +335,45 @@ struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a
     if (consumer)
         call_notify(c, NOTIFY_STREAM, "xgroup-createconsumer", a->key);
     return consumer;
+}
+
+bool stream_consumer_visit(struct call *c, struct aggregate *a, struct xstream_group *g,
+                           struct slice name)
+{
+    if (!compat(COMPAT_CONSUMER_CREATION) || call_is_applied(c))
+        return false;
+    size_t before = g->consumers.count;
+    const struct xstream_consumer *consumer = stream_consumer_get(c, a, g, name);
+    if (g->consumers.count == before)
+        return false;
+    stream_says_consumer(c, a->key, g, consumer);
+    return true;
+}
+
+bool stream_acknowledge(struct call *c, const struct aggregate *a, struct xstream_group *g,
+                        struct xstream_id id)
+{
+    if (!xstream_nack_delete(a->object, g, id))
+        return false;
+    call_says(c, SAY("XACK"), a->key->name, slice_from(g->name, g->name_len), SAY_ID(id));
+    return true;
+}
+
+bool stream_entry_is_needed(const struct xstream *s, struct xstream_id id, const struct pace *pace)
+{
+    for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
+        const struct xstream_group *g = ordered_row(at)->value;
+        pace_step(pace, 1);
+        if (xstream_id_compare(id, g->last_id) > 0 || xstream_nack_find(g, id))
+            return true;
+    }
+    return false;
+}
+
+struct slice stream_owner_name(const struct xstream_nack *nack)
+{
+    const struct xstream_consumer *consumer = nack->consumer;
+    return consumer ? slice_from(consumer->name, consumer->name_len) : slice_str("");
 }
 
 /* ---- cost ---- */

@@ -23,9 +23,19 @@ bool arg_stream_edge(struct call *c, struct slice text, uint64_t missing_seq,
 /* The ends of an interval, which "(" excludes. */
 bool arg_stream_start(struct call *c, struct slice text, struct xstream_id *id);
 bool arg_stream_end(struct call *c, struct slice text, struct xstream_id *id);
-/* MAXLEN or MINID, =, ~ and LIMIT at argv[*at]; *at moves to their last word. */
+/* What a deletion does about consumer groups. */
+enum stream_references {
+    STREAM_REFS_KEEP,   /* KEEPREF: nothing, like XDEL */
+    STREAM_REFS_DELETE, /* DELREF: also remove the entry from all pending entry lists */
+    STREAM_REFS_ACKED,  /* ACKED: keep the entry while it is pending or unread in any group */
+};
+/* Returns false if word is none of these options. Does not reply. */
+bool stream_references_parse(struct slice word, enum stream_references *references);
+/* MAXLEN or MINID, =, ~, LIMIT and the options above at argv[*at]; *at moves to their last word. */
 struct stream_trim_args {
     struct xstream_trim trim;
+    enum stream_references references;
+    bool references_given;
     bool limited; /* LIMIT was given */
     uint32_t threshold_at;
 };
@@ -37,6 +47,7 @@ bool arg_stream_trim_end(struct call *c, struct stream_trim_args *t, bool requir
 /* ---- replies ---- */
 #define STREAM_ID_TEXT_SIZE 48
 struct slice stream_id_text(char text[STREAM_ID_TEXT_SIZE], struct xstream_id id);
+#define SAY_ID(id) stream_id_text((char[STREAM_ID_TEXT_SIZE]){0}, id)
 void reply_stream_id(struct reply *r, struct xstream_id id);
 /* An array of the id and an array of fields and values. */
 void reply_stream_entry(struct call *c, const struct xstream_entry *e);
@@ -58,6 +69,10 @@ uint64_t reply_stream_range(struct call *c, const struct xstream *s,
 /* The entry id; false: there is none, and nothing was replied. */
 bool reply_stream_one(struct call *c, const struct xstream *s, struct xstream_id id);
 
+/* Replies with error instead of aggregate_close(). Frees a fresh stream, and accounts the memory of
+ * an existing one, which a failed change may have altered. */
+void stream_change_failed(struct call *c, struct aggregate *a, const char *error);
+
 /* ---- groups ---- */
 /* "NOGROUP No such key '…' or consumer group '…'" and what follows. */
 void reply_no_group(struct call *c, struct slice key, struct slice group, const char *rest);
@@ -66,12 +81,26 @@ void reply_no_group_for_key(struct call *c, struct slice key, struct slice group
 /* The consumer, seen now, made if it is not there; NULL: no memory. */
 struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a,
                                              struct xstream_group *g, struct slice name);
+/* For a read or claim without a result: at level 7.4, creates the consumer or marks it as seen.
+ * Returns true if it was created, which has then been propagated. Such a command succeeds even if
+ * there is no memory for the consumer. */
+bool stream_consumer_visit(struct call *c, struct aggregate *a, struct xstream_group *g,
+                           struct slice name);
+/* Removes a pending entry and propagates XACK. Returns false if it was not pending. */
+bool stream_acknowledge(struct call *c, const struct aggregate *a, struct xstream_group *g,
+                        struct xstream_id id);
+/* Returns true if the entry is pending or unread in any group. */
+bool stream_entry_is_needed(const struct xstream *s, struct xstream_id id, const struct pace *pace);
+/* Returns the name of the entry's consumer, which is empty for a released entry. */
+struct slice stream_owner_name(const struct xstream_nack *nack);
 
 /* ---- stream_says.c: what replicas are told (propagate.h) ---- */
 /* XADD or XTRIM, with the length or first id that trimming has led to. id: of the new entry, at
  * argv[id_at]; id_at 0: none. */
 void stream_says_trimmed(struct call *c, const struct xstream *s, const struct stream_trim_args *t,
                          uint32_t id_at, struct xstream_id id);
+/* XADD without any option. pairs_at is the index of the first field. */
+void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at);
 /* An entry is pending as nack says: XCLAIM. */
 void stream_says_pending(struct call *c, const struct key *key, const struct xstream_group *g,
                          struct xstream_id id, const struct xstream_nack *nack);

@@ -5,16 +5,10 @@
 #include "propagate.h"
 #include "stream_args.h"
 
-enum references {
-    REFERENCES_KEEP,   /* KEEPREF: like XDEL */
-    REFERENCES_DELETE, /* DELREF: also remove it from all pending entry lists */
-    REFERENCES_ACKED,  /* ACKED: keep it while it is pending or unread in any group */
-};
-
 enum delete_result { DELETED = 1, STILL_NEEDED = 2, NOT_FOUND = -1 };
 
 struct delete_request {
-    enum references references;
+    enum stream_references references;
     uint32_t ids_at, ids_end; /* indexes into argv */
     bool changed, deleted, no_memory;
 };
@@ -39,16 +33,11 @@ static bool parse_ids(struct call *c, struct delete_request *f, uint32_t at)
 /* Parses the options from argv[first] on, in any order. Returns false after an error reply. */
 static bool parse(struct call *c, uint32_t first, struct delete_request *f)
 {
-    static const char *const words[] = {"keepref", "delref", "acked"};
     bool given = false;
-    *f = (struct delete_request){.references = REFERENCES_KEEP};
+    *f = (struct delete_request){.references = STREAM_REFS_KEEP};
     for (uint32_t at = first; at < c->argc; at = at < f->ids_end ? f->ids_end : at + 1) {
-        unsigned word = 0;
-        while (word < count_of(words) && !slice_equal_word(c->argv[at], words[word]))
-            word++;
-        if (word < count_of(words) && !given) {
+        if (!given && stream_references_parse(c->argv[at], &f->references)) {
             given = true;
-            f->references = (enum references)word;
         } else if (slice_equal_word(c->argv[at], "ids") && at + 2 < c->argc && f->ids_at == 0) {
             if (!parse_ids(c, f, at))
                 return false;
@@ -73,26 +62,12 @@ static bool ids_are_valid(struct call *c, const struct delete_request *f)
     return true;
 }
 
-#define SAY_ID(id) stream_id_text((char[STREAM_ID_TEXT_SIZE]){0}, id)
-
 static bool acknowledge(struct call *c, struct delete_request *f, const struct aggregate *a,
                         struct xstream_group *g, struct xstream_id id)
 {
-    if (!xstream_nack_delete(a->object, g, id))
-        return false;
-    call_says(c, SAY("XACK"), a->key->name, slice_from(g->name, g->name_len), SAY_ID(id));
-    return f->changed = true;
-}
-
-static bool is_needed(struct call *c, const struct xstream *s, struct xstream_id id)
-{
-    for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
-        const struct xstream_group *g = ordered_row(at)->value;
-        call_pace(c, 1);
-        if (xstream_id_compare(id, g->last_id) > 0 || xstream_nack_find(g, id))
-            return true;
-    }
-    return false;
+    bool was_pending = stream_acknowledge(c, a, g, id);
+    f->changed |= was_pending;
+    return was_pending;
 }
 
 static enum delete_result delete_one(struct call *c, struct delete_request *f,
@@ -100,10 +75,10 @@ static enum delete_result delete_one(struct call *c, struct delete_request *f,
 {
     struct xstream *s = a->object;
     struct pace pace = call_pacer(c);
-    if (f->references == REFERENCES_ACKED && is_needed(c, s, id))
+    if (f->references == STREAM_REFS_ACKED && stream_entry_is_needed(s, id, &pace))
         return STILL_NEEDED;
     struct ordered_pos at = ordered_map_first(&s->groups);
-    for (; f->references == REFERENCES_DELETE && at.leaf; at = ordered_next(at)) {
+    for (; f->references == STREAM_REFS_DELETE && at.leaf; at = ordered_next(at)) {
         acknowledge(c, f, a, ordered_row(at)->value, id);
         call_pace(c, 1);
     }

@@ -1,6 +1,8 @@
 /* XINFO: what a stream, its groups and its consumers are like. */
+#include "compat.h"
 #include "families.h"
 #include "stream_args.h"
+#include "xstream_idmp.h"
 
 static void pair_i64(struct call *c, const char *name, uint64_t value)
 {
@@ -65,7 +67,7 @@ static void pair_pending(struct call *c, const struct ordered_map *pending, uint
         reply_array(c->reply, own ? 3 : 4);
         reply_stream_id(c->reply, xstream_key_id(ordered_row(at)->key));
         if (!own)
-            reply_bulk(c->reply, slice_from(nack->consumer->name, nack->consumer->name_len));
+            reply_bulk(c->reply, stream_owner_name(nack));
         reply_i64(c->reply, nack->delivered_ms);
         reply_i64(c->reply, (int64_t)nack->deliveries);
         call_pace(c, 4);
@@ -75,19 +77,24 @@ static void pair_pending(struct call *c, const struct ordered_map *pending, uint
 static void reply_full_group(struct call *c, const struct xstream *s, const struct xstream_group *g,
                              uint64_t count)
 {
-    reply_map(c->reply, 7);
+    bool activity = compat(COMPAT_CONSUMER_ACTIVITY);
+    reply_map(c->reply, g->released > 0 ? 8 : 7);
     pair_name(c, g->name, g->name_len);
     pair_id(c, "last-delivered-id", g->last_id);
     pair_progress(c, s, g);
     pair_i64(c, "pel-count", g->pending.count);
+    if (g->released > 0)
+        pair_i64(c, "nacked-count", g->released);
     pair_pending(c, &g->pending, count, false);
     reply_bulk_str(c->reply, "consumers");
     reply_array(c->reply, g->consumers.count);
     for (struct ordered_pos at = ordered_map_first(&g->consumers); at.leaf; at = ordered_next(at)) {
         const struct xstream_consumer *consumer = ordered_row(at)->value;
-        reply_map(c->reply, 4);
+        reply_map(c->reply, activity ? 5 : 4);
         pair_name(c, consumer->name, consumer->name_len);
         pair_i64(c, "seen-time", (uint64_t)consumer->seen_ms);
+        if (activity)
+            pair_i64(c, "active-time", (uint64_t)consumer->active_ms);
         pair_i64(c, "pel-count", consumer->pending.count);
         pair_pending(c, &consumer->pending, count, true);
         call_pace(c, 4);
@@ -109,7 +116,10 @@ static void reply_full(struct call *c, const struct xstream *s, uint64_t count)
 
 static void reply_stream_info(struct call *c, const struct xstream *s, bool full)
 {
-    reply_map(c->reply, full ? 9 : 10);
+    /* Client libraries for Redis 7 reject unknown fields, so only a stream that uses a feature of
+     * Redis 8 reports it. The same applies to nacked-count. */
+    bool idmp = xstream_uses_idmp(s);
+    reply_map(c->reply, (full ? 9u : 10u) + (idmp ? 6u : 0u));
     pair_i64(c, "length", s->length);
     pair_i64(c, "radix-tree-keys", s->nodes.count);
     pair_i64(c, "radix-tree-nodes", s->nodes.count + 1);
@@ -117,6 +127,14 @@ static void reply_stream_info(struct call *c, const struct xstream *s, bool full
     pair_id(c, "max-deleted-entry-id", s->max_deleted_id);
     pair_i64(c, "entries-added", s->entries_added);
     pair_id(c, "recorded-first-entry-id", s->first_id);
+    if (!idmp)
+        return;
+    pair_i64(c, "idmp-duration", s->idmp->duration_s);
+    pair_i64(c, "idmp-maxsize", s->idmp->maxsize);
+    pair_i64(c, "pids-tracked", s->idmp->producers.count);
+    pair_i64(c, "iids-tracked", s->idmp->by_time.count);
+    pair_i64(c, "iids-added", s->idmp->added);
+    pair_i64(c, "iids-duplicates", s->idmp->duplicates);
 }
 
 /* How much a full report shows, in elements. */
@@ -207,6 +225,11 @@ void cmd_xinfo_groups(struct call *c)
     }
 }
 
+static uint64_t elapsed_ms(const struct call *c, int64_t since_ms)
+{
+    return since_ms < c->ks->now_ms ? (uint64_t)c->ks->now_ms - (uint64_t)since_ms : 0;
+}
+
 void cmd_xinfo_consumers(struct call *c)
 {
     struct aggregate a;
@@ -219,14 +242,17 @@ void cmd_xinfo_consumers(struct call *c)
     }
     if (call_is_long(c, 4 * (uint64_t)g->consumers.count))
         return;
+    bool activity = compat(COMPAT_CONSUMER_ACTIVITY);
     reply_array(c->reply, g->consumers.count);
     for (struct ordered_pos at = ordered_map_first(&g->consumers); at.leaf; at = ordered_next(at)) {
         const struct xstream_consumer *consumer = ordered_row(at)->value;
-        int64_t idle = c->ks->now_ms - consumer->seen_ms;
-        reply_map(c->reply, 3);
+        reply_map(c->reply, activity ? 4 : 3);
         pair_name(c, consumer->name, consumer->name_len);
         pair_i64(c, "pending", consumer->pending.count);
-        pair_i64(c, "idle", idle < 0 ? 0 : (uint64_t)idle);
+        pair_i64(c, "idle", elapsed_ms(c, consumer->seen_ms));
+        if (activity)
+            pair_i64(c, "inactive",
+                     consumer->active_ms == -1 ? (uint64_t)-1 : elapsed_ms(c, consumer->active_ms));
         call_pace(c, 4);
     }
 }

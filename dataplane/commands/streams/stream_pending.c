@@ -95,12 +95,12 @@ static void reply_pending(struct call *c, const struct ordered_map *pending,
         if (xstream_id_compare(id, p->end) > 0)
             break;
         call_pace(c, 4);
-        if (p->idle_ms != 0 && idle < p->idle_ms)
+        if (nack->consumer && p->idle_ms != 0 && idle < p->idle_ms)
             continue;
         reply_array(c->reply, 4);
         reply_stream_id(c->reply, id);
-        reply_name(c, nack->consumer);
-        reply_i64(c->reply, idle < 0 ? 0 : idle);
+        reply_bulk(c->reply, stream_owner_name(nack));
+        reply_i64(c->reply, !nack->consumer ? -1 : idle < 0 ? 0 : idle);
         reply_i64(c->reply, (int64_t)nack->deliveries);
         count++;
     }
@@ -212,7 +212,7 @@ enum claimed { CLAIMED, NOT_CLAIMED, CLAIM_GONE, CLAIM_NO_MEMORY };
 
 static bool idle_enough(struct call *c, const struct xstream_nack *nack, int64_t idle_ms)
 {
-    return idle_ms <= 0 ||
+    return idle_ms <= 0 || !nack->consumer ||
            (int64_t)((uint64_t)c->ks->now_ms - (uint64_t)nack->delivered_ms) >= idle_ms;
 }
 
@@ -241,7 +241,7 @@ static struct xstream_nack *claim_nack(struct call *c, struct claimer *by, struc
         return NULL;
     if (!nack)
         return xstream_nack_new(by->a->object, by->g, id, by->consumer);
-    return xstream_nack_assign(nack, id, by->consumer) ? nack : NULL;
+    return xstream_nack_assign(by->a->object, by->g, nack, id, by->consumer) ? nack : NULL;
 }
 
 /* An entry that is gone is pending no more. */
@@ -252,7 +252,9 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
     if (!xstream_contains(by->a->object, id, &pace)) {
         const struct xstream_nack *gone =
             repl_is_on(c->worker) ? xstream_nack_find(by->g, id) : NULL;
-        if (gone)
+        if (gone && !gone->consumer) /* XCLAIM would need a consumer's name */
+            by->changed |= stream_acknowledge(c, by->a, by->g, id);
+        else if (gone)
             stream_says_pending(c, by->a->key, by->g, id, gone);
         by->changed |= xstream_nack_delete(by->a->object, by->g, id);
         return CLAIM_GONE;
@@ -261,15 +263,23 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
     by->changed |= by->consumer != NULL;
     if (!nack)
         return result;
+    by->consumer->active_ms = c->ks->now_ms;
     nack->delivered_ms = by->args->delivered_ms;
     if (nack->delivered_ms < by->g->oldest_ms)
         by->g->oldest_ms = nack->delivered_ms;
     if (by->args->deliveries >= 0)
         nack->deliveries = (uint64_t)by->args->deliveries;
     else if (!by->args->just_id)
-        nack->deliveries++;
+        xstream_nack_count(nack);
     stream_says_pending(c, by->a->key, by->g, id, nack);
     return CLAIMED;
+}
+
+static void claimer_close(struct call *c, struct claimer *by)
+{
+    if (!by->consumer)
+        by->changed |= stream_consumer_visit(c, by->a, by->g, c->argv[3]);
+    aggregate_close(c, by->a, by->changed);
 }
 
 static void reply_claimed(struct call *c, const struct xstream *s, struct xstream_id id,
@@ -316,7 +326,7 @@ void cmd_xclaim(struct call *c)
         g->last_id = args.last_id;
     struct claimer by = {&a, g, NULL, &args, advanced};
     bool claimed = claim_all(c, &by) > 0;
-    aggregate_close(c, &a, by.changed);
+    claimer_close(c, &by);
     if (advanced && !claimed)
         stream_says_last_id(c, a.key, g);
     call_says_nothing(c);
@@ -441,6 +451,6 @@ void cmd_xautoclaim(struct call *c)
         return;
     struct claimer by = {&a, g, NULL, &args.claim, false};
     autoclaim(c, &by, &args);
-    aggregate_close(c, &a, by.changed);
+    claimer_close(c, &by);
     call_says_nothing(c);
 }

@@ -1,6 +1,7 @@
 /* XREAD and XREADGROUP: what is new in streams, and waiting for it. */
 #include <stdlib.h>
 #include "blocking.h"
+#include "compat.h"
 #include "families.h"
 #include "propagate.h"
 #include "reserve.h"
@@ -24,6 +25,7 @@ struct read_args {
 struct read_from {
     struct xstream_id after;
     bool is_new; /* ">": what no consumer of the group has got yet */
+    bool is_last; /* "+": the last entry */
     /* With CLAIM: there is something to claim, from this one on. */
     bool may_claim;
     struct xstream_id claim_first;
@@ -40,12 +42,15 @@ static bool parse_streams(struct call *c, struct read_args *r, uint32_t at)
     uint32_t words = c->argc - at;
     r->streams_at = at;
     r->stream_count = words / 2;
-    if (words % 2 != 0) {
-        reply_error(c->reply, "ERR Unbalanced XREAD list of streams: for each stream key an ID or "
-                              "'$' must be specified.");
-        return false;
-    }
-    return true;
+    if (words % 2 == 0)
+        return true;
+    bool named = compat(COMPAT_XREAD_ERRORS);
+    const char *name = r->of_group ? "'xreadgroup'" : "'xread'";
+    reply_errorf(c->reply,
+                 "ERR Unbalanced %s list of streams: for each stream key an ID or '%c' must be "
+                 "specified.",
+                 named ? name : "XREAD", named && r->of_group ? '>' : '$');
+    return false;
 }
 
 static bool parse_claim(struct call *c, struct read_args *r, struct slice text)
@@ -98,7 +103,7 @@ static bool parse_read(struct call *c, struct read_args *r)
     for (uint32_t at = 1; at < c->argc && r->streams_at == 0; at++) {
         bool more = at + 1 < c->argc;
         if (more && slice_equal_word(c->argv[at], "block")) {
-            if (call_is_of_script(c)) {
+            if (call_is_of_script(c) && !compat(COMPAT_SCRIPT_BLOCKING)) {
                 reply_errorf(c->reply,
                              "ERR %.*s command is not allowed with BLOCK option from scripts",
                              (int)c->argv[0].len, (const char *)c->argv[0].data);
@@ -135,14 +140,20 @@ static bool parse_from(struct call *c, const struct read_args *r, uint32_t i, st
         reply_no_group(c, c->keys[i].name, r->group, " in XREADGROUP with GROUP option");
         return false;
     }
-    if (slice_equal_word(text, "$")) {
-        if (r->of_group)
-            return fail(c,
-                        "ERR The $ ID is meaningless in the context of XREADGROUP: you want to "
-                        "read the history of this consumer by specifying a proper ID, or use the "
-                        "> ID to get new messages. The $ ID would just return an empty result "
-                        "set.");
-        if (s)
+    from->is_last = slice_equal_word(text, "+") && (!r->of_group || compat(COMPAT_XREAD_ERRORS));
+    if (from->is_last || slice_equal_word(text, "$")) {
+        if (r->of_group) {
+            reply_errorf(c->reply,
+                         "ERR The %c ID is meaningless in the context of XREADGROUP: you want to "
+                         "read the history of this consumer by specifying a proper ID, or use the "
+                         "> ID to get new messages. The %c ID would just return an empty result "
+                         "set.",
+                         text.data[0], text.data[0]);
+            return false;
+        }
+        if (c->ready)
+            from->after = ((const struct xstream_id *)c->block_state)[i];
+        else if (s)
             from->after = s->last_id;
         return true;
     }
@@ -168,6 +179,10 @@ static bool has_something(struct call *c, const struct read_args *r, const struc
         return true;
     if (s->length == 0)
         return false;
+    if (from->is_last) {
+        from->after = xstream_last_live(s, &pace);
+        return xstream_id_decrement(&from->after);
+    }
     from->may_claim = r->claims && stream_reclaim_find(c, s, xstream_group_find(s, r->group),
                                                        r->idle_ms, &from->claim_first);
     if (from->may_claim)
@@ -191,11 +206,11 @@ static bool pend(struct call *c, struct xstream *s, struct xstream_group *g, str
     struct xstream_nack *nack = xstream_nack_find(g, id);
     if (!nack)
         nack = xstream_nack_new(s, g, id, consumer);
-    else if (!xstream_nack_assign(nack, id, consumer))
+    else if (!xstream_nack_assign(s, g, nack, id, consumer))
         return false;
     if (!nack)
         return false;
-    nack->delivered_ms = c->ks->now_ms;
+    nack->delivered_ms = consumer->active_ms = c->ks->now_ms;
     nack->deliveries = 1;
     return true;
 }
@@ -258,7 +273,7 @@ static void reply_history(struct call *c, const struct read_args *r, const struc
         struct xstream_id id = xstream_key_id(ordered_row(at)->key);
         if (reply_stream_one(c, s, id)) {
             nack->delivered_ms = c->ks->now_ms;
-            nack->deliveries++;
+            xstream_nack_count(nack);
         } else {
             reply_array(c->reply, 2);
             reply_stream_id(c->reply, id);
@@ -344,9 +359,11 @@ static uint64_t serve_all(struct call *c, struct read_args *r)
         call_pace(c, 1);
         if (!a.object)
             continue;
-        if (!has_something(c, r, a.object, &from) || !reply_part(c, r, i, &from, &a))
-            continue;
-        served++;
+        if (has_something(c, r, a.object, &from))
+            served += reply_part(c, r, i, &from, &a);
+        else if (r->of_group &&
+                 stream_consumer_visit(c, &a, xstream_group_find(a.object, r->group), r->consumer))
+            aggregate_close(c, &a, true);
     }
     return served;
 }
@@ -393,19 +410,14 @@ static void wait_on(struct call *c, const struct read_args *r)
                                      .also_gone = r->of_group});
 }
 
-/* Called again since c->ready has changed. */
+/* Called again since c->ready has changed. Redis 7.0 serves only that key. */
 static void read_ready(struct call *c, struct read_args *r)
 {
     uint32_t i = (uint32_t)(c->ready - c->keys);
-    struct entry *e = ks_find(c->ks, c->ready, 0);
     struct read_from from = {.after = ((const struct xstream_id *)c->block_state)[i],
                              .is_new = r->of_group};
     struct aggregate a;
     struct xstream_group *g = NULL;
-    if (!r->of_group && (!e || entry_type(e) != OBJ_STREAM)) {
-        wait_on(c, r);
-        return;
-    }
     if (!aggregate_find(c, c->ready, OBJ_STREAM, &a))
         return;
     if (r->of_group && !(g = a.object ? xstream_group_find(a.object, r->group) : NULL)) {
@@ -438,6 +450,12 @@ static void read_ready(struct call *c, struct read_args *r)
     }
 }
 
+static bool is_stream(struct call *c, const struct key *key)
+{
+    const struct entry *e = ks_find(c->ks, key, 0);
+    return e && entry_type(e) == OBJ_STREAM;
+}
+
 static void read_streams(struct call *c, bool of_group)
 {
     struct read_args r = {.of_group = of_group};
@@ -445,7 +463,11 @@ static void read_streams(struct call *c, bool of_group)
     uint64_t cost;
     if (!parse_read(c, &r))
         return;
-    if (c->ready) {
+    if (c->ready && !of_group && !is_stream(c, c->ready)) {
+        wait_on(c, &r);
+        return;
+    }
+    if (c->ready && !compat(COMPAT_XREAD_WAKEUP)) {
         read_ready(c, &r);
         return;
     }
@@ -460,6 +482,8 @@ static void read_streams(struct call *c, bool of_group)
     reply_defer_cancel(c->reply, &streams);
     if (r.no_memory)
         reply_error(c->reply, REPLY_OOM);
+    else if (c->ready)
+        wait_on(c, &r);
     else if (r.blocks && call_may_block(c))
         wait_for_all(c, &r);
     else

@@ -46,19 +46,21 @@ bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream
 }
 
 /* Returns false if the entry has been deleted, or when out of memory. */
-static bool reclaim_one(struct call *c, struct xstream *s, struct xstream_id id,
-                        struct xstream_nack *nack, struct xstream_consumer *consumer)
+static bool reclaim_one(struct call *c, struct xstream *s, struct xstream_group *g,
+                        const struct ordered_row *row, struct xstream_consumer *consumer)
 {
+    struct xstream_nack *nack = row->value;
+    struct xstream_id id = xstream_key_id(row->key);
     struct stream_delivery before = {idle_of(c, nack), nack->deliveries};
     struct xstream_iter it;
     struct xstream_entry e;
     struct pace pace = call_pacer(c);
     xstream_iter_init(&it, s, id, id, false);
     it.pace = &pace;
-    if (!xstream_iter_next(&it, &e) || !xstream_nack_assign(nack, id, consumer))
+    if (!xstream_iter_next(&it, &e) || !xstream_nack_assign(s, g, nack, id, consumer))
         return false;
-    nack->delivered_ms = c->ks->now_ms;
-    nack->deliveries++;
+    nack->delivered_ms = consumer->active_ms = c->ks->now_ms;
+    xstream_nack_count(nack);
     reply_stream_delivered(c, &e, &before);
     return true;
 }
@@ -72,7 +74,8 @@ uint64_t stream_reclaim(struct call *c, const struct aggregate *a, struct xstrea
         struct xstream_nack *nack = ordered_row(at)->value;
         struct xstream_id id = xstream_key_id(ordered_row(at)->key);
         call_pace(c, 4);
-        if (idle_of(c, nack) < what->idle_ms || !reclaim_one(c, a->object, id, nack, consumer))
+        if (idle_of(c, nack) < what->idle_ms ||
+            !reclaim_one(c, a->object, g, ordered_row(at), consumer))
             continue;
         stream_says_pending(c, a->key, g, id, nack);
         count++;

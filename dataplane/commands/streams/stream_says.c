@@ -1,8 +1,9 @@
 /* What replicas are told of streams: ids, trims and groups as they have become. */
+#include <stdlib.h>
+#include <string.h>
 #include "propagate.h"
+#include "reserve.h"
 #include "stream_args.h"
-
-#define SAY_ID(id) stream_id_text((char[STREAM_ID_TEXT_SIZE]){0}, id)
 
 void stream_says_trimmed(struct call *c, const struct xstream *s, const struct stream_trim_args *t,
                          uint32_t id_at, struct xstream_id id)
@@ -26,6 +27,24 @@ void stream_says_trimmed(struct call *c, const struct xstream *s, const struct s
         words[count++] = (struct say_word){t->threshold_at, kept};
     }
     call_says_with(c, words, count);
+}
+
+void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at)
+{
+    struct slice few[16], *argv = few;
+    char id_text[STREAM_ID_TEXT_SIZE];
+    uint32_t words = c->argc - pairs_at;
+    if (!repl_is_on(c->worker))
+        return;
+    if (3 + words > count_of(few))
+        argv = must_malloc((3 + words) * sizeof(*argv));
+    argv[0] = SAY("XADD");
+    argv[1] = c->argv[1];
+    argv[2] = stream_id_text(id_text, id);
+    memcpy(argv + 3, c->argv + pairs_at, words * sizeof(*argv));
+    repl_command(c->worker, argv, 3 + words);
+    if (argv != few)
+        free(argv);
 }
 
 void stream_says_pending(struct call *c, const struct key *key, const struct xstream_group *g,

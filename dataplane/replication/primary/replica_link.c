@@ -4,6 +4,7 @@
 #include <string.h>
 #include "aof.h"
 #include "check.h"
+#include "due.h"
 #include "functions.h"
 #include "log.h"
 #include "metrics.h"
@@ -181,7 +182,13 @@ static bool payload_run(struct replica_link *link)
 
 static bool supports_field_ttl(const struct replica_link *link)
 {
-    if (link->field_ttl || link->version >= VALKEY_WITH_FIELD_TTL)
+    if (link->field_ttl)
+        return true;
+    /* Extended streams count as such fields in the keyspace, but Valkey and Redis 7.4 would discard
+     * every transaction that contains one of their commands. */
+    if (ks_has_had_extended_streams())
+        return false;
+    if (link->version >= VALKEY_WITH_FIELD_TTL)
         return true;
     return link->version == 0 && link->session->worker->config->repl_assume_field_ttl;
 }
@@ -201,6 +208,11 @@ static bool cut_ignorant(struct replica_link *link)
 {
     if (likely_true(supports_field_ttl(link) || link->payload_only || !meets_times(link)))
         return false;
+    if (ks_has_had_extended_streams()) {
+        link_cut(link, "streams have used XADD IDMP, XCFGSET or XNACK since the node started, "
+                       "which needs a replica that runs slotwire or Redis 8.8");
+        return true;
+    }
     link_cut(link, "the dataset has hash fields with a TTL, and the replica has not announced "
                    "support for them, as Redis 8 and Valkey 9 do. If it runs Redis 7.4, set "
                    "repl-assume-field-ttl yes");
@@ -366,7 +378,8 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     snprintf(seat->id, sizeof(seat->id), "%s", id);
     seat->offset = offset;
     seat->eof = link->eof;
-    seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL;
+    /* slotwire announces a Valkey version too, but needs the format that holds extended streams. */
+    seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL && !link->field_ttl;
     seat->takeover = link->takeover;
     link->seat = seat;
     link->phase = REPLICA_PHASE_ASKED;

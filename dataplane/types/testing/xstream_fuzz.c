@@ -152,7 +152,8 @@ static void pending_change(struct game *g, const struct operation *op, unsigned 
         CHECK(xstream_nack_delete(g->stream, group, e->id) == (nack != NULL));
         e->pending[number] = 0;
     } else if (nack) {
-        CHECK(xstream_nack_assign(nack, e->id, consumer_of(g, group, consumer)));
+        CHECK(xstream_nack_assign(g->stream, group, nack, e->id,
+                                  consumer_of(g, group, consumer)));
         e->pending[number] = consumer;
     }
 }

@@ -1,0 +1,156 @@
+/* What tests/conformance/streams.py cannot compare with Redis: clocks, memory and the two levels.
+ */
+#include <stdio.h>
+#include "compat.h"
+#include "field_expiry.h"
+#include "keyspace.h"
+#include "one_client.h"
+
+#define FIELD(name, len, value) "$" len "\r\n" name "\r\n:" value "\r\n"
+#define CONSUMER_7_0(idle) \
+    "*1\r\n*6\r\n$4\r\nname\r\n$1\r\nc\r\n" FIELD("pending", "7", "0") FIELD("idle", "4", idle)
+#define CONSUMER(pending, idle, inactive)                                  \
+    "*1\r\n*8\r\n$4\r\nname\r\n$1\r\nc\r\n" FIELD("pending", "7", pending) \
+        FIELD("idle", "4", idle) FIELD("inactive", "8", inactive)
+#define ENTRY_1 "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\na\r\n$1\r\n1\r\n"
+
+static void level_set(enum compat_level level)
+{
+    atomic_store(&compat_published_level, level);
+}
+
+static int setup_stream(void **state)
+{
+    setup(state);
+    level_set(COMPAT_LEVEL_7_0);
+    SAYS("XGROUP CREATE s g 0 MKSTREAM", OK);
+    return 0;
+}
+
+static void test_consumer_times(void **state)
+{
+    SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
+    SAYS("XINFO CONSUMERS s g", "*0\r\n");
+    level_set(COMPAT_LEVEL_7_4);
+    SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
+    test_node_advance(node, 10);
+    SAYS("XINFO CONSUMERS s g", CONSUMER("0", "10", "-1"));
+    SAYS("XADD s 1-0 a 1", "$3\r\n1-0\r\n");
+    SAYS("XREADGROUP GROUP g c STREAMS s >", ENTRY_1);
+    test_node_advance(node, 20);
+    SAYS("XCLAIM s g c 0 9-9", "*0\r\n");
+    test_node_advance(node, 5);
+    SAYS("XINFO CONSUMERS s g", CONSUMER("1", "5", "25"));
+    SAYS("XACK s g 1-0", ":1\r\n");
+    level_set(COMPAT_LEVEL_7_0);
+    SAYS("XREADGROUP GROUP g c STREAMS s >", "*-1\r\n");
+    SAYS("XINFO CONSUMERS s g", CONSUMER_7_0("5"));
+}
+
+static void test_last_entry(void **state)
+{
+    SAYS("XREAD STREAMS s +", "*-1\r\n");
+    SAYS("XADD s 0-5 a 0", "$3\r\n0-5\r\n");
+    SAYS("XADD s 1-0 a 1", "$3\r\n1-0\r\n");
+    SAYS("XADD s 2-0 a 2", "$3\r\n2-0\r\n");
+    SAYS("XDEL s 2-0", ":1\r\n");
+    SAYS("XREAD COUNT 5 STREAMS s +", ENTRY_1);
+}
+
+static const char *ask(const char *command)
+{
+    test_send(client, command, strlen(command));
+    return test_replies(client, NULL);
+}
+
+static void add_once(unsigned producer)
+{
+    char command[64];
+    snprintf(command, sizeof(command), "XADD s MAXLEN 0 IDMP %u i * a 1\r\n", producer);
+    assert_int_equal(ask(command)[0], '$');
+}
+
+static long stream_field(const char *name)
+{
+    const char *at = strstr(ask("XINFO STREAM s\r\n"), name);
+    assert_non_null(at);
+    return strtol(strchr(at, ':') + 1, NULL, 10);
+}
+
+static void wait_ms(int64_t ms)
+{
+    for (; ms > 0; ms -= 100) {
+        test_node_advance(node, 100);
+        field_expiry_cycle(test_worker(node, 0), 1000);
+    }
+}
+
+static void test_idempotent_ids_expire(void **state)
+{
+    const struct keyspace *k = test_worker(node, 0)->ks->shared;
+    SAYS("XCFGSET s IDMP-DURATION 2", OK);
+    wait_ms(100);
+    const uint64_t empty_bytes = ks_used_bytes(k);
+    for (unsigned i = 0; i < 1000; i++)
+        add_once(i);
+    wait_ms(2000);
+    assert_true(ks_used_bytes(k) > empty_bytes + 1000 * 100);
+    add_once(7);
+    assert_int_equal(stream_field("iids-duplicates"), 1);
+    assert_int_equal(stream_field("pids-tracked"), 1000);
+    assert_null(strstr(ask("INFO keyspace\r\n"), "subexpiry"));
+    SAYS("OBJECT ENCODING s", "$6\r\nstream\r\n");
+    SAYS("WATCH s", OK);
+    wait_ms(5000);
+    assert_int_equal(stream_field("pids-tracked"), 0);
+    assert_int_equal(ks_used_bytes(k), empty_bytes);
+    SAYS("MULTI\r\nEXEC", OK "*0\r\n");
+    add_once(7);
+    assert_int_equal(stream_field("entries-added"), 1001);
+}
+
+/* Clearing, copying and trimming this much takes several time slices. */
+static void test_large_stream(void **state)
+{
+    test_node_job_budget(node, 0);
+    SAYS("EVAL \"for i=1,20000 do redis.call('XADD','s','IDMP',i,i,'*','a',1) end "
+         "local got=redis.call('XREADGROUP','GROUP','g','c','STREAMS','s','>')[1][2] "
+         "for i=1,20000,2 do redis.call('XACK','s','g',got[i][1]) end "
+         "return redis.call('XNACK','s','g','FAIL','IDS',1,got[2][1])\" 1 s",
+         ":1\r\n");
+    SAYS("COPY s t", ":1\r\n");
+    SAYS("XTRIM s MAXLEN 0 ACKED", ":10000\r\n");
+    SAYS("XTRIM s MAXLEN 0 DELREF", ":10000\r\n");
+    SAYS("XPENDING s g", "*4\r\n:0\r\n$-1\r\n$-1\r\n*-1\r\n");
+    SAYS("XCFGSET s IDMP-MAXSIZE 1", OK);
+    assert_int_equal(stream_field("iids-tracked"), 0);
+    SAYS("RENAME t s", OK);
+    assert_int_equal(stream_field("iids-tracked"), 20000);
+    wait_ms(110000);
+    assert_int_equal(stream_field("iids-tracked"), 0);
+}
+
+static void test_xnack_wakes_a_claiming_reader(void **state)
+{
+    struct test_client *reader = test_connect(node, 0);
+    SAYS("XADD s 1-0 a 1", "$3\r\n1-0\r\n");
+    SAYS("XREADGROUP GROUP g c STREAMS s >", ENTRY_1);
+    for (int level = COMPAT_LEVEL_7_0; level <= COMPAT_LEVEL_7_4; level++) {
+        level_set((enum compat_level)level);
+        TEST_SAYS(reader, "XREADGROUP GROUP g d BLOCK 0 CLAIM 5000 STREAMS s >\r\n", "");
+        SAYS("XNACK s g SILENT IDS 1 1-0", ":1\r\n");
+        assert_non_null(strstr(test_replies(reader, NULL), "1-0"));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_consumer_times, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_last_entry, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_idempotent_ids_expire, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_large_stream, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_xnack_wakes_a_claiming_reader, setup_stream, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
