@@ -2,6 +2,7 @@
 subdir('cluster')
 subdir('replication')
 subdir('links')
+subdir('monitoring')
 subdir('replication/shell')
 subdir('cluster/shell')
 subdir('admin')

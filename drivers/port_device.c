@@ -86,16 +86,31 @@ bool port_device_wakes(const struct port_spec *spec, const char *driver)
     return strcmp(kernel_driver, "vfio-pci") == 0 || strncmp(kernel_driver, "mlx", 3) == 0;
 }
 
+static bool ethtool_query(const char *interface, void *command)
+{
+    struct ifreq request = {.ifr_data = command};
+    snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", interface);
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    bool answered = fd >= 0 && ioctl(fd, SIOCETHTOOL, &request) == 0;
+    if (fd >= 0)
+        close(fd);
+    return answered;
+}
+
+uint32_t port_device_speed_mbps(const char *interface)
+{
+    struct ethtool_cmd settings = {.cmd = ETHTOOL_GSET};
+    if (!ethtool_query(interface, &settings))
+        return 0;
+    uint32_t speed = (uint32_t)settings.speed_hi << 16 | settings.speed;
+    return speed == (uint32_t)SPEED_UNKNOWN || speed == UINT16_MAX ? 0 : speed;
+}
+
 struct port_device_queues port_device_queues(const char *interface)
 {
     struct ethtool_channels has = {.cmd = ETHTOOL_GCHANNELS};
-    struct ifreq request = {.ifr_data = (char *)&has};
-    snprintf(request.ifr_name, sizeof(request.ifr_name), "%s", interface);
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || ioctl(fd, SIOCETHTOOL, &request) != 0)
+    if (!ethtool_query(interface, &has))
         has.combined_count = has.rx_count = 0;
-    if (fd >= 0)
-        close(fd);
     int shared = (int)has.combined_count, receive = shared + (int)has.rx_count;
     return (struct port_device_queues){shared > 0 ? shared : 1, receive > 0 ? receive : 1};
 }

@@ -1,6 +1,7 @@
 /* Queries the kernel (sysfs, ethtool) about a port's device. Any thread. */
 #pragma once
 #include <stdbool.h>
+#include <stdint.h>
 #include "port_spec.h"
 
 /* Returns the device's NUMA node, or -1 if it is unknown or the port has no device. */
@@ -20,3 +21,5 @@ struct port_device_queues {
     int receive; /* all queues that receive frames */
 };
 struct port_device_queues port_device_queues(const char *interface);
+/* Returns the link speed of a kernel interface, from ethtool, or 0 if it is unknown. */
+uint32_t port_device_speed_mbps(const char *interface);

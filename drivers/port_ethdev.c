@@ -23,6 +23,7 @@
 #include "ethdev_setup.h"
 #include "ethdev_tap.h"
 #include "log.h"
+#include "port_device.h"
 
 #define ALARMS_RUN_OUT_US 20000
 #define VHOST_LARGE_MBUFS 8 /* in a frame; more than a jumbo frame has */
@@ -193,6 +194,17 @@ static bool link_read(const struct ethdev_port *port)
     return (request.ifr_flags & IFF_UP) && (request.ifr_flags & IFF_RUNNING);
 }
 
+/* Returns 0 if the speed is unknown. The drivers of virtual ports report a made-up one. */
+static uint32_t link_speed_read(const struct ethdev_port *port)
+{
+    struct rte_eth_link link = {0};
+    if (port->spec.kind == PORT_KIND_AF_PACKET || port->spec.kind == PORT_KIND_AF_XDP)
+        return port_device_speed_mbps(port->spec.target);
+    if (port->kind->vdev != NULL || rte_eth_link_get_nowait(port->port_id, &link) != 0)
+        return 0;
+    return link.link_speed == RTE_ETH_SPEED_NUM_UNKNOWN ? 0 : link.link_speed;
+}
+
 /* A vhost peer that takes no half-done checksums has the driver sum in software: with
  * rte_raw_cksum_mbuf, which is wrong for chains of odd lengths. Ours is right, and leaves nothing
  * to do. Large segments that are still queued for a previous peer are segmented in software. */
@@ -241,8 +253,13 @@ static void link_follow(struct ethdev_port *port)
         vhost_follow_peer(port);
     for (int i = 0; i < port->queue_count; i++)
         __atomic_store_n(&port->queue[i].base.link_up, up, __ATOMIC_RELAXED);
-    if (before >= 0)
-        log_notice("port %s: link is %s", port->info.name, up ? "up" : "down");
+    /* Only on a change, because an ethtool request can wait for the kernel's RTNL lock. */
+    __atomic_store_n(&port->link_speed_mbps, up ? link_speed_read(port) : 0, __ATOMIC_RELAXED);
+    if (before >= 0) {
+        __atomic_fetch_add(&port->link_changes, 1, __ATOMIC_RELAXED);
+        log_line(up ? LOG_LEVEL_NOTICE : LOG_LEVEL_WARNING, "port %s: link is %s", port->info.name,
+                 up ? "up" : "down");
+    }
     if (before > 0 && peer_is_lost(&port->spec))
         log_warning("port %s: the peer disconnected and the driver cannot reconnect: restart "
                     "this node once the peer is back",

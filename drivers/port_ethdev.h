@@ -62,6 +62,7 @@ struct ethdev_port {
     struct eal eal;
     int control_fd; /* kernel interfaces: socket for flags and memberships, -1 */
     int link;       /* -1 unknown, else up or not; control thread and driver's thread, atomic */
+    uint32_t link_speed_mbps, link_changes; /* as in struct port_link; atomic, like link */
     bool cut;       /* af_packet cut a frame; w: lcores, r: control thread, atomic */
     bool cut_told;
     int queue_count;

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <rte_ethdev.h>
 #include "check.h"
 #include "clock.h"
 #include "ethdev_filters.h"
@@ -108,6 +109,16 @@ void port_poll(struct port *port)
     ethdev_poll(port->ethdev);
 }
 
+struct port_link port_link_get(const struct port *port)
+{
+    const struct ethdev_port *e = port->ethdev;
+    bool up = __atomic_load_n(&e->link, __ATOMIC_RELAXED) > 0;
+    return (struct port_link){
+        .up = up,
+        .speed_mbps = up ? __atomic_load_n(&e->link_speed_mbps, __ATOMIC_RELAXED) : 0,
+        .changes = __atomic_load_n(&e->link_changes, __ATOMIC_RELAXED)};
+}
+
 void port_floating_follow(struct port *port, const char *floating_ip)
 {
     ethdev_groups_follow(port->ethdev, floating_ip);
@@ -116,6 +127,28 @@ void port_floating_follow(struct port *port, const char *floating_ip)
 bool port_stats_get(const struct port *port, struct port_stats *stats)
 {
     return ethdev_stats(port->ethdev, stats);
+}
+
+void port_xstats_each(const struct port *port,
+                      void (*each)(void *arg, const char *name, uint64_t value), void *arg)
+{
+    uint16_t id = port->ethdev->port_id;
+    /* The node reads and writes TAP queues itself, so the driver's counters stay at zero. */
+    int size = port->ethdev->spec.kind == PORT_KIND_TAP ? 0 : rte_eth_xstats_get_names(id, NULL, 0);
+    if (size <= 0)
+        return;
+    struct rte_eth_xstat_name *names = calloc((size_t)size, sizeof(*names));
+    struct rte_eth_xstat *values = calloc((size_t)size, sizeof(*values));
+    if (names != NULL && values != NULL &&
+        rte_eth_xstats_get_names(id, names, (unsigned)size) == size) {
+        int count = rte_eth_xstats_get(id, values, (unsigned)size);
+        for (int i = 0; i < count && count <= size; i++) {
+            if (values[i].id < (uint64_t)size)
+                each(arg, names[values[i].id].name, values[i].value);
+        }
+    }
+    free(names);
+    free(values);
 }
 
 void port_close(struct port *port)

@@ -47,6 +47,15 @@ uint16_t port_device_id(const struct port *port);
 const struct port_info *port_info_get(const struct port *port);
 /* Follows the link: sets link_up of every queue, logs each change. A few times per second. */
 void port_poll(struct port *port);
+
+struct port_link {
+    bool up;
+    uint32_t speed_mbps; /* 0: the link is down, virtual, or of unknown speed */
+    uint32_t changes;    /* between up and down, since the port was opened */
+};
+/* Returns the link as last seen by port_poll() or by the driver's interrupt. Any thread. */
+struct port_link port_link_get(const struct port *port);
+
 /* The node has these addresses now beside its own, as floating-ip names them. */
 void port_floating_follow(struct port *port, const char *floating_ip);
 
@@ -56,6 +65,9 @@ struct port_stats {
 };
 /* The driver's own counters; false: it has none. */
 bool port_stats_get(const struct port *port, struct port_stats *stats);
+/* Calls each() for every extended statistic of the driver. A TAP port has none. */
+void port_xstats_each(const struct port *port,
+                      void (*each)(void *arg, const char *name, uint64_t value), void *arg);
 /* After the lcores have returned. */
 void port_close(struct port *port);
 

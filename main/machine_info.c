@@ -72,6 +72,9 @@ static void info_port(FILE *out, const struct machine *m)
     fprintf(out, "port:%s\r\nport_driver:%s\r\nport_queues:%u\r\nport_mtu:%u\r\n", p->name,
             p->driver, p->queue_count, p->mtu);
     fprintf(out, "port_caps:0x%x\r\nhugepages:%s\r\n", p->caps, m->eal.hugepages ? "yes" : "no");
+    const struct port_link link = port_link_get(m->port);
+    fprintf(out, "link_up:%d\r\nlink_speed_mbps:%u\r\nlink_changes:%u\r\n", link.up,
+            link.speed_mbps, link.changes);
     fprintf(out, "floating_ip:%s\r\n", config_get()->floating_ip);
     fprintf(out, "packet_buffers:%u\r\npacket_buffers_used:%lu\r\n",
             m->eal.packet_buffers * m->lcore_count, of(&s->buffers_used));

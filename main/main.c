@@ -39,6 +39,7 @@
 #include "resources.h"
 #include "rng.h"
 #include "script_running.h"
+#include "site.h"
 #include "start_guard.h"
 #include "supervisor.h"
 #include "usage.h"
@@ -415,6 +416,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
     static struct machine machine;
     static struct run run = {.machine = &machine};
     static struct cluster_seat seat = {.machine = &machine};
+    static struct site site = {.machine = &machine, .has_loaded = &run.serves};
     char err[MACHINE_ERROR_SIZE];
     bool clustered = config_get()->cluster_enabled;
     struct cluster_host host = clustered ? cluster_host_make(&seat) : (struct cluster_host){0};
@@ -433,11 +435,14 @@ static int node_run(const char *config_path, struct config_trace *trace)
                                       .replication = &replication,
                                       .arg = &run,
                                       .capture = &machine_capture_ops,
-                                      .capture_arg = &machine};
+                                      .capture_arg = &machine,
+                                      .http = &site.http};
     struct control *control = control_new(&options, err);
     if (control == NULL)
         return fail_placed(trace, err);
     cluster_seat_connect(&seat, control);
+    site.control = control;
+    site_init(&site);
     machine_name_files(&machine, config_path);
     int status = EXIT_FAILURE;
     if (start_guard_begin(on_left, NULL, err, sizeof(err)) &&

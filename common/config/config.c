@@ -148,6 +148,9 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
                  "port 0 needs a tls-port or a unixsocket, or no client can connect");
     else if (config->port != 0 && config->port == config->tls_port)
         snprintf(err, CONFIG_ERROR_SIZE, "port and tls-port must be different");
+    else if (config->metrics_port != 0 &&
+             (config->metrics_port == config->port || config->metrics_port == config->tls_port))
+        snprintf(err, CONFIG_ERROR_SIZE, "metrics-port must differ from port and tls-port");
     else if (config->gateway[0] != '\0' && config->ip[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE, "gateway needs ip");
     else if (config->gateway6[0] != '\0' && config->ip6[0] == '\0')

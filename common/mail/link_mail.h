@@ -58,6 +58,7 @@ struct link {
     uint8_t address[LINK_ADDRESS_SIZE]; /* IPv4 as ::ffff:a.b.c.d (RFC 4291, 2.5.5.2) */
     uint16_t port;
     bool tls;     /* with open, not for an offer */
+    bool paced;   /* with out: it returns only when the peer has acknowledged everything */
     bool aborted; /* with end: reset it; else what was sent goes out first */
     /* With end: the lcore keeps the stream, whose user take() becomes, behind the bytes that
      * control had not used (in's memory; data NULL: it has no bytes, what is on the way to it counts too). stream NULL: it has ended meanwhile. take() looks for

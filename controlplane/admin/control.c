@@ -15,6 +15,7 @@
 #include "cluster_shell.h"
 #include "config.h"
 #include "control_serve.h"
+#include "http_server.h"
 #include "links.h"
 #include "local_listeners.h"
 #include "log.h"
@@ -36,6 +37,8 @@ struct control {
     struct control_source mail_source, signal_source;
     int epoll_fd, signal_fd;
     struct local_listeners ways;
+    struct http_server *http; /* NULL: metrics-port is off, or the node is stopping */
+    uint64_t http_due_us;
     struct tls_reload tls_reload;
     struct mailbox *const *lcores;
     unsigned lcore_count;
@@ -181,6 +184,11 @@ uint16_t control_bus_port(const struct control *c)
     return c->server.cluster != NULL ? cluster_shell_bus_port(c->server.cluster) : 0;
 }
 
+const struct cluster *control_cluster(const struct control *c)
+{
+    return c->server.cluster != NULL ? cluster_shell_state(c->server.cluster) : NULL;
+}
+
 void control_ports_follow(struct control *c)
 {
     local_listeners_follow(&c->ways);
@@ -319,6 +327,8 @@ static void control_begin_stop(struct control *c, uint64_t now_us)
     c->stop_until_us = now_us + CONTROL_STOP_US;
     c->server.ending = true;
     local_listeners_stop(&c->ways);
+    http_server_free(c->http);
+    c->http = NULL;
     if (c->server.cluster != NULL)
         cluster_shell_stop(c->server.cluster);
     if (c->server.replication != NULL)
@@ -349,6 +359,8 @@ static uint64_t control_rest_us(const struct control *c, uint64_t now_us)
         due_us = cluster_shell_next_us(c->server.cluster);
     if (c->server.replication != NULL && repl_shell_next_us(c->server.replication) < due_us)
         due_us = repl_shell_next_us(c->server.replication);
+    if (c->http != NULL && c->http_due_us < due_us)
+        due_us = c->http_due_us;
     return due_us > now_us ? due_us - now_us : 0;
 }
 
@@ -357,10 +369,22 @@ void control_read_mail(struct control *c)
     (void)mailbox_run(&c->mailbox, c, MAIL_BURST);
 }
 
+static void control_http_start(struct control *c)
+{
+    const struct http_server_options options = {.site = c->options.http,
+                                                .port = (uint16_t)config_get()->metrics_port,
+                                                .bind = config_get()->bind,
+                                                .epoll_fd = c->epoll_fd,
+                                                .links = c->server.links};
+    if (options.site != NULL && options.port != 0)
+        c->http = http_server_new(&options);
+}
+
 void control_run(struct control *c)
 {
     local_listeners_start(&c->ways, c->lcores, c->lcore_count);
     links_start(c->server.links, c->lcores, c->lcore_count);
+    control_http_start(c);
     if (c->server.cluster != NULL)
         cluster_shell_start(c->server.cluster, c->lcores, c->lcore_count, clock_now_us());
     while (true) {
@@ -376,6 +400,8 @@ void control_run(struct control *c)
             repl_shell_round(c->server.replication, now_us);
         c->settles = !c->server.ending && control_server_round(&c->server);
         c->end_soon = !c->server.ending && control_end_round(&c->server, now_us);
+        if (c->http != NULL)
+            c->http_due_us = http_server_round(c->http, now_us);
         log_pump();
         if (over)
             return;

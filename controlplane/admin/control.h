@@ -17,8 +17,10 @@
 #define CONTROL_STOP_US 2000000 /* an orderly end takes no longer */
 
 struct bus_path;
+struct cluster;
 struct cluster_host;
 struct control;
+struct http_site;
 struct repl_host;
 struct replica_seat;
 struct seat_mail;
@@ -51,6 +53,7 @@ struct control_options {
     void *arg;
     const struct capture_ops *capture; /* NULL: there is nothing to capture */
     void *capture_arg;
+    struct http_site *http; /* what metrics-port serves; NULL: nothing */
 };
 
 /* Blocks the signals that the control thread reads itself (SIGTERM, SIGINT) and ignores SIGHUP and
@@ -65,6 +68,8 @@ struct mailbox *control_mailbox(struct control *c);
 /* For the lcores: their ends of the cluster bus, and its port; NULL and 0: there is no cluster. */
 struct bus_path *control_bus_path(struct control *c, unsigned lcore);
 uint16_t control_bus_port(const struct control *c);
+/* Returns the cluster's state, for reading on the control thread; NULL without a cluster. */
+const struct cluster *control_cluster(const struct control *c);
 /* On the control thread, after CONFIG SET: clients find the ports on the loopback, too. */
 void control_ports_follow(struct control *c);
 /* The cluster's file says that this node is a replica. */

@@ -216,6 +216,11 @@ bool link_send(struct stream *s, const void *data, size_t len)
     return true;
 }
 
+void link_pace(struct stream *s)
+{
+    link_of(s)->link->paced = true;
+}
+
 void link_deadline(struct stream *s, uint64_t timeout_us)
 {
     struct control_link *k = link_of(s);

@@ -59,6 +59,10 @@ struct stream *link_open(struct links *l, const struct link_target *to,
                          const struct stream_user_ops *user_ops, void *user);
 /* Queues and sends; false: LINK_QUEUE_MAX would be passed, nothing was taken. */
 bool link_send(struct stream *s, const void *data, size_t len);
+/* From now on the lcore takes a buffer only after the peer has acknowledged the previous one. This
+ * bounds its work per loop iteration, and what a closed link leaves with TCP. Call it before the
+ * first send. */
+void link_pace(struct stream *s);
 /* Ends it with TIMEOUT unless this is called again within timeout_us; 0: no deadline. connected()
  * begins without one. */
 void link_deadline(struct stream *s, uint64_t timeout_us);

@@ -83,7 +83,7 @@ static void in_post(struct link_stream *ls)
 
 static void out_return(struct link_stream *ls)
 {
-    if (!ls->out_is_here || ls->stream->out.len >= LINK_OUT_MAX)
+    if (!ls->out_is_here || ls->stream->out.len >= (ls->link->paced ? 1 : LINK_OUT_MAX))
         return;
     ls->out_is_here = false;
     link_mail_post_control(&ls->link->out.mail);

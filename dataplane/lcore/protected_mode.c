@@ -65,14 +65,19 @@ static bool replicates(struct node *node, const char *host)
            (view != NULL && strcmp(view->primary_host, host) == 0);
 }
 
-bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
+bool protected_mode_trusts(struct node *node, const struct netif_config *net,
                            const struct stream *stream)
 {
     char name[STREAM_NAME_SIZE];
     struct ip_addr address;
-    if (!w->config->protected_mode || !users_get()->rows[0].rules->any_password)
-        return false;
     const char *host = host_of(stream, name);
-    return !(ip_addr_parse(host, &address, NULL) && is_on_link(net, &address)) &&
-           !is_in_cluster(w->node, host) && !replicates(w->node, host);
+    return (ip_addr_parse(host, &address, NULL) && is_on_link(net, &address)) ||
+           is_in_cluster(node, host) || replicates(node, host);
+}
+
+bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
+                           const struct stream *stream)
+{
+    return w->config->protected_mode && users_get()->rows[0].rules->any_password &&
+           !protected_mode_trusts(w->node, net, stream);
 }

@@ -10,5 +10,8 @@
 /* Returns true if protected mode rejects the newly accepted stream. */
 bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
                            const struct stream *stream);
+/* Returns true if the stream's peer is in one of the groups above. Also on the control thread. */
+bool protected_mode_trusts(struct node *node, const struct netif_config *net,
+                           const struct stream *stream);
 /* Sends the -DENIED error, as Redis does, and closes the stream. */
 void protected_mode_refuse(struct stream *stream);

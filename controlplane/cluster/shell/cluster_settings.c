@@ -43,6 +43,8 @@ static bool ports_from(const struct config *c, struct cluster_config *s, char *e
                                  "or set cluster-port");
     if (cport == c->port || cport == c->tls_port)
         return refuse(err, "cluster-port must differ from port and tls-port");
+    if (cport == c->metrics_port)
+        return refuse(err, "metrics-port must differ from the port of the cluster bus");
     s->tls = c->tls_cluster;
     s->tls_replication = c->tls_replication;
     s->port = (uint16_t)c->port;

@@ -706,6 +706,11 @@ struct bus_path *cluster_shell_path(struct cluster_shell *s, unsigned lcore)
     return bus_port_path(s->port, lcore);
 }
 
+const struct cluster *cluster_shell_state(const struct cluster_shell *s)
+{
+    return s->cluster;
+}
+
 uint16_t cluster_shell_bus_port(const struct cluster_shell *s)
 {
     return s->settings.cport;

@@ -45,6 +45,8 @@ bool cluster_shell_test(const struct config *config, char err[CLUSTER_SHELL_ERRO
 void cluster_shell_connect(struct cluster_shell *s, struct repl_shell *replication);
 /* Of the last run, by cluster-config-file. */
 bool cluster_shell_is_replica(const struct cluster_shell *s);
+/* Returns the state, for reading between rounds. */
+const struct cluster *cluster_shell_state(const struct cluster_shell *s);
 /* For the lcores: their ways to here, and the port of the bus. */
 struct bus_path *cluster_shell_path(struct cluster_shell *s, unsigned lcore);
 uint16_t cluster_shell_bus_port(const struct cluster_shell *s);

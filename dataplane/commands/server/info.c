@@ -2,6 +2,7 @@
 #include "info.h"
 #include <stdlib.h>
 #include "check.h"
+#include "clock.h"
 #include "families.h"
 #include "job.h"
 #include "reserve.h"
@@ -81,6 +82,24 @@ static bool info_step(struct job *j)
         return false;
     text_reply(&i->text, j->reply);
     return true;
+}
+
+void info_write_everything(struct node *node, uint64_t now_us, struct text *t)
+{
+    struct worker reader = {.node = node,
+                            .config = config_get(),
+                            .now_us = now_us,
+                            .now_ms = clock_wall_ms(),
+                            .ks = node->workers[0]->ks,
+                            .exec = node->workers[0]->exec};
+    struct info_job i = {.job.worker = &reader, .text = *t, .has_stats = true};
+    for (unsigned s = 0; s < count_of(sections); s++) {
+        while (!section_write(&i, &sections[s]))
+            continue;
+        i.begun = false;
+        info_place_free(&i.at);
+    }
+    *t = i.text;
 }
 
 static void info_free(struct job *j)

@@ -6,6 +6,10 @@
 #include "introspect.h"
 #include "text_reply.h"
 
+/* Appends all sections at once, for metrics-port. Runs on the control thread, so a section may use
+ * only these members of its worker: node, config, now_us, now_ms, ks->shared and exec->latency. */
+void info_write_everything(struct node *node, uint64_t now_us, struct text *t);
+
 void info_server(const struct worker *w, struct text *t);
 void info_clients(const struct worker *w, struct text *t);
 void info_memory(const struct worker *w, struct text *t);

@@ -1,0 +1,114 @@
+#include "site.h"
+#include <stdlib.h>
+#include "check.h"
+#include "clock.h"
+#include "cluster_print.h"
+#include "cluster_view.h"
+#include "control.h"
+#include "info.h"
+#include "machine.h"
+#include "prometheus.h"
+#include "protected_mode.h"
+
+#define PLAIN_TEXT "text/plain; charset=utf-8"
+
+void site_info(const struct site *site, struct text *out)
+{
+    const struct cluster *cluster = control_cluster(site->control);
+    struct nodes_text text = {0};
+    info_write_everything(&site->machine->node, clock_now_us(), out);
+    if (cluster == NULL)
+        return;
+    cluster_print_info(cluster, &text);
+    if (!text.failed)
+        text_append(out, text.data, text.len);
+    free(text.data);
+}
+
+/* ---- health checks ---- */
+
+static bool any_lcore_is_stalled(const struct machine *m)
+{
+    for (unsigned i = 0; i < m->lcore_count; i++) {
+        if (m->heart_stopped[i])
+            return true;
+    }
+    return false;
+}
+
+static bool cluster_is_down(struct cluster_shared *cluster)
+{
+    const struct cluster_view *view = cluster_view_get(cluster);
+    return view == NULL || !view->ok || !cluster_lease_holds(cluster, clock_now_us());
+}
+
+const char *site_check_name(enum site_check check)
+{
+    static const char *const names[SITE_CHECKS] = {"link", "lcores", "loading", "cluster"};
+    return names[check];
+}
+
+const char *site_check_failure(const struct site *site, enum site_check check)
+{
+    struct machine *m = site->machine;
+    enum load_state load = load_state_get(&m->node.load);
+    if (check == SITE_LINK && !port_link_get(m->port).up)
+        return "the link is down";
+    if (check == SITE_LCORES && any_lcore_is_stalled(m))
+        return "an lcore is stalled";
+    if (check == SITE_LOADING && load == LOAD_LOST)
+        return "the node has no data and waits for a replica that has";
+    if (check == SITE_LOADING && (load == LOAD_ALL || !*site->has_loaded))
+        return "the node is loading its data";
+    if (check == SITE_CLUSTER && m->node.cluster != NULL && cluster_is_down(m->node.cluster))
+        return "the cluster is down";
+    return NULL;
+}
+
+/* Runs the checks before `end`, and writes a line for each failure. */
+static enum http_status checks_run(const struct site *site, enum site_check end, struct text *body)
+{
+    for (enum site_check check = 0; check < end; check++) {
+        const char *failure = site_check_failure(site, check);
+        if (failure != NULL)
+            text_printf(body, "%s: %s\n", site_check_name(check), failure);
+    }
+    if (body->len > 0)
+        return HTTP_UNAVAILABLE;
+    text_printf(body, "ok\n");
+    return HTTP_OK;
+}
+
+static enum http_status serve_healthz(void *site, const struct http_request *request,
+                                      struct text *body)
+{
+    return checks_run(site, SITE_LOADING, body);
+}
+
+static enum http_status serve_readyz(void *site, const struct http_request *request,
+                                     struct text *body)
+{
+    return checks_run(site, SITE_CHECKS, body);
+}
+
+/* ---- the site ---- */
+
+static const struct http_route routes[] = {
+    {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = site_serve_metrics},
+    {"/healthz", PLAIN_TEXT, .serve = serve_healthz},
+    {"/readyz", PLAIN_TEXT, .serve = serve_readyz},
+};
+
+/* A password does not protect this port, so it does not lift protected mode here. */
+static bool admits(void *arg, const struct stream *client)
+{
+    struct machine *m = ((struct site *)arg)->machine;
+    return !config_get()->protected_mode ||
+           protected_mode_trusts(&m->node, &m->lcores[0]->config.net, client);
+}
+
+void site_init(struct site *site)
+{
+    site->http = (struct http_site){
+        .routes = routes, .route_count = count_of(routes), .admits = admits, .arg = site};
+}
