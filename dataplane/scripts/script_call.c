@@ -113,14 +113,6 @@ static bool argument(lua_State *L, int at, struct slice *out)
 static const char *refusal_of_user(const struct script_run *run, const struct command *command,
                                    const struct slice *argv, uint32_t argc)
 {
-    static const char *const texts[] = {
-        [PERMIT_NO_COMMAND] =
-            "ERR The user executing the script can't run this command or subcommand",
-        [PERMIT_NO_KEY] = "ERR The user executing the script can't access at least one of the keys "
-                          "mentioned in the command arguments",
-        [PERMIT_NO_CHANNEL] = "ERR The user executing the script can't publish to the channel "
-                              "mentioned in the command",
-    };
     struct call call = call_within(run->call, command, argv, argc, run->database);
     call.paced = false; /* the check must not yield; the script has its own yield points */
     uint32_t at;
@@ -128,7 +120,7 @@ static const char *refusal_of_user(const struct script_run *run, const struct co
     if (likely_true(permit == PERMIT_GIVEN))
         return NULL;
     acl_log_refused(&call, permit, at, ACL_IN_SCRIPT);
-    return texts[permit];
+    return permit_script_text(permit, &call);
 }
 
 /* Returns true for the commands that Redis 7.0 forbids in scripts only because they can block. */

@@ -73,17 +73,17 @@ void cmd_reset(struct call *c)
 
 /* ---- passwords ---- */
 
-static bool authenticate(struct call *c, struct slice user, struct slice password)
+/* Returns the user if the password is right. Otherwise logs the failure, replies with an error and
+ * returns NULL. */
+static const struct users_row *login_check(struct call *c, const struct users *users,
+                                           struct slice user, struct slice password)
 {
-    const struct users *users = users_get();
     const struct users_row *row = users_authenticate(users, user, password);
     if (!row) {
         acl_log_wrong_password(c, user);
         reply_error(c->reply, "WRONGPASS invalid username-password pair or user is disabled.");
-        return false;
     }
-    session_log_in(c->session, users, row);
-    return true;
+    return row;
 }
 
 void cmd_auth(struct call *c)
@@ -100,8 +100,12 @@ void cmd_auth(struct call *c)
     }
     if (c->argc == 3)
         user = c->argv[1];
-    if (authenticate(c, user, c->argv[c->argc - 1]))
-        reply_ok(c->reply);
+    const struct users *users = users_get();
+    const struct users_row *row = login_check(c, users, user, c->argv[c->argc - 1]);
+    if (!row)
+        return;
+    session_log_in(c->session, users, row);
+    reply_ok(c->reply);
 }
 
 /* ---- HELLO ---- */
@@ -122,17 +126,50 @@ static bool hello_protocol(struct call *c, int64_t *protocol)
     return true;
 }
 
-/* Options take effect one after the other, as in Redis: what stood before a wrong one stays. */
+struct hello_options {
+    const struct slice *login; /* user and password; NULL if not given */
+    const struct slice *name;  /* NULL if not given */
+};
+
+static bool hello_is_logged_in(struct call *c)
+{
+    if (!session_needs_auth(c->session))
+        return true;
+    reply_errorf(c->reply,
+                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the "
+                 "HELLO %sAUTH <user> <pass> option can be used to authenticate the client and "
+                 "select the RESP protocol version at the same time",
+                 compat(COMPAT_HELLO) ? "<proto> " : "");
+    return false;
+}
+
+/* Applies all of the options, or none of them and replies with an error. */
+static bool hello_apply(struct call *c, struct hello_options options)
+{
+    const struct users *users = users_get();
+    const struct users_row *row = NULL;
+    if (options.login && !(row = login_check(c, users, options.login[0], options.login[1])))
+        return false;
+    if (options.name && !client_attr_accept(c, CLIENT_NAME, CLIENT_NAMES, *options.name))
+        return false;
+    if (row)
+        session_log_in(c->session, users, row);
+    return true;
+}
+
+/* Redis 7.0 applies each option as it parses it, so the options before an error take effect. */
 static bool hello_options(struct call *c)
 {
+    bool atomic = compat(COMPAT_HELLO);
+    struct hello_options options = {0};
     for (uint32_t i = 2; i < c->argc; i++) {
         uint32_t left = c->argc - 1 - i;
         if (slice_equal_word(c->argv[i], "auth") && left >= 2) {
-            if (!authenticate(c, c->argv[i + 1], c->argv[i + 2]))
-                return false;
+            options.login = &c->argv[i + 1];
             i += 2;
         } else if (slice_equal_word(c->argv[i], "setname") && left >= 1) {
-            if (!client_attr_accept(c, CLIENT_NAME, CLIENT_NAMES, c->argv[++i]))
+            options.name = &c->argv[++i];
+            if (!client_attr_check(c, CLIENT_NAMES, *options.name))
                 return false;
         } else {
             reply_errorf(c->reply, "ERR Syntax error in HELLO option '%.*s'",
@@ -140,14 +177,20 @@ static bool hello_options(struct call *c)
                          (const char *)c->argv[i].data);
             return false;
         }
+        if (atomic)
+            continue;
+        if (!hello_apply(c, options))
+            return false;
+        options = (struct hello_options){0};
     }
-    return true;
+    return (options.login || hello_is_logged_in(c)) && hello_apply(c, options);
 }
 
 static void hello_reply(struct call *c)
 {
     struct reply *r = c->reply;
-    reply_map(r, 7);
+    const char *zone = c->worker->config->availability_zone;
+    reply_map(r, *zone ? 8 : 7);
     reply_bulk_str(r, "server");
     reply_bulk_str(r, "redis");
     reply_bulk_str(r, "version");
@@ -162,6 +205,10 @@ static void hello_reply(struct call *c)
     reply_bulk_str(r, repl_is_replica(&c->worker->node->repl) ? "replica" : "master");
     reply_bulk_str(r, "modules");
     reply_array(r, 0);
+    if (*zone) {
+        reply_bulk_str(r, "availability_zone");
+        reply_bulk_str(r, zone);
+    }
 }
 
 void cmd_hello(struct call *c)
@@ -169,13 +216,6 @@ void cmd_hello(struct call *c)
     int64_t protocol = 0;
     if (!hello_protocol(c, &protocol) || !hello_options(c))
         return;
-    if (session_needs_auth(c->session)) {
-        reply_error(c->reply, "NOAUTH HELLO must be called with the client already authenticated, "
-                              "otherwise the HELLO AUTH <user> <pass> option can be used to "
-                              "authenticate the client and select the RESP protocol version at the "
-                              "same time");
-        return;
-    }
     if (protocol)
         c->reply->protocol = (uint8_t)protocol;
     hello_reply(c);
