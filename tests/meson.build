@@ -193,6 +193,12 @@ test('conformance/counters', files('conformance/counters.sh'), suite: 'conforman
   timeout: 120, depends: slotwire)
 test('conformance/users', files('conformance/users.sh'), args: '400', suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
+foreach name : ['sessions', 'valkey_clients']
+  test('conformance/' + name, files('conformance/' + name + '.sh'), suite: 'conformance', env: tests_env,
+    timeout: 400, depends: slotwire)
+endforeach
+test('lab/log_options', files('lib/with_lab'), args: ['1', 'standalone', 'python3', files('lab/log_options.py')],
+  suite: 'lab', env: tests_env, timeout: 300, depends: slotwire)
 test('conformance/functions', files('conformance/functions.sh'), suite: 'conformance', env: tests_env,
   timeout: 180, depends: slotwire)
 test('conformance/script_states', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
@@ -207,6 +213,7 @@ test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'stand
 # The node at redis-compatibility 7.4, against Redis 7.4.
 at_7_4 = {
   'command_table': [files('conformance/command_table.sh')],
+  'debug_replies': [files('conformance/debug_replies.sh')],
   'doubles': [files('conformance/doubles.sh')],
   'functions': [files('conformance/functions.sh')],
   'tracking': [files('conformance/tracking.sh'), 'standalone'],

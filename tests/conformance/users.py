@@ -3,9 +3,9 @@
 
 usage: users.py OURS_HOST THEIRS_PORT [--rounds N] [--seed S]
 
-Each round changes one user. ACL GETUSER must then match, except that the command rules need only be equivalent, because
-the servers have different command sets. ACL DRYRUN must agree for every command, clients of all users must get equal
-replies (also inside MULTI and scripts), and ACL LOG must have the same entries."""
+Each round changes one user. ACL GETUSER must then match, except that at level 7.0 the command rules need only be
+equivalent, because the servers have different command sets. ACL DRYRUN must agree for every command, clients of all
+users must get equal replies (also inside MULTI and scripts), and ACL LOG must have the same entries."""
 import argparse
 import os
 import random
@@ -130,7 +130,8 @@ class Test:
         pairs = [(ours, theirs)] + [(fields(a), fields(b)) for a, b in zip(ours[b"selectors"], theirs[b"selectors"])]
         assert len(ours.pop(b"selectors")) == len(theirs.pop(b"selectors"))
         for a, b in pairs:
-            a, b = ({k: v for k, v in one.items() if k != b"commands"} for one in (a, b))
+            if oracle.level() < oracle.V7_4:
+                a, b = ({k: v for k, v in one.items() if k != b"commands"} for one in (a, b))
             if a != b:
                 sys.exit(f"the rules of {name}\n  here:  {a}\n  redis: {b}")
 
