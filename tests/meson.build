@@ -212,11 +212,17 @@ test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'stand
   timeout: 300, depends: slotwire)
 # The node at redis-compatibility 7.4, against Redis 7.4.
 at_7_4 = {
+  'resp2': [files('conformance/run.sh'), '40000', '2'],
+  'resp3': [files('conformance/run.sh'), '40000', '3'],
+  'scripts_resp2': [files('conformance/scripts.sh'), '10000', '2'],
+  'scripts_resp3': [files('conformance/scripts.sh'), '10000', '3'],
+  'blocking': [files('conformance/blocking.sh'), '3'],
+  'events': [files('conformance/events.sh')],
+  'users': [files('conformance/users.sh'), '100'],
   'command_table': [files('conformance/command_table.sh')],
   'debug_replies': [files('conformance/debug_replies.sh')],
   'doubles': [files('conformance/doubles.sh')],
   'functions': [files('conformance/functions.sh')],
-  'tracking': [files('conformance/tracking.sh'), 'standalone'],
 }
 foreach name, args : at_7_4
   test('conformance/7.4_' + name, files('conformance/at_7.4'), args: args, suite: 'conformance', env: tests_env,
