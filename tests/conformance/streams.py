@@ -187,6 +187,22 @@ def check_transfers(node, redis):
         expect_equal("MIGRATE", state(redis, "copy"), want)
 
 
+def check_blocked_reader(node, replica):
+    """At level 7.4 a reader creates its consumer before it blocks, also on a replica at level 7.0."""
+    node.call("XGROUP", "CREATE", "idle", "g", "$", "MKSTREAM")
+    reader = Client(aof_node.HOST)
+    reader.send("XREADGROUP", "GROUP", "g", "waiting", "BLOCK", 0, "STREAMS", "idle", ">")
+    within(30, "the replica has the consumer", lambda: b"waiting" in repr(replica.call("XINFO", "CONSUMERS", "idle", "g")).encode())
+    reader.close()
+
+
+def check_expiry(*servers):
+    for server in servers:
+        def tracked(server=server):
+            return [fields(server.call("XINFO", "STREAM", "brief"))[name] for name in (b"iids-added", b"iids-tracked")]
+        within(30, "the idempotent ID expires", lambda: tracked() == [1, 0])
+
+
 def check_valkey(node):
     """Valkey gets a stream in Redis 7.0's format from MIGRATE, and is rejected as a replica, because it would discard
     the transactions with the new commands."""
@@ -216,6 +232,9 @@ def main():
             for key in KEYS:
                 server.call("XADD", key, FUTURE_MS, "f", "v")
         follow(replica, node, aof_node.HOST, 6379)
+        check_blocked_reader(node, replica)
+        node.pipeline([("XADD", "brief", "*", "f", "v"), ("XCFGSET", "brief", "IDMP-DURATION", 1),
+                       ("XADD", "brief", "IDMP", "p", "i", "*", "f", "v")])
         for _ in range(4):
             run(generator, count // 4, [node, redis])
             use_everything(generator, node, redis)
@@ -223,8 +242,10 @@ def main():
             check_transfers(node, redis)
             caught_up(replica, node)
             expect_same_streams("replication", replica, node)
+        check_expiry(node, replica)
         node = aof_node.restart("stop")
         expect_same_streams("the AOF", node, redis)
+        check_expiry(node)
         aof_node.rewrite(node)
         node = aof_node.restart("stop")
         expect_same_streams("the rewritten AOF", node, redis)
