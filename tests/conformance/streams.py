@@ -259,7 +259,8 @@ def main():
             caught_up(second.client, node)
             expect_same_streams("a Redis replica", second.client, node)
 
-        replica.call("CONFIG", "SET", "stream-idmp-maxsize", 100)
+        # Redis propagates neither its default limits nor the result of ACKED, which depends on node boundaries.
+        replica.call("CONFIG", "SET", "stream-idmp-maxsize", 100, "stream-node-max-entries", 6)
         follow(replica, redis, *REDIS)
         expect_same_streams("a full resync from Redis", replica, redis)
         generator.approximate = False  # Redis's own replicas diverge after "~" with DELREF or ACKED

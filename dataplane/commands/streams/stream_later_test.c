@@ -130,6 +130,21 @@ static void test_large_stream(void **state)
     assert_int_equal(stream_field("iids-tracked"), 0);
 }
 
+/* The undo log of a large stream covers neither idempotent IDs nor groups. A script that restarts
+ * for an undeclared key must still take effect exactly once. */
+static void test_restarted_script(void **state)
+{
+    SAYS("EVAL \"for i=1,2000 do redis.call('XADD','s',i,'a',i) end\" 1 s", NIL);
+    SAYS("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ENTRY_1);
+    SAYS("EVAL \"redis.call('XADD','s','IDMP','p','i','*','a',1) redis.call('GET','other')\" 1 s",
+         NIL);
+    assert_int_equal(stream_field("length"), 2001);
+    assert_int_equal(stream_field("iids-duplicates"), 0);
+    SAYS("EVAL \"local n=redis.call('XPENDING','s','g')[1] "
+         "redis.call('XTRIM','s','MAXLEN',9,'DELREF') redis.call('GET','more') return n\" 1 s",
+         ":1\r\n");
+}
+
 static void test_xnack_wakes_a_claiming_reader(void **state)
 {
     struct test_client *reader = test_connect(node, 0);
@@ -150,6 +165,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_last_entry, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_idempotent_ids_expire, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_large_stream, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_restarted_script, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_xnack_wakes_a_claiming_reader, setup_stream, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
