@@ -291,7 +291,9 @@ def full():
     within(10, "its lcore refuses, too", lambda: client.call("SET", "more", "1")[:14] == b"MISCONF Errors")
     expect("GET", client.call("GET", "full:0"), b"v" * 4000)
     expect("aof_last_write_status", persistence(client)["aof_last_write_status"], "err")
-    subprocess.run(["mount", "-o", "remount,size=6m", FOLDER], check=True)
+    # The node accepts writes until its next periodic check, so a fast client leaves megabytes to be written.
+    room = written * 4100 + (4 << 20)
+    subprocess.run(["mount", "-o", "remount,size=%d" % room, FOLDER], check=True)
     within(10, "writes are taken again", lambda: client.call("SET", "more", "1") == b"OK")
     flushed(client)
     client = restart()
@@ -299,7 +301,7 @@ def full():
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
     acknowledged = until_refused(written)
     within(20, "the node ends", lambda: not node_pid())
-    subprocess.run(["mount", "-o", "remount,size=20m", FOLDER], check=True)
+    subprocess.run(["mount", "-o", "remount,size=%d" % (room + (14 << 20)), FOLDER], check=True)
     client = start()
     if client.call("DBSIZE") < acknowledged + 11:
         raise Failed("%d keys were acknowledged, %d are there" % (acknowledged + 11, client.call("DBSIZE")))
