@@ -12,7 +12,9 @@ static bool name_add(struct tls_names *to, const unsigned char *text, int len)
     void *copy = malloc((size_t)len);
     if (!copy)
         return false;
-    to->names[to->count++] = slice_from(memcpy(copy, text, (size_t)len), (size_t)len);
+    memcpy(copy, text, (size_t)len);
+    to->names[to->count].data = copy;
+    to->names[to->count++].len = (size_t)len;
     return true;
 }
 

@@ -33,7 +33,7 @@ def read(path):
 
 def start_with(lines, own):
     """Restarts the node with these lines after its own."""
-    lab("stop")
+    lab("kill")
     with open(CONF, "wb") as f:
         f.write(own + b"".join(line + b"\n" for line in lines if line.split(b" ")[0] not in LOCAL))
     lab("start")
