@@ -76,7 +76,8 @@ def turn(primary_host, replica_host, level, seed):
     until("equal data at fixed levels", lambda: digests_agree(primary, replica))
     write(primary_host, primary, seed + 2, lambda part: set_levels(primary, replica, level if part % 2 else OTHER[level]))
     until("equal data after switching levels", lambda: digests_agree(primary, replica))
-    assert primary.call("DBSIZE") > 0 and info(primary, "sync_full") == full_syncs, "a resync would hide a difference"
+    assert primary.call("DEBUG", "DIGEST") != b"0" * 40, "the primary is empty"
+    assert info(primary, "sync_full") == full_syncs, "a resync would hide a difference"
     check_aof(primary, replica, level)
 
 
