@@ -210,6 +210,12 @@ endforeach
 test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
   files('conformance/lua_libraries.py'), '10.77.0.1:6379'], suite: 'conformance', env: tests_env,
   timeout: 300, depends: slotwire)
+foreach server : ['redis-7.4', 'redis-8.8', 'valkey-9.1']
+  test('conformance/types_' + server, files('conformance/later_types.sh'), args: server, suite: 'conformance',
+    env: tests_env, timeout: 900, depends: slotwire)
+endforeach
+test('conformance/sort_cluster', files('conformance/sort_cluster.sh'), suite: 'conformance', env: tests_env,
+  timeout: 600, depends: slotwire)
 # The node at redis-compatibility 7.4, against Redis 7.4.
 at_7_4 = {
   'resp2': [files('conformance/run.sh'), '40000', '2'],

@@ -62,7 +62,8 @@ def normalise(command, reply):
         return flat_pairs(reply) if with_values else sorted(reply, key=sortable)
     if name in SCANS and isinstance(reply, list) and len(reply) == 2:
         items = reply[1]
-        return [reply[0], flat_pairs(items) if name in (b"HSCAN", b"ZSCAN") else sorted(items, key=sortable)]
+        names_only = {b"NOVALUES", b"NOSCORES"} & {word.upper() for word in command[3:]}
+        return [reply[0], flat_pairs(items) if name in (b"HSCAN", b"ZSCAN") and not names_only else sorted(items, key=sortable)]
     return reply
 
 

@@ -179,6 +179,9 @@ DIFFERENCES = [
         "expired_subkeys mem_overhead_db_hashtable_rehashing pubsub_clients total_watched_keys watching_clients", "info")),
     Difference(V7_4, "new directives", items=fields(
         "aof-rewrite-cpulist bgsave-cpulist bio-cpulist server-cpulist hide-user-data-from-log", "directive")),
+    Difference((7, 0), "SORT rejects a pattern in the key's slot", stays="the node accepts it at both levels",
+               cluster_command=lambda w: w[0].startswith(b"SORT") and any(
+                   option in (b"BY", b"GET") and b"{" in pattern for option, pattern in zip(w, w[1:]))),
     Difference(V7_4, "SORT takes BY and GET patterns in a cluster",
                cluster_command=lambda w: w[0].startswith(b"SORT") and (b"BY" in w or b"GET" in w)),
     Difference(V7_4, "a cluster node has only one database", cluster_command=lambda w: w[0] == b"COPY" and b"DB" in w),

@@ -148,7 +148,7 @@ static bool rename_keys(struct call *c, bool only_new, bool *taken)
     }
     if (same)
         return true;
-    enum obj_type type = entry_type(e);
+    enum obj_type type = entry_type(e), old_type = old ? entry_type(old) : OBJ_TYPES;
     if (!rename_move(c, from, e, to)) {
         reply_error(c->reply, REPLY_OOM);
         return false;
@@ -157,6 +157,7 @@ static bool rename_keys(struct call *c, bool only_new, bool *taken)
         call_replaced(c, to, type);
     call_notify(c, NOTIFY_GENERIC, "rename_from", from);
     call_notify(c, NOTIFY_GENERIC, "rename_to", to);
+    call_notify_overwritten(c, to, old_type, type);
     return true;
 }
 
@@ -297,9 +298,11 @@ void cmd_copy(struct call *c)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
+    enum obj_type old_type = call_notify_old_type(c, to);
     ks_put(c->ks, to, copy);
     if (old)
         call_replaced(c, to, entry_type(copy));
     call_notify(c, NOTIFY_GENERIC, "copy_to", to);
+    call_notify_overwritten(c, to, old_type, entry_type(copy));
     reply_i64(c->reply, 1);
 }
