@@ -97,6 +97,9 @@ struct cluster_shared {
      * w: control, r: lcores; relaxed, monotonic µs. */
     _Atomic(uint64_t) lease_until_us;
     _Atomic(uint64_t) links_bytes; /* what waits to be sent on the bus; w: control, relaxed */
+    /* When a Valkey primary that shuts down named this node as its successor; 0: it has not.
+     * w: the lcore that applies the stream; the control thread clears it. Relaxed, monotonic µs. */
+    _Atomic(uint64_t) named_successor_us;
 };
 
 static inline const struct cluster_view *cluster_view_get(struct cluster_shared *shared)

@@ -24,6 +24,7 @@ enum replica_phase {
     PHASE_IP,
     PHASE_CAPA,
     PHASE_VERSION,
+    PHASE_NODE_ID,
     PHASE_PSYNC,
     PHASE_PAYLOAD, /* on the lcore */
     PHASE_STREAM,
@@ -36,7 +37,7 @@ struct replica {
     uint64_t stream_us;   /* when PHASE_STREAM began */
     bool anew;            /* what we have is no place in a stream: all data is asked for */
     unsigned failures;    /* that only a payload helps against, since the last good stream */
-    bool has_password, has_ip;
+    bool has_password, has_ip, has_node_id;
     bool asked; /* PSYNC named a history */
     char asked_replid[REPL_ID_SIZE + 1];
     uint64_t asked_offset;
@@ -97,6 +98,12 @@ static void introduce(struct replica *r, const struct replica_settings *s,
     replica_request_add(&r->request,
                         (struct slice[]){replconf, slice_str("version"), slice_str(VALKEY_VERSION)},
                         3);
+    /* A Valkey primary needs the ID to name its successor in SHUTDOWN FAILOVER. */
+    r->has_node_id = s->node_id.len > 0;
+    if (r->has_node_id)
+        replica_request_add(
+            &r->request, (struct slice[]){replconf, slice_str("set-cluster-node-id"), s->node_id},
+            3);
     request_send(r, a);
 }
 
@@ -218,10 +225,12 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
 {
     static const char *const options[] = {
         [PHASE_PORT] = "listening-port", [PHASE_IP] = "ip-address", [PHASE_CAPA] = "capa"};
-    if (r->line[0] == '-' && r->phase != PHASE_VERSION) /* which no Redis knows */
+    if (r->line[0] == '-' && r->phase < PHASE_VERSION) /* no Redis knows the later ones */
         tell(a, false, "(Non critical) The primary does not understand REPLCONF %s: %s",
              options[r->phase], r->line);
     r->phase = r->phase == PHASE_PORT && !r->has_ip ? PHASE_CAPA : r->phase + 1;
+    if (r->phase == PHASE_NODE_ID && !r->has_node_id)
+        r->phase++;
     if (r->phase == PHASE_PSYNC)
         ask_sync(r, e, a);
 }

@@ -26,6 +26,7 @@
 struct replica_settings {
     struct slice user, password; /* masteruser, masterauth; empty: none */
     struct slice announce_ip;    /* replica-announce-ip; empty: none */
+    struct slice node_id;        /* in the cluster; empty: none */
     uint16_t port;               /* the one that clients of this node use, or the announced one */
     uint64_t timeout_us;         /* repl-timeout */
     bool failover;               /* the one that is asked is to take over */

@@ -249,7 +249,7 @@ uint64_t ks_count(const struct keyspace *k);
 uint64_t ks_expiring_count(const struct keyspace *k);
 unsigned ks_databases(const struct keyspace *k);
 uint32_t ks_slots(const struct keyspace *k); /* of all databases */
-/* As many as the configuration asks for, and there can be; in a cluster one. */
+/* As many as the configuration asks for, and there can be. */
 struct config;
 unsigned ks_databases_wanted(const struct config *config);
 struct ks_size {

@@ -16,4 +16,4 @@ trap 'rm -rf "$TLS_FOLDER"' EXIT
 SLOTWIRE_EXTRA+=";cluster-databases 16;tls-port 7000;tls-replication yes;tls-cluster yes"
 SLOTWIRE_EXTRA+=";tls-cert-file $TLS_FOLDER/node.crt;tls-key-file $TLS_FOLDER/node.key"
 SLOTWIRE_EXTRA+=";tls-ca-cert-file $TLS_FOLDER/ca.crt"
-"$here/../lib/with_peer" valkey-9.1 "$here/../lib/with_lab" 2 cluster python3 "$here/cluster_valkey.py"
+"$here/../lib/with_peer" valkey-9.1 "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_valkey.py"

@@ -249,6 +249,8 @@ def announcements(nodes, primaries, replica):
 
 
 def shut_down(data, primary, replica):
+    within(30, "%r is in sync" % replica, lambda: b"state=online" in primary.call("INFO", "replication")
+           and b"master_link_status:up" in replica.call("INFO", "replication"))
     try:
         reply = primary.call("SHUTDOWN", "NOSAVE", "FAILOVER")
         raise Failed("SHUTDOWN FAILOVER on %r: %r" % (primary, reply))
@@ -259,13 +261,14 @@ def shut_down(data, primary, replica):
     report("SHUTDOWN FAILOVER on %r promotes %r" % (primary, replica))
 
 
-def run(ours, our_replica, valkey, valkey_replica):
-    nodes = [ours, our_replica, valkey, valkey_replica]
+def run(ours, our_replica, voter, valkey, valkey_replica):
+    nodes = [ours, our_replica, voter, valkey, valkey_replica]
     shards = [(ours, valkey_replica), (valkey, our_replica)]
     for epoch, node in enumerate(nodes, 1):
         node.call("CLUSTER", "SET-CONFIG-EPOCH", epoch)
     ours.call("CLUSTER", "ADDSLOTSRANGE", 0, HALF - 1)
-    valkey.call("CLUSTER", "ADDSLOTSRANGE", HALF, SLOTS - 1)
+    valkey.call("CLUSTER", "ADDSLOTSRANGE", HALF, SLOTS - 3, SLOTS - 1, SLOTS - 1)
+    voter.call("CLUSTER", "ADDSLOTS", SLOTS - 2)  # Valkey exits before the election, which then needs two other votes
     for i, node in enumerate(nodes):
         for other in nodes[i + 1:]:
             node.call("CLUSTER", "MEET", other.host, tls_port(other))
@@ -298,6 +301,8 @@ def run(ours, our_replica, valkey, valkey_replica):
     shut_down(data, ours, valkey_replica)
     ours.await_exit(pid)
     ours.start()
+    agree_on(nodes, 100, valkey_replica)
+    shut_down(data, valkey, our_replica)
 
 
 def main():
@@ -307,7 +312,7 @@ def main():
                          "--cluster-allow-replica-migration", "no", "--repl-diskless-sync-delay", "0",
                          *tls.server(port + 100)) for port in (7001, 7002)]
         try:
-            run(Ours(1), Ours(2), *valkeys)
+            run(Ours(1), Ours(2), Ours(3), *valkeys)
         finally:
             end_stock(valkeys)
 

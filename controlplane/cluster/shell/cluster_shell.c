@@ -25,6 +25,8 @@
 #define CATCH_UP_US 1000       /* while our primary's writes stand still for us */
 #define CATCH_UP_END_US 300000 /* after its last word of that */
 #define STOP_WAIT_US 200000    /* for the disk, at the end */
+#define SUCCESSOR_US 5000000   /* for a primary to exit after it has named its successor */
+#define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 #define DELIVER_AGAIN_US 20    /* those that lcores are not ready for */
 
@@ -196,6 +198,12 @@ static struct admin_request **request_place(struct cluster_shell *s, uint64_t id
 
 static void answer(struct cluster_shell *s, struct cluster_action *a)
 {
+    if (a->reply.id == OWN_REQUEST) {
+        if (a->reply.text[0] == '-')
+            log_warning("Cannot take over from the primary that has shut down: %.*s",
+                        (int)a->reply.len - 3, a->reply.text + 1);
+        return;
+    }
     struct admin_request **at = request_place(s, a->reply.id), *request = *at;
     CHECK(request != NULL);
     *at = request->next;
@@ -211,6 +219,7 @@ static void follow(struct cluster_shell *s, const struct cluster_action *a)
     memcpy(s->following_id, a->replicate.id, sizeof(s->following_id));
     if (s->handover.yield.on)
         yield_end(s);
+    repl_shell_identify(s->replication, cluster_self_id(s->cluster));
     repl_shell_follow(s->replication, a->replicate.ip, a->replicate.port, same);
 }
 
@@ -529,6 +538,30 @@ static void owed_settle(struct cluster_shell *s)
     }
 }
 
+/* Takes over from a Valkey primary that has named this node, once that primary has exited. The
+ * command may also be an old one from the backlog of a later primary, which must keep its role. */
+static void successor_round(struct cluster_shell *s, uint64_t now_us)
+{
+    _Atomic(uint64_t) *named = &s->host.shared->named_successor_us;
+    uint64_t named_us = atomic_load_explicit(named, memory_order_relaxed);
+    struct cluster_peer primary;
+    if (named_us == 0)
+        return;
+    const char *id = cluster_primary_id(s->cluster);
+    bool valid =
+        now_us < named_us + SUCCESSOR_US && id && cluster_peer_get(s->cluster, id, &primary);
+    if (valid && (primary.linked || s->standing.link_up))
+        return;
+    atomic_store_explicit(named, 0, memory_order_relaxed);
+    if (!valid || s->settings.replica_no_failover)
+        return;
+    log_notice("The primary has shut down and named this replica as its successor");
+    const struct slice words[] = {slice_str("failover"), slice_str("force")};
+    struct cluster_event event = {.kind = CLUSTER_EVENT_ADMIN,
+                                  .admin = {.id = OWN_REQUEST, .argv = words, .argc = 2}};
+    step(s, &event);
+}
+
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
 {
     bus_port_tick(s->port, now_us);
@@ -541,6 +574,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     collect(s);
     if (s->replication != NULL)
         standing_tell(s, now_us);
+    successor_round(s, now_us);
     if (now_us < s->tick_due_us)
         return;
     cluster_shell_configure(s);

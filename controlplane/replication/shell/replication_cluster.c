@@ -1,4 +1,5 @@
 #include "replication_cluster.h"
+#include <stdio.h>
 #include "check.h"
 #include "config.h"
 #include "log.h"
@@ -27,6 +28,11 @@ void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg)
     s->following.empty_arg = arg;
     if (s->following.link == NULL)
         repl_replica_empty(s);
+}
+
+void repl_shell_identify(struct repl_shell *s, const char *node_id)
+{
+    snprintf(s->node_id, sizeof(s->node_id), "%s", node_id);
 }
 
 void repl_shell_begin_as_replica(struct repl_shell *s)

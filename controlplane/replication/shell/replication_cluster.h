@@ -6,6 +6,8 @@
 
 /* Follow the node at this address. same: the one that is followed already, which has moved. */
 void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool same);
+/* Sets the node ID that is sent to a primary in later handshakes. */
+void repl_shell_identify(struct repl_shell *s, const char *node_id);
 /* We are a primary: what was applied stays, and is the beginning of a history of our own. */
 void repl_shell_lead(struct repl_shell *s);
 /* After that: empty() deletes all data, soon; it is called once nothing of our old primary is under

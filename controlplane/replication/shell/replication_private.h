@@ -57,6 +57,7 @@ struct repl_shell {
     struct repl_retired *retired, **retired_end; /* oldest first */
     uint64_t round_due_us;
     bool stopped;
+    char node_id[REPL_ID_SIZE + 1]; /* in the cluster; empty: none */
     /* Our replicas: replication_primary.c. */
     struct primary primary;
     struct primary_actions actions;

@@ -107,7 +107,7 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
         set_capability(link, value);
     else if (slice_equal_word(name, "version"))
         set_version(link, value);
-    else {
+    else if (!slice_equal_word(name, "set-cluster-node-id")) { /* only Valkey needs the ID */
         reply_errorf(c->reply, "ERR Unrecognized REPLCONF option: %.*s",
                      (int)(name.len < 128 ? name.len : 128), (const char *)name.data);
         return CONF_REFUSED;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 #include "barrier.h"
+#include "cluster_view.h"
 #include "follower_private.h"
 #include "functions.h"
 #include "keyspace.h"
@@ -143,6 +144,19 @@ static bool is_migration_state(const struct follower_command *c)
            slice_equal_word(c->hint.argv[1], "syncslots");
 }
 
+/* For SHUTDOWN FAILOVER, Valkey 9 sends all replicas CLUSTER FAILOVER FORCE REPLICAID <id>. */
+static void successor_note(const struct follower *f, const struct follower_command *c)
+{
+    struct cluster_shared *shared = f->worker->node->cluster;
+    const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
+    const struct slice *argv = c->hint.argv;
+    if (view && c->hint.argc == 5 && slice_equal_word(argv[0], "cluster") &&
+        slice_equal_word(argv[1], "failover") && slice_equal_word(argv[2], "force") &&
+        slice_equal_word(argv[3], "replicaid") &&
+        slice_equal(argv[4], slice_str(view->nodes[CLUSTER_VIEW_SELF].id)))
+        atomic_store_explicit(&shared->named_successor_us, f->worker->now_us, memory_order_relaxed);
+}
+
 static enum inspected subcommand_inspect(struct follower *f, const struct follower_command *c)
 {
     const struct command *container = c->hint.command;
@@ -151,6 +165,7 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
         return f->foreign && sub->keys[0].begin != 0 ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (is_migration_state(c))
         return follower_moves_inspect(f, c);
+    successor_note(f, c);
     if (sub != NULL || is_container_without_data(container))
         return INSPECTED_DONE;
     follower_fail(f, FOLLOWER_STUCK, "unknown subcommand '%s %s' in the command stream",
