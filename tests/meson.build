@@ -78,6 +78,14 @@ foreach name, command : lab_tests
     timeout: 600, depends: slotwire, priority: name in lab_long ? 10 : 0)
 endforeach
 
+# A replica of Redis 8 and of Valkey 9.
+foreach name : ['later_primaries', 'atomic_migration']
+  foreach server : ['redis-8.8', 'valkey-9.1']
+    test('lab/@0@_@1@'.format(name, server.split('-')[0]), files('lab/@0@.sh'.format(name)), args: server, suite: 'lab',
+      env: tests_env, timeout: 600, depends: slotwire)
+  endforeach
+endforeach
+
 # The append-only file: what one node goes through, its files, other nodes.
 lab_aof = {
   'life': ['switched', 'ended', 'killed', 'grown'],

@@ -41,7 +41,7 @@ class Server:
 OWN = {"capture", "commandlog", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
        "httl", "hpttl", "hexpiretime", "hpexpiretime", "hpersist", "hgetex", "hsetex", "hgetdel", "msetex", "delex",
        "delifeq", "digest", "increx", "client|no-touch", "client|setinfo", "client|capa",
-       "clusterscan", "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex",
+       "trimslots", "clusterscan", "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex",
        "xcfgset", "xidmprecord", "xnack"}
 
 

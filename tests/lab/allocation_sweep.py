@@ -73,6 +73,7 @@ CASES = {
         ("RPUSH l 3 1 2", "SORT l STORE d; SORT l BY w* GET #"), ("HSET h WIDE", "COPY h i; RENAME i j; MOVE j 1; EXPIRE h 1000"),
         ("MSET MANY", "~KEYS *; SCAN 0; RANDOMKEY; DEL MANY"), ("RPUSH l LONG a", "DUMP l; UNLINK l"),
         ("", "RESTORE r 1000000 DUMPED; GETEX none; PERSIST r"), ("ZADD z SCORED; SADD s WIDE", "COPY z y; COPY s t"),
+        ("", "RESTORE r 0 DUMPEDTTL"),
         ("MSET MANY", "SWAPDB 0 1; FLUSHDB; FLUSHALL")],
     "sessions": [
         ("RPUSH l a", "WATCH l s; MULTI; RPUSH l LONG LONG; SET s 1; LRANGE l 0 -1; EXEC"),
@@ -149,6 +150,8 @@ class Sweep:
         self.admin_call(1, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no")
         self.admin_call(1, "HSET", "h", *WORDS["WIDE"])
         WORDS["DUMPED"] = [self.admin_call(1, "DUMP", "h")]
+        self.admin_call(1, "HPEXPIREAT", "h", 4102444800000, "FIELDS", 1, WORDS["WIDE"][0])
+        WORDS["DUMPEDTTL"] = [self.admin_call(1, "DUMP", "h")]
         self.addresses = ["10.77.0.1", "fd77::1"]
         self.follow()
 

@@ -1,5 +1,4 @@
 """A server's data in a form that is equal on slotwire, Redis and Valkey. Their DEBUG DIGESTs are not."""
-import os
 import time
 
 from cluster import Failed
@@ -60,7 +59,7 @@ def caught_up(primary, replica):
             and int(state["master_repl_offset"]) >= int(logged["master_repl_offset"]))
 
 
-def expect_equal(what, primary, replica, twin=None, seconds=int(os.environ.get("PATIENCE", 20))):
+def expect_equal(what, primary, replica, twin=None, seconds=20):
     """Waits until the replica has the primary's data. twin is a replica that runs the primary's program: a key may also
     equal the twin's, because Redis and Valkey do not replicate every effect."""
     end = time.monotonic() + seconds

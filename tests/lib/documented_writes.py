@@ -126,6 +126,9 @@ class DocumentedWrites:
     def write(self, names):
         self.name, self.count, self.tokens = self.rng.choice(names), None, {""}
         words = self.name.split("|") + [w for a in self.commands[self.name].arguments for w in self.words(a)]
+        # A range of members is undefined unless all scores are equal.
+        if self.name == "zremrangebylex" or "BYLEX" in self.tokens:
+            words[1 + (self.name == "zrangestore")] = self.tag + "lex"
         return Write(self.name, words, self.tokens)
 
     def fill(self):
@@ -135,6 +138,7 @@ class DocumentedWrites:
         stream = key("stream")
         return [["SET", key("string"), 1, "NX"], ["HSET", key("hash"), "a", 1, "b", 2, "c", "x"], ["RPUSH", key("list"), 3, 1, 7],
                 ["SADD", key("set"), 7, -3, 1], ["ZADD", key("sorted-set"), 1, "a", 1, "b", 1, "c"],
+                ["ZADD", self.tag + "lex", *(word for name in NAMES for word in (0, name))],
                 ["GEOADD", key("geo"), 13.3, 38, "a", 14, 37.5, "b", 13.9, 38.2, "c"],
                 *[["DEL", stream]] * (self.rng.random() < 0.3), *[["XADD", stream, "%d-*" % STREAM_MS, "f", "v"]] * 4,
                 ["XGROUP", "CREATE", stream, "g", 0], ["XREADGROUP", "GROUP", "g", "alice", "COUNT", 3, "STREAMS", stream, ">"]]

@@ -3,9 +3,9 @@
 #pragma once
 #include "command.h"
 
-/* Claims of FLUSHDB and CLUSTER FLUSHSLOT: lock-free readers must not see a partial flush. Defined
- * in server/databases.c. */
-extern const struct command_claims flushdb_claims, flushslot_claims;
+/* Claims of FLUSHDB, CLUSTER FLUSHSLOT and TRIMSLOTS: lock-free readers must not see a partial
+ * flush. Defined in server/databases.c. */
+extern const struct command_claims flushdb_claims, flushslot_claims, trimslots_claims;
 /* For MOVE and COPY. Defined in generic.c. */
 void move_other_database(struct call *c);
 void copy_other_database(struct call *c);

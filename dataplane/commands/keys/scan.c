@@ -7,6 +7,7 @@
 #include "families.h"
 #include "job.h"
 #include "numbers.h"
+#include "persistence_worker.h"
 #include "scan_elements.h"
 #include "string_value.h"
 
@@ -31,6 +32,8 @@ struct scan_found {
     int type;               /* -1: all; OBJ_TYPES: none */
     size_t steps;           /* that comparing took */
     struct slow_name *slow; /* not decided yet */
+    /* On a replica whose primary migrates slots: hides imported keys. Otherwise NULL. */
+    struct slot_moves *moves;
 };
 
 static void slow_add(struct scan_found *f, const struct glob *glob)
@@ -72,8 +75,16 @@ static void scan_found_free(struct scan_found *f)
     free(f->entry);
 }
 
+static struct slot_moves *moves_of(const struct call *c)
+{
+    struct slot_moves *moves = &c->worker->node->persistence->moves;
+    return slot_moves_any(moves) ? moves : NULL;
+}
+
 static bool scan_wanted(struct scan_found *f, const struct entry *e)
 {
+    if (likely_false(f->moves != NULL) && slot_moves_hide(f->moves, key_slot(entry_key(e))))
+        return false;
     if (f->type >= 0 && (int)entry_type(e) != f->type)
         return false;
     if (!f->pattern.data)
@@ -199,7 +210,8 @@ static uint64_t scan_some(struct call *c, struct scan_found *f, struct scan_walk
 
 void scan_reply(struct call *c, const struct scan_options *options, struct scan_walk *walk)
 {
-    struct scan_found f = {.pattern = options->pattern, .type = options->type};
+    struct scan_found f = {
+        .pattern = options->pattern, .type = options->type, .moves = moves_of(c)};
     uint64_t wanted = (uint64_t)options->count;
     if (call_is_long(c, wanted > INT32_MAX ? INT32_MAX : wanted * SCAN_KEY_COST))
         return;
@@ -339,6 +351,7 @@ void cmd_keys(struct call *c)
     k->pattern = slice_from(pattern, c->argv[1].len);
     k->in = c->ks->databases[c->database];
     k->found.type = -1;
+    k->found.moves = moves_of(c);
     k->found.pattern = is_star(k->pattern) ? slice_from(NULL, 0) : k->pattern;
     k->text = (struct outbuf){.may_fail = true};
     k->job.step = keys_step;

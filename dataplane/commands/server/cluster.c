@@ -9,6 +9,7 @@
 #include "hash_slots.h"
 #include "keyhash.h"
 #include "numbers.h"
+#include "persistence_worker.h"
 #include "session.h"
 #include "string_value.h"
 
@@ -52,6 +53,14 @@ void cmd_cluster_keyslot(struct call *c)
         reply_i64(c->reply, key_slot(c->argv[2]));
 }
 
+/* A replica hides the keys of slots that its primary is importing. */
+static uint32_t visible_keys(const struct call *c, uint16_t slot)
+{
+    if (slot_moves_hide(&c->worker->node->persistence->moves, slot))
+        return 0;
+    return ks_hash_slot_count(c->ks->shared, c->database, slot);
+}
+
 void cmd_cluster_countkeysinslot(struct call *c)
 {
     int64_t slot;
@@ -60,7 +69,7 @@ void cmd_cluster_countkeysinslot(struct call *c)
     if (slot < 0 || slot >= SLOTS)
         reply_error(c->reply, "ERR Invalid slot");
     else
-        reply_i64(c->reply, ks_hash_slot_count(c->ks->shared, c->database, (uint16_t)slot));
+        reply_i64(c->reply, visible_keys(c, (uint16_t)slot));
 }
 
 #define BUCKET_COST 4 /* in elements (work.h) */
@@ -93,7 +102,7 @@ void cmd_cluster_getkeysinslot(struct call *c)
     }
     struct ks_hash_slot_scan scan = {c->database, (uint16_t)slot, 0};
     struct ks_database in = c->ks->databases[c->database];
-    uint64_t stored = ks_hash_slot_count(c->ks->shared, c->database, scan.hash_slot);
+    uint64_t stored = visible_keys(c, scan.hash_slot);
     /* Keys of other hash slots may have to be skipped, however few keys the client wants. */
     if (stored > 0 && in.mask != SLOTS - 1 &&
         call_is_long(c, ks_slot_count(c->ks->shared, ks_slot_in(in, scan.hash_slot))))

@@ -1,19 +1,36 @@
 /* Commands on whole databases, and on whole hash slots. */
 #include "databases.h"
+#include <stdio.h>
 #include "claim.h"
 #include "cluster_cmd.h"
+#include "cluster_view.h"
 #include "each_lcore.h"
 #include "families.h"
 #include "hash_slots.h"
 #include "keyhash.h"
 #include "notify.h"
 #include "numbers.h"
+#include "persistence_worker.h"
 #include "propagate.h"
 #include "tracking.h"
 
+/* Returns the number of keys in the slots that this replica's primary is importing. */
+static uint64_t hidden_keys(const struct call *c)
+{
+    struct slot_moves *moves = &c->worker->node->persistence->moves;
+    uint64_t hidden = 0;
+    for (uint16_t slot = 0; slot < SLOTS && slot_moves_any(moves); slot++) {
+        uint32_t count = ks_hash_slot_count(c->ks->shared, c->database, slot);
+        if (count > 0 && slot_moves_hide(moves, slot))
+            hidden += count;
+    }
+    return hidden;
+}
+
 void cmd_dbsize(struct call *c)
 {
-    reply_i64(c->reply, (int64_t)ks_size(c->ks->shared, c->database).keys);
+    uint64_t hidden = hidden_keys(c), keys = ks_size(c->ks->shared, c->database).keys;
+    reply_i64(c->reply, keys > hidden ? (int64_t)(keys - hidden) : 0);
 }
 
 /* ---- flushing ---- */
@@ -112,8 +129,8 @@ struct flush_batch {
 
 static bool hash_slot_parse(struct slice word, uint16_t *hash_slot)
 {
-    int64_t number;
-    if (!parse_i64(word, &number) || number < 0 || number >= SLOTS)
+    unsigned number;
+    if (!slot_number_parse(word, &number))
         return false;
     *hash_slot = (uint16_t)number;
     return true;
@@ -128,9 +145,12 @@ static void flush_batch_add(void *arg, const struct entry *e)
         batch->overflowed = true;
 }
 
+enum slot_flush { SLOT_FLUSH_SYNC, SLOT_FLUSH_ASYNC, SLOT_FLUSH_TRIM };
+
 /* Propagated as one DEL for each key, because Redis and older replicas do not know the command.
  * The DEL comes first: the name belongs to the entry, and call_says() may yield. */
-static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slot, bool lazy)
+static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slot,
+                            enum slot_flush how)
 {
     struct ks_hash_slot_scan scan = {database, hash_slot, 0};
     struct flush_batch batch;
@@ -143,8 +163,9 @@ static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slo
         ks_hash_slot_scan(c->ks, &scan, flush_batch_add, &batch);
         for (unsigned i = 0; i < batch.count; i++) {
             const struct key key = key_in(c->ks->databases[database], batch.names[i]);
-            call_says(c, SAY_DEL(lazy), key.name);
-            if (ks_delete(c->ks, &key))
+            call_says(c, SAY_DEL(how != SLOT_FLUSH_SYNC), key.name);
+            /* Trimmed keys live on in another node, so there is no event for them. */
+            if (ks_delete(c->ks, &key) && how != SLOT_FLUSH_TRIM)
                 call_notify_del(c, &key);
         }
         call_pace(c, 1 + 2 * batch.count);
@@ -171,7 +192,8 @@ void cmd_cluster_flushslot(struct call *c)
     if (!drain_writers(c))
         return;
     for (unsigned database = 0; database < ks_databases(c->ks->shared); database++)
-        hash_slot_flush(c, (uint16_t)database, hash_slot, lazy);
+        hash_slot_flush(c, (uint16_t)database, hash_slot,
+                        lazy ? SLOT_FLUSH_ASYNC : SLOT_FLUSH_SYNC);
     reply_ok(c->reply);
 }
 
@@ -187,6 +209,122 @@ static bool flushslot_note(struct call *c, struct claim *claim)
 }
 
 const struct command_claims flushslot_claims = {flushdb_claim, flushslot_note};
+
+/* ---- TRIMSLOTS ---- */
+
+#define TRIM_ERROR_SIZE 80
+
+/* Adds one range to *slots. Returns NULL, or an error text, which may be stored in error. */
+static const char *trim_range_add(const struct slice bounds[2], struct hash_slot_set *slots,
+                                  char error[TRIM_ERROR_SIZE])
+{
+    unsigned first, last;
+    if (!slot_number_parse(bounds[0], &first) || !slot_number_parse(bounds[1], &last))
+        return "ERR Invalid or out of range slot";
+    if (first > last) {
+        snprintf(error, TRIM_ERROR_SIZE,
+                 "ERR start slot number %u is greater than end slot number %u", first, last);
+        return error;
+    }
+    for (unsigned slot = first; slot <= last; slot++) {
+        if (hash_slot_set_has(slots, slot)) {
+            snprintf(error, TRIM_ERROR_SIZE, "ERR Slot %u specified multiple times", slot);
+            return error;
+        }
+    }
+    hash_slot_set_add(slots, first, last);
+    return NULL;
+}
+
+/* Parses RANGES count first last ... into *slots. Returns as trim_range_add() does. */
+static const char *trim_parse(const struct call *c, struct hash_slot_set *slots,
+                              char error[TRIM_ERROR_SIZE])
+{
+    int64_t count;
+    const char *wrong = NULL;
+    *slots = (struct hash_slot_set){0};
+    if (!slice_equal_word(c->argv[1], "ranges"))
+        return "ERR missing ranges argument";
+    if (!parse_i64(c->argv[2], &count))
+        return "ERR value is not an integer or out of range";
+    if (count < 1 || count > SLOTS || c->argc != 3 + 2 * count)
+        return "ERR invalid number of ranges";
+    for (uint32_t i = 3; !wrong && i < c->argc; i += 2)
+        wrong = trim_range_add(&c->argv[i], slots, error);
+    return wrong;
+}
+
+/* Returns false, after an error reply, if this node's shard serves or imports one of the slots. */
+static bool trim_is_allowed(struct call *c, const struct hash_slot_set *slots)
+{
+    const struct cluster_view *view = cluster_view_get(c->worker->node->cluster);
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        if (!hash_slot_set_has(slots, slot))
+            continue;
+        unsigned entry = view ? cluster_view_entry(view, slot) : CLUSTER_VIEW_SELF;
+        unsigned owner = entry & CLUSTER_VIEW_OWNER;
+        if (owner == CLUSTER_VIEW_SELF || entry & CLUSTER_VIEW_IMPORTING ||
+            (owner != CLUSTER_VIEW_NONE && owner == view->self_primary)) {
+            reply_errorf(c->reply, "ERR the slot %u is served by this node", slot);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool may_have_keys(const struct call *c, unsigned database, unsigned hash_slot)
+{
+    uint16_t slot = ks_slot_in(c->ks->databases[database], (uint16_t)hash_slot);
+    return ks_slot_count(c->ks->shared, slot) > 0;
+}
+
+/* The primary's command is not checked against the cluster view, which may lag behind the
+ * replication stream. A standalone replica executes it too. */
+void cmd_trimslots(struct call *c)
+{
+    struct hash_slot_set slots;
+    char text[TRIM_ERROR_SIZE];
+    bool applied = call_is_applied(c);
+    if (!applied && !cluster_is_enabled(c))
+        return;
+    const char *error = trim_parse(c, &slots, text);
+    if (error) {
+        reply_error(c->reply, error);
+        return;
+    }
+    if (!drain_writers(c) || (!applied && !trim_is_allowed(c, &slots)))
+        return;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        if (!hash_slot_set_has(&slots, slot))
+            continue;
+        for (unsigned database = 0; database < ks_databases(c->ks->shared); database++)
+            if (may_have_keys(c, database, slot))
+                hash_slot_flush(c, (uint16_t)database, (uint16_t)slot, SLOT_FLUSH_TRIM);
+        call_pace(c, 1);
+    }
+    slot_moves_trimmed(&c->worker->node->persistence->moves, &slots);
+    reply_ok(c->reply);
+}
+
+static bool trimslots_note(struct call *c, struct claim *claim)
+{
+    struct hash_slot_set slots;
+    char text[TRIM_ERROR_SIZE];
+    bool noted = true;
+    if (trim_parse(c, &slots, text) != NULL)
+        return true;
+    for (unsigned slot = 0; slot < SLOTS && noted; slot++) {
+        if (!hash_slot_set_has(&slots, slot))
+            continue;
+        for (unsigned database = 0; database < ks_databases(c->ks->shared) && noted; database++)
+            if (may_have_keys(c, database, slot))
+                noted =
+                    claim_note_slot(claim, ks_slot_in(c->ks->databases[database], (uint16_t)slot));
+    }
+    return noted;
+}
+
+const struct command_claims trimslots_claims = {flushdb_claim, trimslots_note};
 
 /* ---- SWAPDB ---- */
 

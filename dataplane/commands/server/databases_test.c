@@ -310,6 +310,42 @@ static void flushslot_notifies_clients(void **state)
     assert_non_null(strstr(got, OK "_\r\n"));
 }
 
+/* ---- TRIMSLOTS: replies are those of Redis 8.8. b is in slot 3300 ---- */
+
+static void trimslots_checks_its_arguments(void **state)
+{
+    SAYS("trimslots range 1 2 3", "-ERR missing ranges argument\r\n");
+    SAYS("trimslots ranges x 2 3", "-ERR value is not an integer or out of range\r\n");
+    SAYS("trimslots ranges 2 2 3", "-ERR invalid number of ranges\r\n");
+    SAYS("trimslots ranges 1 2 3 4", "-ERR invalid number of ranges\r\n");
+    SAYS("trimslots ranges 1 2 16384", "-ERR Invalid or out of range slot\r\n");
+    SAYS("trimslots ranges 1 3 2",
+         "-ERR start slot number 3 is greater than end slot number 2\r\n");
+    SAYS("trimslots ranges 2 2 5 4 9", "-ERR Slot 4 specified multiple times\r\n");
+    view->slots[2] = 2;
+    SAYS("trimslots ranges 1 2 3", "-ERR the slot 3 is served by this node\r\n");
+    view->slots[2] |= CLUSTER_VIEW_IMPORTING;
+    SAYS("trimslots ranges 1 2 2", "-ERR the slot 2 is served by this node\r\n");
+    test_node_shared(node)->cluster = NULL;
+    SAYS("trimslots ranges 1 2 2", "-ERR This instance has cluster support disabled\r\n");
+}
+
+static void trimslots_is_propagated_as_deletions(void **state)
+{
+    SAYS("set a 1", OK);
+    SAYS("set b 1", OK);
+    SAYS("eval \"for i=1,3000 do redis.call('set','{c}'..i,i) end\" 1 c", NIL);
+    view->slots[15495] = view->slots[15496] = 2;
+    view->slots[7365] = CLUSTER_VIEW_NONE;
+    SAYS("trimslots ranges 1 7365 7365", OK);
+    SAYS("dbsize", ":2\r\n");
+    struct test_log *log = test_log_new(node);
+    SAYS("trimslots ranges 2 15495 15496 7365 7365", OK);
+    assert_string_equal(test_log_take(log), "SELECT 0\nUNLINK a\n");
+    SAYS("keys *", "*1\r\n" ONE("b"));
+    test_log_free(log);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -327,6 +363,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(flushslot_checks_its_arguments, setup_cluster,
                                         teardown_cluster),
         cmocka_unit_test_setup_teardown(flushslot_is_propagated_as_deletions, setup_cluster,
+                                        teardown_cluster),
+        cmocka_unit_test_setup_teardown(trimslots_checks_its_arguments, setup_cluster,
+                                        teardown_cluster),
+        cmocka_unit_test_setup_teardown(trimslots_is_propagated_as_deletions, setup_cluster,
                                         teardown_cluster),
         cmocka_unit_test_setup_teardown(flushslot_notifies_clients, setup_cluster,
                                         teardown_cluster),
