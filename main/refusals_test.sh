@@ -100,6 +100,8 @@ rm -f a.conf
 refused "No such file or directory" missing.conf
 refused "Is a directory" .
 whole=(--nic tap:sw0 --ip 10.77.0.1/24) # what a node needs at least
+refused "metrics-port must differ from port" "${whole[@]}" --metrics-port 6379
+refused "metrics-port must differ from the port of the cluster bus" "${whole[@]}" --cluster-enabled yes --metrics-port 16379
 refused "can't change to dir '/no/such/folder'" "${whole[@]}" --dir /no/such/folder
 refused "can't open logfile" "${whole[@]}" --logfile /no/such/folder/log
 refused "cluster-port: port + 10000 is above 65535" "${whole[@]}" --cluster-enabled yes --port 60000

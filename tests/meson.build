@@ -34,6 +34,7 @@ lab_tests = {
   'migrate': [files('lab/migrate.sh')],
   'users': [files('lab/users.sh')],
   'tls_clients': [files('lab/tls_clients.sh')],
+  'metrics': [files('lab/metrics.sh')],
   'ports': [files('lab/ports.sh')],
   'host_names': [files('lab/host_names.sh')],
   'follower': [files('lab/follower.sh')],
@@ -274,6 +275,8 @@ if hiredis.found()
   test('interop/failover_clients', files('interop/failover_clients.sh'), args: [hiredis_failover], suite: 'interop',
     env: tests_env, timeout: 400, depends: [slotwire, hiredis_failover])
 endif
+test('interop/prometheus', files('interop/prometheus.sh'), suite: 'interop', env: tests_env,
+  timeout: 300, depends: slotwire)
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)
 test('interop/npm_apps', files('interop/npm_apps.sh'), args: ['1'], suite: 'interop', env: tests_env,

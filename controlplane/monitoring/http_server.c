@@ -10,6 +10,9 @@
 #include "log.h"
 #include "reserve.h"
 
+/* What an lcore sends in one loop iteration. A TAP port runs the receiving TCP in that call. */
+#define STREAM_CHUNK_BYTES 4096
+
 enum connection_state {
     CONNECTION_FREE,
     CONNECTION_READING,
@@ -139,7 +142,7 @@ static void stream_write(struct connection *c)
     struct stream *s = c->stream;
     while (c->sent < c->response.len && s->out.len == 0) {
         size_t left = c->response.len - c->sent;
-        size_t len = left < LINK_BUFFER_SIZE ? left : LINK_BUFFER_SIZE;
+        size_t len = left < STREAM_CHUNK_BYTES ? left : STREAM_CHUNK_BYTES;
         CHECK(link_send(s, c->response.data + c->sent, len));
         c->sent += len;
     }

@@ -9,7 +9,7 @@ monitoring_dep = declare_dependency(include_directories: inc_monitoring, link_wi
   dependencies: links_dep)
 
 if cmocka.found()
-  foreach name : []
+  foreach name : ['http_request', 'prometheus_info']
     test('monitoring/' + name,
       executable(name + '_test', name + '_test.c', dependencies: [monitoring_dep, cmocka]),
       suite: 'unit')

@@ -99,6 +99,14 @@ if [ -n "$REPLICA" ]; then
   has 1 "keepalived 2 has ended"
   [ "$(ask_once fd77::100 set k 3)" = OK ] || { echo "FAIL: node 1 takes no data"; exit 1; }
   within "node 2 is its replica again" has_value 10.77.0.2 3
+  wait "${keepalived[2]}"
+  within "the interface of keepalived 2 is gone" test ! -e /sys/class/net/vrrp2
+  keepalived_start 2
+  ip link set sw1 down
+  has 2 "node 1 has no link"
+  ip link set sw1 up
+  [ "$(ask_once 10.77.0.2 set k 4)" = OK ] || { echo "FAIL: node 2 takes no data"; exit 1; }
+  within "node 1 has its link again, as a replica" has_value 10.77.0.1 4
   end
   exit
 fi
@@ -109,6 +117,10 @@ lab node 1 kill
 has 2 "node 1 has died"
 lab node 1 start
 has 1 "node 1 is back"
+ip link set sw1 down # keepalived's own interface stays up
+has 2 "node 1 has no link"
+ip link set sw1 up
+has 1 "node 1 has its link again"
 kill "${keepalived[1]}"
 has 2 "keepalived 1 has ended"
 end

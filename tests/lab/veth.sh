@@ -61,6 +61,24 @@ inside ip link set client gso_max_segs 1
 large_value
 node_stop
 
+echo "af_packet: the link follows the carrier, and the metrics have the driver's counters"
+inside ip link set lo up
+node_start "$netns" --nic af_packet:sw0 --ip 10.88.0.1/24 --metrics-port 9121
+shows() {
+  for _ in $(seq 300); do
+    [[ $(inside curl -s --noproxy '*' http://127.0.0.1:9121/metrics) != *$'\n'slotwire_$1* ]] || return 0
+    sleep 0.1
+  done
+  fail "the metrics lack $1"
+}
+shows 'link_speed_bytes_per_second 1250000000'
+shows 'port_xstats_total{name="rx_good_packets"}'
+inside ip link set client down
+shows 'link_up 0'
+inside ip link set client up
+shows 'link_up 1'
+node_stop
+
 echo "af_xdp: four clients at once, until each buffer has been in use"
 begin af_xdp:sw0
 inside timeout 60 python3 "$root/tests/lab/bytes.py" 10.88.0.1 32 || fail "the node does not answer any more"
