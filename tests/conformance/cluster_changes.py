@@ -193,7 +193,9 @@ def syntax(node):
 
 def alone(nodes):
     ours, stock = nodes
-    later = (b"FLUSHSLOT ", b"MYSHARDID", b"SLOT-STATS ")  # than Redis 7.0
+    later = (b"FLUSHSLOT ", b"SLOT-STATS ")  # than Redis 7.4
+    if oracle.level() < (7, 4):
+        later += (b"MYSHARDID",)
     theirs = [line for line in syntax(stock) if not oracle.differs("cluster|%s:help" % line.decode().lower())]
     compare("CLUSTER HELP", [line for line in syntax(ours) if not line.startswith(later)], theirs)
     # Else it would not know its address before another node tells it.

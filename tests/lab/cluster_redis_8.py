@@ -94,10 +94,12 @@ def main():
         try:
             primary, successor, bystander = Ours(1), Ours(2), Ours(3)
             run(primary, (successor, bystander), redis)
+            primary.start()
             for node in (bystander, redis):
                 within(30, "%r knows the new roles" % node,
                        lambda n=node: len(n.call("CLUSTER", "REPLICAS", successor.id())) == 2)
-            successor.kill()
+            for node in (primary, successor):
+                node.kill()
             levels(bystander, redis)
             for node in (primary, successor):
                 node.start()  # the lab expects all its nodes at the end

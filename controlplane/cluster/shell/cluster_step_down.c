@@ -4,6 +4,9 @@
 #include "log.h"
 
 #define WAIT_US 6000000 /* the replica gives up a manual failover after 5 s */
+/* For the PONGs that announce this node as a replica to be sent. Otherwise the other nodes would
+ * list it as a primary without slots until it returns. */
+#define ANNOUNCE_US 100000
 
 static void on_reply(void *arg)
 {
@@ -42,11 +45,15 @@ bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t
 {
     if (d->until_us == 0)
         return false;
-    if (!follows && now_us < d->until_us)
-        return true;
-    if (follows)
+    if (follows && !d->replaced) {
         log_notice("A replica has taken over: continuing the shutdown");
-    else
+        replica_query_cancel(&d->query);
+        d->replaced = true;
+        d->until_us = now_us + ANNOUNCE_US;
+    }
+    if (now_us < d->until_us)
+        return true;
+    if (!d->replaced)
         log_warning("No failover before the shutdown: the replica was not elected within %d "
                     "seconds. Its log has the reason",
                     WAIT_US / 1000000);
@@ -57,5 +64,6 @@ bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t
 void cluster_step_down_end(struct cluster_step_down *d)
 {
     d->until_us = 0;
+    d->replaced = false;
     replica_query_cancel(&d->query);
 }

@@ -11,6 +11,7 @@ struct cluster;
 struct cluster_step_down {
     struct replica_query query;
     uint64_t until_us; /* 0: not in progress */
+    bool replaced;     /* until_us is the end of the short wait after the failover */
 };
 
 /* Starts the failover. Logs why, if it cannot. */
