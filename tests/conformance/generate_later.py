@@ -61,7 +61,7 @@ def zsets(rng):
         return [f"CONFIG SET zset-max-listpack-entries {rng.choice((4, 128))}", "DEL a b c d"]
     return [rng.choice((pick(rng, "ZADD %s |ZADD %s NX |ZADD %s XX ") + members(rng, pick(rng, "1 |2.5 |-inf ")),
                         pick(rng, "ZRANK %s |ZREVRANK %s ") + pick(rng, "p|2|q") + pick(rng, " WITHSCORE| withscore|| bad| x y"),
-                        pick(rng, "DEL %s|SET %s 1|ZSCAN %s 0 NOVALUES|SSCAN %s 0 NOVALUES|SCAN -1|"
+                        pick(rng, "DEL %s|SET %s 1|ZSCAN %s 0 NOVALUES|SSCAN %s 0 NOVALUES|SCAN 0 NOVALUES|SCAN -1|"
                                   "ZSCAN %s -1|HSCAN %s -5|SSCAN %s -9223372036854775808")))]
 
 

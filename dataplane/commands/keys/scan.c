@@ -145,7 +145,7 @@ bool scan_option_parse(struct call *c, uint32_t at, struct scan_options *options
     } else if (has_value && slice_equal_word(c->argv[at], "type")) {
         options->type = type_of_name(c->argv[at + 1]);
     } else {
-        reply_error(c->reply, REPLY_SYNTAX);
+        scan_reject_option(c, c->argv[at]);
         return false;
     }
     return true;
