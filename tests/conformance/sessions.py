@@ -163,10 +163,17 @@ def statistics(server):
     wait_for("the loop is sampled", lambda: all(server.numbers(names).values()))
 
 
+def always_full(server):
+    for line in ("FLUSHALL", "CONFIG SET maxmemory 1", "SET k v", "DEL k"):
+        yield server.do(line)
+    yield server.admin.call("EVAL", "return redis.pcall('set', 'k', 'v')", 0)[:4]
+    server.do("CONFIG SET maxmemory 0")
+
+
 def main():
     servers = [Server(sys.argv[1], 6379), Server("127.0.0.1", int(sys.argv[2]))]
     differences = 0
-    for scenario in (acl_log, acl_list, hello, gauges, disconnections, statistics):
+    for scenario in (acl_log, acl_list, hello, gauges, disconnections, statistics, always_full):
         ours, theirs = (list(scenario(server)) for server in servers)
         for step, (a, b) in enumerate(zip(ours, theirs, strict=True)):
             if a != b:

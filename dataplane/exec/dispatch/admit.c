@@ -5,6 +5,7 @@
 #include "admit_checks.h"
 #include "check.h"
 #include "cluster_view.h"
+#include "compat.h"
 #include "eviction_policy.h"
 #include "exec_worker.h"
 #include "hot.h"
@@ -336,6 +337,14 @@ static enum admit_result check_subscribers(struct call *c)
     return ADMIT_DONE;
 }
 
+/* Applications test their handling of -OOM with "maxmemory 1", which even an empty Redis exceeds.
+ * An empty keyspace here uses no memory. */
+static bool is_always_full(const struct call *c)
+{
+    return c->worker->config->maxmemory_bytes == 1 && compat(COMPAT_ALWAYS_FULL) &&
+           ks_deletes_expired(c->ks);
+}
+
 static enum admit_result check_memory(struct call *c)
 {
     uint32_t flags = effective_flags(c);
@@ -362,7 +371,7 @@ static enum admit_result check_memory(struct call *c)
     case KS_ROOM_NONE:
         return grows ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
     default:
-        return ADMIT_RUN;
+        return grows && is_always_full(c) ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
     }
 }
 
@@ -400,7 +409,7 @@ bool admit_is_oom(const struct call *c)
 {
     uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
     return (most && ks_used_bytes(c->ks->shared) > most && !has_key_to_evict(c)) ||
-           c->worker->write_limits & WRITES_NO_MEMORY;
+           is_always_full(c) || c->worker->write_limits & WRITES_NO_MEMORY;
 }
 
 const char *admit_within(const struct call *c, bool allows_oom)
