@@ -2,8 +2,9 @@
 """Checks that the node's source contains every message that the troubleshooting page quotes.
 
 A quotation is the first cell of a table row under the heading Message, Cause or Error. It must equal a whole string
-literal, after adjacent literals are joined. `<name>` matches a printf conversion, and `...` matches any text. A `%s` may
-also be spelt out as another literal of the same statement, as in `log("link is %s", up ? "up" : "down")`.
+literal, after adjacent literals are joined. `<name>` matches a printf conversion or a macro NAME_FORMAT, and `...`
+matches any text. A `%s` may also be spelt out as another literal of the same statement, as in
+`log("link is %s", up ? "up" : "down")`.
 """
 import re
 import sys
@@ -14,14 +15,15 @@ PAGE = "docs/operations/troubleshooting.md"
 DIRECTORIES = ("common", "controlplane", "dataplane", "drivers", "main")
 HEADINGS = ("Message", "Cause", "Error")
 STRING = r'"(?:[^"\\\n]|\\.)*"'
-TOKEN = re.compile(rf"""/\*.*?\*/|//[^\n]*|'(?:[^'\\\n]|\\.)+'|(?P<end>;)|(?P<text>(?:{STRING}(?:\s|\\\n|PRI\w+)*)+)""", re.S)
+TOKEN = re.compile(rf"""/\*.*?\*/|//[^\n]*|'(?:[^'\\\n]|\\.)+'|(?P<end>;)|(?P<text>(?:{STRING}(?:\s|\\\n|PRI\w+|\w+_FORMAT\b)*)+)""",
+                   re.S)
 CONVERSION = re.compile(r"%[-+ #0-9.*]*(?:hh|ll|[hlzj])?[a-z]")
 VARIABLE = "\0"
 
 
 def join(literals):
-    parts = re.findall(rf"{STRING}|PRI\w+", literals)
-    text = "".join(part[1:-1] if part.startswith('"') else "d" for part in parts)
+    parts = re.findall(rf"{STRING}|PRI\w+|\w+_FORMAT", literals)
+    text = "".join(part[1:-1] if part.startswith('"') else "d" if part.startswith("PRI") else "%d" for part in parts)
     return re.sub(r"\\[rn]", "", text).replace('\\"', '"').removeprefix("-")
 
 
