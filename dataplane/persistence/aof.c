@@ -147,7 +147,7 @@ static void sync_if_due(struct aof *a)
 static void open_now(struct aof *a)
 {
     char error[AOF_ERROR_SIZE] = "out of memory";
-    while (!aof_files_open(a, false, error)) {
+    while (!aof_files_open(a, AOF_TO_ENABLE, error)) {
         (void)trouble_goes_on(a, "opened", error);
         if (has_to_stop(a))
             return;
@@ -231,7 +231,7 @@ void aof_names_set(struct aof *a, const struct config *config)
 bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_SIZE])
 {
     begin_anew(a, config);
-    return aof_files_open(a, true, error);
+    return aof_files_open(a, AOF_TO_LOAD, error);
 }
 
 bool aof_start(struct aof *a, struct node *node)

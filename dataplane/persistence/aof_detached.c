@@ -21,7 +21,7 @@ static int files_open(void *arg, char name[AOF_NAME_SIZE], char error[AOF_ERROR_
 {
     struct aof *a = ((struct worker *)arg)->node->persistence->aof;
     a->detached.fingerprint = aof_rdb_fingerprint(a);
-    if (!aof_files_open(a, false, error))
+    if (!aof_files_open(a, AOF_TO_DETACH, error))
         return -1;
     aof_base_name(a, name);
     return a->folder_fd;
@@ -34,7 +34,7 @@ static void files_close(void *arg, char error[AOF_ERROR_SIZE])
     /* A save that has overtaken this rewrite is newer, but may have preceded the fingerprint. */
     bool overtaken = saves_count(node) != a->detached.saves;
     if (error[0] == '\0')
-        (void)aof_detach(a, overtaken ? AOF_FINGERPRINT_NO_FILE : a->detached.fingerprint, error);
+        (void)aof_detach(a, overtaken ? AOF_FINGERPRINT_UNKNOWN : a->detached.fingerprint, error);
     aof_files_close(a);
 }
 

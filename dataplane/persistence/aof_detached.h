@@ -3,7 +3,7 @@
  *
  * Later writes do not reach these files, so a later save makes them outdated. The manifest
  * therefore records a fingerprint of dbfilename. A start with appendonly yes that finds another
- * fingerprint uses the RDB file as the base (aof_files.c).
+ * fingerprint fails, and asks the operator to choose one of the two (aof_files.c).
  *
  * Owner: the first lcore, except where stated. The files are opened, written and closed by the
  * thread of rdb_file_writer.h. The AOF's own thread never runs at the same time. */

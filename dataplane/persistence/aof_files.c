@@ -301,12 +301,16 @@ static void source_rename(const struct aof *a)
 /* Creates the first files. At startup, the base is a copy of the single-file AOF of Redis before
  * 7.0 if dir has one, else of dbfilename. At run time no base is created, because a rewrite is
  * about to write it; if that rewrite never completes, the next startup uses the RDB file saved by
- * then. */
-static bool files_begin(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
+ * then. A detached rewrite gets no files: if it failed, their manifest would hide a single-file
+ * AOF. */
+static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
+    bool starts = purpose == AOF_TO_LOAD;
     const char *source = starts && access(a->name, F_OK) == 0 ? a->name : a->saved;
     if (has_data(a, source, error))
         return false;
+    if (purpose == AOF_TO_DETACH)
+        return true;
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
         aof_directory_sync(a)) {
         if (source == a->name)
@@ -447,18 +451,18 @@ uint64_t aof_rdb_fingerprint(const struct aof *a)
     struct stat stat;
     int fd = open(a->saved, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
-        return AOF_FINGERPRINT_NO_FILE;
+        return AOF_FINGERPRINT_UNKNOWN;
     bool good = fstat(fd, &stat) == 0 && pread(fd, ends[0], PART_BYTES, 0) >= 0 &&
                 (stat.st_size <= PART_BYTES ||
                  pread(fd, ends[1], PART_BYTES, stat.st_size - PART_BYTES) >= 0);
     close(fd);
     if (!good)
-        return AOF_FINGERPRINT_NO_FILE;
+        return AOF_FINGERPRINT_UNKNOWN;
     /* In reverse, because the CRC of a short file that ends in its own CRC is a constant. */
     uint64_t crc = (uint64_t)stat.st_size;
     for (size_t at = sizeof(ends); at > 0; at--)
         crc = rdb_crc(crc, (const uint8_t *)ends + at - 1, 1);
-    return crc > AOF_FINGERPRINT_NO_FILE ? crc : AOF_FINGERPRINT_NO_FILE + 1;
+    return crc > AOF_FINGERPRINT_UNKNOWN ? crc : AOF_FINGERPRINT_UNKNOWN + 1;
 }
 
 static bool link_into(const struct aof *a, const char *label, const char *name)
@@ -509,28 +513,20 @@ bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE])
     return good;
 }
 
-/* Replaces the base of a detached AOF with dbfilename, if that was saved after the base. */
-static bool base_refresh(struct aof *a, char error[AOF_ERROR_SIZE])
+/* Returns false, with the operator's choices in error, if dbfilename may be newer than a detached
+ * AOF. A different file is not always newer: dbfilename itself may have been changed. */
+static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
 {
-    char kept[MANIFEST_NAME_SIZE];
-    if (!aof_manifest_is_detached(&a->manifest) || access(a->saved, F_OK) != 0)
+    if (!aof_manifest_is_detached(&a->manifest) || (access(a->saved, F_OK) != 0 && errno == ENOENT))
         return true;
     uint64_t fingerprint = aof_rdb_fingerprint(a);
-    if (fingerprint == a->manifest.detached && fingerprint != AOF_FINGERPRINT_NO_FILE)
+    if (fingerprint == a->manifest.detached && fingerprint != AOF_FINGERPRINT_UNKNOWN)
         return true;
-    const char *base = a->manifest.files[0].name;
-    snprintf(kept, sizeof(kept), "%s.outdated.rdb", a->name);
-    (void)unlinkat(a->folder_fd, kept, 0);
-    bool is_kept = linkat(a->folder_fd, base, a->folder_fd, kept, 0) == 0;
-    if (!base_copy(a, a->saved, base) || !aof_directory_sync(a)) {
-        snprintf(error, AOF_ERROR_SIZE, "cannot copy %.200s to the AOF's base: %s", a->saved,
-                 strerror(errno));
-        return false;
-    }
-    log_warning("%s has changed since BGREWRITEAOF wrote the append-only file, and was copied to "
-                "become its base%s%s",
-                a->saved, is_kept ? ". The previous base is kept as " : "", is_kept ? kept : "");
-    return true;
+    snprintf(error, AOF_ERROR_SIZE,
+             "BGREWRITEAOF wrote it while appendonly was no, and %.100s may be newer. To load the "
+             "RDB file, rename it to %.100s.restore. To load the AOF, move the RDB file out of dir",
+             a->saved, a->saved);
+    return false;
 }
 
 /* ---- the marker of a failed sync ---- */
@@ -590,8 +586,9 @@ static void files_ensure_durable(struct aof *a)
     atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
 }
 
-bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
+bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
+    bool starts = purpose == AOF_TO_LOAD;
     if (mkdir(a->folder, 0755) == 0 || errno == EEXIST)
         a->folder_fd = open(a->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (a->folder_fd < 0) {
@@ -606,11 +603,11 @@ bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE])
         aof_files_close(a);
         return false;
     }
-    if (!manifest_read(a, error) && (error[0] != '\0' || !files_begin(a, starts, error))) {
+    if (!manifest_read(a, error) && (error[0] != '\0' || !files_begin(a, purpose, error))) {
         aof_files_close(a);
         return false;
     }
-    if (starts && (!files_begin_late(a, error) || !base_refresh(a, error))) {
+    if (starts && (!files_begin_late(a, error) || !detached_is_current(a, error))) {
         aof_files_close(a);
         return false;
     }

@@ -3,8 +3,13 @@
 #pragma once
 #include "aof.h"
 
-/* By the names in a; as aof_open(). starts: the node does, so that what it finds is its data. */
-bool aof_files_open(struct aof *a, bool starts, char error[AOF_ERROR_SIZE]);
+enum aof_purpose {
+    AOF_TO_LOAD,   /* the files become the node's data */
+    AOF_TO_ENABLE, /* appendonly became yes at run time */
+    AOF_TO_DETACH, /* aof_detached.h; the manifest stays empty if there is none */
+};
+/* Opens the files by the names in a, as aof_open() does. */
+bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE]);
 void aof_files_close(struct aof *a);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(const struct aof *a);
@@ -22,8 +27,8 @@ bool aof_incr_last(struct aof *a);
 void aof_sizes_read(struct aof *a);
 
 /* ---- for aof_detached.h ---- */
-#define AOF_FINGERPRINT_NO_FILE 1
-/* Returns a non-zero value that identifies the contents of dbfilename, also in a copy of the file. */
+#define AOF_FINGERPRINT_UNKNOWN 1 /* the file is missing or unreadable; matches no file */
+/* Returns a non-zero value that identifies the contents of dbfilename, also in a copy of it. */
 uint64_t aof_rdb_fingerprint(const struct aof *a);
 /* Makes the new base, aof_base_name(), the only file of the manifest. If the replaced files have
  * recorded writes, they are kept in a subdirectory. Returns false, with the reason in error, if the

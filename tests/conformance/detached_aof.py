@@ -1,20 +1,48 @@
-"""BGREWRITEAOF with appendonly no: Redis loads the files, and a later start with appendonly yes gets the newest data
-that the node has stored. Run it with admin.sh."""
+"""BGREWRITEAOF with appendonly no: Redis loads the files, and a later start with appendonly yes never prefers them to a
+newer RDB file, nor the reverse. Run it with admin.sh."""
 import glob
 import os
 import shutil
+import subprocess
 
-from aof_node import FOLDER, NODE, check_folder, connect, lab, persistence, rewritten
+from aof_node import FOLDER, LAB, NODE, check_folder, connect, lab, persistence, rewritten
 from cluster import expect, within
-from stock import Stock
+from stock import Stock, info
+
+RDB = os.path.join(NODE, "dump.rdb")
+
+
+def kill_and_configure(appendonly):
+    lab("kill")
+    with open(os.path.join(NODE, "slotwire.conf"), "a", encoding="ascii") as f:
+        f.write("appendonly %s\nappendfsync always\nenable-protected-configs yes\n" % appendonly)
+
+
+def start():
+    lab("start")
+    return connect()
 
 
 def restart(appendonly):
-    lab("kill")
-    with open(os.path.join(NODE, "slotwire.conf"), "a", encoding="ascii") as f:
-        f.write("appendonly %s\nappendfsync always\n" % appendonly)
-    lab("start")
-    return connect()
+    kill_and_configure(appendonly)
+    return start()
+
+
+def contents():
+    found = {}
+    for path in glob.glob(os.path.join(FOLDER, "appendonly.aof*")) + [RDB]:
+        with open(path, "rb") as f:
+            found[path] = f.read()
+    return found
+
+
+def start_is_refused():
+    kill_and_configure("yes")
+    before = contents()
+    run = subprocess.run([LAB, "node", "1", "start"], check=False, capture_output=True, timeout=90)
+    expect("the node starts", run.returncode == 0, False)
+    expect("the files are unchanged", contents() == before, True)
+    expect("the log offers a choice", b"rename it to dump.rdb.restore. To load the AOF" in run.stderr, True)
 
 
 def store(client, value, how):
@@ -43,8 +71,41 @@ def failure_is_reported(client):
     os.remove(FOLDER)
 
 
+def failure_keeps_single_file_aof(client):
+    with open(os.path.join(NODE, "appendonly.aof"), "wb") as f:
+        f.write(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$6\r\nsingle\r\n")
+    obstacle = os.path.join(FOLDER, "temp-%s.rdb" % info(client, "server")["process_id"])
+    os.makedirs(obstacle)
+    client.call("BGREWRITEAOF")
+    within(30, "the rewrite fails", lambda: persistence(client)["aof_last_bgrewrite_status"] == "err")
+    os.rmdir(obstacle)
+    expect("the single-file AOF", restart("yes").call("GET", "k"), b"single")
+    kill_and_configure("no")
+    shutil.rmtree(FOLDER)
+    return start()
+
+
+def older_rdb_file_is_not_loaded(client):
+    store(client, "stale", "SAVE")
+    expect("CONFIG SET", client.call("CONFIG", "SET", "dbfilename", "backup.rdb"), b"OK")
+    store(client, "current", "BGREWRITEAOF")
+    start_is_refused()
+    os.remove(RDB)
+    expect("the AOF is chosen", start().call("GET", "k"), b"current")
+
+
+def damaged_rdb_file_costs_nothing(client):
+    store(client, "only copy", "BGREWRITEAOF")
+    with open(RDB, "wb") as f:
+        f.write(b"REDIS0010 damaged")
+    start_is_refused()
+    start_is_refused()
+    os.remove(RDB)
+    expect("the AOF has survived", start().call("GET", "k"), b"only copy")
+
+
 def main():
-    client = connect()
+    client = failure_keeps_single_file_aof(connect())
     failure_is_reported(client)
     store(client, "saved 1", "SAVE")
     store(client, "rewritten 1", "BGREWRITEAOF")
@@ -68,11 +129,15 @@ def main():
     [kept] = glob.glob(os.path.join(FOLDER, "before-rewrite-*"))
     expect("the replaced AOF", loaded_by("redis-7.4-server", kept), b"appended")
     store(client, "saved 3", "SAVE")  # the same size as the previous file
-    client = restart("yes")
-    expect("the RDB file is newer", client.call("GET", "k"), b"saved 3")
+    start_is_refused()
+    os.rename(RDB, RDB + ".restore")
+    client = start()
+    expect("the RDB file is chosen", client.call("GET", "k"), b"saved 3")
     expect("SET", client.call("APPEND", "k", "!"), 8)
     expect("the AOF continues from it", restart("yes").call("GET", "k"), b"saved 3!")
     check_folder()
+    older_rdb_file_is_not_loaded(restart("no"))
+    damaged_rdb_file_costs_nothing(restart("no"))
 
 
 if __name__ == "__main__":
