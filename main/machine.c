@@ -252,6 +252,12 @@ static bool machine_commands(const struct config *c, char err[MACHINE_ERROR_SIZE
     commands_init();
     while (why == NULL && config_rename_next(&at, &from, &to))
         why = command_rename(from, to);
+    /* COMMANDLOG also shows the slow log, so it must not undo the renaming of SLOWLOG. */
+    if (why == NULL && !command_lookup(slice_str("slowlog")) &&
+        command_lookup(slice_str("commandlog"))) {
+        from = slice_str("commandlog");
+        why = command_rename(from, slice_str(""));
+    }
     if (why != NULL)
         snprintf(err, MACHINE_ERROR_SIZE, "rename-command %.*s: %s", (int)from.len,
                  (const char *)from.data, why);

@@ -22,6 +22,19 @@ static bool parse_octal(struct slice word, int64_t *out)
     return true;
 }
 
+/* These sizes are integers in Redis and Valkey, but earlier releases accepted them with a unit. */
+static bool parse_size(const struct option *option, struct slice word, int64_t *out)
+{
+    uint64_t bytes;
+    bool is_size = option->offset == offsetof(struct config, commandlog_request_bytes) ||
+                   option->offset == offsetof(struct config, commandlog_reply_bytes) ||
+                   option->offset == offsetof(struct config, set_max_listpack_value);
+    if (!is_size || !parse_memory(word, &bytes) || bytes > INT64_MAX)
+        return false;
+    *out = (int64_t)bytes;
+    return true;
+}
+
 static bool set_int(struct config *config, const struct option *option, struct slice word,
                     char *err)
 {
@@ -30,7 +43,7 @@ static bool set_int(struct config *config, const struct option *option, struct s
     if (option->flags & OCTAL) {
         if (!parse_octal(word, &value))
             return refuse(err, "argument couldn't be parsed as an octal number");
-    } else if (!parse_i64(word, &value)) {
+    } else if (!parse_i64(word, &value) && !parse_size(option, word, &value)) {
         return refuse(err, "argument couldn't be parsed into an integer");
     }
     if (value < range->int_min || value > range->int_max) {

@@ -1,10 +1,10 @@
 #include "numbers.h"
-#include "rules.h"
+#include "rules_private.h"
 
 bool selector_allows_command(const struct rules_selector *selector, unsigned command,
                              struct slice first_arg)
 {
-    if (selector_has_command(selector, command))
+    if (selector_grants_command(selector, command))
         return true;
     for (uint32_t i = 0; i < selector->first_arg_count && first_arg.data; i++) {
         if (selector->first_args[i].command == command &&

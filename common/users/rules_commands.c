@@ -16,12 +16,39 @@ static unsigned row_count;
 /* Command bitmaps per category. category_own has the category's members. category_whole has the
  * commands that a +@ or -@ rule affects, which include the subcommands of member containers. */
 static uint64_t category_own[ACL_CATEGORIES][WORDS], category_whole[ACL_CATEGORIES][WORDS];
+/* For a subcommand of COMMANDLOG, the id of the same subcommand of SLOWLOG; otherwise 0. */
+static uint16_t prerequisites[RULES_COMMANDS_MAX];
+
+/* Returns the command's id, or -1 if it is unknown. */
+static int command_find(struct slice name)
+{
+    for (unsigned i = 0; i < row_count; i++) {
+        if (slice_equal_word(name, rows[i].name))
+            return (int)i;
+    }
+    return -1;
+}
+
+static void prerequisites_set(void)
+{
+    static const char *const pairs[][2] = {{"commandlog|get", "slowlog|get"},
+                                           {"commandlog|len", "slowlog|len"},
+                                           {"commandlog|reset", "slowlog|reset"}};
+    memset(prerequisites, 0, sizeof(prerequisites));
+    for (size_t i = 0; i < count_of(pairs); i++) {
+        int command = command_find(slice_str(pairs[i][0]));
+        int needed = command_find(slice_str(pairs[i][1]));
+        if (command >= 0 && needed >= 0)
+            prerequisites[command] = (uint16_t)needed;
+    }
+}
 
 void rules_commands_set(const struct rules_command *commands, unsigned count)
 {
     CHECK(count <= RULES_COMMANDS_MAX);
     rows = commands;
     row_count = count;
+    prerequisites_set();
     memset(category_own, 0, sizeof(category_own));
     for (unsigned i = 0; i < count; i++) {
         for (unsigned c = 0; c < ACL_CATEGORIES; c++)
@@ -91,16 +118,6 @@ static void category_set(struct rules_selector *selector, unsigned category, boo
         if (category_whole[category][command / 64] >> (command % 64) & 1)
             selector_drop_first_arg(selector, i - 1);
     }
-}
-
-/* Returns the command's id, or -1 if it is unknown. */
-static int command_find(struct slice name)
-{
-    for (unsigned i = 0; i < row_count; i++) {
-        if (slice_equal_word(name, rows[i].name))
-            return (int)i;
-    }
-    return -1;
 }
 
 static bool is_container(unsigned command)
@@ -188,6 +205,28 @@ enum rules_error selector_set_commands(struct rules_selector *selector, struct s
     return fault;
 }
 
+/* ---- prerequisites ---- */
+
+/* Returns true if the selector has the rule "+name". */
+static bool is_allowed_by_name(const struct rules_selector *selector, const char *name)
+{
+    size_t len = strlen(name);
+    for (const char *at = selector->given; at && (at = strstr(at, " +")) != NULL; at += 2) {
+        if (strcspn(at + 2, " ") == len && memcmp(at + 2, name, len) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool selector_grants_command(const struct rules_selector *selector, unsigned command)
+{
+    unsigned needed = prerequisites[command];
+    return selector_has_command(selector, command) &&
+           (needed == 0 || selector_has_command(selector, needed) ||
+            is_allowed_by_name(selector, rows[command].name) ||
+            is_allowed_by_name(selector, rows[rows[command].parent].name));
+}
+
 /* ---- printing ---- */
 
 /* A selector is printed as the categories that best approximate it, followed by corrections for
@@ -255,6 +294,13 @@ static void print_first_args(struct description *d, const struct rules_selector 
     }
 }
 
+static void print_command(struct description *d, unsigned command, bool allowed)
+{
+    text_printf(&d->text, " %s%s", allowed ? "+" : "-", rows[command].name);
+    command_set(&d->printed, command, allowed);
+    given_add(&d->printed, slice_str(rows[command].name), allowed);
+}
+
 char *rules_print_commands(const struct rules_selector *selector)
 {
     struct description d = {.adds = !selector->later_commands};
@@ -264,12 +310,17 @@ char *rules_print_commands(const struct rules_selector *selector)
     print_categories(&d);
     for (unsigned i = 0; i < row_count; i++) {
         bool allowed = selector_has_command(selector, i);
-        if (allowed != selector_has_command(&d.printed, i)) {
-            text_printf(&d.text, " %s%s", allowed ? "+" : "-", rows[i].name);
-            command_set(&d.printed, i, allowed);
-        }
+        if (allowed != selector_has_command(&d.printed, i))
+            print_command(&d, i, allowed);
         if (!allowed)
             print_first_args(&d, selector, i);
     }
+    /* Naming a command waives its prerequisite, so the text must preserve that effect too. */
+    for (unsigned i = 0; i < row_count; i++) {
+        bool granted = selector_grants_command(selector, i);
+        if (granted != selector_grants_command(&d.printed, i))
+            print_command(&d, i, granted);
+    }
+    free(d.printed.given);
     return d.text.data;
 }

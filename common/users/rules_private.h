@@ -35,6 +35,10 @@ char *rules_print(const struct rules *rules, enum compat_level level);
 /* Allows or denies all commands, including those added by future versions. */
 void selector_set_all_commands(struct rules_selector *selector, bool allowed);
 bool selector_has_all_commands(const struct rules_selector *selector);
+/* Like selector_has_command(), but COMMANDLOG GET, LEN and RESET also need the same subcommand of
+ * SLOWLOG unless a rule allows them by name. Rules that predate COMMANDLOG thus keep the slow log
+ * closed. */
+bool selector_grants_command(const struct rules_selector *selector, unsigned command);
 /* Applies a command rule without its sign: "get", "@read", "config|get", "select|0". */
 enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
                                        bool allowed);

@@ -1,5 +1,7 @@
 """COMMANDLOG against Valkey 9.1, and the redaction of user names against Redis 7.4. Run it with admin.sh."""
-from aof_node import HOST
+import os
+
+from aof_node import HOST, NODE, restart
 from cluster import expect, within
 from resp import Client
 from stock import Stock, info
@@ -68,6 +70,48 @@ def user_commands(host, port):
     return [entry[3] for entry in client.call("SLOWLOG", "GET")], client.call("MODULE", "LIST")
 
 
+def permitted(client):
+    return [name for name, *rest in (("GET", 1, "slow"), ("LEN", "slow"), ("RESET", "slow"))
+            if client.call("ACL", "DRYRUN", "ann", "COMMANDLOG", name, *rest) == b"OK"]
+
+
+def slowlog_rules_apply():
+    """At each level, the printed rules must have the effect of the original ones."""
+    client, everything = Client(HOST), ["GET", "LEN", "RESET"]
+    for level in "7.0", "7.4":
+        expect("CONFIG SET", client.call("CONFIG", "SET", "redis-compatibility", level), b"OK")
+        for rules, wanted in (("+@all -slowlog", []), ("+@admin -slowlog|get", ["LEN", "RESET"]), ("+@admin", everything),
+                              ("+@all -slowlog +commandlog", everything), ("+@all -slowlog +commandlog|len", ["LEN"]),
+                              ("+commandlog", everything), ("+commandlog -commandlog|reset", ["GET", "LEN"]),
+                              ("+commandlog -@admin", []), ("+slowlog", []), ("+@all -commandlog", [])):
+            for _ in "given", "printed":
+                expect(rules, client.call("ACL", "SETUSER", "ann", "reset", *rules.split()), b"OK")
+                expect("%s at level %s" % (rules, level), permitted(client), wanted)
+                user = client.call("ACL", "GETUSER", "ann")
+                rules = user[user.index(b"commands") + 1].decode()
+    client.call("ACL", "SETUSER", "ann", "reset", "on", ">secret", "+@all", "-slowlog")
+    client.call("AUTH", "ann", "secret")
+    expect("COMMANDLOG GET", client.call("COMMANDLOG", "GET", 1, "slow")[:6], b"NOPERM")
+
+
+def restart_with(lines):
+    with open(os.path.join(NODE, "slotwire.conf"), "a", encoding="ascii") as f:
+        f.write(lines)
+    return restart()
+
+
+def slowlog_rename_applies():
+    client = restart_with('rename-command SLOWLOG ""\n')
+    expect("COMMANDLOG is disabled", str(client.call("COMMANDLOG", "LEN", "slow")).count("unknown command"), 1)
+    expect("its own name", restart_with("rename-command COMMANDLOG logs\n").call("LOGS", "LEN", "large-reply"), 0)
+
+
+def sizes_have_units():
+    names = "commandlog-request-larger-than", "commandlog-reply-larger-than", "set-max-listpack-value"
+    client = restart_with("".join(name + " 2kb\n" for name in names))
+    expect("the sizes", [client.call("CONFIG", "GET", name)[1] for name in names], [b"2048"] * 3)
+
+
 def main():
     with Stock("127.0.0.1", 7404, program="valkey-9.1-server") as valkey:
         for run, request_bytes, reply_bytes, counts in ((large, 10000, 10000, [7, 7]), (large, -1, -1, [0, 0]),
@@ -80,6 +124,9 @@ def main():
         expect("replies", replies(HOST, 6379), replies(valkey.host, valkey.port))
     with Stock("127.0.0.1", 7405, program="redis-7.4-server") as redis:
         expect("ACL commands in the slow log", user_commands(HOST, 6379), user_commands(redis.host, redis.port))
+    slowlog_rules_apply()
+    slowlog_rename_applies()
+    sizes_have_units()
 
 
 if __name__ == "__main__":

@@ -89,7 +89,9 @@ static enum permit selector_permit(const struct rules_selector *selector, struct
 {
     const struct command *cmd = a->command;
     *at = 0;
-    if (!selector_has_command(selector, cmd->id) && !(cmd->flags & CMD_NO_AUTH) &&
+    /* Only administrative commands can have a prerequisite that the bitmap does not show. */
+    bool is_allowed = selector_has_command(selector, cmd->id) && !(cmd->flags & CMD_ADMIN);
+    if (!is_allowed && !(cmd->flags & CMD_NO_AUTH) &&
         !selector_allows_command(selector, cmd->id, a->argc > 1 ? a->argv[1] : slice_from(NULL, 0)))
         return PERMIT_NO_COMMAND;
     if (!allows_keys(selector, a, at))
