@@ -2,6 +2,7 @@
 #include "clock.h"
 #include "control.h"
 #include "hash_slots.h"
+#include "log.h"
 #include "slot_drop.h"
 #include "subscribe.h"
 
@@ -21,6 +22,14 @@ static uint64_t key_count(void *arg)
 static void delete_slot(void *arg, unsigned slot)
 {
     const struct cluster_seat *seat = arg;
+    const struct keyspace *k = seat->machine->keyspace;
+    uint64_t keys = 0;
+    for (unsigned database = 1; database < ks_databases(k); database++)
+        keys += ks_hash_slot_count(k, database, (uint16_t)slot);
+    if (keys > 0)
+        log_warning("Deleting %llu keys outside database 0 from slot %u, which another node has "
+                    "taken over before they were migrated",
+                    (unsigned long long)keys, slot);
     slot_drop_order(&seat->machine->lcores[slot % seat->machine->lcore_count]->worker, slot);
 }
 

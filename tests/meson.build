@@ -140,6 +140,8 @@ foreach product : ['redis', 'valkey']
   test('lab/cluster_with_' + product, files('lab/cluster_neighbours.sh'), args: product, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
+test('lab/cluster_data_loss', files('lab/cluster_data_loss.sh'), suite: 'lab', env: tests_env, timeout: 600,
+  depends: slotwire)
 test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
 test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,

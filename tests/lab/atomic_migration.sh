@@ -3,7 +3,10 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-export SLOTWIRE_EXTRA="appendonly yes;cluster-databases 6;cluster-node-timeout 60000;${SLOTWIRE_EXTRA:-}"
+# Redis has only database 0 in a cluster, and a node with more databases refuses it as a replica.
+databases=1
+[[ $1 != valkey-* ]] || databases=6
+export SLOTWIRE_EXTRA="appendonly yes;cluster-databases $databases;cluster-node-timeout 60000;${SLOTWIRE_EXTRA:-}"
 # The links of the bus stay open, so there is no baseline to return to.
 EXPECT_NODE_DEAD=yes exec "$here/../lib/with_peer" "$1" "$here/../lib/with_lab" 3 cluster \
   python3 "$here/atomic_migration.py" "$1-server" "${@:2}"

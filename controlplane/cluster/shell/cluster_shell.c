@@ -539,7 +539,8 @@ static void owed_settle(struct cluster_shell *s)
 }
 
 /* Takes over from a Valkey primary that has named this node, once that primary has exited. The
- * command may also be an old one from the backlog of a later primary, which must keep its role. */
+ * command may also be an old one from the backlog of a later primary, which must keep its role.
+ * FORCE would also accept data restored from disk, so this function requires a synced replica. */
 static void successor_round(struct cluster_shell *s, uint64_t now_us)
 {
     _Atomic(uint64_t) *named = &s->host.shared->named_successor_us;
@@ -553,7 +554,7 @@ static void successor_round(struct cluster_shell *s, uint64_t now_us)
     if (valid && (primary.linked || s->standing.link_up))
         return;
     atomic_store_explicit(named, 0, memory_order_relaxed);
-    if (!valid || s->settings.replica_no_failover)
+    if (!valid || !s->standing.synced || s->settings.replica_no_failover)
         return;
     log_notice("The primary has shut down and named this replica as its successor");
     const struct slice words[] = {slice_str("failover"), slice_str("force")};

@@ -8,6 +8,7 @@
 #include "families.h"
 #include "hash_slots.h"
 #include "keyhash.h"
+#include "log.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "session.h"
@@ -41,10 +42,30 @@ bool cluster_arguments_fit(struct call *c)
     return true;
 }
 
+/* Logs a warning for SETSLOT MIGRATING if the slot has keys that redis-cli would leave behind. The
+ * command cannot be refused, because valkey-cli, which moves those keys, sends the same one. */
+static void migration_warn(const struct call *c)
+{
+    int64_t slot;
+    if (c->argc != 5 || strcmp(c->command->name, "setslot") != 0 ||
+        !slice_equal_word(c->argv[3], "migrating") || !parse_i64(c->argv[2], &slot) || slot < 0 ||
+        slot >= SLOTS)
+        return;
+    uint64_t keys = 0;
+    for (unsigned database = 1; database < ks_databases(c->ks->shared); database++)
+        keys += ks_hash_slot_count(c->ks->shared, database, (uint16_t)slot);
+    if (keys > 0)
+        log_warning("Migrating slot %u, which has %llu keys outside database 0. redis-cli does not "
+                    "move them, and they are then deleted: use valkey-cli 9 or later",
+                    (unsigned)slot, (unsigned long long)keys);
+}
+
 void cmd_cluster_ask(struct call *c)
 {
-    if (cluster_is_enabled(c) && cluster_arguments_fit(c))
-        admin_ask(c, ADMIN_CLUSTER, c->argv + 1, c->argc - 1);
+    if (!cluster_is_enabled(c) || !cluster_arguments_fit(c))
+        return;
+    migration_warn(c);
+    admin_ask(c, ADMIN_CLUSTER, c->argv + 1, c->argc - 1);
 }
 
 void cmd_cluster_keyslot(struct call *c)

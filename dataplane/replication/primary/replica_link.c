@@ -18,6 +18,7 @@
 
 #define NEWLINE_US 1000000
 #define VALKEY_WITH_FIELD_TTL 9 /* major version; also the first with its own RDB format */
+#define VALKEY_WITH_CLUSTER_DATABASES 9
 
 /* An RDB file without keys; its checksum is left out. */
 static const char empty_payload[] = "REDIS0010\xff\0\0\0\0\0\0\0";
@@ -219,6 +220,21 @@ static bool cut_ignorant(struct replica_link *link)
     return true;
 }
 
+/* Disconnects a replica that has only database 0 in a cluster, if this node has more. Returns true
+ * if it did. Such a replica ignores that SELECT fails and applies the following writes to database
+ * 0. It is refused even while the other databases are empty, because a replica that has been in
+ * sync could be elected after its disconnection. slotwire announces Valkey's version. */
+static bool cut_single_database(struct replica_link *link)
+{
+    const struct worker *w = link->session->worker;
+    if (!w->node->cluster || w->config->cluster_databases == 1 || link->payload_only ||
+        link->version >= VALKEY_WITH_CLUSTER_DATABASES)
+        return false;
+    link_cut(link, "cluster-databases is above 1, which needs a replica that runs slotwire or "
+                   "Valkey 9. Other servers would apply the writes of all databases to database 0");
+    return true;
+}
+
 bool replica_links_run(struct worker *w)
 {
     bool sent = false;
@@ -363,7 +379,7 @@ static bool log_is_strange(const struct replica_link *link, int64_t offset)
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
 {
     struct session *s = link->session;
-    if (cut_ignorant(link))
+    if (cut_single_database(link) || cut_ignorant(link))
         return;
     if (id[0] != '\0' && log_is_strange(link, offset))
         id = REPL_ID_NONE;

@@ -144,13 +144,14 @@ static bool is_migration_state(const struct follower_command *c)
            slice_equal_word(c->hint.argv[1], "syncslots");
 }
 
-/* For SHUTDOWN FAILOVER, Valkey 9 sends all replicas CLUSTER FAILOVER FORCE REPLICAID <id>. */
+/* For SHUTDOWN FAILOVER, Valkey 9 sends all replicas CLUSTER FAILOVER FORCE REPLICAID <id>. In an
+ * AOF, the command concerns an earlier shutdown and is ignored. */
 static void successor_note(const struct follower *f, const struct follower_command *c)
 {
     struct cluster_shared *shared = f->worker->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
     const struct slice *argv = c->hint.argv;
-    if (view && c->hint.argc == 5 && slice_equal_word(argv[0], "cluster") &&
+    if (view && !f->link->file && c->hint.argc == 5 && slice_equal_word(argv[0], "cluster") &&
         slice_equal_word(argv[1], "failover") && slice_equal_word(argv[2], "force") &&
         slice_equal_word(argv[3], "replicaid") &&
         slice_equal(argv[4], slice_str(view->nodes[CLUSTER_VIEW_SELF].id)))
