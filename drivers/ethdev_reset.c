@@ -26,7 +26,7 @@ static bool set_up(struct ethdev_port *port)
     dpdk_log_collected((char[8]){0}, 8);
     if (!done && !port->reset_failed)
         log_warning("%s; retrying", err);
-    port->reset_failed = !done;
+    __atomic_store_n(&port->reset_failed, !done, __ATOMIC_RELAXED); /* link events read it */
     return done;
 }
 

@@ -186,6 +186,8 @@ static bool link_read(const struct ethdev_port *port)
 {
     struct rte_eth_link link = {0};
     struct ifreq request = {0};
+    if (__atomic_load_n(&port->reset_failed, __ATOMIC_RELAXED))
+        return false;
     if (!port->kind->netdev)
         return rte_eth_link_get_nowait(port->port_id, &link) == 0 && link.link_status != 0;
     memcpy(request.ifr_name, port->spec.target, IFNAMSIZ);
@@ -194,11 +196,16 @@ static bool link_read(const struct ethdev_port *port)
     return (request.ifr_flags & IFF_UP) && (request.ifr_flags & IFF_RUNNING);
 }
 
+static bool speed_is_from_kernel(const struct ethdev_port *port)
+{
+    return port->spec.kind == PORT_KIND_AF_PACKET || port->spec.kind == PORT_KIND_AF_XDP;
+}
+
 /* Returns 0 if the speed is unknown. The drivers of virtual ports report a made-up one. */
 static uint32_t link_speed_read(const struct ethdev_port *port)
 {
     struct rte_eth_link link = {0};
-    if (port->spec.kind == PORT_KIND_AF_PACKET || port->spec.kind == PORT_KIND_AF_XDP)
+    if (speed_is_from_kernel(port))
         return port_device_speed_mbps(port->spec.target);
     if (port->kind->vdev != NULL || rte_eth_link_get_nowait(port->port_id, &link) != 0)
         return 0;
@@ -253,8 +260,10 @@ static void link_follow(struct ethdev_port *port)
         vhost_follow_peer(port);
     for (int i = 0; i < port->queue_count; i++)
         __atomic_store_n(&port->queue[i].base.link_up, up, __ATOMIC_RELAXED);
-    /* Only on a change, because an ethtool request can wait for the kernel's RTNL lock. */
-    __atomic_store_n(&port->link_speed_mbps, up ? link_speed_read(port) : 0, __ATOMIC_RELAXED);
+    /* The kernel is asked only at startup: an ethtool request can wait for the RTNL lock, which
+     * would delay the cluster's gossip. */
+    if (speed_is_from_kernel(port) ? before < 0 : up)
+        __atomic_store_n(&port->link_speed_mbps, link_speed_read(port), __ATOMIC_RELAXED);
     if (before >= 0) {
         __atomic_fetch_add(&port->link_changes, 1, __ATOMIC_RELAXED);
         log_line(up ? LOG_LEVEL_NOTICE : LOG_LEVEL_WARNING, "port %s: link is %s", port->info.name,

@@ -179,6 +179,30 @@ static void test_reset(void **state)
     assert_int_equal(received_all(), FLOWS);
 }
 
+static void xstat_count(void *count, const char *name, uint64_t value)
+{
+    ++*(unsigned *)count;
+}
+
+static void test_failed_reset(void **state)
+{
+    static const struct test_nic nic = {
+        .like = "a VF", .key_size = 40, .reta_size = 128, .failing_resets = 2};
+    char err[PORT_ERROR_SIZE] = "";
+    assert_non_null(port_new(&nic, (struct port_options){0}, err));
+    assert_true(port_link_get(port).up);
+    test_nic_break();
+    for (unsigned i = 0; i <= nic.failing_resets; i++) {
+        unsigned xstats = 0;
+        port_poll(port);
+        port_xstats_each(port, xstat_count, &xstats);
+        assert_int_equal(port_link_get(port).up, i == nic.failing_resets);
+        assert_int_equal(xstats > 0, i == nic.failing_resets);
+    }
+    arrives(1, mac, 0);
+    assert_int_equal(received_all(), 1);
+}
+
 static unsigned frames_of_a_large_one(void)
 {
     struct port_queue *q = port_queue_get(port, 0);
@@ -319,6 +343,7 @@ int main(void)
         cmocka_unit_test_teardown(test_groups, port_end),
         cmocka_unit_test_teardown(test_full_queue_does_not_block_others, port_end),
         cmocka_unit_test_teardown(test_reset, port_end),
+        cmocka_unit_test_teardown(test_failed_reset, port_end),
         cmocka_unit_test_teardown(test_reset_that_removes_tso, port_end),
         cmocka_unit_test_teardown(test_reset_that_changes_the_key, port_end),
         cmocka_unit_test_teardown(test_mtu, port_end),

@@ -129,12 +129,19 @@ bool port_stats_get(const struct port *port, struct port_stats *stats)
     return ethdev_stats(port->ethdev, stats);
 }
 
+/* The node reads and writes TAP queues itself, so that driver's counters stay at zero. The vhost
+ * driver reads a device that its own thread frees when the peer disconnects. */
+static bool xstats_are_readable(const struct ethdev_port *port)
+{
+    return port->spec.kind != PORT_KIND_TAP && port->spec.kind != PORT_KIND_VHOST &&
+           !port->reset_failed;
+}
+
 void port_xstats_each(const struct port *port,
                       void (*each)(void *arg, const char *name, uint64_t value), void *arg)
 {
     uint16_t id = port->ethdev->port_id;
-    /* The node reads and writes TAP queues itself, so the driver's counters stay at zero. */
-    int size = port->ethdev->spec.kind == PORT_KIND_TAP ? 0 : rte_eth_xstats_get_names(id, NULL, 0);
+    int size = xstats_are_readable(port->ethdev) ? rte_eth_xstats_get_names(id, NULL, 0) : 0;
     if (size <= 0)
         return;
     struct rte_eth_xstat_name *names = calloc((size_t)size, sizeof(*names));

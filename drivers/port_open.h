@@ -65,7 +65,8 @@ struct port_stats {
 };
 /* The driver's own counters; false: it has none. */
 bool port_stats_get(const struct port *port, struct port_stats *stats);
-/* Calls each() for every extended statistic of the driver. A TAP port has none. */
+/* Calls each() for every extended statistic of the driver. TAP and vhost ports have none, nor has a
+ * device whose reset has failed. Control thread. */
 void port_xstats_each(const struct port *port,
                       void (*each)(void *arg, const char *name, uint64_t value), void *arg);
 /* After the lcores have returned. */

@@ -358,6 +358,10 @@ int __wrap_rte_eth_dev_callback_unregister(uint16_t id, enum rte_eth_event_type 
 /* A reset clears the configuration. */
 int __wrap_rte_eth_dev_reset(uint16_t id)
 {
+    if (nic.is.failing_resets > 0) {
+        nic.is.failing_resets--;
+        return -EIO;
+    }
     nic.broken = nic.started = nic.spreads = false;
     nic.was_reset = true;
     nic.vlan = 0;

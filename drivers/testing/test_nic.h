@@ -41,6 +41,7 @@ struct test_nic {
     uint16_t mtu_max;        /* 0: not reported */
     uint16_t segments_max;   /* mbufs per TX packet; 0: unlimited */
     unsigned busy_events;    /* number of callback unregistrations that fail with -EAGAIN */
+    unsigned failing_resets; /* number of resets that fail and leave the link status up */
     enum test_nic_rss rss;
 };
 
