@@ -36,6 +36,13 @@ struct converter {
     struct prometheus_page *page;
     uint64_t tsc_hz;
     bool has_other_errors;
+    const char *row_label; /* of the current line; NULL for a plain field */
+    struct text samples;   /* of the current line: an array of struct sample */
+};
+
+struct sample {
+    size_t metric;
+    struct slice label; /* the value of a text; empty for a number */
 };
 
 /* A field, or a column of a row. */
@@ -138,9 +145,30 @@ static bool metric_select(struct converter *c, const struct field *f, const char
            is_row;
 }
 
+/* Records a sample of the selected metric. Returns false if the line has provided it already. */
+static bool sample_is_new(struct converter *c, struct slice label)
+{
+    const struct sample sample = {c->page->current, label};
+    const struct sample *earlier = (const struct sample *)c->samples.data;
+    for (size_t i = 0; i < c->samples.len / sizeof(sample); i++) {
+        if (earlier[i].metric == sample.metric && slice_equal(earlier[i].label, label))
+            return false;
+    }
+    text_append(&c->samples, (const char *)&sample, sizeof(sample));
+    return true;
+}
+
+/* One invalid, reserved or repeated label name would make Prometheus reject the whole page. */
+static bool label_name_is_usable(const struct converter *c, const char *name)
+{
+    return name[0] != '\0' && !is_digit((uint8_t)name[0]) && strncmp(name, "__", 2) != 0 &&
+           (c->row_label == NULL || strcmp(name, c->row_label) != 0);
+}
+
 static void text_convert(struct converter *c, const struct field *f)
 {
-    if (!metric_select(c, f, f->key, TEXT))
+    if (!label_name_is_usable(c, f->name) || !metric_select(c, f, f->key, TEXT) ||
+        !sample_is_new(c, f->value))
         return;
     size_t mark = prometheus_label(c->page, f->name, f->value);
     prometheus_sample(c->page, "", 1);
@@ -167,7 +195,7 @@ static void field_convert(struct converter *c, const struct field *f)
     int before = (int)strcspn(rule->name, "*");
     snprintf(stem, sizeof(stem), "%.*s%.*s%s", before, rule->name, (int)wild.len,
              (const char *)wild.data, rule->name + before + (rule->name[before] == '*'));
-    if (metric_select(c, f, stem, rule->kind))
+    if (metric_select(c, f, stem, rule->kind) && sample_is_new(c, slice_str("")))
         prometheus_sample(c->page, "",
                           number / (rule->divisor == CYCLES ? (double)c->tsc_hz : rule->divisor));
 }
@@ -237,11 +265,16 @@ static void line_convert(struct converter *c, struct slice line)
         return;
     if (starts_with(line, "errorstat_") && !error_line_split(c, line, &name, &value))
         return;
+    c->samples.len = 0;
     if (row_identify(name, value, &f, &rule)) {
+        if (!label_name_is_usable(c, rule.label))
+            return;
         size_t skip = strlen(rule.prefix);
         size_t mark =
             prometheus_label(c->page, rule.label, slice_from(name.data + skip, name.len - skip));
+        c->row_label = rule.label;
         row_convert(c, &f, &rule, value);
+        c->row_label = NULL;
         prometheus_labels_reset(c->page, mark);
         return;
     }
@@ -260,4 +293,5 @@ void prometheus_from_info(struct prometheus_page *page, struct slice info, uint6
         line.len -= line.len > 0 && line.data[line.len - 1] == '\r';
         line_convert(&c, line);
     }
+    free(c.samples.data);
 }

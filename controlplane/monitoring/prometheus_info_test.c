@@ -89,6 +89,18 @@ static void test_texts(void **state)
     expect_samples("no separator\r\n:\r\nerrorstat_\r\n", "");
 }
 
+static void test_injected_columns(void **state)
+{
+    expect_samples("slave0:ip=a,1=x,=x,__name__=x,replica=x,port=1\r\n",
+                   "replica_ip_info{replica=\"0\",ip=\"a\"} 1\nreplica_port{replica=\"0\"} 1\n");
+    expect_samples("row0:wait_ms=1000,wait_us=2,n=3,n=4\r\nrow1:n=5\r\n",
+                   "row_wait_seconds{row=\"0\"} 1\nrow_n{row=\"0\"} 3\nrow_n{row=\"1\"} 5\n");
+    expect_samples("listener0:bind=a,bind=b,bind=a\r\n",
+                   "listener_bind_info{listener=\"0\",bind=\"a\"} 1\n"
+                   "listener_bind_info{listener=\"0\",bind=\"b\"} 1\n");
+    expect_samples("1:x\r\n1a2:n=1\r\n", "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -97,6 +109,7 @@ int main(void)
         cmocka_unit_test(test_unknown_fields),
         cmocka_unit_test(test_no_duplicate_samples),
         cmocka_unit_test(test_texts),
+        cmocka_unit_test(test_injected_columns),
     };
     return cmocka_run_group_tests_name("prometheus_info", tests, NULL, NULL);
 }

@@ -26,7 +26,7 @@ static bool set_host(struct call *c, struct replica_link *link, struct slice val
     }
     word_copy(link->host, value);
     for (size_t i = 0; i < value.len; i++) {
-        if (link->host[i] <= ' ' || link->host[i] > '~')
+        if (link->host[i] <= ' ' || link->host[i] > '~' || strchr(",=", link->host[i]) != NULL)
             link->host[i] = '?'; /* it is shown in lines of INFO */
     }
     return true;

@@ -21,6 +21,12 @@ static void test_replconf(void **state)
     assert_true(seat->eof);
 }
 
+static void test_host_cannot_add_info_columns(void **state)
+{
+    ask("REPLCONF ip-address a,lag=0\r\nPSYNC ? -1\r\n");
+    assert_string_equal(seat->card.host, "a?lag?0");
+}
+
 static void test_partial(void **state)
 {
     TEST_SAYS(client, "SET a 1\r\n", OK);
@@ -218,6 +224,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_replconf),
+        TEST(test_host_cannot_add_info_columns),
         TEST(test_partial),
         TEST(test_fields_that_expire_need_a_replica_that_knows_them),
         TEST(test_replicas_that_support_field_ttls),
