@@ -15,6 +15,7 @@ struct link_listener {
     void *arg;
     uint16_t port;
     unsigned offers;
+    unsigned missing[]; /* by lcore: offers that failed for lack of memory or links */
 };
 
 struct control_link {
@@ -312,7 +313,8 @@ static struct link_listener *offer_done(struct control_link *k)
 
 struct link_listener *links_listen(struct links *l, uint16_t port, link_accept_fn accept, void *arg)
 {
-    struct link_listener *listener = l->lcore_count > 0 ? calloc(1, sizeof(*listener)) : NULL;
+    size_t size = sizeof(struct link_listener) + l->lcore_count * sizeof(unsigned);
+    struct link_listener *listener = l->lcore_count > 0 ? calloc(1, size) : NULL;
     if (!listener)
         return NULL;
     *listener = (struct link_listener){
@@ -345,12 +347,21 @@ static void offer_taken(struct control_link *k)
         return; /* the listener was closed meanwhile */
     k->closed = false;
     (void)offer_done(k);
-    /* Without room for another the lcore refuses, until the next is taken. */
-    if (!offer_post(listener, k->lcore))
+    if (!offer_post(listener, k->lcore)) {
+        listener->missing[k->lcore]++;
         log_warning("Port %u may refuse connections: too many control connections are open",
                     listener->port);
+    }
     if (!listener->accept(listener->arg, &k->stream) && !k->closed)
         on_abort(&k->stream);
+}
+
+static void offers_replenish(struct link_listener *listener)
+{
+    for (unsigned i = 0; listener->accept && i < listener->links->lcore_count; i++) {
+        while (listener->missing[i] > 0 && offer_post(listener, i))
+            listener->missing[i]--;
+    }
 }
 
 /* ---- mail ---- */
@@ -402,6 +413,8 @@ static void mail_gone(struct control_link *k)
 {
     if (k->listener && !k->end_posted && k->link->why == STREAM_END_REFUSED)
         log_warning("Lcore %u can't listen on port %u", k->lcore, k->listener->port);
+    if (k->listener && !k->end_posted && k->link->why == STREAM_END_ABORTED)
+        k->listener->missing[k->lcore]++;
     user_end(k, k->link->why);
     end_post(k, true);
 }
@@ -454,6 +467,8 @@ void links_tick(struct links *l, uint64_t now_us)
         if (k->deadline_us > 0 && now_us >= k->deadline_us)
             end_post(k, true);
     }
+    for (struct link_listener *listener = l->listeners; listener; listener = listener->next)
+        offers_replenish(listener);
 }
 
 struct mailbox *links_lcore(const struct links *l, unsigned lcore)

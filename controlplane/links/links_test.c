@@ -17,7 +17,7 @@ static struct bench {
     struct mailbox control, lcore;
     struct mailbox *lcores[1];
     struct links *links;
-    struct link *opened[LINK_OFFERS + 2];
+    struct link *opened[LINKS_MAX + LINK_OFFERS];
     unsigned opened_count;
     unsigned ends, outs, ins;
     bool hold_end, hold_out;
@@ -347,6 +347,30 @@ static void test_offers_are_accepted_and_renewed(void **state)
     assert_int_equal(links_count(bench.links), 0);
 }
 
+static void test_failed_offers_are_replenished(void **state)
+{
+    assert_non_null(links_listen(bench.links, 17000, on_accept, NULL));
+    run();
+    gone(bench.opened[0], STREAM_END_ABORTED); /* the lcore has no memory */
+    gone(bench.opened[1], STREAM_END_REFUSED); /* a retry would fail again */
+    gone(bench.opened[2], STREAM_END_CLOSED);  /* the lcore is stopping */
+    links_tick(bench.links, 1000001);
+    run();
+    assert_int_equal(links_count(bench.links), LINK_OFFERS - 2);
+    struct link *last = NULL;
+    while (links_count(bench.links) < LINKS_MAX)
+        last = start();
+    link_mail_post_control(&bench.opened[3]->connected);
+    run();
+    links_tick(bench.links, 1000002);
+    gone(last, STREAM_END_RESET);
+    assert_int_equal(links_count(bench.links), LINKS_MAX - 1);
+    links_tick(bench.links, 1000003);
+    run();
+    assert_int_equal(links_count(bench.links), LINKS_MAX);
+    assert_true(bench.opened[bench.opened_count - 1]->listen);
+}
+
 static void test_end_of_the_node(void **state)
 {
     (void)start_connected();
@@ -467,6 +491,7 @@ int main(void)
         LINKS_TEST(test_close_inside_readable),
         LINKS_TEST(test_handed_over),
         LINKS_TEST(test_offers_are_accepted_and_renewed),
+        LINKS_TEST(test_failed_offers_are_replenished),
         LINKS_TEST(test_end_of_the_node),
         LINKS_TEST(test_race_of_two_threads),
         LINKS_TEST(test_addresses),
