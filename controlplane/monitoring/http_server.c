@@ -273,6 +273,7 @@ static void stream_forbid(struct http_site *site, struct stream *s)
 static bool stream_accepted(void *arg, struct stream *s)
 {
     struct http_server *server = arg;
+    link_pace(s);
     if (!server->site->admits(server->site->arg, s)) {
         stream_forbid(server->site, s);
         return true;
@@ -281,7 +282,6 @@ static bool stream_accepted(void *arg, struct stream *s)
     c->stream = s;
     s->user = c;
     s->user_ops = &stream_user_ops;
-    link_pace(s);
     return true;
 }
 

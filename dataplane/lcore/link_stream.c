@@ -3,6 +3,7 @@
 #include <string.h>
 #include "check.h"
 #include "node_stream.h"
+#include "tcp_lingering.h"
 
 struct link_stream {
     struct link *link;
@@ -15,6 +16,10 @@ struct link_stream {
     bool eof;         /* the peer sends no more */
     bool eof_posted;
 };
+
+/* This lcore's paced links, after their close. Their peers are not authenticated, and must not be
+ * able to fill the connection table, which the bus and replication need too. */
+static _Thread_local struct tcp_lingering lingering;
 
 /* ---- offers ---- */
 
@@ -216,10 +221,13 @@ static enum stream_end late_why(const struct link_stream *ls)
 static void stream_end(struct link_stream *ls, bool aborted)
 {
     struct stream *s = ls->stream;
-    ls->link->why = late_why(ls);
+    struct link *link = ls->link;
+    link->why = late_why(ls);
     stream_free(ls);
     if (s && aborted)
         s->ops->abort(s);
+    else if (s && link->paced && !s->tls)
+        tcp_lingering_close(&lingering, s);
     else if (s)
         s->ops->close(s);
 }
@@ -262,8 +270,9 @@ void link_streams_end(struct lcore *l)
 {
     while (l->link_streams) {
         struct link *link = l->link_streams->link;
+        bool is_offer = l->link_streams->stream == NULL; /* control would renew an aborted one */
         stream_end(l->link_streams, true);
-        link_gone(link, STREAM_END_ABORTED);
+        link_gone(link, is_offer ? STREAM_END_CLOSED : STREAM_END_ABORTED);
     }
 }
 

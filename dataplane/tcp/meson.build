@@ -2,6 +2,7 @@ inc_tcp = include_directories('.')
 
 tcp_sources = files(
   'tcp_ack.c', 'tcp_scoreboard.c', 'tcp_cc.c', 'tcp_cc_bbr.c', 'tcp_cc_cubic.c', 'tcp_cc_newreno.c', 'tcp_close.c', 'tcp_conn.c',
+  'tcp_lingering.c',
   'tcp_connect.c', 'tcp_cookie.c', 'tcp_copy.c', 'tcp_ecn.c', 'tcp_emit.c', 'tcp_engine.c', 'tcp_icmp.c', 'tcp_input.c',
   'tcp_isn.c', 'tcp_orphan.c', 'tcp_listen.c', 'tcp_ooo.c', 'tcp_options.c', 'tcp_output.c', 'tcp_pace.c',
   'tcp_prr.c', 'tcp_rack.c', 'tcp_rate.c', 'tcp_report.c', 'tcp_rtt.c', 'tcp_rx.c',

@@ -22,6 +22,8 @@ LOOPBACK = "127.0.0.1"
 BOTH = [ONE.host, LOOPBACK]
 PATIENCE_S = 60
 CONNECTIONS_MAX = 32
+LINGERING_MAX = 32  # per lcore
+TCP_CLOSE = 7
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
 
 
@@ -185,6 +187,26 @@ def many_connections(host):
         expect("concurrent scrapes", {m.value("link_up") for m in pool.map(Metrics, [host] * 8)}, {1})
 
 
+def clients_that_never_close():
+    def is_reset(s):
+        return s.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_CLOSE
+
+    def request():
+        s = stack.enter_context(connect(ONE.host))
+        s.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
+        expect("a response that ends with a FIN", read_all(s)[:9], b"HTTP/1.1 ")
+        clients.append(s)
+        return True
+
+    clients, kept = [], 2 * LINGERING_MAX
+    with contextlib.ExitStack() as stack:
+        for _ in range(3 * kept):
+            within(PATIENCE_S, "a request", request)
+        # Without the limit, the node would reset them after 60 s.
+        within(30, "the oldest are reset", lambda: sum(map(is_reset, clients)) >= len(clients) - kept)
+        expect("the newest is kept", is_reset(clients[-1]), False)
+
+
 def slow_clients_start():
     """Opens connections to node 2 that never finish their request, or never read their response."""
     silent, deaf = connect(TWO.host), socket.socket()
@@ -295,6 +317,7 @@ def main():
     for host in BOTH:
         bad_requests(host)
         many_connections(host)
+    clients_that_never_close()
     protected_mode()
     dead_link()
     stalled_lcore()
