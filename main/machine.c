@@ -408,6 +408,10 @@ void machine_watch(struct machine *m, uint64_t now_us)
     defrag_status_watch(now_us);
     huge_pages_watch(m->keyspace);
     for (unsigned i = 0; i < m->lcore_count; i++) {
+        if (atomic_load_explicit(&m->lcores[i]->stopped, memory_order_relaxed)) {
+            m->heart_stopped[i] = false;
+            continue;
+        }
         uint64_t beat =
             atomic_load_explicit(&m->lcores[i]->worker.lag.served_us, memory_order_relaxed);
         bool stopped = beat != 0 && now_us > beat + HEART_STOPPED_US;
