@@ -1,4 +1,4 @@
-/* Replication of STORE commands with options that Redis 7.0 does not have.
+/* Replication of STORE commands that a replica would reject, or repeat with another result.
  *
  * Owner: the lcore of the call, which holds the key. */
 #pragma once

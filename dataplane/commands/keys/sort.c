@@ -276,6 +276,18 @@ static void result_push(struct sorting *w, struct list *result, struct slice val
     call_pace(w->call, work_cost(value.len));
 }
 
+/* Returns true if a replica cannot repeat the command and needs its result instead. */
+static bool result_is_propagated(const struct sorting *w)
+{
+    const struct call *c = w->call;
+    const struct sort *s = &w->sort;
+    /* Equal weights leave elements in the order of the set, which differs between nodes. */
+    if (w->type == OBJ_SET && s->alpha && s->by_pattern)
+        return true;
+    /* A Redis 7.0 replica in a cluster would reject the patterns. */
+    return c->worker->node->cluster && (s->get_count > 0 || sort_reads_any_key(c->argv, c->argc));
+}
+
 static void store_items(struct sorting *w)
 {
     struct call *c = w->call;
@@ -307,8 +319,7 @@ static void store_items(struct sorting *w)
     if (!aggregate_store_event(c, destination, OBJ_LIST, result, "sortstore"))
         return;
     reply_i64(c->reply, count);
-    /* A Redis 7.0 replica in a cluster would reject the patterns. */
-    if (c->worker->node->cluster && (s->get_count > 0 || sort_reads_any_key(c->argv, c->argc)))
+    if (result_is_propagated(w))
         propagate_stored(c, destination);
 }
 
