@@ -44,7 +44,7 @@ struct block_wait {
     struct block_wait *granted_next;
     struct ready_key *put_off; /* handed over: to be looked at after it */
     uint32_t ready;            /* the key that did it */
-    bool remembers;            /* that key was read: its client's cache may have it */
+    bool remembers;            /* the client's cache may have the keys that were read */
     struct served_changes changes;
     struct reply reply; /* aside */
     struct outbuf out;

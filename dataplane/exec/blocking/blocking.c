@@ -266,8 +266,8 @@ void block_finish(struct block_wait *wait)
 {
     struct session *s = wait->session;
     wait_unlink(wait);
-    if (wait->remembers)
-        tracking_read_for(wait->call.worker, s, &wait->call.keys[wait->ready]);
+    for (uint32_t i = 0; wait->remembers && i < wait->call.key_count; i++)
+        tracking_read_for(wait->call.worker, s, &wait->call.keys[i]);
     if (s) {
         struct call call = block_call(wait);
         command_account(&call, wait->cycles);

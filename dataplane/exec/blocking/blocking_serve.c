@@ -48,14 +48,15 @@ static bool all_held(struct ks *ks, const struct block_wait *wait)
     return true;
 }
 
-/* [locked] Its reply has what the key holds now: his lcore hears of the next change. */
-static void remember(struct worker *w, struct block_wait *wait, uint32_t ready)
+/* [locked] Registers the client's lcore for the next change of each key. The reply can contain any
+ * of them, and writes during the wait have consumed the earlier registrations. */
+static void remember(struct worker *w, struct block_wait *wait)
 {
     if (likely_true(!call_remembers(&wait->call)))
         return;
-    ks_track_for(w->ks, &wait->call.keys[ready], wait->call.worker->id);
+    for (uint32_t i = 0; i < wait->call.key_count; i++)
+        ks_track_for(w->ks, &wait->call.keys[i], wait->call.worker->id);
     wait->remembers = true;
-    wait->ready = ready;
 }
 
 /* Runs its command for it: what that changes is no change of the client whose command has made its
@@ -76,7 +77,7 @@ static enum call_verdict run_for(struct worker *w, struct block_wait *wait, uint
     tracking_served_end(w, before);
     wait->cycles += clock_tsc() - start;
     if (call.verdict == CALL_DONE) {
-        remember(w, wait, ready);
+        remember(w, wait);
     } else {
         outbuf_clear(&wait->out);
         tracking_served_post(&wait->changes);
