@@ -303,6 +303,13 @@ static void test_busy(void **state)
     for (unsigned i = 0; i < 20000 && test_is_waiting(f->other); i++)
         test_lcore_run(f->node, i % LCORES);
     assert_non_null(strstr(test_replies(f->other, NULL), "-BUSY Redis is busy running a script."));
+    start(f, f->other, "MULTI\r\nGET k\r\nEXEC\r\nDISCARD\r\n");
+    for (unsigned i = 0; i < 20000 && test_is_waiting(f->other); i++)
+        test_lcore_run(f->node, i % LCORES);
+    assert_string_equal(test_replies(f->other, NULL),
+                        "+OK\r\n+QUEUED\r\n-EXECABORT Transaction discarded because of: BUSY Redis "
+                        "is busy running a script. You can only call SCRIPT KILL or SHUTDOWN "
+                        "NOSAVE.\r\n-ERR DISCARD without MULTI\r\n");
     start(f, f->other, "SCRIPT KILL\r\n");
     assert_non_null(strstr(test_replies(f->other, NULL), "-UNKILLABLE Sorry the script already"));
 }

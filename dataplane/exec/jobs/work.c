@@ -679,7 +679,12 @@ static void refuse_busy(struct work *w, const char *text)
         return;
     waiting_remove(w);
     c->reply = &s->reply;
-    work_refuse(c, text);
+    if (c->command->flags & CMD_EXEC) {
+        transaction_discard(s);
+        reply_errorf(c->reply, "EXECABORT Transaction discarded because of: %s", text);
+    } else {
+        reply_error(c->reply, text);
+    }
     work_free(w);
     session_unpark(s);
     session_flush(s);
