@@ -30,7 +30,7 @@ test_node_tiny_slices_dep = declare_dependency(
 node_test_options = {
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
-  'effects/propagate': ['-Wl,--wrap=malloc'],
+  'effects/propagate': ['-Wl,--wrap=malloc,--wrap=mallocx'],
   'sessions/client_attrs': ['-Wl,--wrap=malloc'],
 }
 if cmocka.found()

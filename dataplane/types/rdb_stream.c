@@ -373,6 +373,7 @@ static enum rdb_result read_producers(struct rdb_decoder *d, struct rdb_reader *
         return RDB_INVALID;
     s->idmp = idmp_new((uint32_t)duration_s, (uint32_t)maxsize);
     sd->groups = sd->numbers[2];
+    sd->pid.len = 0;
     sd->due = READ_PRODUCER;
     return s->idmp ? RDB_DONE : RDB_NO_MEMORY;
 }
@@ -440,7 +441,9 @@ static enum rdb_result read_end(struct rdb_decoder *d, struct rdb_reader *r)
         return result;
     s->idmp->added = d->stream.numbers[0];
     s->idmp->duplicates = d->stream.numbers[1];
-    if (!xstream_uses_idmp(s)) { /* Redis writes this section for every stream */
+    /* Redis writes this section for every stream. A producer, even one without records, shows that
+     * the limits are the stream's own. */
+    if (idmp_is_initial(s->idmp) && d->stream.pid.len == 0) {
         idmp_free(s->idmp);
         s->idmp = NULL;
     }

@@ -25,6 +25,8 @@ enum {
     WRITE_CONSUMER_PENDING,
     WRITE_RELEASED,
     WRITE_PRODUCER,
+    WRITE_PLACEHOLDER,
+    WRITE_PLACEHOLDER_HEAD,
     WRITE_PRODUCER_HEAD,
     WRITE_RECORD,
     WRITE_RECORD_ID,
@@ -232,11 +234,14 @@ static void producers_begin(struct rdb_stream_encoder *e, const struct xstream *
                             struct rdb_writer *w)
 {
     const struct xstream_idmp *t = s->idmp;
+    /* A stream without state has the same numbers as one whose limits were set to the initial ones.
+     * A placeholder, which is a producer without records, marks the second for the decoder. */
+    bool has_placeholder = t && idmp_is_initial(t);
     rdb_write_length(w, t ? t->duration_s : IDMP_SETTING_DEFAULT);
     rdb_write_length(w, t ? t->maxsize : IDMP_SETTING_DEFAULT);
-    rdb_write_length(w, t ? t->producers.count : 0);
+    rdb_write_length(w, t ? t->producers.count + has_placeholder : 0);
     e->at = t ? ordered_map_first(&t->producers) : (struct ordered_pos){NULL, 0};
-    e->due = WRITE_PRODUCER;
+    e->due = has_placeholder ? WRITE_PLACEHOLDER : WRITE_PRODUCER;
 }
 
 static void next_of_producer(struct rdb_stream_encoder *e, const struct xstream *s,
@@ -293,6 +298,14 @@ bool rdb_stream_next(struct rdb_stream_encoder *e, const struct xstream *s, stru
         return true;
     case WRITE_RELEASED:
         next_released(e, w);
+        return true;
+    case WRITE_PLACEHOLDER:
+        push(out, (const uint8_t *)"-", 1);
+        e->due = WRITE_PLACEHOLDER_HEAD;
+        return true;
+    case WRITE_PLACEHOLDER_HEAD:
+        rdb_write_length(w, 0);
+        e->due = WRITE_PRODUCER;
         return true;
     case WRITE_DONE:
         return false;

@@ -23,9 +23,7 @@ size_t xstream_mem_bytes(const struct xstream *s)
 
 bool xstream_uses_idmp(const struct xstream *s)
 {
-    const struct xstream_idmp *t = s->idmp;
-    return t && (t->added > 0 || t->by_time.count > 0 || t->duration_s != IDMP_SETTING_DEFAULT ||
-                 t->maxsize != IDMP_SETTING_DEFAULT);
+    return s->idmp != NULL;
 }
 
 bool xstream_is_extended(const struct xstream *s)

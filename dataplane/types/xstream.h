@@ -74,7 +74,7 @@ struct xstream *xstream_copy(const struct xstream *s, const struct pace *pace);
 size_t xstream_mem_bytes(const struct xstream *s);
 /* What is freed one by one: nodes, groups and a share of what is pending. */
 size_t xstream_parts(const struct xstream *s);
-/* Returns true if the stream has idempotency state that differs from Redis's initial one. */
+/* Returns true if the stream has idempotency state: its own limits, with or without records. */
 bool xstream_uses_idmp(const struct xstream *s);
 /* Returns true if the stream has state that Redis 7's formats cannot hold. */
 bool xstream_is_extended(const struct xstream *s);

@@ -23,6 +23,12 @@ void idmp_free(struct xstream_idmp *t)
     free(t);
 }
 
+bool idmp_is_initial(const struct xstream_idmp *t)
+{
+    return t->added == 0 && t->by_time.count == 0 && t->duration_s == IDMP_SETTING_DEFAULT &&
+           t->maxsize == IDMP_SETTING_DEFAULT;
+}
+
 static struct slice producer_name(const struct idmp_producer *p)
 {
     return slice_from(p->name, p->name_len);

@@ -51,6 +51,9 @@ bool idmp_clear_some(struct xstream_idmp *t, uint32_t *budget);
 /* Frees a state that has no records. */
 void idmp_free(struct xstream_idmp *t);
 
+/* Returns true if the state equals that of a new stream in Redis with default settings. */
+bool idmp_is_initial(const struct xstream_idmp *t);
+
 /* Returns the record, or NULL. A record is found until idmp_expire() removes it. */
 struct idmp_record *idmp_find(const struct xstream_idmp *t, struct slice pid, struct slice iid);
 /* Adds a record, which replaces any with the same iid. Returns NULL when out of memory. Either

@@ -136,6 +136,25 @@ static bool add_finish(struct call *c, const struct aggregate *a, const struct a
     return trimmed;
 }
 
+/* Like add_finish(), and closes a. Returns false after an error reply. A new stream is stored
+ * first, because that can fail, and then nothing may have been propagated. */
+static bool add_close(struct call *c, struct aggregate *a, const struct add_args *args,
+                      bool *trimmed)
+{
+    if (!a->fresh) {
+        *trimmed = add_finish(c, a, args);
+        return aggregate_close(c, a, true);
+    }
+    if (!aggregate_close(c, a, true))
+        return false;
+    size_t stored_bytes = xstream_mem_bytes(a->object);
+    *trimmed = add_finish(c, a, args);
+    int64_t delta = (int64_t)xstream_mem_bytes(a->object) - (int64_t)stored_bytes;
+    if (delta != 0)
+        ks_resized(c->ks, a->key, delta);
+    return true;
+}
+
 void cmd_xadd(struct call *c)
 {
     struct aggregate a;
@@ -161,8 +180,8 @@ void cmd_xadd(struct call *c)
         stream_change_failed(c, &a, error);
         return;
     }
-    bool trimmed = add_finish(c, &a, &args);
-    if (!aggregate_close(c, &a, true))
+    bool trimmed;
+    if (!add_close(c, &a, &args, &trimmed))
         return;
     reply_stream_id(c->reply, args.id);
     call_notify(c, NOTIFY_STREAM, "xadd", &c->keys[0]);

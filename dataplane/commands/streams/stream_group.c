@@ -90,8 +90,8 @@ void cmd_xgroup_create(struct call *c)
         xstream_group_new(a.object, c->argv[3], id, read_at_most(a.object, args.entries_read));
     if (!g && a.fresh)
         object_free(OBJ_STREAM, a.object);
-    else
-        aggregate_close(c, &a, g != NULL);
+    else if (!aggregate_close(c, &a, g != NULL))
+        return;
     if (!g) {
         reply_error(c->reply, REPLY_OOM);
         return;

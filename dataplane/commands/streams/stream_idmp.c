@@ -72,7 +72,7 @@ bool stream_idmp_reply_duplicate(struct call *c, struct aggregate *a, const stru
     struct xstream *s = a->object;
     const struct idmp_record *record = s->idmp ? idmp_find(s->idmp, m->pid, m->iid) : NULL;
     /* The primary has decided, and this node may have expired the record earlier or later. A
-     * primary propagates a duplicate with "*" or with the ID of the original entry. */
+     * primary propagates a duplicate with "*" or with an ID that the stream has reached. */
     bool duplicate = call_is_applied(c)
                          ? !a->fresh && (!id || xstream_id_compare(*id, s->last_id) <= 0)
                          : record != NULL;
@@ -82,9 +82,11 @@ bool stream_idmp_reply_duplicate(struct call *c, struct aggregate *a, const stru
     if (s->idmp)
         s->idmp->duplicates++;
     aggregate_close(c, a, true);
-    /* Propagated so that WAIT after a retry covers the original entry. */
-    call_says(c, SAY("XADD"), a->key->name, SAY("IDMP"), m->pid, m->iid, SAY_ID(original), SAY(""),
-              SAY(""));
+    /* Propagated so that WAIT after a retry covers the original entry. With the last ID, even a
+     * Redis replica that has expired the record adds nothing. XSETID may have set that ID below the
+     * original one, or to 0-0, which XADD rejects. */
+    call_says(c, SAY("XADD"), a->key->name, SAY("IDMP"), m->pid, m->iid,
+              xstream_id_is_zero(s->last_id) ? SAY("*") : SAY_ID(s->last_id), SAY(""), SAY(""));
     reply_stream_id(c->reply, original);
     return true;
 }
@@ -130,7 +132,7 @@ static void says_settings(struct call *c, const struct aggregate *a)
 void stream_idmp_commit(struct call *c, const struct aggregate *a, const struct stream_idmp *m)
 {
     struct xstream_idmp *t = stream_of(a)->idmp;
-    /* A replica that loaded default settings from a snapshot has no state yet either. */
+    /* The reader may have other defaults, and no state yet. */
     if (t->added++ == 0)
         says_settings(c, a);
     call_says(c, SAY("XIDMPRECORD"), a->key->name, m->pid, m->iid, SAY_ID(m->record->id));
@@ -235,7 +237,7 @@ void cmd_xcfgset(struct call *c)
     if (!stream_find_existing(c, &a) || !settings_parse(c, &duration, &maxsize))
         return;
     struct xstream *s = a.object;
-    bool first_use = !s->idmp, was_used = xstream_uses_idmp(s);
+    bool first_use = !s->idmp;
     if (!first_use && call_is_long(c, RECORD_COST * (uint64_t)s->idmp->by_time.count))
         return;
     if (!state_create(c, s)) {
@@ -252,11 +254,7 @@ void cmd_xcfgset(struct call *c)
         t->duration_s = duration_s;
         t->maxsize = size;
         aggregate_close(c, &a, true);
-        /* A stream that stays in Redis 7's format may have replicas that lack XCFGSET. */
-        if (was_used || xstream_uses_idmp(s))
-            says_settings(c, &a);
-        else
-            call_says_nothing(c);
+        says_settings(c, &a);
     }
     reply_ok(c->reply);
 }

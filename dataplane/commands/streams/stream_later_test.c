@@ -4,6 +4,7 @@
 #include "compat.h"
 #include "field_expiry.h"
 #include "keyspace.h"
+#include "metrics.h"
 #include "one_client.h"
 
 #define FIELD(name, len, value) "$" len "\r\n" name "\r\n:" value "\r\n"
@@ -130,6 +131,44 @@ static void test_large_stream(void **state)
     assert_int_equal(stream_field("iids-tracked"), 0);
 }
 
+/* DELREF looks up every pending ID in its range, also those of deleted entries. */
+static void test_delref_over_deleted_entries_yields(void **state)
+{
+    SAYS("EVAL \"for i=1,2000 do redis.call('XADD','s',i,'a',1) end "
+         "redis.call('XREADGROUP','GROUP','g','c','STREAMS','s','>') "
+         "for i=2,2000 do if i~=1000 then redis.call('XDEL','s',i) end end "
+         "redis.call('COPY','s','t')\" 2 s t",
+         NIL);
+    uint64_t before = metric_sum(METRIC_long_commands);
+    SAYS("XTRIM s MAXLEN 0 DELREF", ":2\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), before + 1);
+    SAYS("XTRIM t MAXLEN 1 DELREF", ":1\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), before + 1);
+    SAYS("XADD t MAXLEN 0 DELREF 3000 a 1", "$6\r\n3000-0\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), before + 2);
+}
+
+static void test_initial_limits_are_saved(void **state)
+{
+    test_node_config(node, "stream-idmp-maxsize", "7");
+    SAYS("XCFGSET s IDMP-MAXSIZE 100", OK);
+    SAYS("EVAL \"return redis.call('RESTORE','s',0,redis.call('DUMP','s'),'REPLACE')\" 1 s", OK);
+    add_once(1);
+    assert_int_equal(stream_field("idmp-maxsize"), 100);
+    assert_int_equal(stream_field("pids-tracked"), 1);
+}
+
+static void test_new_stream_that_is_trimmed_is_accounted(void **state)
+{
+    const struct keyspace *k = test_worker(node, 0)->ks->shared;
+    const uint64_t before = ks_used_bytes(k);
+    assert_int_equal(ask("XADD t MAXLEN 0 IDMP p i * a 1\r\n")[0], '$');
+    SAYS("XADD u MAXLEN 0 1-0 a 1", "$3\r\n1-0\r\n");
+    SAYS("XLEN t\r\nXLEN u\r\nDEL t u", ":0\r\n:0\r\n:2\r\n");
+    wait_ms(100);
+    assert_int_equal(ks_used_bytes(k), before);
+}
+
 /* The undo log of a large stream covers neither idempotent IDs nor groups. A script that restarts
  * for an undeclared key must still take effect exactly once. */
 static void test_restarted_script(void **state)
@@ -165,6 +204,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_last_entry, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_idempotent_ids_expire, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_large_stream, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_delref_over_deleted_entries_yields, setup_stream,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_initial_limits_are_saved, setup_stream, teardown),
+        cmocka_unit_test_setup_teardown(test_new_stream_that_is_trimmed_is_accounted, setup_stream,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_restarted_script, setup_stream, teardown),
         cmocka_unit_test_setup_teardown(test_xnack_wakes_a_claiming_reader, setup_stream, teardown),
     };

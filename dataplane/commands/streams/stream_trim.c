@@ -49,8 +49,7 @@ static bool plan_node(struct trim_plan *p, const struct xstream_node *n)
         p->length--;
         p->last = e.id;
         p->prefix += !p->kept_any;
-        p->cost +=
-            p->kept_any || p->args->references == STREAM_REFS_DELETE ? STREAM_LOOKUP_COST : 0;
+        p->cost += p->kept_any ? STREAM_LOOKUP_COST : 0;
     }
     return !is_final;
 }
@@ -79,6 +78,26 @@ static bool needs_plan(const struct stream_trim_args *t)
     return t->trim.by != XSTREAM_TRIM_NONE && t->references != STREAM_REFS_KEEP;
 }
 
+/* Returns the cost of references_delete() for all groups, or a value above WORK_ELEMENTS_MAX. It
+ * looks up every pending ID up to last, also those of deleted entries. */
+static uint64_t references_cost(const struct xstream *s, struct xstream_id last)
+{
+    const struct ordered_key first = xstream_key(xstream_first_live(s, NULL));
+    uint64_t cost = 0;
+    for (struct ordered_pos group = ordered_map_first(&s->groups); group.leaf;
+         group = ordered_next(group)) {
+        const struct xstream_group *g = ordered_row(group)->value;
+        struct ordered_pos at = ordered_map_seek(&g->pending, first);
+        for (; at.leaf && xstream_id_compare(xstream_key_id(ordered_row(at)->key), last) <= 0;
+             at = ordered_next(at)) {
+            cost += STREAM_LOOKUP_COST;
+            if (cost > WORK_ELEMENTS_MAX)
+                return cost;
+        }
+    }
+    return cost;
+}
+
 uint64_t stream_trim_call_cost(const struct xstream *s, const struct stream_trim_args *t,
                                uint64_t added)
 {
@@ -89,16 +108,18 @@ uint64_t stream_trim_call_cost(const struct xstream *s, const struct stream_trim
     struct trim_plan p = {
         .s = s, .args = t, .length = s->length + added, .cost_max = WORK_ELEMENTS_MAX};
     plan_make(&p);
-    return p.cost;
+    if (t->references != STREAM_REFS_DELETE || p.count == 0 || p.cost > p.cost_max)
+        return p.cost;
+    /* A trim of all present entries may extend to the one that XADD is about to add. */
+    return p.cost + references_cost(s, added > 0 && p.count == s->length ? XSTREAM_ID_MAX : p.last);
 }
 
-/* DELREF: removes the entries up to last from a group's pending list. References to entries that
- * were deleted earlier stay. */
+/* DELREF: removes the entries from id to last from a group's pending list. References to entries
+ * that were deleted earlier stay. */
 static void references_delete(struct call *c, const struct aggregate *a, struct xstream_group *g,
-                              struct xstream_id last)
+                              struct xstream_id id, struct xstream_id last)
 {
     struct pace pace = call_pacer(c);
-    struct xstream_id id = xstream_first_live(a->object, &pace);
     do {
         struct ordered_pos at = ordered_map_seek(&g->pending, xstream_key(id));
         call_pace(c, 4);
@@ -168,8 +189,9 @@ uint64_t stream_trim_propagated(struct call *c, const struct aggregate *a,
     *changed = true;
     call_says_nothing(c); /* even if memory runs out before the first deletion */
     struct ordered_pos at = ordered_map_first(&s->groups);
+    const struct xstream_id first = xstream_first_live(s, &pace);
     for (; at.leaf && t->references == STREAM_REFS_DELETE; at = ordered_next(at))
-        references_delete(c, a, ordered_row(at)->value, p.last);
+        references_delete(c, a, ordered_row(at)->value, first, p.last);
     uint64_t count = prefix_delete(
         c, a, &(struct xstream_trim){.by = XSTREAM_TRIM_LENGTH, .length = s->length - p.prefix});
     return count + (p.count > p.prefix ? scattered_delete(c, a, p.last) : 0);

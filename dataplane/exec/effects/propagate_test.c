@@ -14,11 +14,28 @@
 
 /* So many of the next large allocations get nothing. */
 static unsigned large_fail;
+/* Unless 0, the entry of a key with a name of this length cannot be allocated. */
+static size_t failing_key_len;
+
+static bool is_failing_entry(size_t size)
+{
+    return failing_key_len > 0 && size >= failing_key_len && size < failing_key_len + 400;
+}
+
+/* Entries come from mallocx(), except in builds without jemalloc. */
+__attribute__((weak)) void *__real_mallocx(size_t size, int flags);
+void *__wrap_mallocx(size_t size, int flags);
+void *__wrap_mallocx(size_t size, int flags)
+{
+    return is_failing_entry(size) ? NULL : __real_mallocx(size, flags);
+}
 
 void *__real_malloc(size_t size);
 void *__wrap_malloc(size_t size);
 void *__wrap_malloc(size_t size)
 {
+    if (is_failing_entry(size))
+        return NULL;
     if (size < 65536 || large_fail == 0)
         return __real_malloc(size);
     large_fail--;
@@ -78,6 +95,58 @@ static void test_pfadd_that_meets_corruption(void **state)
     test_log_take(f->log);
     TEST_SAYS(f->c, "PFADD k i g\r\n", "-INVALIDOBJ Corrupted HLL object detected\r\n");
     assert_string_equal(test_log_take(f->log), "PFADD k i\n");
+}
+
+/* Readers recognize a duplicate by "*", or by an ID that the stream has already reached. */
+static void test_duplicate_xadd(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SEND(f->c, "XADD s IDMP p i * f v\r\nXTRIM s MAXLEN 0\r\nXSETID s 0-1\r\n");
+    test_log_take(f->log);
+    LOGS(f->c, "XADD s IDMP p i * f v\r\n", "XADD s IDMP p i 0-1  \n");
+    LOGS(f->c, "XSETID s 0-0\r\n", "XSETID s 0-0\n");
+    LOGS(f->c, "XADD s IDMP p i * f v\r\n", "XADD s IDMP p i *  \n");
+}
+
+static void test_xcfgset_with_the_initial_limits(void **state)
+{
+    struct fixture *f = *state;
+    test_node_config(f->node, "stream-idmp-maxsize", "7");
+    LOGS(f->c, "XADD s 1-0 f v\r\n", "XADD s 1-0 f v\n");
+    LOGS(f->c, "XCFGSET s IDMP-MAXSIZE 100\r\n", "XCFGSET s IDMP-DURATION 100 IDMP-MAXSIZE 100\n");
+    LOGS(f->c, "XCFGSET s IDMP-MAXSIZE 100\r\n", "");
+}
+
+/* Elements with equal weights stay in the order of the set, which differs between nodes. */
+static void test_sort_of_a_set_with_ties(void **state)
+{
+    struct fixture *f = *state;
+    LOGS(f->c, "SADD s 2 1\r\nRPUSH l 2 1\r\n", "SADD s 2 1\nRPUSH l 2 1\n");
+    LOGS(f->c, "SORT s BY w_* ALPHA STORE d\r\n", "MULTI\nDEL d\nRPUSH d 1 2\nEXEC\n");
+    LOGS(f->c, "SORT s BY w_* STORE d\r\n", "SORT s BY w_* STORE d\n");
+    LOGS(f->c, "SORT s BY nosort ALPHA STORE d\r\n", "SORT s BY nosort ALPHA STORE d\n");
+    LOGS(f->c, "SORT l BY w_* ALPHA STORE d\r\n", "SORT l BY w_* ALPHA STORE d\n");
+}
+
+/* The last argument is long, so that no buffer for the whole command has the size of the entry. */
+static void test_stream_that_cannot_be_stored(void **state)
+{
+    struct fixture *f = *state;
+    static const char *const words[][3] = {{"XADD", "* f", ""},
+                                           {"XADD", "IDMPAUTO p * f", ""},
+                                           {"XGROUP CREATE", "", "0 MKSTREAM"}};
+    char request[6000];
+    for (size_t i = 0; i < count_of(words); i++) {
+        int len = snprintf(request, sizeof(request), "%s %05000d %s %0500d %s\r\n", words[i][0], 1,
+                           words[i][1], 1, words[i][2]);
+        failing_key_len = 5000;
+        test_send(f->c, request, (size_t)len);
+        failing_key_len = 0;
+        const char *reply = test_replies(f->c, NULL);
+        assert_memory_equal(reply, "-OOM", 4);
+        assert_string_equal(strchr(reply, '\n'), "\n");
+        assert_int_equal(test_log_bytes(f->log).len, 0);
+    }
 }
 
 /* The lengths have one to four digits, and the records cross several blocks of the log. */
@@ -624,6 +693,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_every_argument_length, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pfadd_that_meets_corruption, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_duplicate_xadd, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_xcfgset_with_the_initial_limits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_sort_of_a_set_with_ties, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stream_that_cannot_be_stored, setup, teardown),
         cmocka_unit_test_setup_teardown(test_conditions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_renamed, setup, teardown),
         cmocka_unit_test_setup_teardown(test_exec, setup, teardown),
