@@ -59,7 +59,7 @@ static enum inspected select_inspect(struct follower *f, const struct follower_c
     if (c->hint.argc != 2 || !parse_i64(c->hint.argv[1], &database) || database < 0 ||
         database >= REPL_SAME_DATABASE) {
         follower_fail(f, FOLLOWER_STUCK, "invalid database in SELECT %s",
-                      c->hint.argc > 1 ? LOG_BYTES(c->hint.argv[1]) : "?");
+                      c->hint.argc > 1 ? log_user_data(LOG_BYTES(c->hint.argv[1])) : "?");
         return INSPECTED_STOP;
     }
     follower_select(f, (uint16_t)database);

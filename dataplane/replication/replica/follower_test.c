@@ -10,6 +10,7 @@
 #include "cluster_view.h"
 #include "command.h"
 #include "follower.h"
+#include "log.h"
 #include "metrics.h"
 #include "persistence_worker.h"
 #include "rdb_load.h"
@@ -335,6 +336,13 @@ static void test_unknown_commands_stop_replication(void **state)
           "the command 'SET' was rejected inside a transaction");
 }
 
+static void test_arguments_can_be_hidden_from_the_log(void **state)
+{
+    log_hide_user_data(true);
+    stops("*2\r\n$6\r\nSELECT\r\n$6\r\nsecret\r\n", "invalid database in SELECT (redacted)");
+    log_hide_user_data(false);
+}
+
 /* Valkey 9 sends SYNCSLOTS while it imports slots; the keys come as ordinary commands. */
 static void test_subcommands_that_do_not_write_are_skipped(void **state)
 {
@@ -653,6 +661,7 @@ int main(void)
         TEST(test_renamed_commands_keep_their_names),
         TEST(test_lrem_with_int64_min),
         TEST(test_unknown_commands_stop_replication),
+        TEST(test_arguments_can_be_hidden_from_the_log),
         TEST(test_subcommands_that_do_not_write_are_skipped),
         TEST(test_flushslot),
         TEST(test_failed_commands_stop_replication),
