@@ -187,6 +187,14 @@ def check_transfers(node, redis):
         expect_equal("MIGRATE", state(redis, "copy"), want)
 
 
+def check_initial_limits(node, redis):
+    """Redis accepts the producer without records that marks the limits 100/100 as the stream's own."""
+    node.pipeline([("XADD", "limits", 1, "f", "v"), ("XCFGSET", "limits", "IDMP-MAXSIZE", 100)])
+    expect("RESTORE", redis.call("RESTORE", "limits", 0, node.call("DUMP", "limits")), b"OK")
+    expect("RESTORE", node.call("RESTORE", "limits", 0, redis.call("DUMP", "limits"), "REPLACE"), b"OK")
+    expect("the entries", redis.call("XRANGE", "limits", "-", "+"), node.call("XRANGE", "limits", "-", "+"))
+
+
 def check_blocked_reader(node, replica):
     """At level 7.4 a reader creates its consumer before it blocks, also on a replica at level 7.0."""
     node.call("XGROUP", "CREATE", "idle", "g", "$", "MKSTREAM")
@@ -233,6 +241,7 @@ def main():
                 server.call("XADD", key, FUTURE_MS, "f", "v")
         follow(replica, node, aof_node.HOST, 6379)
         check_blocked_reader(node, replica)
+        check_initial_limits(node, redis)
         node.pipeline([("XADD", "brief", "*", "f", "v"), ("XCFGSET", "brief", "IDMP-DURATION", 1),
                        ("XADD", "brief", "IDMP", "p", "i", "*", "f", "v")])
         for _ in range(4):
