@@ -467,7 +467,7 @@ static void read_streams(struct call *c, bool of_group)
         wait_on(c, &r);
         return;
     }
-    if (c->ready && !compat(COMPAT_XREAD_WAKEUP)) {
+    if (c->ready && !compat(COMPAT_WOKEN_READS_ALL_KEYS)) {
         read_ready(c, &r);
         return;
     }
