@@ -468,7 +468,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_reads_are_remembered_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_blocked_reads_are_tracked, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_all_streams_of_a_woken_read_are_tracked, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_all_streams_of_a_woken_read_are_tracked, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_own_changes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_own_changes_in_time_slices, setup, teardown),
         cmocka_unit_test_setup_teardown(test_change_during_a_read, setup, teardown),

@@ -132,9 +132,8 @@ static void test_sort_of_a_set_with_ties(void **state)
 static void test_stream_that_cannot_be_stored(void **state)
 {
     struct fixture *f = *state;
-    static const char *const words[][3] = {{"XADD", "* f", ""},
-                                           {"XADD", "IDMPAUTO p * f", ""},
-                                           {"XGROUP CREATE", "", "0 MKSTREAM"}};
+    static const char *const words[][3] = {
+        {"XADD", "* f", ""}, {"XADD", "IDMPAUTO p * f", ""}, {"XGROUP CREATE", "", "0 MKSTREAM"}};
     char request[6000];
     for (size_t i = 0; i < count_of(words); i++) {
         int len = snprintf(request, sizeof(request), "%s %05000d %s %0500d %s\r\n", words[i][0], 1,
