@@ -35,6 +35,8 @@ meson.add_install_script('install', configure_file(input: 'logrotate.in', output
   prefix / get_option('sysconfdir') / 'logrotate.d', '644', install_tag: 'config')
 install_data('completion.bash', rename: 'slotwire',
   install_dir: get_option('datadir') / 'bash-completion' / 'completions', install_tag: 'config')
+install_data('monitoring/alerts.yml', 'monitoring/dashboard.json',
+  install_dir: get_option('datadir') / 'slotwire' / 'monitoring', install_tag: 'config')
 install_emptydir(paths['data'], install_mode: 'rwxr-x---', install_tag: 'config')
 # meson 1.0 creates only the first directory of a list.
 install_emptydir(paths['log'], install_mode: 'rwxr-x---', install_tag: 'config')

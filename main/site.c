@@ -9,6 +9,7 @@
 #include "machine.h"
 #include "prometheus.h"
 #include "protected_mode.h"
+#include "site_status.h"
 
 #define PLAIN_TEXT "text/plain; charset=utf-8"
 
@@ -94,6 +95,9 @@ static enum http_status serve_readyz(void *site, const struct http_request *requ
 /* ---- the site ---- */
 
 static const struct http_route routes[] = {
+    {"/", "text/html; charset=utf-8", status_page_headers, .costly = true,
+     .serve = site_serve_status},
+    {"/nodes", PLAIN_TEXT, .costly = true, .serve = site_serve_nodes},
     {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = site_serve_metrics},
     {"/healthz", PLAIN_TEXT, .serve = serve_healthz},
     {"/readyz", PLAIN_TEXT, .serve = serve_readyz},

@@ -279,6 +279,10 @@ if hiredis.found()
 endif
 test('interop/prometheus', files('interop/prometheus.sh'), suite: 'interop', env: tests_env,
   timeout: 300, depends: slotwire)
+foreach name : ['alerts', 'status_page']
+  test('interop/' + name, files('interop' / name + '.sh'), suite: 'interop', env: tests_env,
+    timeout: 400, is_parallel: false, depends: slotwire)
+endforeach
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)
 test('interop/npm_apps', files('interop/npm_apps.sh'), args: ['1'], suite: 'interop', env: tests_env,

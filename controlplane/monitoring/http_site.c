@@ -15,7 +15,7 @@ static const struct status_text {
     {HTTP_FORBIDDEN, "Forbidden",
      "Protected mode admits only this machine, the node's subnets, its primary, its replicas and "
      "its cluster to the metrics port. To admit others, set a password and 'protected-mode no'.\n"},
-    {HTTP_NOT_FOUND, "Not Found", "No such path. Try /metrics, /healthz or /readyz.\n"},
+    {HTTP_NOT_FOUND, "Not Found", "No such path. Try /, /metrics, /healthz or /readyz.\n"},
     {HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed", "Only GET and HEAD are supported.\n"},
     {HTTP_HEAD_TOO_LARGE, "Request Header Fields Too Large", "The request is too large.\n"},
     {HTTP_UNAVAILABLE, "Service Unavailable", "The node is out of memory.\n"},

@@ -20,6 +20,8 @@ diff - <(find . \( -type f -o -empty \) -printf '%m %P\n' | LC_ALL=C sort -k 2) 
 644 usr/local/lib/systemd/system/slotwire@.service
 644 usr/local/share/bash-completion/completions/slotwire
 644 usr/local/share/doc/slotwire/LICENSE
+644 usr/local/share/slotwire/monitoring/alerts.yml
+644 usr/local/share/slotwire/monitoring/dashboard.json
 750 var/local/lib/slotwire
 750 var/local/log/slotwire
 T

@@ -1,0 +1,204 @@
+# Prometheus alert rules for slotwire. docs/operations/alerts.md has the setup and a runbook entry for each alert.
+# SlotwireNodeDown expects the scrape job to be named "slotwire". The thresholds are starting points.
+groups:
+  - name: slotwire-availability
+    rules:
+      - alert: SlotwireNodeDown
+        expr: up{job="slotwire"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirenodedown
+
+      - alert: SlotwireLinkDown
+        expr: slotwire_link_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The NIC of {{ $labels.instance }} has no link."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirelinkdown
+
+      - alert: SlotwireLcoreStalled
+        expr: slotwire_lcore_stalled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Lcore {{ $labels.lcore }} of {{ $labels.instance }} is stalled."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirelcorestalled
+
+      - alert: SlotwireDataNotLoaded
+        expr: slotwire_check_ok{check="loading"} == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is loading its data or has lost it."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiredatanotloaded
+
+      - alert: SlotwireClusterDown
+        expr: slotwire_cluster_ok == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports that the cluster is down."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclusterdown
+
+      - alert: SlotwireClusterAlarm
+        expr: increase(slotwire_cluster_alarms_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has logged a cluster alarm."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclusteralarm
+
+      - alert: SlotwireRestarted
+        expr: resets(slotwire_uptime_seconds[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has restarted."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirerestarted
+
+  - name: slotwire-replication
+    rules:
+      - alert: SlotwireReplicationStopped
+        expr: |
+          slotwire_replication_alarms_total > 0
+          and on (job, instance) slotwire_master_link_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Replica {{ $labels.instance }} has stopped replicating."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicationstopped
+
+      - alert: SlotwireReplicaLinkDown
+        expr: slotwire_master_link_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replica {{ $labels.instance }} has no link to its primary."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicalinkdown
+
+      - alert: SlotwireReplicaLagging
+        expr: |
+          slotwire_replica_lag_seconds > 15
+          and on (job, instance) slotwire_master_link_up == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replica {{ $labels.instance }} lags by {{ $value | humanizeDuration }}."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicalagging
+
+      - alert: SlotwireReplicaLost
+        expr: |
+          slotwire_connected_slaves < max_over_time(slotwire_connected_slaves[1h])
+          and on (job, instance) slotwire_role_info{role="master"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Primary {{ $labels.instance }} has lost a replica."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicalost
+
+      - alert: SlotwireFailover
+        expr: |
+          slotwire_role_info{role="master"}
+          and on (job, instance) max_over_time(slotwire_role_info{role="slave"}[10m])
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has been promoted to primary."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirefailover
+
+  - name: slotwire-persistence
+    rules:
+      - alert: SlotwireSaveFailed
+        expr: slotwire_rdb_last_bgsave_ok == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot save its RDB file."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiresavefailed
+
+      - alert: SlotwireAofWriteFailed
+        expr: slotwire_aof_last_write_ok == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its AOF."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireaofwritefailed
+
+      - alert: SlotwireAofRewriteFailed
+        expr: slotwire_aof_last_bgrewrite_ok == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot rewrite its AOF."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireaofrewritefailed
+
+  - name: slotwire-capacity
+    rules:
+      - alert: SlotwireOutOfMemory
+        expr: |
+          # The series does not exist before the first error, which increase() alone would miss.
+          increase(slotwire_errors_total{code="OOM"}[5m]) > 0
+          or (
+            slotwire_errors_total{code="OOM"}
+            unless slotwire_errors_total{code="OOM"} offset 5m
+            and on (job, instance) slotwire_uptime_seconds offset 5m
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects commands for lack of memory."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireoutofmemory
+
+      - alert: SlotwireMemoryNearLimit
+        expr: |
+          (slotwire_used_memory_bytes - slotwire_mem_not_counted_for_evict_bytes)
+            / (slotwire_maxmemory_bytes > 0) > 0.8
+          and on (job, instance) slotwire_maxmemory_policy_info{maxmemory_policy="noeviction"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirememorynearlimit
+
+      - alert: SlotwireClientsRejected
+        expr: increase(slotwire_rejected_connections_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections at maxclients."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclientsrejected
+
+      - alert: SlotwireClientsNearLimit
+        expr: slotwire_connected_clients / slotwire_maxclients > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxclients."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclientsnearlimit
+
+      - alert: SlotwireLcoreSaturated
+        expr: rate(slotwire_lcore_busy_seconds_total[5m]) > 0.7
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Lcore {{ $labels.lcore }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} busy."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirelcoresaturated
+
+  - name: slotwire-network
+    rules:
+      - alert: SlotwirePacketLoss
+        expr: |
+          rate(slotwire_tcp_retransmitted_segments_total[5m])
+            / rate(slotwire_tcp_segments_out_total[5m]) > 0.01
+          and rate(slotwire_tcp_retransmitted_segments_total[5m]) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} retransmits {{ $value | humanizePercentage }} of its TCP segments."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirepacketloss
+
+      - alert: SlotwireCertificateExpiring
+        expr: slotwire_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has less than 14 days left."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirecertificateexpiring

@@ -1,0 +1,345 @@
+#!/usr/bin/env python3
+"""Tests configs/monitoring. Prometheus scrapes seven nodes, and runs the shipped rules with shorter durations. Every
+dashboard query must return data. Every alert must be inactive at first, fire after its cause, and end after the repair.
+
+Three independent groups of nodes suffer their faults concurrently."""
+import concurrent.futures
+import contextlib
+import ctypes
+import itertools
+import json
+import math
+import os
+import pathlib
+import re
+import resource
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
+from resp import Client, Closed  # noqa: E402
+from scrape import PORT, Prometheus  # noqa: E402
+
+LAB = pathlib.Path(os.environ["LAB_DIR"])
+RULES = pathlib.Path(ROOT, "configs/monitoring/alerts.yml")
+DASHBOARD = pathlib.Path(ROOT, "configs/monitoring/dashboard.json")
+RUNBOOK = pathlib.Path(ROOT, "docs/operations/alerts.md")
+SPEEDUP = 100
+PATIENCE_S = 60
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
+
+NODES = [Ours(number) for number in range(1, 8)]
+LOCAL = NODES[0]  # standalone, and scraped through the loopback
+LOOPBACK = "127.0.0.2"  # the other nodes compete for 127.0.0.1
+PRIMARY, REPLICA = NODES[1:3]  # standalone
+CLUSTER = NODES[3:]
+OWNER, OTHER_OWNER, STANDBY, BUSY = CLUSTER  # STANDBY replicates OWNER, and BUSY replicates OTHER_OWNER
+KEY = "{b}key"  # in a slot of OWNER
+
+
+def instance(node):
+    return "%s:%d" % (LOOPBACK if node is LOCAL else node.host, PORT)
+
+
+def run(*command):
+    subprocess.run(command, check=True)
+
+
+def ok(node, *command):
+    expect("%r: %r" % (node, command[:4]), node.call(*command), b"OK")
+
+
+def field(node, name):
+    match = re.search(r"^%s:(.*)\r" % name, node.call("INFO", "everything").decode(), re.M)
+    return match and match[1]
+
+
+def await_field(node, name, value):
+    within(PATIENCE_S, "%r has %s:%s" % (node, name, value), lambda: field(node, name) == value)
+
+
+def shortened(rules):
+    """Divides every `for`, range and offset by SPEEDUP."""
+    def divide(match):
+        return "%s%dms" % (match[1], int(match[2]) * {"s": 1, "m": 60, "h": 3600}[match[3]] * 1000 // SPEEDUP)
+
+    return re.sub(r"(for: |offset |\[)(\d+)([smh])\b", divide, rules)
+
+
+class Alerts:
+    def __init__(self, prometheus):
+        self.prometheus, self.fired, self.skipped = prometheus, set(), set()
+
+    def active(self, node):
+        """Returns the names of the pending and firing alerts."""
+        return {labels["alertname"].removeprefix("Slotwire")
+                for labels, _ in self.prometheus.query('ALERTS{instance="%s"}' % instance(node))}
+
+    def await_quiet(self, *nodes):
+        try:
+            within(PATIENCE_S, "no alert", lambda: not any(map(self.active, nodes)))
+        except Failed:
+            raise Failed("alerts remain: %r" % {node: self.active(node) for node in nodes}) from None
+
+    def cause(self, node, names, once=lambda: None, repeat=lambda: time.sleep(0.2)):
+        """Checks that these alerts are inactive, calls once(), and calls repeat() until all have fired on the node."""
+        missing = set(names.split())
+        within(PATIENCE_S, "%s inactive on %r" % (names, node), lambda: not missing & self.active(node))
+        start = time.monotonic()
+        once()
+        while missing:
+            if time.monotonic() > start + PATIENCE_S:
+                raise Failed("%s did not fire on %r; active: %s" % (missing, node, self.active(node)))
+            repeat()
+            # An alert may have ended again while repeat() ran.
+            history = 'last_over_time(ALERTS{alertstate="firing",instance="%s"}[%dms])' % (
+                instance(node), (time.monotonic() - start) * 1000 + 1)
+            missing -= {labels["alertname"].removeprefix("Slotwire") for labels, _ in self.prometheus.query(history)}
+        print("%4.1f s for %s on %r" % (time.monotonic() - start, names, node), flush=True)
+        self.fired.update(names.split())
+
+
+# ---- the files ----
+
+def check_rules():
+    """Returns the names of the alerts."""
+    run("promtool", "check", "rules", "--lint-fatal", RULES)
+    text = RULES.read_text()
+    names = re.findall(r"- alert: (\w+)", text)
+    severities = re.findall(r"severity: (\w+)", text)
+    expect("runbook entries", re.findall(r"^### (\w+)\n\n(\w+)\.", RUNBOOK.read_text(), re.M),
+           [(name, severity.capitalize()) for name, severity in zip(names, severities)])
+    expect("runbook links", re.findall(r"runbook: .*/alerts.md#(\w+)", text), [name.lower() for name in names])
+    return {name.removeprefix("Slotwire") for name in names}
+
+
+def check_dashboard(prometheus):
+    dashboard = json.loads(DASHBOARD.read_text())
+    values = {"$__rate_interval": "5s"}
+
+    def results(query):
+        OWNER.pipeline([("SET", KEY, "value"), ("GET", KEY), ("GET", KEY + "-missing"), ("INCR", KEY)])
+        expanded = re.sub(r"\$\w+", lambda match: values[match[0]], query)
+        return [labels for labels, value in prometheus.query(expanded) if math.isfinite(value)]
+
+    for variable in dashboard["templating"]["list"]:
+        if variable["type"] == "query":
+            query, label = re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]).groups()
+            within(PATIENCE_S, query, lambda: len(results(query)) == len(NODES))
+            values["$" + variable["name"]] = "|".join({labels[label] for labels in results(query)})
+    targets = [target for panel in dashboard["panels"] if panel["type"] != "row" for target in panel["targets"]]
+    for target in targets:
+        legend = set(re.findall(r"{{(\w+)}}", target.get("legendFormat", "")))
+        within(PATIENCE_S, "data with the labels %s from %s" % (legend, target["expr"]),
+               lambda: any(legend <= labels.keys() for labels in results(target["expr"])))
+    print("%d dashboard queries return data" % len(targets), flush=True)
+
+
+# ---- faults of one node ----
+
+@contextlib.contextmanager
+def file_size_limit(node):
+    """Yields a function after which the node cannot write to files, as on a full disk."""
+    pid = node.pid()
+    limits = resource.prlimit(pid, resource.RLIMIT_FSIZE)
+    try:
+        yield lambda: resource.prlimit(pid, resource.RLIMIT_FSIZE, (1, limits[1]))
+    finally:
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, limits)
+
+
+def full_disk(alerts, node):
+    def save_until(status):
+        for command, name in ("BGSAVE", "rdb_last_bgsave_status"), ("BGREWRITEAOF", "aof_last_bgrewrite_status"):
+            within(PATIENCE_S, "no snapshot in progress",
+                   lambda: not re.search(rb"(in_progress|scheduled):1", node.call("INFO", "persistence")))
+            node.call(command)
+            await_field(node, name, status)
+
+    def fail():
+        fill()
+        save_until("err")
+        ok(node, "SET", "key", "value")  # last, because a rewrite would wait for this write
+
+    with file_size_limit(node) as fill:
+        alerts.cause(node, "SaveFailed AofWriteFailed AofRewriteFailed", fail)
+    await_field(node, "aof_last_write_status", "ok")
+    save_until("ok")
+
+
+def limits(alerts, node):
+    def lower():
+        for i in range(40):
+            ok(node, "SET", "large:%d" % i, "x" * 50000)
+        ok(node, "CONFIG", "SET", "maxmemory", "1mb", "maxclients", 1)
+
+    def exceed():
+        node.call("SET", "key", "value")
+        with contextlib.suppress(OSError, Closed), contextlib.closing(Client(node.host)) as client:
+            client.call("PING")
+        time.sleep(0.2)
+
+    alerts.cause(node, "MemoryNearLimit OutOfMemory ClientsNearLimit ClientsRejected", lower, exceed)
+    ok(node, "CONFIG", "SET", "maxmemory", 0, "maxclients", 100)
+
+
+def certificate_load(node, name):
+    ok(node, "CONFIG", "SET", "tls-port", 7000, "tls-ca-cert-file", str(LAB / "tls/ca.crt"),
+       "tls-cert-file", str(LAB / "tls" / (name + ".crt")), "tls-key-file", str(LAB / "tls" / (name + ".key")))
+
+
+def packet_loss(alerts, node):
+    rule = ("add table ip loss; add chain ip loss input { type filter hook input priority 0; }; "
+            "add rule ip loss input ip saddr %s tcp sport 6379 numgen inc mod 8 0 drop" % node.host)
+    alerts.cause(node, "PacketLoss", lambda: run("nft", rule),
+                 lambda: [node.call("ECHO", "x" * 20000) for _ in range(10)])
+    run("nft", "delete table ip loss")
+
+
+def stalled_lcore(alerts, node):
+    """Stops the lcore's thread as a debugger does. A signal would stop the control thread too."""
+    def ptrace(request):
+        return ctypes.CDLL(None).ptrace(ctypes.c_long(request), ctypes.c_long(thread), None, None) == 0
+
+    thread = next(int(task.name) for task in pathlib.Path("/proc/%d/task" % node.pid()).iterdir()
+                  if "worker" in (task / "comm").read_text())
+    if not ptrace(PTRACE_SEIZE):
+        print("not tested, because ptrace is not permitted: LcoreStalled")
+        alerts.skipped.add("LcoreStalled")
+        return
+    try:
+        alerts.cause(node, "LcoreStalled", lambda: ptrace(PTRACE_INTERRUPT) and os.waitpid(thread, WAIT_ALL))
+    finally:
+        ptrace(PTRACE_DETACH)
+
+
+def local_faults(alerts):
+    full_disk(alerts, LOCAL)
+    limits(alerts, LOCAL)
+    alerts.cause(LOCAL, "CertificateExpiring", lambda: certificate_load(LOCAL, "old"))
+    certificate_load(LOCAL, "node")
+    stalled_lcore(alerts, LOCAL)
+    alerts.cause(LOCAL, "LinkDown", lambda: run("ip", "link", "set", "sw1", "down"))
+    run("ip", "link", "set", "sw1", "up")
+    alerts.await_quiet(LOCAL)
+
+
+# ---- faults of a primary and its replica ----
+
+def replication_faults(alerts):
+    def restart_empty():
+        PRIMARY.kill()
+        starts.append(pool.submit(PRIMARY.start))  # returns only when the node serves clients
+
+    starts = []
+    alerts.cause(REPLICA, "ReplicaLagging", lambda: alerts.cause(PRIMARY, "NodeDown", PRIMARY.pause))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        alerts.cause(REPLICA, "ReplicaLinkDown", lambda: alerts.cause(PRIMARY, "DataNotLoaded", restart_empty))
+        alerts.cause(REPLICA, "ReplicationStopped",
+                     lambda: ok(PRIMARY, "CONFIG", "SET", "empty-primary-restart", "serve"))
+        starts[0].result()
+    ok(REPLICA, "REPLICAOF", PRIMARY.host, PRIMARY.port)
+    alerts.await_quiet(PRIMARY, REPLICA)
+
+
+# ---- faults of a cluster ----
+
+def saturation(alerts, node):
+    spin = ("EVAL_RO", "local t = redis.call('TIME') repeat local n = redis.call('TIME') "
+            "until (n[1] - t[1]) * 1e6 + n[2] - t[2] > 20000", 0)
+    client = Client(node.host)
+
+    def keep_busy():
+        """One batch stays in flight, so that the lcore is busy while the test queries Prometheus."""
+        for _ in range(25):
+            client.send(*spin)
+        for _ in range(25):
+            expect("the script's reply", client.read(), None)
+
+    with contextlib.closing(client):
+        alerts.cause(node, "LcoreSaturated", lambda: [client.send(*spin) for _ in range(25)], keep_busy)
+
+
+def cluster_faults(alerts):
+    def await_briefly(node, name):
+        with contextlib.suppress(Failed):
+            within(5, name, lambda: name in alerts.active(node))
+
+    def restart():
+        """A slow restart leaves the rule's range without an earlier sample, so this may need another attempt."""
+        BUSY.kill()
+        BUSY.start()
+        await_briefly(BUSY, "Restarted")
+
+    def fail_over():
+        """Swaps the roles. After a stall longer than the rule's range, two more swaps repeat the promotion."""
+        replica = STANDBY if field(STANDBY, "role") == "slave" else OWNER
+        replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
+        await_briefly(STANDBY, "Failover")
+
+    def save_fails():
+        OTHER_OWNER.call("CLUSTER", "SAVECONFIG")
+        time.sleep(0.2)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        loss = pool.submit(packet_loss, alerts, OWNER)
+        saturation(alerts, BUSY)
+        loss.result()
+    alerts.cause(BUSY, "Restarted", repeat=restart)
+    alerts.cause(STANDBY, "Failover", repeat=fail_over)
+    with file_size_limit(OTHER_OWNER) as fill:
+        alerts.cause(OTHER_OWNER, "ClusterAlarm", fill, save_fails)
+    await_field(BUSY, "master_link_status", "up")
+    alerts.cause(OTHER_OWNER, "ReplicaLost", BUSY.kill)
+    alerts.cause(STANDBY, "ClusterDown", OTHER_OWNER.pause)
+    OTHER_OWNER.resume()
+    BUSY.start()
+    alerts.await_quiet(*CLUSTER)
+
+
+# ---- setup ----
+
+def nodes_set_up():
+    for node in LOCAL, PRIMARY, REPLICA:
+        node.kill()
+        with open(LAB / ("node-%d/slotwire.conf" % node.number), "a") as file:
+            file.write("cluster-enabled no\nrepl-ping-replica-period 1\n")
+            file.write("appendonly yes\nbind %s\n" % LOOPBACK if node is LOCAL else "")
+        node.start()
+    run(os.path.join(ROOT, "tests/lib/certificates"), LAB / "tls")
+    certificate_load(LOCAL, "node")
+    PRIMARY.pipeline([("SET", "key:%d" % i, "value") for i in range(100)])
+    ok(REPLICA, "REPLICAOF", PRIMARY.host, PRIMARY.port)
+
+    ok(OWNER, "CLUSTER", "ADDSLOTSRANGE", 0, 8191)
+    ok(OTHER_OWNER, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
+    for epoch, node in enumerate(CLUSTER, 1):
+        ok(node, "CLUSTER", "SET-CONFIG-EPOCH", epoch)
+    for node, other in itertools.combinations(CLUSTER, 2):
+        ok(node, "CLUSTER", "MEET", other.host, other.port)
+    all_ok(CLUSTER, PATIENCE_S)
+    ok(STANDBY, "CLUSTER", "REPLICATE", OWNER.id())
+    ok(BUSY, "CLUSTER", "REPLICATE", OTHER_OWNER.id())
+    for node in REPLICA, STANDBY, BUSY:
+        await_field(node, "master_link_status", "up")
+
+
+def main():
+    names = check_rules()
+    (LAB / "alerts.yml").write_text(shortened(RULES.read_text()))
+    config = {"global": {"scrape_interval": "500ms", "evaluation_interval": "250ms"}, "rule_files": ["alerts.yml"],
+              "scrape_configs": [{"job_name": "slotwire", "static_configs": [{"targets": list(map(instance, NODES))}]}]}
+    with Prometheus(LAB, json.dumps(config)) as prometheus:
+        nodes_set_up()
+        check_dashboard(prometheus)
+        alerts = Alerts(prometheus)
+        alerts.await_quiet(*NODES)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for group in [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults)]:
+                group.result()
+    expect("alerts that the test has not caused", names - alerts.fired - alerts.skipped, set())
+
+
+end_with(main)

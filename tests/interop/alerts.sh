@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Tests the alert rules and the dashboard's queries with Debian's Prometheus; see alerts.py.
+set -euo pipefail
+[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
+for program in prometheus promtool nft; do
+  command -v $program > /dev/null || { echo "needs $program"; exit 77; }
+done
+here=$(cd "$(dirname "$0")" && pwd)
+# Only the test starts failovers.
+export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;cluster-replica-no-failover yes;maxmemory 100mb"
+# The links between the nodes stay open.
+EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 7 cluster python3 "$here/alerts.py"
