@@ -82,7 +82,8 @@ uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
 
 /* ---- active expiry ---- */
 
-/* The hashes of one bucket that have expired fields, and the streams with expired idempotent IDs. */
+/* The hashes of one bucket that have expired fields, and the streams with expired idempotent IDs.
+ */
 struct due_hashes {
     struct ks *ks;
     struct key keys[HASHES_MAX];
@@ -120,8 +121,8 @@ static void entry_check(void *arg, const struct entry *e)
         next_lower(&due->next_ms, first_ms);
 }
 
-/* Every node removes a stream's idempotent IDs by its own clock, so nothing is propagated, and WATCH
- * sees no change. Returns the time at which the stream is due again. */
+/* Every node removes a stream's idempotent IDs by its own clock, so nothing is propagated, and
+ * WATCH sees no change. Returns the time at which the stream is due again. */
 static int64_t stream_expire(struct ks *ks, const struct key *key, struct xstream *s,
                              uint32_t *deleted)
 {

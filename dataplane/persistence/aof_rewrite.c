@@ -139,16 +139,17 @@ bool aof_fails(const struct node *node)
 static struct aof_switch_input look(const struct worker *w, const struct aof *a)
 {
     bool rewriting = atomic_load_explicit(&a->rewriting, memory_order_acquire);
-    return (struct aof_switch_input){.now_us = w->now_us,
-                             .wanted = w->config->appendonly,
-                             .runs = aof_runs(a),
-                             .opened = atomic_load_explicit(&a->opened, memory_order_acquire),
-                             .rewriting = rewriting,
-                             .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node),
-                             .requested = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
-                             .whole = aof_is_whole(w->node),
-                             .grown = has_grown(w, a),
-                             .failed = has_rewrite_failed(a)};
+    return (struct aof_switch_input){
+        .now_us = w->now_us,
+        .wanted = w->config->appendonly,
+        .runs = aof_runs(a),
+        .opened = atomic_load_explicit(&a->opened, memory_order_acquire),
+        .rewriting = rewriting,
+        .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node),
+        .requested = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
+        .whole = aof_is_whole(w->node),
+        .grown = has_grown(w, a),
+        .failed = has_rewrite_failed(a)};
 }
 
 bool aof_is_rewritten(const struct worker *w, bool *waits)

@@ -46,9 +46,9 @@ enum save_start {
     SAVE_FAILED, /* no memory or no thread: logged, and counted as a failed save */
 };
 enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg);
-/* Cancels the running save, unless it was started with a `done` function or is already replacing the
- * file. Returns true if the file will stay as it is. The save ends shortly afterwards, and does not
- * count as failed. Any lcore. */
+/* Cancels the running save, unless it was started with a `done` function or is already replacing
+ * the file. Returns true if the file will stay as it is. The save ends shortly afterwards, and does
+ * not count as failed. Any lcore. */
 bool rdb_save_cancel(struct worker *w);
 /* Returns the wall-clock time of the last successful save, or of the node's start if there was
  * none. */

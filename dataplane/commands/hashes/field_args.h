@@ -22,7 +22,7 @@ struct field_options {
     struct field_args fields;
     enum field_expire expire;
     int64_t when_ms;
-    unsigned conditions; /* EXPIRE_* of expire_time.h; FNX and FXX map to NX and XX */
+    unsigned conditions;    /* EXPIRE_* of expire_time.h; FNX and FXX map to NX and XX */
     unsigned key_condition; /* HSETEX: EXPIRE_NX or EXPIRE_XX for the key itself, or 0 */
 };
 

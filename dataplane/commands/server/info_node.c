@@ -34,7 +34,8 @@ static const char *supervisor_name(const struct config *config)
 static void bind_fields(struct text *t, const char *addresses)
 {
     while (*addresses != '\0') {
-        text_printf(t, ",bind=%.*s", (int)strcspn(addresses, "/ "), addresses);
+        text_printf(t, ",bind=");
+        text_append(t, addresses, strcspn(addresses, "/ "));
         addresses += strcspn(addresses, " ");
         addresses += strspn(addresses, " ");
     }

@@ -71,7 +71,8 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 /* The checks that may apply while a fast path runs. Each path verifies that this node owns the
  * slot, and that the user has the permission. */
 enum admit_path {
-    /* On a replica, admit_copy_is_readable() and burst_allows_gets() replace the replica's check. */
+    /* On a replica, admit_copy_is_readable() and burst_allows_gets() replace the replica's check.
+     */
     ADMIT_PATH_GET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(IS_REPLICA) | ADMIT_WRITES_ONLY,
     /* ks_replaces_begin() and burst_sets() check memory, burst_log_begin() the log. */
     ADMIT_PATH_SET = ADMIT_BIT(CLUSTER) | ADMIT_BIT(MEMORY) | ADMIT_BIT(LOG),
