@@ -89,7 +89,7 @@ def values_and_units():
     ONE.pipeline([("SET", "key:%d" % i, "value", "EX", 1000) for i in range(5)] + [("GET", "missing")] * 3)
     ONE.call("LPUSH", "key:1", "x")
     ONE.call("EVAL", "local t = redis.call('TIME') repeat local n = redis.call('TIME') "
-             "until (n[1] - t[1]) * 1e6 + n[2] - t[2] > 11000", 0)
+             "until (n[1] - t[1]) * 1e6 + n[2] - t[2] > 15000", 0)
     expect("REPLICAOF", TWO.call("REPLICAOF", ONE.host, 6379), b"OK")
     within(PATIENCE_S, "the replica is online", lambda: Metrics(TWO.host).value("master_link_up") == 1)
     for host in [ONE.host, "fd77::1", LOOPBACK, "::1"]:
