@@ -42,6 +42,7 @@ def large(app, admin):
     admin.call("FLUSHALL")
     admin.call("SET", LARGE, "v")
     app.call("KEYS", "*")
+    app.call("PING")  # a job may send its reply before it is logged, and admin may be on another lcore
 
 
 def small(app, _):

@@ -162,7 +162,7 @@ def caught_up(replica, primary):
 def follow(replica, primary, *address):
     """Starts a full resync."""
     for command in ("REPLICAOF", "NO", "ONE"), ("FLUSHALL",), ("REPLICAOF", *address):
-        replica.call(*command)
+        within(30, command[0] + " is accepted", lambda: replica.call(*command) == b"OK")
     caught_up(replica, primary)
 
 
@@ -252,6 +252,8 @@ def main():
             caught_up(replica, node)
             expect_same_streams("replication", replica, node)
         check_expiry(node, replica)
+        # After a restart the replica would resync at any moment, which defers BGREWRITEAOF and rejects REPLICAOF.
+        expect("REPLICAOF", replica.call("REPLICAOF", "NO", "ONE"), b"OK")
         node = aof_node.restart("stop")
         expect_same_streams("the AOF", node, redis)
         check_expiry(node)

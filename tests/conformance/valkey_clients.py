@@ -3,6 +3,7 @@
 
 valkey_clients.sh provides two nodes and Valkey. The first node and the first Valkey server share the file ACL_FILE."""
 import os
+import pathlib
 import signal
 import subprocess
 import sys
@@ -68,6 +69,14 @@ def is_open(client):
         return False
 
 
+def is_stopped(pid):
+    """One thread receives SIGSTOP, and the others continue until that thread has been scheduled."""
+    try:
+        return all("State:\tT" in path.read_text() for path in pathlib.Path(f"/proc/{pid}/task").glob("*/status"))
+    except OSError:  # a thread has exited
+        return False
+
+
 def filters(pair):
     capable, plain = pair.client(CAPA, "READONLY"), pair.client("CLIENT CAPA other")
     ids = [client.call("CLIENT", "ID") for client in (capable, plain)]
@@ -119,6 +128,7 @@ def failover(pair):
         waiting = [pair.blocked("BLPOP l 0", CAPA)]
         os.kill(pair.second_pid, signal.SIGSTOP)
         try:
+            wait_for("the target is stopped", lambda: is_stopped(pair.second_pid))
             yield pair.first.call("FAILOVER", "TO", *pair.addresses[1], "TIMEOUT", 50, "FORCE")
             pair.first.call("CONFIG", "SET", "replica-serve-stale-data", "no")
             wait_for("the old primary is a replica", lambda: isinstance(pair.first.call("GET", "a"), Error))
