@@ -7,7 +7,7 @@ import random
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import STOCK_IP, Ours, end_with, expect, key_slot, within
+from cluster import STOCK_IP, Ours, await_link, end_with, expect, key_slot, within
 from contents import caught_up, contents, expect_equal, pairs
 from documented_writes import DocumentedWrites
 from resp import Client
@@ -155,6 +155,7 @@ def completed(migration, nodes, twin, rng):
     expect_settled("the source's replica", source, nodes[0], migration.source_twin)
     for replica in nodes[1:]:
         expect_settled("the target's replica", target, replica, twin)
+        within(30, "the replica serves the slots", lambda r=replica: serves(r, MOVED[0]))
         expect("the length of a moved list", replica.call("LLEN", MOVED[0] + "long list"), 600)
 
 
@@ -178,7 +179,7 @@ def digests(node):
 
 
 def restarted(node):
-    """The primaries are gone, so the node loads its AOF, which has the commands of the migrations."""
+    """No primary answers, so the node keeps what it loads from its AOF, which has the commands of the migrations."""
     within(30, "the AOF is complete", lambda: info(node, "persistence")["aof_has_dataset"] == "1")
     before = digests(node)
     node.forget()
@@ -196,6 +197,9 @@ def promoted(migration, server, nodes, twin, rng):
         expect_hidden(migration.target, replica, ABORTED)
     within(30, "the twin has caught up", lambda: caught_up(migration.target, twin))
     before, heir = contents(nodes[2]), nodes[2]
+    for replica in (nodes[1], twin):
+        within(60, "the other replicas know node 3's role",
+               lambda r=replica: any(node_id(heir) in line for line in r.call("CLUSTER", "REPLICAS", node_id(migration.target))))
     server.end()
     expect("CLUSTER FAILOVER", heir.call("CLUSTER", "FAILOVER", "TAKEOVER"), b"OK")
     within(30, "the imported keys are gone", lambda: stored_keys(heir) == len(before) - 1)
@@ -238,8 +242,12 @@ def main():
             expect("alarms and failed commands", (state["replication_alarms"], state["primary_commands_refused"]), ("0", "0"))
         expect("full resyncs", [info(primary, "stats")["sync_full"] for primary in (source, target)], ["2", "3"])
         promoted(migration, servers[1], nodes, twin, rng)
+    heir = Ours(3)
+    heir.pause()  # a full resync would replace node 2's data during the comparison
     for number in (1, 2):
         restarted(Ours(number))
+    heir.resume()
+    await_link(Ours(2))
 
 
 if __name__ == "__main__":

@@ -52,8 +52,8 @@ def reshard(source, target):
     tool("reshard", source, "--cluster-from", source.id(), "--cluster-to", target.id(), "--cluster-slots", 2,
          "--cluster-yes")
     expect("database 0 on the target", target.call("GET", TAGS[1]), b"moved")
-    expect("the warning", b"Migrating slot 1, which has 2 keys outside database 0" in source.lab("log"), True)
     within(30, "the loss is logged", lambda: b"Deleting 2 keys outside database 0 from slot 1," in source.lab("log"))
+    expect("the warning", b"Migrating slot 1, which has 2 keys outside database 0" in source.lab("log"), True)
     expect("a warning about slot 0", b"slot 0," in source.lab("log"), False)
 
 

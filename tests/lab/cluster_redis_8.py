@@ -8,9 +8,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import SLOTS, Ours, Stock, all_ok, end_stock, end_with, expect, within  # noqa: E402
+from cluster import SLOTS, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, within  # noqa: E402
 from resp import Error  # noqa: E402
-from stock import info  # noqa: E402
 
 
 def first_owner(node):
@@ -71,6 +70,8 @@ def run(primary, replicas, redis):
     all_ok(nodes, 30)
     for replica in replicas:
         expect("REPLICATE", replica.call("CLUSTER", "REPLICATE", primary.id()), b"OK")
+    for replica in replicas:
+        await_link(replica)
     announcements(primary, replicas, redis)
 
     successor, bystander = replicas
@@ -78,7 +79,6 @@ def run(primary, replicas, redis):
     for node in (primary, redis):
         within(30, "%r knows the replicas" % node, lambda n=node: n.call("CLUSTER", "NODES").count(b"slave") == 2
                and b"nofailover" in n.call("CLUSTER", "NODES"))
-    within(30, "the replica is in sync", lambda: info(successor)["master_link_status"] == "up")
     expect("CONFIG SET", primary.call("CONFIG", "SET", "shutdown-on-sigterm", "failover safe"), b"OK")
     expect("SET", primary.call("SET", "b", "last"), b"OK")
     pid = primary.pid()
@@ -98,6 +98,7 @@ def main():
             for node in (bystander, redis):
                 within(30, "%r knows the new roles" % node,
                        lambda n=node: len(n.call("CLUSTER", "REPLICAS", successor.id())) == 2)
+            await_link(bystander)
             for node in (primary, successor):
                 node.kill()
             levels(bystander, redis)

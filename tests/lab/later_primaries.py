@@ -103,11 +103,13 @@ def unsupported_types(primary, nodes):
         before = contents(node)
         primary.call(*command)
         within(20, "the alarm", lambda n=node: info(n, "everything")["replication_alarms"] != "0")
-        expect("the log names the command", "unknown command '%s'" % command[0] in node_log(number), True)
+        within(20, "the log names the command", lambda n=number, c=command: "unknown command '%s'" % c[0] in node_log(n))
         node.pipeline([["REPLICAOF", "NO", "ONE"], ["SET", "kept", 1], ["REPLICAOF", STOCK_IP, PORT]])
         within(20, "the log names the type", lambda n=number, w=what: "contains " + w in node_log(n))
+        # The replica may still be loading, or loading again in its next attempt.
+        within(20, "REPLICAOF NO ONE", lambda n=node: n.call("REPLICAOF", "NO", "ONE") == b"OK")
+        within(20, "the load has ended", lambda n=node: info(n, "persistence")["loading"] == "0")
         expect("the replica's data", contents(node), before)
-        node.call("REPLICAOF", "NO", "ONE")
 
 
 def main():

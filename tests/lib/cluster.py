@@ -251,6 +251,12 @@ def all_ok(nodes, seconds=20):
         within(seconds, "%r is ok and knows %d" % (node, len(nodes)), lambda n=node: is_ok(n))
 
 
+def await_link(replica):
+    """Waits for the end of a resync. While a replica loads, it rejects most commands, including CLUSTER FAILOVER."""
+    within(60, "%r is linked to its primary" % replica,
+           lambda: b"master_link_status:up" in replica.call("INFO", "replication"))
+
+
 def form(nodes):
     """A cluster of these nodes, each with its share of the slots."""
     tool_ok("create", *nodes, "--cluster-yes")
