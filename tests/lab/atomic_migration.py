@@ -107,6 +107,9 @@ def fill(source, tags, rng):
                          *(["XADD", tag + "long stream", "*", "f", i] for i in elements),
                          ["XGROUP", "CREATE", tag + "long stream", "g", 0],
                          ["XREADGROUP", "GROUP", "g", "c", "COUNT", 5, "STREAMS", tag + "long stream", ">"]])
+        emptied = tag + "emptied stream"  # its consumer has only a deleted entry
+        source.pipeline([["XADD", emptied, "1-1", "f", 1], ["XGROUP", "CREATE", emptied, "g", 0],
+                         ["XREADGROUP", "GROUP", "g", "c", "STREAMS", emptied, ">"], ["XDEL", emptied, "1-1"]])
     # A flush cancels the migration. SORT with a pattern is not allowed in a cluster.
     without = ("flushall", "flushdb", "BY", "GET")
     writes = DocumentedWrites(source, rng, without, tags)

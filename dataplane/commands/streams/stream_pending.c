@@ -277,8 +277,15 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
 
 static void claimer_close(struct call *c, struct claimer *by)
 {
-    if (!by->consumer)
+    if (!by->consumer && call_is_applied(c) && c->argv[3].len > 0) {
+        /* A replicated claim names a consumer that the primary has, even if the entry is gone. The
+         * empty name stands for released entries. */
+        size_t before = by->g->consumers.count;
+        stream_consumer_get(c, by->a, by->g, c->argv[3]);
+        by->changed |= by->g->consumers.count != before;
+    } else if (!by->consumer) {
         by->changed |= stream_consumer_visit(c, by->a, by->g, c->argv[3]);
+    }
     aggregate_close(c, by->a, by->changed);
 }
 
