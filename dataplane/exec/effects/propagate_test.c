@@ -306,7 +306,8 @@ static void test_conditions(void **state)
 {
     struct fixture *f = *state;
     LOGS(f->c, "SET k a\r\nSET k b IFEQ a\r\n", "SET k a\nSET k b\n");
-    LOGS(f->c, "SET k get IFEQ b GET\r\nSET k c IFNE c KEEPTTL\r\n", "SET k get\nSET k c KEEPTTL\n");
+    LOGS(f->c, "SET k get IFEQ b GET\r\nSET k c IFNE c KEEPTTL\r\n",
+         "SET k get\nSET k c KEEPTTL\n");
     LOGS(f->c, "SET k d PX 100 IFEQ c\r\n", "SET k d PXAT 1700000000100\n");
     LOGS(f->c, "SET k e IFEQ x\r\nDELIFEQ k x\r\nDELEX k IFEQ x\r\n", "");
     LOGS(f->c, "DELIFEQ k d\r\nDELEX k\r\n", "DEL k\n");
@@ -630,8 +631,8 @@ static void test_long_old_value(void **state)
     CHECK(value);
     for (int i = 0; i < 2; i++) {
         char head[64];
-        int head_len = snprintf(head, sizeof(head), "*%d\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n",
-                                3 + i, LEN);
+        int head_len =
+            snprintf(head, sizeof(head), "*%d\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n", 3 + i, LEN);
         memset(value, 'a' + i, LEN);
         test_send(f->c, head, (size_t)head_len);
         test_send(f->c, value, LEN);
