@@ -18,7 +18,8 @@ static void ticket_note(const struct call *c, uint64_t ticket)
 
 void call_log_end(struct call *c)
 {
-    if (repl_is_on(c->worker))
+    /* Another lcore can switch the log off during a command that does not write. */
+    if (repl_is_on(c->worker) || c->worker->repl->unit.open)
         ticket_note(c, repl_end(c->worker));
 }
 

@@ -9,6 +9,7 @@
 #include "check.h"
 #include "command.h"
 #include "metrics.h"
+#include "propagate.h"
 #include "repl_record.h"
 #include "test_log.h"
 
@@ -168,6 +169,18 @@ static void series_set(struct worker *w, const char *value)
     const struct slice argv[] = {slice_str("SET"), slice_str("k"), slice_str(value)};
     repl_on_change(w);
     repl_ran(w, argv, count_of(argv));
+}
+
+/* A write barrier does not wait for commands such as INFO, which open a unit too. If that unit
+ * stayed open, no later write of its lcore would be committed to the log. */
+static void test_log_switched_off_during_a_command(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    assert_true(repl_begin(w, false));
+    repl_log_switch(w->node->repl_log, false);
+    call_log_end(&(struct call){.worker = w});
+    assert_false(w->repl->unit.open);
 }
 
 static void test_a_series_shares_a_ticket_until_another_is_taken(void **state)
@@ -681,6 +694,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_log_switched_off_during_a_command, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_series_shares_a_ticket_until_another_is_taken, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
