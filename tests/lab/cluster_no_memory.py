@@ -65,6 +65,8 @@ def form(shard, other):
         expect("MEET", other.call("CLUSTER", "MEET", node.host, 6379), b"OK")
     all_ok(shard + [other])
     within(20, "REPLICATE", lambda: replica.call("CLUSTER", "REPLICATE", primary.id()) == b"OK")
+    # A load retries its first few allocations together, so it cannot begin while every second one fails.
+    within(30, "the full resync", lambda: b"master_link_status:up" in replica.call("INFO", "replication"))
 
 
 def replicates(shard, value):
