@@ -97,8 +97,8 @@ int unix_listen(const char *path, unsigned permissions, const char *group, char 
         close(fd);
         return -1;
     }
-    /* As many as may come at once; a connect() that does not block finds no room beyond. The
-     * kernel's bound is net.core.somaxconn. */
+    /* The backlog is large, because a non-blocking connect() fails when it is full. The kernel
+     * limits it to net.core.somaxconn. */
     if (done && listen(fd, UNIX_BACKLOG) == 0)
         return fd;
     refuse(err, err_size, path, strerror(errno));

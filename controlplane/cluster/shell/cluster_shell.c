@@ -10,7 +10,7 @@
 #include "cluster_messages.h"
 #include "cluster_view_ack.h"
 #include "cluster_settings.h"
-#include "cluster_step_down.h"
+#include "cluster_shell_private.h"
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
@@ -25,7 +25,6 @@
 #define CATCH_UP_US 1000       /* while our primary's writes stand still for us */
 #define CATCH_UP_END_US 300000 /* after its last word of that */
 #define STOP_WAIT_US 200000    /* for the disk, at the end */
-#define SUCCESSOR_US 5000000   /* for a primary to exit after it has named its successor */
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 #define DELIVER_AGAIN_US 20    /* those that lcores are not ready for */
@@ -36,42 +35,6 @@ struct retired {
     struct qsbr_grace *grace;
     struct cluster_view *view;
     struct cluster_pong *pong;
-};
-
-struct cluster_shell {
-    struct cluster_host host;
-    struct mailbox *control;
-    struct cluster *cluster;
-    struct cluster_actions actions;
-    struct cluster_config settings;
-    uint64_t config_version; /* settings are of this one */
-    struct nodes_file *file;
-    struct nodes_writer *writer;
-    struct bus_port *port;
-    struct cluster_view_ack *seen;
-    struct retired *retired, **retired_end; /* oldest first */
-    struct admin_request *waiting;          /* requests that the state has not answered */
-    struct cluster_messages messages;
-    struct bus_frame *frame; /* of this step */
-    uint64_t request_id;
-    uint64_t tick_due_us, round_us;
-    struct repl_shell *replication; /* NULL: none, in tests */
-    char following_id[BUS_NAME_SIZE + 1];
-    struct cluster_replication standing; /* as the state knows it */
-    uint64_t standing_due_us;
-    uint64_t catches_up_until_us;
-    struct cluster_handover handover;
-    struct cluster_step_down step_down;
-    struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
-    cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
-    size_t owed_count, owed_size;
-    bool loading;  /* since before the start */
-    bool releases; /* writes go on once this step's actions are carried out */
-    uint64_t published_version, settled_version; /* of views */
-    uint64_t lease_until_us;
-    bool lapsed; /* the lease ran out … */
-    bool ticked; /* … and the state has had a TICK since */
-    bool stepping;
 };
 
 /* ---- actions ---- */
@@ -538,25 +501,8 @@ static void owed_settle(struct cluster_shell *s)
     }
 }
 
-/* Takes over from a Valkey primary that has named this node, once that primary has exited. The
- * command may also be an old one from the backlog of a later primary, which must keep its role.
- * FORCE would also accept data restored from disk, so this function requires a synced replica. */
-static void successor_round(struct cluster_shell *s, uint64_t now_us)
+static void take_over(struct cluster_shell *s)
 {
-    _Atomic(uint64_t) *named = &s->host.shared->named_successor_us;
-    uint64_t named_us = atomic_load_explicit(named, memory_order_relaxed);
-    struct cluster_peer primary;
-    if (named_us == 0)
-        return;
-    const char *id = cluster_primary_id(s->cluster);
-    bool valid =
-        now_us < named_us + SUCCESSOR_US && id && cluster_peer_get(s->cluster, id, &primary);
-    if (valid && (primary.linked || s->standing.link_up))
-        return;
-    atomic_store_explicit(named, 0, memory_order_relaxed);
-    if (!valid || !s->standing.synced || s->settings.replica_no_failover)
-        return;
-    log_notice("The primary has shut down and named this replica as its successor");
     const struct slice words[] = {slice_str("failover"), slice_str("force")};
     struct cluster_event event = {.kind = CLUSTER_EVENT_ADMIN,
                                   .admin = {.id = OWN_REQUEST, .argv = words, .argc = 2}};
@@ -575,7 +521,8 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     collect(s);
     if (s->replication != NULL)
         standing_tell(s, now_us);
-    successor_round(s, now_us);
+    if (cluster_shell_succeeds(s, now_us))
+        take_over(s);
     if (now_us < s->tick_due_us)
         return;
     cluster_shell_configure(s);
@@ -759,19 +706,6 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
     if (!s->loading)
         yield_begin(s, 0);
     cluster_shell_round(s, now_us);
-}
-
-void cluster_shell_step_down(struct cluster_shell *s, bool begin)
-{
-    cluster_step_down_end(&s->step_down);
-    if (begin && !s->loading && !s->handover.yield.on)
-        cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
-                                clock_now_us());
-}
-
-bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
-{
-    return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);
 }
 
 bool cluster_shell_votes(const struct cluster_shell *s)

@@ -1,7 +1,8 @@
 inc_cluster_shell = include_directories('.')
 
 cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'cluster_messages.c', 'cluster_view_ack.c',
-  'cluster_settings.c', 'cluster_shell.c', 'cluster_step_down.c', 'cluster_yield.c', 'replica_query.c',
+  'cluster_settings.c', 'cluster_shell.c', 'cluster_shell_shutdown.c', 'cluster_step_down.c',
+  'cluster_yield.c', 'replica_query.c',
   include_directories: inc_cluster_shell,
   dependencies: replication_shell_dep)
 

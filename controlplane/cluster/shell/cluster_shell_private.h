@@ -1,0 +1,49 @@
+/* The shell's state, shared by cluster_shell.c and cluster_shell_shutdown.c. Owner: the control
+ * thread. */
+#pragma once
+#include "bus_port.h"
+#include "cluster_handover.h"
+#include "cluster_messages.h"
+#include "cluster_settings.h"
+#include "cluster_shell.h"
+#include "cluster_step_down.h"
+
+struct cluster_shell {
+    struct cluster_host host;
+    struct mailbox *control;
+    struct cluster *cluster;
+    struct cluster_actions actions;
+    struct cluster_config settings;
+    uint64_t config_version; /* settings are of this one */
+    struct nodes_file *file;
+    struct nodes_writer *writer;
+    struct bus_port *port;
+    struct cluster_view_ack *seen;
+    struct retired *retired, **retired_end; /* oldest first */
+    struct admin_request *waiting;          /* requests that the state has not answered */
+    struct cluster_messages messages;
+    struct bus_frame *frame; /* of this step */
+    uint64_t request_id;
+    uint64_t tick_due_us, round_us;
+    struct repl_shell *replication; /* NULL: none, in tests */
+    char following_id[BUS_NAME_SIZE + 1];
+    struct cluster_replication standing; /* as the state knows it */
+    uint64_t standing_due_us;
+    uint64_t catches_up_until_us;
+    struct cluster_handover handover;
+    struct cluster_step_down step_down;
+    struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
+    cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
+    size_t owed_count, owed_size;
+    bool loading;  /* since before the start */
+    bool releases; /* writes go on once this step's actions are carried out */
+    uint64_t published_version, settled_version; /* of views */
+    uint64_t lease_until_us;
+    bool lapsed; /* the lease ran out … */
+    bool ticked; /* … and the state has had a TICK since */
+    bool stepping;
+};
+
+/* Returns true once when this replica must force a failover, because a Valkey primary has named it
+ * as its successor and has then exited. */
+bool cluster_shell_succeeds(struct cluster_shell *s, uint64_t now_us);

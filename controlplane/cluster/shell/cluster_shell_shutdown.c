@@ -1,0 +1,41 @@
+/* SHUTDOWN FAILOVER, on the primary that steps down and on the replica that succeeds it. */
+#include "clock.h"
+#include "cluster_shell_private.h"
+#include "log.h"
+#include "replication_cluster.h"
+
+#define SUCCESSOR_US 5000000 /* for a primary to exit after it has named its successor */
+
+void cluster_shell_step_down(struct cluster_shell *s, bool begin)
+{
+    cluster_step_down_end(&s->step_down);
+    if (begin && !s->loading && !s->handover.yield.on)
+        cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
+                                clock_now_us());
+}
+
+bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
+{
+    return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);
+}
+
+/* The command may also be an old one from the backlog of a later primary, which must keep its role.
+ * FORCE would also accept data restored from disk, so this function requires a synced replica. */
+bool cluster_shell_succeeds(struct cluster_shell *s, uint64_t now_us)
+{
+    _Atomic(uint64_t) *named = &s->host.shared->named_successor_us;
+    uint64_t named_us = atomic_load_explicit(named, memory_order_relaxed);
+    struct cluster_peer primary;
+    if (named_us == 0)
+        return false;
+    const char *id = cluster_primary_id(s->cluster);
+    bool valid =
+        now_us < named_us + SUCCESSOR_US && id && cluster_peer_get(s->cluster, id, &primary);
+    if (valid && (primary.linked || s->standing.link_up))
+        return false;
+    atomic_store_explicit(named, 0, memory_order_relaxed);
+    if (!valid || !s->standing.synced || s->settings.replica_no_failover)
+        return false;
+    log_notice("The primary has shut down and named this replica as its successor");
+    return true;
+}
