@@ -32,6 +32,7 @@ Workload (the values shown are the defaults, except for --user):
   --tls                  use TLS 1.3; the clients' encryption is not counted
   --cluster              run in cluster mode, with all slots
   --log                  enable the replication log, as a replica does
+  --sync                 --cluster and --log, and hold replies as sync-replication does with no replica
   --script | --limiter   replace GET with EVALSHA of a script that runs GET, or of a rate limiter
   --user 'resetkeys ~key:*'   apply these ACL rules to the clients' user; keys have the form key:aaaaaaaa
 

@@ -48,7 +48,7 @@ median() { sort -n | awk '{v[NR] = $1} END {print NR % 2 ? v[(NR + 1) / 2] : (v[
 range() { sort -n | awk 'NR == 1 {low = $1} {high = $1} END {print low "-" high}'; }
 
 wait_ping() { # host port [command prefix...]
-  local host=$1 port=$2; shift 2
+  local host=$1 port=$2 i; shift 2
   for ((i = 0; i < 200; i++)); do
     [ "$("$@" timeout 1 redis-cli -h "$host" -p "$port" ping 2> /dev/null)" = PONG ] && return 0
     sleep 0.05

@@ -7,14 +7,14 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "log_output.h"
 #include "log_ring.h"
+#include "log_syslog.h"
 #include "metrics.h"
 
 /* Lines per log_pump(): keeps it well under a millisecond. */
 #define PUMP_LINES 128
-/* Message, date, level and newline; at most what a pipe takes in one piece. */
-#define LINE_SIZE (LOG_TEXT_SIZE + 64)
-_Static_assert(LINE_SIZE <= 4096, "PIPE_BUF");
+#define SYSLOG_WARNING_INTERVAL_MS 60000
 
 static struct {
     int fd;          /* w: the thread that opens, before others log */
@@ -22,6 +22,10 @@ static struct {
     bool poll_first; /* fd may block: ask before each write */
     _Atomic(int) level;
     _Atomic(bool) hides_user_data;
+    _Atomic(int) format, time_format;
+    _Atomic(bool) is_replica;
+    _Atomic(int32_t) utc_offset_s; /* at the last line, for log_raw() */
+    _Atomic(int64_t) syslog_warned_ms;
     _Atomic(bool) queued; /* log_start() was called */
     _Atomic(uint64_t) dropped_count;
     uint64_t dropped_reported; /* w: the pumping thread */
@@ -127,6 +131,22 @@ const char *log_user_data(const char *text)
     return log_hides_user_data() ? "(redacted)" : text;
 }
 
+void log_format_set(enum log_format format, enum log_time_format time_format)
+{
+    atomic_store_explicit(&log_state.format, (int)format, memory_order_relaxed);
+    atomic_store_explicit(&log_state.time_format, (int)time_format, memory_order_relaxed);
+}
+
+bool log_is_structured(void)
+{
+    return atomic_load_explicit(&log_state.format, memory_order_relaxed) != LOG_FORMAT_LEGACY;
+}
+
+void log_role_set(bool is_replica)
+{
+    atomic_store_explicit(&log_state.is_replica, is_replica, memory_order_relaxed);
+}
+
 static int64_t log_now_ms(void)
 {
     struct timespec now;
@@ -142,34 +162,43 @@ static void entry_fill(struct log_entry *entry, enum log_level level, const char
     int len = vsnprintf(entry->text, sizeof(entry->text), format, args);
     if (len < 0)
         entry->text[0] = '\0';
-    for (char *at = entry->text; *at; at++) {
-        if ((unsigned char)*at < ' ' || *at == 0x7f)
-            *at = '?';
-    }
 }
 
-/* "1234:M 05 Jan 2024 10:11:12.345 * message\n"; the length. */
-static size_t entry_print(const struct log_entry *entry, char line[LINE_SIZE])
+static struct log_record record_make(int64_t time_ms, enum log_level level, struct slice text)
 {
-    static const char marks[] = {'.', '-', '*', '#'};
+    return (struct log_record){
+        .time_ms = time_ms,
+        .utc_offset_s = atomic_load_explicit(&log_state.utc_offset_s, memory_order_relaxed),
+        .pid = (int)getpid(),
+        .is_replica = atomic_load_explicit(&log_state.is_replica, memory_order_relaxed),
+        .level = level,
+        .text = text};
+}
+
+static struct log_record record_of(const struct log_entry *entry)
+{
     time_t seconds = entry->time_ms / 1000;
     struct tm parts;
-    char date[32];
-    localtime_r(&seconds, &parts);
-    strftime(date, sizeof(date), "%d %b %Y %H:%M:%S", &parts);
-    int len = snprintf(line, LINE_SIZE, "%d:M %s.%03d %c %s\n", (int)getpid(), date,
-                       (int)(entry->time_ms % 1000), marks[entry->level], entry->text);
-    CHECK(len > 0);
-    CHECK(len < LINE_SIZE);
-    return (size_t)len;
+    if (localtime_r(&seconds, &parts))
+        atomic_store_explicit(&log_state.utc_offset_s, (int32_t)parts.tm_gmtoff,
+                              memory_order_relaxed);
+    return record_make(entry->time_ms, entry->level, slice_str(entry->text));
+}
+
+static size_t record_print(const struct log_record *record, char line[LOG_LINE_SIZE])
+{
+    return log_format_line(
+        record, (enum log_format)atomic_load_explicit(&log_state.format, memory_order_relaxed),
+        (enum log_time_format)atomic_load_explicit(&log_state.time_format, memory_order_relaxed),
+        line);
 }
 
 enum sink_result { SINK_TAKEN, SINK_FULL, SINK_FAILED };
 
-static enum sink_result sink_write(const struct log_entry *entry)
+static enum sink_result file_write(const struct log_record *record)
 {
-    char line[LINE_SIZE];
-    size_t len = entry_print(entry, line);
+    char line[LOG_LINE_SIZE];
+    size_t len = record_print(record, line);
     struct pollfd ready = {.fd = log_state.fd, .events = POLLOUT};
     if (log_state.poll_first && poll(&ready, 1, 0) == 0)
         return SINK_FULL;
@@ -190,6 +219,35 @@ entry_format(struct log_entry *entry, enum log_level level, const char *format, 
     va_start(args, format);
     entry_fill(entry, level, format, args);
     va_end(args);
+}
+
+/* A line that the system logger does not accept is not retried, so that it cannot delay the file. */
+static void syslog_write(const struct log_record *record)
+{
+    if (!log_syslog_is_open() || log_syslog_send(record))
+        return;
+    int error = errno;
+    metric_inc(syslog_lines_dropped);
+    int64_t warned_ms = atomic_load_explicit(&log_state.syslog_warned_ms, memory_order_relaxed);
+    if (record->time_ms >= warned_ms && record->time_ms < warned_ms + SYSLOG_WARNING_INTERVAL_MS)
+        return;
+    atomic_store_explicit(&log_state.syslog_warned_ms, record->time_ms, memory_order_relaxed);
+    struct log_entry entry;
+    entry_format(&entry, LOG_LEVEL_WARNING,
+                 "Cannot send to the system logger at %s: %s. syslog_lines_dropped in INFO counts "
+                 "the lost lines",
+                 LOG_SYSLOG_PATH, strerror(error));
+    struct log_record warning = record_of(&entry);
+    (void)file_write(&warning);
+}
+
+static enum sink_result sink_write(const struct log_entry *entry)
+{
+    struct log_record record = record_of(entry);
+    enum sink_result result = file_write(&record);
+    if (result != SINK_FULL) /* otherwise the caller may repeat the line */
+        syslog_write(&record);
+    return result;
 }
 
 /* After the gap, so that a reader of the log knows of it. False: the sink is still full. */
@@ -255,6 +313,7 @@ void log_close(void)
     log_state.poll_first = true;
     log_state.fd = STDOUT_FILENO;
     log_state.path[0] = '\0';
+    log_syslog_close();
 }
 
 void log_line(enum log_level level, const char *format, ...)
@@ -282,10 +341,10 @@ void log_line(enum log_level level, const char *format, ...)
     va_end(args);
 }
 
-void log_raw(const char *text, size_t len)
+static void raw_write(const char *text, size_t len)
 {
     static int waited_ms; /* whoever crashes: they share the time */
-    while (len > 0 && log_is_on()) {
+    while (len > 0) {
         ssize_t written = write(log_state.fd, text, len);
         if (written > 0) {
             text += written;
@@ -297,6 +356,33 @@ void log_raw(const char *text, size_t len)
             waited_ms += 10;
             (void)poll(&ready, 1, 10);
         }
+    }
+}
+
+static void raw_line_write(const char *text, size_t len)
+{
+    char line[LOG_LINE_SIZE];
+    struct log_record record =
+        record_make(log_now_ms(), LOG_LEVEL_WARNING,
+                    slice_from(text, len < LOG_TEXT_SIZE ? len : LOG_TEXT_SIZE - 1));
+    if (log_is_structured())
+        raw_write(line, record_print(&record, line));
+    if (log_syslog_is_open())
+        (void)log_syslog_send(&record);
+}
+
+void log_raw(const char *text, size_t len)
+{
+    if (!log_is_on())
+        return;
+    if (!log_is_structured())
+        raw_write(text, len);
+    for (size_t at = 0; at < len;) {
+        const char *newline = memchr(text + at, '\n', len - at);
+        size_t line_len = newline ? (size_t)(newline - text) - at : len - at;
+        if (line_len > 0)
+            raw_line_write(text + at, line_len);
+        at += line_len + 1;
     }
 }
 

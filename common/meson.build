@@ -15,16 +15,17 @@ endif
 
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
-  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'glob.c', 'keyhash.c',
-  'log.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
+  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'glob.c', 'ip_addr.c', 'keyhash.c',
+  'log.c', 'log_format.c', 'log_ring.c', 'log_syslog.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'version.c', 'words.c',
-  'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c',
+  'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c', 'bus/sync_acks.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
-  'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',
+  'config/networks.c', 'config/networks_parse.c', 'config/config_lease.c', 'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',
   'doctor/doctor_arguments.c', 'doctor/doctor_cpus.c', 'doctor/doctor_device.c', 'doctor/doctor_drivers.c', 'doctor/doctor_ethtool.c', 'doctor/doctor_files.c',
   'doctor/doctor_check.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/check_device.c', 'doctor/check_machine.c',
   'doctor/check_speed.c',
-  'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/link_mail.c', 'mail/mailbox.c', 'mail/replica_mail.c',
+  'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/export_mail.c', 'mail/link_mail.c', 'mail/mailbox.c', 'mail/replica_mail.c',
+  'mail/import_mail.c',
   'rdb/rdb_crc.c', 'rdb/rdb_lzf.c', 'rdb/rdb_read.c', 'rdb/rdb_write.c',
   'tls/tls_bio.c', 'tls/tls_context.c', 'tls/tls_expiry.c', 'tls/tls_files.c', 'tls/tls_handshake.c', 'tls/tls_helpers.c', 'tls/tls_records.c', 'tls/tls_seal.c',
   'tls/tls_names.c', 'tls/tls_reload.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
@@ -60,10 +61,11 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
-           'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file'],
+  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'ip_addr', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
+           'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'config/networks', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file',
+           'log_format'],
   # With threads: again under ThreadSanitizer.
-  'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
+  'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'bus/sync_acks', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
                        'users/users'],
 }
 if cmocka.found()
@@ -107,6 +109,10 @@ foreach name, seeds : users_seeds
     args: [files('users/testing' / name + '_fuzz_seeds' / seeds[0], 'users/testing' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
 endforeach
 
+test('common/networks_seeds',
+  executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_helpers]),
+  args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
+
 # The sources are compiled into each fuzzer, so that their branches guide it.
 if get_option('fuzz')
   fuzz_flags = '-fsanitize=fuzzer,address,undefined'
@@ -115,8 +121,9 @@ if get_option('fuzz')
     'numbers': ['numbers_parse.c', 'numbers_format.c'],
     'glob': ['glob.c'],
     'config/config': ['config/config.c', 'config/config_floating.c', 'config/notify_class.c', 'config/config_parse.c', 'config/config_print.c',
-                      'config/config_special.c', 'config/config_table.c', 'beside.c', 'name_lookup.c',
+                      'config/config_lease.c', 'config/config_special.c', 'config/config_table.c', 'beside.c', 'name_lookup.c',
                       'numbers_parse.c', 'qsbr.c', 'retired.c'],
+    'config/networks': ['config/networks.c', 'config/networks_parse.c', 'ip_addr.c'],
     'users/rules': ['users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
                     'users/rules_print.c', 'users/rules_set.c', 'glob.c', 'text.c', 'words.c'],
     'users/users_file': ['users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c',

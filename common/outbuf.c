@@ -250,6 +250,34 @@ void outbuf_truncate(struct outbuf *out, size_t len)
         outbuf_fail(out);
 }
 
+void outbuf_split(struct outbuf *out, size_t len, struct outbuf *to)
+{
+    CHECK(len <= out->len && !to->head);
+    struct outbuf whole = {0};
+    /* The head block stays if bytes were dropped from it: a cursor may stand in it. */
+    while (len > 0 && out->tail->len <= len && (out->tail != out->head || out->head_skip == 0)) {
+        struct outbuf_block *block = out->tail;
+        size_t mem_bytes = block_mem_bytes(block);
+        out->tail = block->prev;
+        *(out->tail ? &out->tail->next : &out->head) = NULL;
+        out->block_count--;
+        out->mem_bytes -= mem_bytes;
+        out->len -= block->len;
+        len -= block->len;
+        block->prev = NULL;
+        block->next = whole.head;
+        *(whole.head ? &whole.head->prev : &whole.tail) = block;
+        whole.head = block;
+        whole.block_count++;
+        whole.mem_bytes += mem_bytes;
+        whole.len += block->len;
+    }
+    if (len > 0)
+        outbuf_append(to, out->tail->data + out->tail->len - len, len);
+    outbuf_truncate(out, len);
+    outbuf_splice(to, &whole);
+}
+
 void outbuf_cursor_reset(const struct outbuf *out, struct outbuf_cursor *cursor)
 {
     cursor->block = out->head;

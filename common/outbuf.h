@@ -130,6 +130,11 @@ void outbuf_splice(struct outbuf *out, struct outbuf *from);
  * bytes queued; only bytes that were appended by copy. */
 void outbuf_truncate(struct outbuf *out, size_t len);
 
+/* Moves the newest len bytes, which the transport has not seen yet, to the empty queue `to`. Whole
+ * blocks are not copied. A reference must lie entirely on one side. Cursors behave as after
+ * outbuf_truncate(). */
+void outbuf_split(struct outbuf *out, size_t len, struct outbuf *to);
+
 /* Start of the queue. */
 void outbuf_cursor_reset(const struct outbuf *out, struct outbuf_cursor *cursor);
 /* Copies len bytes from the cursor and advances it. The bytes must be there. */

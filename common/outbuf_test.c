@@ -461,6 +461,36 @@ static void test_splice_passes_a_failure_on(void **state)
     outbuf_clear(&out);
 }
 
+/* Every split point of a queue with a dropped front, copied bytes and a reference. */
+static void test_split_moves_the_newest_bytes(void **state)
+{
+    enum { DROPPED = 7, COPIED = 700, REFERENCED = 20, ALL = COPIED + REFERENCED + 30 };
+    uint8_t bytes[ALL], got[ALL];
+    int one = 1;
+    for (size_t i = 0; i < ALL; i++)
+        bytes[i] = (uint8_t)(i * 7);
+    for (size_t at = DROPPED; at <= ALL; at++) {
+        struct outbuf out = {0}, to = {0};
+        if (at > COPIED && at < COPIED + REFERENCED)
+            continue;
+        for (size_t i = 0; i < COPIED; i += 10)
+            outbuf_append(&out, bytes + i, 10);
+        outbuf_append_ref(&out, bytes + COPIED, REFERENCED, count_release, &one);
+        outbuf_append(&out, bytes + COPIED + REFERENCED, ALL - COPIED - REFERENCED);
+        outbuf_drop(&out, DROPPED);
+        released = 0;
+        outbuf_split(&out, ALL - at, &to);
+        assert_int_equal(out.len, at - DROPPED);
+        assert_int_equal(to.len, ALL - at);
+        assert_int_equal(released, 0);
+        outbuf_splice(&out, &to);
+        assert_int_equal(outbuf_take(&out, got, ALL), ALL - DROPPED);
+        assert_memory_equal(got, bytes + DROPPED, ALL - DROPPED);
+        assert_int_equal(released, 1);
+        assert_int_equal(out.mem_bytes + out.block_count, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -471,6 +501,7 @@ int main(void)
         cmocka_unit_test(test_headers_between_references_are_small),
         cmocka_unit_test(test_cursor_at_the_front_stays_valid),
         cmocka_unit_test(test_splice_moves_bytes_in_place),
+        cmocka_unit_test(test_split_moves_the_newest_bytes),
         cmocka_unit_test(test_take_moves_bytes_out),
         cmocka_unit_test(test_a_failed_queue_keeps_a_prefix),
         cmocka_unit_test(test_splice_passes_a_failure_on),

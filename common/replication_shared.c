@@ -1,9 +1,11 @@
 #include "replication_shared.h"
+#include "log_output.h"
 #include "check.h"
 #include "keyhash.h"
 
 const struct repl_view *repl_view_publish(struct repl_shared *shared, const struct repl_view *view)
 {
+    log_role_set(view != NULL && view->role == REPL_ROLE_REPLICA);
     return atomic_exchange_explicit(&shared->view, view, memory_order_acq_rel);
 }
 
@@ -31,12 +33,20 @@ unsigned repl_replicas_count(struct repl_shared *shared)
     return count;
 }
 
+unsigned repl_replicas_online(struct repl_shared *shared)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < places(shared); i++)
+        count += place_online(&shared->replicas[i]);
+    return count;
+}
+
 unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
-        count += place_online(r) && atomic_load(&r->ack_offset) >= offset;
+        count += place_online(r) && atomic_load(&r->acked) && atomic_load(&r->ack_offset) >= offset;
     }
     return count;
 }

@@ -77,6 +77,7 @@ struct repl_replica_info {
 struct repl_replica {
     _Atomic(const struct repl_replica_info *) card; /* w: control; NULL: the place is free */
     _Atomic(uint32_t) state;                /* enum repl_replica_state; w: the link's lcore */
+    _Atomic(bool) acked;                    /* at least once, so its data is loaded; the same */
     _Atomic(uint64_t) ack_offset;           /* w: the link's lcore */
     _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */
     _Atomic(uint64_t) ack_us;               /* monotonic; w: the link's lcore */
@@ -130,8 +131,10 @@ static inline bool repl_is_replica(struct repl_shared *shared)
  * Control thread. */
 const struct repl_view *repl_view_publish(struct repl_shared *shared, const struct repl_view *view);
 
-/* All places in use; and of the online ones, how many have acknowledged offset. */
+/* All places in use; the online ones, which may still be loading; and of these, how many have
+ * acknowledged offset. */
 unsigned repl_replicas_count(struct repl_shared *shared);
+unsigned repl_replicas_online(struct repl_shared *shared);
 unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset);
 unsigned repl_replicas_stored(struct repl_shared *shared, uint64_t offset); /* … on their disks */
 unsigned repl_replicas_behind(struct repl_shared *shared,

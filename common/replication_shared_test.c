@@ -8,6 +8,7 @@ static void place_set(struct repl_replica *r, const struct repl_replica_info *ca
                       enum repl_replica_state state, uint64_t offset, uint64_t heard_s)
 {
     atomic_store(&r->state, state);
+    atomic_store(&r->acked, true);
     atomic_store(&r->ack_offset, offset);
     atomic_store(&r->ack_us, heard_s * 1000000);
     atomic_store(&r->card, card);

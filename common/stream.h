@@ -23,6 +23,10 @@ enum stream_end {
     STREAM_END_UNREACHABLE, /* links: no route, or nobody has the address */
 };
 
+/* Each traffic class has its own DSCP and 802.1p priority, and can be confined to one network. A
+ * stream starts as TRAFFIC_CLIENTS. */
+enum traffic_class { TRAFFIC_CLIENTS, TRAFFIC_BUS, TRAFFIC_REPLICATION, TRAFFIC_CLASSES };
+
 /* What the transport does for the user. */
 struct stream_ops {
     /* Bytes were added to stream->out: send them at the end of this loop. Cheap, may be repeated.
@@ -44,6 +48,9 @@ struct stream_ops {
     /* How many bytes of stream->out have not been sent yet; the others are not acknowledged. NULL:
      * all of them. */
     size_t (*unsent)(const struct stream *s);
+    /* A counter that advances by each byte of stream->out that is sent for the first time. It
+     * starts at any value and wraps around. NULL: the transport has none. */
+    uint32_t (*send_position)(const struct stream *s);
     /* Memory of its own beside out: for what has come and is not consumed, or not there in full
      * yet, or is on its way. NULL: none that its owner has to bound. */
     size_t (*held_bytes)(const struct stream *s);
@@ -51,6 +58,9 @@ struct stream_ops {
      * returns their number. Returns 0 while peek has bytes. The end of file and errors are reported
      * later, as usual. NULL: the transport has no such source. */
     size_t (*read_into)(struct stream *s, uint8_t *to, size_t max);
+    /* Marks all further packets as that class. Returns false, and changes nothing, if the class is
+     * confined to a network other than the stream's. NULL: the transport does not use the NIC. */
+    bool (*classify)(struct stream *s, enum traffic_class traffic);
 };
 #define STREAM_NAME_SIZE 128
 
@@ -78,6 +88,11 @@ struct stream {
     bool tls;     /* over that */
     uint32_t own; /* the transport's, where padding would be */
 };
+
+static inline bool stream_classify(struct stream *s, enum traffic_class traffic)
+{
+    return s->ops->classify == NULL || s->ops->classify(s, traffic);
+}
 
 static inline size_t stream_unsent_bytes(const struct stream *s)
 {

@@ -1,4 +1,5 @@
 # Order = layers: the state machines, what carries their messages, the shells that run them, the control thread.
+subdir('autoconf')
 subdir('cluster')
 subdir('replication')
 subdir('links')

@@ -22,7 +22,7 @@ static const char *const wanted[] = {
     "net_qede",  "net_qede_vf",   "net_sfc_efx",  "net_cxgbe",       "net_cxgbevf",
     "net_enic",  "net_ionic_pci", "net_nfp_pf",   "net_hinic",
     "net_hns3",  "net_hns3_vf",   "net_atlantic", "net_axgbe",       "net_ngbe",
-    "net_txgbe", "net_txgbe_vf",  "net_avp",
+    "net_txgbe", "net_txgbe_vf",  "net_avp",      "net_bonding",
 #if RTE_VERSION < RTE_VERSION_NUM(23, 7, 0, 0)
     "net_liovf",
 #endif

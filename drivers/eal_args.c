@@ -56,6 +56,12 @@ void eal_nodes_set(struct eal_machine *machine, const struct doctor_machine *has
         cpus_prefer(machine, &has->node[near].cpus);
 }
 
+void eal_nodes_add_device(struct eal_machine *machine, int node)
+{
+    if (node >= 0 && node < machine->node_count)
+        machine->dpdk_nodes |= 1u << node;
+}
+
 static bool cpu_named(const int *cpus, int count, long cpu)
 {
     for (int i = 0; i < count; i++)
@@ -351,9 +357,10 @@ static void args_devices(struct eal_args *args, const struct port_spec *nic,
                          const struct eal_machine *machine)
 {
     bool of_machine = nic->target[0] != '\0' && port_kind_get(nic->kind)->vdev == NULL;
-    if (of_machine) {
+    for (int i = 0; of_machine && i < port_spec_member_count(nic); i++) {
+        const struct port_spec one = port_spec_member(nic, i);
         arg_add(args, "-a");
-        arg_add(args, "%s%s%s", nic->target, nic->args[0] == '\0' ? "" : ",", nic->args);
+        arg_add(args, "%s%s%s", one.target, one.args[0] == '\0' ? "" : ",", one.args);
     }
     for (int i = 0; i < machine->companion_count; i++) {
         arg_add(args, "-a");

@@ -46,6 +46,8 @@ int eal_node_of_cpu(int cpu);
  * so that "lcores 4" takes them; -1: not known. opens: DPDK opens that device, not the kernel. */
 void eal_nodes_set(struct eal_machine *machine, const struct doctor_machine *has, int near,
                    bool opens);
+/* Reserves DPDK's memory on the NUMA node of a further device. Ignores -1. */
+void eal_nodes_add_device(struct eal_machine *machine, int node);
 /* "N" or a list of different CPUs "0,2-3" into cpus[EAL_LCORES_MAX]; how many, or 0 with a sentence
  * in err. With N the CPUs that the process was given are taken in turn, from the first again when
  * there are fewer; a list may also name those set apart. */

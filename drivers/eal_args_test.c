@@ -299,6 +299,11 @@ static void test_devices(void **state)
     assert_true(has(&args, "auxiliary:"));
     assert_false(has(&args, "--iova-mode=va"));
 
+    options.nic = "bond:pci:3b:00.0,pci:3b:00.1,mprq_en=1,mode=lacp";
+    eal_args_build(&args, &options, &eal, &machine, cpus);
+    assert_true(has(&args, "0000:3b:00.0"));
+    assert_true(has(&args, "0000:3b:00.1,mprq_en=1"));
+
     options.nic = "vmbus:7a08391f-f5a0-4ac0-9802-d13fd964f8df";
     eal_args_build(&args, &options, &eal, &machine, cpus);
     assert_true(has(&args, "7a08391f-f5a0-4ac0-9802-d13fd964f8df"));

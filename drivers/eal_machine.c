@@ -56,4 +56,8 @@ void eal_machine_look(struct eal_machine *machine, const char *nic)
     bool port = port_spec_parse(nic, &spec, ignored);
     eal_nodes_set(machine, &has, port ? port_device_node(&spec) : -1,
                   port && port_kind_get(spec.kind)->vdev == NULL);
+    if (port && spec.bond != PORT_BOND_NONE && spec.kind == PORT_KIND_PCI) {
+        const struct port_spec second = port_spec_member(&spec, 1);
+        eal_nodes_add_device(machine, port_device_node(&second));
+    }
 }

@@ -38,38 +38,56 @@ static void groups_float(struct ethdev_port *port, const char *floating)
     }
 }
 
-void ethdev_groups_init(struct ethdev_port *port, const char *ip6, const char *floating)
+void ethdev_groups_init(struct ethdev_port *port, const char *ip6, const char *floating,
+                        const struct networks *networks)
 {
     memcpy(port->group[0], solicited, 6);
     memcpy(port->group[1], all_nodes, 6);
     port->group_count = 2;
     group_add(port, ip6, strcspn(ip6, "/"));
+    for (unsigned i = 1; i < networks->count; i++) {
+        char text[IP_ADDR_TEXT_SIZE];
+        ip_addr_format(&networks->network[i].ip6.addr, text);
+        if (networks->network[i].ip6.bits != 0)
+            group_add(port, text, strlen(text));
+    }
     port->groups_own = port->group_count;
     groups_float(port, floating);
 }
 
 /* Enables multicast reception for neighbour discovery, or promiscuous mode for a foreign MAC or a
  * VLAN. A membership on our own socket ends with the process and does not change the interface's
- * flags. */
+ * flags. The socket is bound, without a protocol, so that it shows when the interface is gone. */
 static bool netdev_filters(struct ethdev_port *port, char *err)
 {
     struct packet_mreq request = {.mr_ifindex = (int)if_nametoindex(port->spec.target),
                                   .mr_type =
                                       port->promiscuous ? PACKET_MR_PROMISC : PACKET_MR_ALLMULTI};
+    struct sockaddr_ll at = {.sll_family = AF_PACKET, .sll_ifindex = request.mr_ifindex};
     port->control_fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC, 0);
     if (port->control_fd < 0 || setsockopt(port->control_fd, SOL_PACKET, PACKET_ADD_MEMBERSHIP,
                                            &request, sizeof(request)) != 0)
         return ethdev_fail_code(port, err, "cannot enable promiscuous or all-multicast mode",
                                 -errno);
+    if (bind(port->control_fd, (const struct sockaddr *)&at, sizeof(at)) != 0)
+        return ethdev_fail_code(port, err, "cannot bind a socket to the interface", -errno);
     return true;
 }
 
 /* The PF may deny a VF this filter. */
 static bool vlan_join(const struct ethdev_port *port, char *err)
 {
-    if (port->vlan.id == 0 || (port->rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER) == 0)
+    const struct port_vlan *vlan = &port->vlan;
+    if (!port_vlan_used(vlan) || (port->rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER) == 0)
         return true;
-    int code = rte_eth_dev_vlan_filter(port->port_id, port->vlan.id, 1);
+    /* Some NICs match untagged frames against the filter of VLAN 0; others refuse that filter. */
+    if (vlan->trunk)
+        (void)rte_eth_dev_vlan_filter(port->port_id, 0, 1);
+    int code = vlan->id != 0 ? rte_eth_dev_vlan_filter(port->port_id, vlan->id, 1) : 0;
+    for (size_t i = 0; i < count_of(vlan->further) && code == 0; i++) {
+        if (vlan->further[i] != 0)
+            code = rte_eth_dev_vlan_filter(port->port_id, vlan->further[i], 1);
+    }
     return code == 0 || ethdev_fail_code(port, err, "cannot add the VLAN filter", code);
 }
 
@@ -113,7 +131,7 @@ bool ethdev_filters_set(struct ethdev_port *port, char *err)
         memcpy(port->info.mac, mac.addr_bytes, sizeof(port->info.mac));
     port->mac_known = true;
     bool differs = memcmp(port->info.mac, mac.addr_bytes, sizeof(port->info.mac)) != 0;
-    port->promiscuous = differs || (port->vlan.id != 0 && port->kind->netdev);
+    port->promiscuous = differs || (port_vlan_used(&port->vlan) && port->kind->netdev);
     if (port->kind->netdev)
         return netdev_filters(port, err);
     memcpy(mac.addr_bytes, port->info.mac, sizeof(port->info.mac));

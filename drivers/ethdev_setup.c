@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/mman.h>
 #include <unistd.h>
 #include <rte_dev.h>
@@ -14,6 +15,7 @@
 #include "dpdk_ioctl.h"
 #include "dpdk_log.h"
 #include "eal_args.h"
+#include "ethdev_bond.h"
 #include "ethdev_error.h"
 #include "ethdev_filters.h"
 #include "ethdev_tap.h"
@@ -24,7 +26,7 @@
 
 static bool mac_choose(struct ethdev_port *port, const struct port_options *options, char *err)
 {
-    char text[160];
+    char text[160], host[HOST_NAME_MAX + 1];
     if (options->mac[0] != '\0' && !port_mac_parse(options->mac, port->info.mac)) {
         snprintf(err, PORT_ERROR_SIZE,
                  "mac \"%.40s\": must be a unicast address such as 02:00:00:00:00:01", options->mac);
@@ -33,6 +35,10 @@ static bool mac_choose(struct ethdev_port *port, const struct port_options *opti
     if (options->mac[0] == '\0' && port->kind->own_mac) {
         snprintf(text, sizeof(text), "%s %s", options->ip == NULL ? "" : options->ip,
                  port->info.name);
+        /* Without a fixed address, only the hostname distinguishes ports of the same name. */
+        if (options->ip != NULL && strcasecmp(options->ip, "dhcp") == 0 &&
+            gethostname(host, sizeof(host)) == 0)
+            snprintf(text, sizeof(text), "%s %s", host, port->info.name);
         port_mac_derive(text, port->info.mac);
     }
     return true;
@@ -172,17 +178,23 @@ static bool start(struct ethdev_port *port, char *err)
            locks_refused(port, "the packet buffers must be locked in memory", locked, err);
 }
 
-static bool bring_up(struct ethdev_port *port, char *err)
+bool ethdev_plug(struct ethdev_port *port, char *err)
 {
-    if (!plug(port, err))
+    if (!privileges_suffice(port, err) || !port_probe(&port->spec, port->info.mtu, err) ||
+        !plug(port, err))
         return false;
     port->info.numa_node = rte_eth_dev_socket_id(port->port_id);
+    return true;
+}
+
+static bool bring_up(struct ethdev_port *port, char *err)
+{
     if (!start(port, err))
         return false;
     if (port->spec.kind == PORT_KIND_TAP && !ethdev_tap_attach(port))
         return ethdev_fail(port, err, "cannot set up the TAP queues", strerror(errno));
     for (int i = 0; i < port->queue_count; i++)
-        if (!ethdev_wake_open(&port->queue[i]))
+        if (!(port->bond != NULL ? ethdev_bond_wake_open : ethdev_wake_open)(&port->queue[i]))
             return ethdev_fail(port, err, "cannot set up RX interrupts",
                                errno == EMFILE ? "out of file descriptors: raise ulimit -n"
                                                : strerror(errno));
@@ -204,10 +216,9 @@ static void deaf_queues_tell(const struct ethdev_port *port)
                     port->info.name, ours, all, interface, ours, ours, interface, ours);
 }
 
-struct ethdev_port *ethdev_open(const struct port_options *options, const struct port_spec *spec,
-                                const struct eal *eal, char err[PORT_ERROR_SIZE])
+struct ethdev_port *ethdev_new(const struct port_options *options, const struct port_spec *spec,
+                               const struct eal *eal, char *err)
 {
-    char ignored[8];
     struct ethdev_port *port = calloc(1, sizeof(*port));
     if (port == NULL || !(port->queue = calloc((size_t)eal->lcore_count, sizeof(*port->queue)))) {
         snprintf(err, PORT_ERROR_SIZE, "nic: out of memory");
@@ -223,6 +234,9 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
     port->queue_count = eal->lcore_count;
     port->info.mtu = options->mtu;
     port->vlan.id = options->vlan;
+    port->vlan.trunk = options->networks.trunk;
+    for (unsigned i = 1; i < options->networks.count; i++)
+        port->vlan.further[i - 1] = options->networks.network[i].vlan;
     port->large_segments = options->large_segments;
     port->info.queue_count = (uint16_t)eal->lcore_count;
     port->info.rss_entries = RSS_ENTRIES_MAX;
@@ -230,15 +244,28 @@ struct ethdev_port *ethdev_open(const struct port_options *options, const struct
              (int)(sizeof(port->info.name) - strlen(port->kind->word) - 2), spec->target);
     port->mac_known = port->kind->own_mac || options->mac[0] != '\0';
     ethdev_groups_init(port, options->ip6 == NULL ? "" : options->ip6,
-                       options->floating_ip == NULL ? "" : options->floating_ip);
+                       options->floating_ip == NULL ? "" : options->floating_ip,
+                       &options->networks);
     port->rss_refused = options->rss_key == NULL;
     if (options->rss_key != NULL)
         memcpy(port->rss_key, options->rss_key, RSS_KEY_SIZE);
     for (int i = 0; i < eal->lcore_count; i++)
         ethdev_queue_init(&port->queue[i], port, (uint16_t)i);
+    return port;
+}
+
+struct ethdev_port *ethdev_open(const struct port_options *options, const struct port_spec *spec,
+                                const struct eal *eal, char err[PORT_ERROR_SIZE])
+{
+    char ignored[8];
+    struct ethdev_port *port = ethdev_new(options, spec, eal, err);
+    if (port == NULL)
+        return NULL;
     dpdk_log_collect();
-    bool up = mac_choose(port, options, err) && privileges_suffice(port, err) &&
-              port_probe(spec, options->mtu, err) && bring_up(port, err);
+    bool up = mac_choose(port, options, err) &&
+              (spec->bond == PORT_BOND_NONE ? ethdev_plug(port, err)
+                                            : ethdev_bond_plug(port, options, err)) &&
+              bring_up(port, err);
     dpdk_log_collected(ignored, sizeof(ignored));
     if (up && port->kind->netdev && options->ip != NULL &&
         port_address_shared(spec->target, options->ip))

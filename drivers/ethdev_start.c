@@ -9,6 +9,7 @@
 #include <rte_ethdev.h>
 #include <rte_mbuf.h>
 #include "dpdk_log.h"
+#include "ethdev_bond.h"
 #include "ethdev_error.h"
 #include "ethdev_filters.h"
 #include "ethdev_rss.h"
@@ -30,7 +31,7 @@ static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
     /* The TAP driver would only verify checksums in software, which the stack does itself. */
     if (!port->kind->software_tx)
         wanted |= RTE_ETH_RX_OFFLOAD_IPV4_CKSUM | RTE_ETH_RX_OFFLOAD_TCP_CKSUM;
-    if (port->vlan.id != 0 && port->kind->vdev == NULL)
+    if (port_vlan_used(&port->vlan) && port->kind->vdev == NULL)
         wanted |= RTE_ETH_RX_OFFLOAD_VLAN_STRIP | RTE_ETH_RX_OFFLOAD_VLAN_FILTER;
     if ((uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES > port->eal.data_room_bytes)
         wanted |= RTE_ETH_RX_OFFLOAD_SCATTER;
@@ -62,8 +63,11 @@ static uint64_t tx_offloads_wanted(const struct ethdev_port *port)
     if (!port->kind->software_tx)
         wanted |= RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM |
                   RTE_ETH_TX_OFFLOAD_TCP_TSO;
-    if (port->vlan.id != 0 && port->kind->vdev == NULL)
+    if (port_vlan_used(&port->vlan) && port->kind->vdev == NULL)
         wanted |= RTE_ETH_TX_OFFLOAD_VLAN_INSERT;
+    /* LACPDUs come from a pool of the bonding driver. */
+    if (port->spec.bond == PORT_BOND_LACP)
+        wanted &= ~RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE;
     return wanted;
 }
 
@@ -154,7 +158,7 @@ static uint16_t descriptors(const struct ethdev_port *port)
         return TAP_SEGMENTS;
     /* The mbufs in a ring are unavailable for other uses, so limit a ring to a quarter of the
      * pool. */
-    while (count > port->eal.packet_buffers / 4)
+    while (count * (uint32_t)port_spec_member_count(&port->spec) > port->eal.packet_buffers / 4)
         count /= 2;
     return (uint16_t)count;
 }
@@ -207,7 +211,7 @@ static void caps_set(struct ethdev_port *port)
     if (port->rx_offloads & RTE_ETH_RX_OFFLOAD_SCATTER || port->spec.kind == PORT_KIND_MEMIF ||
         port->spec.kind == PORT_KIND_VHOST)
         caps |= PORT_RX_SCATTER;
-    if (port->rss && ethdev_rss_set_reta(port))
+    if (port->rss && (port->bond != NULL ? ethdev_bond_set_reta(port) : ethdev_rss_set_reta(port)))
         caps |= PORT_RX_STEERED;
     /* On vhost, TSO follows the peer, which may have connected already. */
     if (port->spec.kind == PORT_KIND_VHOST)
@@ -256,7 +260,7 @@ static bool start(struct ethdev_port *port, char *err)
             return false;
     if (port->spec.kind == PORT_KIND_TAP && !tap_mtu_set(port, err))
         return false;
-    ethdev_callbacks_set(port, true);
+    ethdev_callbacks_set(port, port->bond == NULL); /* a bond's link follows from its members */
     int code = rte_eth_dev_start(port->port_id);
     return code == 0 || ethdev_fail_code(port, err, "cannot start the device", code);
 }
@@ -281,7 +285,7 @@ bool ethdev_start(struct ethdev_port *port, char *err)
 {
     if (!start(port, err) && !start_without_rss(port, err))
         return false;
-    if (!ethdev_filters_set(port, err))
+    if (!(port->bond != NULL ? ethdev_bond_started(port, err) : ethdev_filters_set(port, err)))
         return false;
     if (port->spec.lro && (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
         log_notice("port %s: LRO is on", port->info.name);

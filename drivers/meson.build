@@ -4,6 +4,7 @@ inc_drivers = include_directories('.')
 # Workarounds for defects in DPDK, which replace these functions at link time.
 dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait'] # dpdk_intr.c
 dpdk_wraps += 'ioctl' # dpdk_ioctl.c
+dpdk_wraps += 'rte_eth_link_get_nowait' # dpdk_bond.c
 dpdk_workarounds = []
 if dpdk.version().version_compare('<24.07')
   dpdk_workarounds += 'dpdk_af_xdp.c'
@@ -13,6 +14,7 @@ endif
 drivers_lib = static_library('drivers', dpdk_workarounds,
   'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
+  'dpdk_bond.c', 'ethdev_bond.c', 'ethdev_bond_link.c', 'ethdev_bond_queue.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
   'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c',
@@ -41,7 +43,7 @@ dpdk_nics_omitted = [
   'ark', 'ipn3ke', 'nfb', 'ntnic', # FPGAs
   'octeon_ep', # needs a kernel module that no distribution has
   'mana', # the nic directive cannot select its ports
-  'bond', 'failsafe', 'kni', 'null', 'pcap', 'softnic', 'vdev_netvsc'] # virtual devices that are not a port type
+  'failsafe', 'kni', 'null', 'pcap', 'softnic', 'vdev_netvsc'] # virtual devices that are not a port type
 dpdk_shared = ['bsd', 'xdp', 'bpf', 'elf', 'numa', 'jansson', 'pcap', 'z', 'atomic', 'm', 'dl']
 with_mlx5 = get_option('mlx5') and 'net_mlx5' in dpdk_installed
 if with_mlx5

@@ -3,6 +3,7 @@
 #include <linux/if_packet.h>
 #include <linux/virtio_net.h>
 #include <net/if.h>
+#include <poll.h>
 #include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,7 @@
 #include <rte_timer.h>
 #include <rte_vhost.h>
 #include "check.h"
+#include "ethdev_bond.h"
 #include "ethdev_reset.h"
 #include "ethdev_rss.h"
 #include "ethdev_setup.h"
@@ -86,6 +88,8 @@ static uint16_t ethdev_rx(struct port_queue *base, struct rte_mbuf **pkts, uint1
     struct ethdev_queue *q = queue_of(base);
     if (unlikely(q->stage.count > 0))
         tx_stage_retry(&q->stage);
+    if (unlikely(q->port->bond != NULL))
+        ethdev_bond_serve(q);
     uint16_t count = q->rx_large     ? vhost_rx_burst(q, pkts, n)
                      : q->tap.header ? tap_rx_burst(&q->tap, base->pool, pkts, n)
                                      : rte_eth_rx_burst(q->port->port_id, base->id, pkts, n);
@@ -171,7 +175,7 @@ void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_
                                                         : ethdev_rx;
     q->base.tx = ethdev_tx;
     q->rx_large = port->spec.kind == PORT_KIND_VHOST && port->large_segments;
-    if (port->vlan.id != 0) {
+    if (port_vlan_used(&port->vlan)) {
         q->base.rx = ethdev_rx_vlan;
         q->base.tx = ethdev_tx_vlan;
     }
@@ -181,17 +185,47 @@ void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_
     q->base.id = id;
 }
 
+/* Returns the index of an af_packet or af_xdp port's interface, or -1 once it has been deleted or
+ * has left the network namespace. Its name cannot show this, because a new interface may have it.
+ */
+static int interface_index(const struct ethdev_port *port)
+{
+    struct sockaddr_ll at = {0};
+    socklen_t len = sizeof(at);
+    return getsockname(port->control_fd, (struct sockaddr *)&at, &len) == 0 ? at.sll_ifindex : -1;
+}
+
+static bool interface_is_gone(const struct ethdev_port *port)
+{
+    if (port->spec.kind != PORT_KIND_TAP)
+        return port->kind->netdev && interface_index(port) < 0;
+    struct pollfd queue = {.fd = port->queue[0].tap.fd};
+    return poll(&queue, 1, 0) > 0 && (queue.revents & POLLERR) != 0;
+}
+
+void ethdev_removal_follow(struct ethdev_port *port)
+{
+    if (port->removed || !interface_is_gone(port))
+        return;
+    __atomic_store_n(&port->removed, true, __ATOMIC_RELAXED);
+    log_warning("port %s: the interface has been removed, and the node cannot attach to a new one. "
+                "Restart the node to use an interface of that name again",
+                port->info.name);
+}
+
 /* Kernel interfaces: their drivers report a link that is always up. */
-static bool link_read(const struct ethdev_port *port)
+bool ethdev_link_read(const struct ethdev_port *port)
 {
     struct rte_eth_link link = {0};
     struct ifreq request = {0};
-    if (__atomic_load_n(&port->reset_failed, __ATOMIC_RELAXED))
+    if (__atomic_load_n(&port->reset_failed, __ATOMIC_RELAXED) ||
+        __atomic_load_n(&port->removed, __ATOMIC_RELAXED))
         return false;
     if (!port->kind->netdev)
         return rte_eth_link_get_nowait(port->port_id, &link) == 0 && link.link_status != 0;
-    memcpy(request.ifr_name, port->spec.target, IFNAMSIZ);
-    if (ioctl(port->control_fd, SIOCGIFFLAGS, &request) != 0)
+    request.ifr_ifindex = interface_index(port);
+    if (ioctl(port->control_fd, SIOCGIFNAME, &request) != 0 ||
+        ioctl(port->control_fd, SIOCGIFFLAGS, &request) != 0)
         return false;
     return (request.ifr_flags & IFF_UP) && (request.ifr_flags & IFF_RUNNING);
 }
@@ -202,7 +236,7 @@ static bool speed_is_from_kernel(const struct ethdev_port *port)
 }
 
 /* Returns 0 if the speed is unknown. The drivers of virtual ports report a made-up one. */
-static uint32_t link_speed_read(const struct ethdev_port *port)
+uint32_t ethdev_link_speed_read(const struct ethdev_port *port)
 {
     struct rte_eth_link link = {0};
     if (speed_is_from_kernel(port))
@@ -252,7 +286,7 @@ static void cut_frames_tell(struct ethdev_port *port)
 
 static void link_follow(struct ethdev_port *port)
 {
-    bool up = link_read(port);
+    bool up = port->bond != NULL ? ethdev_bond_is_up(port) : ethdev_link_read(port);
     int before = __atomic_exchange_n(&port->link, (int)up, __ATOMIC_RELAXED);
     if (before == (int)up)
         return;
@@ -262,8 +296,8 @@ static void link_follow(struct ethdev_port *port)
         __atomic_store_n(&port->queue[i].base.link_up, up, __ATOMIC_RELAXED);
     /* The kernel is asked only at startup: an ethtool request can wait for the RTNL lock, which
      * would delay the cluster's gossip. */
-    if (speed_is_from_kernel(port) ? before < 0 : up)
-        __atomic_store_n(&port->link_speed_mbps, link_speed_read(port), __ATOMIC_RELAXED);
+    if (port->bond == NULL && (speed_is_from_kernel(port) ? before < 0 : up))
+        __atomic_store_n(&port->link_speed_mbps, ethdev_link_speed_read(port), __ATOMIC_RELAXED);
     if (before >= 0) {
         __atomic_fetch_add(&port->link_changes, 1, __ATOMIC_RELAXED);
         log_line(up ? LOG_LEVEL_NOTICE : LOG_LEVEL_WARNING, "port %s: link is %s", port->info.name,
@@ -282,6 +316,10 @@ void ethdev_poll(struct ethdev_port *port)
         rte_timer_manage(); /* of net_ena: without it nobody notices that the device has died */
         ethdev_reset_run(port);
     }
+    if (port->bond != NULL)
+        ethdev_bond_poll(port);
+    else
+        ethdev_removal_follow(port);
     link_follow(port);
 }
 
@@ -317,7 +355,7 @@ static int reset_event(uint16_t port_id, enum rte_eth_event_type type, void *arg
 
 /* DPDK keeps a callback that is running on its own thread. Later ones would tell of a port that its
  * own end had taken down, or was freed. */
-static void callback_remove(struct ethdev_port *port, enum rte_eth_event_type type,
+void ethdev_callback_remove(struct ethdev_port *port, enum rte_eth_event_type type,
                             rte_eth_dev_cb_fn call)
 {
     while (rte_eth_dev_callback_unregister(port->port_id, type, call, port) == -EAGAIN)
@@ -336,7 +374,7 @@ void ethdev_callbacks_set(struct ethdev_port *port, bool on)
         if (on)
             rte_eth_dev_callback_register(port->port_id, events[i].type, events[i].call, port);
         else
-            callback_remove(port, events[i].type, events[i].call);
+            ethdev_callback_remove(port, events[i].type, events[i].call);
     }
     port->callbacks = on;
 }
@@ -422,6 +460,8 @@ void ethdev_close(struct ethdev_port *port)
         ethdev_callbacks_set(port, false);
     if (port->spec.kind == PORT_KIND_TAP)
         ethdev_tap_detach(port);
+    if (port->bond != NULL)
+        ethdev_bond_close(port);
     if (port->plugged) {
         struct rte_eth_dev_info info;
         bool known = rte_eth_dev_info_get(port->port_id, &info) == 0;

@@ -10,9 +10,10 @@
 #include "port_vlan.h"
 #include "tx_stage.h"
 
+struct ethdev_bond;
 struct ethdev_port;
 
-#define ETHDEV_GROUPS_MAX (3 + FLOATING_IP_MAX)
+#define ETHDEV_GROUPS_MAX (2 + NETWORKS_MAX + FLOATING_IP_MAX)
 
 /* What a queue's frames carry (ethdev_rss.h); known: our hash, or none. */
 enum ethdev_hashes { ETHDEV_HASHES_UNKNOWN, ETHDEV_HASHES_KNOWN, ETHDEV_HASHES_FOREIGN };
@@ -65,8 +66,10 @@ struct ethdev_port {
     uint32_t link_speed_mbps, link_changes; /* as in struct port_link; atomic, like link */
     bool cut;       /* af_packet cut a frame; w: lcores, r: control thread, atomic */
     bool cut_told;
+    bool removed; /* the kernel interface is gone; w: control thread, atomic */
     int queue_count;
     struct ethdev_queue *queue;
+    struct ethdev_bond *bond; /* NULL: a single device */
 };
 
 /* NULL: err. */

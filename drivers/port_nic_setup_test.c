@@ -90,6 +90,37 @@ static unsigned received_all(void)
     return count;
 }
 
+/* A trunk reports each frame's VLAN, and sends each frame with the tag that the stack has chosen.
+ */
+static void test_trunk(void **state)
+{
+    static const uint16_t controls[] = {VLAN, 6 << 13 | 20, 6 << 13};
+    struct port_options options = {.vlan = VLAN,
+                                   .networks = {.count = 3, .network[1].vlan = 20, .trunk = true}};
+    char err[PORT_ERROR_SIZE] = "";
+    assert_non_null(port_new(*state, options, err));
+    for (size_t i = 0; i < count_of(controls); i++) {
+        uint16_t id = controls[i] & 0xfff, count = 0;
+        struct port_queue *q = NULL;
+        struct rte_mbuf *frame, *bare = frame_new(1, mac);
+        arrives(1, mac, id);
+        for (int lcore = 0; lcore < LCORES && count == 0; lcore++) {
+            q = port_queue_get(port, lcore);
+            count = q->rx(q, &frame, 1);
+        }
+        assert_int_equal(count, 1);
+        assert_int_equal(frame->vlan_tci, id);
+        assert_int_equal(frame->pkt_len, bare->pkt_len);
+        assert_false(frame->ol_flags & (RTE_MBUF_F_RX_VLAN | RTE_MBUF_F_RX_VLAN_STRIPPED));
+        rte_pktmbuf_free(frame);
+        bare->vlan_tci = controls[i];
+        assert_int_equal(q->tx(q, &bare, 1), 1);
+        frame = test_nic_sent();
+        assert_int_equal(rte_vlan_strip(frame) == 0 ? frame->vlan_tci : 0, id ? controls[i] : 0);
+        rte_pktmbuf_free(frame);
+    }
+}
+
 static void test_vlan(void **state)
 {
     const struct test_nic *nic = *state;
@@ -339,6 +370,8 @@ int main(void)
         .like = "VLANs in the NIC", .key_size = 40, .reta_size = 128, .vlans = true};
     const struct CMUnitTest tests[] = {
         {"VLANs in software", test_vlan, NULL, port_end, (void *)&plain},
+        {"a trunk in software", test_trunk, NULL, port_end, (void *)&plain},
+        {"a trunk in the NIC", test_trunk, NULL, port_end, (void *)&vlans},
         {"VLANs in the NIC", test_vlan, NULL, port_end, (void *)&vlans},
         cmocka_unit_test_teardown(test_groups, port_end),
         cmocka_unit_test_teardown(test_full_queue_does_not_block_others, port_end),

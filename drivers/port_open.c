@@ -5,6 +5,7 @@
 #include <rte_ethdev.h>
 #include "check.h"
 #include "clock.h"
+#include "ethdev_bond.h"
 #include "ethdev_filters.h"
 #include "port_ethdev.h"
 #include "port_fault.h"
@@ -24,6 +25,8 @@ static const char *or_empty(const char *text)
 
 struct port_options port_options_from(const struct config *config, const uint8_t *rss_key)
 {
+    struct networks networks;
+    networks_get(config, &networks);
     return (struct port_options){.nic = or_empty(config->nic),
                                  .fault = or_empty(config->nic_fault),
                                  .mac = or_empty(config->mac),
@@ -33,6 +36,7 @@ struct port_options port_options_from(const struct config *config, const uint8_t
                                  .mtu = (uint16_t)config->mtu,
                                  .vlan = (uint16_t)config->vlan,
                                  .rss_key = rss_key,
+                                 .networks = networks,
                                  .large_segments = true};
 }
 
@@ -119,9 +123,18 @@ struct port_link port_link_get(const struct port *port)
         .changes = __atomic_load_n(&e->link_changes, __ATOMIC_RELAXED)};
 }
 
+bool port_bond_get(const struct port *port, struct port_bond *bond)
+{
+    if (port->ethdev->bond != NULL)
+        ethdev_bond_status(port->ethdev, bond);
+    return port->ethdev->bond != NULL;
+}
+
 void port_floating_follow(struct port *port, const char *floating_ip)
 {
-    ethdev_groups_follow(port->ethdev, floating_ip);
+    struct ethdev_port *e = port->ethdev;
+    for (int i = 0; i < port_spec_member_count(&e->spec); i++)
+        ethdev_groups_follow(e->bond != NULL ? e->bond->member[i].port : e, floating_ip);
 }
 
 bool port_stats_get(const struct port *port, struct port_stats *stats)

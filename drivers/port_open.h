@@ -8,14 +8,17 @@
 #include <stdio.h>
 #include "config.h"
 #include "eal.h"
+#include "networks.h"
 #include "port.h"
+#include "port_spec.h"
 
 #define PORT_ERROR_SIZE 512
 
 struct port_options {
     const char *nic;   /* tap:NAME, af_packet:IFACE, af_xdp:IFACE, virtio-user:SOCKET[,server],
                         * vhost:SOCKET[,client], memif:SOCKET[,server][,id=N],
-                        * pci:ADDRESS[,lro][,key=value], vmbus:UUID[,lro][,key=value] */
+                        * pci:ADDRESS[,lro][,key=value], vmbus:UUID[,lro][,key=value],
+                        * bond:PORT,PORT,mode=MODE */
     const char *fault; /* "" or the fault injector's (port_fault.h) */
     const char *mac;   /* "": the port's own; on TAP one derived from the name */
     const char *ip;    /* the node's: tells derived MACs apart; may be NULL */
@@ -24,6 +27,7 @@ struct port_options {
     uint16_t mtu;           /* at most: port_info.mtu is less where the device has less */
     uint16_t vlan;          /* 0: none */
     const uint8_t *rss_key; /* RSS_KEY_SIZE bytes */
+    struct networks networks; /* for their VLANs and multicast groups */
     /* Exchange TCP segments of up to 64 KB with a peer on the same machine (TAP, vhost,
      * virtio-user); they arrive as chains. Ignored with a fault, which applies to wire frames. */
     bool large_segments;
@@ -55,6 +59,31 @@ struct port_link {
 };
 /* Returns the link as last seen by port_poll() or by the driver's interrupt. Any thread. */
 struct port_link port_link_get(const struct port *port);
+
+enum port_member_state {
+    PORT_MEMBER_DOWN,        /* no link */
+    PORT_MEMBER_FAILED,      /* out of service, because its device has requested a reset */
+    PORT_MEMBER_NEGOTIATING, /* has a link, but no LACP agreement with the switch */
+    PORT_MEMBER_BACKUP,      /* can take over */
+    PORT_MEMBER_ACTIVE,      /* carries traffic */
+};
+
+struct port_member {
+    const char *name;
+    enum port_member_state state;
+    uint32_t speed_mbps; /* as in struct port_link */
+    uint64_t rx_packets, tx_packets; /* sampled once a second */
+};
+
+struct port_bond {
+    enum port_bond_mode mode;
+    bool degraded;    /* a member is neither active nor backup */
+    uint32_t changes; /* of a member's state, since the port was opened */
+    struct port_member member[PORT_BOND_MEMBERS];
+};
+/* Stores the bond as last seen by port_poll(). Returns false if the port is no bond. Any thread. */
+bool port_bond_get(const struct port *port, struct port_bond *bond);
+const char *port_member_state_name(enum port_member_state state);
 
 /* The node has these addresses now beside its own, as floating-ip names them. */
 void port_floating_follow(struct port *port, const char *floating_ip);

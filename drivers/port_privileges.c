@@ -64,7 +64,12 @@ static uint64_t needed(const struct port_spec *spec, uint16_t mtu)
 
 uint64_t port_privileges_missing(const struct port_spec *spec, uint16_t mtu)
 {
-    return needed(spec, mtu) & ~capabilities_effective();
+    uint64_t all = 0;
+    for (int i = 0; i < port_spec_member_count(spec); i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        all |= needed(&member, mtu);
+    }
+    return all & ~capabilities_effective();
 }
 
 void port_privileges_explain(const struct port_spec *spec, uint16_t mtu, uint64_t missing,
@@ -169,7 +174,11 @@ void port_privileges_reduce(const struct port_spec *spec, uint16_t mtu)
 {
     uint64_t held = capabilities_effective();
     bool persists = spec->persist && (held & NET_ADMIN) && tap_persist(spec, mtu);
-    uint64_t dropped = held & superfluous(spec, mtu);
+    uint64_t dropped = held;
+    for (int i = 0; i < port_spec_member_count(spec); i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        dropped &= superfluous(&member, mtu);
+    }
     /* Another TAP that looks configured may belong to a different user, or be about to vanish with
      * the previous node. */
     if (spec->kind == PORT_KIND_TAP && !persists)

@@ -14,6 +14,7 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <rte_dev.h>
 #include <rte_eal.h>
 #include <rte_ethdev.h>
 #include <rte_memory.h>
@@ -27,7 +28,8 @@
 
 #define TUN_DEVICE "/dev/net/tun"
 
-static bool fail(char *err, const struct port_spec *spec, const char *why)
+/* Inlined, it makes gcc warn of a truncation that only the longest targets could cause. */
+__attribute__((noinline)) static bool fail(char *err, const struct port_spec *spec, const char *why)
 {
     snprintf(err, PROBE_ERROR_SIZE, "nic %s:%s: %s", port_kind_get(spec->kind)->word, spec->target,
              why);
@@ -157,8 +159,8 @@ static bool probe_socket(const struct port_spec *spec, char *err)
     return fail(err, spec, why);
 }
 
-void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages, char *text,
-                  size_t size)
+static void device_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages,
+                           char *text, size_t size)
 {
     static const struct doctor_files files = {.root = ""};
     static struct doctor_findings findings;
@@ -180,7 +182,17 @@ void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepa
         port_privileges_explain_vfio(spec, memory_bytes, text, size);
 }
 
-bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
+void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages, char *text,
+                  size_t size)
+{
+    text[0] = '\0';
+    for (int i = 0; i < port_spec_member_count(spec) && text[0] == '\0'; i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        device_explain(&member, memory_bytes, hugepages, text, size);
+    }
+}
+
+static bool arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
 {
     static const struct doctor_files files = {.root = ""};
     struct doctor_program program;
@@ -195,12 +207,33 @@ bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZ
     return known || fail(err, spec, why);
 }
 
+bool port_arguments_check(const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
+{
+    for (int i = 0; i < port_spec_member_count(spec); i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        if (!arguments_check(&member, err))
+            return false;
+    }
+    return true;
+}
+
+/* A device with several ports has them under other names than its own. */
+static bool device_has_port(const char *name)
+{
+    struct rte_eth_dev_info info;
+    for (uint16_t id = 0; id < RTE_MAX_ETHPORTS; id++)
+        if (rte_eth_dev_is_valid_port(id) && rte_eth_dev_info_get(id, &info) == 0 &&
+            strcmp(rte_dev_name(info.device), name) == 0)
+            return true;
+    return false;
+}
+
 /* EAL has tried it already, and nobody else's: only when that went wrong, the machine is looked at
  * for the cause. */
 static bool probe_device(const struct port_spec *spec, char *err)
 {
     char why[PROBE_ERROR_SIZE - 64];
-    if (rte_eth_dev_count_avail() > 0)
+    if (spec->kind == PORT_KIND_PCI ? device_has_port(spec->target) : rte_eth_dev_count_avail() > 0)
         return true;
     port_explain(spec, rte_eal_get_physmem_size(), rte_eal_has_hugepages(), why, sizeof(why));
     return why[0] == '\0' || fail(err, spec, why);
@@ -228,7 +261,7 @@ static bool is_in_use(const struct port_spec *spec)
     return spec->server && doctor_socket_used(spec->target);
 }
 
-bool port_await(const struct port_spec *spec)
+static bool device_await(const struct port_spec *spec)
 {
     unsigned waited_ms = 0;
     port_standby_dismiss(spec);
@@ -236,6 +269,16 @@ bool port_await(const struct port_spec *spec)
         if (!startup_retry_wait(&waited_ms))
             return false;
         port_standby_dismiss(spec);
+    }
+    return true;
+}
+
+bool port_await(const struct port_spec *spec)
+{
+    for (int i = 0; i < port_spec_member_count(spec); i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        if (!device_await(&member))
+            return false;
     }
     return true;
 }

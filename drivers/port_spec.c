@@ -202,18 +202,19 @@ static bool option_parse(struct port_spec *spec, struct slice word)
 
 static bool spec_fail(char *err, const char *text, const char *why)
 {
-    snprintf(err, PORT_SPEC_ERROR_SIZE, "nic \"%.100s\": %s", text, why);
+    snprintf(err, PORT_SPEC_ERROR_SIZE, "nic \"%.90s\": %s", text, why);
     return false;
 }
 
-bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPEC_ERROR_SIZE])
+static bool single_parse(const char *text, struct port_spec *spec, char err[PORT_SPEC_ERROR_SIZE])
 {
     memset(spec, 0, sizeof(*spec));
     const char *colon = strchr(text, ':');
     if (colon == NULL || !kind_find(slice_from(text, (size_t)(colon - text)), &spec->kind))
         return spec_fail(err, text,
                          "must be tap:NAME, af_packet:IFACE, af_xdp:IFACE, virtio-user:SOCKET, "
-                         "vhost:SOCKET, memif:SOCKET, pci:ADDRESS or vmbus:UUID");
+                         "vhost:SOCKET, memif:SOCKET, pci:ADDRESS, vmbus:UUID or "
+                         "bond:PORT,PORT,mode=MODE");
     spec->server = spec->kind == PORT_KIND_VHOST;
     const char *target = colon + 1;
     size_t len = strcspn(target, ",");
@@ -235,6 +236,108 @@ bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPE
         p += 1 + word;
     }
     return true;
+}
+
+const char *port_bond_mode_name(enum port_bond_mode mode)
+{
+    return mode == PORT_BOND_LACP ? "lacp" : "active-backup";
+}
+
+static enum port_bond_mode bond_mode_parse(const char *word)
+{
+    for (enum port_bond_mode mode = PORT_BOND_ACTIVE_BACKUP; mode <= PORT_BOND_LACP; mode++)
+        if (strncmp(word, "mode=", 5) == 0 && strcmp(word + 5, port_bond_mode_name(mode)) == 0)
+            return mode;
+    return PORT_BOND_NONE;
+}
+
+/* Returns the length of the first member in a list, with its options. A word with a colon before
+ * any equal sign starts the next member. */
+static size_t bond_member_len(const char *list)
+{
+    size_t len = doctor_argument_len(list);
+    while (list[len] == ',' && list[len + 1 + strcspn(list + len + 1, ":=,")] != ':')
+        len += 1 + doctor_argument_len(list + len + 1);
+    return len;
+}
+
+/* Returns true if the list starts with a bare name, or if one stands in for the second member. */
+static bool bond_lacks_kind(const char *list)
+{
+    size_t len = strcspn(list, ",");
+    if (len > 0 && memchr(list, ':', len) == NULL)
+        return true;
+    return list[len] == ',' && strpbrk(list + len + 1, ":=,") == NULL &&
+           strcmp(list + len + 1, "lro") != 0;
+}
+
+static const char *bond_members_fault(const struct port_spec *a, const struct port_spec *b)
+{
+    if (a->kind != b->kind || (a->kind != PORT_KIND_PCI && a->kind != PORT_KIND_AF_PACKET))
+        return "the members of a bond must be two pci ports or two af_packet ports";
+    if (strcmp(a->target, b->target) == 0)
+        return "the members of a bond must be different devices";
+    if (a->lro || b->lro)
+        return "a bond does not support the option lro";
+    return NULL;
+}
+
+static bool bond_parse(const char *text, const char *list, struct port_spec *spec, char *err)
+{
+    char first[PORT_BOND_MEMBERS * (PORT_SPEC_TARGET_SIZE + PORT_SPEC_ARGS_SIZE)];
+    struct port_spec other;
+    const char *last = strrchr(list, ',');
+    enum port_bond_mode mode = last == NULL ? PORT_BOND_NONE : bond_mode_parse(last + 1);
+    if (mode == PORT_BOND_NONE)
+        return spec_fail(err, text, "a bond must end with mode=active-backup or mode=lacp");
+    if ((size_t)(last - list) >= sizeof(first))
+        return spec_fail(err, text, "the list of members is too long");
+    snprintf(first, sizeof(first), "%.*s", (int)(last - list), list);
+    char *second = first + bond_member_len(first);
+    if (bond_lacks_kind(first))
+        return spec_fail(err, text,
+                         "each member must begin with af_packet: or pci:, as in "
+                         "bond:af_packet:eth1,af_packet:eth2,mode=lacp");
+    if (second[0] == '\0' || second[1 + bond_member_len(second + 1)] != '\0')
+        return spec_fail(err, text,
+                         "a bond has exactly two members, as in "
+                         "bond:pci:0000:3b:00.0,pci:0000:3b:00.1,mode=lacp");
+    *second++ = '\0';
+    if (!single_parse(first, spec, err) || !single_parse(second, &other, err))
+        return false;
+    const char *fault = bond_members_fault(spec, &other);
+    if (fault != NULL)
+        return spec_fail(err, text, fault);
+    spec->bond = mode;
+    memcpy(spec->second_target, other.target, sizeof(other.target));
+    memcpy(spec->second_args, other.args, sizeof(other.args));
+    return true;
+}
+
+bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPEC_ERROR_SIZE])
+{
+    static const char bond[] = "bond:";
+    if (strncmp(text, bond, strlen(bond)) != 0)
+        return single_parse(text, spec, err);
+    memset(spec, 0, sizeof(*spec));
+    return bond_parse(text, text + strlen(bond), spec, err);
+}
+
+int port_spec_member_count(const struct port_spec *spec)
+{
+    return spec->bond == PORT_BOND_NONE ? 1 : PORT_BOND_MEMBERS;
+}
+
+struct port_spec port_spec_member(const struct port_spec *spec, int index)
+{
+    CHECK(index >= 0 && index < port_spec_member_count(spec));
+    struct port_spec member = *spec;
+    member.bond = PORT_BOND_NONE;
+    if (index > 0) {
+        memcpy(member.target, spec->second_target, sizeof(member.target));
+        memcpy(member.args, spec->second_args, sizeof(member.args));
+    }
+    return member;
 }
 
 bool port_mac_parse(const char *text, uint8_t mac[6])
@@ -276,7 +379,7 @@ size_t port_spec_locked_bytes(const struct port_spec *spec, const struct port_de
 {
     if (spec->kind != PORT_KIND_AF_PACKET)
         return 0;
-    return (size_t)device->queue_count * 2 * AF_PACKET_FRAMES *
+    return (size_t)(port_spec_member_count(spec) * device->queue_count) * 2 * AF_PACKET_FRAMES *
            port_spec_ring_frame_bytes(device->mtu);
 }
 

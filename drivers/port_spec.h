@@ -48,6 +48,11 @@ struct port_kind_info {
  * two per queue, and is written past its end by the fifth. */
 #define PORT_TAP_QUEUES_MAX 4
 
+enum port_bond_mode { PORT_BOND_NONE, PORT_BOND_ACTIVE_BACKUP, PORT_BOND_LACP };
+
+#define PORT_BOND_MEMBERS 2
+
+/* The members of a bond have the same kind. `target` and `args` are those of the first member. */
 struct port_spec {
     enum port_kind kind;
     char target[PORT_SPEC_TARGET_SIZE]; /* interface, socket path, PCI address or UUID */
@@ -56,11 +61,19 @@ struct port_spec {
     bool persist;                       /* tap only: the interface outlives the node */
     bool lro;                           /* pci and vmbus only: request LRO */
     uint32_t id;                        /* memif only */
+    enum port_bond_mode bond;
+    char second_target[PORT_SPEC_TARGET_SIZE], second_args[PORT_SPEC_ARGS_SIZE]; /* bond only */
 };
 
 const struct port_kind_info *port_kind_get(enum port_kind kind);
 /* False: a sentence in err. */
 bool port_spec_parse(const char *text, struct port_spec *spec, char err[PORT_SPEC_ERROR_SIZE]);
+/* Returns the number of devices behind the port: PORT_BOND_MEMBERS for a bond, otherwise 1. */
+int port_spec_member_count(const struct port_spec *spec);
+/* Returns one of these devices as a port of its own. */
+struct port_spec port_spec_member(const struct port_spec *spec, int index);
+/* Returns the mode as the nic directive spells it. */
+const char *port_bond_mode_name(enum port_bond_mode mode);
 /* "02:1a:..." into six bytes; only unicast, and not all zero. */
 bool port_mac_parse(const char *text, uint8_t mac[6]);
 /* A locally administered unicast address that is the same for the same text. */

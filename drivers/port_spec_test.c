@@ -155,11 +155,64 @@ static void test_devargs(void **state)
     assert_int_equal(port_spec_ring_frame_bytes(9000), 16384);
 }
 
+static void test_bond(void **state)
+{
+    struct port_spec spec;
+    char err[PORT_SPEC_ERROR_SIZE];
+    assert_true(port_spec_parse(
+        "bond:pci:3b:00.0,a=1,b=[x:1,y:2],pci:0000:3B:00.1,mac=02:00:00:00:00:01,mode=lacp", &spec,
+        err));
+    assert_int_equal(spec.bond, PORT_BOND_LACP);
+    assert_int_equal(port_spec_member_count(&spec), 2);
+    const struct port_spec first = port_spec_member(&spec, 0), second = port_spec_member(&spec, 1);
+    assert_string_equal(first.target, "0000:3b:00.0");
+    assert_string_equal(first.args, "a=1,b=[x:1,y:2]");
+    assert_string_equal(second.target, "0000:3b:00.1");
+    assert_string_equal(second.args, "mac=02:00:00:00:00:01");
+    assert_int_equal(port_spec_member_count(&second), 1);
+
+    const struct port_device device = {.queue_count = 1, .mtu = 1500};
+    assert_true(port_spec_parse("bond:af_packet:a,af_packet:b,mode=active-backup", &spec, err));
+    assert_int_equal(spec.bond, PORT_BOND_ACTIVE_BACKUP);
+    const struct port_spec one = port_spec_member(&spec, 1);
+    assert_int_equal(port_spec_locked_bytes(&spec, &device),
+                     2 * port_spec_locked_bytes(&one, &device));
+}
+
+static void test_bad_bond(void **state)
+{
+    static const char *const cases[][2] = {
+        {"bond:", "must end with mode="},
+        {"bond:af_packet:a,af_packet:b", "must end with mode="},
+        {"bond:af_packet:a,af_packet:b,mode=balance-rr", "must end with mode="},
+        {"bond:,mode=lacp", "exactly two members"},
+        {"bond:af_packet:a,mode=lacp", "exactly two members"},
+        {"bond:eth0,eth1,mode=lacp", "begin with af_packet: or pci:"},
+        {"bond:eth0,af_packet:eth1,mode=lacp", "begin with af_packet: or pci:"},
+        {"bond:af_packet:eth0,eth1,mode=lacp", "begin with af_packet: or pci:"},
+        {"bond:af_packet:a,af_packet:b,af_packet:c,mode=lacp", "exactly two members"},
+        {"bond:tap:a,tap:b,mode=lacp", "two pci ports or two af_packet ports"},
+        {"bond:af_packet:a,pci:3b:00.0,mode=lacp", "two pci ports or two af_packet ports"},
+        {"bond:pci:3b:00.0,pci:0000:3b:00.0,mode=lacp", "different devices"},
+        {"bond:pci:3b:00.0,pci:3b:00.1,lro,mode=lacp", "option lro"},
+        {"bond:pci:3b:00.0,pci:3b,mode=lacp", "expected a PCI address"},
+        {"bond:bond:a,af_packet:b,mode=lacp", "must be tap:NAME"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct port_spec spec;
+        char err[PORT_SPEC_ERROR_SIZE] = "";
+        if (port_spec_parse(cases[i][0], &spec, err) || strstr(err, cases[i][1]) == NULL)
+            fail_msg("%s: \"%s\"", cases[i][0], err);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_good),
         cmocka_unit_test(test_bad),
+        cmocka_unit_test(test_bond),
+        cmocka_unit_test(test_bad_bond),
         cmocka_unit_test(test_mac),
         cmocka_unit_test(test_devargs),
     };

@@ -36,6 +36,9 @@ static int packet_open(const char *name)
 int port_standby_open(const struct port_spec *spec)
 {
     port_standby_dismiss(spec); /* the guard of a node that died while this one was starting */
+    /* The guard can neither follow a failover nor speak LACP. */
+    if (spec->bond != PORT_BOND_NONE)
+        return -1;
     if (spec->kind == PORT_KIND_TAP)
         return tap_open_detached(spec->target, true);
     return port_kind_get(spec->kind)->netdev ? packet_open(spec->target) : -1;
@@ -91,12 +94,18 @@ bool port_standby_take(struct port_standby *standby, int fd)
 
 void port_standby_send(const struct port_standby *standby, const uint8_t *frame, size_t len)
 {
+    port_standby_send_tagged(standby, frame, len, standby->vlan);
+}
+
+void port_standby_send_tagged(const struct port_standby *standby, const uint8_t *frame, size_t len,
+                              uint16_t control)
+{
     uint8_t prefix[TAP_PREFIX_BYTES_MAX] = {0};
-    uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(standby->vlan >> 8), (uint8_t)standby->vlan};
+    uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(control >> 8), (uint8_t)control};
     uint8_t *bytes = (void *)(uintptr_t)frame;
     struct iovec part[] = {{prefix, standby->prefix_bytes},
                            {bytes, MACS_BYTES},
-                           {tag, standby->vlan == 0 ? 0 : TAG_BYTES},
+                           {tag, (control & VLAN_ID) == 0 ? 0 : TAG_BYTES},
                            {bytes + MACS_BYTES, len - MACS_BYTES}};
     /* If the queue is full the frame is dropped, as on a real link. */
     (void)!writev(standby->fd, part, 4);
@@ -143,17 +152,22 @@ static size_t tag_take(uint8_t *frame, size_t len, uint16_t *vlan)
     return len - TAG_BYTES;
 }
 
+size_t port_standby_receive_any(const struct port_standby *standby, uint8_t *frame, size_t size,
+                                uint16_t *vlan)
+{
+    *vlan = 0;
+    ssize_t len = standby->is_tap ? tap_read(standby, frame, size)
+                                  : packet_read(standby->fd, frame, size, vlan);
+    return len <= 0 ? 0 : tag_take(frame, (size_t)len, vlan);
+}
+
 size_t port_standby_receive(const struct port_standby *standby, uint8_t *frame, size_t size)
 {
     for (;;) {
-        uint16_t vlan = 0;
-        ssize_t len = standby->is_tap ? tap_read(standby, frame, size)
-                                      : packet_read(standby->fd, frame, size, &vlan);
-        if (len <= 0)
-            return 0;
-        size_t bare = tag_take(frame, (size_t)len, &vlan);
-        if (vlan == standby->vlan)
-            return bare;
+        uint16_t vlan;
+        size_t len = port_standby_receive_any(standby, frame, size, &vlan);
+        if (len == 0 || vlan == standby->vlan)
+            return len;
     }
 }
 

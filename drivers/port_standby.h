@@ -36,6 +36,12 @@ void port_standby_send(const struct port_standby *standby, const uint8_t *frame,
 /* Reads the next frame of the VLAN, truncated to size. Returns its length, or 0 if none is
  * pending. */
 size_t port_standby_receive(const struct port_standby *standby, uint8_t *frame, size_t size);
+/* The same for a node with several VLANs: the caller chooses each frame's tag, where VLAN 0 means
+ * untagged, and receives the frames of all VLANs. */
+void port_standby_send_tagged(const struct port_standby *standby, const uint8_t *frame, size_t len,
+                              uint16_t control);
+size_t port_standby_receive_any(const struct port_standby *standby, uint8_t *frame, size_t size,
+                                uint16_t *vlan);
 /* Returns false if the interface has been deleted. */
 bool port_standby_exists(const struct port_standby *standby);
 

@@ -16,9 +16,9 @@ struct tag {
     rte_be16_t type, control;
 };
 
-static void tag_insert(uint16_t id, struct rte_mbuf *frame)
+static void tag_insert(uint16_t control, struct rte_mbuf *frame)
 {
-    const struct tag tag = {rte_cpu_to_be_16(RTE_ETHER_TYPE_VLAN), rte_cpu_to_be_16(id)};
+    const struct tag tag = {rte_cpu_to_be_16(RTE_ETHER_TYPE_VLAN), rte_cpu_to_be_16(control)};
     char *old = rte_pktmbuf_mtod(frame, char *);
     char *new = rte_pktmbuf_prepend(frame, TAG_BYTES);
     CHECK(new != NULL);
@@ -35,14 +35,22 @@ static void tag_remove(struct rte_mbuf *frame)
     CHECK(rte_pktmbuf_adj(frame, TAG_BYTES) != NULL);
 }
 
+static uint16_t control_of(const struct port_vlan *vlan, const struct rte_mbuf *frame)
+{
+    return vlan->trunk ? frame->vlan_tci : vlan->id;
+}
+
 void port_vlan_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++) {
+        uint16_t control = control_of(vlan, frames[i]);
+        if ((control & ID_MASK) == 0)
+            continue;
         if (vlan->inserts) {
-            frames[i]->vlan_tci = vlan->id;
+            frames[i]->vlan_tci = control;
             frames[i]->ol_flags |= RTE_MBUF_F_TX_VLAN;
         } else {
-            tag_insert(vlan->id, frames[i]);
+            tag_insert(control, frames[i]);
         }
     }
 }
@@ -50,6 +58,8 @@ void port_vlan_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, ui
 void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
 {
     for (uint16_t i = 0; i < n; i++) {
+        if ((control_of(vlan, frames[i]) & ID_MASK) == 0)
+            continue;
         if (vlan->inserts) {
             frames[i]->ol_flags &= ~(uint64_t)RTE_MBUF_F_TX_VLAN;
         } else {
@@ -60,15 +70,16 @@ void port_vlan_undo_insert(const struct port_vlan *vlan, struct rte_mbuf **frame
     }
 }
 
-/* Returns true if the frame still contains a tag with this VLAN ID. */
-static bool tag_is(uint16_t id, const struct rte_mbuf *frame)
+/* Returns the VLAN ID of the tag that the frame still contains, or -1 if it has none. */
+static int tag_id(const struct rte_mbuf *frame)
 {
     struct tag tag;
     if (frame->data_len < MACS_BYTES + sizeof(tag) + sizeof(rte_be16_t))
-        return false;
+        return -1;
     memcpy(&tag, rte_pktmbuf_mtod(frame, const char *) + MACS_BYTES, sizeof(tag));
-    return tag.type == rte_cpu_to_be_16(RTE_ETHER_TYPE_VLAN) &&
-           (rte_be_to_cpu_16(tag.control) & ID_MASK) == id;
+    if (tag.type != rte_cpu_to_be_16(RTE_ETHER_TYPE_VLAN))
+        return -1;
+    return rte_be_to_cpu_16(tag.control) & ID_MASK;
 }
 
 void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uint16_t n)
@@ -77,10 +88,12 @@ void port_vlan_strip(const struct port_vlan *vlan, struct rte_mbuf **frames, uin
         struct rte_mbuf *frame = frames[i];
         /* Some drivers (net_af_packet) set RTE_MBUF_F_RX_VLAN for a tag that they did not strip. */
         bool taken = (frame->ol_flags & RTE_MBUF_F_RX_VLAN_STRIPPED) != 0;
-        bool ours = taken ? (frame->vlan_tci & ID_MASK) == vlan->id : tag_is(vlan->id, frame);
-        if (ours && !taken)
+        int id = taken ? frame->vlan_tci & ID_MASK : tag_id(frame);
+        bool ours = vlan->trunk || id == vlan->id;
+        if (ours && !taken && id >= 0)
             tag_remove(frame);
         if (ours) {
+            frame->vlan_tci = id < 0 ? 0 : (uint16_t)id;
             frame->ol_flags &= ~RX_FLAGS;
         } else {
             frame->ol_flags |= RX_FLAGS;

@@ -1,14 +1,23 @@
 #include "cluster_host.h"
+#include "aof_rewrite.h"
 #include "clock.h"
 #include "control.h"
+#include "export.h"
 #include "hash_slots.h"
+#include "import_mail.h"
 #include "log.h"
+#include "persistence_worker.h"
+#include "repl_log.h"
 #include "slot_drop.h"
 #include "subscribe.h"
 
+/* The keys of an unfinished atomic import do not count: the data plane deletes them itself. */
 static uint64_t slot_key_count(void *arg, unsigned slot)
 {
     const struct cluster_seat *seat = arg;
+    struct persistence_node *persistence = seat->machine->node.persistence;
+    if (persistence && slot_moves_hide(&persistence->moves, slot))
+        return 0;
     return ks_hash_slot_total(seat->machine->keyspace, (uint16_t)slot);
 }
 
@@ -19,6 +28,12 @@ static uint64_t key_count(void *arg)
 }
 
 /* Slots are shared out, so that losing many is no burden for one lcore. */
+static void delete_migrated(void *arg, unsigned slot)
+{
+    const struct cluster_seat *seat = arg;
+    slot_drop_order(&seat->machine->lcores[slot % seat->machine->lcore_count]->worker, slot);
+}
+
 static void delete_slot(void *arg, unsigned slot)
 {
     const struct cluster_seat *seat = arg;
@@ -30,13 +45,21 @@ static void delete_slot(void *arg, unsigned slot)
         log_warning("Deleting %llu keys outside database 0 from slot %u, which another node has "
                     "taken over before they were migrated",
                     (unsigned long long)keys, slot);
-    slot_drop_order(&seat->machine->lcores[slot % seat->machine->lcore_count]->worker, slot);
+    delete_migrated(arg, slot);
 }
 
 static void delete_all(void *arg)
 {
     const struct cluster_seat *seat = arg;
     slot_drop_order(&seat->machine->lcores[0]->worker, SLOTS);
+}
+
+/* Concurrent migrations use different lcores. */
+static void export_assign(void *arg, struct export_job *job)
+{
+    struct cluster_seat *seat = arg;
+    unsigned lcore = seat->exports++ % seat->machine->lcore_count;
+    export_start(&seat->machine->lcores[lcore]->worker, job);
 }
 
 static void refuse(void *arg, bool refuses)
@@ -53,17 +76,39 @@ static bool deliver(void *arg, const struct cluster_publish *message, uint64_t *
     return publish_from_cluster(&seat->machine->node, &pub, clock_now_us(), asked_us);
 }
 
+static struct data_files files(void *arg)
+{
+    const struct node *node = &((const struct cluster_seat *)arg)->machine->node;
+    const struct aof *aof = node->persistence->aof;
+    struct data_files files = {.log_settled = repl_log_settled(node->repl_log),
+                               .aof_whole = aof_is_on(aof) && aof_is_whole(node)};
+    files.log_end = repl_log_end(node->repl_log);
+    files.aof_written = atomic_load_explicit(&aof->written, memory_order_relaxed);
+    files.aof_synced = aof_stored(node);
+    return files;
+}
+
+static void vouch(void *arg, bool vouched)
+{
+    aof_vouch(&((const struct cluster_seat *)arg)->machine->node, vouched);
+}
+
 struct cluster_host cluster_host_make(struct cluster_seat *seat)
 {
     seat->machine->node.cluster = &seat->shared;
     seat->machine->node.cluster_publish = control_cluster_publish;
+    import_event_run = control_cluster_import;
     return (struct cluster_host){.arg = seat,
                                  .shared = &seat->shared,
                                  .slot_key_count = slot_key_count,
                                  .key_count = key_count,
                                  .delete_slot = delete_slot,
+                                 .delete_migrated = delete_migrated,
+                                 .export_start = export_assign,
                                  .delete_all = delete_all,
                                  .refuse = refuse,
+                                 .files = files,
+                                 .aof_vouch = vouch,
                                  .deliver = deliver};
 }
 

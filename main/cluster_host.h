@@ -9,6 +9,7 @@ struct control;
 struct cluster_seat {
     struct machine *machine; /* borrowed */
     struct cluster_shared shared;
+    unsigned exports; /* started so far */
 };
 
 /* The configuration says cluster-enabled yes: from now on the machine's lcores read seat's view. */

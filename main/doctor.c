@@ -34,6 +34,7 @@ struct run {
     struct doctor_machine machine;
     struct doctor_devices devices;
     struct doctor_device device; /* the configured device */
+    struct doctor_device second; /* of a bond */
     struct doctor_needs needs;
     struct doctor_findings findings;
     struct eal_machine eal_machine;
@@ -65,6 +66,8 @@ static void eal_machine_fill(struct run *v)
         to->cpu_count = 1; /* without /proc and /sys: CPU 0 */
     eal_nodes_set(to, m, v->device.present ? v->device.numa_node : -1,
                   v->needs.port == DOCTOR_PORT_DEVICE);
+    if (v->second.present && v->needs.port == DOCTOR_PORT_DEVICE)
+        eal_nodes_add_device(to, v->second.numa_node);
     to->hugetlbfs_mounted = m->hugetlbfs;
 }
 
@@ -91,16 +94,16 @@ static void needs_of_socket(struct run *v, const struct doctor_files *files,
 }
 
 static void needs_of_port(struct run *v, const struct doctor_files *files,
-                          const struct port_spec *spec)
+                          const struct port_spec *spec, struct doctor_device *device)
 {
     const struct port_kind_info *kind = port_kind_get(spec->kind);
     if (kind->vdev == NULL) {
         v->needs.port = DOCTOR_PORT_DEVICE;
-        doctor_device_probe(files, &v->program, spec->target, &v->device);
+        doctor_device_probe(files, &v->program, spec->target, device);
     } else if (kind->netdev) {
         v->needs.port = DOCTOR_PORT_INTERFACE;
         v->needs.af_xdp = spec->kind == PORT_KIND_AF_XDP;
-        doctor_interface_probe(files, &v->devices, spec->target, &v->device);
+        doctor_interface_probe(files, &v->devices, spec->target, device);
     } else {
         v->needs.port = DOCTOR_PORT_SOFTWARE;
     }
@@ -169,8 +172,13 @@ static bool needs_of(struct run *v, const struct doctor_files *files, const stru
     if (port && !port_spec_parse(config->nic, &spec, err))
         return false;
     if (port) {
-        needs_of_port(v, files, &spec);
+        needs_of_port(v, files, &spec, &v->device);
         needs_of_socket(v, files, &spec, config->dir);
+    }
+    if (port && spec.bond != PORT_BOND_NONE) {
+        const struct port_spec second = port_spec_member(&spec, 1);
+        needs_of_port(v, files, &second, &v->second);
+        v->needs.second = &v->second;
     }
     if (!needs_of_lcores(v, config, err))
         return false;
@@ -194,6 +202,10 @@ static enum doctor_outcome examine(struct run *v, const struct doctor_files *fil
         doctor_check(&v->machine, &v->devices, named ? &v->device : NULL, &v->needs, &v->findings);
     if (v->needs.port == DOCTOR_PORT_UNSPECIFIED && v->devices.count > 1)
         doctor_report_nics(&v->devices, &v->machine, stdout);
+    if (v->needs.second != NULL) {
+        doctor_report_bond(device, v->needs.second, stdout);
+        device = NULL;
+    }
     doctor_report(&v->findings, device, stdout);
     return v->findings.count == 0 ? DOCTOR_OK : DOCTOR_LACKING;
 }

@@ -197,6 +197,8 @@ def server(m: Machine) -> None:
     m.bind(NIC, "vfio-pci")
 
     m.nic(MATE, 0x8086, 0x158B, "i40e")
+    m.finds(config.replace(f"pci:{NIC}", f"bond:pci:{NIC},pci:{MATE},mode=lacp"),
+            ("STOP driver binding: the device is bound to i40e", f"driverctl set-override {MATE} vfio-pci"))
     m.write(f"{device}/iommu_group/devices/{MATE}", "")
     m.finds(config, (f"shares its IOMMU group with {MATE}", f"driverctl set-override {MATE} vfio-pci"))
     mate = f"/sys/bus/pci/devices/{MATE}"

@@ -1,4 +1,5 @@
 #include "lockout.h"
+#include "config_lease.h"
 #include "users_serve.h"
 
 const char lockout_warning[] =
@@ -8,7 +9,9 @@ const char lockout_warning[] =
 
 static bool protects_routed_node(const struct config *config)
 {
-    return config->protected_mode && (config->gateway[0] != '\0' || config->gateway6[0] != '\0');
+    return config->protected_mode &&
+           (config->gateway[0] != '\0' || config->gateway6[0] != '\0' ||
+            config->routes[0] != '\0' || config_uses_dhcp(config) || config->ip6_accept_ra);
 }
 
 /* As in users_file_apply(), requirepass applies only if the default user is not defined. */

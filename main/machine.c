@@ -7,6 +7,7 @@
 #include "capturer.h"
 #include "clock.h"
 #include "command.h"
+#include "config_lease.h"
 #include "control.h"
 #include "defrag_status.h"
 #include "hash_slots.h"
@@ -17,6 +18,7 @@
 #include "machine.h"
 #include "fault_spec.h"
 #include "machine_addresses.h"
+#include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "machine_info.h"
 #include "object.h"
@@ -43,9 +45,13 @@ static bool parse_address(const char *text, const char *directive, struct ip_add
     const char *more = strpbrk(text, " ,")
                            ? config_option_more(config_option_find(slice_str(directive)))
                            : NULL;
+    const char *example = prefix != NULL ? "10.77.0.1/24" : "10.77.0.254";
+    if (strchr(directive, '6') != NULL)
+        example = prefix != NULL ? "fd77::1/64" : "fd77::fe";
+    if (strcmp(directive, "ip6") == 0 && (strcmp(text, "dhcp") == 0 || strcmp(text, "auto") == 0))
+        more = "DHCPv6 and SLAAC are not supported";
     snprintf(err, MACHINE_ERROR_SIZE, "%s '%s' is not an address; expected for example %s%s%s",
-             directive, text, prefix != NULL ? "10.77.0.1/24" : "10.77.0.254", more ? "; " : "",
-             more ? more : "");
+             directive, text, example, more ? "; " : "", more ? more : "");
     return false;
 }
 
@@ -75,16 +81,17 @@ static bool refuse_address(const char *directive, const char *text, const char *
 static bool machine_addresses(const struct config *c, struct netif_config *net,
                               char err[MACHINE_ERROR_SIZE])
 {
-    if (!parse_address(c->ip, "ip", &net->ip4, &net->prefix4, err) ||
+    const char *ip = config_uses_dhcp(c) ? "" : c->ip;
+    if (!parse_address(ip, "ip", &net->ip4, &net->prefix4, err) ||
         !parse_address(c->gateway, "gateway", &net->gateway4, NULL, err) ||
         !parse_address(c->ip6, "ip6", &net->ip6, &net->prefix6, err) ||
         !parse_address(c->gateway6, "gateway6", &net->gateway6, NULL, err))
         return false;
-    if (c->ip[0] != '\0' && !ip_addr_is4(&net->ip4))
+    if (ip[0] != '\0' && !ip_addr_is4(&net->ip4))
         return refuse_address("ip", c->ip, "is not an IPv4 address", err);
     if (c->ip6[0] != '\0' && ip_addr_is4(&net->ip6))
         return refuse_address("ip6", c->ip6, "is not an IPv6 address", err);
-    if (c->ip[0] != '\0' && !is_host4(&net->ip4, net->prefix4))
+    if (ip[0] != '\0' && !is_host4(&net->ip4, net->prefix4))
         return refuse_address("ip", c->ip, "is not a valid host address", err);
     if (c->ip6[0] != '\0' && !is_host6(&net->ip6))
         return refuse_address("ip6", c->ip6, "is not a valid host address", err);
@@ -131,7 +138,8 @@ void machine_warn(const struct config *c, void (*tell)(void *arg, const char *wa
     char ignored[MACHINE_ERROR_SIZE];
     if (!machine_addresses(c, &net, ignored))
         return;
-    if (c->gateway[0] != '\0' && gateway_outside(&net.gateway4, &net.ip4, 96 + net.prefix4))
+    if (c->gateway[0] != '\0' && !config_uses_dhcp(c) &&
+        gateway_outside(&net.gateway4, &net.ip4, 96 + net.prefix4))
         warn_outside("gateway", c->gateway, c->ip, tell, arg);
     if (c->gateway6[0] != '\0' && gateway_outside(&net.gateway6, &net.ip6, net.prefix6))
         warn_outside("gateway6", c->gateway6, c->ip6, tell, arg);
@@ -197,6 +205,8 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
     struct netif_config net = {0};
     uint8_t secret[16];
     random_secret(secret, sizeof(secret));
+    networks_get(config_get(), &m->networks);
+    net.networks = &m->networks;
     if (!machine_addresses(config_get(), &net, err))
         return false;
     for (unsigned i = 0; i < m->lcore_count; i++) {
@@ -214,12 +224,13 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
 
 void machine_guard(const struct config *c)
 {
-    struct reset_guard_options options = {.conns_max = conns_max(c), .vlan = (uint16_t)c->vlan};
+    struct reset_guard_options options = {.conns_max = conns_max(c)};
     char ignored[MACHINE_ERROR_SIZE];
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
         return; /* said when the machine is built */
     port_privileges_reduce(&options.port, (uint16_t)c->mtu);
+    networks_get(c, &options.networks);
     options.engines = (unsigned)lcores;
     reset_guard_begin(&options);
 }
@@ -227,7 +238,8 @@ void machine_guard(const struct config *c)
 static void machine_arm_guard(const struct machine *m)
 {
     const struct netif *net = m->lcores[0]->net;
-    struct responder_host host = {.address = {net->config.ip4, net->config.ip6, net->link_local}};
+    struct responder_host host = {0};
+    netif_addresses(net, host.address);
     memcpy(host.mac, net->config.mac, sizeof(host.mac));
     reset_guard_arm(&host);
 }
@@ -357,6 +369,10 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         role_begin_as_replica(&m->node, m->keyspace);
     if (!machine_build_lcores(m, err))
         return false;
+    if (!machine_autoconf_begin(m)) {
+        snprintf(err, MACHINE_ERROR_SIZE, "cannot start DHCP or router discovery: out of memory");
+        return false;
+    }
     machine_arm_guard(m);
     return true;
 }
@@ -390,6 +406,7 @@ void machine_destroy(struct machine *m)
     for (unsigned i = 0; i < m->lcore_count && m->lcores[i] != NULL; i++)
         lcore_free(m->lcores[i]);
     free(m->left);
+    free(m->autoconf);
     reset_guard_end();
     if (m->keyspace != NULL)
         keyspace_free(m->keyspace);
@@ -402,8 +419,10 @@ void machine_destroy(struct machine *m)
 void machine_watch(struct machine *m, uint64_t now_us)
 {
     port_poll(m->port);
+    machine_bond_watch(m, now_us);
     machine_info_sample(m, now_us);
     rates_sample(now_us);
+    machine_autoconf_tick(m, now_us);
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
     defrag_status_watch(now_us);
     huge_pages_watch(m->keyspace);

@@ -6,6 +6,7 @@
 #include "eal.h"
 #include "flow.h"
 #include "lcore.h"
+#include "machine_bond.h"
 #include "machine_info.h"
 #include "port_open.h"
 #include "worker.h"
@@ -19,7 +20,9 @@ struct machine {
     struct eal eal;
     struct port *port;
     struct capturer *capturer;
+    struct machine_autoconf *autoconf; /* NULL without DHCP and router advertisements */
     struct flow_steering steering;
+    struct networks networks;
     struct keyspace *keyspace;
     struct bus_path *bus_paths[LCORES_MAX]; /* set before it is built; NULL: no cluster */
     bool begins_as_replica; /* of the cluster's file; set before the machine is built */
@@ -28,6 +31,7 @@ struct machine {
     unsigned lcore_count;
     bool heart_stopped[LCORES_MAX]; /* told already */
     struct machine_sample sample;
+    struct machine_bond bond;
     uint64_t claim_told_us; /* machine_addresses.c */
     struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */
 };

@@ -2,8 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "conflict.h"
 #include "machine.h"
 #include "log.h"
+#include "machine_autoconf.h"
 #include "machine_info.h"
 #include "reserve.h"
 #include "tcp_report.h"
@@ -75,7 +77,10 @@ static void info_port(FILE *out, const struct machine *m)
     const struct port_link link = port_link_get(m->port);
     fprintf(out, "link_up:%d\r\nlink_speed_mbps:%u\r\nlink_changes:%u\r\n", link.up,
             link.speed_mbps, link.changes);
+    machine_bond_info(m, out);
     fprintf(out, "floating_ip:%s\r\n", config_get()->floating_ip);
+    fprintf(out, "duplicate_addresses:%u\r\n",
+            atomic_load_explicit(&m->lcores[0]->net->conflicts->confirmed, memory_order_relaxed));
     fprintf(out, "packet_buffers:%u\r\npacket_buffers_used:%lu\r\n",
             m->eal.packet_buffers * m->lcore_count, of(&s->buffers_used));
     if (atomic_load_explicit(&s->has_port, memory_order_relaxed))
@@ -114,6 +119,7 @@ static char *network_lines(const struct machine *m, size_t *len)
     if (out == NULL)
         return NULL;
     info_port(out, m);
+    machine_autoconf_info(out, m);
     info_net_stats(out, m);
     info_tcp_stats(out, m);
     bool whole = !ferror(out);

@@ -12,10 +12,12 @@
 #include "boot_restore.h"
 #include "clock.h"
 #include "cluster_host.h"
+#include "cluster_tool.h"
 #include "commit.h"
 #include "config.h"
 #include "config_apply.h"
 #include "config_file.h"
+#include "config_log.h"
 #include "config_trace.h"
 #include "control.h"
 #include "crash_report.h"
@@ -25,8 +27,11 @@
 #include "link_stream.h"
 #include "lockout.h"
 #include "log.h"
+#include "log_output.h"
+#include "log_syslog.h"
 #include "machine.h"
 #include "machine_addresses.h"
+#include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "metrics.h"
 #include "persistence_worker.h"
@@ -37,6 +42,7 @@
 #include "replication_host.h"
 #include "reset_guard.h"
 #include "resources.h"
+#include "resync_progress.h"
 #include "rng.h"
 #include "script_running.h"
 #include "site.h"
@@ -54,6 +60,7 @@ struct run {
     struct boot_load boot;
     struct boot_aof aof; /* with appendonly, instead */
     struct reload_aof reload;
+    struct resync_progress resyncs;
     bool no_data;        /* what there is could not be loaded */
     bool serves;         /* all data is there */
     bool saves_last;     /* before the end */
@@ -72,7 +79,8 @@ static int fail_placed(const struct config_trace *trace, const char *text)
     char place[CONFIG_PLACE_SIZE], whole[CONFIG_PLACE_SIZE + CONFIG_FILE_ERROR_SIZE];
     snprintf(whole, sizeof(whole), "%s%s", config_trace_place(trace, text, place), text);
     /* Once the log is open, it is told too. */
-    if (config_get() != NULL && config_get()->logfile[0] != '\0')
+    if (config_get() != NULL &&
+        (config_get()->logfile[0] != '\0' || log_is_structured() || log_syslog_is_open()))
         log_warning("%s", whole);
     return fail(whole);
 }
@@ -246,12 +254,15 @@ static void on_tick(void *arg, uint64_t now_us)
     struct run *run = arg;
     machine_watch(run->machine, now_us);
     reload_aof_tick(&run->reload, now_us);
+    resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
     crash_report_configuration(config_get());
     warn_of_new_lockout(run);
     if (!is_hung(run, now_us))
         supervisor_alive(now_us);
     if (!run->serves || run->saves_last)
         supervisor_busy(now_us, run->serves ? "Saving the data" : "Loading the data");
+    else if (machine_autoconf_waits(run->machine))
+        supervisor_busy(now_us, "Waiting for a DHCP lease");
     else
         supervisor_serving();
 }
@@ -320,9 +331,12 @@ static void report(struct machine *m)
         return;
     report_write(m->port, &m->eal, out);
     fclose(out);
-    fputs(text, stdout);
-    fflush(stdout);
-    if (config_get()->logfile[0] != '\0') {
+    bool has_file = config_get()->logfile[0] != '\0';
+    if (has_file || !log_is_structured()) {
+        fputs(text, stdout);
+        fflush(stdout);
+    }
+    if (has_file || log_is_structured()) {
         for (char *line = strtok(text, "\n"); line != NULL; line = strtok(NULL, "\n"))
             log_notice("%s", line);
     }
@@ -394,6 +408,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
     }
     if (on_stopped(run)) {
         machine_halt(m, control);
+        control_halted(control);
         return EXIT_SUCCESS;
     }
     /* Nothing may be freed under a thread that still runs. */
@@ -492,6 +507,8 @@ static bool start_test(const struct config *config, struct config_trace *trace,
     char note[CONFIG_APPLY_ERROR_SIZE];
     if (!config_apply_test(config, err))
         return false;
+    if (!config_log_check(config, note, sizeof(note)))
+        config_trace_note(trace, note);
     if (!config_apply_test_pidfile(config, note))
         config_trace_note(trace, note);
     return true;
@@ -565,6 +582,8 @@ static int doctor(int argc, char **argv, struct config_trace *trace)
 int main(int argc, char **argv)
 {
     version_commit = commit_built;
+    if (argc > 1 && strcmp(argv[1], "cluster") == 0)
+        return cluster_tool_main(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "doctor") == 0) {
         struct config_trace *trace = config_trace_new();
         int outcome = doctor(argc - 2, argv + 2, trace);

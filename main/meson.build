@@ -1,12 +1,15 @@
+subdir('cluster_tool')
+
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
   command: [find_program('write_commit'), meson.project_source_root(), '@OUTPUT@'])
 status_page_source = custom_target('status_page', output: 'status_page.c',
   input: ['status_page/page.html', 'status_page/page.css', 'status_page/page.js'],
   command: [find_program('status_page/embed.py'), '@INPUT@', '@OUTPUT@'])
-slotwire = executable('slotwire', commit_source, 'main.c', 'cgroup_limits.c', 'cluster_host.c', 'cpu_claims.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
-  'reset_guard.c', 'resources.c', 'site.c', 'site_metrics.c', 'site_status.c', status_page_source, 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
-  dependencies: [common_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
-                 commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, dpdk_headers, dpdk_link_dep],
+slotwire = executable('slotwire', commit_source, 'main.c', 'cgroup_limits.c', 'cluster_host.c', 'cpu_claims.c', 'crash_report.c', 'doctor.c', 'lockout.c', 'orphan_file.c', 'machine.c', 'machine_addresses.c', 'machine_bond.c', 'machine_capture.c', 'machine_info.c', 'process.c', 'replication_host.c',
+  'autoconf_report.c', 'machine_autoconf.c',
+  'reset_guard.c', 'resources.c', 'resync_progress.c', 'site.c', 'site_metrics.c', 'site_status.c', status_page_source, 'stack_symbols.c', 'start_guard.c', 'supervisor.c', 'usage.c',
+  dependencies: [common_dep, autoconf_dep, net_dep, tcp_dep, guard_dep, resp_dep, keyspace_dep, types_dep, session_dep,
+                 commands_dep, loading_dep, lcore_dep, drivers_dep, admin_dep, cluster_tool_dep, dpdk_headers, dpdk_link_dep],
   link_args: lto_link_args, install: true)
 
 if cmocka.found()
@@ -23,6 +26,11 @@ if cmocka.found()
   test('main/resources',
     executable('resources_test', 'resources_test.c', 'cgroup_limits.c', 'cpu_claims.c', dependencies: cmocka),
     suite: 'unit')
+  test('main/resync_progress',
+    executable('resync_progress_test', 'resync_progress_test.c', 'resync_progress.c',
+      dependencies: [common_dep, cmocka], link_with: test_folder_lib),
+    suite: 'unit')
+  test('main/log_output', find_program('log_output_test.py'), args: slotwire, suite: 'unit', timeout: 300)
   test('main/start_guard',
     executable('start_guard_test', 'start_guard_test.c', 'start_guard.c',
       dependencies: [common_dep, cmocka]),

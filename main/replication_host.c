@@ -1,6 +1,7 @@
 #include "replication_host.h"
 #include "control.h"
 #include "follower.h"
+#include "import.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
@@ -18,8 +19,11 @@ static struct primary_log log_range(void *arg)
     const struct repl_log *log = log_of(arg);
     const struct machine *machine = arg;
     bool follows = atomic_load_explicit(&machine->node.follows, memory_order_relaxed);
-    return (struct primary_log){
-        .on = repl_log_on(log) || follows, .start = repl_log_start(log), .end = repl_log_end(log)};
+    uint32_t exports = atomic_load_explicit(&machine->node.exports, memory_order_relaxed);
+    return (struct primary_log){.on = repl_log_on(log) || follows,
+                                .exporting = exports > 0,
+                                .start = repl_log_start(log),
+                                .end = repl_log_end(log)};
 }
 
 static bool log_open(void *arg, struct chain_reader *r, uint64_t offset)
@@ -41,6 +45,11 @@ static struct worker *first_lcore(void *arg)
 static void log_off(void *arg)
 {
     replica_log_off_order(first_lcore(arg));
+}
+
+static void log_on(void *arg)
+{
+    replica_log_on_order(first_lcore(arg));
 }
 
 static void snapshot(void *arg, const char *replid, bool file, bool for_valkey)
@@ -81,16 +90,23 @@ static void refuse(void *arg, bool refuses)
     load_state_set(&((struct machine *)arg)->node.load, refuses ? LOAD_LOST : LOAD_NONE);
 }
 
+static void promoted(struct worker *w)
+{
+    follower_abort_moves(w);
+    imports_adopt(w);
+}
+
 struct repl_host replication_host_make(struct machine *machine)
 {
     machine->node.replica_seat_run = control_replica_seat;
-    role_promoted = follower_abort_moves;
+    role_promoted = promoted;
     return (struct repl_host){.arg = machine,
                               .shared = &machine->node.repl,
                               .log = log_range,
                               .log_open = log_open,
                               .log_append = log_append,
                               .log_off = log_off,
+                              .log_on = log_on,
                               .snapshot = snapshot,
                               .follow = follow,
                               .hold_writes = hold_writes,

@@ -20,6 +20,7 @@
 #include "log.h"
 #include "port_standby.h"
 #include "tcp_orphan.h"
+#include "trunk.h"
 
 #define NAME "slotwire-guard"
 #define FRAME_SIZE 65536
@@ -40,7 +41,11 @@ struct guard_memory {
      * afterwards. */
     pthread_mutex_t node_lives;
     struct responder_host host;
+    uint64_t lease_expire_us; /* of host.address[LEASED]; 0: there is no lease */
 };
+
+/* With DHCP, the list of addresses has one entry fewer, so its last place is free. */
+#define LEASED (RESPONDER_ADDRESSES - 1)
 
 static struct {
     struct reset_guard_options options;
@@ -151,6 +156,31 @@ static bool orphan_next(void *walk, struct tcp_orphan *left)
     return false;
 }
 
+/* Sends a frame of the responder in the VLAN of its network, with the marks of its class. */
+static void frame_send(const struct port_standby *port, uint8_t *frame, size_t len)
+{
+    if (!guard.options.networks.marked) {
+        port_standby_send(port, frame, len);
+        return;
+    }
+    uint16_t control = trunk_frame_mark(&guard.options.networks, frame, len);
+    responder_checksum_update(frame);
+    port_standby_send_tagged(port, frame, len, control);
+}
+
+/* Returns the length of the next frame for one of the node's networks, or 0 if none is pending. */
+static size_t frame_receive(const struct port_standby *port, uint8_t *frame, size_t size)
+{
+    if (!guard.options.networks.trunk)
+        return port_standby_receive(port, frame, size);
+    for (;;) {
+        uint16_t vlan;
+        size_t len = port_standby_receive_any(port, frame, size, &vlan);
+        if (len == 0 || trunk_frame_admit(&guard.options.networks, frame, len, vlan))
+            return len;
+    }
+}
+
 static void resets_send(const struct port_standby *port)
 {
     uint8_t frame[RESPONDER_FRAME_MAX];
@@ -159,8 +189,8 @@ static void resets_send(const struct port_standby *port)
     while (orphan_next(&walk, &left)) {
         const struct responder_host *host = &guard.memory->host;
         if (left.snd_una != left.snd_nxt)
-            port_standby_send(port, frame, responder_reset(host, &left, left.snd_una, frame));
-        port_standby_send(port, frame, responder_reset(host, &left, left.snd_nxt, frame));
+            frame_send(port, frame, responder_reset(host, &left, left.snd_una, frame));
+        frame_send(port, frame, responder_reset(host, &left, left.snd_nxt, frame));
     }
 }
 
@@ -170,12 +200,12 @@ static bool frames_answer(const struct port_standby *port, uint64_t dead_ms)
     static uint8_t frame[FRAME_SIZE];
     struct responder_frame answer;
     size_t len;
-    while ((len = port_standby_receive(port, frame, sizeof(frame))) > 0) {
+    while ((len = frame_receive(port, frame, sizeof(frame))) > 0) {
         enum responder_result result = responder_input(&guard.memory->host, frame, len, &answer);
         if (result == RESPONDER_REPLACED || (result == RESPONDER_ECHO && dead_ms > ECHO_MS))
             return false;
         if (result == RESPONDER_ANSWER)
-            port_standby_send(port, answer.bytes, answer.len);
+            frame_send(port, answer.bytes, answer.len);
     }
     return true;
 }
@@ -201,7 +231,7 @@ static uint64_t timer_step(const struct port_standby *port, unsigned step)
         if (!port_standby_exists(port))
             return 0;
         if ((len = responder_probe(&guard.memory->host, frame)) > 0)
-            port_standby_send(port, frame, len);
+            frame_send(port, frame, len);
         return (step - RESET_STEPS + 2) * (uint64_t)PROBE_MS;
     }
     resets_send(port);
@@ -216,6 +246,8 @@ static void respond(const struct port_standby *port)
                            {.fd = port_standby_listen(&guard.options.port), .events = POLLIN}};
     for (unsigned step = 0;;) {
         uint64_t now_ms = (clock_now_us() - begin_us) / 1000;
+        if (guard.memory->lease_expire_us != 0 && clock_now_us() >= guard.memory->lease_expire_us)
+            guard.memory->host.address[LEASED] = (struct ip_addr){0};
         if (now_ms >= next_ms && (next_ms = timer_step(port, step++)) == 0)
             return;
         if (now_ms >= GUARD_RESPONDS_MS || !frames_answer(port, now_ms))
@@ -239,7 +271,7 @@ static _Noreturn void guard_run(void)
     detach();
     name_set();
     int fds[HANDED_MAX], count = handover_await(fds);
-    struct port_standby port = {.vlan = guard.options.vlan};
+    struct port_standby port = {.vlan = guard.options.networks.network[0].vlan};
     if (count < 0 || pthread_mutex_lock(&guard.memory->node_lives) != EOWNERDEAD)
         _exit(EXIT_SUCCESS);
     port_standby_silence(fds + 1, count - 1);
@@ -321,6 +353,14 @@ void reset_guard_arm(const struct responder_host *host)
     (void)!sendmsg(guard.socket, &message, MSG_NOSIGNAL);
     if (fds[0] >= 0)
         close(fds[0]);
+}
+
+void reset_guard_lease(const struct ip_addr *address, uint64_t expire_us)
+{
+    if (guard.memory == NULL)
+        return;
+    guard.memory->host.address[LEASED] = *address;
+    guard.memory->lease_expire_us = expire_us;
 }
 
 void reset_guard_stopping(void)

@@ -9,6 +9,7 @@
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
+#include "networks.h"
 #include "responder.h"
 #include "port_spec.h"
 
@@ -18,7 +19,7 @@
 
 struct reset_guard_options {
     struct port_spec port;
-    uint16_t vlan;      /* 0: none */
+    struct networks networks;
     unsigned engines;   /* one per lcore */
     uint32_t conns_max; /* per engine */
 };
@@ -30,6 +31,9 @@ void reset_guard_begin(const struct reset_guard_options *options);
 void *reset_guard_pool(unsigned engine);
 /* Activates the guard. Call it after the port is open and before the engines start. */
 void reset_guard_arm(const struct responder_host *host);
+/* Sets the address that DHCP has leased, or all zero for none. The guard answers for it only until
+ * the clock_now_us() time expire_us. Call it after reset_guard_arm(). */
+void reset_guard_lease(const struct ip_addr *address, uint64_t expire_us);
 /* Called when an orderly shutdown starts. Connections left open are still reset, but the RSTs do
  * not report a crash. */
 void reset_guard_stopping(void);

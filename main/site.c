@@ -7,6 +7,7 @@
 #include "control.h"
 #include "info.h"
 #include "machine.h"
+#include "machine_autoconf.h"
 #include "prometheus.h"
 #include "protected_mode.h"
 #include "site_status.h"
@@ -43,9 +44,16 @@ static bool cluster_is_down(struct cluster_shared *cluster)
     return view == NULL || !view->ok || !cluster_lease_holds(cluster, clock_now_us());
 }
 
+static bool shard_is_stopped(struct cluster_shared *cluster)
+{
+    const struct cluster_view *view = cluster_view_get(cluster);
+    return view != NULL && sync_refuses_reads(view->sync.refusal) && !view->sync.postpones;
+}
+
 const char *site_check_name(enum site_check check)
 {
-    static const char *const names[SITE_CHECKS] = {"link", "lcores", "loading", "cluster"};
+    static const char *const names[SITE_CHECKS] = {"link", "lcores", "loading", "address",
+                                                   "cluster"};
     return names[check];
 }
 
@@ -61,8 +69,12 @@ const char *site_check_failure(const struct site *site, enum site_check check)
         return "the node has no data and waits for a replica that has";
     if (check == SITE_LOADING && (load == LOAD_ALL || !*site->has_loaded))
         return "the node is loading its data";
+    if (check == SITE_ADDRESS && machine_autoconf_waits(m))
+        return "the node has no DHCP lease";
     if (check == SITE_CLUSTER && m->node.cluster != NULL && cluster_is_down(m->node.cluster))
         return "the cluster is down";
+    if (check == SITE_CLUSTER && m->node.cluster != NULL && shard_is_stopped(m->node.cluster))
+        return "the shard has stopped; see CLUSTER SYNC STATUS";
     return NULL;
 }
 
@@ -108,7 +120,7 @@ static bool admits(void *arg, const struct stream *client)
 {
     struct machine *m = ((struct site *)arg)->machine;
     return !config_get()->protected_mode ||
-           protected_mode_trusts(&m->node, &m->lcores[0]->config.net, client);
+           protected_mode_trusts(&m->node, machine_autoconf_network(m), client);
 }
 
 void site_init(struct site *site)

@@ -26,6 +26,7 @@ enum site_check {
     SITE_LINK,
     SITE_LCORES,
     SITE_LOADING, /* this and the following checks affect only /readyz */
+    SITE_ADDRESS,
     SITE_CLUSTER,
     SITE_CHECKS,
 };

@@ -19,6 +19,7 @@ package_content() {
     libclang-rt-dev) echo program clang ;;
     lib*-dev) echo library "${1%-dev}" ;;
     python3-*) echo Python-module "$(tr - _ <<< "${1#python3-}")" ;;
+    dnsmasq-base) echo program dnsmasq ;;
     dpdk-dev) echo program dpdk-testpmd ;;
     dpkg-dev) echo program dpkg-shlibdeps ;;
     e2fsprogs) echo program mkfs.ext4 ;;
@@ -28,6 +29,7 @@ package_content() {
     ninja-build) echo program ninja ;;
     nftables) echo program nft ;;
     nodejs) echo program node ;;
+    openvswitch-switch) echo program ovs-vsctl ;;
     php-*) echo program php ;;
     procps) echo program pgrep ;;
     qemu-system-x86) echo program qemu-system-x86_64 ;;

@@ -11,6 +11,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
 subdir('docs')
 subdir('node')
 subdir('sim')
+test('sim/model', files('model/check.py'), suite: 'sim', timeout: 1200)
 
 lab_tests = {
   'admin': [files('lab/admin.sh')],
@@ -23,6 +24,7 @@ lab_tests = {
   'local_streams': [files('lab/local_streams.sh')],
   'cluster': [files('lab/cluster.sh')],
   'cluster_loading': [files('lab/cluster_loading.sh')],
+  'cluster_tool': [files('lab/cluster_tool.sh')],
   'cluster_tools': [files('lab/cluster_tools.sh')],
   'cluster_failover': [files('lab/cluster_failover.sh')],
   'cluster_publish': [files('lab/cluster_publish.sh')],
@@ -32,6 +34,8 @@ lab_tests = {
   'shutdown': [files('lab/shutdown.sh')],
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],
+  'migrate_confirm': [files('lab/migrate_confirm.sh')],
+  'sync_migration': [files('lab/sync_migration.sh')],
   'users': [files('lab/users.sh')],
   'tls_clients': [files('lab/tls_clients.sh')],
   'metrics': [files('lab/metrics.sh')],
@@ -46,6 +50,7 @@ lab_tests = {
   'peers': [files('lab/peers.sh')],
   'installed': [files('lab/installed.sh')],
   'floating': [files('lab/floating.sh')],
+  'autoconf': [files('lab/autoconf.sh')],
   'keepalived': [files('lab/keepalived.sh')],
   'responder': [files('lab/responder.sh')],
   'orphan_connections': [files('lab/orphan_connections.sh')],
@@ -59,21 +64,26 @@ lab_tests = {
   'many_requests': [files('lab/many_requests.sh')],
   'pipelines': [files('lab/pipelines.sh')],
   'large_values': [files('lab/large_values.sh')],
+  'sync_replication': [files('lab/sync_replication.sh')],
   'sync_kill': [files('lab/sync_kill.sh')],
   'bad_resp': [files('lab/bad_resp.sh')],
   'bytes': [files('lab/bytes.sh')],
   'veth': [files('lab/veth.sh')],
+  'host': [files('lab/host.sh')],
   'path_mtu': [files('lab/path_mtu.sh')],
   'vlan': [files('lab/vlan.sh')],
+  'networks': [files('lab/networks.py')],
   'waitaof': [files('lab/waitaof.sh')],
   'levels': [files('lab/levels.sh')],
   'later_replicas': [files('lab/later_replicas.sh')],
   'nics': [files('lab/nics.sh')],
+  'pci_links': [files('lab/pci_links.sh')],
+  'bond': [files('lab/bond.sh')],
 }
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',
   'dead_process', 'floating', 'follower', 'responder', 'peers', 'save', 'sentinel', 'sync_kill']
 # What one node shows of its port: a virtual machine has one that the node can take.
-lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics']
+lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links']
 foreach name, command : lab_tests
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,
     timeout: 600, depends: slotwire, priority: name in lab_long ? 10 : 0)
@@ -106,10 +116,17 @@ test('lab/cluster_no_memory', files('lab/cluster_no_memory.sh'), args: failing_a
   env: tests_env, timeout: 300, depends: slotwire)
 
 # Real processes under seeded faults; the mixes are in lab/nemesis/mixes.py.
-foreach mix : ['planned', 'durable', 'wipe', 'all']
+foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory']
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
+test('lab/nemesis_sync', files('lab/nemesis/run.py'), args: ['sync', '--directive', 'lcores 2'], suite: 'lab',
+  env: tests_env, timeout: 600, depends: slotwire, priority: 5)
+# This checks the test rather than the node, so the sanitizer run does not repeat it.
+if get_option('b_sanitize') == 'none'
+  test('lab/nemesis_sync_control', files('lab/nemesis/run.py'), suite: 'lab', env: tests_env, timeout: 300,
+    args: ['sync', '--control', '--faults', 'depose', '--overlap', '1', '--episodes', '3'], depends: slotwire)
+endif
 # Failed allocations: under a real data limit, and one at a time.
 foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copies': ['primary', 'replica']}
   test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
@@ -142,6 +159,15 @@ foreach product : ['redis', 'valkey']
 endforeach
 test('lab/cluster_data_loss', files('lab/cluster_data_loss.sh'), suite: 'lab', env: tests_env, timeout: 600,
   depends: slotwire)
+foreach part : ['standalone', 'cluster', 'peers']
+  test('lab/scrub_' + part, files('lab/scrub.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
+endforeach
+test('lab/sync_restart', files('lab/sync_restart.sh'), suite: 'lab', env: tests_env, timeout: 600,
+  depends: slotwire)
+test('lab/slot_migration', files('lab/slot_migration.sh'), suite: 'lab', env: tests_env, timeout: 600,
+  depends: slotwire)
+test('lab/slot_migration_valkey_cli', files('lab/slot_migration.sh'), args: 'valkey-cli', suite: 'lab', env: tests_env,
+  timeout: 600, depends: slotwire)
 test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
 test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,
@@ -210,6 +236,8 @@ foreach name : ['sessions', 'valkey_clients']
 endforeach
 test('lab/log_options', files('lib/with_lab'), args: ['1', 'standalone', 'python3', files('lab/log_options.py')],
   suite: 'lab', env: tests_env, timeout: 300, depends: slotwire)
+test('lab/progress', files('lib/with_lab'), args: ['3', 'standalone', 'python3', files('lab/progress.py')],
+  suite: 'lab', env: tests_env, timeout: 400, depends: slotwire)
 test('conformance/functions', files('conformance/functions.sh'), suite: 'conformance', env: tests_env,
   timeout: 180, depends: slotwire)
 test('conformance/script_states', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
@@ -245,7 +273,7 @@ foreach name, args : at_7_4
   test('conformance/7.4_' + name, files('conformance/at_7.4'), args: args, suite: 'conformance', env: tests_env,
     timeout: 900, depends: slotwire)
 endforeach
-foreach name : ['commandlog', 'detached_aof', 'directives', 'tls_users']
+foreach name : ['commandlog', 'detached_aof', 'directives', 'tls_users', 'usage']
   test('conformance/' + name, files('conformance/admin.sh'), args: name, suite: 'conformance', env: tests_env,
     timeout: 900, depends: slotwire)
 endforeach
@@ -282,6 +310,20 @@ test('interop/prometheus', files('interop/prometheus.sh'), suite: 'interop', env
 foreach name : ['alerts', 'status_page']
   test('interop/' + name, files('interop' / name + '.sh'), suite: 'interop', env: tests_env,
     timeout: 400, is_parallel: false, depends: slotwire)
+endforeach
+test('interop/lacp', files('interop/lacp.sh'), suite: 'interop', env: tests_env, timeout: 400, depends: slotwire)
+test('lab/slot_import_round', files('lab/slot_import.sh'), args: 'round', suite: 'lab', env: tests_env, timeout: 600,
+  depends: slotwire)
+foreach replicas : ['valkey', 'redis']
+  test('interop/slot_import_' + replicas, files('lab/slot_import.sh'), args: replicas, suite: 'interop', env: tests_env,
+    timeout: 600, depends: slotwire)
+endforeach
+test('interop/slot_export', files('lab/slot_export.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
+test('interop/cluster_tool', files('lab/cluster_tool.sh'), args: 'valkey', suite: 'interop', env: tests_env, timeout: 600,
+  depends: slotwire)
+foreach server : ['redis-8.8', 'valkey-9.1']
+  test('interop/sync_with_' + server.split('-')[0], files('lab/sync_replication.sh'), args: server, suite: 'interop',
+    env: tests_env, timeout: 600, depends: slotwire)
 endforeach
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)

@@ -171,7 +171,7 @@ static void steering_init(struct flow_steering *steering, unsigned lcores)
 }
 
 /* Publishes a cluster view in which this node owns all slots and a second node owns none. */
-static void cluster_begin(struct cluster_shared *shared)
+static void cluster_begin(struct cluster_shared *shared, bool sync)
 {
     enum { NODES = 3 }; /* index 0 means no node */
     char *text;
@@ -181,7 +181,9 @@ static void cluster_begin(struct cluster_shared *shared)
     view->self_primary = CLUSTER_VIEW_SELF;
     for (unsigned slot = 0; slot < SLOTS; slot++)
         view->slots[slot] = CLUSTER_VIEW_SELF;
+    view->sync = (struct sync_policy){.holds = sync, .tenure = sync};
     atomic_store(&shared->lease_until_us, UINT64_MAX);
+    atomic_store(&shared->sync_lease_until_us, UINT64_MAX);
     cluster_view_publish(shared, view);
 }
 
@@ -195,7 +197,7 @@ static int bench_run(struct engine_samples *p, struct eal *eal)
     static struct cluster_shared cluster;
     node.lcore_count = o->lcores;
     if (o->cluster) {
-        cluster_begin(&cluster);
+        cluster_begin(&cluster, o->sync);
         node.cluster = &cluster;
     }
     steering_init(&steering, o->lcores);

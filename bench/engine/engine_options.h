@@ -11,6 +11,7 @@ struct engine_options {
     const char *tls;            /* directory with node.crt and node.key; NULL for plaintext */
     const char *user;           /* ACL rules for the clients' (default) user; NULL for no limits */
     bool cluster;               /* cluster mode, with all slots */
+    bool sync;                  /* also with the reply gate, and no replica to wait for */
     bool log;                   /* enable the replication log */
     bool step;
     struct workload_options workload; /* replaces the mixes unless its name is NULL */

@@ -82,6 +82,10 @@ enum bus_message_flags {
     BUS_MFLAG_PAUSED = 1 << 0,   /* a primary that has stopped writes for a manual failover */
     BUS_MFLAG_FORCEACK = 1 << 1, /* AUTH_REQUEST: vote though the primary is not failed */
     BUS_MFLAG_EXT_DATA = 1 << 2, /* extensions follow, or (with none) would be understood */
+    /* Ours, in every header: the sender takes part in the fenced handover of migrating slots. */
+    BUS_MFLAG_HANDOVER = 1 << 7,
+    /* Ours, in every header: the sender knows the messages of synchronous replication. */
+    BUS_MFLAG_SYNC = 1 << 6,
 };
 
 /* PING, PONG, MEET: count of these, then the extensions. */

@@ -14,12 +14,17 @@
 #include "bus_codec.h"
 #include "keyhash.h"
 #include "slice.h"
+#include "sync_acks.h"
+#include "sync_gate.h"
 
 /* What slots[] holds: the owner's index in nodes[], and whether we move the slot. So an entry of
  * exactly CLUSTER_VIEW_SELF is the common case, ours and at rest. */
 #define CLUSTER_VIEW_NONE 0u /* nobody serves it */
 #define CLUSTER_VIEW_SELF 1u
-#define CLUSTER_VIEW_OWNER 0x3fffu
+#define CLUSTER_VIEW_OWNER 0x1fffu
+/* The owner is this node, but an atomic migration's target may take over at any moment. Reads and
+ * writes wait for a view without this flag. */
+#define CLUSTER_VIEW_HELD 0x2000u
 #define CLUSTER_VIEW_IMPORTING 0x4000u /* the owner is another node */
 #define CLUSTER_VIEW_MIGRATING 0x8000u /* the owner is this node */
 
@@ -43,6 +48,7 @@ struct cluster_view_node {
     struct slice ip;                               /* as the bus knows it; may be empty */
     uint16_t port;
     uint16_t flags; /* enum bus_node_flags */
+    bool confirms;  /* it may understand MIGRATE's request to confirm keys on its replicas */
     /* It failed, and all of its slots went to this node: the how-manieth time that we saw such a
      * thing. 0: it did not. */
     uint16_t successor;
@@ -64,12 +70,17 @@ struct cluster_view {
     bool ok;      /* cluster_state; false: -CLUSTERDOWN, by the options about reads when down */
     bool primary; /* our role */
     uint16_t self_primary; /* a replica: the index of its primary, or NONE; a primary: SELF */
+    uint16_t replicas, replicas_failed; /* of this node: all, and those flagged FAIL */
     uint32_t node_count;   /* nodes[1 … node_count - 1]; [CLUSTER_VIEW_SELF] is this node */
     uint32_t move_count;   /* moves[], ascending by slot */
     uint64_t successions;  /* the greatest of nodes[]; 0: not to be looked at yet */
     struct cluster_view_node *nodes;
     struct cluster_view_move *moves;
     char shard_id[BUS_NAME_SIZE + 1];
+    /* A bitmap of the slots whose import this shard has committed. Their keys must survive a
+     * promotion or a restart, even if slots[] still shows another owner. */
+    uint8_t incoming[BUS_SLOTS_SIZE];
+    struct sync_policy sync;
 };
 
 /* The extensions that a peer understands. It is sent no others. */
@@ -100,6 +111,12 @@ struct cluster_shared {
     /* When a Valkey primary that shuts down named this node as its successor; 0: it has not.
      * w: the lcore that applies the stream; the control thread clears it. Relaxed, monotonic µs. */
     _Atomic(uint64_t) named_successor_us;
+    /* Synchronous replication: no other node can become this shard's primary before this time.
+     * w: control (release), r: lcores (acquire, before the view); on the clock of lease_until_us. */
+    _Atomic(uint64_t) sync_lease_until_us;
+    struct sync_acks sync_acks; /* w: lcores, r: any */
+    /* The INFO fields about the in-sync set, as text. Published like the view; NULL: none. */
+    _Atomic(char *) sync_info;
 };
 
 static inline const struct cluster_view *cluster_view_get(struct cluster_shared *shared)

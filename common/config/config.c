@@ -7,6 +7,7 @@
 #include "compat.h"
 #include "config_table.h"
 #include "name_lookup.h"
+#include "networks.h"
 #include "numbers.h"
 #include "reserve.h"
 #include "retired.h"
@@ -107,8 +108,7 @@ bool config_primary(const struct config *config, struct slice *host, uint16_t *p
 
 int config_family(const struct config *config)
 {
-    bool ip4 = config->ip[0] != '\0', ip6 = config->ip6[0] != '\0';
-    return ip4 == ip6 ? AF_UNSPEC : ip4 ? AF_INET : AF_INET6;
+    return networks_family(config, TRAFFIC_CLIENTS);
 }
 
 uint64_t config_clients_limit(const struct config *config)
@@ -142,6 +142,7 @@ static bool is_file_name(const char *text)
 
 bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
+    struct networks networks;
     err[0] = '\0';
     if (config->port == 0 && config->tls_port == 0 && config->unixsocket[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE,
@@ -155,6 +156,8 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(err, CONFIG_ERROR_SIZE, "gateway needs ip");
     else if (config->gateway6[0] != '\0' && config->ip6[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE, "gateway6 needs ip6");
+    else if (config->ip6_accept_ra && config->ip6[0] == '\0')
+        snprintf(err, CONFIG_ERROR_SIZE, "ip6-accept-ra needs ip6");
     else if (!replicaof_is_sound(config))
         snprintf(err, CONFIG_ERROR_SIZE,
                  "replicaof takes a host and a port, for example replicaof 10.77.0.1 6379");
@@ -169,7 +172,10 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(err, CONFIG_ERROR_SIZE,
                  "appendfilename and appenddirname must consist of 1 to 128 letters, digits, '.', "
                  "'-' or '_'");
-    return err[0] == '\0' && floating_ip_fits(config, err);
+    else if (config->sync_replication && !config->cluster_enabled)
+        snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
+    return err[0] == '\0' && networks_parse(config, &networks, err) &&
+           floating_ip_fits(config, &networks, err);
 }
 
 static _Atomic(struct config *) published;

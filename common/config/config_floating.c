@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
+#include "config_lease.h"
 #include "config_table.h"
+#include "networks.h"
 #include "reserve.h"
 
 #define TEXT_MAX 4096 /* maximum value length; ample for FLOATING_IP_MAX addresses */
@@ -175,12 +177,12 @@ bool config_floating_named(const struct config *config, const char *address)
 
 /* The subnet of ip or ip6, such as "10.77.0.1/24". Invalid values are skipped here and rejected by
  * main/machine.c. */
-struct network {
+struct subnet {
     struct host own;
     int prefix;
 };
 
-static bool network_parse(const char *text, struct network *n)
+static bool subnet_parse(const char *text, struct subnet *n)
 {
     char host[INET6_ADDRSTRLEN];
     size_t len = strcspn(text, "/");
@@ -194,7 +196,7 @@ static bool network_parse(const char *text, struct network *n)
 
 /* Returns true for the network or broadcast address of an IPv4 subnet (RFC 1122, 3.2.1.3). A /31 or
  * /32 has neither (RFC 3021). */
-static bool is_network_or_broadcast(const struct network *n, const struct host *h)
+static bool is_network_or_broadcast(const struct subnet *n, const struct host *h)
 {
     uint32_t own, a;
     if (!is4(h) || n->prefix < 1 || n->prefix > 30)
@@ -207,14 +209,20 @@ static bool is_network_or_broadcast(const struct network *n, const struct host *
     return ((own ^ a) & mask) == 0 && ((a & ~mask) == 0 || (a & ~mask) == ~mask);
 }
 
+static bool is_in_use(const struct host *h)
+{
+    struct list current = list_of(config_get());
+    return list_find(&current, h) >= 0;
+}
+
 static bool host_fits(const struct config *config, const struct host *h,
                       char err[CONFIG_ERROR_SIZE])
 {
     const char *directive = is4(h) ? "ip" : "ip6";
     const char *own = is4(h) ? config->ip : config->ip6;
     const char *gateway = is4(h) ? config->gateway : config->gateway6;
-    char text[INET6_ADDRSTRLEN];
-    struct network n;
+    char text[INET6_ADDRSTRLEN], leased[CONFIG_IP_SIZE];
+    struct subnet n;
     struct host other;
     host_text(h, text);
     if (own[0] == '\0')
@@ -222,7 +230,10 @@ static bool host_fits(const struct config *config, const struct host *h,
                       directive);
     if (host_parse(gateway, &other) && same(&other, h))
         return refuse(err, "floating-ip %s is the gateway's address", text);
-    if (!network_parse(own, &n))
+    if (!subnet_parse(is4(h) ? config_ip(config, leased) : own, &n))
+        return true;
+    /* A lease that arrived after the address must not make every CONFIG SET fail. */
+    if (is4(h) && config_uses_dhcp(config) && is_in_use(h))
         return true;
     if (same(&n.own, h))
         return refuse(err, "floating-ip %s is the node's own address", text);
@@ -231,11 +242,15 @@ static bool host_fits(const struct config *config, const struct host *h,
     return true;
 }
 
-bool floating_ip_fits(const struct config *config, char err[CONFIG_ERROR_SIZE])
+bool floating_ip_fits(const struct config *config, const struct networks *networks,
+                      char err[CONFIG_ERROR_SIZE])
 {
     struct list l = list_of(config);
     for (int i = 0; i < l.count; i++) {
-        if (!host_fits(config, &l.host[i], err))
+        struct ip_addr a;
+        memcpy(a.b, l.host[i].b, sizeof(a.b));
+        /* networks_parse() has checked the addresses of the further networks. */
+        if (networks_find(networks, &a) == 0 && !host_fits(config, &l.host[i], err))
             return false;
     }
     return true;

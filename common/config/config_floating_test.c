@@ -7,6 +7,7 @@
 #include <string.h>
 #include "check.h"
 #include "config.h"
+#include "config_lease.h"
 
 static struct config *config;
 static char err[CONFIG_ERROR_SIZE];
@@ -111,6 +112,26 @@ static void a_permanent_address_is_required(void **state)
     expect("fd77::9", "fd77::9");
 }
 
+static void a_further_network_provides_the_permanent_address(void **state)
+{
+    assert_true(set("ip6", "") && set("networks", "name=b,ip6=fd01::1/64"));
+    expect("fd01::100", "fd01::100");
+    expect_refused("fd01::1", "own address");
+    expect_refused("fd02::100", "needs ip6");
+}
+
+static void a_lease_restricts_only_new_addresses(void **state)
+{
+    assert_true(set("ip", "dhcp"));
+    expect("10.0.0.127", "10.0.0.127");
+    config_publish(config_copy(config));
+    config_lease_set(0x0a000005, 25);
+    expect("+10.0.0.9", "10.0.0.127 10.0.0.9");
+    expect_refused("+10.0.0.0", "broadcast");
+    expect_refused("+10.0.0.5", "own address");
+    config_lease_set(0, 0);
+}
+
 static void the_list_is_bounded(void **state)
 {
     char text[16 * 1024] = "", one[32];
@@ -147,9 +168,14 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_list_replaces_the_previous_one), TEST(changes_leave_the_others_alone),
-        TEST(config_set_marks_addresses),       TEST(invalid_addresses_are_rejected),
-        TEST(a_permanent_address_is_required),  TEST(the_list_is_bounded),
+        TEST(a_list_replaces_the_previous_one),
+        TEST(changes_leave_the_others_alone),
+        TEST(config_set_marks_addresses),
+        TEST(invalid_addresses_are_rejected),
+        TEST(a_permanent_address_is_required),
+        TEST(the_list_is_bounded),
+        TEST(a_further_network_provides_the_permanent_address),
+        TEST(a_lease_restricts_only_new_addresses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -94,7 +94,9 @@ const char *config_option_more(int index)
         {"gateway", "only one value is supported"},
         {"gateway6", "only one value is supported"},
         {"nic", "only one NIC port is supported"},
-        {"vlan", "only one VLAN is supported"},
+        {"vlan", "use networks for additional VLANs"},
+        {"networks", "list all networks on one line"},
+        {"routes", "list all routes on one line"},
         {"unixsocket", "only one value is supported"},
         {"tls-ca-cert-file", "put all CA certificates in one file"},
     };

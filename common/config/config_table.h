@@ -87,4 +87,6 @@ bool end_words_set(char **text, const struct slice *words, int word_count,
 /* config_floating.c: floating-ip; and whether it goes with the node's own addresses. */
 bool floating_ip_set(struct config *config, const struct slice *words, int word_count, bool booting,
                      char err[CONFIG_ERROR_SIZE]);
-bool floating_ip_fits(const struct config *config, char err[CONFIG_ERROR_SIZE]);
+struct networks;
+bool floating_ip_fits(const struct config *config, const struct networks *networks,
+                      char err[CONFIG_ERROR_SIZE]);

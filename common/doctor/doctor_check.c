@@ -126,6 +126,17 @@ static void check_interface(const struct doctor_device *device, struct doctor_fi
     snprintf(found->remedy, sizeof(found->remedy), "ip link   # lists the available interfaces");
 }
 
+static void check_port(const struct doctor_machine *machine, const struct doctor_device *device,
+                       const struct doctor_needs *needs, struct doctor_findings *findings)
+{
+    if (needs->port == DOCTOR_PORT_UNSPECIFIED || needs->port == DOCTOR_PORT_DEVICE)
+        doctor_check_device(device, machine, findings);
+    if (needs->port == DOCTOR_PORT_INTERFACE)
+        check_interface(device, findings);
+    if (device->present)
+        doctor_check_speed(device, needs, findings);
+}
+
 const struct doctor_device *doctor_check(const struct doctor_machine *machine,
                                          const struct doctor_devices *devices,
                                          const struct doctor_device *device,
@@ -136,13 +147,10 @@ const struct doctor_device *doctor_check(const struct doctor_machine *machine,
     check_configuration(needs, findings);
     if (needs->port == DOCTOR_PORT_UNSPECIFIED)
         device = device_choose(machine, devices, findings);
-    bool alone = needs->port == DOCTOR_PORT_UNSPECIFIED || needs->port == DOCTOR_PORT_DEVICE;
-    if (device != NULL && alone)
-        doctor_check_device(device, machine, findings);
-    if (device != NULL && needs->port == DOCTOR_PORT_INTERFACE)
-        check_interface(device, findings);
-    if (device != NULL && device->present)
-        doctor_check_speed(device, needs, findings);
+    if (device != NULL)
+        check_port(machine, device, needs, findings);
+    if (needs->second != NULL)
+        check_port(machine, needs->second, needs, findings);
     if (needs->socket.path[0] != '\0')
         doctor_check_socket(&needs->socket, findings);
     doctor_check_machine(machine, device, needs, findings);

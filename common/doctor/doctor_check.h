@@ -60,7 +60,8 @@ struct doctor_needs {
     /* Why the node would reject its configuration on this host; NULL or "" if it would not. */
     const char *refused;
     bool af_xdp;
-    struct doctor_cpus lcores; /* the CPUs that the lcores would run on */
+    const struct doctor_device *second; /* the other member of a bond, or NULL */
+    struct doctor_cpus lcores;          /* the CPUs that the lcores would run on */
     int lcore_count;
     bool hugepages;                      /* false with "hugepages no" */
     bool hugepages_must;                 /* startup would fail for lack of hugepages */

@@ -71,6 +71,21 @@ static const char *conclusion(const struct doctor_findings *findings)
     return "The node can start. Findings marked \"slow\" reduce its performance.";
 }
 
+void doctor_report_bond(const struct doctor_device *first, const struct doctor_device *second,
+                        FILE *out)
+{
+    const struct doctor_device *members[] = {first, second};
+    for (int i = 0; i < 2; i++) {
+        fprintf(out, "Bond member %d: ", i);
+        if (members[i] != NULL && members[i]->present)
+            device_print(members[i], out);
+        else
+            fputs("not found", out);
+        fputs("\n", out);
+    }
+    fputs("\n", out);
+}
+
 void doctor_report(const struct doctor_findings *findings, const struct doctor_device *device,
                    FILE *out)
 {

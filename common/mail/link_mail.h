@@ -57,6 +57,7 @@ struct link {
     bool listen;                /* with open: an offer for port; else to address and port */
     uint8_t address[LINK_ADDRESS_SIZE]; /* IPv4 as ::ffff:a.b.c.d (RFC 4291, 2.5.5.2) */
     uint16_t port;
+    enum traffic_class traffic; /* with open, not for an offer */
     bool tls;     /* with open, not for an offer */
     bool paced;   /* with out: it returns only when the peer has acknowledged everything */
     bool aborted; /* with end: reset it; else what was sent goes out first */

@@ -73,6 +73,7 @@ struct tls_stream {
     bool wrote;              /* output was queued, but below has not been kicked */
     bool owes_update;        /* with seal: a KeyUpdate must precede the next data */
     uint32_t records;        /* sent and received since this side last initiated a key update */
+    uint32_t encrypted;      /* bytes of the user's output, wrapping around */
     uint32_t empty_record_s; /* when the last record without data arrived */
 
     uint8_t state;         /* enum tls_state */

@@ -201,6 +201,7 @@ static bool record_send(struct tls_stream *s, size_t len)
         CHECK(put == len);
     }
     outbuf_drop(out, len);
+    s->encrypted += (uint32_t)len;
     if (likely_false(++s->records >= s->tls->key_records))
         return keys_renew(s);
     return true;

@@ -333,9 +333,19 @@ static void on_name_local(const struct stream *stream, char *buf)
     below->ops->name_local(below, buf);
 }
 
+static bool on_classify(struct stream *stream, enum traffic_class traffic)
+{
+    return stream_classify(((struct tls_stream *)stream)->below, traffic);
+}
+
 static size_t on_unsent(const struct stream *stream)
 {
     return stream->out.len;
+}
+
+static uint32_t on_send_position(const struct stream *stream)
+{
+    return ((const struct tls_stream *)stream)->encrypted;
 }
 
 /* Includes a partial record, which the peer can leave incomplete indefinitely. */
@@ -357,7 +367,9 @@ static const struct stream_ops tls_stream_ops = {
     .name_peer = on_name_peer,
     .name_local = on_name_local,
     .unsent = on_unsent,
+    .send_position = on_send_position,
     .held_bytes = on_held_bytes,
+    .classify = on_classify,
 };
 
 /* ---- opening ---- */

@@ -19,6 +19,29 @@ groups:
           summary: "The NIC of {{ $labels.instance }} has no link."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirelinkdown
 
+      - alert: SlotwireBondDegraded
+        expr: slotwire_bond_degraded == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The bond of {{ $labels.instance }} has lost a member."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirebonddegraded
+
+      - alert: SlotwireDuplicateAddress
+        expr: slotwire_duplicate_addresses > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Another host uses an IP address of {{ $labels.instance }}."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireduplicateaddress
+
+      - alert: SlotwireDhcpLeaseAtRisk
+        expr: slotwire_dhcp_lease_ok == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no DHCP lease, or cannot renew it."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiredhcpleaseatrisk
+
       - alert: SlotwireLcoreStalled
         expr: slotwire_lcore_stalled == 1
         for: 1m
@@ -42,6 +65,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that the cluster is down."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclusterdown
+
+      - alert: SlotwireShardStopped
+        expr: slotwire_sync_replication_stopped == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} serves nothing, because it may lack acknowledged writes."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireshardstopped
+
+      - alert: SlotwireSyncWritesRejected
+        expr: slotwire_sync_replication_rejects_writes == 1 and slotwire_sync_replication_stopped == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects writes, because it cannot replicate them synchronously."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiresyncwritesrejected
 
       - alert: SlotwireClusterAlarm
         expr: increase(slotwire_cluster_alarms_total[5m]) > 0
@@ -68,6 +107,13 @@ groups:
         annotations:
           summary: "Replica {{ $labels.instance }} has stopped replicating."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicationstopped
+
+      - alert: SlotwireReplicaDiverged
+        expr: slotwire_scrub_diverged_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A scrub on {{ $labels.instance }} has found {{ $value }} replica(s) with different data."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicadiverged
 
       - alert: SlotwireReplicaLinkDown
         expr: slotwire_master_link_up == 0

@@ -11,6 +11,7 @@
 #include "check.h"
 #include "cluster_settings.h"
 #include "cluster_shell.h"
+#include "config_log.h"
 #include "log.h"
 #include "redis_directives.h"
 #include "tls_context.h"
@@ -132,9 +133,8 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
         return false;
     if (!dir_name(config))
         return refuse(err, "can't get the absolute path of dir '%.256s'", config->dir);
-    if (!log_open(config->logfile, (enum log_level)config->loglevel))
+    if (!config_log_open(config))
         return refuse(err, "can't open logfile '%.256s': %s", config->logfile, strerror(errno));
-    log_hide_user_data(config->hide_user_data_from_log);
     struct tls_contexts tls;
     if (!tls_contexts_make(config, &tls, reason))
         return refuse(err, "%s", reason);
@@ -280,13 +280,12 @@ static bool set_take_effect(struct config *next, const struct config *before,
                         strerror(errno));
         return false;
     }
-    log_level_set((enum log_level)next->loglevel);
-    log_hide_user_data(next->hide_user_data_from_log);
+    config_log_follow(next);
     return true;
 }
 
 bool config_apply_set(const struct slice *words, uint32_t word_count, bool local,
-                      char err[CONFIG_APPLY_ERROR_SIZE])
+                      const struct config_guard *guard, char err[CONFIG_APPLY_ERROR_SIZE])
 {
     char reason[CONFIG_ERROR_SIZE];
     const struct config *before = config_get();
@@ -303,7 +302,7 @@ bool config_apply_set(const struct slice *words, uint32_t word_count, bool local
             return refuse_set(err, words[i], reason);
         }
     }
-    if (!set_is_sound(next, reason)) {
+    if (!set_is_sound(next, reason) || (guard && !guard->allows(guard->arg, next, reason))) {
         config_free(next);
         return refuse_set(err, words[0], reason);
     }

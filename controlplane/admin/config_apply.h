@@ -17,8 +17,15 @@ bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_
 /* After that: without its pidfile a node starts as well. False: err says what the log will. */
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE]);
 
+/* Decides on what depends on the node's state. allows() is called with a valid configuration that
+ * is about to be published, and returns false with a reason to reject it. */
+struct config_guard {
+    bool (*allows)(void *arg, const struct config *next, char reason[CONFIG_ERROR_SIZE]);
+    void *arg;
+};
+
 /* CONFIG SET: words are name, value pairs; all are set, checked, published and take effect, or
  * none. local: the client came through the unix socket. False: err is the error reply ("ERR …"),
- * worded as Redis does. */
+ * worded as Redis does. guard may be NULL. */
 bool config_apply_set(const struct slice *words, uint32_t word_count, bool local,
-                      char err[CONFIG_APPLY_ERROR_SIZE]);
+                      const struct config_guard *guard, char err[CONFIG_APPLY_ERROR_SIZE]);

@@ -59,7 +59,7 @@ static bool set(const char *words, bool local, char *err)
         if (*at == '\0')
             break;
     }
-    bool done = config_apply_set(list, count, local, err);
+    bool done = config_apply_set(list, count, local, NULL, err);
     assert_int_equal(done, err[0] == '\0');
     return done;
 }
@@ -114,6 +114,8 @@ static void test_refusals(void **state)
     expect_refused("dir|/tmp", FAILED("dir", "can't set protected config"));
     expect_refused("port|6380|tls-port|6380",
                    FAILED("port", "port and tls-port must be different"));
+    expect_refused("sync-replication|yes",
+                   FAILED("sync-replication", "sync-replication yes needs cluster-enabled yes"));
     /* Those of Redis that this node lacks. */
     expect_refused("socket-mark-id|7",
                    FAILED("socket-mark-id", "socket-mark-id is not available: the node does not "
@@ -158,15 +160,15 @@ static void test_long_and_many_words(void **state)
     memset(name, 'n', sizeof(name));
     words[0] = slice_from(name, sizeof(name));
     words[1] = slice_str("1");
-    assert_false(config_apply_set(words, 2, false, err));
+    assert_false(config_apply_set(words, 2, false, NULL, err));
     assert_true(strlen(err) < 300);
     for (size_t i = 0; i < count_of(words); i += 2) {
         words[i] = slice_str("timeout");
         words[i + 1] = slice_str("1");
     }
-    assert_false(config_apply_set(words, count_of(words), false, err));
+    assert_false(config_apply_set(words, count_of(words), false, NULL, err));
     assert_non_null(strstr(err, "duplicate parameter"));
-    assert_false(config_apply_set(words, 0, false, err));
+    assert_false(config_apply_set(words, 0, false, NULL, err));
 }
 
 static void test_dir_is_protected(void **state)
@@ -416,6 +418,33 @@ static void test_what_the_start_would_refuse(void **state)
     assert_int_not_equal(access(test_path(&folder, "nodes.conf.lock"), F_OK), 0);
 }
 
+/* The checks of main(), in its order. */
+static void expect_start_refused(const struct config *config, const char *reason)
+{
+    char err[CONFIG_APPLY_ERROR_SIZE] = "";
+    if ((config_validate(config, err) && config_apply_test(config, err)) || !strstr(err, reason))
+        fail_msg("'%s' is not a refusal with '%s'", err, reason);
+}
+
+static void test_sync_replication_is_refused_where_it_cannot_hold(void **state)
+{
+    char err[CONFIG_APPLY_ERROR_SIZE];
+    struct config *config = config_new();
+    config_give(config, "dir", folder.path);
+    config_give(config, "sync-replication", "yes");
+    expect_start_refused(config, "sync-replication yes needs cluster-enabled yes");
+    config_give(config, "cluster-enabled", "yes");
+    config_give(config, "maxmemory-policy", "volatile-lru");
+    assert_true(config_apply_test(config, err)); /* without a limit nothing is evicted */
+    config_give(config, "maxmemory", "1gb");
+    expect_start_refused(config, "sync-replication needs maxmemory-policy noeviction");
+    config_give(config, "maxmemory-policy", "noeviction");
+    assert_true(config_apply_test(config, err));
+    config_give(config, "replica-read-only", "no");
+    expect_start_refused(config, "sync-replication needs replica-read-only yes");
+    config_free(config);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -432,6 +461,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_ports_leave_the_bus_alone, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_boot_refusals, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_what_the_start_would_refuse, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_sync_replication_is_refused_where_it_cannot_hold,
+                                        set_up, tear_down),
     };
     return cmocka_run_group_tests_name("config_apply", tests, NULL, NULL);
 }

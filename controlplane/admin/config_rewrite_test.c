@@ -297,8 +297,8 @@ static void test_users_with_many_rules(void **state)
 /* Directives that are accepted without effect are the operator's, not ours. */
 static void test_what_has_no_effect_stays(void **state)
 {
-    expect_rewritten("rdbchecksum yes\nport 1\nsyslog-ident x\n", "port 2",
-                     "rdbchecksum yes\nport 2\nsyslog-ident x\n");
+    expect_rewritten("rdbchecksum yes\nport 1\nrdb-key-save-delay 1\n", "port 2",
+                     "rdbchecksum yes\nport 2\nrdb-key-save-delay 1\n");
     expect_rewritten("socket-mark-id 7\n", "", "# ??? socket-mark-id 7\n");
 }
 

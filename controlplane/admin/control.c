@@ -18,6 +18,7 @@
 #include "http_server.h"
 #include "links.h"
 #include "local_listeners.h"
+#include "import_mail.h"
 #include "log.h"
 #include "metrics.h"
 #include "qsbr.h"
@@ -156,6 +157,12 @@ void control_cluster_publish(struct mail *mail, void *control)
         cluster_shell_publish(c->server.cluster, p);
 }
 
+void control_cluster_import(struct mail *mail, void *control)
+{
+    struct control *c = control;
+    cluster_shell_import(c->server.cluster, container_from(mail, struct import_event, mail));
+}
+
 void control_replica_seat(struct replica_seat *seat, struct seat_mail *mail, void *control)
 {
     struct control *c = control;
@@ -249,10 +256,14 @@ void control_loaded(struct control *c, const struct control_data *data)
     }
     if (replication != NULL && data->is_snapshot)
         repl_shell_snapshot_loaded(replication);
-    if (c->server.cluster != NULL) {
-        int64_t offset = data->offset > 0 ? data->offset : 0;
-        cluster_shell_loaded(c->server.cluster, data->is_snapshot ? offset : -1);
-    }
+    if (c->server.cluster != NULL)
+        cluster_shell_loaded(c->server.cluster, data->replid, data->offset, data->is_snapshot);
+}
+
+void control_halted(struct control *c)
+{
+    if (c->server.cluster != NULL)
+        cluster_shell_halted(c->server.cluster);
 }
 
 void control_free(struct control *c)
@@ -289,7 +300,8 @@ static int wait_for_events(int epoll_fd, struct epoll_event *events, uint64_t ti
     struct pollfd any = {.fd = epoll_fd, .events = POLLIN};
     const struct timespec timeout = {.tv_sec = (time_t)(timeout_us / 1000000),
                                      .tv_nsec = (long)(timeout_us % 1000000 * 1000)};
-    (void)ppoll(&any, 1, &timeout, NULL);
+    if (ppoll(&any, 1, &timeout, NULL) == 0)
+        return 0;
     return epoll_wait(epoll_fd, events, EVENT_BURST, 0);
 }
 
@@ -392,7 +404,8 @@ void control_run(struct control *c)
         uint64_t now_us = clock_now_us();
         bool over = control_is_over(c, now_us);
         (void)mailbox_run(&c->mailbox, c, over ? UINT32_MAX : MAIL_BURST);
-        if (now_us >= c->tick_due_us)
+        /* Early if the thread is awake anyway, which aligns this tick with the cluster's. */
+        if (now_us + CONTROL_TICK_US / 2 >= c->tick_due_us)
             control_tick(c, now_us);
         if (c->server.cluster != NULL && !c->server.ending)
             cluster_shell_round(c->server.cluster, now_us);

@@ -84,6 +84,8 @@ void control_lcores_set(struct control *c, struct mailbox *const *lcores, unsign
 void control_run(struct control *c);
 /* After that: what lcores' last mail (lcores_read_mail()) has led to. */
 void control_read_mail(struct control *c);
+/* After that, in an orderly shutdown, while the node's data still exists. */
+void control_halted(struct control *c);
 /* Before control_run(): the data set that the node was last saved with is being loaded. */
 void control_loading(struct control *c);
 /* Instead of that, before the lcores run: there is no file that could be loaded. */
@@ -104,6 +106,8 @@ void control_stop(struct control *c, const char *why);
 /* For struct node: a client's PUBLISH for the other nodes (common/mail/cluster_mail.h). control:
  * what the mailbox is run with. */
 void control_cluster_publish(struct mail *mail, void *control);
+/* For import_event_run (common/mail/import_mail.h). */
+void control_cluster_import(struct mail *mail, void *control);
 /* For struct node, and for replication's host: mail of a replica's lcore, and of a snapshot
  * (common/mail/replica_mail.h). */
 void control_replica_seat(struct replica_seat *seat, struct seat_mail *mail, void *control);

@@ -50,6 +50,8 @@ static void stay(struct control_server *server, const char *error)
     struct control_end *end = &server->end;
     if (server->replication != NULL)
         repl_shell_last_over(server->replication);
+    if (server->cluster != NULL)
+        cluster_shell_step_down(server->cluster, false);
     end->stage = CONTROL_END_NONE;
     end->signal = NULL;
     if (end->host.stays != NULL)
@@ -256,7 +258,8 @@ static void begin(struct control_server *server, const char *why, unsigned words
     end->why = why;
     end->now = (words & END_NOW) != 0;
     end->safe = first && (words & END_SAFE);
-    if (first && (words & END_FAILOVER) && server->cluster != NULL) {
+    if (first && server->cluster != NULL &&
+        ((words & END_FAILOVER) || (!end->now && cluster_shell_should_leave(server->cluster)))) {
         end->stage = CONTROL_END_FAILOVER;
         cluster_shell_step_down(server->cluster, true);
     } else {

@@ -1,5 +1,6 @@
 #include "control_serve.h"
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "allocator.h"
@@ -162,12 +163,14 @@ static enum admin_outcome serve_rewrite(struct control_server *server,
 
 static enum admin_outcome serve_set(struct control_server *server, struct admin_request *request)
 {
-    if (!config_apply_set(request->words, request->word_count, request->local, request->error))
+    const struct config_guard guard = {cluster_shell_allows_config, server->cluster};
+    if (!config_apply_set(request->words, request->word_count, request->local,
+                          server->cluster != NULL ? &guard : NULL, request->error))
         return ADMIN_DONE;
     users_follow_config(request);
     control_ports_follow(server->control);
     if (server->cluster != NULL)
-        cluster_shell_configure(server->cluster);
+        cluster_shell_config_set(server->cluster, request->words, request->word_count);
     if (server->replication != NULL)
         repl_shell_configure(server->replication);
     if (server->configured != NULL)
@@ -211,6 +214,16 @@ bool control_server_round(struct control_server *server)
 
 /* ---- all requests ---- */
 
+static enum admin_outcome serve_load_file(struct control_server *server,
+                                          struct admin_request *request)
+{
+    if (server->cluster == NULL || !cluster_sync_on(cluster_shell_state(server->cluster)))
+        return server->load_file(server->end.arg, request);
+    snprintf(request->error, sizeof(request->error),
+             "ERR DEBUG LOADAOF is not allowed with sync-replication");
+    return ADMIN_DONE;
+}
+
 static enum admin_outcome serve(struct admin_server *admin, struct admin_request *request)
 {
     struct control_server *server = (struct control_server *)admin;
@@ -241,10 +254,12 @@ static enum admin_outcome serve(struct admin_server *admin, struct admin_request
     case ADMIN_REPLICAOF:
         return repl_shell_serve(server->replication, request);
     case ADMIN_REPLICA_SPOILT:
+        if (server->cluster != NULL)
+            cluster_shell_spoilt(server->cluster);
         repl_shell_spoilt(server->replication);
         return ADMIN_DONE;
     case ADMIN_LOAD_FILE:
-        return server->load_file(server->end.arg, request);
+        return serve_load_file(server, request);
     case ADMIN_FAILOVER:
         return repl_shell_failover(server->replication, request);
     case ADMIN_PEER_PING:

@@ -68,7 +68,6 @@ static void test_what_has_no_meaning_is_accepted(void **state)
     accepted("oom-score-adj yes", "oom-score-adj: the node does not change its OOM score");
     accepted("active-defrag-max-scan-fields 500",
              "active-defrag-max-scan-fields: values of any size are defragmented in time slices");
-    accepted("syslog-enabled yes", "syslog-enabled: the log goes to logfile or standard output");
     accepted("socket-mark-id 0", "socket-mark-id: the node does not use the kernel's TCP stack");
     accepted("latency-tracking-info-percentiles 50 99",
              "latency-tracking-info-percentiles: INFO latencystats always reports p50, p99 and "
@@ -178,8 +177,8 @@ static void test_who_means_both_is_told(void **state)
                 "WARNING: %s, line 2: floating-ip 10.0.0.9 overrides floating-ip 10.0.0.8 "
                 "in line 1; list all addresses on one line, or add one with +ADDRESS\n");
     expect_told("vlan 5\nVLAN 6", 0, NULL,
-                "WARNING: %s, line 2: vlan 6 overrides vlan 5 in line 1; only one VLAN "
-                "is supported\n");
+                "WARNING: %s, line 2: vlan 6 overrides vlan 5 in line 1; use networks for "
+                "additional VLANs\n");
     char *args[] = {"--ip6", "fd00::1/64", "--ip6", "fd00::2/64"};
     expect_told("", 4, args, "WARNING: command line: ip6 fd00::2/64 overrides ip6 fd00::1/64" MORE);
 }

@@ -34,6 +34,9 @@ void cluster_free(struct cluster *c)
     if (!c)
         return;
     election_fini(c);
+    slot_jobs_free(c);
+    open_slots_free(c);
+    sync_free(c);
     cluster_held_drop(c);
     for (uint32_t i = 0; i < c->pending_count; i++)
         free(c->pending[i].text);
@@ -78,7 +81,9 @@ static void publish_out(struct cluster *c, const struct cluster_publish *publish
 
 static void replication_take(struct cluster *c, const struct cluster_replication *replication)
 {
+    bool had_data = cluster_offset_told(c) > 0;
     c->replication = *replication;
+    sync_on_replication(c, replication);
     /* Until the shell was told to follow our primary, it speaks of the one before: the offset of
      * another history says nothing. */
     const struct cluster_node *primary = c->self->primary;
@@ -87,6 +92,9 @@ static void replication_take(struct cluster *c, const struct cluster_replication
     if (!c->replication.synced && !node_is_primary(c->self))
         c->replication.offset = 0;
     c->self->offset = c->replication.offset;
+    /* Other nodes offer a replica to readers only once they have seen an offset above 0. */
+    if (had_data != (cluster_offset_told(c) > 0))
+        cluster_probe_unsettle(c);
     election_on_replication(c);
 }
 
@@ -132,6 +140,9 @@ static void event_take(struct cluster *c, const struct cluster_event *event)
     case CLUSTER_EVENT_LOADED:
         cluster_slots_loaded(c);
         break;
+    case CLUSTER_EVENT_MIGRATION:
+        slot_jobs_event(c, &event->migration);
+        break;
     }
 }
 
@@ -148,17 +159,26 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     if (!c->started)
         first_step(c);
     cluster_stall_notice(c);
+    slot_jobs_collect(c);
     event_take(c, event);
+    slot_jobs_advance(c);
+    open_slots_advance(c);
+    sync_advance(c, event->kind != CLUSTER_EVENT_FRAME && event->kind != CLUSTER_EVENT_PUBLISH);
     if (c->health_want)
         cluster_health_update(c);
     cluster_self_flush(c, first);
+    open_slots_send(c);
     c->out = NULL;
 }
 
 uint64_t cluster_next_us(const struct cluster *c)
 {
-    uint64_t election_us = election_next_us(c);
-    return election_us < c->tick_next_us ? election_us : c->tick_next_us;
+    uint64_t next_us = election_next_us(c);
+    if (c->jobs.due_us != 0 && c->jobs.due_us < next_us)
+        next_us = c->jobs.due_us;
+    if (c->sync.due_us != 0 && c->sync.due_us < next_us)
+        next_us = c->sync.due_us;
+    return next_us < c->tick_next_us ? next_us : c->tick_next_us;
 }
 
 /* ---- looking at it ---- */
@@ -243,12 +263,18 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
     uint32_t i = 0;
     while (node_votes(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
         bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
+        works &= !cluster_sync_on(c) || sync_is_member(c, n);
         if (works && !node_has(n, BUS_NODE_NOFAILOVER) && (!best || n->offset > best->offset))
             best = n;
     }
     if (best)
         peer_fill(c, best, peer);
     return best != NULL;
+}
+
+uint32_t cluster_migration_count(const struct cluster *c)
+{
+    return c->jobs.active_count;
 }
 
 const struct cluster_counts *cluster_counts_get(const struct cluster *c)

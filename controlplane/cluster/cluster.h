@@ -22,6 +22,8 @@
 #include "cluster_view.h"
 #include "log.h"
 #include "slice.h"
+#include "slot_migration.h"
+#include "sync_status.h"
 
 struct cluster;
 struct nodes_conf;
@@ -66,8 +68,16 @@ struct cluster_config {
     bool shards_by_id, short_meet_errors;
     enum cluster_endpoint endpoint; /* cluster-preferred-endpoint-type */
     bool require_full_coverage, replica_no_failover, allow_replica_migration;
+    bool limits_lag; /* replica-max-lag-ms is set, so reads depend on news from the primary */
     uint32_t migration_barrier, replica_validity_factor;
-    uint32_t repl_ping_period_s;
+    uint32_t repl_ping_period_s, repl_timeout_s;
+    bool import_alone;          /* migrate-replica-timeout 0: even if all replicas have failed */
+    uint32_t migration_log_max; /* cluster-slot-migration-log-max-len */
+    bool sync_replication;
+    const char *sync_conflict; /* static: why this node cannot be a member; NULL: it can */
+    bool sync_switch_off; /* by CONFIG SET: a primary stores a record that ends the mode */
+    uint32_t min_sync_replicas;
+    uint32_t sync_replica_timeout_ms; /* 0: half the node timeout */
     enum cluster_spread spread;
     /* cluster-bus-allow: known nodes are not heard from new addresses outside; none: anywhere. */
     struct cluster_network allow[CLUSTER_ALLOW_MAX];
@@ -91,6 +101,16 @@ struct cluster_env {
     void (*link_moved)(void *ctx, cluster_link_id link, uint64_t *taken_us, uint64_t *heard_us);
     /* How many were cut for what waited on them, for CLUSTER INFO; NULL: 0. */
     uint64_t (*links_overrun)(void *ctx);
+    /* Returns true while the node is loading its data, or has lost it. NULL: false. */
+    bool (*loading)(void *ctx);
+    /* Reads the counters of an export that has not been closed. May be NULL. */
+    void (*migration_progress)(void *ctx, uint64_t id, struct migration_progress *progress);
+    /* Returns the end of the replication log. It covers every write whose reply has been sent under
+     * a sync_policy that holds replies. NULL: 0. */
+    uint64_t (*log_end)(void *ctx);
+    /* Returns true and the offset that this incarnation has acknowledged in the current tenure, or
+     * false if it has acknowledged nothing. NULL: false. */
+    bool (*sync_acknowledged)(void *ctx, uint64_t incarnation, uint64_t *offset);
 };
 
 /* ---- events ---- */
@@ -109,6 +129,7 @@ enum cluster_event_kind {
     CLUSTER_EVENT_PUBLISH, /* a client's PUBLISH or SPUBLISH, for the other nodes */
     CLUSTER_EVENT_CONFIG,  /* directives changed */
     CLUSTER_EVENT_LOADED,  /* the data set was loaded from disk: slots with keys are looked at */
+    CLUSTER_EVENT_MIGRATION,
 };
 
 struct cluster_event_link {
@@ -146,6 +167,10 @@ struct cluster_replication {
     bool loading; /* a replica: has dropped its data for a full resync; it announces offset 0 */
     bool stuck;   /* a replica: asks for no data any more until it is told anew whom to follow */
     uint64_t contact_us; /* a replica: last byte from its primary, or when the link went down */
+    /* Names the data that this node holds (sync_gate.h). 0: it is not whole, so the node neither
+     * leads nor joins an in-sync set. */
+    uint64_t incarnation;
+    bool wants_resync; /* a replica: asks to be removed from the in-sync set */
 };
 
 /* CLUSTER without that word: argv[0] is the subcommand. KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT and
@@ -177,6 +202,7 @@ struct cluster_event {
         struct cluster_admin admin;
         struct cluster_publish publish;
         const struct cluster_config *config;
+        struct migration_event migration;
     };
 };
 
@@ -198,6 +224,7 @@ enum cluster_action_kind {
     CLUSTER_ACTION_UNPAUSE,        /* no PAUSED of an earlier PAUSE comes after it */
     CLUSTER_ACTION_DELIVER,        /* a peer's PUBLISH, for the clients of this node */
     CLUSTER_ACTION_LOG,
+    CLUSTER_ACTION_MIGRATION,
 };
 
 /* One message, shared by all links that it goes to. */
@@ -240,6 +267,7 @@ struct cluster_action {
             bool by_command; /* CLUSTER REPLICATE, not a failover: even from an empty primary */
         } replicate;
         unsigned slot;
+        struct migration_order migration;
         struct cluster_publish deliver; /* in the memory of the frame that came */
         struct {
             enum log_level level;
@@ -307,6 +335,9 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
 bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer);
 /* Returns true if this node is a primary with slots. */
 bool cluster_self_votes(const struct cluster *c);
+
+/* Returns the number of atomic slot migrations that have not finished. */
+uint32_t cluster_migration_count(const struct cluster *c);
 
 /* What INFO and metrics show. */
 struct cluster_counts {

@@ -140,7 +140,7 @@ void cluster_pending_settled(struct cluster *c)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < c->pending_count; i++) {
         struct cluster_pending *p = &c->pending[i];
-        if (p->version == 0 || p->version > c->view_settled) {
+        if (p->version == 0 || p->version > c->view_settled || p->open_version != 0) {
             c->pending[kept++] = *p;
             continue;
         }
@@ -268,15 +268,18 @@ static const struct admin_command {
     {"addslots", 2, UINT32_MAX, admin_addslots, true},
     {"addslotsrange", 3, UINT32_MAX, admin_addslots, true},
     {"bumpepoch", 1, 1, admin_bumpepoch, true},
+    {"cancelslotmigrations", 1, 2, admin_cancelslotmigrations, false},
     {"count-failure-reports", 2, 2, admin_count_failure_reports, false},
     {"delslots", 2, UINT32_MAX, admin_delslots, false},
     {"delslotsrange", 3, UINT32_MAX, admin_delslots, false},
     {"failover", 1, 2, election_admin_failover, false},
     {"flushslots", 1, 1, admin_flushslots, false},
     {"forget", 2, 2, admin_forget, false},
+    {"getslotmigrations", 1, 1, admin_getslotmigrations, false},
     {"info", 1, 1, admin_info, false},
     {"links", 1, 1, admin_links, false},
     {"meet", 3, 4, admin_meet, false},
+    {"migrateslots", 3, UINT32_MAX, admin_migrateslots, false},
     {"myid", 1, 1, admin_myid, false},
     {"myshardid", 1, 1, admin_myshardid, false},
     {"nodes", 1, 1, admin_nodes, false},
@@ -289,6 +292,7 @@ static const struct admin_command {
     {"shards", 1, 1, admin_shards, false},
     {"slaves", 2, 2, admin_replicas, false},
     {"slots", 1, 1, admin_slots, false},
+    {"sync", 2, 2, admin_sync, false},
 };
 
 void cluster_admin_take(struct cluster *c, const struct cluster_admin *admin)

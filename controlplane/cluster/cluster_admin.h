@@ -17,6 +17,16 @@ void admin_syntax_error(struct cluster *c, const struct cluster_admin *admin);
 
 /* cluster_admin_slots.c */
 cluster_admin_run admin_addslots, admin_delslots, admin_flushslots, admin_setslot;
+/* cluster_admin_jobs.c */
+cluster_admin_run admin_migrateslots, admin_getslotmigrations, admin_cancelslotmigrations;
 /* cluster_admin_nodes.c */
 cluster_admin_run admin_meet, admin_forget, admin_replicate, admin_reset, admin_bumpepoch,
     admin_set_config_epoch;
+/* cluster_admin_sync.c */
+cluster_admin_run admin_sync;
+/* These send an error and return true if the command could lose acknowledged writes: this node
+ * would drop its data, to follow next_primary (NULL: none), or would forget n. */
+bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admin,
+                             const struct cluster_node *next_primary);
+bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
+                               const struct cluster_node *n);

@@ -51,6 +51,8 @@ void admin_forget(struct cluster *c, const struct cluster_admin *admin)
         cluster_admin_error(c, admin, "Can't forget my master!");
         return;
     }
+    if (admin_sync_refuses_forget(c, admin, n))
+        return;
     cluster_forgotten_add(c, n->id, FORGOTTEN_S);
     c->broadcast_want = true;
     cluster_node_remove(c, n);
@@ -75,9 +77,12 @@ void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
                             "To set a master the node must be empty and without assigned slots.");
         return;
     }
+    if (admin_sync_refuses_drop(c, admin, n))
+        return;
     if (c->self->primary != n || c->replication.stuck) {
         c->follow_by_command = true;
         c->following_id[0] = 0; /* the order goes out, also when it is the same primary */
+        handover_shard_leave(c, n);
         cluster_self_follow(c, n);
     }
     cluster_admin_ok_settled(c, admin);
@@ -95,6 +100,8 @@ static void reset(struct cluster *c, bool hard)
         c->following_id[0] = 0;
     }
     election_reset(c);
+    sync_reset(c, hard);
+    handover_clear(c);
     cluster_slots_close_moves(c, NULL);
     for (unsigned slot = 0; slot < SLOTS; slot++)
         cluster_slot_set(c, slot, NULL);
@@ -131,6 +138,8 @@ void admin_reset(struct cluster *c, const struct cluster_admin *admin)
                             "CLUSTER RESET can't be called with master nodes containing keys");
         return;
     }
+    if (admin_sync_refuses_drop(c, admin, NULL))
+        return;
     reset(c, hard);
     cluster_admin_ok_settled(c, admin);
 }

@@ -1,6 +1,7 @@
 #include <string.h>
 #include "cluster_admin.h"
 #include "numbers.h"
+#include "sync_slots.h"
 
 static bool slot_parse(struct cluster *c, const struct cluster_admin *admin, uint32_t arg,
                        unsigned *slot)
@@ -41,6 +42,11 @@ static bool slots_parse(struct cluster *c, const struct cluster_admin *admin, bo
                 fault = "is already unassigned";
             else if (!unassign && c->slots[slot])
                 fault = "is already busy";
+            else if (handover_pins(c, slot))
+                fault = "is being handed over by a slot migration";
+            else if (unassign && cluster_slot_node(c, slot) == c->self && cluster_sync_on(c))
+                fault = "belongs to a shard with synchronous replication: move it with CLUSTER "
+                        "MIGRATESLOTS, or set sync-replication no";
             else if (bus_slot_get(set, slot))
                 fault = "specified multiple times";
             if (fault) {
@@ -112,6 +118,16 @@ static struct cluster_node *setslot_node(struct cluster *c, const struct cluster
     return n;
 }
 
+/* Returns false after an error reply. */
+static bool may_move(struct cluster *c, const struct cluster_admin *admin,
+                     const struct cluster_node *peer)
+{
+    const char *why = peer == c->self ? NULL : sync_slots_by_key_obstacle(c, peer);
+    if (why)
+        cluster_admin_error(c, admin, "%s", why);
+    return !why;
+}
+
 static bool setslot_migrating(struct cluster *c, const struct cluster_admin *admin, unsigned slot)
 {
     if (cluster_slot_node(c, slot) != c->self) {
@@ -119,7 +135,7 @@ static bool setslot_migrating(struct cluster *c, const struct cluster_admin *adm
         return false;
     }
     struct cluster_node *n = setslot_node(c, admin, "I don't know about");
-    if (!n)
+    if (!n || !may_move(c, admin, n))
         return false;
     cluster_slot_set_migrating(c, slot, n == c->self ? NULL : n);
     /* Keys leave from now on: after a crash we must still know where to. An importing node finds
@@ -135,7 +151,7 @@ static bool setslot_importing(struct cluster *c, const struct cluster_admin *adm
         return false;
     }
     struct cluster_node *n = setslot_node(c, admin, "I don't know about");
-    if (!n)
+    if (!n || !may_move(c, admin, n))
         return false;
     cluster_slot_set_importing(c, slot, n == c->self ? NULL : n);
     return true;
@@ -146,7 +162,10 @@ static bool setslot_assign(struct cluster *c, const struct cluster_admin *admin,
     struct cluster_node *n = setslot_node(c, admin, "Unknown"), *self = c->self;
     if (!n)
         return false;
-    bool ours = cluster_slot_node(c, slot) == self;
+    const struct cluster_node *owner = cluster_slot_node(c, slot);
+    bool ours = owner == self;
+    if (owner && (ours || n == self) && !may_move(c, admin, ours ? n : owner))
+        return false;
     if (ours && n != self && c->env.slot_key_count(c->env.ctx, slot) != 0) {
         cluster_admin_error(c, admin,
                             "Can't assign hashslot %u to a different node while I still hold keys "
@@ -157,6 +176,8 @@ static bool setslot_assign(struct cluster *c, const struct cluster_admin *admin,
     if (c->env.slot_key_count(c->env.ctx, slot) == 0)
         cluster_slot_set_migrating(c, slot, NULL);
     bool imported = n == self && cluster_slot_importing(c, slot);
+    if (imported)
+        open_slots_imported(c, slot);
     cluster_slot_set(c, slot, n);
     if (ours && n != self && self->slot_count == 0 && c->config.allow_replica_migration) {
         cluster_log(c, LOG_LEVEL_WARNING,
@@ -183,6 +204,11 @@ void admin_setslot(struct cluster *c, const struct cluster_admin *admin)
     }
     if (!slot_parse(c, admin, 1, &slot))
         return;
+    const char *obstacle = slot_jobs_setslot_obstacle(c, slot);
+    if (obstacle) {
+        cluster_admin_error(c, admin, "%s", obstacle);
+        return;
+    }
     if (admin->argc == 4 && slice_equal_word(admin->argv[2], "migrating")) {
         done = setslot_migrating(c, admin, slot);
     } else if (admin->argc == 4 && slice_equal_word(admin->argv[2], "importing")) {
@@ -204,4 +230,6 @@ void admin_setslot(struct cluster *c, const struct cluster_admin *admin)
         admin_ok_ours(c, admin);
     else if (done)
         admin_ok_seen(c, admin); /* whose the slot is stays as it was */
+    if (done)
+        open_slots_hold_reply(c, admin);
 }

@@ -36,7 +36,8 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->flags = (uint16_t)(self->flags & ~(BUS_NODE_MASTER | BUS_NODE_SLAVE));
     h->flags |= shown->primary ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
     h->flags |= BUS_NODE_EXT_SUPPORTED; /* CLUSTER_DIALECT_VALKEY */
-    h->mflags = (uint8_t)(mflags | (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
+    h->mflags = (uint8_t)(mflags | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC |
+                          (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
     h->offset = cluster_offset_told(c);
@@ -106,6 +107,15 @@ struct cluster_frame *cluster_build_update(struct cluster *c, const struct clust
     struct bus_writer w;
     struct cluster_frame *frame = frame_begin(c, &w, BUS_SIZE_UPDATE, BUS_UPDATE, 0);
     bus_write_update(&w, epoch, (const uint8_t *)about->id, slots);
+    return frame_end(frame, &w);
+}
+
+struct cluster_frame *cluster_build_module(struct cluster *c, uint64_t id, uint8_t type,
+                                           struct slice payload)
+{
+    struct bus_writer w;
+    struct cluster_frame *frame = frame_begin(c, &w, bus_module_size(payload), BUS_MODULE, 0);
+    bus_write_module(&w, id, type, payload);
     return frame_end(frame, &w);
 }
 

@@ -4,6 +4,7 @@
  * does not go down, but whoever claims it gets it, and UPDATE does not spread it. */
 #include <string.h>
 #include "cluster_state.h"
+#include "sync_slots.h"
 
 struct claim {
     struct cluster_node *claimant, *our_primary; /* ourselves, or whom we follow */
@@ -24,15 +25,31 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
     }
     claim->differs = true;
     /* Only CLUSTER SETSLOT ends an import. */
-    if (cluster_slot_importing(c, slot))
+    if (cluster_slot_importing(c, slot) && !open_slots_source_claims(c, slot, claim->claimant))
+        return;
+    if (owner && owner == claim->our_primary &&
+        handover_defends(c, claim->claimant, claim->epoch, slot))
         return;
     if (owner && owner->config_epoch >= claim->epoch && !bus_slot_get(c->unclaimed, slot))
         return;
-    if (owner && owner == claim->our_primary)
+    if (owner == c->self && sync_slots_defends(c, claim->claimant, slot))
+        return;
+    bool reopens = owner == c->self && open_slots_reclaimed(c, slot, claim->claimant);
+    if (owner && owner == claim->our_primary && !reopens)
         claim->taken_from_us++;
-    if (owner == c->self)
+    /* In a synchronous shard, the successor may yet need this node's keys. */
+    bool keeps_keys = owner == c->self && sync_self_is_member(c) &&
+                      memcmp(claim->claimant->shard_id, c->self->shard_id, BUS_NAME_SIZE) == 0;
+    if (owner == c->self && !keeps_keys)
         cluster_slot_lose(c, slot);
     cluster_slot_set(c, slot, claim->claimant);
+    if (reopens) {
+        cluster_slot_set_importing(c, slot, claim->claimant);
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Slot %u is being imported again, because node %s has replaced its source and "
+                    "claims it. Complete the move, for example with redis-cli --cluster fix",
+                    slot, claim->claimant->id);
+    }
     claim->owned++;
 }
 
@@ -44,7 +61,8 @@ static void claim_consequences(struct cluster *c, const struct claim *claim)
      * if it claims exactly our slots, which fails when we learn of them in parts. */
     bool successor = claim->claimed == claim->taken_from_us ||
                      memcmp(claim->claimant->shard_id, c->self->shard_id, BUS_NAME_SIZE) == 0;
-    bool follow = claim->taken_from_us > 0 && ours && ours->slot_count == 0 &&
+    bool follow = claim->taken_from_us > 0 && ours &&
+                  (ours->slot_count == 0 || handover_passes_to(c, ours, claim->claimant)) &&
                   (c->config.allow_replica_migration || successor);
     if (follow) {
         /* Failed over, or our primary was: its successor has the data that we would want. */
@@ -60,7 +78,7 @@ void cluster_claim(struct cluster *c, struct cluster_node *claimant, uint64_t ep
 {
     CHECK(claimant != c->self);
     uint64_t hash = key_hash(slice_from(slots, BUS_SLOTS_SIZE)) | 1;
-    if (claimant->claim_hash == hash)
+    if (claimant->claim_hash == hash || sync_defends(c, claimant, epoch, slots))
         return;
     struct claim claim = {
         claimant, node_is_primary(c->self) ? c->self : c->self->primary, epoch, slots, 0, 0, 0,

@@ -13,6 +13,8 @@ void cluster_config_defaults(struct cluster_config *config)
     config->migration_barrier = 1;
     config->replica_validity_factor = 10;
     config->repl_ping_period_s = 10;
+    config->repl_timeout_s = 60;
+    config->migration_log_max = 1000;
 }
 
 /* An address is IPv6 when it has a colon; IPv4 is compared as ::ffff:a.b.c.d. */

@@ -18,6 +18,7 @@ void cluster_death_note(struct cluster *c, struct cluster_node *n)
         return;
     n->died_us = c->now_us;
     cluster_log(c, LOG_LEVEL_NOTICE, "The process of node %s has died", n->id);
+    cluster_probe_unsettle(c);
     cluster_node_wake(c, n);
     cluster_ping(c, n, 0);
 }

@@ -61,10 +61,13 @@ static bool data_is_old(const struct cluster *c)
 static const char *obstacle(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    if (primary->slot_count == 0)
+    if (primary->slot_count == 0 && !handover_needs_primary(c))
         return "the primary has no slots";
     if (c->config.replica_no_failover)
         return "replica-no-failover is set";
+    /* A member has every answered write, however long it has been disconnected. */
+    if (cluster_sync_on(c))
+        return sync_candidate_obstacle(c);
     if (!c->replication.synced)
         return "this replica has never completed a synchronization with its primary";
     if (data_is_old(c))
@@ -115,7 +118,8 @@ static struct rank rank_of(struct cluster *c)
         const struct cluster_node *n = c->nodes[i];
         bool smaller = memcmp(n->id, c->self->id, BUS_NAME_SIZE) < 0;
         if (n->primary == primary && n != c->self && n->died_us == 0 &&
-            !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER)) {
+            !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
+            (!cluster_sync_on(c) || sync_is_member(c, n))) {
             rank.ahead += n->offset > c->replication.offset;
             rank.ties += n->offset == c->replication.offset && smaller;
         }
@@ -182,6 +186,8 @@ static void ask(struct cluster *c, const struct cluster_node *n, struct cluster_
 {
     if (fail)
         cluster_send(c, n->link->id, fail);
+    if (node_votes(n))
+        sync_record_tell(c, n, c->self); /* its own copy may not list this node yet */
     cluster_send(c, n->link->id, c->election.request);
 }
 
@@ -317,7 +323,7 @@ static void asking_advance(struct cluster *c)
         election_abandon(c);
         return;
     }
-    if (votes_count(c).given >= cluster_quorum(c)) {
+    if (votes_count(c).given >= cluster_quorum(c) && sync_may_promote(c)) {
         /* SETSLOT and TAKEOVER take an epoch without votes. If our primary has this one, too,
          * nobody would give us its slots. */
         if (primary->config_epoch < e->epoch)
@@ -407,7 +413,8 @@ void election_advance(struct cluster *c)
     if (e->manual == MANUAL_READY && !e->forced) {
         election_abandon(c);
         election_epoch_reserve(c);
-        if (epoch_is_durable(c) && role_is_shown(c) && c->self->primary->slot_count > 0)
+        if (epoch_is_durable(c) && role_is_shown(c) &&
+            (c->self->primary->slot_count > 0 || handover_needs_primary(c)))
             election_begin(c, true);
     }
     if (e->state == ELECTION_ASKING)
@@ -497,6 +504,7 @@ void election_on_linked(struct cluster *c, struct cluster_node *node)
 {
     const struct election *e = &c->election;
     manual_on_linked(c, node);
+    node->sync.spread_generation = 0; /* it may have restarted before it saved our record */
     if (e->state != ELECTION_ASKING || !can_ask(c, node) || !owes_vote(c, node))
         return;
     struct cluster_frame *fail =
@@ -518,6 +526,7 @@ void election_on_gone(struct cluster *c, struct cluster_node *node)
 void election_on_role(struct cluster *c)
 {
     manual_on_role(c);
+    sync_on_role(c);
     election_abandon(c);
     c->election.down_us = 0;
     c->election.obstacle = NULL;

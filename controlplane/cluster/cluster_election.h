@@ -158,6 +158,8 @@ void election_rival_note(struct cluster *c, const struct cluster_node *sender,
 /* Returns the number of votes received in the current election. Only in ELECTION_ASKING. */
 uint32_t election_votes_received(const struct cluster *c);
 
+/* Starts an election as CLUSTER FAILOVER FORCE does. */
+void manual_force(struct cluster *c);
 void manual_tick(struct cluster *c);
 uint64_t manual_next_us(const struct cluster *c);
 void manual_on_header(struct cluster *c, const struct cluster_node *sender,

@@ -16,6 +16,10 @@ void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const s
     /* Also when it is smaller: it is what the sender has now. */
     sender->offset = h->offset;
     sender->offset_us = c->now_us;
+    sender->handover.able = h->mflags & BUS_MFLAG_HANDOVER;
+    sender->handover.unable = !sender->handover.able;
+    sender->sync.able = h->mflags & BUS_MFLAG_SYNC;
+    sender->sync.unable = !sender->sync.able;
 }
 
 uint64_t cluster_epoch_max(const struct cluster *c)
@@ -39,12 +43,30 @@ bool cluster_epoch_bump(struct cluster *c)
     return true;
 }
 
-void cluster_epoch_collision(struct cluster *c, const struct cluster_node *sender)
+void cluster_epoch_renew(struct cluster *c)
+{
+    c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
+    cluster_self_changed(c);
+    cluster_log(c, LOG_LEVEL_NOTICE, "configEpoch set to %llu after a slot migration",
+                (unsigned long long)c->self->config_epoch);
+}
+
+void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
 {
     if (!node_is_primary(c->self) || !node_is_primary(sender) ||
         sender->config_epoch != c->self->config_epoch)
         return;
-    if (memcmp(sender->id, c->self->id, BUS_NAME_SIZE) <= 0)
+    enum handover_tie tie = handover_tie(c, sender);
+    if (tie == HANDOVER_TIE_FOLLOW) {
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Reconfiguring this node as a replica of %s, which was elected in this shard "
+                    "during a slot migration",
+                    sender->id);
+        cluster_self_follow(c, sender);
+    }
+    if (tie == HANDOVER_TIE_FOLLOW || tie == HANDOVER_TIE_WAIT)
+        return;
+    if (tie == HANDOVER_TIE_BY_ID && memcmp(sender->id, c->self->id, BUS_NAME_SIZE) <= 0)
         return; /* the one with the smaller id moves on */
     c->current_epoch++;
     c->self->config_epoch = c->current_epoch;

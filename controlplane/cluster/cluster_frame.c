@@ -185,8 +185,13 @@ static void type_take(struct cluster *c, struct cluster_node *sender,
     case BUS_MFSTART:
         election_on_mfstart(c, sender, event->link);
         break;
+    case BUS_MODULE:
+        handover_message_take(c, sender, m);
+        open_slots_message_take(c, sender, m);
+        sync_message_take(c, sender, m);
+        break;
     default:
-        break; /* MODULE: there are none */
+        break;
     }
 }
 

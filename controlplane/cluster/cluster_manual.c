@@ -34,6 +34,12 @@ static void manual_begin(struct cluster *c, enum manual_state state)
     election_epoch_reserve(c);
 }
 
+void manual_force(struct cluster *c)
+{
+    manual_begin(c, MANUAL_READY);
+    election_advance(c);
+}
+
 static void manual_end(struct cluster *c)
 {
     c->election.manual = MANUAL_NONE;
@@ -62,11 +68,14 @@ static const char *failover_obstacle(const struct cluster *c, enum failover mode
         return "You should send CLUSTER FAILOVER to a replica";
     if (!primary)
         return "I'm a replica but my master is unknown to me";
+    if (sync_candidate_obstacle(c))
+        return "This replica is not in the in-sync set, so it may lack acknowledged writes. If no "
+               "member has its data any more, use CLUSTER SYNC ACCEPT-LOSS";
     if (mode == FAILOVER_USUAL &&
         (node_has(primary, BUS_NODE_FAIL) || !primary->link || !primary->link->up))
         return "Master is down or failed, please use CLUSTER FAILOVER FORCE";
     bool has_data = c->replication.synced || (mode == FAILOVER_FORCE && c->replication.restored);
-    if (mode != FAILOVER_TAKEOVER && !has_data)
+    if (mode != FAILOVER_TAKEOVER && !has_data && !sync_self_is_member(c))
         return "This replica has no data from its master yet, please use CLUSTER FAILOVER TAKEOVER";
     return NULL;
 }
@@ -98,8 +107,7 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     }
     if (mode == FAILOVER_FORCE) {
         cluster_log(c, LOG_LEVEL_WARNING, "Forced failover user request accepted.");
-        manual_begin(c, MANUAL_READY);
-        election_advance(c);
+        manual_force(c);
     } else {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover user request accepted.");
         manual_begin(c, MANUAL_STOPPING);
@@ -255,6 +263,10 @@ static void timeout_cause_log(struct cluster *c)
                     "paused primary (offset %llu)",
                     (unsigned long long)c->replication.offset,
                     (unsigned long long)e->manual_offset);
+    else if (e->forced && election_votes_received(c) >= cluster_quorum(c))
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Manual failover failed: a majority of the shard's witnesses did not grant a "
+                    "term for synchronous replication");
     else if (e->forced)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Manual failover failed: received %u of %u required votes. The other primaries "

@@ -68,6 +68,12 @@ static void map_node(const struct cluster *c, struct map *map, const struct clus
     memcpy(to->id, n->id, sizeof(to->id));
     to->port = n->port;
     to->flags = n->flags;
+    to->confirms = !n->handover.unable;
+    if (n->primary == c->self && !node_has(n, BUS_NODE_NOADDR)) {
+        map->view->replicas++;
+        if (node_has(n, BUS_NODE_FAIL))
+            map->view->replicas_failed++;
+    }
     to->config_epoch = n->config_epoch;
     map_redirects(c, map, n, to);
     size_t ip_len = strlen(n->ip);
@@ -194,5 +200,7 @@ struct cluster_view *cluster_map_build(struct cluster *c)
     map_slots(c, &map);
     map_moves(c, &map);
     map_successions(c, &map);
+    slot_jobs_view(c, view);
+    view->sync = c->sync.policy;
     return view;
 }

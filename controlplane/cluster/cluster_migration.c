@@ -75,7 +75,7 @@ void migration_tick(struct cluster *c)
     c->election.migration_due_us = c->now_us + MIGRATION_LOOK_US;
     const struct cluster_node *primary = c->self->primary;
     if (!primary || !c->ok || !c->config.allow_replica_migration ||
-        c->election.manual != MANUAL_NONE)
+        c->election.manual != MANUAL_NONE || sync_needs_replica(c))
         return;
     replicas_count(c);
     struct cluster_node *target = orphan_find(c);
@@ -85,5 +85,6 @@ void migration_tick(struct cluster *c)
     if (c->now_us - target->election.orphaned_us <= MIGRATION_DELAY_US || !is_chosen(c, most))
         return;
     cluster_log(c, LOG_LEVEL_WARNING, "Migrating to orphaned master %s", target->id);
+    handover_shard_leave(c, target);
     cluster_self_follow(c, target);
 }

@@ -1,27 +1,16 @@
-/* When we PING whom. Every node is asked again as soon as its last PONG is older than the probe
- * interval P; beside that the next one in the order of ids every ring interval, so that every pair
+/* When we PING whom. Every node is asked again as soon as cluster_probe.c finds that it is
+ * due; beside that the next one in the order of ids every ring interval, so that every pair
  * compares what it knows within nodes × interval whatever gossip spares. The oldest unanswered PING
  * counts: later ones never make a dead node look alive. */
 #include <string.h>
 #include "cluster_state.h"
 
-#define TICK_LONGEST_US (100 * MS)
 #define TICK_SHORTEST_US (10 * MS)
-#define PROBE_NODE_US (10 * MS) /* P for each node known */
-#define PROBE_SHORTEST_US (50 * MS)
 #define RING_SHORTEST_US (100 * MS)
 #define RING_ROUND_US (60 * SECOND)
 #define SUSPICION_US (100 * MS) /* at least; and 1 ms per primary */
 #define SUSPICION_TIMEOUTS 2    /* node timeouts for which a suspicion is repeated */
 #define OPENS_PER_TICK 128
-
-static uint64_t probe_us(const struct cluster *c)
-{
-    uint64_t us = c->node_count * PROBE_NODE_US, most = cluster_timeout_us(c) / 2;
-    if (us < PROBE_SHORTEST_US)
-        us = PROBE_SHORTEST_US;
-    return us < most ? us : most;
-}
 
 static void due(struct cluster *c, uint64_t at_us)
 {
@@ -42,7 +31,7 @@ void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
     cluster_send(c, n->link->id, frame);
     cluster_frame_put(frame);
     if (n->ping_sent_us == 0)
-        n->ping_sent_us = c->now_us;
+        n->ping_sent_us = cluster_probe_counts_from_us(c, n);
 }
 
 void cluster_broadcast(struct cluster *c, struct cluster_frame *frame)
@@ -202,14 +191,21 @@ static bool is_gone(struct cluster *c, struct cluster_node *n)
     return false;
 }
 
-static void node_tick(struct cluster *c, struct cluster_node *n, uint64_t interval_us)
+/* In a calm cluster a PING waits for the next regular TICK, which saves a wake-up. */
+static void probe_later(struct cluster *c, uint64_t at_us)
+{
+    if (!c->calm)
+        due(c, at_us);
+}
+
+static void node_tick(struct cluster *c, struct cluster_node *n)
 {
     if (n->ping_sent_us == 0) {
-        uint64_t next_us = n->pong_received_us + interval_us;
+        uint64_t next_us = cluster_probe_due_us(c, n);
         if (c->now_us >= next_us)
             cluster_ping(c, n, CLUSTER_GOSSIP_USUAL);
         else
-            due(c, next_us);
+            probe_later(c, next_us);
     }
     if (n->ping_sent_us == 0 || node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL))
         return;
@@ -222,19 +218,19 @@ static void node_tick(struct cluster *c, struct cluster_node *n, uint64_t interv
  * moment is looked at half a timeout after it at the earliest, and the interval is no longer. */
 static void nodes_tick(struct cluster *c)
 {
-    uint64_t interval_us = probe_us(c);
+    cluster_probe_tick(c);
     for (uint32_t i = 0; i < c->node_count; i++) {
         if (c->node_due_us[i] > c->now_us) {
-            due(c, c->node_due_us[i]);
+            probe_later(c, c->node_due_us[i]);
             continue;
         }
         struct cluster_node *n = c->nodes[i];
         if (n == c->self || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
-        node_tick(c, n, interval_us);
+        node_tick(c, n);
         link_check(c, n);
         bool rests = n->ping_sent_us == 0 && n->link && n->link->up;
-        c->node_due_us[i] = rests ? n->pong_received_us + interval_us : 0;
+        c->node_due_us[i] = rests ? cluster_probe_due_us(c, n) : 0;
     }
 }
 
@@ -324,7 +320,7 @@ void cluster_tick(struct cluster *c)
     stall_forgive(c);
     bool stalled_now = cluster_stall_pending(c);
     c->stall_noticed_us = 0;
-    c->tick_next_us = c->now_us + TICK_LONGEST_US;
+    c->tick_next_us = c->now_us + CLUSTER_TICK_LONGEST_US;
     cluster_self_speak(c);
     cluster_self_tick(c); /* first: whether this node is a primary counts below */
     cluster_forgotten_expire(c);
@@ -345,7 +341,7 @@ void cluster_tick(struct cluster *c)
     /* Other nodes in the next answers, if there were any since. */
     if (c->pong_used > 0 && c->now_us >= c->pong_turn_us) {
         c->pong_want = CLUSTER_WANT_NOW;
-        c->pong_turn_us = c->now_us + TICK_LONGEST_US;
+        c->pong_turn_us = c->now_us + CLUSTER_TICK_LONGEST_US;
         c->pong_used = 0;
     }
     if (c->tick_next_us < c->now_us + TICK_SHORTEST_US)

@@ -184,6 +184,8 @@ void cluster_print_file(const struct cluster *c, struct nodes_text *text)
         nodes_conf_print_shard(text, &line);
         nodes_conf_print_fields(text, &line);
     }
+    handover_save(c, text);
+    sync_save(c, text);
     nodes_conf_print_vars(text, election_saved_epoch(c), c->last_vote_epoch, true);
     slot_sets_free(&sets);
 }
@@ -241,4 +243,5 @@ void cluster_print_info(const struct cluster *c, struct nodes_text *text)
     uint64_t overrun = c->env.links_overrun ? c->env.links_overrun(c->env.ctx) : 0;
     cluster_print(text, "total_cluster_links_buffer_limit_exceeded:%llu\r\n",
                   (unsigned long long)overrun);
+    slot_jobs_print_info(c, text);
 }

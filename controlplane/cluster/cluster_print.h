@@ -11,6 +11,8 @@ void cluster_print_replicas(const struct cluster *c, const struct cluster_node *
 /* The whole file. */
 void cluster_print_file(const struct cluster *c, struct nodes_text *text);
 void cluster_print_info(const struct cluster *c, struct nodes_text *text);
+/* The fields of INFO replication about the in-sync set (cluster_admin_sync.c). */
+void cluster_print_sync_info(const struct cluster *c, struct nodes_text *text);
 /* Makes room for len more bytes. Returns false and marks the text as failed if memory is short. */
 bool cluster_text_grow(struct nodes_text *text, size_t len);
 /* printf to the end of the text; at most 512 bytes each time. May mark the text as failed. */

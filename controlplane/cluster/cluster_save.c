@@ -91,6 +91,8 @@ bool cluster_load(struct cluster *c, const struct nodes_conf *saved)
     if (shard->shard_id[0])
         memcpy(c->self->shard_id, shard->shard_id, sizeof(c->self->shard_id));
     load_moves(c, &saved->nodes[saved->myself]);
+    handover_restore(c, saved);
+    sync_load(c, saved);
     c->current_epoch = saved->current_epoch;
     c->last_vote_epoch = saved->last_vote_epoch;
     uint64_t max = cluster_epoch_max(c);

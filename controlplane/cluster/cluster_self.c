@@ -140,6 +140,7 @@ void cluster_self_promote(struct cluster *c, uint64_t epoch)
         self->config_epoch = epoch;
     if (old)
         cluster_slots_take_all(c, old, self);
+    open_slots_inherit(c);
     cluster_emit(c, CLUSTER_ACTION_REPLICATE_STOP);
     c->following_id[0] = 0;
     election_on_role(c);
@@ -250,6 +251,8 @@ static void shown_flush(struct cluster *c)
         c->pong_want = CLUSTER_WANT_NOW;
         c->broadcast_want |= telling;
         election_on_shown(c);
+        if (c->jobs.active || c->handovers.list)
+            slot_jobs_due(c, c->now_us);
     }
 }
 

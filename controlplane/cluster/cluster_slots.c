@@ -17,6 +17,7 @@ static void move_set(struct cluster *c, uint16_t **table, unsigned slot, struct 
     c->moving_count += handle != 0;
     c->moving_count -= *at != 0;
     *at = handle;
+    open_slots_changed(c, handle != 0);
     c->view_want = CLUSTER_WANT_NOW;
     cluster_persist_soon(c);
 }
@@ -46,7 +47,7 @@ void cluster_slot_lose(struct cluster *c, unsigned slot)
     c->lost_until_us = c->now_us + CLUSTER_QUIET_US;
 }
 
-static void lost_keep(struct cluster *c, unsigned slot)
+void cluster_slot_keep(struct cluster *c, unsigned slot)
 {
     if (!bus_slot_get(c->lost, slot))
         return;
@@ -57,7 +58,7 @@ static void lost_keep(struct cluster *c, unsigned slot)
 void cluster_slot_set_importing(struct cluster *c, unsigned slot, struct cluster_node *from)
 {
     if (from)
-        lost_keep(c, slot);
+        cluster_slot_keep(c, slot);
     move_set(c, &c->importing, slot, from);
 }
 
@@ -135,7 +136,7 @@ static void slot_comes(struct cluster *c, unsigned slot, struct cluster_node *n,
         return;
     before_note(c, slot, old);
     cluster_slot_set_importing(c, slot, NULL);
-    lost_keep(c, slot);
+    cluster_slot_keep(c, slot);
     cluster_self_changed(c);
 }
 
@@ -192,11 +193,12 @@ void cluster_slots_delete_lost(struct cluster *c)
 
 void cluster_slots_loaded(struct cluster *c)
 {
-    if (!node_is_primary(c->self))
+    /* A synchronous shard moves no slot key by key, so such keys come from an outdated file. */
+    if (!node_is_primary(c->self) || cluster_sync_on(c))
         return;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         struct cluster_node *owner = cluster_slot_node(c, slot);
-        if (owner == c->self || cluster_slot_importing(c, slot) ||
+        if (owner == c->self || cluster_slot_importing(c, slot) || handover_covers(c, slot) ||
             c->env.slot_key_count(c->env.ctx, slot) == 0)
             continue;
         if (!owner) {

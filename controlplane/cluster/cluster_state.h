@@ -10,7 +10,11 @@
 #include "check.h"
 #include "cluster.h"
 #include "cluster_election.h"
+#include "open_slots.h"
 #include "rng.h"
+#include "slot_handover.h"
+#include "slot_jobs.h"
+#include "sync.h"
 
 #define MS 1000ull
 #define SECOND 1000000ull
@@ -63,6 +67,9 @@ struct cluster_node {
     struct cluster_report *reports;
     uint32_t report_size;
     struct election_node election;
+    struct handover_peer handover;
+    struct open_slots_peer open;
+    struct sync_peer sync;
     struct bus_announced *announced; /* NULL: nothing; see node_announced() */
 };
 
@@ -89,6 +96,8 @@ struct cluster_held {
 /* A reply that waits for a ticket, then for the view that follows it. */
 struct cluster_pending {
     uint64_t id, ticket, version; /* version 0: the ticket is not durable yet */
+    /* The open slots that the replicas must have first, and until when; version 0: none. */
+    uint64_t open_version, open_until_us;
     char *text;
     size_t len;
 };
@@ -193,7 +202,16 @@ struct cluster {
     char ring_id[BUS_NAME_SIZE + 1];
     uint64_t gossip_sequence;
 
+    /* cluster_probe.c */
+    bool calm; /* nothing has changed for a while, and no node is suspected */
+    uint64_t calm_from_us, calm_view_version;
+    uint64_t calm_seen_us; /* the last TICK at which it was calm; 0: none */
+
     struct election election;
+    struct slot_jobs jobs;
+    struct handovers handovers;
+    struct open_slots open;
+    struct sync sync;
 };
 
 static inline uint64_t cluster_timeout_us(const struct cluster *c)
@@ -323,6 +341,19 @@ void cluster_id_random(struct cluster *c, char *id);
 struct cluster_node *cluster_replica_next(const struct cluster *c,
                                           const struct cluster_node *primary, uint32_t *i);
 
+/* ---- cluster_probe.c: when a node is due for a PING ---- */
+#define CLUSTER_TICK_LONGEST_US (100 * MS)
+/* Ends the calm at the next TICK, for news that publishes no view. */
+void cluster_probe_unsettle(struct cluster *c);
+/* Updates c->calm. Called once per TICK. */
+void cluster_probe_tick(struct cluster *c);
+/* Returns when n, which has answered every PING, is due for the next. */
+uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n);
+/* Returns the time, now or earlier, from which the timeout of a PING that is sent to n now counts.
+ * It is earlier only after a calm gap, and only where a failover waits for the timeout: between
+ * voters, and at a replica, which collects the reports of Redis and Valkey voters on its primary. */
+uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct cluster_node *n);
+
 /* ---- cluster_failure.c: reports, PFAIL, FAIL ---- */
 bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluster_node *by);
 bool cluster_report_remove(struct cluster_node *n, const struct cluster_node *by);
@@ -363,6 +394,8 @@ void cluster_slots_close_moves(struct cluster *c, const struct cluster_node *wit
 /* The slot was ours, and a claim takes it: what keys it has go, but not at once (CLUSTER_QUIET_US).
  */
 void cluster_slot_lose(struct cluster *c, unsigned slot);
+/* Cancels that deletion. */
+void cluster_slot_keep(struct cluster *c, unsigned slot);
 void cluster_slots_delete_lost(struct cluster *c); /* those whose time has come */
 /* What clients are told of a slot of ours until it is durable that it is; NULL: it is, or the slot
  * is not ours. */
@@ -420,7 +453,10 @@ void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender,
 uint64_t cluster_epoch_max(const struct cluster *c);
 /* A new epoch for us without asking anyone; false: ours is the greatest already. */
 bool cluster_epoch_bump(struct cluster *c);
-void cluster_epoch_collision(struct cluster *c, const struct cluster_node *sender);
+/* Takes an epoch above all that are known, even if ours is the greatest: another node may have a
+ * greater one that has not reached us. */
+void cluster_epoch_renew(struct cluster *c);
+void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender);
 
 /* ---- cluster_links.c ---- */
 struct cluster_link *cluster_link_find(const struct cluster *c, cluster_link_id id);
@@ -441,6 +477,8 @@ uint64_t cluster_link_heard_us(const struct cluster *c, const struct cluster_lin
 struct cluster_frame *cluster_build_plain(struct cluster *c, unsigned type, unsigned mflags);
 struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster_node *failed);
 struct cluster_frame *cluster_build_update(struct cluster *c, const struct cluster_node *about);
+struct cluster_frame *cluster_build_module(struct cluster *c, uint64_t id, uint8_t type,
+                                           struct slice payload);
 /* Returns NULL if memory is short. */
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p);
 /* random: how many nodes besides the PFAIL ones; CLUSTER_GOSSIP_USUAL for a tenth of them. */

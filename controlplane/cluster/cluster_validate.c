@@ -76,4 +76,5 @@ void cluster_validate(const struct cluster *c)
     slots_validate(c);
     own_validate(c);
     election_validate(c);
+    sync_validate(c);
 }

@@ -61,6 +61,11 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (!forced && primary->election.voted_us != 0 &&
         c->now_us - primary->election.voted_us < VOTE_PAUSE * cluster_timeout_us(c))
         return "already voted for a replica of the same master within two node timeouts";
+    bool member;
+    if (sync_governs(c, sender, &member))
+        return member ? NULL : "it is not in the in-sync set of its shard";
+    if (sender->handover.absent.marked)
+        return "it has missed a slot migration of its shard and has not caught up";
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
         return "it has no data, but another replica of its master does";
     return NULL;
@@ -79,6 +84,8 @@ static void vote_give(struct cluster *c, struct cluster_node *sender)
     c->last_vote_epoch = c->current_epoch;
     if (node_has(sender->primary, BUS_NODE_FAIL))
         sender->primary->election.voted_us = c->now_us;
+    sender->primary->sync.voted_us = c->now_us;
+    sender->sync.voted_us = 0; /* that vote ended an earlier time as primary */
     c->counts.votes_given++;
     if (vote->frame)
         cluster_frame_put(vote->frame);
@@ -132,6 +139,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     if (!node_votes(c->self) || !c->shown.primary || !sender->link || !sender->link->up)
         return;
     manual_on_auth_request(c, sender);
+    sync_record_tell(c, sender, sender); /* it must not be promoted without knowing the record */
     if (vote_repeat(c, sender, h))
         return;
     const char *obstacle = vote_obstacle(c, sender, h);

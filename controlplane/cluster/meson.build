@@ -6,9 +6,15 @@ cluster_sources = files(
   'cluster_election.c', 'cluster_epoch.c', 'cluster_failure.c', 'cluster_forget.c',
   'cluster_frame.c', 'cluster_gossip.c', 'cluster_handshake.c', 'cluster_health.c',
   'cluster_links.c', 'cluster_manual.c', 'cluster_map.c', 'cluster_migration.c', 'cluster_nodes.c',
-  'cluster_ping.c', 'cluster_print.c', 'cluster_reply.c', 'cluster_save.c', 'cluster_self.c',
-  'cluster_slots.c', 'cluster_validate.c', 'cluster_vote.c',
-  'nodes_conf_parse.c', 'nodes_conf_print.c', 'nodes_file.c', 'nodes_writer.c')
+  'cluster_ping.c', 'cluster_print.c', 'cluster_probe.c',
+  'cluster_reply.c', 'cluster_save.c', 'cluster_self.c',
+  'cluster_slots.c', 'cluster_validate.c', 'cluster_vote.c', 'cluster_admin_jobs.c',
+  'cluster_admin_sync.c',
+  'handover_record.c', 'slot_export.c', 'slot_handover.c', 'slot_handover_bus.c', 'slot_import.c',
+  'slot_jobs.c', 'open_slots.c', 'absent_replicas.c', 'sync_slots.c',
+  'sync.c', 'sync_bus.c', 'sync_election.c', 'sync_lease.c', 'sync_members.c', 'sync_propose.c',
+  'sync_quorum.c', 'sync_registers.c', 'sync_spread.c', 'sync_status.c', 'sync_term.c', 'sync_witness.c',
+  'nodes_conf_parse.c', 'nodes_conf_print.c', 'sync_message.c', 'sync_record.c', 'nodes_file.c', 'nodes_writer.c')
 
 cluster_lib = static_library('cluster', cluster_sources,
   include_directories: inc_cluster,
@@ -18,7 +24,7 @@ cluster_dep = declare_dependency(include_directories: inc_cluster, link_with: cl
   dependencies: common_dep)
 
 if cmocka.found()
-  foreach name : ['nodes_conf', 'nodes_file', 'nodes_writer']
+  foreach name : ['nodes_conf', 'nodes_file', 'nodes_writer', 'sync_record']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', link_with: test_folder_lib,
         dependencies: [cluster_dep, cmocka]),
@@ -34,7 +40,8 @@ cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 
 if cmocka.found()
   foreach name : ['cluster_join', 'cluster_death', 'cluster_failure', 'cluster_slots', 'cluster_admin',
                   'cluster_input', 'cluster_election', 'cluster_trouble', 'cluster_vote',
-                  'cluster_manual', 'cluster_migration', 'cluster_ports']
+                  'cluster_manual', 'cluster_migration', 'cluster_ports', 'slot_jobs', 'cluster_probe',
+                  'sync_slots', 'open_slots', 'sync']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),
@@ -50,6 +57,18 @@ endif
 if get_option('fuzz')
   fuzz_flags = '-fsanitize=fuzzer,address,undefined'
   fuzzers += executable('nodes_conf_fuzz', 'testing/nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
+    'handover_record.c', 'sync_record.c',
+    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
+    dependencies: common_dep)
+  fuzzers += executable('sync_message_fuzz', 'testing/sync_message_fuzz.c', 'sync_message.c', 'sync_record.c',
+    'handover_record.c', 'nodes_conf_print.c',
+    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
+    dependencies: common_dep)
+  fuzzers += executable('incarnation_file_fuzz', 'testing/incarnation_file_fuzz.c', 'shell/incarnation_file.c',
+    'handover_record.c',
+    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: [inc_cluster, include_directories('shell')],
+    dependencies: common_dep)
+  fuzzers += executable('handover_record_fuzz', 'testing/handover_record_fuzz.c', 'handover_record.c',
     c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
     dependencies: common_dep)
   fuzzers += executable('cluster_fuzz', 'testing/cluster_fuzz.c', cluster_sources,

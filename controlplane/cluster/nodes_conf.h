@@ -13,6 +13,11 @@
  * The other auxiliary fields of Redis 7.2 and Valkey (nodes_conf_words.h) are written the same way,
  * as "vars <field>:<node> <value>", and read in both forms.
  *
+ * While migrating slots change their owner, there are also lines "vars slot-handover <record>".
+ * A replica that has missed such a change has a line "vars missed-handover <node>".
+ * Synchronous replication adds "vars sync-register <register>" for each shard that has used it
+ * (sync_record.h).
+ *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
  *
@@ -22,7 +27,9 @@
 #include <stddef.h>
 #include <stdint.h>
 #include "bus_wire.h"
+#include "handover_record.h"
 #include "slice.h"
+#include "sync_record.h"
 
 #define NODES_CONF_SIZE_MAX (64u << 20)
 #define NODES_CONF_NODES_MAX 4096
@@ -48,6 +55,7 @@ struct nodes_conf_node {
     uint64_t ping_sent_ms, pong_received_ms; /* wall clock */
     uint64_t config_epoch; /* as the line says: a replica's is its primary's, not its own */
     bool connected;
+    bool absent; /* it has missed a handover of slots: absent_replicas.h */
     const uint8_t *slots;                /* BUS_SLOTS_SIZE; NULL: none */
     const struct nodes_conf_move *moves; /* of ourselves; ascending slots */
     uint32_t move_count;
@@ -57,6 +65,10 @@ struct nodes_conf {
     struct nodes_conf_node *nodes; /* in the file's order; what they point at is freed with them */
     uint32_t node_count, myself;   /* index */
     uint64_t current_epoch, last_vote_epoch;
+    struct handover_record *handovers;
+    uint32_t handover_count;
+    struct sync_register *registers; /* each shard once */
+    uint32_t register_count;
     bool has_checksum;
     bool has_aux; /* shard ids and names were in the lines, as 7.2 writes them */
 };
@@ -79,6 +91,10 @@ struct nodes_text {
     bool failed; /* a reply only (cluster_print.h): an allocation failed; the text is incomplete */
 };
 
+/* Appends formatted text of less than 512 bytes. */
+void nodes_text_add(struct nodes_text *out, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
 /* One line with its newline, as CLUSTER NODES shows it; aux: as 7.2 writes it to its file. */
 void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node *node, bool aux);
 /* What follows the nodes' lines when they were printed without aux: the shard of one of them (none:
@@ -86,6 +102,9 @@ void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node 
 void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node *node);
 /* The same for its other auxiliary fields. */
 void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node);
+void nodes_conf_print_handover(struct nodes_text *out, const struct handover_record *record);
+void nodes_conf_print_register(struct nodes_text *out, const struct sync_register *stored);
+void nodes_conf_print_absent(struct nodes_text *out, const char *id);
 /* The last line; out holds the whole file before it. */
 void nodes_conf_print_vars(struct nodes_text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);

@@ -462,6 +462,45 @@ static bool read_epoch(struct reader *r, struct slice value, uint64_t *epoch, bo
     return parse_63(value, epoch) || refuse(r, "invalid epoch");
 }
 
+static bool read_handover(struct reader *r, struct slice value)
+{
+    struct nodes_conf *conf = r->conf;
+    if (conf->handover_count == HANDOVER_RECORDS_MAX)
+        return refuse(r, "more than %d slot-handover records", HANDOVER_RECORDS_MAX);
+    conf->handovers =
+        must_realloc(conf->handovers, (conf->handover_count + 1) * sizeof(*conf->handovers));
+    return handover_record_parse(value, &conf->handovers[conf->handover_count++]) ||
+           refuse(r, "invalid slot-handover record");
+}
+
+static bool read_register(struct reader *r, struct slice value)
+{
+    struct nodes_conf *conf = r->conf;
+    uint32_t count = conf->register_count;
+    if (count == SYNC_REGISTERS_MAX)
+        return refuse(r, "more than %d sync-register entries", SYNC_REGISTERS_MAX);
+    if ((count & (count - 1)) == 0) /* full: the capacity is a power of two */
+        conf->registers =
+            must_realloc(conf->registers, (count ? count * 2 : 1) * sizeof(*conf->registers));
+    if (!sync_register_parse(value, &conf->registers[count]))
+        return refuse(r, "invalid sync-register entry");
+    for (uint32_t i = 0; i < count; i++)
+        if (strcmp(conf->registers[i].shard, conf->registers[count].shard) == 0)
+            return refuse(r, "duplicate sync-register entry for a shard");
+    conf->register_count++;
+    return true;
+}
+
+static bool read_absent(struct reader *r, struct slice id)
+{
+    char name[BUS_NAME_SIZE + 1];
+    struct nodes_conf_node *n = keep_name(name, id) ? find(r, name) : NULL;
+    if (!n)
+        return refuse(r, "missed-handover for a node that is not in the file");
+    n->absent = true;
+    return true;
+}
+
 static bool read_var(struct reader *r, struct slice name, struct slice value, struct vars *seen)
 {
     if (seen->checksum)
@@ -472,6 +511,12 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_epoch(r, value, &r->conf->last_vote_epoch, &seen->vote);
     if (word_is(name, "checksum"))
         return read_checksum(r, value, seen);
+    if (word_is(name, "slot-handover"))
+        return read_handover(r, value);
+    if (word_is(name, "missed-handover"))
+        return read_absent(r, value);
+    if (word_is(name, "sync-register"))
+        return read_register(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);
@@ -553,5 +598,7 @@ void nodes_conf_free(struct nodes_conf *conf)
         free((void *)conf->nodes[i].moves);
     }
     free(conf->nodes);
+    free(conf->handovers);
+    free(conf->registers);
     free(conf);
 }

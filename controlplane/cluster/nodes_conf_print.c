@@ -9,10 +9,9 @@
 #include "nodes_conf_words.h"
 #include "reserve.h"
 
-#define PIECE_SIZE 512 /* what one text_add() adds at most */
+#define PIECE_SIZE 512 /* what one nodes_text_add() adds at most */
 
-__attribute__((format(printf, 2, 3))) static void text_add(struct nodes_text *out,
-                                                           const char *format, ...)
+void nodes_text_add(struct nodes_text *out, const char *format, ...)
 {
     if (out->size - out->len < PIECE_SIZE) {
         out->size = out->size * 2 + PIECE_SIZE;
@@ -47,14 +46,14 @@ static void print_address(struct nodes_text *out, const struct nodes_conf_node *
     bool has_aux = aux && node->shard_id[0] != '\0';
     for (size_t i = 0; aux && i < count_of(nodes_conf_fields); i++)
         has_aux |= field_format(node, &nodes_conf_fields[i], value);
-    text_add(out, "%s:%u@%u", node->ip, node->port, node->cport);
+    nodes_text_add(out, "%s:%u@%u", node->ip, node->port, node->cport);
     if (node->hostname[0] != '\0' || has_aux)
-        text_add(out, ",%s", node->hostname);
+        nodes_text_add(out, ",%s", node->hostname);
     for (size_t i = 0; has_aux && i < count_of(nodes_conf_fields); i++)
         if (field_format(node, &nodes_conf_fields[i], value))
-            text_add(out, ",%s=%s", nodes_conf_fields[i].name, value);
+            nodes_text_add(out, ",%s=%s", nodes_conf_fields[i].name, value);
     if (has_aux && node->shard_id[0] != '\0')
-        text_add(out, ",shard-id=%s", node->shard_id);
+        nodes_text_add(out, ",shard-id=%s", node->shard_id);
 }
 
 static void print_flags(struct nodes_text *out, uint16_t flags)
@@ -63,11 +62,11 @@ static void print_flags(struct nodes_text *out, uint16_t flags)
     for (size_t i = 0; i < count_of(nodes_conf_flags); i++) {
         if (!(flags & nodes_conf_flags[i].flag))
             continue;
-        text_add(out, "%s%s", before, nodes_conf_flags[i].word);
+        nodes_text_add(out, "%s%s", before, nodes_conf_flags[i].word);
         before = ",";
     }
     if (*before == ' ')
-        text_add(out, " " NODES_CONF_NO_FLAGS);
+        nodes_text_add(out, " " NODES_CONF_NO_FLAGS);
 }
 
 static void print_slots(struct nodes_text *out, const uint8_t *slots)
@@ -76,18 +75,18 @@ static void print_slots(struct nodes_text *out, const uint8_t *slots)
          first = end) {
         end = bus_slot_next(slots, first, false);
         if (end - first > 1)
-            text_add(out, " %u-%u", first, end - 1);
+            nodes_text_add(out, " %u-%u", first, end - 1);
         else
-            text_add(out, " %u", first);
+            nodes_text_add(out, " %u", first);
     }
 }
 
 void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node *node, bool aux)
 {
-    text_add(out, "%s ", node->id);
+    nodes_text_add(out, "%s ", node->id);
     print_address(out, node, aux);
     print_flags(out, node->flags);
-    text_add(out, " %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
+    nodes_text_add(out, " %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
              node->primary[0] != '\0' ? node->primary : "-", node->ping_sent_ms,
              node->pong_received_ms, node->config_epoch,
              node->connected ? "connected" : "disconnected");
@@ -95,15 +94,15 @@ void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node 
         print_slots(out, node->slots);
     for (uint32_t i = 0; i < node->move_count; i++) {
         const struct nodes_conf_move *move = &node->moves[i];
-        text_add(out, " [%u-%c-%s]", move->slot, move->importing ? '<' : '>', move->id);
+        nodes_text_add(out, " [%u-%c-%s]", move->slot, move->importing ? '<' : '>', move->id);
     }
-    text_add(out, "\n");
+    nodes_text_add(out, "\n");
 }
 
 void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node *node)
 {
     if (node->shard_id[0] != '\0')
-        text_add(out, "vars " NODES_CONF_SHARD_VAR "%s %s\n", node->id, node->shard_id);
+        nodes_text_add(out, "vars " NODES_CONF_SHARD_VAR "%s %s\n", node->id, node->shard_id);
 }
 
 void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node)
@@ -111,7 +110,26 @@ void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_nod
     char value[VALUE_SIZE];
     for (size_t i = 0; i < count_of(nodes_conf_fields); i++)
         if (field_format(node, &nodes_conf_fields[i], value))
-            text_add(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
+            nodes_text_add(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
+}
+
+void nodes_conf_print_absent(struct nodes_text *out, const char *id)
+{
+    nodes_text_add(out, "vars missed-handover %s\n", id);
+}
+
+void nodes_conf_print_handover(struct nodes_text *out, const struct handover_record *record)
+{
+    nodes_text_add(out, "vars slot-handover ");
+    handover_record_print(out, record);
+    nodes_text_add(out, "\n");
+}
+
+void nodes_conf_print_register(struct nodes_text *out, const struct sync_register *stored)
+{
+    nodes_text_add(out, "vars sync-register ");
+    sync_register_print(out, stored);
+    nodes_text_add(out, "\n");
 }
 
 /* The address in a line: from its first space to the colon before "port@busport". Empty: it has
@@ -144,14 +162,14 @@ uint64_t nodes_conf_checksum(struct slice text)
 void nodes_conf_print_vars(struct nodes_text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum)
 {
-    text_add(out, "vars currentEpoch %" PRIu64 " lastVoteEpoch %" PRIu64, current_epoch,
+    nodes_text_add(out, "vars currentEpoch %" PRIu64 " lastVoteEpoch %" PRIu64, current_epoch,
              last_vote_epoch);
     if (checksum) {
-        text_add(out, " checksum ");
+        nodes_text_add(out, " checksum ");
         uint64_t sum = nodes_conf_checksum(slice_from(out->data, out->len));
-        text_add(out, "%0*" PRIx64, NODES_CONF_CHECKSUM_DIGITS, sum);
+        nodes_text_add(out, "%0*" PRIx64, NODES_CONF_CHECKSUM_DIGITS, sum);
     }
-    text_add(out, "\n");
+    nodes_text_add(out, "\n");
 }
 
 void nodes_conf_print(struct nodes_text *out, const struct nodes_conf *conf)
@@ -162,5 +180,12 @@ void nodes_conf_print(struct nodes_text *out, const struct nodes_conf *conf)
         nodes_conf_print_shard(out, &conf->nodes[i]);
         nodes_conf_print_fields(out, &conf->nodes[i]);
     }
+    for (uint32_t i = 0; i < conf->handover_count; i++)
+        nodes_conf_print_handover(out, &conf->handovers[i]);
+    for (uint32_t i = 0; i < conf->node_count; i++)
+        if (conf->nodes[i].absent)
+            nodes_conf_print_absent(out, conf->nodes[i].id);
+    for (uint32_t i = 0; i < conf->register_count; i++)
+        nodes_conf_print_register(out, &conf->registers[i]);
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);
 }

@@ -32,6 +32,7 @@ struct link_target {
     uint16_t port;
     uint64_t timeout_us;
     bool tls;
+    enum traffic_class traffic;
 };
 
 /* lcore_run: struct link's. control: this thread's mailbox. */

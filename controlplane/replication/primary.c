@@ -213,6 +213,10 @@ static void on_tick(struct primary *p, const struct primary_event *e,
                     struct primary_actions *actions)
 {
     uint64_t ttl_us = (uint64_t)p->config.backlog_ttl_s * 1000000;
+    /* A slot migration switches the log on and reads it, but its end is no event here. */
+    if (e->log.on && (p->log_was_off || e->log.exporting) && alone(p))
+        p->alone_since_us = e->now_us;
+    p->log_was_off = !e->log.on;
     if (e->log.on && ttl_us > 0 && p->alone_since_us > 0 && p->snapshot == PRIMARY_SNAPSHOT_NONE &&
         e->now_us - p->alone_since_us > ttl_us) {
         p->alone_since_us = 0;

@@ -28,6 +28,7 @@ struct primary_config {
 /* What is kept of the stream: bytes [start, end), counted from 0. */
 struct primary_log {
     bool on;
+    bool exporting; /* a slot migration reads it */
     uint64_t start, end;
 };
 
@@ -106,6 +107,7 @@ struct primary {
     bool snapshot_file, snapshot_valkey;
     uint64_t snapshot_offset;
     uint64_t alone_since_us; /* no replica; 0: there are some */
+    bool log_was_off;        /* at the last tick */
     uint64_t retry_us;       /* after a failure, not before */
     /* For INFO: full synchronisations, partial ones, refused partial ones. */
     uint64_t sync_full, sync_partial_ok, sync_partial_err;

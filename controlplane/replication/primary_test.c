@@ -238,6 +238,15 @@ static void test_ttl(void **state)
     assert_string_not_equal(t.ids.replid, before.replid);
     t.log.on = false;
     assert_string_equal(step(&t, 300, tick), "");
+    t.log.on = true; /* by a slot migration */
+    assert_string_equal(step(&t, 400, tick), "");
+    assert_string_equal(step(&t, 461, tick), "log-off");
+    t.log.exporting = true; /* for longer than the TTL */
+    assert_string_equal(step(&t, 470, tick), "");
+    assert_string_equal(step(&t, 600, tick), "");
+    t.log.exporting = false;
+    assert_string_equal(step(&t, 660, tick), "");
+    assert_string_equal(step(&t, 661, tick), "log-off");
 }
 
 static void test_places(void **state)

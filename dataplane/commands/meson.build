@@ -4,7 +4,7 @@ command_rows = files(
   'strings/string.def', 'strings/bitmap.def', 'strings/hyperloglog.def',
   'keys/generic.def', 'keys/dump.def', 'keys/migrate.def', 'keys/sort.def',
   'hashes/hash.def', 'hashes/field_ttl.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
-  'server/module.def', 'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
+  'server/hotkeys.def', 'server/module.def', 'server/scrub.def', 'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
   'scripts/eval.def', 'scripts/function.def', 'sessions/acl.def', 'sessions/connection.def', 'sessions/pubsub.def', 'sessions/transactions.def')
 
 families_h = custom_target('families.h',
@@ -18,9 +18,9 @@ command_rooms = {
     'strings/mset.c', 'strings/pfselftest.c', 'strings/set_options.c', 'strings/string.c', 'strings/string_edit.c', 'strings/string_conditional.c',
     'strings/string_increx.c', 'strings/string_lcs.c', 'strings/string_match.c',
     'strings/string_value.c'),
-  'keys': files('keys/call_sort.c', 'keys/dump.c', 'keys/dump_payload.c', 'keys/expire.c', 'keys/expire_time.c',
+  'keys': files('keys/call_sort.c', 'keys/dump.c', 'keys/expire.c', 'keys/expire_time.c',
     'keys/generic.c', 'keys/keys_worker.c', 'keys/migrate.c', 'keys/migrate_budget.c', 'keys/migrate_link.c', 'keys/migrate_names.c',
-    'keys/migrate_transfer.c', 'keys/object_cmd.c', 'keys/propagate_stored.c',
+    'keys/migrate_replicas.c', 'keys/migrate_transfer.c', 'keys/object_cmd.c', 'keys/propagate_stored.c',
     'keys/scan.c', 'keys/scan_elements.c', 'keys/sort.c', 'keys/sort_args.c', 'keys/sort_order.c'),
   'hashes': files('hashes/field_args.c', 'hashes/field_ttl.c', 'hashes/field_values.c', 'hashes/hash.c'),
   'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c'),
@@ -33,9 +33,10 @@ command_rooms = {
   'server': files('server/capture.c', 'server/cluster.c', 'server/clusterscan.c', 'server/command_docs.c', 'server/command_getkeys.c',
     'server/command_history.c', 'server/command_revisions.c',
     'server/config_cmd.c', 'server/databases.c', 'server/debug.c', 'server/debug_tests.c',
-    'server/info.c',
+    'server/hotkeys_cmd.c', 'server/info.c',
     'server/info_node.c', 'server/info_tables.c', 'server/introspect.c', 'server/latency_cmd.c', 'server/lolwut.c', 'server/memory_cmd.c',
-    'server/module_cmd.c', 'server/reload.c', 'server/replica_wait.c', 'server/replication.c', 'server/replication_info.c', 'server/save_cmd.c',
+    'server/module_cmd.c', 'server/reload.c', 'server/replica_wait.c', 'server/replication.c', 'server/replication_info.c',
+    'server/restore_confirm.c', 'server/save_cmd.c', 'server/scrub_cmd.c',
     'server/server.c', 'server/server_worker.c', 'server/slot_stats_cmd.c', 'server/slowlog_cmd.c'),
   'scripts': files('scripts/eval.c', 'scripts/fcall.c', 'scripts/function.c', 'scripts/function_load.c', 'scripts/script_admit.c',
     'scripts/script_cache.c', 'scripts/script_header.c'),
@@ -49,22 +50,22 @@ foreach room, sources : command_rooms
   inc_commands += include_directories(room)
   commands_sources += sources
   command_libs += static_library('commands_' + room, sources, families_h,
-    include_directories: inc_commands, dependencies: [repl_replica_dep, scripts_dep])
+    include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
 endforeach
 commands_lib = static_library('commands', 'table.c', 'worker_tables.c', families_h,
-  include_directories: inc_commands, dependencies: [repl_replica_dep, scripts_dep])
+  include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
 
 commands_dep = declare_dependency(
   include_directories: inc_commands,
   sources: families_h,
   link_with: [commands_lib, command_libs],
-  dependencies: [repl_replica_dep, scripts_dep])
+  dependencies: [repl_replica_dep, import_dep, scripts_dep])
 
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_conditional'],
-  'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'sort'],
+  'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'migrate_replicas', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
-  'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'server', 'slot_stats', 'swapdb'],
+  'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'restore_confirm', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_level',
     'script_memory', 'script_time', 'script_undo', 'short_script'],
   'sessions': ['acl', 'client', 'client_filter', 'client_memory', 'client_attrs', 'pubsub', 'maint_notifications', 'tracking', 'transactions'],

@@ -66,6 +66,8 @@ static struct command commands[] = {
 #include "pubsub.def"
 /* Last, so that ACL LIST keeps the order of rules that earlier versions had. */
 #include "server/module.def"
+#include "hotkeys.def"
+#include "scrub.def"
 };
 
 void commands_init(void)

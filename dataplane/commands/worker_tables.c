@@ -4,6 +4,7 @@
 #include "error_counts.h"
 #include "exec_worker.h"
 #include "follower.h"
+#include "import.h"
 #include "job.h"
 #include "keys_worker.h"
 #include "monitor.h"
@@ -13,6 +14,8 @@
 #include "repl_feed.h"
 #include "replicas_worker.h"
 #include "script_state.h"
+#include "scrub.h"
+#include "scrub_task.h"
 #include "server_worker.h"
 #include "session.h"
 #include "subscribe.h"
@@ -23,11 +26,12 @@ static bool shared_tables_new(struct worker *w)
     struct node *node = w->node;
     if (node->tables_users++ > 0)
         return true;
+    imports_init();
     node->channels = channels_new(node->lcore_count);
     node->repl_log = repl_log_new(w->ks->shared);
     node->scripts = script_store_new();
     return node->channels && node->repl_log && node->scripts && persistence_node_new(node) &&
-           replicas_node_new(node) && exec_node_new(node);
+           replicas_node_new(node) && scrub_node_new(node) && exec_node_new(node);
 }
 
 static void shared_tables_free(struct node *node)
@@ -37,6 +41,7 @@ static void shared_tables_free(struct node *node)
     channels_free(node->channels);
     exec_node_free(node);
     script_store_free(node->scripts);
+    scrub_node_free(node);
     replicas_node_free(node);
     persistence_node_free(node);
     repl_log_free(node->repl_log);
@@ -60,8 +65,11 @@ void worker_tables_free(struct worker *w)
 {
     if (!w->sessions)
         return; /* never made */
+    if (w->replicas)
+        scrub_tasks_finish(w);
     jobs_finish(w);
     follower_free(w);
+    imports_free(w);
     rdb_saves_drop(w);
     rdb_writer_threads_stop(w->node);
     session_list_free(w->sessions);

@@ -5,6 +5,8 @@
 #include "command.h"
 #include "command_prefetch.h"
 #include "field_expiry.h"
+#include "gate.h"
+#include "hotkeys.h"
 #include "job.h"
 #include "latency.h"
 #include "notify.h"
@@ -21,7 +23,8 @@ bool exec_node_new(struct node *node)
     node->exec->slowlog = slowlog_new();
     node->exec->latency = latency_new(node->lcore_count);
     node->exec->acl_log = acl_log_new();
-    return node->exec->slowlog && node->exec->latency && node->exec->acl_log;
+    node->exec->hotkeys = hotkeys_new();
+    return node->exec->slowlog && node->exec->latency && node->exec->acl_log && node->exec->hotkeys;
 }
 
 void exec_node_free(struct node *node)
@@ -31,6 +34,7 @@ void exec_node_free(struct node *node)
     slowlog_free(node->exec->slowlog);
     latency_free(node->exec->latency);
     acl_log_free(node->exec->acl_log);
+    hotkeys_free(node->exec->hotkeys);
     free(node->exec);
 }
 
@@ -49,6 +53,7 @@ bool exec_worker_new(struct worker *w)
     e->blocking = blocking_new();
     e->jobs = jobs_new();
     e->field_expiry = field_expiry_new();
+    e->gate = gate_new();
     e->slots_found = malloc(sizeof(*e->slots_found));
     e->lookups = malloc(COMMAND_PREFETCH_KEYS * sizeof(*e->lookups));
     e->command_stats = command_stats_new();
@@ -57,7 +62,7 @@ bool exec_worker_new(struct worker *w)
     e->acl_log = w->node->exec->acl_log;
     notify_init(w);
     w->databases_moved = databases_moved;
-    return e->blocking && e->jobs && e->field_expiry && e->slots_found && e->lookups;
+    return e->blocking && e->jobs && e->field_expiry && e->gate && e->slots_found && e->lookups;
 }
 
 void exec_worker_free(struct worker *w)
@@ -66,6 +71,7 @@ void exec_worker_free(struct worker *w)
     if (!e)
         return;
     jobs_free(e->jobs);
+    gate_free(w);
     field_expiry_free(e->field_expiry);
     blocking_free(e->blocking);
     free(e->slots_found);

@@ -15,6 +15,8 @@ struct call_stack;
 struct command;
 struct command_stats;
 struct field_expiry;
+struct gate;
+struct hotkeys;
 struct jobs;
 struct latency;
 struct script_running;
@@ -32,6 +34,7 @@ struct burst {
     struct session *session;       /* session and argv: of the last call */
     const struct slice *argv;
     bool open;
+    bool gated; /* commands run through gate.h */
     /* Cached conditions of burst_gets() and burst_sets(). */
     const struct session *reader; /* the client accepted for GETs; NULL: check the next one */
     const struct session *writer; /* the same for SETs; at least one of the two is NULL */
@@ -60,11 +63,13 @@ struct exec_worker {
     struct deferred_messages *deferred;           /* of the running script; NULL: none */
     struct slot_stats *slot_stats;                /* slot_stats.h; NULL: disabled */
     _Atomic(struct slot_stats *) slot_stats_kept; /* w: the lcore, r: any */
+    _Atomic(uint8_t) cost_sinks;                  /* key_costs.h; w: any lcore */
     struct burst burst;
     uint64_t lookups_changes; /* ks_own_changes() when the lookups were made */
     /* A running multi-key call and its part of the lookups, for call_get_all(); NULL: none. */
     const struct call *prefetched_call;
     const struct ks_lookup *prefetched;
+    struct gate *gate; /* gate.h */
 };
 
 struct exec_node {
@@ -74,6 +79,7 @@ struct exec_node {
     struct slowlog *slowlog;
     struct latency *latency;
     struct acl_log *acl_log;
+    struct hotkeys *hotkeys;
     _Atomic(uint64_t) slot_resets; /* slot_stats.h */
 };
 

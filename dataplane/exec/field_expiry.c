@@ -7,6 +7,7 @@
 #include "notify.h"
 #include "repl_feed.h"
 #include "repl_log.h"
+#include "shield.h"
 #include "xstream.h"
 #include "xstream_idmp.h"
 #include "zset.h"
@@ -113,7 +114,8 @@ static void entry_check(void *arg, const struct entry *e)
     }
     bool is_hash = entry_type(e) == OBJ_HASH;
     int64_t first_ms = is_hash ? hash_time_first(entry_object(e)) : xstream_due_ms(entry_object(e));
-    if (is_hash && first_ms < due->now_ms && !ks_deletes_expired(due->ks))
+    if (is_hash && first_ms < due->now_ms &&
+        (!ks_deletes_expired(due->ks) || ks_is_shielded(due->ks->shared, &key)))
         first_ms = due->now_ms + RETRY_MS;
     if (first_ms < due->now_ms && due->count < HASHES_MAX)
         due->keys[due->count++] = key;
@@ -148,6 +150,31 @@ static int64_t value_expire(struct worker *w, const struct key *key, uint32_t *d
     uint32_t count = fields_expire(w, key, h);
     *deleted += count;
     return count == left ? INT64_MAX : hash_time_first(h);
+}
+
+static enum expired_step expired_delete_locked(struct worker *w, const struct key *key,
+                                               bool claimed)
+{
+    uint32_t deleted = 0;
+    if (ks_is_shielded(w->ks->shared, key))
+        return EXPIRED_GONE; /* its slot is being imported, and no client reads it */
+    if (!ks_deletes_expired(w->ks) || (claimed && !ks_claim_allows(w->ks, key, true)))
+        return EXPIRED_LATER;
+    const struct entry *e = ks_find(w->ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
+    if (!e || entry_type(e) != OBJ_HASH || !encoding_has_times(entry_encoding(e)) ||
+        hash_time_first(entry_object(e)) >= w->ks->now_ms)
+        return EXPIRED_GONE;
+    if (ks_cut_lives(w->ks) && !ks_cut_keep(w->ks, key))
+        return EXPIRED_UNSAVED;
+    (void)value_expire(w, key, &deleted);
+    return deleted > 0 ? EXPIRED_MORE : EXPIRED_LATER;
+}
+
+enum expired_step expired_delete_step(struct worker *w, const struct key *key)
+{
+    enum expired_step step = expired_delete_locked(w, key, ks_lock(w->ks, key->slot));
+    ks_unlock(w->ks, key->slot);
+    return step;
 }
 
 /* Processes one bucket under the slot lock and returns the number of fields deleted. The node's

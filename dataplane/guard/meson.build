@@ -7,4 +7,8 @@ if cmocka.found()
   test('guard/responder',
     executable('responder_test', 'responder_test.c', dependencies: [guard_dep, tcp_test_dep]),
     suite: 'unit')
+  # Here, because it also checks that the guard is not taken for a conflict.
+  test('net/conflict',
+    executable('conflict_test', '../net/conflict_test.c', dependencies: [guard_dep, tcp_test_dep]),
+    suite: 'unit')
 endif

@@ -28,6 +28,7 @@ struct segment {
     uint16_t src_port, dst_port;
     uint32_t seq, ack;
     uint8_t flags;
+    uint8_t mark; /* as in struct net_path */
 };
 
 static const struct ip_addr unspecified;
@@ -67,8 +68,17 @@ static uint8_t *ip_put(uint8_t *ip, const struct segment *s)
                               .proto = PROTO_TCP,
                               .src = s->src->w[3],
                               .dst = s->dst->w[3]};
-    four->checksum = (uint16_t)~net_sum_fold(net_sum(four, sizeof(*four)));
     return ip + sizeof(*four);
+}
+
+void responder_checksum_update(uint8_t *frame)
+{
+    struct wire_eth *eth = (struct wire_eth *)frame;
+    struct wire_ip4 *ip = (struct wire_ip4 *)(eth + 1);
+    if (eth->type != wire16(WIRE_TYPE_IP4))
+        return;
+    ip->checksum = 0;
+    ip->checksum = (uint16_t)~net_sum_fold(net_sum(ip, sizeof(*ip)));
 }
 
 static size_t segment_put(const struct responder_host *host, const struct segment *s,
@@ -77,6 +87,8 @@ static size_t segment_put(const struct responder_host *host, const struct segmen
     uint8_t *ip =
         eth_put(host, frame, s->next_hop_mac, ip_addr_is4(s->dst) ? WIRE_TYPE_IP4 : WIRE_TYPE_IP6);
     struct wire_tcp *tcp = (struct wire_tcp *)ip_put(ip, s);
+    wire_tos_add(ip, s->mark);
+    responder_checksum_update(frame);
     *tcp = (struct wire_tcp){.src = wire16(s->src_port),
                              .dst = wire16(s->dst_port),
                              .seq = wire32(s->seq),
@@ -99,7 +111,8 @@ size_t responder_reset(const struct responder_host *host, const struct tcp_orpha
                         .dst_port = orphan->remote_port,
                         .seq = seq,
                         .ack = orphan->rcv_nxt,
-                        .flags = RST | ACK};
+                        .flags = RST | ACK,
+                        .mark = orphan->mark};
     return segment_put(host, &s, frame);
 }
 

@@ -8,9 +8,10 @@
 #include <stddef.h>
 #include <stdint.h>
 #include "ip_addr.h"
+#include "networks.h"
 #include "tcp_orphan.h"
 
-#define RESPONDER_ADDRESSES 3
+#define RESPONDER_ADDRESSES (2 * NETWORKS_MAX + 1)
 #define RESPONDER_FRAME_MAX 96 /* maximum length of a generated frame */
 
 struct responder_host {
@@ -29,6 +30,9 @@ size_t responder_reset(const struct responder_host *host, const struct tcp_orpha
  * RESPONDER_REPLACED. The probe is needed because, unlike in IPv6, a host may take an IPv4 address
  * without announcing it. */
 size_t responder_probe(const struct responder_host *host, uint8_t *frame);
+
+/* Recomputes a generated frame's IPv4 header checksum, if it has one, after a change of DSCP. */
+void responder_checksum_update(uint8_t *frame);
 
 enum responder_result {
     RESPONDER_NOTHING, /* not addressed to the node, or needs no reply */

@@ -54,10 +54,25 @@ struct chain_expired chain_expire(struct ks *ks, const struct bucket *b, uint16_
     return n;
 }
 
+static void chain_hide(struct ks *ks, const struct bucket *b, uint16_t slot)
+{
+    for (; b; b = bucket_next(b)) {
+        for (unsigned i = 0; i < BUCKET_WORDS; i++) {
+            uint64_t word = bucket_word(b, i);
+            if (!word_is_entry(word) || !entry_expired(word_entry(word), ks_now(ks)))
+                continue;
+            struct key key = key_of_entry(word_entry(word), slot);
+            expired_hide(ks, &key);
+        }
+    }
+}
+
 void chain_tidy(struct ks *ks, const struct bucket *b, uint16_t slot)
 {
     if (ks_deletes_expired(ks) && !ks->p->many && ks->p->held == NO_SLOT)
         chain_expire(ks, b, slot);
+    if (ks->on_hidden && (ks->p->many || ks->p->held == NO_SLOT)) /* not for background walks */
+        chain_hide(ks, b, slot);
 }
 
 static bool slot_is_stale(const struct ks_private *p)

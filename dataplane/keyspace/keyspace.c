@@ -275,7 +275,8 @@ void ks_follow(struct keyspace *k, bool follows)
 
 bool ks_is_own(const struct ks *ks)
 {
-    return ks->master && !atomic_load_explicit(&ks->shared->follows, memory_order_relaxed);
+    return ks->master && !ks->applying &&
+           !atomic_load_explicit(&ks->shared->follows, memory_order_relaxed);
 }
 
 bool ks_deletes_expired(const struct ks *ks)

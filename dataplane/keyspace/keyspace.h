@@ -107,7 +107,9 @@ struct ks {
     void (*on_ready)(void *arg, const struct key *key, enum obj_type type);
     /* Something is about to change, by other means than expiry and eviction; under its slot's lock
      * or claim. Only after ks_tell_changes(). */
-    void (*on_change)(void *arg);
+    void (*on_change)(void *arg, uint16_t slot);
+    /* An expired key is treated as absent, but is not deleted now. May be NULL. */
+    void (*on_hidden)(void *arg, const struct key *key);
     /* A key that clients may have in caches of their own (ks_track()) has changed: a bit for each
      * lcore that has some; or any key has, after ks_tell_keys(). Behind the change, under its
      * slot's lock or claim. */

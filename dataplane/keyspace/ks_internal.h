@@ -90,6 +90,8 @@ struct keyspace {
     _Atomic(int64_t) tracked_count;          /* of those keys; w: any lcore */
     struct ks_share shares[LCORES_MAX];
     struct claim_queues claims;
+    _Alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */
+    _Atomic(uint64_t) shielded[SLOTS / 64];
 };
 
 #define ACCOUNT_SAMPLES 64 /* elements looked at to account a new object */
@@ -198,6 +200,12 @@ static inline bool ks_expired(struct ks *ks, const struct entry *e)
     if (!(ks->p->section & SECTION_TIMED) && ks->p->held != NO_SLOT)
         ks_look_at_clock(ks);
     return entry_expired(e, ks_now(ks));
+}
+
+static inline void expired_hide(struct ks *ks, const struct key *key)
+{
+    if (ks->on_hidden)
+        ks->on_hidden(ks->hook_arg, key);
 }
 
 static inline void share_add(_Atomic(int64_t) *part, int64_t delta)
@@ -337,7 +345,7 @@ static inline void section_change(struct ks *ks, uint16_t slot)
     uint32_t tells = ks_tells(ks->shared);
     if (likely_false(tells)) {
         if (tells & TELL_CHANGES)
-            ks->on_change(ks->hook_arg);
+            ks->on_change(ks->hook_arg, slot);
         section_mark(ks, slot, tells);
     }
     section_change_untold(ks, slot);

@@ -261,7 +261,9 @@ prefetched_value_slow(struct ks *ks, const struct ks_lookup *lookup, uint32_t cl
 
 /* The common case needs no call: a plain entry with a key of 8 to 16 bytes and a short value, whose
  * LRU clock is current. */
-struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock)
+/* With several callers, LTO would not inline it by itself, which costs a GET 14 instructions. */
+inline __attribute__((always_inline)) struct slice
+ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock)
 {
     const struct entry *e = lookup->seen;
     struct slice name = lookup->key.name;

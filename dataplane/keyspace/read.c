@@ -121,15 +121,15 @@ static inline struct entry *read_entry(struct ks *ks, const struct key *key)
 /* A reader that met an expired key deletes it if that needs no waiting. */
 static hot_noinline void read_expire(struct ks *ks, const struct key *key)
 {
-    if (!ks_deletes_expired(ks))
-        return;
     bool nested = ks_holds(ks, key->slot);
-    if (!nested && !section_try(ks, key->slot))
+    if (!ks_deletes_expired(ks) || (!nested && !section_try(ks, key->slot))) {
+        expired_hide(ks, key);
         return;
+    }
     struct place place;
     struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, &place);
-    if (e && entry_expired(e, ks_now(ks)))
-        entry_drop(ks, key, &place, DROP_EXPIRED);
+    if (e && entry_expired(e, ks_now(ks)) && !entry_drop(ks, key, &place, DROP_EXPIRED))
+        expired_hide(ks, key);
     if (!nested)
         ks_unlock(ks, key->slot);
 }

@@ -55,7 +55,7 @@ static inline bool replace_at(struct ks *ks, const struct ks_replaces *r, struct
     if (likely_false(swap.from != swap.to) && !size_changes(ks, r, swap))
         return false;
     if (likely_false(r->notifies))
-        ks->on_change(ks->hook_arg);
+        ks->on_change(ks->hook_arg, (uint16_t)(slot - ks->shared->writes));
     /* The slot version is odd during the change, as in section_change(). The bucket version is
      * unchanged, because this store cannot make a reader miss a key. */
     uint32_t before = atomic_load_explicit(&slot->version, memory_order_relaxed);

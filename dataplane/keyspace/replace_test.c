@@ -64,7 +64,7 @@ static void replace_accounts_for_the_new_entry(void **state)
     check_used_bytes(state, true);
 }
 
-static void on_change(void *arg)
+static void on_change(void *arg, uint16_t slot)
 {
     ++*(unsigned *)arg;
 }

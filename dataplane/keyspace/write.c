@@ -2,6 +2,7 @@
 #include "claim.h"
 #include "hot.h"
 #include "ks_internal.h"
+#include "shield.h"
 #include "plain.h"
 #include "s3fifo.h"
 
@@ -72,6 +73,9 @@ bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum 
     if (reason == DROP_EXPIRED || reason == DROP_EVICTED) {
         if (likely_false(!ks_claim_allows(ks, key, true)))
             return false;
+        if (likely_false(atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0) &&
+            ks_is_shielded(ks->shared, key))
+            return false;
         if (ks->on_delete)
             ks->on_delete(ks->hook_arg, key,
                           reason == DROP_EXPIRED ? KS_DELETE_EXPIRED : KS_DELETE_EVICTED);
@@ -111,8 +115,8 @@ struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags)
     struct place place;
     struct entry *e = section_find(ks, key, &place);
     if (e && likely_false(ks_expired(ks, e))) {
-        if (ks_deletes_expired(ks))
-            entry_drop(ks, key, &place, DROP_EXPIRED);
+        if (!ks_deletes_expired(ks) || !entry_drop(ks, key, &place, DROP_EXPIRED))
+            expired_hide(ks, key);
         e = NULL;
     }
     section_end(ks, key->slot, begun);
@@ -302,9 +306,10 @@ static bool drop_live_locked(struct ks *ks, const struct key *key, enum drop_rea
     if (!e)
         return false;
     bool expired = ks_expired(ks, e);
-    if (expired && !ks_deletes_expired(ks))
-        return false;
-    entry_drop(ks, key, &place, expired ? DROP_EXPIRED : reason);
+    if (!expired)
+        entry_drop(ks, key, &place, reason);
+    else if (!ks_deletes_expired(ks) || !entry_drop(ks, key, &place, DROP_EXPIRED))
+        expired_hide(ks, key);
     return !expired;
 }
 

@@ -1,7 +1,11 @@
 #include "addresses.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "autoconf.h"
 #include "check.h"
+#include "conflict.h"
+#include "log.h"
 #include "reserve.h"
 
 _Static_assert(FLOATING_MAX == FLOATING_IP_MAX, "the configuration's bound is the network's");
@@ -37,10 +41,26 @@ static void claimed(void *arg, const struct ip_addr *a, const uint8_t mac[6])
     mail_post(l->config.node->control, &claim->mail);
 }
 
+static void conflict_log(const struct netif *n, const struct conflict *c, bool ended)
+{
+    char address[IP_ADDR_TEXT_SIZE], mac[18];
+    ip_addr_format(&c->addr, address);
+    snprintf(mac, sizeof(mac), "%02x:%02x:%02x:%02x:%02x:%02x", c->mac[0], c->mac[1], c->mac[2],
+             c->mac[3], c->mac[4], c->mac[5]);
+    bool twin = memcmp(c->mac, n->config.mac, sizeof(c->mac)) == 0;
+    if (ended)
+        log_notice("Duplicate address %s: the conflict with %s has ended", address, mac);
+    else
+        log_warning("Duplicate address %s: the host with MAC address %s%s also uses it, so clients "
+                    "may reach either host. Remove the address from one of them",
+                    address, mac, twin ? " (the same as this node's)" : "");
+}
+
 void addresses_begin(struct lcore *l)
 {
     struct ip_addr list[FLOATING_MAX];
     l->net->floating_claimed = claimed;
+    l->net->conflicts->report = conflict_log;
     floating_probe(l->net, list, list_read(config_get()->floating_ip, list), l->config.id == 0);
 }
 
@@ -98,6 +118,10 @@ void addresses_disconnect_removed(struct lcore *l)
 
 void addresses_cron(struct lcore *l)
 {
+    if (l->link_up)
+        conflict_tick(l->net);
+    if (l->net->autoconf != NULL)
+        autoconf_tick(l->net);
     if (l->net->floating.count == 0 || !l->link_up)
         return;
     floating_tick(l->net);

@@ -3,6 +3,7 @@
 #include "batch_private.h"
 #include "burst.h"
 #include "check.h"
+#include "client_stats.h"
 #include "clock.h"
 #include "command.h"
 #include "config.h"
@@ -69,10 +70,14 @@ static void heads_forget_last(struct batch *b)
 }
 
 /* Any command. How many have run: none where it has to wait. */
-static uint32_t batch_execute_one(struct lcore *l, struct batch *b, struct batch_item *item)
+static inline __attribute__((always_inline)) uint32_t
+batch_execute_one(struct lcore *l, struct batch *b, struct batch_item *item, bool gated)
 {
     struct session *s = item->hint.session;
-    command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
+    if (gated)
+        gate_execute(&item->hint);
+    else
+        command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
     b->late |= l->worker.tsc > b->until_tsc; /* its end, or 0: nobody reads a clock for it */
     if (likely_true(!(s->flags & SESSION_PAUSED)))
         return 1;
@@ -99,15 +104,29 @@ static void batch_ahead_follow(struct batch *b, uint32_t executed, uint64_t end_
     b->burst_tsc = end_tsc;
 }
 
-static uint32_t batch_execute(struct lcore *l, struct batch *b)
+/* Charges the burst's commands to their clients. The items of an input are consecutive, and those
+ * that have not run start at or after its `parsed` offset (batch_hold()). */
+static hot_noinline void batch_count_clients(const struct batch *b)
+{
+    for (uint32_t i = 0; i < b->item_count;) {
+        const struct batch_input *in = b->items[i].input;
+        size_t start = b->items[i].start;
+        uint32_t commands = 0;
+        for (; i < b->item_count && b->items[i].input == in; i++)
+            commands += b->items[i].start < in->parsed;
+        if (commands > 0)
+            client_stats_add(in->session, commands, in->parsed - start);
+    }
+}
+
+/* gated is a constant in both callers, so that a node without synchronous replication does not test
+ * it for each command. */
+static inline __attribute__((always_inline)) uint32_t batch_execute_items(struct lcore *l,
+                                                                          struct batch *b,
+                                                                          bool gated)
 {
     uint32_t executed = 0;
     const struct session *plain = NULL; /* whose last command has changed nothing of all this */
-    BATCH_STAGE(BATCH_PARSED);
-    if (b->item_count > 0)
-        command_prefetch(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
-    BATCH_STAGE(BATCH_FOUND);
-    command_burst_begin(&l->worker);
     for (uint32_t i = 0; i < b->item_count;) {
         struct batch_item *item = &b->items[i];
         struct session *s = item->hint.session;
@@ -119,17 +138,38 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
             if (likely_true(s != b->other))
                 burst_switch_client(&l->worker); /* all that a client has here stands in a row */
         }
-        uint32_t served = burst_serves(&item->hint, b->item_count - i, sizeof(*item));
+        uint32_t served = gated ? gate_serves(&item->hint, b->item_count - i, sizeof(*item))
+                                : burst_serves(&item->hint, b->item_count - i, sizeof(*item));
         plain = served > 0 ? s : NULL;
         executed += served;
         i += served;
         if (likely_false(served == 0)) {
-            executed += batch_execute_one(l, b, item);
+            executed += batch_execute_one(l, b, item, gated);
             b->other = s;
             i++;
         }
     }
+    return executed;
+}
+
+static hot_noinline uint32_t batch_execute_gated(struct lcore *l, struct batch *b)
+{
+    return batch_execute_items(l, b, true);
+}
+
+static uint32_t batch_execute(struct lcore *l, struct batch *b)
+{
+    BATCH_STAGE(BATCH_PARSED);
+    if (b->item_count > 0)
+        command_prefetch(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
+    BATCH_STAGE(BATCH_FOUND);
+    command_burst_begin(&l->worker);
+    uint32_t executed = likely_false(l->worker.exec->burst.gated)
+                            ? batch_execute_gated(l, b)
+                            : batch_execute_items(l, b, false);
     command_burst_end(&l->worker);
+    if (likely_false(l->worker.config->client_stats_enabled))
+        batch_count_clients(b);
     b->late |= l->worker.tsc > b->until_tsc;
     batch_ahead_follow(b, executed, l->worker.tsc);
     b->item_count = 0;

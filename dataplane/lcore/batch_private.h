@@ -13,10 +13,12 @@ struct batch_input {
     struct session *session;
     struct slice data; /* from session_input_begin() */
     size_t parsed;     /* bytes of data already parsed */
-    char error[64];    /* if not empty: a protocol error follows the parsed commands */
     bool held;    /* parked, paused or out of time: its remaining commands will be parsed again */
     bool starved; /* parsed to the end, or to an incomplete command */
     bool served;  /* a command was executed */
+    /* If not empty: a protocol error follows the parsed commands. It comes directly after the
+     * flags, so that one store clears them and its first byte. */
+    char error[64];
 };
 
 struct batch_item {

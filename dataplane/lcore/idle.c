@@ -19,6 +19,7 @@ struct idle {
     int port_fd; /* in the epoll set; -1: none */
     uint32_t port_fd_generation;
     uint64_t idle_since_us;  /* 0: the last round had work */
+    unsigned short_sleeps;   /* in a row, at most IDLE_SHORT_SLEEPS */
     uint64_t handed_over_us; /* when partial batches of retired memory last were */
 };
 
@@ -108,6 +109,10 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     if (rte_ring_empty(l->steered) && !lcore_round(l) && timeout_us > 0) {
         metric_inc(lcore_sleeps);
         idle_wait(i, timeout_us, port_wakes);
+        if (clock_now_us() - l->worker.now_us >= IDLE_SHORT_SLEEP_US)
+            i->short_sleeps = 0;
+        else if (i->short_sleeps < IDLE_SHORT_SLEEPS)
+            i->short_sleeps++;
     }
     q->wake_disarm(q);
     mailbox_sleep_end(&l->worker.mailbox);
@@ -124,13 +129,16 @@ void idle_step(struct idle *i, bool had_work)
     if (i->idle_since_us == 0)
         i->idle_since_us = now_us;
     uint64_t idle_us = now_us - i->idle_since_us;
-    if (idle_us < IDLE_POLL_US)
+    bool polls = i->short_sleeps == IDLE_SHORT_SLEEPS;
+    if (polls && idle_us < IDLE_POLL_US)
         return;
-    if (idle_us < IDLE_PAUSE_US) {
+    if (polls && idle_us < IDLE_PAUSE_US) {
         for (int n = 0; n < 8; n++)
             rte_pause();
         return;
     }
+    if (!polls)
+        tcp_timers_postpone(l->tcp);
     uint64_t deadline_us = lcore_deadline_us(l);
     uint64_t timeout_us = deadline_us > now_us ? deadline_us - now_us : 0;
     if (timeout_us > IDLE_SLEEP_MAX_US)

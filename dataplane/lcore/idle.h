@@ -10,6 +10,10 @@
 
 #define IDLE_POLL_US 20  /* plain polling after the last work */
 #define IDLE_PAUSE_US 50 /* then polling with pauses */
+/* Polling pays only while work arrives in quick succession. It is skipped after a longer sleep,
+ * until several in a row have been short. */
+#define IDLE_SHORT_SLEEP_US 1000
+#define IDLE_SHORT_SLEEPS 3
 #define IDLE_SLEEP_MAX_US 100000
 #define IDLE_HAND_OVER_US 50000 /* partial batches of retired memory go to RCU this often */
 

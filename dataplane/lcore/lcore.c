@@ -8,6 +8,7 @@
 #include "batch.h"
 #include "bus_link.h"
 #include "check.h"
+#include "export.h"
 #include "idle.h"
 #include "job.h"
 #include "lcore.h"
@@ -19,6 +20,7 @@
 #include "repl_log.h"
 #include "session.h"
 #include "steer.h"
+#include "slot_drop.h"
 #include "tls_stream.h"
 #include "worker_tables.h"
 
@@ -86,7 +88,8 @@ static struct stream *bus_connect(void *ctx, const uint8_t address[BUS_ADDRESS_S
                                   const struct stream_user_ops *user_ops, void *user)
 {
     struct lcore *l = ctx;
-    return node_stream_open(l, address, port, l->worker.config->tls_cluster, user_ops, user);
+    struct node_target to = {address, port, l->worker.config->tls_cluster, TRAFFIC_BUS};
+    return node_stream_open(l, &to, user_ops, user);
 }
 
 /* A replica without a state of its primary's has nothing that could be counted. */
@@ -118,20 +121,35 @@ static bool lcore_build_bus(struct lcore *l)
         return false;
     c->bus_path->lcore = &l->worker.mailbox;
     bus_links_path(l->bus, c->bus_path);
-    return tcp_listen(l->tcp, c->bus_port, node_stream_accept_bus, l);
+    if (!tcp_listen(l->tcp, c->bus_port, node_stream_accept_bus, l))
+        return false;
+    tcp_listen_classify(l->tcp, c->bus_port, TRAFFIC_BUS);
+    return true;
 }
 
 static struct stream *lcore_connect(struct worker *w, const uint8_t address[16], uint16_t port,
                                     const struct stream_user_ops *user_ops, void *user)
 {
     struct lcore *l = container_from(w, struct lcore, worker);
-    return node_stream_open(l, address, port, w->config->tls_cluster, user_ops, user);
+    struct node_target to = {address, port, w->config->tls_cluster, TRAFFIC_CLIENTS};
+    return node_stream_open(l, &to, user_ops, user);
+}
+
+static struct stream *lcore_connect_replication(struct worker *w, const uint8_t address[16],
+                                                uint16_t port,
+                                                const struct stream_user_ops *user_ops, void *user)
+{
+    struct lcore *l = container_from(w, struct lcore, worker);
+    struct node_target to = {address, port, w->config->tls_replication, TRAFFIC_REPLICATION};
+    return node_stream_open(l, &to, user_ops, user);
 }
 
 static bool lcore_build_worker(struct lcore *l)
 {
     struct worker *w = &l->worker;
+    export_pause_ended = lcore_follow_view;
     w->connect = lcore_connect;
+    w->connect_replication = lcore_connect_replication;
     w->id = l->config.id;
     w->node = l->config.node;
     w->config = config_get();
@@ -191,6 +209,9 @@ bool lcores_read_mail(struct lcore **all, unsigned count)
         ran += jobs_any(w); /* they may write to an lcore that had its turn */
         jobs_finish(w);
         ran += mailbox_run(&w->mailbox, w, LAST_MAIL_BURST);
+        exports_stop(w);
+        if (w->exports) /* their fibers may have waited for that mail */
+            ran += exports_run(w, 0) || !w->exports;
     }
     return ran > 0;
 }
@@ -207,6 +228,7 @@ void lcore_free(struct lcore *l)
 {
     while (session_reap(&l->worker))
         continue;
+    exports_free(&l->worker);
     link_streams_free(l);
     local_streams_fini(&l->local);
     if (l->bus != NULL)
@@ -225,6 +247,7 @@ void lcore_free(struct lcore *l)
     tls_free(l->worker.tls);
     if (l->worker.ks != NULL)
         ks_free(l->worker.ks);
+    slot_drops_free(&l->worker); /* last, because the first of them may be in the mailbox */
     mailbox_fini(&l->worker.mailbox);
     free(l);
 }

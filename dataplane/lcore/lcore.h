@@ -73,6 +73,7 @@ struct lcore {
     bool link_up;           /* as last seen */
     bool addresses_moved;   /* and connections to them do not know yet */
     uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
+    void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
 
     _Alignas(CACHE_LINE) _Atomic(bool) stop; /* w: control */
     _Atomic(bool) stopped;                   /* w: lcore: left its loop, mail is read no more */
@@ -101,6 +102,8 @@ void lcore_online(struct lcore *l);
 void lcore_accept_local(struct mail *open, void *worker);
 /* When the next timer of any kind is due. */
 uint64_t lcore_deadline_us(const struct lcore *l);
+/* Notifies the tracking, subscribed and blocked clients of slots that have moved. */
+void lcore_follow_view(struct worker *w);
 
 /* Asks an lcore to leave its loop, and wakes it. Any thread. */
 void lcore_stop(struct lcore *l);

@@ -168,8 +168,8 @@ static bool stream_start(struct link_stream *ls)
     if (link->listen)
         return offer_find(l, link->port) || tcp_listen(l->tcp, link->port, on_accept, l);
     ls->connecting = true;
-    ls->stream =
-        node_stream_open(l, link->address, link->port, link->tls, &link_user_ops, ls);
+    struct node_target to = {link->address, link->port, link->tls, link->traffic};
+    ls->stream = node_stream_open(l, &to, &link_user_ops, ls);
     return ls->stream != NULL;
 }
 

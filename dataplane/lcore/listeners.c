@@ -7,7 +7,7 @@
 static bool accept_plain(void *arg, struct stream *stream)
 {
     struct lcore *l = arg;
-    if (protected_mode_denies(&l->worker, &l->config.net, stream)) {
+    if (protected_mode_denies(&l->worker, &l->net->config, stream)) {
         protected_mode_refuse(stream);
         return false;
     }

@@ -31,6 +31,7 @@ struct local_stream {
     uint8_t *buffer;      /* holds `input`; NULL: everything is consumed */
     struct slice input;   /* read and not yet consumed */
     uint64_t progress_us; /* the last write, or the close */
+    uint32_t written;     /* bytes, wrapping around */
     bool readable;        /* the socket may have input for which no further event will come */
     bool read_to_eagain;  /* a short read does not prove that the socket is empty */
     bool read_short;      /* the user will read most of the next input with read_into() */
@@ -235,6 +236,7 @@ static void write_done(struct local_stream *ls, size_t len)
 {
     struct outbuf *out = &ls->stream.out;
     outbuf_drop(out, len);
+    ls->written += (uint32_t)len;
     metric_add(net_output_bytes, len);
     ls->progress_us = ls->set->worker->now_us;
     write_schedule(ls);
@@ -346,6 +348,11 @@ static void on_name_peer(const struct stream *s, char *buf)
         snprintf(buf, STREAM_NAME_SIZE, "%s", ((const struct local_stream *)s)->socket->peer);
 }
 
+static uint32_t on_send_position(const struct stream *s)
+{
+    return ((const struct local_stream *)s)->written;
+}
+
 static const struct stream_ops local_stream_ops = {
     .kick = on_kick,
     .peek = on_peek,
@@ -354,6 +361,7 @@ static const struct stream_ops local_stream_ops = {
     .abort = on_abort,
     .name_peer = on_name_peer,
     .name_local = on_name_local,
+    .send_position = on_send_position,
     .read_into = on_read_into,
 };
 

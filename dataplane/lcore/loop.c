@@ -4,10 +4,13 @@
 #include "blocking.h"
 #include "bus_link.h"
 #include "clock.h"
+#include "export.h"
 #include "field_expiry.h"
 #include "follow_view.h"
 #include "follower.h"
+#include "gate.h"
 #include "idle.h"
+#include "import.h"
 #include "job.h"
 #include "ks_memory.h"
 #include "lcore.h"
@@ -23,8 +26,12 @@
 #include "rdb_save.h"
 #include "replica_link.h"
 #include "replica_wait.h"
+#include "replicas_worker.h"
+#include "scrub.h"
+#include "scrub_task.h"
 #include "session.h"
 #include "persistence_worker.h"
+#include "hotkeys.h"
 #include "slot_stats.h"
 #include "snapshot.h"
 #include "steer.h"
@@ -43,6 +50,7 @@
 #define SESSION_CRON_BUDGET 64
 #define JOB_BUDGET_MIN_US 20
 #define SNAPSHOT_BUDGET_US 50
+#define SCRUB_BUDGET_US 50
 #define ROUND_US 60       /* in which jobs have their place */
 #define ROUND_LONG_US 100 /* what no round should take: all but one connection wait meanwhile */
 #define SNAPSHOT_BUDGET_MIN_US 10
@@ -202,6 +210,13 @@ static bool lcore_expire(struct lcore *l)
     return productive;
 }
 
+void lcore_follow_view(struct worker *w)
+{
+    tracking_follow_view(w);
+    pubsub_follow_view(w);
+    blocking_follow_view(w);
+}
+
 static bool lcore_cron(struct lcore *l)
 {
     const struct config *config = l->worker.config;
@@ -219,15 +234,16 @@ static bool lcore_cron(struct lcore *l)
     rdb_save_cron(&l->worker);
     aof_cron(&l->worker);
     replica_links_cron(&l->worker);
+    imports_cron(&l->worker);
+    scrub_cron(&l->worker);
     lcore_follow_link(l);
     addresses_cron(l);
     lcore_tell_left(l);
-    tracking_follow_view(&l->worker);
-    pubsub_follow_view(&l->worker);
+    lcore_follow_view(&l->worker);
     maint_notifications_follow_view(&l->worker);
-    blocking_follow_view(&l->worker);
     work_follow_busy(&l->worker);
     slot_stats_follow(&l->worker);
+    hotkeys_cron(&l->worker);
     defrag_cycle_cron(&l->defrag, l->worker.ks, l->config.id, l->worker.now_us);
     if (!paused &&
         !atomic_load_explicit(&l->worker.node->active_expire_off, memory_order_relaxed)) {
@@ -257,6 +273,7 @@ static bool lcore_jobs(struct lcore *l, uint64_t start)
         return false;
     uint64_t end_us = us_since(start) + JOB_BUDGET_MIN_US, took_us;
     bool more;
+    gate_follow(&l->worker);
     if (end_us < ROUND_US)
         end_us = ROUND_US;
     do {
@@ -272,17 +289,22 @@ static bool lcore_jobs(struct lcore *l, uint64_t start)
 }
 
 /* Half as long as the round took otherwise: clients get two thirds of a busy lcore. */
-static bool lcore_snapshot(struct lcore *l, uint64_t start, bool work)
+static uint32_t snapshot_budget_us(uint64_t start, bool work)
 {
-    if (likely_true(!l->worker.persistence->snapshot))
-        return false;
     uint64_t took_us = us_since(start);
     uint64_t budget_us = work ? took_us / 2 : SNAPSHOT_BUDGET_US;
     if (budget_us < SNAPSHOT_BUDGET_MIN_US)
         budget_us = SNAPSHOT_BUDGET_MIN_US;
     if (budget_us > SNAPSHOT_BUDGET_US)
         budget_us = SNAPSHOT_BUDGET_US;
-    return snapshot_run(&l->worker, (uint32_t)budget_us);
+    return (uint32_t)budget_us;
+}
+
+static bool lcore_snapshot(struct lcore *l, uint64_t start, bool work)
+{
+    if (likely_true(!l->worker.persistence->snapshot))
+        return false;
+    return snapshot_run(&l->worker, snapshot_budget_us(start, work));
 }
 
 /* A pass pauses while too much memory is retired, because moves add to it, and while the lcore
@@ -304,6 +326,7 @@ bool lcore_round(struct lcore *l)
     low_memory_poll(&l->low_memory, &l->worker);
     bool work = lcore_receive(l);
     lcore_read_wall_clock(l);
+    gate_follow(&l->worker);
     work |= mailbox_run(&l->worker.mailbox, &l->worker, MAIL_BURST) > 0;
     if (likely_false(l->local.count > 0))
         work |= local_streams_receive(&l->local);
@@ -332,12 +355,17 @@ bool lcore_round(struct lcore *l)
     work |= replica_links_run(&l->worker);
     if (likely_false(replica_waits_any(&l->worker)))
         replica_waits_run(&l->worker);
+    work |= gate_run(&l->worker);
     work |= session_reap(&l->worker);
     if (work)
         stage_end(l, cycles_commands);
     work |= lcore_send(l, work);
     work |= lcore_jobs(l, start);
     work |= lcore_snapshot(l, start, work);
+    if (likely_false(l->worker.exports != NULL))
+        work |= exports_run(&l->worker, snapshot_budget_us(start, work));
+    if (likely_false(l->worker.replicas->scrub.tasks != NULL))
+        work |= scrub_tasks_run(&l->worker, SCRUB_BUDGET_US);
     work |= lcore_defrag(l);
     work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
     work |= local_streams_pending(&l->local);
@@ -367,9 +395,15 @@ uint64_t lcore_deadline_us(const struct lcore *l)
     deadline = job < deadline ? job : deadline;
     uint64_t snapshot = snapshot_next_us(&l->worker);
     deadline = snapshot < deadline ? snapshot : deadline;
-    uint64_t wait = blocking_next_us(&l->worker);
+    uint64_t wait = exports_next_us(&l->worker);
+    deadline = wait < deadline ? wait : deadline;
+    wait = scrub_tasks_next_us(&l->worker);
+    deadline = wait < deadline ? wait : deadline;
+    wait = blocking_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;
     wait = replica_waits_next_us(&l->worker);
+    deadline = wait < deadline ? wait : deadline;
+    wait = gate_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;
     deadline = l->expire_due_us < deadline ? l->expire_due_us : deadline;
     deadline = l->defrag.due_us < deadline ? l->defrag.due_us : deadline;
@@ -403,7 +437,9 @@ static void lcore_wind_down(struct lcore *l)
 {
     floating_leave(l->net);
     listeners_end(l);
+    gate_stop(&l->worker);
     session_each(&l->worker, lcore_end_session, NULL);
+    exports_stop(&l->worker);
     link_streams_end(l);
     if (l->bus != NULL)
         bus_links_end(l->bus);
@@ -414,6 +450,7 @@ static void lcore_wind_down(struct lcore *l)
              (follower_stop(&l->worker) || tcp_stats(l->tcp)->conns_open > 0 ||
               l->local.count > 0));
     lcore_reset_rest(l);
+    scrub_tasks_finish(&l->worker);
 }
 
 int lcore_run(void *arg)
@@ -423,6 +460,7 @@ int lcore_run(void *arg)
     qsbr_register();
     l->worker.config = config_get();
     listeners_follow(l);
+    gate_clock_set(&l->worker, clock_now_us);
     metrics_attach((int)l->config.id);
     ks_mem_attach(l->config.id);
     while (!atomic_load_explicit(&l->stop, memory_order_acquire)) {

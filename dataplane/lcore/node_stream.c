@@ -4,15 +4,15 @@
 #include "tls_context.h"
 #include "tls_stream.h"
 
-struct stream *node_stream_open(struct lcore *l, const uint8_t address[16], uint16_t port, bool tls,
+struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
                                 const struct stream_user_ops *user_ops, void *user)
 {
-    struct ip_addr to;
-    memcpy(to.b, address, sizeof(to.b));
-    if (!tls)
-        return tcp_connect(l->tcp, &to, port, 0, user_ops, user);
+    struct tcp_target to = {.port = target->port, .traffic = target->traffic};
+    memcpy(to.address.b, target->address, sizeof(to.address.b));
+    if (!target->tls)
+        return tcp_connect_to(l->tcp, &to, user_ops, user);
     SSL_CTX *ctx = tls_context_client();
-    struct stream *s = ctx != NULL ? tcp_connect(l->tcp, &to, port, 0, NULL, NULL) : NULL;
+    struct stream *s = ctx != NULL ? tcp_connect_to(l->tcp, &to, NULL, NULL) : NULL;
     if (s == NULL) {
         SSL_CTX_free(ctx);
         return NULL;

@@ -40,6 +40,8 @@ static const char *host_of(const struct stream *stream, char name[STREAM_NAME_SI
 static bool is_on_link(const struct netif_config *net, const struct ip_addr *a)
 {
     static const struct ip_addr none;
+    if (net->networks != NULL && networks_find(net->networks, a) != 0)
+        return true;
     if (ip_addr_is4(a))
         return !ip_addr_equal(&net->ip4, &none) &&
                ip_addr_prefix_equal(a, &net->ip4, 96 + net->prefix4);

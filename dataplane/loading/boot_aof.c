@@ -18,6 +18,7 @@
 #include "reserve.h"
 
 #define CHUNK_BYTES ((size_t)64 << 10)
+#define PROGRESS_INTERVAL_US 5000000
 
 static struct aof *aof_of(const struct boot_aof *b)
 {
@@ -57,11 +58,26 @@ static void file_kick(struct stream *s)
 }
 
 /* Read and not mapped: a bad sector is an error, and no signal. */
+/* Logs the position in the current file, at most once per interval. */
+static void progress_log(struct boot_aof *b)
+{
+    uint64_t now_us = clock_now_us();
+    if (now_us < b->progress_due_us)
+        return;
+    b->progress_due_us = now_us + PROGRESS_INTERVAL_US;
+    off_t at = lseek(b->fd, 0, SEEK_CUR);
+    if (at >= 0 && b->size > 0)
+        log_notice("Loading %s, file %zu of %zu: %llu MB, %u %%", file_at(b, b->next)->name,
+                   b->next + 1, aof_of(b)->manifest.count, (unsigned long long)at >> 20,
+                   (unsigned)(100 * (uint64_t)at / b->size));
+}
+
 static struct slice file_peek(struct stream *s)
 {
     struct boot_aof *b = boot_of(s);
     if (b->chunk_used == b->chunk_len && b->error == 0) {
         ssize_t len;
+        progress_log(b);
         do {
             len = read(b->fd, b->chunk, CHUNK_BYTES);
         } while (len < 0 && errno == EINTR);
@@ -304,6 +320,7 @@ static bool base_begin(struct boot_aof *b, const struct aof_file *file)
 
 static bool files_begin(struct boot_aof *b)
 {
+    b->progress_due_us = clock_now_us() + PROGRESS_INTERVAL_US;
     if (file_at(b, 0)->type == AOF_BASE)
         return base_begin(b, file_at(b, 0));
     file_next(b);

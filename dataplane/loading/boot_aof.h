@@ -33,7 +33,7 @@ struct boot_aof {
     int error;     /* errno of a failed read; 0: none */
     size_t next;   /* index into the manifest's files */
     uint64_t from; /* file offset of the first command, after any RDB part */
-    uint64_t start_us;
+    uint64_t start_us, progress_due_us;
     uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
     bool only_seed;                /* the AOF is only its first base, a copy of dbfilename */
     bool begun, ended, ok;

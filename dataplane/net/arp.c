@@ -1,6 +1,7 @@
 /* ARP (RFC 826, 5227): answers for our address, asks for others'. */
 #include <string.h>
 #include <rte_mbuf.h>
+#include "conflict.h"
 #include "neigh.h"
 #include "net_buf.h"
 #include "net_input.h"
@@ -43,10 +44,11 @@ static void send(struct netif *n, const struct arp_send *s)
 
 void arp_ask(struct netif *n, uint32_t target, const uint8_t *mac)
 {
+    struct ip_addr neighbour = ip_addr_from4(target);
     struct arp_send s = {.op = ARP_REQUEST,
                          .frame_dst = mac ? mac : mac_everybody,
                          .target_mac = mac ? mac : mac_nobody,
-                         .sender = n->config.ip4.w[3],
+                         .sender = route_source_on_link(n, &neighbour).w[3],
                          .target = target};
     send(n, &s);
 }
@@ -88,7 +90,7 @@ static bool wants_answer(const struct netif *n, const struct wire_arp *a)
 {
     struct ip_addr target = ip_addr_from4(a->target);
     return a->op == wire16(ARP_REQUEST) && a->sender != a->target &&
-           (a->target == n->config.ip4.w[3] || floating_answers(n, &target));
+           (netif_is_own(n, &target) || floating_answers(n, &target));
 }
 
 void arp_input(struct netif *n, struct rte_mbuf *m)
@@ -98,11 +100,12 @@ void arp_input(struct netif *n, struct rte_mbuf *m)
         return;
     const struct wire_eth *eth = rte_pktmbuf_mtod(m, const struct wire_eth *);
     const struct wire_arp *a = rte_pktmbuf_mtod_offset(m, const struct wire_arp *, WIRE_ETH_LEN);
-    uint32_t ours = n->config.ip4.w[3];
+    struct ip_addr target = ip_addr_from4(m->pkt_len < ARP_FRAME_LEN ? 0 : a->target);
+    uint32_t ours = route_source_on_link(n, &target).w[3]; /* in the frame's network */
     if (m->pkt_len < ARP_FRAME_LEN || !well_formed(a) || a->sender == ours) {
         /* A short or odd one, or somebody claims our address. */
         n->stats->rx_arp_bad++;
-    } else if (!ip_addr_is_zero(&n->config.ip4)) {
+    } else if (ours != 0) {
         bool to_us_alone =
             a->op == wire16(ARP_REPLY) && a->target == ours && (eth->dst[0] & 1) == 0;
         if (a->sender != 0)
@@ -115,6 +118,10 @@ void arp_input(struct netif *n, struct rte_mbuf *m)
                                  .target = a->sender};
             send(n, &s);
         }
+    }
+    if (m->pkt_len >= ARP_FRAME_LEN && well_formed(a)) {
+        struct ip_addr sender = ip_addr_from4(a->sender);
+        conflict_claimed(n, &sender, a->sender_mac);
     }
     net_buf_drop(m);
 }

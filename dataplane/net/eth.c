@@ -2,10 +2,13 @@
 #include <rte_mbuf.h>
 #include <rte_prefetch.h>
 #include <string.h>
+#include "autoconf.h"
+#include "conflict.h"
 #include "flow.h"
 #include "net_buf.h"
 #include "net_input.h"
 #include "net_wire.h"
+#include "trunk.h"
 
 static inline bool mac_equal(const uint8_t *a, const uint8_t *b)
 {
@@ -66,12 +69,16 @@ void eth_input(struct netif *n, struct rte_mbuf *m)
         net_buf_drop(m);
         return;
     }
+    if (unlikely(n->autoconf != NULL) && autoconf_input(n, m))
+        return;
     if (unlikely(!mac_equal(eth->dst, n->config.mac)) && !group_wanted(eth)) {
         drop_not_ours(n, m);
         return;
     }
     /* A group as source, or our own frame come back. */
     if (unlikely((eth->src[0] & 1) != 0 || mac_equal(eth->src, n->config.mac))) {
+        if ((eth->src[0] & 1) == 0)
+            conflict_own_frame(n, m);
         drop_not_ours(n, m);
         return;
     }
@@ -135,6 +142,8 @@ void netif_input(struct netif *n, struct rte_mbuf **pkts, uint16_t count)
 
 void netif_receive(struct netif *n, struct rte_mbuf **pkts, uint16_t count)
 {
+    if (unlikely(n->marked) && n->config.networks->trunk)
+        count = trunk_receive(n, pkts, count);
     if (n->config.steering->lcore_count == 1)
         netif_input(n, pkts, count);
     else

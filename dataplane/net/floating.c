@@ -34,6 +34,8 @@ bool floating_claimed(struct netif *n, const struct ip_addr *a, const uint8_t ma
 {
     if (find(&n->floating, a) == NULL)
         return false;
+    if (memcmp(mac, n->config.mac, 6) == 0) /* the node's own packet, reflected */
+        return true;
     n->stats->rx_floating_claims++;
     if (n->floating_claimed != NULL && token_bucket_take(&n->limits->announcements, n->now_us))
         n->floating_claimed(n->neighbour_arg, a, mac);

@@ -73,7 +73,8 @@ static uint16_t owner_of_ip4(const struct flow_steering *f, struct rte_mbuf *m, 
             return 0;
         t.remote_port = wire16(ports->src);
         t.local_port = wire16(ports->dst);
-        return owner_of_tuple(f, m, rx_hash, &t);
+        /* A NIC may not find the ports behind IP options. */
+        return owner_of_tuple(f, m, rx_hash && ip->version_ihl == 0x45, &t);
     }
     if (ip->proto == IPPROTO_ICMP) {
         uint8_t type_copy[1];

@@ -71,7 +71,7 @@ static bool error(struct netif *n, const struct rte_mbuf *m, const struct ip_pac
         (quoted->fragment & wire16(0x1fff)) != 0)
         return false;
     struct ip_addr addr[2] = {ip_addr_from4(quoted->src), ip_addr_from4(quoted->dst)};
-    if (!netif_is_local(n, &addr[0]) || !classify(n, icmp, wire16(quoted->total_len), &e))
+    if (!icmp_error_applies(n, p, &addr[0]) || !classify(n, icmp, wire16(quoted->total_len), &e))
         return false;
     icmp_error_deliver(n, m, quote_at + (uint32_t)sizeof *quoted, addr, &e);
     return true;
@@ -98,28 +98,4 @@ void icmp4_input(struct netif *n, struct rte_mbuf *m, struct ip_packet *p)
     else if (!error(n, m, p))
         n->stats->rx_icmp_bad++;
     net_buf_drop(m);
-}
-
-void icmp4_protocol_unreachable(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p)
-{
-    uint32_t quoted_len = p->l4_len < 8 ? 20 + p->l4_len : QUOTED_LEN;
-    uint32_t icmp_len = WIRE_ICMP_LEN + quoted_len;
-    if (!token_bucket_take(&n->limits->errors, n->now_us)) {
-        n->stats->tx_icmp_limited++;
-        return;
-    }
-    struct rte_mbuf *reply = net_buf_new(n, p->l4_at + icmp_len);
-    if (reply == NULL)
-        return;
-    uint8_t *ip =
-        eth_header_put(n, rte_pktmbuf_mtod(reply, uint8_t *), p->l4.src_mac, WIRE_TYPE_IP4);
-    struct ip4_send s = {.src = p->l4.dst.w[3], .dst = p->l4.src.w[3], .l4_len = icmp_len};
-    struct wire_icmp *icmp = (void *)ip4_header_put(ip, &s);
-    *icmp = (struct wire_icmp){.type = WIRE_ICMP4_UNREACHABLE, .code = CODE_PROTOCOL};
-    uint8_t *quote = (uint8_t *)(icmp + 1);
-    const uint8_t *from = rte_pktmbuf_read(m, WIRE_ETH_LEN, quoted_len, quote);
-    if (from != quote)
-        memcpy(quote, from, quoted_len);
-    icmp->checksum = (uint16_t)~net_sum_fold(net_sum(icmp, icmp_len));
-    net_send(n, reply);
 }

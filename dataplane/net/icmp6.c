@@ -12,13 +12,21 @@
 #define QUOTED_LEN (40u + 8u)
 #define ND_LEN_MAX 512u /* neighbour discovery messages above this are not looked at */
 #define MTU_FLOOR 1280u /* no IPv6 link has less (RFC 8200, 5) */
-#define QUOTE_MAX 1200u /* the error stays below the minimum MTU */
 
 enum { CODE_PORT = 4, CODE_NEXT_HEADER = 1 };
 
+/* Updates the checksum of a message for another address in its pseudo-header (RFC 1624). */
+static void checksum_readdress(struct wire_icmp *icmp, const struct ip_addr *from,
+                               const struct ip_addr *to)
+{
+    uint64_t sum = (uint16_t)~icmp->checksum;
+    sum += (uint16_t)~net_sum_fold(net_sum(from->b, 16));
+    icmp->checksum = (uint16_t)~net_sum_fold(sum + net_sum(to->b, 16));
+}
+
 static void echo(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p)
 {
-    if (p->group || ip_addr_is_zero(&p->l4.src)) {
+    if (ip_addr_is_zero(&p->l4.src)) {
         n->stats->rx_icmp_ignored++;
         net_buf_drop(m);
         return;
@@ -38,7 +46,13 @@ static void echo(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p)
     memmove(rte_pktmbuf_mtod_offset(m, uint8_t *, extra), rte_pktmbuf_mtod(m, uint8_t *),
             header_end);
     net_buf_skip(m, extra);
-    struct ip6_send s = {.src = &p->l4.dst,
+    struct ip_addr ours = p->l4.dst;
+    if (p->group) {
+        ours = icmp6_group_reply_source(n, &p->l4.src);
+        checksum_readdress(rte_pktmbuf_mtod_offset(m, struct wire_icmp *, header_end), &p->l4.dst,
+                           &ours);
+    }
+    struct ip6_send s = {.src = &ours,
                          .dst = &p->l4.src,
                          .proto = IPPROTO_ICMPV6,
                          .hop_limit = 64,
@@ -73,7 +87,7 @@ static bool error(struct netif *n, const struct rte_mbuf *m, const struct ip_pac
     memcpy(addr[1].b, quoted->dst, 16);
     if ((quoted->version_class_flow & wire32(0xfu << 28)) != wire32(6u << 28) ||
         quoted->proto != IPPROTO_TCP || ip_addr_is4(&addr[0]) || ip_addr_is4(&addr[1]) ||
-        !netif_is_local(n, &addr[0]) || !classify(n, icmp, &e))
+        !icmp_error_applies(n, p, &addr[0]) || !classify(n, icmp, &e))
         return false;
     uint32_t ports_at = p->l4_at + WIRE_ICMP_LEN + (uint32_t)sizeof *quoted;
     icmp_error_deliver(n, m, ports_at, addr, &e);
@@ -132,40 +146,4 @@ void icmp6_input(struct netif *n, struct rte_mbuf *m, struct ip_packet *p)
     } else {
         other(n, m, p, type);
     }
-}
-
-void icmp6_protocol_unreachable(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p)
-{
-    uint32_t header_end = WIRE_ETH_LEN + (uint32_t)sizeof(struct wire_ip6);
-    /* The pointer says where the unknown number stands: easy without extension headers; with them
-     * nobody gets an answer. */
-    if (p->l4_at != header_end)
-        return;
-    if (!token_bucket_take(&n->limits->errors, n->now_us)) {
-        n->stats->tx_icmp_limited++;
-        return;
-    }
-    uint32_t quoted_len = m->pkt_len - WIRE_ETH_LEN;
-    if (quoted_len > QUOTE_MAX)
-        quoted_len = QUOTE_MAX;
-    uint32_t icmp_len = WIRE_ICMP_LEN + quoted_len;
-    struct rte_mbuf *reply = net_buf_new(n, header_end + icmp_len);
-    if (reply == NULL)
-        return;
-    struct ip6_send s = {.src = &p->l4.dst,
-                         .dst = &p->l4.src,
-                         .proto = IPPROTO_ICMPV6,
-                         .hop_limit = 64,
-                         .l4_len = icmp_len};
-    uint8_t *ip =
-        eth_header_put(n, rte_pktmbuf_mtod(reply, uint8_t *), p->l4.src_mac, WIRE_TYPE_IP6);
-    struct wire_icmp *icmp = (void *)ip6_header_put(ip, &s);
-    *icmp = (struct wire_icmp){
-        .type = WIRE_ICMP6_PARAMETER, .code = CODE_NEXT_HEADER, .rest = wire32(6)};
-    uint8_t *quote = (uint8_t *)(icmp + 1);
-    const uint8_t *from = rte_pktmbuf_read(m, WIRE_ETH_LEN, quoted_len, quote);
-    if (from != quote)
-        memcpy(quote, from, quoted_len);
-    icmp6_checksum_put((uint8_t *)icmp, icmp_len, &p->l4.dst, &p->l4.src);
-    net_send(n, reply);
 }

@@ -44,6 +44,24 @@ void icmp_reply_send(struct netif *n, struct rte_mbuf *m, uint32_t icmp_at, uint
         net_send(n, m);
 }
 
+struct ip_addr icmp6_group_reply_source(const struct netif *n, const struct ip_addr *peer)
+{
+    const struct ip_addr *global = &n->config.ip6;
+    bool from_link = peer->b[0] == 0xfe && (peer->b[1] & 0xc0) == 0x80;
+    struct ip_addr hop;
+    if (from_link || ip_addr_is_zero(global) || !route_next_hop(n, global, peer, &hop))
+        return n->link_local;
+    return *global;
+}
+
+bool icmp_error_applies(const struct netif *n, const struct ip_packet *p,
+                        const struct ip_addr *quoted_source)
+{
+    const struct networks *all = n->config.networks;
+    return netif_is_local(n, quoted_source) &&
+           networks_find(all, quoted_source) == networks_find(all, &p->l4.dst);
+}
+
 void icmp_error_deliver(struct netif *n, const struct rte_mbuf *m, uint32_t ports_at,
                         const struct ip_addr addr[2], struct icmp_error *e)
 {

@@ -135,17 +135,12 @@ static void echo_is_rate_limited(void **state)
     }
 }
 
-/* Answers go to hosts, about messages to this host. */
-static void echo_of_groups_and_nobody_is_ignored(void **state)
+static void echo_from_the_unspecified_address_is_ignored(void **state)
 {
     struct test_ip_header h = from_peer(1);
-    h.dst = test_ip("ff02::1");
-    memcpy(h.dst_mac, "\x33\x33\0\0\0\1", 6);
-    test_net_input(&net, test_frame_icmp(&net.port, &h, 128, 0, "12345678", 8));
-    h = from_peer(1);
     h.src = test_ip("::");
     test_net_input(&net, test_frame_icmp(&net.port, &h, 128, 0, "12345678", 8));
-    assert_int_equal(net.nif->stats->rx_icmp_ignored, 2);
+    assert_int_equal(net.nif->stats->rx_icmp_ignored, 1);
     assert_int_equal(net.port.sent_count, 0);
 }
 
@@ -336,7 +331,7 @@ static void unreachables_are_rate_limited(void **state)
 {
     for (unsigned i = 0; i < 1000; i++) {
         struct test_ip_header h = from_peer(i % 2);
-        h.proto = 17;
+        h.proto = 132;
         test_net_input(&net, test_frame_ip(&net.port, &h, "12345678", 8));
     }
     assert_int_equal(net.port.sent_count, 20);
@@ -355,15 +350,15 @@ static void no_buffers_no_answer(void **state)
 {
     static struct rte_mbuf *held[TEST_PORT_BUFFERS];
     struct test_ip_header h = from_peer(0);
-    h.proto = 17;
-    struct rte_mbuf *udp = test_frame_ip(&net.port, &h, "12345678", 8);
+    h.proto = 132;
+    struct rte_mbuf *sctp = test_frame_ip(&net.port, &h, "12345678", 8);
     struct test_arp a = {.op = 1, .sender = h.src, .target = h.dst};
     memcpy(a.sender_mac, test_mac_peer, 6);
     struct rte_mbuf *arp = test_frame_arp(&net.port, &a);
     unsigned count = 0;
     while ((held[count] = rte_pktmbuf_alloc(net.port.queue.pool)) != NULL)
         count++;
-    netif_input(net.nif, &udp, 1); /* frees its buffer after failing */
+    netif_input(net.nif, &sctp, 1); /* frees its buffer after failing */
     assert_int_equal(net.nif->stats->mbuf_failures, 1);
     held[count] = rte_pktmbuf_alloc(net.port.queue.pool);
     assert_non_null(held[count++]);
@@ -382,7 +377,7 @@ int main(void)
         TEST(echo_in_chains),
         TEST(bad_or_odd_messages_are_dropped),
         TEST(echo_is_rate_limited),
-        TEST(echo_of_groups_and_nobody_is_ignored),
+        TEST(echo_from_the_unspecified_address_is_ignored),
         TEST(errors_reach_tcp),
         TEST(too_big_is_clamped),
         TEST(too_big_without_mtu_takes_a_plateau),

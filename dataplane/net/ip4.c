@@ -1,10 +1,12 @@
-/* IPv4 in (RFC 791, 1122). Options are refused: nobody needs them, and they cost. */
+/* IPv4 in (RFC 791, 1122). Packets with options take a detour through ip4_options.c. */
 #include <netinet/in.h>
 #include <rte_mbuf.h>
 #include <string.h>
+#include "icmp_error.h"
 #include "net_buf.h"
 #include "net_checksum.h"
 #include "net_input.h"
+#include "net_output.h"
 #include "net_wire.h"
 #include "reassembly.h"
 
@@ -73,8 +75,12 @@ static void other_protocol(struct netif *n, struct rte_mbuf *m, struct ip_packet
         icmp4_input(n, m, p);
         return;
     }
+    if (p->proto == IPPROTO_UDP) {
+        udp_input(n, m, p);
+        return;
+    }
     n->stats->rx_unknown_protocol++;
-    icmp4_protocol_unreachable(n, m, p);
+    icmp_error_send(n, m, ICMP_PROBLEM_PROTOCOL, 0);
     net_buf_drop(m);
 }
 
@@ -101,20 +107,25 @@ packet_input(struct netif *n, struct rte_mbuf *m, const struct wire_eth *eth, ui
         other_protocol(n, m, &p);
 }
 
-/* What is not to the address that stays may be to a floating one: here, so that packets to the
- * first do not pay for it. */
+/* Accepts packets to floating addresses and to those of further networks: here, so that packets to
+ * the first address do not pay for the search. */
 static __attribute__((noinline)) void fault_input(struct netif *n, struct rte_mbuf *m,
                                                   uint64_t *fault)
 {
     const struct wire_eth *eth = rte_pktmbuf_mtod(m, const struct wire_eth *);
     const struct wire_ip4 *ip = (const void *)(eth + 1);
     struct ip_addr src = ip_addr_from4(ip->src), dst = ip_addr_from4(ip->dst);
-    if (fault == &n->stats->rx_not_ours && floating_holds(n, &dst)) {
-        if (!netif_is_local(n, &src) && !ip4_source_bad(n, ip->src)) {
+    if (fault == &n->stats->rx_not_ours && netif_is_local(n, &dst)) {
+        if (!netif_is_local(n, &src) && !ip4_source_bad(n, ip->src) &&
+            !route_is_broadcast(n, &src)) {
             packet_input(n, m, eth, wire16(ip->total_len));
             return;
         }
         fault = netif_is_local(n, &src) ? &n->stats->rx_land : &n->stats->rx_ip_source_bad;
+    }
+    if (fault == &n->stats->rx_ip_options) {
+        ip4_options_input(n, m);
+        return;
     }
     ++*fault;
     net_buf_drop(m);

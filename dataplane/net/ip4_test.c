@@ -114,7 +114,7 @@ static void header_lies_are_dropped(void **state)
     ASSERT_DROPPED(m, rx_ip_checksum_bad);
 }
 
-static void options_are_refused(void **state)
+static void options_are_accepted(void **state)
 {
     uint8_t bytes[128] = {0};
     struct rte_mbuf *m = frame();
@@ -126,7 +126,7 @@ static void options_are_refused(void **state)
     bytes[17] = (uint8_t)(bytes[17] + 4);
     m = test_frame_raw(&net.port, bytes, len + 4);
     header_sum(m);
-    ASSERT_DROPPED(m, rx_ip_options);
+    ASSERT_DELIVERED(m);
 }
 
 static void truncations_are_dropped(void **state)
@@ -392,7 +392,7 @@ int main(void)
         TEST(padding_is_trimmed),
         TEST(padding_in_chains_is_trimmed),
         TEST(header_lies_are_dropped),
-        TEST(options_are_refused),
+        TEST(options_are_accepted),
         TEST(truncations_are_dropped),
         TEST(short_tcp_is_dropped),
         TEST(impossible_sources_are_dropped),

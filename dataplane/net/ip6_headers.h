@@ -3,6 +3,7 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "icmp_error.h"
 
 struct rte_mbuf;
 
@@ -20,6 +21,10 @@ enum ip6_walk {
 struct ip6_headers {
     uint8_t proto;
     uint32_t at;
+    uint32_t proto_at; /* offset of the Next Header field that contains proto */
+    /* If the walk fails: the error for the sender, and the offset of its cause in the frame. */
+    enum icmp_problem problem;
+    uint32_t problem_at;
     /* Of a real fragment: offset in bytes, whether more follow, identification. */
     uint16_t fragment_offset;
     bool fragment_more;

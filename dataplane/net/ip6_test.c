@@ -147,10 +147,10 @@ static void demanding_extensions_are_refused(void **state)
     static const uint8_t past_end[8] = {6, 0, 1, 5}, cut_off[8] = {6, 0, 1, 3, 0, 0, 0, 7};
     static const uint8_t routing[8] = {6, 0, 0, 1};
     ASSERT_DROPPED(extended(60, discard, 8), rx_ip_options);
-    ASSERT_DROPPED(extended(0, jumbo, 8), rx_ip_options);
+    ASSERT_REJECTED(extended(0, jumbo, 8), rx_ip_options);
     ASSERT_DROPPED(extended(60, past_end, 8), rx_ip_options);
     ASSERT_DROPPED(extended(60, cut_off, 8), rx_ip_options);
-    ASSERT_DROPPED(extended(43, routing, 8), rx_ip_options);
+    ASSERT_REJECTED(extended(43, routing, 8), rx_ip_options);
 }
 
 static void extension_chains_are_bounded(void **state)
@@ -176,7 +176,7 @@ static void extension_chains_are_bounded(void **state)
     ASSERT_DROPPED(extended(60, headers, 8), rx_ip_header_bad);
     /* Hop-by-hop only first. */
     static const uint8_t late_hop[16] = {0, 0, 1, 4, 0, 0, 0, 0, 6, 0, 1, 4};
-    ASSERT_DROPPED(extended(60, late_hop, 16), rx_ip_header_bad);
+    ASSERT_REJECTED(extended(60, late_hop, 16), rx_ip_header_bad);
 }
 
 /* --- neighbour discovery --- */
@@ -286,13 +286,15 @@ static void bad_discovery_is_counted(void **state)
     BAD(d.mac = (const uint8_t *)"\1\0\0\0\0\1");
     BAD(d.src = "::");
     BAD(d.src = "::"; d.option = 0; d.dst = "fd77::1");
-    BAD(d.type = 136; d.target = "fd77::1"; d.dst = "fd77::1"); /* claims ours */
     BAD(d.type = 136; d.target = "fd77::2"; d.dst = "ff02::1"; d.flags = SOLICITED);
     BAD(d.type = 136; d.target = "ff02::2"; d.dst = "fd77::1");
     d = solicitation;
     struct rte_mbuf *m = nd_frame(&d);
     *at(m, 56) ^= 1;
     ASSERT_DROPPED(m, rx_icmp_bad);
+    d.type = 136; /* claims the node's address, which is defended */
+    d.target = d.dst = "fd77::1";
+    ASSERT_REJECTED(nd_frame(&d), rx_nd_bad);
     /* Cut below the target. */
     struct test_ip_header h = {.src = test_ip("fd77::2"), .dst = test_ip("fd77::1"), .ttl = 255};
     uint8_t body[600] = {0};
@@ -422,7 +424,7 @@ static void listener_queries_are_answered_at_a_pace(void **state)
     h.ttl = 64;
     ASSERT_DROPPED(test_frame_icmp(&net.port, &h, 130, 0, body, 24), rx_icmp_bad);
     h.ttl = 1;
-    ASSERT_DROPPED(test_frame_icmp(&net.port, &h, 130, 0, body, 20), rx_icmp_bad);
+    ASSERT_DROPPED(test_frame_icmp(&net.port, &h, 130, 0, body, 22), rx_icmp_bad);
     h.src = test_ip("fd77::9");
     ASSERT_DROPPED(test_frame_icmp(&net.port, &h, 130, 0, body, 24), rx_icmp_bad);
 }

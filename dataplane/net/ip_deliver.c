@@ -76,6 +76,7 @@ void ip_reassembled(struct netif *n, struct rte_mbuf *m)
     /* What the port said was about one fragment. */
     m->ol_flags &=
         ~(uint64_t)(RTE_MBUF_F_RX_L4_CKSUM_MASK | RTE_MBUF_F_RX_IP_CKSUM_MASK | RTE_MBUF_F_RX_LRO);
+    m->packet_type = RTE_PTYPE_L4_FRAG; /* for protocols that forbid fragments */
     if (net_keep(n, m, false))
         eth_input(n, m);
 }

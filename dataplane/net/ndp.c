@@ -1,12 +1,14 @@
-/* Neighbour discovery (RFC 4861): solicitations and advertisements. Router advertisements and
- * redirects are ignored: addresses and gateway are configured. */
+/* Neighbour discovery (RFC 4861): solicitations and advertisements. Redirects are ignored, and
+ * autoconf_frames.c handles router advertisements. */
 #include <string.h>
 #include <rte_mbuf.h>
+#include "conflict.h"
 #include "neigh.h"
 #include "net_buf.h"
 #include "net_input.h"
 #include "net_output.h"
 #include "net_wire.h"
+#include "trunk.h"
 
 #define OPTION_SOURCE_MAC 1
 #define OPTION_TARGET_MAC 2
@@ -55,8 +57,8 @@ static void send(struct netif *n, const struct nd_send *s)
 void ndp_ask(struct netif *n, const struct ip_addr *target, const uint8_t *mac)
 {
     uint8_t group_mac[6];
-    struct ip_addr src, group = ip6_solicited_node(target);
-    if (!netif_source_for(n, target, &src))
+    struct ip_addr src = route_source_on_link(n, target), group = ip6_solicited_node(target);
+    if (ip_addr_is_zero(&src))
         src = n->link_local;
     ip6_group_mac(&group, group_mac);
     struct nd_send s = {.type = WIRE_ICMP6_SOLICITATION,
@@ -105,7 +107,7 @@ static bool find_mac(const uint8_t *options, uint32_t len, uint8_t kind, const u
 
 /* RFC 4861, 7.1.1 and 7.2.3. */
 static bool solicitation(struct netif *n, const struct ip_packet *p, const uint8_t *nd,
-                         const uint8_t *frame_src)
+                         const struct rte_mbuf *m)
 {
     const struct wire_nd *w = (const void *)nd;
     const uint8_t *mac;
@@ -116,6 +118,10 @@ static bool solicitation(struct netif *n, const struct ip_packet *p, const uint8
         !find_mac(nd + ND_LEN_MIN, p->l4_len - ND_LEN_MIN, OPTION_SOURCE_MAC, &mac) ||
         (nobody && (!p->group || mac != NULL)))
         return false;
+    if (trunk_vlan_fits(n, m, &p->l4.src))
+        conflict_claimed(n, &p->l4.src, mac ? mac : p->l4.src_mac);
+    if (netif_is_own(n, &p->l4.src))
+        return false;
     if (ip_addr_is4(&target) || (!netif_is_own(n, &target) && !floating_answers(n, &target)))
         return true;
     if (nobody) {
@@ -125,9 +131,9 @@ static bool solicitation(struct netif *n, const struct ip_packet *p, const uint8
         advertise(n, &target, &all_nodes, group_mac);
         return true;
     }
-    if (mac != NULL && route_on_link(n, &p->l4.src))
+    if (mac != NULL && route_on_link(n, &p->l4.src) && trunk_vlan_fits(n, m, &p->l4.src))
         neigh_heard(n, &p->l4.src, mac, false);
-    advertise(n, &target, &p->l4.src, mac ? mac : frame_src);
+    advertise(n, &target, &p->l4.src, mac ? mac : p->l4.src_mac);
     return true;
 }
 
@@ -140,11 +146,14 @@ static bool advertisement(struct netif *n, const struct ip_packet *p, const uint
     struct ip_addr target;
     bool solicited = w->icmp.rest & wire32(FLAG_SOLICITED);
     memcpy(target.b, w->target, 16);
-    if (target.b[0] == 0xff || (p->group && solicited) || netif_is_own(n, &target) ||
+    if (target.b[0] == 0xff || (p->group && solicited) || ip_addr_is4(&target) ||
         !find_mac(nd + ND_LEN_MIN, p->l4_len - ND_LEN_MIN, OPTION_TARGET_MAC, &mac))
         return false;
     if (mac == NULL) /* an answer to a unicast solicitation may leave it out */
         mac = frame_src;
+    conflict_claimed(n, &target, mac);
+    if (netif_is_own(n, &target) || netif_is_own(n, &p->l4.src))
+        return false;
     if (floating_claimed(n, &target, mac))
         return true;
     const struct neighbour *e = neigh_find(n->neighbours, &target);
@@ -158,13 +167,22 @@ static bool advertisement(struct netif *n, const struct ip_packet *p, const uint
     return true;
 }
 
+/* trunk_frame_admit() does not see a target behind extension headers. */
+static bool vlan_fits(const struct netif *n, const struct rte_mbuf *m, const uint8_t *nd)
+{
+    struct ip_addr target;
+    memcpy(target.b, ((const struct wire_nd *)nd)->target, 16);
+    return trunk_vlan_fits(n, m, &target);
+}
+
 void ndp_input(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p)
 {
     const uint8_t *nd = rte_pktmbuf_mtod_offset(m, const uint8_t *, p->l4_at);
     const struct wire_icmp *icmp = (const void *)nd;
-    bool good = p->hop_limit == 255 && icmp->code == 0 && p->l4_len >= ND_LEN_MIN;
+    bool good = p->hop_limit == 255 && icmp->code == 0 && p->l4_len >= ND_LEN_MIN &&
+                vlan_fits(n, m, nd);
     if (good && icmp->type == WIRE_ICMP6_SOLICITATION)
-        good = solicitation(n, p, nd, p->l4.src_mac);
+        good = solicitation(n, p, nd, m);
     else if (good)
         good = advertisement(n, p, nd, p->l4.src_mac);
     if (!good)

@@ -101,8 +101,7 @@ static bool evict_one(struct netif *n)
         struct neighbour *e = &nb->entry[nb->evict_at];
         nb->evict_at = (uint16_t)((nb->evict_at + 1) % NEIGHBOURS_MAX);
         if (e->state == NEIGHBOUR_FREE || e->state == NEIGHBOUR_INCOMPLETE ||
-            e->state == NEIGHBOUR_PROBE || ip_addr_equal(&e->addr, &n->config.gateway4) ||
-            ip_addr_equal(&e->addr, &n->config.gateway6))
+            e->state == NEIGHBOUR_PROBE || route_is_gateway(n, &e->addr))
             continue;
         if (victim == NULL || e->used_us < victim->used_us)
             victim = e;

@@ -92,11 +92,14 @@ static inline uint16_t net_fast_put(const struct netif *n, const struct net_path
                                     struct rte_mbuf *m, const struct net_fast_send *s)
 {
     uint8_t *frame = (uint8_t *)m->buf_addr + RTE_PKTMBUF_HEADROOM - NET_FAST_TCP_AT;
-    uint64_t ours = net_word8(n->config.mac) & NET_MAC_BITS;
-    uint64_t word = (net_word8(path->next_hop_mac) & NET_MAC_BITS) | ours << 48;
+    /* Each store overwrites the excess bytes of the previous one. */
+    uint64_t word = net_word8(path->next_hop_mac);
     memcpy(frame, &word, 8);
-    word = ours >> 16 | UINT64_C(0x00450008) << 32; /* IPv4, IHL 5 */
-    memcpy(frame + 8, &word, 8);
+    word = net_word8(n->config.mac);
+    memcpy(frame + 6, &word, 8);
+    uint32_t type = 0x00450008; /* IPv4, IHL 5 */
+    memcpy(frame + 12, &type, 4);
+    frame[15] = path->mark;
     /* Total length, ID 0, DF, TTL 64, protocol TCP. */
     word = wire32(20 + s->l4_len) >> 16 | UINT64_C(0x06400040) << 32;
     memcpy(frame + 16, &word, 8);

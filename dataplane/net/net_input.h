@@ -38,9 +38,10 @@ void icmp4_input(struct netif *n, struct rte_mbuf *m, struct ip_packet *p);
 void icmp6_input(struct netif *n, struct rte_mbuf *m, struct ip_packet *p);
 void ndp_input(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p);
 void mld_input(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p);
-/* Tells the sender that nobody here speaks p->proto; rate-limited. */
-void icmp4_protocol_unreachable(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p);
-void icmp6_protocol_unreachable(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p);
+/* Answers a datagram for a port without a service. */
+void udp_input(struct netif *n, struct rte_mbuf *m, const struct ip_packet *p);
+/* Validates and removes the options of a packet, and passes it to ip4_input() again. */
+void ip4_options_input(struct netif *n, struct rte_mbuf *m);
 
 /* The frame with its first len bytes, up to the end of the IP header, in one piece. NULL (freed,
  * counted): it is shorter, or there were no buffers. */

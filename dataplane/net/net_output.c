@@ -6,6 +6,7 @@
 #include "net_buf.h"
 #include "net_checksum.h"
 #include "net_wire.h"
+#include "trunk.h"
 
 /* How often in a row a port that takes nothing is asked again. */
 #define FLUSH_TRIES 4
@@ -58,20 +59,22 @@ void netif_flush(struct netif *n)
     }
 }
 
+void net_burst_send(struct netif *n)
+{
+    /* Here the lcore may be reading what others share, so it must not wait unless it has to. */
+    if (n->queue->info->caps & PORT_TX_MAY_BLOCK && n->tx_count < NET_TX_QUEUE_MAX)
+        return;
+    netif_flush(n);
+    if (unlikely(n->tx_count == NET_TX_QUEUE_MAX))
+        drop_from(n, NET_TX_QUEUE_MAX - 1);
+}
+
 void net_send(struct netif *n, struct rte_mbuf *m)
 {
-    if (n->tx_count == 0)
-        n->tx_progress_us = n->now_us;
-    n->stats->tx_bytes += m->pkt_len;
-    n->tx[n->tx_count++] = m;
-    if (unlikely(n->tx_count % NET_TX_BURST == 0)) {
-        /* Here the lcore may be reading what others share, so it must not wait unless it has to. */
-        if (n->queue->info->caps & PORT_TX_MAY_BLOCK && n->tx_count < NET_TX_QUEUE_MAX)
-            return;
-        netif_flush(n);
-        if (unlikely(n->tx_count == NET_TX_QUEUE_MAX))
-            drop_from(n, NET_TX_QUEUE_MAX - 1);
-    }
+    if (unlikely(n->marked))
+        trunk_send(n, m);
+    else
+        net_enqueue(n, m);
 }
 
 static inline void mac_copy(uint8_t *to, const uint8_t *from)
@@ -129,8 +132,13 @@ void icmp6_checksum_put(uint8_t *icmp, uint32_t len, const struct ip_addr *src,
 
 bool netif_reachable(struct netif *n, const struct ip_addr *dst)
 {
+    return netif_reachable_from(n, NULL, dst);
+}
+
+bool netif_reachable_from(struct netif *n, const struct ip_addr *src, const struct ip_addr *dst)
+{
     struct ip_addr hop;
-    if (!route_next_hop(n, dst, &hop))
+    if (!route_next_hop(n, src, dst, &hop))
         return false;
     struct neighbour *e = neigh_use(n, &hop);
     return e != NULL && neigh_has_mac(e);
@@ -154,11 +162,11 @@ static enum path_answer path_of_peer(struct netif *n, struct net_path *path,
 }
 
 static __attribute__((noinline)) enum path_answer
-path_refresh(struct netif *n, struct net_path *path, const struct ip_addr *dst, uint8_t tcp_flags,
-             struct neighbour **wait_for)
+path_refresh(struct netif *n, struct net_path *path, const struct ip_addr *src,
+             const struct ip_addr *dst, uint8_t tcp_flags, struct neighbour **wait_for)
 {
     struct ip_addr hop;
-    if (!route_next_hop(n, dst, &hop)) {
+    if (!route_next_hop(n, src, dst, &hop)) {
         if (path->mac_from_peer && !netif_is_local(n, dst))
             return PATH_SEND;
         n->stats->tx_no_route++;
@@ -243,7 +251,7 @@ void netif_output_tcp(struct netif *n, struct net_path *path, const struct ip_ad
     struct neighbour *wait_for = NULL;
     if (unlikely(!path->resolved || path->generation != n->neighbours->generation)) {
         uint8_t tcp_flags = *rte_pktmbuf_mtod_offset(m, uint8_t *, TCP_FLAGS_AT);
-        answer = path_refresh(n, path, dst, tcp_flags, &wait_for);
+        answer = path_refresh(n, path, src, dst, tcp_flags, &wait_for);
         if (answer == PATH_DROP) {
             net_buf_drop(m);
             return;
@@ -258,6 +266,8 @@ void netif_output_tcp(struct netif *n, struct net_path *path, const struct ip_ad
         put_ip4(m, ip, src, dst, l4_len);
     else
         put_ip6(m, ip, src, dst, l4_len);
+    if (unlikely(path->mark != 0))
+        wire_tos_add(ip, path->mark);
     if (unlikely(answer == PATH_WAIT))
         neigh_queue(n, wait_for, m);
     else

@@ -3,15 +3,36 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
+#include <rte_mbuf.h>
 #include "netif.h"
 
-/* The neighbour that packets for dst go to; false: no route. */
-bool route_next_hop(const struct netif *n, const struct ip_addr *dst, struct ip_addr *hop);
+/* Finds the next hop to dst in the network of our address src, or in any network if src is NULL.
+ * Returns false if there is no route. */
+bool route_next_hop(const struct netif *n, const struct ip_addr *src, const struct ip_addr *dst,
+                    struct ip_addr *hop);
+/* Returns our address in a neighbour's network, or all zero if we have none of its family. */
+struct ip_addr route_source_on_link(const struct netif *n, const struct ip_addr *neighbour);
+/* Returns true for the default gateways and those of static routes. */
+bool route_is_gateway(const struct netif *n, const struct ip_addr *a);
+/* Returns true for the network and broadcast addresses of our IPv4 subnets. */
+bool route_is_broadcast(const struct netif *n, const struct ip_addr *a);
 /* A unicast address of our subnet (IPv4) or link (IPv6) that can have a neighbour entry. */
 bool route_on_link(const struct netif *n, const struct ip_addr *a);
 
 /* Queues a finished frame. Takes ownership. */
 void net_send(struct netif *n, struct rte_mbuf *m);
+/* Transmits the queue, to which net_enqueue() has just added the last frame of a burst. */
+void net_burst_send(struct netif *n);
+/* Like net_send(), for a frame that needs no mark or that trunk_send() has marked. */
+static inline __attribute__((always_inline)) void net_enqueue(struct netif *n, struct rte_mbuf *m)
+{
+    if (n->tx_count == 0)
+        n->tx_progress_us = n->now_us;
+    n->stats->tx_bytes += m->pkt_len;
+    n->tx[n->tx_count++] = m;
+    if (unlikely(n->tx_count % NET_TX_BURST == 0))
+        net_burst_send(n);
+}
 
 /* Sends a frame with a payload above the MTU as copies of its pieces; header_len: Ethernet and IP
  * header (20 or 40 bytes). Pieces for which there is no buffer are not sent (counted). Takes
@@ -72,5 +93,5 @@ static inline bool netif_is_own(const struct netif *n, const struct ip_addr *a)
 {
     return !ip_addr_is_zero(a) &&
            (ip_addr_equal(a, &n->config.ip4) || ip_addr_equal(a, &n->config.ip6) ||
-            ip_addr_equal(a, &n->link_local));
+            ip_addr_equal(a, &n->link_local) || networks_own(n->config.networks, a));
 }

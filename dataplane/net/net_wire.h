@@ -54,6 +54,17 @@ struct wire_ip6 {
     uint8_t src[16], dst[16];
 } __attribute__((packed));
 
+/* Sets bits in the TOS byte of an IPv4 header, or in the traffic class of an IPv6 header. */
+static inline void wire_tos_add(uint8_t *ip, uint8_t tos)
+{
+    if (ip[0] >> 4 == 4) {
+        ip[1] |= tos;
+    } else {
+        ip[0] |= tos >> 4;
+        ip[1] |= (uint8_t)(tos << 4);
+    }
+}
+
 struct wire_ports {
     uint16_t src, dst;
 } __attribute__((packed));

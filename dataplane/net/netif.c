@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <rte_mbuf.h>
 #include "check.h"
+#include "conflict.h"
 #include "neigh.h"
 #include "net_input.h"
 #include "net_output.h"
@@ -16,6 +17,8 @@
 #define ANNOUNCEMENTS_BURST 256
 #define MLD_PER_S 1
 #define MLD_BURST 2
+
+static const struct networks one_network;
 
 /* The interface identifier made from the MAC (RFC 4291, appendix A). */
 static struct ip_addr link_local_of(const uint8_t mac[6])
@@ -40,14 +43,18 @@ struct netif *netif_new(struct port_queue *q, const struct netif_config *c, cons
     n->limits = malloc(sizeof *n->limits);
     n->neighbours = neigh_new(c->seed);
     n->reassembly = reassembly_new();
+    n->conflicts = calloc(1, sizeof *n->conflicts);
     n->queue = q;
     n->config = *c;
+    n->config.networks = c->networks != NULL ? c->networks : &one_network;
+    n->marked = n->config.networks->marked;
     n->l4 = l4;
     n->l4_arg = l4_arg;
     n->link_local = link_local_of(c->mac);
     n->mask4 = mask4_of(c->prefix4);
     n->fragment_id = (uint32_t)(c->seed >> 32 ^ c->seed);
-    if (n->stats == NULL || n->limits == NULL || n->neighbours == NULL || n->reassembly == NULL) {
+    if (n->stats == NULL || n->limits == NULL || n->neighbours == NULL || n->reassembly == NULL ||
+        n->conflicts == NULL) {
         netif_free(n);
         return NULL;
     }
@@ -68,8 +75,10 @@ void netif_free(struct netif *n)
         neigh_free(n->neighbours);
     if (n->reassembly != NULL)
         reassembly_free(n->reassembly);
+    free(n->conflicts);
     free(n->limits);
     free(n->stats);
+    free(n->autoconf);
     free(n);
 }
 
@@ -90,13 +99,17 @@ uint64_t netif_deadline_us(const struct netif *n)
 
 void netif_announce(struct netif *n)
 {
-    if (!ip_addr_is_zero(&n->config.ip4))
-        arp_announce(n, n->config.ip4.w[3]);
-    ndp_announce(n, &n->link_local);
-    if (!ip_addr_is_zero(&n->config.ip6))
-        ndp_announce(n, &n->config.ip6);
+    struct ip_addr own[NETIF_ADDRESSES_MAX];
+    unsigned count = netif_addresses(n, own);
+    for (unsigned i = 0; i < count; i++) {
+        if (ip_addr_is4(&own[i]))
+            arp_announce(n, own[i].w[3]);
+        else
+            ndp_announce(n, &own[i]);
+    }
     mld_report(n);
     floating_announce(n);
+    conflict_begin(n);
 }
 
 void netif_neighbour_set(struct netif *n, const struct ip_addr *a, const uint8_t mac[6])

@@ -8,10 +8,12 @@
 #include <stdint.h>
 #include "floating.h"
 #include "ip_addr.h"
+#include "networks.h"
 #include "port.h"
 
 struct rte_mbuf;
 struct netif;
+struct conflicts;
 struct neighbours;
 struct reassembly;
 struct flow_steering;
@@ -60,6 +62,9 @@ struct netif_config {
     uint64_t seed;                        /* hash of the neighbour table, identifications */
     const struct flow_steering *steering; /* required; outlives the netif */
     uint16_t lcore;                       /* whose netif this is */
+    /* Further networks, static routes and traffic classes; outlives the netif. The addresses of
+     * network 0 are those above. netif_new() replaces NULL by an empty table. */
+    const struct networks *networks;
 };
 
 /* In tx_offload of a segment (the field is for tunnels): routers may mark it instead of dropping it
@@ -96,9 +101,13 @@ struct netif {
     uint16_t tx_count;
     uint64_t tx_progress_us; /* when the port last took a frame, or the first one began to wait */
     bool tx_refused;         /* the last netif_flush() left frames that the port had no room for */
+    bool marked;             /* as in config.networks: frames leave through trunk_send() */
     struct net_stats *stats;
     struct rte_mbuf *tx[NET_TX_QUEUE_MAX];
     struct floating floating; /* floating.h */
+    struct conflicts *conflicts; /* conflict.h */
+    uint64_t mld_v1_until_us;    /* an MLDv1 querier counts as present until then */
+    struct autoconf *autoconf; /* autoconf.h; NULL without DHCP and router advertisements */
 };
 
 /* Allocates what it needs; NULL with err when it cannot. */
@@ -117,6 +126,8 @@ void netif_input(struct netif *n, struct rte_mbuf **pkts, uint16_t count);
 /* True when packets for dst can leave now: a local route and a resolved next hop (resolution is
  * started otherwise). */
 bool netif_reachable(struct netif *n, const struct ip_addr *dst);
+/* The same in the network of our address src; NULL means any network. */
+bool netif_reachable_from(struct netif *n, const struct ip_addr *src, const struct ip_addr *dst);
 
 /* A destination resolved once per connection: where its frames go, until the generation of the
  * neighbour table moves on. All zero at first; or next_hop_mac and mac_from_peer set from the
@@ -124,10 +135,17 @@ bool netif_reachable(struct netif *n, const struct ip_addr *dst);
  * the answer to what other segments ask replaces that address. */
 struct net_path {
     uint8_t next_hop_mac[6];
-    bool resolved;
-    bool mac_from_peer; /* taken from the peer's frame until ARP says otherwise */
+    bool resolved : 1;
+    bool mac_from_peer : 1; /* taken from the peer's frame until ARP says otherwise */
+    uint8_t mark;           /* netif_mark() of the connection's traffic class */
     uint32_t generation;
 };
+
+/* Returns the provisional TOS byte of a traffic class, which trunk_send() translates. */
+static inline uint8_t netif_mark(const struct netif *n, enum traffic_class traffic)
+{
+    return n->marked ? (uint8_t)(traffic << 2) : 0;
+}
 
 /* Sends one TCP segment: m->data starts at the TCP header (headroom is left for IP and Ethernet),
  * m->pkt_len is header and payload, l4_len set, m->tso_segsz set for large ones; the checksum field
@@ -147,7 +165,7 @@ void netif_tick(struct netif *n);
 uint64_t netif_deadline_us(const struct netif *n); /* UINT64_MAX: none */
 
 /* Tells the link who we are (gratuitous ARP, unsolicited neighbour advertisements, MLD reports):
- * one lcore, at start and whenever the link comes up. */
+ * one lcore, at start and whenever the link comes up. Also restarts conflict detection. */
 void netif_announce(struct netif *n);
 
 /* From another lcore's neighbour_learned(): taken where an entry exists here. */
@@ -158,6 +176,12 @@ void netif_validate(const struct netif *n);
 
 /* The source address for dst (the link-local one for link-local peers); false: no route. */
 bool netif_source_for(const struct netif *n, const struct ip_addr *dst, struct ip_addr *src);
+/* The same for a traffic class, which may be confined to the routes of one network. */
+bool netif_source_as(const struct netif *n, enum traffic_class traffic, const struct ip_addr *dst,
+                     struct ip_addr *src);
+#define NETIF_ADDRESSES_MAX (2 * NETWORKS_MAX + 1)
+/* Lists the fixed addresses of all networks and the link-local one. Returns their number. */
+unsigned netif_addresses(const struct netif *n, struct ip_addr out[NETIF_ADDRESSES_MAX]);
 /* One of our unicast addresses, floating ones included? */
 bool netif_is_local(const struct netif *n, const struct ip_addr *a);
 /* Bytes of TCP header and payload that fit one frame to this peer: 1480 (IPv4) at MTU 1500. */
@@ -171,11 +195,11 @@ uint16_t netif_l4_mtu(const struct netif *n, const struct ip_addr *dst);
     X(tx_bytes)             /* from the Ethernet header on */                                      \
     X(rx_not_ours)          /* another MAC, group or address */                                    \
     X(rx_runt)              /* no whole Ethernet header */                                         \
-    X(rx_vlan)              /* tagged */                                                           \
+    X(rx_vlan)              /* in the wrong VLAN */                                                \
     X(rx_unknown_ethertype) /* neither IP nor ARP */                                               \
     X(rx_ip_header_bad)     /* version, lengths, extension headers out of bounds */                \
     X(rx_ip_checksum_bad)   /* IPv4 header */                                                      \
-    X(rx_ip_options)        /* IPv4 options, IPv6 options that say "discard" */                    \
+    X(rx_ip_options)        /* source routes, malformed or mandatory options */                    \
     X(rx_ip_source_bad)     /* a source that nobody can have */                                    \
     X(rx_land)              /* our own address as source */                                        \
     X(rx_l4_short)          /* less than a TCP header */                                           \
@@ -187,6 +211,7 @@ uint16_t netif_l4_mtu(const struct netif *n, const struct ip_addr *dst);
     X(rx_arp_bad)           /* malformed, or claims our address */                                 \
     X(rx_nd_bad)            /* malformed, or claims our address */                                 \
     X(rx_floating_claims)   /* others that say they have a floating address of ours */             \
+    X(address_conflicts)    /* conflicts detected (conflict.h) */                                  \
     X(rx_icmp_bad)          /* malformed, or an error that is not about us */                      \
     X(rx_icmp_ignored)      /* redirects, router advertisements, replies */                        \
     X(rx_icmp_echo)         /* answered */                                                         \

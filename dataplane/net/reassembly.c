@@ -4,6 +4,7 @@
 #include <string.h>
 #include <rte_mbuf.h>
 #include "check.h"
+#include "icmp_error.h"
 #include "net_buf.h"
 #include "netif.h"
 
@@ -250,6 +251,9 @@ void reassembly_tick(struct netif *n)
     for (unsigned i = 0; i < REASSEMBLY_DATAGRAMS_MAX; i++) {
         struct datagram *d = &r->datagram[i];
         if (d->used && n->now_us - d->started_us >= REASSEMBLY_TIME_US) {
+            /* RFC 1122, 3.3.2; RFC 8200, 4.5. */
+            if (d->count > 0 && d->piece[0].offset == 0)
+                icmp_error_send(n, d->piece[0].m, ICMP_PROBLEM_REASSEMBLY_TIME, 0);
             datagram_drop(n, d);
             datagram_end(r, d);
         }

@@ -177,6 +177,8 @@ static void tiny_fragments_are_dropped(void **state)
         feed(piece(f, 3, 16, 800));
         feed(piece(f, 4, 24, 801)); /* not in eights, not last */
         assert_int_equal(net.nif->stats->rx_fragment_drops, drops + 5);
+        assert_int_equal(net.port.sent_count, f ? 3 : 0); /* Parameter Problem */
+        test_port_drop_sent(&net.port);
         assert_int_equal(test_port_buffers_used(&net.port), 0);
     }
     /* Nothing inside; past the largest datagram. */
@@ -199,6 +201,9 @@ static void time_is_bounded(void **state)
     assert_int_equal(test_port_buffers_used(&net.port), 1);
     net.nif->now_us += 1;
     netif_tick(net.nif);
+    netif_flush(net.nif);
+    assert_int_equal(net.port.sent_count, 1); /* Time Exceeded */
+    test_port_drop_sent(&net.port);
     assert_int_equal(test_port_buffers_used(&net.port), 0);
     assert_true(netif_deadline_us(net.nif) == UINT64_MAX);
     feed(piece(0, 1, 1024, tcp_len - 1024));

@@ -73,7 +73,8 @@ struct aof {
     _Atomic(uint64_t) synced;  /* the same */
     _Atomic(uint64_t) size;    /* of all files; the same */
     _Atomic(uint64_t) base_size, base_seq;
-    _Atomic(bool) failed; /* the last write */
+    _Atomic(bool) failed;  /* the last write */
+    _Atomic(bool) vouched; /* aof_vouch(); w: the control thread */
 
     /* ---- aof_rewrite.c ---- */
     _Atomic(bool) on;          /* w: in a barrier */

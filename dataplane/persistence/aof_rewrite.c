@@ -259,12 +259,9 @@ static void wait_for(const struct node *node, const struct aof *a, uint64_t end)
         nanosleep(&(struct timespec){.tv_nsec = WAIT_NS}, NULL);
 }
 
-void aof_wait(struct worker *w)
+static void sync_await(struct worker *w, struct aof *a)
 {
-    struct aof *a = w->node->persistence->aof;
     struct repl_log *l = w->node->repl_log;
-    if (likely_true(!is_waited_for(w->node, a)))
-        return;
     uint64_t taken = repl_log_taken(l);
     if (taken == w->persistence->aof_ticket)
         return;
@@ -276,4 +273,36 @@ void aof_wait(struct worker *w)
     wait_for(w->node, a, repl_log_end(l));
     qsbr_online();
     w->config = config_get(); /* the old one may be gone */
+}
+
+void aof_vouch(const struct node *node, bool vouched)
+{
+    atomic_store_explicit(&node->persistence->aof->vouched, vouched, memory_order_seq_cst);
+}
+
+static bool is_vouched_wrongly(const struct node *node, const struct aof *a)
+{
+    return !aof_is_whole(node) && atomic_load_explicit(&a->vouched, memory_order_seq_cst);
+}
+
+/* After a gap in the log, replies no longer wait for the disk. A crash must not find the file that
+ * says they did. The control thread removes it within a tick, and needs no lcore for that. */
+static void withdrawal_await(struct worker *w, const struct aof *a)
+{
+    qsbr_offline();
+    while (is_vouched_wrongly(w->node, a))
+        nanosleep(&(struct timespec){.tv_nsec = WAIT_NS}, NULL);
+    qsbr_online();
+    w->config = config_get();
+}
+
+void aof_wait(struct worker *w)
+{
+    if (likely_true(config_appendfsync() != AOF_SYNC_ALWAYS))
+        return;
+    struct aof *a = w->node->persistence->aof;
+    if (follows_log(w->node, a))
+        sync_await(w, a);
+    if (likely_false(is_vouched_wrongly(w->node, a)))
+        withdrawal_await(w, a);
 }

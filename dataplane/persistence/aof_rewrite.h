@@ -21,6 +21,10 @@ bool aof_fails(const struct node *node);
 /* Any thread: the offset of the log whose state the disk has, with all that was there before it; 0:
  * it is off, or does not have that yet. */
 uint64_t aof_stored(const struct node *node);
+/* Control thread. Set vouched while an incarnation file may state that the AOF has all answered
+ * writes. If the AOF becomes incomplete, aof_wait() waits until the flag is cleared. Set it, and
+ * check aof_is_whole() afterwards, before writing such a file. */
+void aof_vouch(const struct node *node, bool vouched);
 /* Bytes of the log that wait for the disk. */
 uint64_t aof_behind(const struct node *node);
 /* Before bytes leave the node; no command is half done. With appendfsync always it returns when all

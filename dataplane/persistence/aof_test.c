@@ -15,6 +15,7 @@
 #include "aof_rewrite.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
+#include "repl_record.h"
 #include "test_node.h"
 
 #define DIR "appendonlydir/"
@@ -267,6 +268,34 @@ static void test_always_replies_after_the_write(void **state)
         snprintf(want, sizeof(want), "$1\r\nk\r\n$2\r\n%d\r\n", i + 10);
         assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), want));
     }
+}
+
+static _Atomic(bool) withdrawn;
+
+static void *vouch_withdraw(void *shared)
+{
+    usleep(50000); /* time for a reply that does not wait to fail the test */
+    atomic_store_explicit(&withdrawn, true, memory_order_relaxed);
+    aof_vouch(shared, false);
+    return NULL;
+}
+
+static void test_a_gap_delays_replies_while_the_file_is_vouched_for(void **state)
+{
+    struct node *shared = test_node_shared(node);
+    pthread_t control;
+    test_node_config(node, "appendfsync", "always");
+    turn_on();
+    aof_vouch(shared, true);
+    SAYS("SET a 1", OK);
+    repl_ticket_commit(shared->repl_log, repl_ticket_take(shared->repl_log), repl_record_lost(10));
+    assert_int_equal(pthread_create(&control, NULL, vouch_withdraw, shared), 0);
+    SAYS("SET b 2", OK);
+    bool waited = atomic_load_explicit(&withdrawn, memory_order_relaxed);
+    assert_int_equal(pthread_join(control, NULL), 0);
+    assert_true(waited);
+    wait_info("aof_has_dataset:1\r\n"); /* the gap has started a rewrite */
+    wait_info("aof_rewrite_in_progress:0\r\n");
 }
 
 /* Waits for a reply and asserts that it equals `want`. */
@@ -522,6 +551,7 @@ int main(void)
         TEST(test_a_new_file_names_the_database),
         TEST(test_waitaof),
         TEST(test_always_replies_after_the_write),
+        TEST(test_a_gap_delays_replies_while_the_file_is_vouched_for),
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
         TEST(test_damaged_manifest),

@@ -27,7 +27,10 @@ static void exchange(struct placing *p)
     result->data = NULL;
     functions_replace(p->worker->node->persistence, result->info.functions);
     result->info.functions = NULL;
-    slot_moves_replace(&p->worker->node->persistence->moves, result->info.moves);
+    if (p->worker->node->cluster)
+        slot_moves_replace(&p->worker->node->persistence->moves, result->info.moves);
+    else
+        slot_move_list_free(result->info.moves); /* a standalone node serves all slots */
     result->info.moves = NULL;
 }
 

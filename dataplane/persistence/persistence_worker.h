@@ -11,6 +11,7 @@
 
 struct aof;
 struct function_library;
+struct import;
 struct rdb_saves;
 struct snapshot;
 struct snapshot_part;
@@ -18,6 +19,7 @@ struct snapshot_part;
 struct persistence_worker {
     struct snapshot_part *snapshot; /* snapshot.h: this lcore's part; NULL: none */
     uint64_t aof_ticket;            /* aof_rewrite.h: synced up to this ticket */
+    struct import *imports;         /* migration/import/import.h: a list */
 };
 
 struct persistence_node {

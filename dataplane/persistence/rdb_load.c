@@ -120,8 +120,10 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.used_mem);
 }
 
-static enum rdb_result redis_move_take(struct rdb_load *l)
+static enum rdb_result aux_move_take(struct rdb_load *l)
 {
+    if (slice_equal(l->file.name, slice_str(SLOT_MOVE_AUX)))
+        return slot_move_list_aux(&l->info.moves, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
     if (!l->options.followed || !slice_equal(l->file.name, slice_str("cluster-asm-task")))
         return RDB_DONE;
     return slot_move_list_task(&l->info.moves, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
@@ -310,7 +312,7 @@ static enum rdb_result item_read(struct rdb_load *l)
     switch (l->file.item) {
     case RDB_ITEM_AUX:
         aux_take(l);
-        return redis_move_take(l);
+        return aux_move_take(l);
     case RDB_ITEM_FUNCTION:
         return function_take(l);
     case RDB_ITEM_SLOTS:

@@ -1,13 +1,33 @@
 #include "slot_moves.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
 #include "numbers.h"
+#include "reserve.h"
 
 void hash_slot_set_add(struct hash_slot_set *set, unsigned first, unsigned last)
 {
     for (unsigned slot = first; slot <= last; slot++)
         set->words[slot / 64] |= UINT64_C(1) << (slot % 64);
+}
+
+bool hash_slot_set_next_range(const struct hash_slot_set *set, unsigned *first, unsigned *last)
+{
+    while (*first < SLOTS && !hash_slot_set_has(set, *first))
+        ++*first;
+    *last = *first;
+    while (*last + 1 < SLOTS && hash_slot_set_has(set, *last + 1))
+        ++*last;
+    return *first < SLOTS;
+}
+
+unsigned hash_slot_set_ranges(const struct hash_slot_set *set)
+{
+    unsigned count = 0;
+    for (unsigned first = 0, last; hash_slot_set_next_range(set, &first, &last); first = last + 1)
+        count++;
+    return count;
 }
 
 bool slot_number_parse(struct slice word, unsigned *slot)
@@ -94,6 +114,31 @@ static bool ranges_parse(struct slice text, struct hash_slot_set *slots)
     return true;
 }
 
+char *slot_move_aux(const struct slot_move *move)
+{
+    size_t len = move->len;
+    char *text = must_malloc(len + 1 + hash_slot_set_ranges(&move->slots) * sizeof("16383-16383"));
+    memcpy(text, move->text, len);
+    text[len] = '\0';
+    for (unsigned first = 0, last; hash_slot_set_next_range(&move->slots, &first, &last);
+         first = last + 1)
+        len += (size_t)sprintf(text + len, "%c%u-%u", len == move->len ? ':' : ' ', first, last);
+    return text;
+}
+
+bool slot_move_list_aux(struct slot_move **list, struct slice text)
+{
+    struct hash_slot_set slots = {0};
+    struct slice name = part_take(&text, ':');
+    if (!ranges_parse(text, &slots))
+        return true;
+    list_subtract(list, &slots, false);
+    if (!slot_move_list_import(list, name))
+        return false;
+    (*list)->slots = slots;
+    return true;
+}
+
 /* Returns a migration whose text is the task with its state replaced by "failed". */
 static struct slot_move *task_new(struct slice task, struct slice state)
 {
@@ -170,9 +215,111 @@ void slot_moves_replace(struct slot_moves *m, struct slot_move *list)
     slot_move_list_free(exchange(m, list));
 }
 
-struct slot_move *slot_moves_take(struct slot_moves *m)
+struct slot_move *slot_moves_take_tasks(struct slot_moves *m)
 {
-    return exchange(m, NULL);
+    struct slot_move *tasks = NULL;
+    pthread_mutex_lock(&m->lock);
+    for (struct slot_move **at = &m->list, **end = &tasks; *at;) {
+        struct slot_move *move = *at;
+        if (!move->of_redis) {
+            at = &move->next;
+            continue;
+        }
+        *at = move->next;
+        move->next = NULL;
+        *end = move;
+        end = &move->next;
+    }
+    unlock(m);
+    return tasks;
+}
+
+void slot_moves_each_import(struct slot_moves *m, void (*each)(void *arg, const struct slot_move *),
+                            void *arg)
+{
+    pthread_mutex_lock(&m->lock);
+    for (const struct slot_move *move = m->list; move; move = move->next)
+        if (!move->of_redis)
+            each(arg, move);
+    unlock(m);
+}
+
+/* Returns the link that points to the migration with this name, or the end of the list. */
+static struct slot_move **find(struct slot_moves *m, struct slice name)
+{
+    struct slot_move **at = &m->list;
+    while (*at && !slice_equal(slice_from((*at)->text, (*at)->len), name))
+        at = &(*at)->next;
+    return at;
+}
+
+static bool list_overlaps(const struct slot_move *move, const struct hash_slot_set *slots)
+{
+    uint64_t common = 0;
+    for (; move; move = move->next)
+        for (size_t i = 0; i < count_of(slots->words); i++)
+            common |= move->slots.words[i] & slots->words[i];
+    return common != 0;
+}
+
+bool slot_moves_reserve(struct slot_moves *m, struct slice name, const struct hash_slot_set *slots)
+{
+    pthread_mutex_lock(&m->lock);
+    bool added =
+        !*find(m, name) && !list_overlaps(m->list, slots) && slot_move_list_import(&m->list, name);
+    if (added) {
+        m->list->slots = *slots;
+        m->list->owned = true;
+    }
+    unlock(m);
+    return added;
+}
+
+bool slot_moves_adopt(struct slot_moves *m, char *name, size_t name_size,
+                      struct hash_slot_set *slots)
+{
+    pthread_mutex_lock(&m->lock);
+    struct slot_move *move = m->list;
+    while (move && (move->of_redis || move->owned))
+        move = move->next;
+    if (move) {
+        /* The name came from outside. Shortening it lets the owner find it as a C string. */
+        move->len = strnlen((char *)move->text, move->len < name_size ? move->len : name_size - 1);
+        memcpy(name, move->text, move->len);
+        name[move->len] = '\0';
+        *slots = move->slots;
+        move->owned = move->flushed = true;
+    }
+    unlock(m);
+    return move != NULL;
+}
+
+void slot_moves_release(struct slot_moves *m, struct slice name)
+{
+    pthread_mutex_lock(&m->lock);
+    struct slot_move *move = *find(m, name);
+    if (move)
+        move->owned = false;
+    unlock(m);
+}
+
+bool slot_moves_intact(struct slot_moves *m, struct slice name)
+{
+    pthread_mutex_lock(&m->lock);
+    const struct slot_move *move = *find(m, name);
+    bool intact = move && move->owned && !move->flushed;
+    unlock(m);
+    return intact;
+}
+
+void slot_moves_flushed(struct slot_moves *m, unsigned slot)
+{
+    if (!slot_moves_any(m))
+        return;
+    pthread_mutex_lock(&m->lock);
+    for (struct slot_move *move = m->list; move; move = move->next)
+        move->flushed |= slot == SLOTS || hash_slot_set_has(&move->slots, slot);
+    unlock(m);
 }
 
 bool slot_moves_import(struct slot_moves *m, struct slice name, const struct hash_slot_set *slots)
@@ -189,9 +336,7 @@ bool slot_moves_import(struct slot_moves *m, struct slice name, const struct has
 void slot_moves_finish(struct slot_moves *m, struct slice name)
 {
     pthread_mutex_lock(&m->lock);
-    struct slot_move **at = &m->list;
-    while (*at && !slice_equal(slice_from((*at)->text, (*at)->len), name))
-        at = &(*at)->next;
+    struct slot_move **at = find(m, name);
     if (*at)
         unlink_at(at);
     unlock(m);

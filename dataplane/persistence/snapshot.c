@@ -100,8 +100,8 @@ static void mail_finish(struct mail *mail, void *receiver)
 {
     struct snapshot_part *p = container_from(mail, struct snapshot_part, finish);
     struct snapshot *s = p->snapshot;
-    bool ended =
-        snapshot_failed(s) ? snapshot_part_clear(p) : p->commands == 0 && snapshot_part_append(p);
+    bool idle = p->commands == 0 && !p->claim; /* snapshot_expedite() may still wait for one */
+    bool ended = snapshot_failed(s) ? snapshot_part_clear(p) : idle && snapshot_part_append(p);
     if (!ended) {
         mail_post(&p->worker->mailbox, &p->finish);
         return;

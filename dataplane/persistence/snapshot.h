@@ -1,5 +1,6 @@
 /* A snapshot: the whole keyspace as it was at one instant, as a complete RDB file in a byte_chain,
- * without a fork (docs/internals/cluster-rules.md, 14 to 18). BGSAVE and full synchronisations read the same.
+ * without a fork (docs/internals/cluster-rules.md, 14 to 18). BGSAVE and full synchronisations read
+ * the same.
  *
  * After the cut, made in a write barrier, every lcore walks slots (keyspace/cut.h) in short pieces,
  * one per round of its loop, and encodes what it meets; writers that come first keep what was
@@ -58,6 +59,10 @@ bool snapshot_waits(const struct worker *w);
 bool snapshot_run(struct worker *w, uint32_t budget_us);
 /* When it has to go on at the latest, in terms of worker->now_us. */
 uint64_t snapshot_next_us(const struct worker *w);
+
+/* Lets this lcore write a large aggregate out of turn, so that it can be changed afterwards. Does
+ * nothing while the lcore is writing another one. No lock may be held. */
+void snapshot_expedite(struct worker *w, const struct key *key);
 
 /* ---- commands that are about to change a large aggregate, under its claim ---- */
 struct snapshot_value;

@@ -116,7 +116,7 @@ static void granted(void *arg)
     mail_post(&p->worker->mailbox, &p->granted);
 }
 
-static void large_claim(struct snapshot_part *p, const struct key *key)
+static void large_claim(struct snapshot_part *p, const struct key *key, bool exclusive)
 {
     p->name = malloc(key->name.len + 1);
     p->claim = claim_new(1);
@@ -133,7 +133,7 @@ static void large_claim(struct snapshot_part *p, const struct key *key)
     p->key = *key;
     p->key.name.data = p->name;
     p->granted.run = mail_granted;
-    claim_add_key(p->claim, key, false);
+    claim_add_key(p->claim, key, exclusive);
     if (ks_claim(p->worker->ks, p->claim, granted, p))
         large_begin(p);
 }
@@ -145,7 +145,15 @@ static void large_meet(struct snapshot_part *p, const struct cut_piece *piece)
     if (piece->flushed || p->snapshot->options.writers_stand)
         large_write(p, &key, piece->large);
     else
-        large_claim(p, &key);
+        large_claim(p, &key, false);
+}
+
+/* The claim is exclusive, or the lcore that walks the key's slot could write it a second time. */
+void snapshot_expedite(struct worker *w, const struct key *key)
+{
+    struct snapshot_part *p = w->persistence->snapshot;
+    if (p && !p->claim && !p->value && !p->snapshot->options.writers_stand)
+        large_claim(p, key, true);
 }
 
 static void large_end(struct snapshot_part *p)

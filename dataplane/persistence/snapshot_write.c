@@ -1,6 +1,7 @@
 /* What of a snapshot's bytes is not a value. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include "check.h"
@@ -15,6 +16,7 @@
 
 /* Before keys and around them; what Redis 7.0 writes. */
 enum {
+    RDB_SLOT_IMPORT = 243, /* Valkey 9 */
     RDB_IDLE = 248,
     RDB_FREQUENCY = 249,
     RDB_AUX = 250,
@@ -63,13 +65,36 @@ static void select_write(struct rdb_writer *w, unsigned database)
     rdb_write_length(w, database);
 }
 
+static void import_write(void *arg, const struct slot_move *move)
+{
+    char *text = slot_move_aux(move);
+    rdb_write_byte(arg, RDB_AUX);
+    rdb_write_string(arg, slice_str(SLOT_MOVE_AUX));
+    text_write(arg, slice_str(text));
+    free(text);
+}
+
+static void import_write_for_valkey(void *arg, const struct slot_move *move)
+{
+    rdb_write_byte(arg, RDB_SLOT_IMPORT);
+    text_write(arg, slice_from(move->text, move->len));
+    rdb_write_length(arg, hash_slot_set_ranges(&move->slots));
+    for (unsigned first = 0, last; hash_slot_set_next_range(&move->slots, &first, &last);
+         first = last + 1) {
+        rdb_write_length(arg, first);
+        rdb_write_length(arg, last);
+    }
+}
+
 void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_end)
 {
     char magic[16];
     const struct keyspace *k = s->worker->ks->shared;
     struct rdb_writer w = {.out = out};
     bool times = ks_may_have_times(k);
-    if (times && s->options.for_valkey)
+    struct slot_moves *moves = &s->worker->node->persistence->moves;
+    bool valkey = s->options.for_valkey && (times || slot_moves_any(moves));
+    if (valkey)
         snprintf(magic, sizeof(magic), "VALKEY%03d", RDB_VERSION_VALKEY);
     else
         snprintf(magic, sizeof(magic), "REDIS%04d", times ? RDB_VERSION_TTL : RDB_VERSION_WRITTEN);
@@ -84,6 +109,7 @@ void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_en
         aux_number(&w, "repl-offset", log_end);
     }
     aux_number(&w, "aof-base", 0);
+    slot_moves_each_import(moves, valkey ? import_write_for_valkey : import_write, &w);
     for (const struct function_library *f = s->worker->node->persistence->functions; f;
          f = f->next) {
         rdb_write_byte(&w, RDB_FUNCTION);

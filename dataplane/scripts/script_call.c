@@ -26,6 +26,7 @@
 #include "script_run.h"
 #include "script_yield.h"
 #include "script_undo.h"
+#include "slot_pause.h"
 #include "stats.h"
 #include "undo_log.h"
 
@@ -221,6 +222,18 @@ static const char *redirect_refusal(lua_State *L, const struct call *call, const
                : "ERR Script attempted to access a non local key in a cluster node";
 }
 
+/* Returns true if the call writes to a slot that an atomic migration has sealed, or reads one that
+ * the target may have taken. A script with declared keys in that slot has waited before its start.
+ */
+static bool reaches_handover(const struct script_run *run, struct call *call, bool held)
+{
+    const struct call *c = run->call;
+    if (call->key_count == 0 ||
+        (c->key_count > 0 && key_hash_slot(c->keys) == key_hash_slot(call->keys)))
+        return false;
+    return held || (call->command->flags & CMD_WRITE && slot_seal_holds(call));
+}
+
 /* In cluster mode, returns an error unless this node serves all keys of the call; otherwise
  * NULL. */
 static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct call *call)
@@ -231,11 +244,15 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
     bool settled = is_settled(run, call);
     if (settled && slot_has_moved(run, call))
         restart_with_whole_keyspace(run, L);
-    if (settled || redirect_check(call, text))
-        return crosses_slots(run, call)
-                   ? "ERR Script attempted to access keys that do not hash to the same slot"
-                   : NULL;
-    return redirect_refusal(L, call, text);
+    bool held = false;
+    if (!settled && !redirect_admit(call, text, &held))
+        return redirect_refusal(L, call, text);
+    if (crosses_slots(run, call))
+        return "ERR Script attempted to access keys that do not hash to the same slot";
+    return !settled && reaches_handover(run, call, held)
+               ? "ERR Script attempted to access an undeclared key in a slot that is being handed "
+                 "over to another node"
+               : NULL;
 }
 
 static bool is_declared(const struct call *c, const struct key *key)

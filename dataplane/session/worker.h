@@ -29,6 +29,7 @@ struct worker;
 /* What other rooms keep; each says it in a header of its own. */
 struct exec_node;
 struct exec_worker;
+struct export;
 struct follower;
 struct keys_worker;
 struct persistence_node;
@@ -40,6 +41,7 @@ struct replicas_worker;
 struct script_state;
 struct script_store;
 struct server_worker;
+struct slot_drop;
 
 /* What all lcores and the control thread share; set up before the first lcore runs, then read-only.
  */
@@ -80,6 +82,8 @@ struct node {
     struct replicas_node *replicas;       /* replication/primary/replicas_worker.h */
     struct exec_node *exec;               /* exec/exec_worker.h */
     struct script_store *scripts;         /* scripts/script_store.h */
+    _Atomic(uint32_t) exports;            /* slot migrations that read the replication log */
+    _Atomic(uint32_t) slot_drops[SLOTS];  /* unfinished orders: exec/jobs/slot_drop.h */
 };
 
 enum node_holds {
@@ -94,6 +98,7 @@ enum write_limits {
     WRITES_UNWRITTEN = 4, /* the append-only file cannot be written: persistence/aof_rewrite.h */
     WRITES_BEHIND = 8,    /* it is far behind */
     WRITES_NO_MEMORY = 16, /* the kernel refuses more memory: lcore/low_memory.h */
+    WRITES_SLOTS_PAUSED = 32, /* only those to paused_slots: exec/dispatch/slot_pause.h */
 };
 
 struct worker {
@@ -144,6 +149,14 @@ struct worker {
     /* Messages in the mailbox; w: publishers, any lcore. */
     _Alignas(64) _Atomic(size_t) publish_in_flight_bytes;
     struct lag lag;
+    /* Like connect, but tls-replication decides about TLS. */
+    struct stream *(*connect_replication)(struct worker *w, const uint8_t address[16],
+                                          uint16_t port, const struct stream_user_ops *user_ops,
+                                          void *user);
+    struct export *exports;             /* migration/export/export.h; NULL: none */
+    struct slot_drop *drops, *last_drop; /* exec/jobs/slot_drop.h; NULL: none */
+    uint64_t paused_slots[SLOTS / 64];  /* exec/dispatch/slot_pause.h */
+    uint64_t sealed_slots[SLOTS / 64];  /* the same */
 };
 
 /* Zeroed, in cache lines of its own: for a room's part. free() it; NULL: out of memory. */

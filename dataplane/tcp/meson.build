@@ -7,7 +7,7 @@ tcp_sources = files(
   'tcp_isn.c', 'tcp_orphan.c', 'tcp_listen.c', 'tcp_ooo.c', 'tcp_options.c', 'tcp_output.c', 'tcp_pace.c',
   'tcp_prr.c', 'tcp_rack.c', 'tcp_rate.c', 'tcp_report.c', 'tcp_rtt.c', 'tcp_rx.c',
   'tcp_stream.c', 'tcp_sweep.c', 'tcp_table.c', 'tcp_time_wait.c', 'tcp_timer.c', 'tcp_fast_path.c', 'tcp_validate.c',
-  'tcp_wheel.c', 'tcp_window.c', 'tcp_zero_copy.c')
+  'tcp_pmtu.c', 'tcp_wheel.c', 'tcp_window.c', 'tcp_zero_copy.c')
 
 tcp_lib = static_library('tcp', tcp_sources,
   include_directories: inc_tcp,
@@ -24,7 +24,7 @@ if cmocka.found()
   tcp_test_dep = declare_dependency(link_with: tcp_test_lib, dependencies: [tcp_dep, net_test_dep])
 
   foreach name : ['tcp_address', 'tcp_retransmit_cause', 'tcp_attack', 'tcp_bbr', 'tcp_scoreboard', 'tcp_cc', 'tcp_close', 'tcp_ecn', 'tcp_fair', 'tcp_fair_kernel', 'tcp_handshake', 'tcp_isn', 'tcp_loss', 'tcp_memory',
-                  'tcp_options', 'tcp_pace', 'tcp_port', 'tcp_prr', 'tcp_rack', 'tcp_rate', 'tcp_report', 'tcp_rtt', 'tcp_rx', 'tcp_sim', 'tcp_fast_path', 'tcp_wheel', 'tcp_window', 'tcp_window_grow', 'tcp_window_sim']
+                  'tcp_options', 'tcp_pace', 'tcp_pmtu', 'tcp_port', 'tcp_prr', 'tcp_rack', 'tcp_rate', 'tcp_report', 'tcp_rtt', 'tcp_rx', 'tcp_sim', 'tcp_fast_path', 'tcp_wheel', 'tcp_window', 'tcp_window_grow', 'tcp_window_sim']
     tcp_test_program = executable(name + '_test', name + '_test.c', dependencies: tcp_test_dep,
                                   link_args: name == 'tcp_memory' ? '-Wl,--wrap=calloc' : [])
     test('tcp/' + name, tcp_test_program, suite: 'unit', timeout: 600)

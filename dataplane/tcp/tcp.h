@@ -1,6 +1,6 @@
 /* TCP for one lcore: server and client, no lock, no clock, no thread. What a segment must do is
  * RFC 9293, 7323, 2018, 6675, 8985 (RACK-TLP), 6298, 5681, 6928, 9438 (CUBIC), 6582 (NewReno),
- * 5961, 6528, 4987, 2883, 3168, 3522, 5482, 5682, 6191; BBR is draft-ietf-ccwg-bbr.
+ * 5961, 6528, 4987, 2883, 3168, 3522, 5482, 5682, 6191, 2923; BBR is draft-ietf-ccwg-bbr.
  *
  * Contract: segments in (l4_ops from tcp_l4_ops()), time in (netif->now_us, set once per loop by
  * the owner), segments out through netif_output_tcp() in tcp_flush(). Between them the users of the
@@ -48,6 +48,9 @@ const struct l4_ops *tcp_l4_ops(void);
 typedef bool (*tcp_accept_fn)(void *arg, struct stream *s);
 /* All local addresses. False: the port has a listener. */
 bool tcp_listen(struct tcp *t, uint16_t port, tcp_accept_fn accept, void *arg);
+/* Sets the traffic class of an existing listener's connections. If the class is confined to a
+ * network, the port is closed on the addresses of the others. */
+void tcp_listen_classify(struct tcp *t, uint16_t port, enum traffic_class traffic);
 void tcp_unlisten(struct tcp *t, uint16_t port);
 
 /* Opens a connection from a local port that hashes to this lcore (src_port 0) or from src_port.
@@ -56,8 +59,20 @@ void tcp_unlisten(struct tcp *t, uint16_t port);
 struct stream *tcp_connect(struct tcp *t, const struct ip_addr *dst, uint16_t dst_port,
                            uint16_t src_port, const struct stream_user_ops *user_ops, void *user);
 
+struct tcp_target {
+    struct ip_addr address;
+    uint16_t port, src_port;
+    enum traffic_class traffic;
+};
+/* As tcp_connect(), with the marks and the routes of a traffic class. */
+struct stream *tcp_connect_to(struct tcp *t, const struct tcp_target *to,
+                              const struct stream_user_ops *user_ops, void *user);
+
 /* Runs due timers (at most max of them), oldest first. */
 void tcp_timers(struct tcp *t, uint32_t max);
+/* Moves the first few connections in the timer wheel to their true deadlines, so that a timer which
+ * was cancelled or restarted does not end a sleep. Runs no timer. */
+void tcp_timers_postpone(struct tcp *t);
 /* When tcp_timers() must run next; UINT64_MAX: never. */
 uint64_t tcp_deadline_us(const struct tcp *t);
 
@@ -111,6 +126,7 @@ void tcp_stream_tuple(const struct stream *s, struct flow_tuple *tuple);
     X(backlog_full) X(conns_full) X(accepts) X(connects) X(connect_failures) \
     X(keepalive_drops) X(persist_probes) X(ooo_drops) X(rx_memory_drops) X(paws_drops) \
     X(time_wait_reused) X(time_wait_recycled) X(zero_window_out) X(pmtu_reduced) \
+    X(pmtu_black_holes) X(pmtu_raised) \
     X(mbuf_failures) X(address_resets) X(conns_open) X(conns_half_open) X(conns_time_wait) \
     X(slow_path_in) X(slow_path_out)
 /* clang-format on */

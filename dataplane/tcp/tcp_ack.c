@@ -299,6 +299,7 @@ void tcp_ack_timeout(struct tcp *t, struct tcp_conn *c)
         return;
     }
     t->stats.rto_fired++;
+    tcp_pmtu_timeout(t, c);
     tcp_ecn_recover(c);
     bool again = (c->flags & TCPF_RTO_RECOVERY) && seq_leq(c->snd_una, c->recover);
     bool reduced = again || (c->flags & TCPF_FAST_RECOVERY);

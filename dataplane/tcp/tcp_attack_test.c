@@ -219,7 +219,7 @@ static void test_row54_too_big_reduces_the_segments(void **state)
     EXPECT(.seq = 1921, .ack = 1, .len = 960);
     EXPECT(.seq = 2881, .ack = 1, .len = 40);
     assert_int_equal(STAT(pmtu_reduced), 1);
-    icmp_send(3, 4, 1, 1400); /* never up again */
+    icmp_send(3, 4, 1, 1400); /* an error never raises the MSS */
     assert_int_equal(INFO().mss, 960);
     SEND(.seq = 1, .ack = 2921);
     EXPECT_NONE();

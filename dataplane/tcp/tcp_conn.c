@@ -70,8 +70,9 @@ void tcp_conn_negotiate(struct tcp *t, struct tcp_conn *c, const struct tcp_opti
 {
     struct tcp_addresses a = tcp_conn_addresses(t, c);
     uint32_t ours = tcp_mss_ours(t, &a.remote);
-    uint32_t theirs = o->has_mss ? o->mss : TCP_MSS_DEFAULT;
+    uint32_t theirs = tcp_mss_offered(o, &a.remote);
     c->mss = mss_clamp(theirs < ours ? theirs : ours);
+    c->pmtu_lowered = false;
     if (o->has_ts) {
         c->flags |= TCPF_TS;
         c->ts_recent = o->ts_val;

@@ -147,7 +147,8 @@ struct tcp_conn {
     uint8_t flight_aged : 1; /* this round trip has not reached tcp_flight_most() yet */
     uint8_t reorder_steps;   /* the reordering window, in quarters of the shortest round trip */
     uint16_t retransmits;    /* stops at its end */
-    uint8_t reorder_persist;
+    uint8_t reorder_persist : 7;
+    uint8_t pmtu_lowered : 1; /* has a struct tcp_pmtu */
     uint8_t cc_kind; /* enum tcp_cc */
 
     union {

@@ -34,10 +34,17 @@ static bool port_choose(struct tcp *t, struct flow_tuple *tuple, uint16_t src_po
 struct stream *tcp_connect(struct tcp *t, const struct ip_addr *dst, uint16_t dst_port,
                            uint16_t src_port, const struct stream_user_ops *user_ops, void *user)
 {
+    struct tcp_target to = {.address = *dst, .port = dst_port, .src_port = src_port};
+    return tcp_connect_to(t, &to, user_ops, user);
+}
+
+struct stream *tcp_connect_to(struct tcp *t, const struct tcp_target *to,
+                              const struct stream_user_ops *user_ops, void *user)
+{
     tcp_clock(t);
-    struct flow_tuple tuple = {.remote = *dst, .remote_port = dst_port};
-    if (dst_port == 0 || !netif_source_for(t->nif, dst, &tuple.local) ||
-        !port_choose(t, &tuple, src_port)) {
+    struct flow_tuple tuple = {.remote = to->address, .remote_port = to->port};
+    if (to->port == 0 || !netif_source_as(t->nif, to->traffic, &to->address, &tuple.local) ||
+        !port_choose(t, &tuple, to->src_port)) {
         t->stats.connect_failures++;
         return NULL;
     }
@@ -48,10 +55,11 @@ struct stream *tcp_connect(struct tcp *t, const struct ip_addr *dst, uint16_t ds
     }
     c->state = TCP_SYN_SENT;
     c->flags |= TCPF_ACTIVE | TCPF_SYN_NOW;
+    c->path.mark = netif_mark(t->nif, to->traffic);
     c->stream.user_ops = user_ops;
     c->stream.user = user;
     /* Resolution starts now; the SYN waits behind it. */
-    netif_reachable(t->nif, dst);
+    netif_reachable_from(t->nif, &tuple.local, &to->address);
     tcp_conn_flush_later(t, c);
     return &c->stream;
 }

@@ -67,7 +67,7 @@ void tcp_cookie_send(struct tcp *t, const struct tcp_segment *s)
 {
     struct flow_tuple tuple;
     tcp_segment_tuple(s, &tuple);
-    uint32_t mss = s->options.has_mss ? s->options.mss : TCP_MSS_DEFAULT;
+    uint32_t mss = tcp_mss_offered(&s->options, &tuple.remote);
     uint8_t options[TCP_OPTIONS_MAX];
     struct tcp_bare b = {.src = &tuple.local,
                          .dst = &tuple.remote,
@@ -79,8 +79,7 @@ void tcp_cookie_send(struct tcp *t, const struct tcp_segment *s)
                          .flags = FLAG_SYN | FLAG_ACK,
                          .options = options};
     b.options_len = (uint8_t)options_put(t, s, &tuple, options);
-    struct net_path path = {.mac_from_peer = true};
-    memcpy(path.next_hop_mac, s->packet->src_mac, sizeof(path.next_hop_mac));
+    struct net_path path = tcp_reply_path(t, s);
     tcp_emit_bare(t, &b, &path);
     t->cookie_sent_ms = t->now_ms;
     t->stats.syn_cookies_sent++;

@@ -37,7 +37,8 @@ static bool storage_init(struct tcp *t)
     t->conns = t->config.pool != NULL ? t->config.pool : calloc(1, tcp_pool_bytes(conns));
     t->waits = calloc(conns / 2 + 1, sizeof(t->waits[0]));
     t->wait_addresses = calloc(conns / 2 + 1, sizeof(t->wait_addresses[0]));
-    return t->buckets && t->conns && t->waits && t->wait_addresses &&
+    t->pmtus = calloc(conns, sizeof(t->pmtus[0]));
+    return t->buckets && t->conns && t->waits && t->wait_addresses && t->pmtus &&
            tcp_queue_init(&t->deliver, conns) && tcp_queue_init(&t->flush, conns) &&
            tcp_copies_init(t);
 }
@@ -49,6 +50,7 @@ static void storage_free(struct tcp *t)
     free(t->deliver.at);
     free(t->flush.at);
     free(t->buckets);
+    free(t->pmtus);
     free(t->waits);
     free(t->wait_addresses);
     if (t->config.pool == NULL)

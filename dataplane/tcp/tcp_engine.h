@@ -12,6 +12,7 @@
 #include "tcp_limits.h"
 #include "tcp_options.h"
 #include "tcp_pace.h"
+#include "tcp_pmtu.h"
 #include "tcp_queue.h"
 #include "tcp_seq.h"
 #include "tcp_wheel.h"
@@ -58,6 +59,7 @@ struct tcp_dsack {
 
 struct tcp_listener {
     uint16_t port;
+    uint8_t traffic;      /* enum traffic_class */
     tcp_accept_fn accept; /* NULL: free */
     void *arg;
 };
@@ -118,6 +120,7 @@ struct tcp {
     struct tcp_dsack dsacks[TCP_DSACKS]; /* from the number on, modulo: the first that is free */
     struct tcp_window windows[TCP_WINDOWS];
     uint32_t windows_cursor;
+    struct tcp_pmtu *pmtus; /* parallel to conns; touched only where an MSS was lowered */
 };
 
 #define TCP_NUMBER_WAIT 0x80000000u
@@ -422,6 +425,13 @@ struct tcp_bare {
     uint8_t options_len;
 };
 void tcp_emit_bare(struct tcp *t, const struct tcp_bare *b, struct net_path *path);
+/* Returns the MSS that a peer's SYN offers. */
+static inline uint32_t tcp_mss_offered(const struct tcp_options *o, const struct ip_addr *remote)
+{
+    if (o->has_mss)
+        return o->mss;
+    return ip_addr_is4(remote) ? TCP_MSS_DEFAULT : TCP_MSS_DEFAULT_IP6;
+}
 /* Largest payload of one segment with these option bytes. */
 static inline uint32_t tcp_payload_max(const struct tcp_conn *c)
 {
@@ -471,6 +481,11 @@ void tcp_sweep(struct tcp *t);
 
 /* tcp_listen.c, tcp_cookie.c */
 struct tcp_listener *tcp_listener_find(struct tcp *t, uint16_t port);
+/* Returns the listener on the segment's port and local address, or NULL. */
+struct tcp_listener *tcp_listener_for(struct tcp *t, const struct tcp_segment *s);
+/* Returns the path for replies to a segment without a connection: to the frame's sender, without
+ * ARP, and with the mark of the port's listener. */
+struct net_path tcp_reply_path(struct tcp *t, const struct tcp_segment *s);
 /* A segment to a listening port that belongs to no connection. isn_min: 0, or above what a
  * TIME-WAIT entry of the tuple used. */
 void tcp_listen_input(struct tcp *t, struct tcp_listener *l, struct tcp_segment *s,

@@ -256,6 +256,9 @@ bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c)
     else
         reply_put(t, c, m, window, false);
     reply_sent(t, c, (uint32_t)len);
-    net_send(t->nif, m);
+    if (unlikely(t->nif->marked))
+        net_send(t->nif, m);
+    else
+        net_enqueue(t->nif, m);
     return true;
 }

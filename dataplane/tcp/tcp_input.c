@@ -290,7 +290,7 @@ static void segment_dispatch(struct tcp *t, struct tcp_key *key, uint32_t number
         tcp_conn_kill(t, c, STREAM_END_RESET);
         key = NULL;
     }
-    struct tcp_listener *l = tcp_listener_find(t, s->local_port);
+    struct tcp_listener *l = tcp_listener_for(t, s);
     if (key) {
         struct tcp_time_wait *w = wait_at(t, number);
         if (!tcp_time_wait_input(t, w, s, l ? &isn_min : NULL))

@@ -25,6 +25,11 @@
 
 /* Without an MSS option (RFC 9293, 3.7.1). */
 #define TCP_MSS_DEFAULT 536
+#define TCP_MSS_DEFAULT_IP6 1220
+/* Consecutive RTOs after which a path MTU black hole is assumed (tcp_pmtu.h). */
+#define TCP_PMTU_TIMEOUTS 3
+/* Time before a lowered MSS is raised (RFC 1191, 6.3; RFC 8201, 4). */
+#define TCP_PMTU_RAISE_MS 600000u
 /* Smaller offers and path MTUs count as this: no flood of tiny segments. */
 #define TCP_MSS_FLOOR 216
 /* Some cards refuse to cut frames into smaller pieces (Intel X710). */

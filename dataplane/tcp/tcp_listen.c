@@ -11,6 +11,19 @@ struct tcp_listener *tcp_listener_find(struct tcp *t, uint16_t port)
     return NULL;
 }
 
+struct tcp_listener *tcp_listener_for(struct tcp *t, const struct tcp_segment *s)
+{
+    struct tcp_listener *l = tcp_listener_find(t, s->local_port);
+    return l && networks_allow(t->nif->config.networks, l->traffic, &s->packet->dst) ? l : NULL;
+}
+
+void tcp_listen_classify(struct tcp *t, uint16_t port, enum traffic_class traffic)
+{
+    struct tcp_listener *l = tcp_listener_find(t, port);
+    CHECK(l != NULL);
+    l->traffic = (uint8_t)traffic;
+}
+
 bool tcp_listen(struct tcp *t, uint16_t port, tcp_accept_fn accept, void *arg)
 {
     if (tcp_listener_find(t, port))
@@ -49,11 +62,12 @@ void tcp_segment_tuple(const struct tcp_segment *s, struct flow_tuple *tuple)
                                  .local_port = s->local_port};
 }
 
-/* The peer's own frame tells where to answer: no ARP for a SYN-ACK. */
-static void path_from_frame(struct tcp_conn *c, const struct l4_packet *p)
+struct net_path tcp_reply_path(struct tcp *t, const struct tcp_segment *s)
 {
-    memcpy(c->path.next_hop_mac, p->src_mac, sizeof(c->path.next_hop_mac));
-    c->path.mac_from_peer = true;
+    const struct tcp_listener *l = t->nif->marked ? tcp_listener_for(t, s) : NULL;
+    struct net_path path = {.mac_from_peer = true, .mark = l ? netif_mark(t->nif, l->traffic) : 0};
+    memcpy(path.next_hop_mac, s->packet->src_mac, sizeof(path.next_hop_mac));
+    return path;
 }
 
 /* A connection as the peer's SYN, seen now or known from a cookie, describes it. */
@@ -66,7 +80,7 @@ static struct tcp_conn *conn_from_syn(struct tcp *t, const struct tcp_segment *s
     if (!c)
         return NULL;
     c->state = TCP_SYN_RECEIVED;
-    path_from_frame(c, s->packet);
+    c->path = tcp_reply_path(t, s);
     tcp_conn_negotiate(t, c, o);
     c->rcv_nxt = c->rcv_edge = c->last_ack_sent = irs + 1;
     return c;

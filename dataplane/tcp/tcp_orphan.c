@@ -37,7 +37,8 @@ bool tcp_orphan_next(const void *pool, uint32_t conns_max, uint32_t *at, struct 
                                       .local_port = c->key.local_port,
                                       .snd_una = c->snd_una,
                                       .snd_nxt = c->snd_max,
-                                      .rcv_nxt = c->rcv_nxt};
+                                      .rcv_nxt = c->rcv_nxt,
+                                      .mark = c->path.mark};
         memcpy(orphan->next_hop_mac, c->path.next_hop_mac, sizeof(orphan->next_hop_mac));
         return true;
     }
@@ -53,7 +54,7 @@ void tcp_orphan_reset(struct tcp *t, const struct tcp_orphan *orphan)
                          .seq = orphan->snd_una,
                          .ack = orphan->rcv_nxt,
                          .flags = FLAG_RST | FLAG_ACK};
-    struct net_path path = {.mac_from_peer = true};
+    struct net_path path = {.mac_from_peer = true, .mark = netif_mark(t->nif, orphan->mark >> 2)};
     memcpy(path.next_hop_mac, orphan->next_hop_mac, sizeof(path.next_hop_mac));
     if (orphan->snd_una != orphan->snd_nxt)
         tcp_emit_bare(t, &b, &path);

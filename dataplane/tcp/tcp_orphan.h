@@ -18,6 +18,7 @@ struct tcp_orphan {
     uint32_t snd_una, snd_nxt;
     uint32_t rcv_nxt;
     uint8_t next_hop_mac[6];
+    uint8_t mark; /* as in struct net_path; padding in the orphan files of older versions */
 };
 
 struct tcp;

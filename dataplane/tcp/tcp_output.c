@@ -270,6 +270,8 @@ static void output_data(struct tcp *t, struct tcp_conn *c, struct quota *q)
             return;
         }
         c->flags &= ~(uint32_t)TCPF_FORCE_ONE;
+        if (likely_false(c->pmtu_lowered))
+            tcp_pmtu_sent(t, c, len);
         q->bytes -= len < q->bytes ? len : q->bytes;
         if (c->flags & TCPF_PACED)
             tcp_pace_sent(t, c, len, true);
@@ -453,6 +455,8 @@ hot_noinline bool tcp_output_general(struct tcp *t, struct tcp_conn *c)
     t->stats.slow_path_out++;
     if (c->state <= TCP_SYN_RECEIVED)
         return output_syn(t, c);
+    if (likely_false(c->pmtu_lowered))
+        tcp_pmtu_search(t, c);
     struct quota q = {.bytes = t->flush_bytes_max < TCP_FLUSH_BYTES_MAX ? t->flush_bytes_max
                                                                         : TCP_FLUSH_BYTES_MAX};
     if (c->cc_kind == TCP_CC_BBR)

@@ -187,18 +187,19 @@ static void test_row36_time_before_sampling_does_not_count(void **state)
  * milliseconds. */
 static uint32_t deliver(uint32_t segments)
 {
-    bool arrived[200] = {0};
-    uint32_t ms = 0;
-    assert_true(segments <= count_of(arrived));
+    static bool arrived[200 * 1460]; /* by byte, because timeouts may lower the MSS */
+    uint32_t ms = 0, bytes = segments * 1460;
+    assert_true(bytes <= count_of(arrived));
+    memset(arrived, 0, sizeof(arrived));
     for (uint32_t front = 0; ms < 30000; ms += 40) {
         while (test_port_take_segment(&T.net.port, &T.last))
-            arrived[(T.last.seq - T.iss) / 1460] = true;
-        while (front < segments && arrived[front])
+            memset(arrived + (T.last.seq - T.iss - 1), true, T.last.data_len);
+        while (front < bytes && arrived[front])
             front++;
-        if (front == segments)
+        if (front == bytes)
             break;
         ADVANCE(40);
-        SEND(.seq = 1, .ack = 1 + front * 1460);
+        SEND(.seq = 1, .ack = 1 + front);
     }
     return ms;
 }

@@ -75,6 +75,22 @@ static size_t stream_unsent(const struct stream *s)
     return sent < s->out.len ? s->out.len - sent : 0;
 }
 
+static bool stream_classify_tcp(struct stream *s, enum traffic_class traffic)
+{
+    struct tcp_conn *c = tcp_conn_of(s);
+    const struct tcp *t = tcp_of(c);
+    struct tcp_addresses a = tcp_conn_addresses(t, c);
+    if (!networks_allow(t->nif->config.networks, traffic, &a.local))
+        return false;
+    c->path.mark = netif_mark(t->nif, traffic);
+    return true;
+}
+
+static uint32_t stream_send_position(const struct stream *s)
+{
+    return ((const struct tcp_conn *)s)->snd_max;
+}
+
 const struct stream_ops tcp_stream_ops = {
     .kick = stream_kick,
     .peek = stream_peek,
@@ -84,6 +100,8 @@ const struct stream_ops tcp_stream_ops = {
     .name_peer = stream_name_peer,
     .name_local = stream_name_local,
     .unsent = stream_unsent,
+    .classify = stream_classify_tcp,
+    .send_position = stream_send_position,
 };
 
 void tcp_stream_tuple(const struct stream *s, struct flow_tuple *tuple)

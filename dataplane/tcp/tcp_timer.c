@@ -3,6 +3,8 @@
  * in the wheel is compared with the deadlines before anything runs. */
 #include "tcp_engine.h"
 
+#define POSTPONE_MAX 8 /* connections per call */
+
 static void wheel_update(struct tcp *t, struct tcp_conn *c, uint32_t deadline_ms)
 {
     if (c->wheel_slot) {
@@ -128,6 +130,13 @@ static void marks_keep_up(struct tcp_conn *c)
         c->signal_round = c->snd_una;
 }
 
+static void wheel_reenter(struct tcp *t, struct tcp_conn *c)
+{
+    for (int which = 0; c->state != TCP_CLOSED && which < TCP_TIMER_COUNT; which++)
+        if (tcp_timer_armed(c, which))
+            wheel_update(t, c, c->timer_ms[which]);
+}
+
 static void conn_timers(struct tcp *t, struct tcp_conn *c)
 {
     marks_keep_up(c);
@@ -141,9 +150,20 @@ static void conn_timers(struct tcp *t, struct tcp_conn *c)
         else
             keepalive_fired(t, c);
     }
-    for (int which = 0; c->state != TCP_CLOSED && which < TCP_TIMER_COUNT; which++)
-        if (tcp_timer_armed(c, which))
-            wheel_update(t, c, c->timer_ms[which]);
+    wheel_reenter(t, c);
+}
+
+void tcp_timers_postpone(struct tcp *t)
+{
+    struct tcp_conn *c;
+    for (unsigned i = 0; i < POSTPONE_MAX && (c = tcp_wheel_first(t)) != NULL; i++) {
+        uint16_t slot = c->wheel_slot;
+        tcp_wheel_remove(t, c);
+        marks_keep_up(c);
+        wheel_reenter(t, c);
+        if (c->wheel_slot == slot)
+            return;
+    }
 }
 
 void tcp_timers(struct tcp *t, uint32_t max)

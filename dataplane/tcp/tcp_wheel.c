@@ -124,6 +124,15 @@ struct tcp_conn *tcp_wheel_take_due(struct tcp *t, uint64_t now_ms)
     return c;
 }
 
+struct tcp_conn *tcp_wheel_first(struct tcp *t)
+{
+    uint32_t slot = 0;
+    if (t->wheel.count == 0)
+        return NULL;
+    (void)next_slot(&t->wheel, &slot);
+    return conn_at(t, t->wheel.head[slot]);
+}
+
 uint64_t tcp_wheel_next_ms(const struct tcp_wheel *w)
 {
     uint32_t slot;

@@ -27,5 +27,7 @@ void tcp_wheel_remove(struct tcp *t, struct tcp_conn *c);
 uint32_t tcp_wheel_slot_ms(const struct tcp_wheel *w, const struct tcp_conn *c);
 /* Takes a connection whose slot has come; NULL: none up to now_ms. */
 struct tcp_conn *tcp_wheel_take_due(struct tcp *t, uint64_t now_ms);
+/* Returns a connection of the slot that comes up next, and leaves it there; NULL: empty. */
+struct tcp_conn *tcp_wheel_first(struct tcp *t);
 /* When the next slot comes up; UINT64_MAX: empty. */
 uint64_t tcp_wheel_next_ms(const struct tcp_wheel *w);

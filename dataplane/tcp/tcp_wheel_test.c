@@ -118,6 +118,25 @@ static void test_row34_work_per_call_is_bounded(void **state)
     assert_true(tcp_deadline_us(T.tcp) > T.net.nif->now_us);
 }
 
+static void test_row34_cancelled_timers_do_not_end_a_sleep(void **state)
+{
+    struct tcp *t = wheel_new(1000);
+    struct tcp_conn *cancelled = &t->conns[0], *restarted = &t->conns[1], *armed = &t->conns[2];
+    cancelled->state = restarted->state = armed->state = TCP_ESTABLISHED;
+    tcp_timer_arm(t, cancelled, TCP_TIMER_RTX, 10);
+    tcp_timer_disarm(cancelled, TCP_TIMER_RTX);
+    tcp_timer_arm(t, restarted, TCP_TIMER_RTX, 20);
+    tcp_timer_arm(t, restarted, TCP_TIMER_RTX, 200);
+    tcp_timer_arm(t, armed, TCP_TIMER_ACK, 40);
+    assert_int_equal(tcp_wheel_next_ms(&t->wheel), 1010);
+    tcp_timers_postpone(t);
+    assert_int_equal(tcp_wheel_next_ms(&t->wheel), 1040);
+    assert_ptr_equal(tcp_wheel_take_due(t, 1040), armed);
+    assert_int_equal(tcp_wheel_next_ms(&t->wheel), 1200);
+    assert_int_equal(t->wheel.count, 1);
+    wheel_free(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -126,6 +145,7 @@ int main(void)
         TCP_TEST(test_row34_a_deadline_in_the_past_is_due_now),
         TCP_TEST(test_row34_a_late_loop_loses_no_timer),
         TCP_TEST(test_row34_work_per_call_is_bounded),
+        TCP_TEST(test_row34_cancelled_timers_do_not_end_a_sleep),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -45,6 +45,8 @@ struct slice test_log_bytes(struct test_log *t)
     while (done < len) {
         struct slice part = chain_reader_peek(&t->reader);
         CHECK(part.len > 0);
+        if (part.len > len - done)
+            part.len = len - done; /* another thread is appending */
         memcpy(t->bytes + done, part.data, part.len);
         chain_reader_skip(&t->reader, part.len);
         done += part.len;

@@ -11,6 +11,7 @@
 #include "clock.h"
 #include "command.h"
 #include "follower.h"
+#include "gate.h"
 #include "job.h"
 #include "object_defrag.h"
 #include "object.h"
@@ -242,6 +243,7 @@ static void serve(struct session *s)
 static bool lcore_loop(struct test_node *n, struct test_lcore *l)
 {
     struct worker *w = &l->worker;
+    gate_follow(w);
     bool busy = mailbox_run(&w->mailbox, w, 64) > 0;
     for (uint32_t waiting = session_queue_count(&l->ready); waiting > 0; waiting--) {
         struct session *s = session_queue_take(&l->ready);
@@ -268,6 +270,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     slot_stats_follow(w);
     busy |= replica_links_run(w);
     replica_waits_run(w);
+    busy |= gate_run(w);
     /* That a background round begins, in every loop here, is nothing to go on for. */
     if (l->cron_goes_on)
         busy |= l->cron_goes_on = session_cron_go_on(w);

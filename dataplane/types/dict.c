@@ -11,6 +11,8 @@
 #define POINTER_MASK (((uint64_t)1 << POINTER_BITS) - 1)
 #define MERGES_PER_DELETE 2
 #define LENGTH_MAX_BYTES 5
+#define PREFETCH_BUCKETS_MIN 16384 /* the elements of a smaller table are likely to be cached */
+#define PREFETCH_AHEAD 8
 
 /* 16 bits of the target's hash, 48 bits of pointer; 0: the end of a chain. */
 typedef uint64_t chain_link;
@@ -457,12 +459,28 @@ void dict_iter_init(struct dict_iter *it, const struct dict *d)
     *it = (struct dict_iter){.dict = d};
 }
 
+/* Overlaps the cache misses of an iteration: fetches the first element of a later bucket, and the
+ * second element of a nearer one, whose first has arrived by now. gcc would remove the call of a
+ * function that only prefetches, so it must be inlined. */
+__attribute__((always_inline)) static inline void buckets_prefetch(const struct dict *d,
+                                                                   uint64_t bucket)
+{
+    if (d->bucket_count < PREFETCH_BUCKETS_MIN || bucket + 2 * PREFETCH_AHEAD >= d->bucket_count)
+        return;
+    __builtin_prefetch(link_target(*bucket_at(d, bucket + 2 * PREFETCH_AHEAD)));
+    const struct element *first = link_target(*bucket_at(d, bucket + PREFETCH_AHEAD));
+    if (first)
+        __builtin_prefetch(link_target(first->next));
+}
+
 bool dict_iter_next(struct dict_iter *it, struct dict_item *item)
 {
     const struct element *e = it->element;
     e = e ? link_target(e->next) : NULL;
-    while (!e && it->bucket < it->dict->bucket_count)
+    while (!e && it->bucket < it->dict->bucket_count) {
+        buckets_prefetch(it->dict, it->bucket);
         e = link_target(*bucket_at(it->dict, it->bucket++));
+    }
     it->element = e;
     if (!e)
         return false;

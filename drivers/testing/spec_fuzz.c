@@ -19,6 +19,10 @@ static void fuzz_nic(const char *text)
         return;
     }
     CHECK(spec.target[0] != '\0' && memchr(spec.target, '\0', sizeof(spec.target)) != NULL);
+    if (spec.bond != PORT_BOND_NONE) {
+        struct port_spec second = port_spec_member(&spec, 1);
+        CHECK(second.target[0] != '\0' && strcmp(second.target, spec.target) != 0);
+    }
     port_mac_derive(text, mac);
     struct port_device device = {.mac = mac, .queue_count = 62, .mtu = 9600};
     if (port_kind_get(spec.kind)->vdev == NULL)

@@ -32,7 +32,7 @@ static struct {
     bool drops; /* rx_drop_en */
     uint64_t rx_offloads, tx_offloads;
     uint32_t lro_bytes;
-    uint16_t vlan; /* the configured VLAN filter */
+    bool vlan[4096]; /* the configured VLAN filters */
     struct rte_ether_addr group[32];
     uint32_t group_count;
     unsigned group_updates, callbacks;
@@ -84,7 +84,7 @@ static bool passes(const struct rte_mbuf *frame)
     for (uint32_t i = 0; i < nic.group_count; i++)
         known |= rte_is_same_ether_addr(to, &nic.group[i]);
     if (tagged && nic.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER)
-        known &= frame->vlan_tci == nic.vlan;
+        known &= nic.vlan[frame->vlan_tci & 0xfff];
     return known && !nic.broken;
 }
 
@@ -364,7 +364,7 @@ int __wrap_rte_eth_dev_reset(uint16_t id)
     }
     nic.broken = nic.started = nic.spreads = false;
     nic.was_reset = true;
-    nic.vlan = 0;
+    memset(nic.vlan, 0, sizeof(nic.vlan));
     nic.rx_offloads = 0;
     nic.group_count = 0;
     memset(nic.key, 0, sizeof(nic.key));
@@ -374,7 +374,7 @@ int __wrap_rte_eth_dev_reset(uint16_t id)
 int __wrap_rte_eth_dev_vlan_filter(uint16_t id, uint16_t vlan, int on)
 {
     CHECK(nic.started && on);
-    nic.vlan = vlan;
+    nic.vlan[vlan] = on;
     return nic.rx_offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER ? 0 : -ENOSYS;
 }
 

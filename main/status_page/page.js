@@ -246,6 +246,7 @@ const FAILED_CHECKS = {
   link: "The NIC has no link.",
   lcores: "An lcore is stalled.",
   loading: "The node is loading its data, or has lost it and waits for a replica.",
+  address: "The node has no DHCP lease.",
   cluster: "The cluster is down.",
 };
 const FAILED_FLAGS = {
@@ -262,6 +263,8 @@ function alarms(m, nodes) {
     ...m.all("check_ok").filter(check => !check.value)
       .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
     ...Object.entries(FAILED_FLAGS).filter(([name]) => m.value(name) === 0).map(([, text]) => ["bad", text]),
+    ...(m.value("bond_degraded") ? [["warn", "The bond has lost a member."]] : []),
+    ...(m.value("duplicate_addresses") ? [["bad", "Another host uses an IP address of this node; see the log."]] : []),
     ...nodes.filter(node => node.flags.has("fail"))
       .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
     ...["cluster", "replication"].map(kind => [kind, m.value(kind + "_alarms_total")]).filter(([, total]) => total)

@@ -193,7 +193,8 @@ def syntax(node):
 
 def alone(nodes):
     ours, stock = nodes
-    later = (b"FLUSHSLOT ", b"SLOT-STATS ")  # than Redis 7.4
+    later = (b"FLUSHSLOT ", b"SLOT-STATS ", b"MIGRATESLOTS ", b"GETSLOTMIGRATIONS", b"CANCELSLOTMIGRATIONS",
+             b"SYNCSLOTS ", b"SYNC ")  # than Redis 7.4
     if oracle.level() < (7, 4):
         later += (b"MYSHARDID",)
     theirs = [line for line in syntax(stock) if not oracle.differs("cluster|%s:help" % line.decode().lower())]

@@ -38,11 +38,12 @@ class Server:
 
 
 # Commands that Redis 7.0 does not have: only that they describe themselves is looked at.
-OWN = {"capture", "commandlog", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
+OWN = {"capture", "scrub", "commandlog", "hotkeys", "client|maint_notifications", "cluster|myshardid", "hexpire", "hpexpire", "hexpireat", "hpexpireat",
        "httl", "hpttl", "hexpiretime", "hpexpiretime", "hpersist", "hgetex", "hsetex", "hgetdel", "msetex", "delex",
        "delifeq", "digest", "increx", "client|no-touch", "client|setinfo", "client|capa",
        "trimslots", "clusterscan", "cluster|slot-stats", "cluster|flushslot", "waitaof", "script|show", "xackdel", "xdelex",
-       "xcfgset", "xidmprecord", "xnack"}
+       "cluster|migrateslots", "cluster|getslotmigrations", "cluster|cancelslotmigrations", "cluster|syncslots",
+       "cluster|sync", "xcfgset", "xidmprecord", "xnack"}
 
 
 def is_later(version):

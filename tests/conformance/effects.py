@@ -179,6 +179,17 @@ def with_only_pxat(command):
     return [b"SET", *command[1:3], b"PXAT", options[-options[::-1].index(b"PXAT")]]
 
 
+def with_member_ranges(ours, theirs):
+    """With unequal scores, a write by a range of members is propagated with ranks. The replay checks those ranks."""
+    def is_by_ranks(a, b):
+        words = [word.upper() for word in b]
+        if words[0] == b"ZREMRANGEBYLEX":
+            return a[:2] == [b"ZREMRANGEBYRANK", b[1]]
+        return words[0] == b"ZRANGESTORE" and b"BYLEX" in words[5:] and a[:-2] == [b"ZRANGESTORE", *b[1:3]]
+
+    return [b if is_by_ranks(a, b) else a for a, b in zip(ours, theirs)] + ours[len(theirs):]
+
+
 class Comparison:
     def __init__(self, tool, folder):
         self.first, self.second = Stock(folder, "first"), Stock(folder, "second")
@@ -210,7 +221,7 @@ class Comparison:
             ours, theirs = without_progress(without_consumers(ours, theirs)), without_progress(theirs)
         if oracle.differs("effects:PXAT"):
             theirs = [with_only_pxat(command) for command in theirs]
-        if same(ours, theirs) or broken or same(without_growth(ours, theirs), theirs):
+        if broken or any(same(with_member_ranges(kept, theirs), theirs) for kept in (ours, without_growth(ours, theirs))):
             return
         self.differences += 1
         if self.differences <= 40:

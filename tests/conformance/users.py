@@ -159,7 +159,12 @@ class Test:
         line = next((line for line in self.admin.clients[0].call("ACL", "LIST")
                      if line.startswith(b"user %s " % name.encode())), None)
         if line:
-            words = [word for word in line.decode().split(" ")[2:] if word.strip("+-()") not in self.ours_alone]
+            words = []
+            for word in line.decode().split(" ")[2:]:
+                if word.strip("+-()") not in self.ours_alone:
+                    words.append(word)
+                elif word.endswith(")"):  # the omitted rule was the last one of a selector
+                    words[-1] += ")"
             self.admin.call("ACL", "SETUSER", "again", "reset", *words)
             self.check_commands("again")
             self.admin.call("ACL", "DELUSER", "again")

@@ -13,14 +13,17 @@ import os
 import pathlib
 import re
 import resource
+import socket
 import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
+from dnsmasq import Dnsmasq  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from scrape import PORT, Prometheus  # noqa: E402
+from scrubbing import await_replicas, damage, scrub  # noqa: E402
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 RULES = pathlib.Path(ROOT, "configs/monitoring/alerts.yml")
@@ -215,7 +218,29 @@ def stalled_lcore(alerts, node):
         ptrace(PTRACE_DETACH)
 
 
+def claim_address(node):
+    """Sends the node one ARP announcement of its own address from another MAC address."""
+    mac, address = bytes.fromhex("020000000042"), socket.inet_aton(node.host)
+    with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as wire:
+        wire.bind(("sw%d" % node.number, 0))
+        wire.send(b"\xff" * 6 + mac + bytes.fromhex("0806 0001 0800 0604 0001") + mac + address + bytes(6) + address)
+    time.sleep(0.2)
+
+
+def no_lease(alerts, node):
+    """The node restarts with DHCP, and gets its usual address once a server runs."""
+    node.kill()
+    with open(LAB / ("node-%d/slotwire.conf" % node.number), "a") as file:
+        file.write("ip dhcp\n")
+    starts = []
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        alerts.cause(node, "DhcpLeaseAtRisk", lambda: starts.append(pool.submit(node.start)))
+        with Dnsmasq("--dhcp-range=%s,%s,1h" % (node.host, node.host)):
+            starts[0].result()
+
+
 def local_faults(alerts):
+    alerts.cause(LOCAL, "DuplicateAddress", repeat=lambda: claim_address(LOCAL))  # ends during the other faults
     full_disk(alerts, LOCAL)
     limits(alerts, LOCAL)
     alerts.cause(LOCAL, "CertificateExpiring", lambda: certificate_load(LOCAL, "old"))
@@ -223,6 +248,8 @@ def local_faults(alerts):
     stalled_lcore(alerts, LOCAL)
     alerts.cause(LOCAL, "LinkDown", lambda: run("ip", "link", "set", "sw1", "down"))
     run("ip", "link", "set", "sw1", "up")
+    alerts.await_quiet(LOCAL)
+    no_lease(alerts, LOCAL)
     alerts.await_quiet(LOCAL)
 
 
@@ -233,6 +260,13 @@ def replication_faults(alerts):
         PRIMARY.kill()
         starts.append(pool.submit(PRIMARY.start))  # returns only when the node serves clients
 
+    alerts.cause(REPLICA, "BondDegraded", lambda: run("ip", "link", "set", "cable0", "down"))
+    run("ip", "link", "set", "cable0", "up")
+    await_replicas(PRIMARY, 1)
+    damage(REPLICA, [("DEL", "key:1")])
+    alerts.cause(PRIMARY, "ReplicaDiverged", lambda: scrub(PRIMARY))
+    scrub(PRIMARY, "REPAIR")
+    within(PATIENCE_S, "the repair ends the alert", lambda: "ReplicaDiverged" not in alerts.active(PRIMARY))
     starts = []
     alerts.cause(REPLICA, "ReplicaLagging", lambda: alerts.cause(PRIMARY, "NodeDown", PRIMARY.pause))
     with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -260,6 +294,33 @@ def saturation(alerts, node):
 
     with contextlib.closing(client):
         alerts.cause(node, "LcoreSaturated", lambda: [client.send(*spin) for _ in range(25)], keep_busy)
+
+
+def stopped_shard(alerts):
+    """BUSY becomes the third primary that synchronous replication needs, and a shard without replicas."""
+    def switch_on():
+        within(PATIENCE_S, "sync-replication is accepted",
+               lambda: BUSY.call("CONFIG", "SET", "sync-replication", "yes") == b"OK")
+
+    def restart():
+        BUSY.kill()
+        BUSY.start()
+
+    await_field(BUSY, "master_link_status", "up")
+    ok(BUSY, "CLUSTER", "RESET")
+    for node in OWNER, OTHER_OWNER, STANDBY:
+        ok(BUSY, "CLUSTER", "MEET", node.host, node.port)
+    all_ok(CLUSTER, PATIENCE_S)
+    ok(BUSY, "CLUSTER", "SETSLOT", 16383, "IMPORTING", OTHER_OWNER.id())
+    for node in BUSY, OTHER_OWNER:
+        within(PATIENCE_S, "SETSLOT NODE", lambda n=node: n.call("CLUSTER", "SETSLOT", 16383, "NODE", BUSY.id()) == b"OK")
+    alerts.cause(BUSY, "SyncWritesRejected", switch_on)
+    await_field(BUSY, "sync_replication_state", "few-replicas")
+    ok(BUSY, "CLUSTER", "SAVECONFIG")
+    alerts.cause(BUSY, "ShardStopped", restart)
+    ok(BUSY, "CONFIG", "SET", "min-sync-replicas", 0, "sync-replication", "yes")
+    ok(BUSY, "CLUSTER", "SYNC", "ACCEPT-LOSS")
+    alerts.await_quiet(*CLUSTER)
 
 
 def cluster_faults(alerts):
@@ -297,9 +358,20 @@ def cluster_faults(alerts):
     OTHER_OWNER.resume()
     BUSY.start()
     alerts.await_quiet(*CLUSTER)
+    stopped_shard(alerts)
 
 
 # ---- setup ----
+
+def bond_make():
+    """Returns the nic directive for two new interfaces on the lab's bridge."""
+    for i in "01":
+        run("ip", "link", "add", "member" + i, "type", "veth", "peer", "name", "cable" + i)
+        pathlib.Path("/proc/sys/net/ipv6/conf/member%s/disable_ipv6" % i).write_text("1")
+        run("ip", "link", "set", "member" + i, "arp", "off", "up")
+        run("ip", "link", "set", "cable" + i, "master", "br0", "gso_max_segs", "1", "up")
+    return "bond:af_packet:member0,af_packet:member1,mode=active-backup"
+
 
 def nodes_set_up():
     for node in LOCAL, PRIMARY, REPLICA:
@@ -307,7 +379,12 @@ def nodes_set_up():
         with open(LAB / ("node-%d/slotwire.conf" % node.number), "a") as file:
             file.write("cluster-enabled no\nrepl-ping-replica-period 1\n")
             file.write("appendonly yes\nbind %s\n" % LOOPBACK if node is LOCAL else "")
+            if node is REPLICA:
+                os.environ["SLOTWIRE_NIC"] = bond_make()  # the lab then waits for no TAP interface
+                file.write("nic %s\n" % os.environ["SLOTWIRE_NIC"])
+                run("ip", "neigh", "flush", "to", node.host)
         node.start()
+        os.environ.pop("SLOTWIRE_NIC", None)
     run(os.path.join(ROOT, "tests/lib/certificates"), LAB / "tls")
     certificate_load(LOCAL, "node")
     PRIMARY.pipeline([("SET", "key:%d" % i, "value") for i in range(100)])

@@ -2,7 +2,8 @@
 # Tests the alert rules and the dashboard's queries with Debian's Prometheus; see alerts.py.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
-for program in prometheus promtool nft; do
+PATH=$PATH:/usr/sbin
+for program in dnsmasq prometheus promtool nft; do
   command -v $program > /dev/null || { echo "needs $program"; exit 77; }
 done
 here=$(cd "$(dirname "$0")" && pwd)

@@ -85,6 +85,8 @@ CASES = {
         ("FUNCTION FLUSH", "FUNCTION LOAD LIBRARY; FCALL put 1 l LONG; FUNCTION DUMP")],
     "admin": [
         ("", "~INFO everything"), ("", "CONFIG SET timeout 0 masteruser LONG; CONFIG GET timeout; CONFIG RESETSTAT"),
+        ("HOTKEYS STOP; HOTKEYS RESET", "~HOTKEYS START METRICS 2 CPU NET; GET s; HOTKEYS GET; HOTKEYS STOP"),
+        ("HOTKEYS STOP; CONFIG SET client-stats-enabled yes", "~PING; CLIENT INFO; CONFIG SET client-stats-enabled no"),
         ("", "~ACL SETUSER u on >p ~a* +get; AUTH u wrong; ACL LOG; ACL LIST; ACL DELUSER u"),
         ("SET s 1", "~SLOWLOG GET; LATENCY HISTOGRAM get; MEMORY USAGE s; COMMAND GETKEYS MSET MANY; DEBUG DIGEST")],
     "saving": [("HSET h WIDE; SET s HUGE", "SAVE"), ("RPUSH l a", "DEBUG RELOAD")],

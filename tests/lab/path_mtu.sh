@@ -47,4 +47,17 @@ for host in 10.60.0.1 fd60::1; do
   [ "$(reduced)" -gt "$before" ] || fail "$host: nothing was too big: nothing tested"
   echo "ok   3 MB from $host through a link with an MTU of 1300"
 done
+
+# A black hole: the routers' errors do not reach the node.
+ip netns exec "$near" nft 'add table inet hole; add chain inet hole out { type filter hook output priority 0; };
+  add rule inet hole out icmp type destination-unreachable drop; add rule inet hole out icmpv6 type packet-too-big drop'
+black_holes() { timeout 10 redis-cli -s "$work/s" info slotwire | tr -d '\r' | sed -n 's/^tcp_pmtu_black_holes://p'; }
+for host in 10.60.0.1 fd60::1; do
+  before=$(black_holes) told=$(reduced)
+  ip netns exec "$client" timeout 120 redis-cli -h "$host" --raw get big | head -c 3000000 | cmp - "$work/big" ||
+    fail "$host: the reply did not pass the black hole"
+  [ "$(reduced)" = "$told" ] || fail "$host: an ICMP error reached the node"
+  [ "$(black_holes)" -gt "$before" ] || fail "$host: no black hole was counted"
+  echo "ok   3 MB from $host through a black hole"
+done
 node_stop

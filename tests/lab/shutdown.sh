@@ -34,6 +34,8 @@ ends() {
     --tls-ca-cert-file "$TLS_FOLDER/ca.crt" "${@:3}"
   inside ip addr add 10.77.0.254/24 dev sw0
   if [ "$2" = crowd ]; then
+    # The background job truncates the file too late to hide the previous run's "ready".
+    : > "$work/crowd"
     inside python3 "$here/shutdown.py" 10.77.0.1 "$work/s" > "$work/crowd" 2>&1 &
     crowd=$!
     for _ in $(seq 300); do ! grep -q ready "$work/crowd" || break; sleep 0.1; done

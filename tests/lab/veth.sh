@@ -79,6 +79,27 @@ inside ip link set client up
 shows 'link_up 1'
 node_stop
 
+# The node is stopped meanwhile, so that it never sees the name missing. The new interface also has the old index.
+for kind in af_packet af_xdp tap; do
+  echo "$kind: the link stays down when the interface is deleted and created again"
+  [ $kind = tap ] || inside ip link add sw1 up type veth peer name far
+  [ $kind = tap ] || inside ip link set far up
+  node_start "$netns" --nic $kind:sw1 --ip 10.89.0.1/24 --metrics-port 9121
+  shows 'link_up 1'
+  index=$(inside cat /sys/class/net/sw1/ifindex)
+  kill -STOP "$node"
+  inside ip link del sw1
+  inside ip link add sw1 index "$index" up type veth peer name far
+  inside ip link set far up
+  kill -CONT "$node"
+  shows 'link_up 0'
+  for _ in $(seq 300); do ! grep -q "interface has been removed" "$work/node.log" || break; sleep 0.1; done
+  grep -q "$kind:sw1: the interface has been removed.*Restart the node" "$work/node.log" || fail "no warning"
+  shows 'link_up 0'
+  node_stop
+  inside ip link del sw1
+done
+
 echo "af_xdp: four clients at once, until each buffer has been in use"
 begin af_xdp:sw0
 inside timeout 60 python3 "$root/tests/lab/bytes.py" 10.88.0.1 32 || fail "the node does not answer any more"

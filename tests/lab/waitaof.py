@@ -6,6 +6,7 @@ REDIS_SERVER is a Redis 7.2 or later binary, which is also tested as replica and
 
 Runs in a lab with two nodes."""
 import os
+import socket
 import subprocess
 import sys
 import tempfile
@@ -59,10 +60,24 @@ def stock(server, primary, replica):
             process.wait()
 
 
+def unloaded_replica_does_not_count(primary):
+    """The primary's only write is older than its replication log, so it is at offset 0."""
+    with socket.create_connection(PRIMARY, timeout=60) as link:
+        link.sendall(b"REPLCONF capa eof capa psync2\r\n")
+        expect("REPLCONF", link.recv(5), b"+OK\r\n")
+        link.sendall(b"PSYNC ? -1\r\n")
+        wait_for("the end of the transfer", lambda: "state=online" in info(primary).get("slave0", ""))
+        expect("WAIT while the replica loads", primary.call("WAIT", 1, 100), 0)
+        link.sendall(b"REPLCONF ACK 0\r\n")
+        expect("WAIT after its first acknowledgement", primary.call("WAIT", 1, 20000), 1)
+    wait_for("the replica to go", lambda: "slave0" not in info(primary))
+
+
 def main():
     primary, replica = Client(*PRIMARY), Client(*REPLICA)
     expect("SET", primary.call("SET", "key", "before"), b"OK")
     expect("CONFIG SET", primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0), b"OK")
+    unloaded_replica_does_not_count(primary)
     follow(replica, PRIMARY)
     expect("WAITAOF without a file", primary.call("WAITAOF", 0, 1, 50), [0, 0])
     for node in primary, replica:

@@ -9,6 +9,7 @@ trap 'code=$?; set +e; kill $relay $server 2> /dev/null; (exit $code); finish' E
 link_start() {
   namespaces=("$near" "$far" "$between")
   for netns in "${namespaces[@]}"; do ip netns add "$netns"; done
+  : > "$work/relay.log" # the background job would truncate it too late to hide an earlier "ready"
   ip netns exec "$between" "$relay_binary" "$1" sw0 sw1 1 > "$work/relay.log" 2>&1 &
   relay=$!
   for _ in $(seq 100); do ! grep -q ready "$work/relay.log" || break; sleep 0.1; done

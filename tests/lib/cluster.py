@@ -257,6 +257,20 @@ def await_link(replica):
            lambda: b"master_link_status:up" in replica.call("INFO", "replication"))
 
 
+def promote(replica, *options):
+    """Repeats CLUSTER FAILOVER until it has succeeded, because a manual failover times out after five seconds."""
+    asked = None
+
+    def is_promoted():
+        nonlocal asked
+        if asked is None or time.monotonic() > asked + 6:
+            asked = time.monotonic()
+            replica.call("CLUSTER", "FAILOVER", *options)
+        return replica.call("ROLE")[0] == b"master"
+
+    within(60, "%r is promoted" % replica, is_promoted)
+
+
 def form(nodes):
     """A cluster of these nodes, each with its share of the slots."""
     tool_ok("create", *nodes, "--cluster-yes")

@@ -53,14 +53,14 @@ def encode(args):
 
 
 class Client:
-    def __init__(self, host, port=6379, timeout=20, tls=None):
-        """host: an address, or the path of a unix socket. tls: an ssl.SSLContext."""
+    def __init__(self, host, port=6379, timeout=20, tls=None, source=None):
+        """host: an address, or the path of a unix socket. tls: an ssl.SSLContext. source: the address to bind."""
         if "/" in host:
             self.sock = socket.socket(socket.AF_UNIX)
             self.sock.settimeout(timeout)
             self.sock.connect(host)
         else:
-            self.sock = socket.create_connection((host, port), timeout)
+            self.sock = socket.create_connection((host, port), timeout, source)
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
             self.sock = tls.wrap_socket(self.sock, server_hostname=host)

@@ -40,6 +40,9 @@ class ShardWriter(threading.Thread):
     def _refused(self, error):
         self.errors.append((time.monotonic(), error))
         words = error.split()
+        if error.startswith(b"CLUSTERDOWN Hash slot not served"):  # this node may be outside the cluster
+            self._next()
+            return
         if words[0] != b"MOVED":
             time.sleep(0.002)
             return

@@ -14,7 +14,7 @@ ordering_others = static_library('ordering_others',
   '../../common/byte_chain.c', '../../common/chain_table.c', '../../common/log_ring.c',
   '../../common/mail/mailbox.c', '../../common/qsbr.c',
   '../../dataplane/replication/log/repl_feed.c', '../../dataplane/replication/log/repl_log.c',
-  '../../dataplane/session/pubsub/channels.c',
+  '../../dataplane/replication/log/repl_pending.c', '../../dataplane/session/pubsub/channels.c',
   c_args: instrumented_args, override_options: ['optimization=1', 'werror=false'],
   dependencies: ordering_needs, build_by_default: false)
 

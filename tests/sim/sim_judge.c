@@ -201,7 +201,7 @@ static uint32_t voters_of(const struct sim_node *node, uint64_t epoch)
 static void check_best(const struct sim_node *node, unsigned shard_primary)
 {
     const struct sim *sim = node->sim;
-    if (node->replica.synced || node->is_stock)
+    if (node->replica.synced || node->is_stock || sim->sync) /* there, (40) applies */
         return;
     for (unsigned i = 0; i < sim->count; i++) {
         const struct sim_node *other = &sim->nodes[i];
@@ -330,8 +330,10 @@ void sim_check_view(struct sim_node *node, const struct cluster_view *view)
             sim_note(
                 sim, node,
                 (struct sim_note){.kind = NOTE_OWNER, .a = shard, .b = owner->index, .c = epoch});
+        /* An owner that has become a replica shows the epoch of its successor. */
+        if (before != (int)owner->index || sim_node_flags(node, owner) & BUS_NODE_MASTER)
+            j->owner_epochs[shard] = epoch;
         j->owners[shard] = (int16_t)owner->index;
-        j->owner_epochs[shard] = epoch;
     }
 }
 

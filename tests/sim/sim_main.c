@@ -6,16 +6,21 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include "check.h"
+#include "sim_migration.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
 #include "sim_random.h"
 #include "sim_scenario.h"
+#include "sim_sync.h"
 
 #define SECONDS_USUAL 60
 #define SECONDS_LONG 600
 #define SEEDS_USUAL 2000
 #define MUTANT_SEEDS 300 /* the rarest is found after some hundred */
 #define SAME_SEEDS 6
+#define MIGRATION_SEEDS 150
+#define SYNC_SEEDS 40
+#define SYNC_TIME_SEEDS 3
 #define JOBS_MAX 64
 
 static const char usage_text[] =
@@ -23,6 +28,10 @@ static const char usage_text[] =
     "sim --seed N [--seconds N] [--mutant WORD] [--trace]            one of them\n"
     "sim --same                     the same seed twice gives the same run\n"
     "sim --scenario NAME|all [--seed N] [--trace]\n"
+    "sim --migrations [--seeds N] [--first N] [--seed N] [--unfenced] [--trace]\n"
+    "sim --sync [--seeds N] [--first N] [--seed N] [--defect WORD] [--without WORDS] [--trace]\n"
+    "sim --sync --keep-going ...    lists every seed that fails\n"
+    "sim --sync-defects | --sync-times\n"
     "sim --mutants [--mutant WORD]  each defect that is put in is found\n";
 
 struct arguments {
@@ -30,7 +39,10 @@ struct arguments {
     unsigned jobs;
     unsigned mutant;
     const char *scenario;
-    bool one, same, mutants, trace, probes;
+    bool one, same, mutants, trace, probes, migrations, unfenced;
+    bool sync, sync_defects, sync_times, keep_going;
+    enum sim_sync_defect defect;
+    const char *without;
 };
 
 /* ---- random runs ---- */
@@ -184,7 +196,127 @@ static int mutants(const struct arguments *a)
     return all ? 0 : 1;
 }
 
+/* ---- slot migrations ---- */
+
+/* Returns true if the checks fail without the fenced handover, as they must. */
+static bool unfenced_found(struct sim_migration_runs runs)
+{
+    FILE *said = tmpfile();
+    int status;
+    CHECK(said);
+    fflush(stdout);
+    pid_t pid = fork();
+    CHECK(pid >= 0);
+    if (pid == 0) {
+        dup2(fileno(said), STDOUT_FILENO);
+        dup2(fileno(said), STDERR_FILENO);
+        runs.unfenced = true;
+        sim_migration_run(&runs);
+        _exit(0);
+    }
+    CHECK(waitpid(pid, &status, 0) == pid);
+    bool found = WIFEXITED(status) && WEXITSTATUS(status) == 1;
+    printf("without the fenced handover: %s\n", found ? "a check fails" : "NO CHECK FAILS");
+    verdict_print(said);
+    fclose(said);
+    return found;
+}
+
+static int migrations(const struct arguments *a)
+{
+    struct sim_migration_runs runs = {.first = a->one ? a->seed : a->first,
+                                      .seeds = a->one ? 1 : a->seeds,
+                                      .unfenced = a->unfenced,
+                                      .trace = a->trace};
+    bool usual = runs.seeds == SEEDS_USUAL;
+    if (usual)
+        runs.seeds = MIGRATION_SEEDS * a->seconds / SECONDS_USUAL;
+    sim_migration_run(&runs);
+    return !usual || unfenced_found(runs) ? 0 : 1;
+}
+
+/* ---- synchronous replication ---- */
+
+/* Runs the seeds in a child process. Returns false, and prints why, if a check fails. */
+static bool sync_passes(const struct sim_sync_runs *runs)
+{
+    FILE *said = tmpfile();
+    char line[512];
+    int status;
+    CHECK(said);
+    fflush(stdout);
+    pid_t pid = fork();
+    CHECK(pid >= 0);
+    if (pid == 0) {
+        dup2(fileno(said), STDOUT_FILENO);
+        dup2(fileno(said), STDERR_FILENO);
+        sim_sync_run(runs);
+        _exit(0);
+    }
+    CHECK(waitpid(pid, &status, 0) == pid);
+    rewind(said);
+    while (fgets(line, sizeof(line), said))
+        if (strncmp(line, "FAILED", 6) == 0)
+            printf("    %.*s; ", (int)strcspn(line, "\n"), line);
+        else if (strncmp(line, "seed ", 5) == 0)
+            printf("%.*s\n", (int)strcspn(line, ","), line);
+    fclose(said);
+    CHECK(WIFEXITED(status));
+    return WEXITSTATUS(status) == 0;
+}
+
+static int sync_defects(struct sim_sync_runs runs)
+{
+    bool all = true;
+    for (runs.defect = SYNC_DEFECT_NONE + 1; runs.defect < SYNC_DEFECT_COUNT; runs.defect++) {
+        printf("%s:\n", sim_sync_defect_word(runs.defect));
+        if (sync_passes(&runs)) {
+            printf("    NOT FOUND\n");
+            all = false;
+        }
+    }
+    return all ? 0 : 1;
+}
+
+static int sync_each(struct sim_sync_runs runs)
+{
+    uint64_t seeds = runs.seeds, failed = 0;
+    runs.seeds = 1;
+    for (uint64_t i = 0; i < seeds; i++, runs.first++)
+        failed += !sync_passes(&runs);
+    printf("%llu of %llu seeds failed\n", (unsigned long long)failed, (unsigned long long)seeds);
+    return failed > 0;
+}
+
+static int sync_runs(const struct arguments *a)
+{
+    struct sim_sync_runs runs = {.first = a->one ? a->seed : a->first,
+                                 .seeds = a->one ? 1 : a->seeds,
+                                 .defect = a->defect,
+                                 .without = a->without,
+                                 .trace = a->trace};
+    if (runs.seeds == SEEDS_USUAL)
+        runs.seeds = (a->sync_times ? SYNC_TIME_SEEDS : SYNC_SEEDS) * a->seconds / SECONDS_USUAL;
+    if (a->sync_times)
+        return sim_sync_times(&runs) ? 0 : 1;
+    if (a->sync_defects)
+        return sync_defects(runs);
+    if (a->keep_going)
+        return sync_each(runs);
+    sim_sync_run(&runs);
+    return 0;
+}
+
 /* ---- arguments ---- */
+
+static enum sim_sync_defect defect_named(const char *word)
+{
+    for (enum sim_sync_defect i = SYNC_DEFECT_NONE; i < SYNC_DEFECT_COUNT; i++)
+        if (strcmp(sim_sync_defect_word(i), word) == 0)
+            return i;
+    printf("no such defect: %s\n", word);
+    exit(2);
+}
 
 static unsigned mutant_named(const char *word)
 {
@@ -203,6 +335,18 @@ static bool flag_take(struct arguments *a, const char *word)
         a->same = true;
     else if (strcmp(word, "--mutants") == 0)
         a->mutants = true;
+    else if (strcmp(word, "--migrations") == 0)
+        a->migrations = true;
+    else if (strcmp(word, "--unfenced") == 0)
+        a->unfenced = true;
+    else if (strcmp(word, "--sync") == 0)
+        a->sync = true;
+    else if (strcmp(word, "--sync-defects") == 0)
+        a->sync = a->sync_defects = true;
+    else if (strcmp(word, "--sync-times") == 0)
+        a->sync = a->sync_times = true;
+    else if (strcmp(word, "--keep-going") == 0)
+        a->keep_going = true;
     else if (strcmp(word, "--probes") == 0)
         a->probes = true;
     else if (strcmp(word, "--long") == 0)
@@ -227,6 +371,10 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
         a->jobs = (unsigned)strtoul(value, NULL, 10);
     } else if (strcmp(word, "--mutant") == 0) {
         a->mutant = mutant_named(value);
+    } else if (strcmp(word, "--defect") == 0) {
+        a->defect = defect_named(value);
+    } else if (strcmp(word, "--without") == 0) {
+        a->without = value;
     } else if (strcmp(word, "--scenario") == 0) {
         a->scenario = value;
     } else {
@@ -255,6 +403,10 @@ int main(int argc, char **argv)
     }
     if (a.scenario)
         return sim_scenarios_run(a.scenario, a.one ? a.seed : 0, a.trace);
+    if (a.migrations)
+        return migrations(&a);
+    if (a.sync)
+        return sync_runs(&a);
     if (a.mutants)
         return mutants(&a);
     if (a.same)

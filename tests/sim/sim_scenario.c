@@ -348,6 +348,36 @@ static void run_full_links(struct sim *sim)
     all_well(sim);
 }
 
+/* Long enough for the nodes to have reduced their PINGs, and ends at any phase of them. */
+static void calm_down(struct sim *sim)
+{
+    sim_run(sim, 10 * SECOND + rng_below(&sim->rng, 2 * SECOND));
+}
+
+static void run_calm_target(struct sim *sim)
+{
+    calm_down(sim);
+    run_target(sim);
+}
+
+static void run_calm_target_mixed(struct sim *sim)
+{
+    calm_down(sim);
+    run_target_mixed(sim);
+}
+
+static void run_calm_dead(struct sim *sim)
+{
+    calm_down(sim);
+    run_dead(sim);
+}
+
+static void run_calm_restarted(struct sim *sim)
+{
+    calm_down(sim);
+    run_restarted(sim);
+}
+
 static const struct scenario scenarios[] = {
     {"tie", "an unasked epoch ties with an elected one", 6, 3, 0, 1000, run_tie},
     {"old-primary", "an old primary comes back", 6, 3, 0, 1000, run_old_primary},
@@ -372,6 +402,10 @@ static const struct scenario scenarios[] = {
     {"dead-mixed", "the same by stock voters", 6, 3, 0x06, 5000, run_dead_mixed},
     {"back-at-once", "a process dies and is back", 6, 3, 0, 5000, run_back_at_once},
     {"restarted", "a process is stopped and is back", 6, 3, 0, 5000, run_restarted},
+    {"calm-target", "kill to first write in a calm cluster", 6, 3, 0, 5000, run_calm_target},
+    {"calm-target-mixed", "the same by stock voters", 6, 3, 0x06, 5000, run_calm_target_mixed},
+    {"calm-dead", "a process dies in a calm cluster", 9, 3, 0, 5000, run_calm_dead},
+    {"calm-restarted", "a restart in a calm cluster", 6, 3, 0, 5000, run_calm_restarted},
     {"no-heir", "one without a replica dies and is back", 5, 3, 0, 5000, run_no_heir},
     {"broken-links", "links break, and nobody dies", 6, 3, 0, 2000, run_broken_links},
     {"full-links", "links are full of messages", 6, 3, 0, 1000, run_full_links},

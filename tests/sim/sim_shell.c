@@ -10,6 +10,8 @@
 #include "sim_data.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
+#include "sim_sync.h"
+#include "sim_transfer.h"
 #include "stock_model.h"
 
 #define SETTLE_US 50
@@ -76,6 +78,8 @@ static void do_view(struct sim_node *node, struct cluster_action *action)
         return;
     }
     sim_check_view(node, action->view);
+    if (sim->sync)
+        sim_gate_published(node, action->view);
     bool lost = sim_mutant(sim, MUTANT_VIEW_LOST) && !action->view->primary &&
                 node->lcores[0].view && node->lcores[0].view->view->primary;
     if (sim_mutant(sim, MUTANT_SETTLED_EARLY) || lost)
@@ -125,6 +129,8 @@ static void seen(struct sim_node *node, unsigned index, uint64_t version)
         node->settled = least;
         settled_later(node, least);
     }
+    if (node->sim->sync)
+        sim_gate_seen(node);
 }
 
 bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot)
@@ -204,6 +210,7 @@ static void do_pause(struct sim_node *node, bool on)
 
 static void act(struct sim_node *node, struct cluster_action *action)
 {
+    sim_transfer_action(node, action);
     switch (action->kind) {
     case CLUSTER_ACTION_SEND:
         do_send(node, action);
@@ -248,16 +255,23 @@ static void act(struct sim_node *node, struct cluster_action *action)
         do_pause(node, action->kind == CLUSTER_ACTION_PAUSE);
         break;
     case CLUSTER_ACTION_DELIVER:
+    case CLUSTER_ACTION_MIGRATION:
         break;
     case CLUSTER_ACTION_LOG: /* told before */
         break;
     }
 }
 
+static uint64_t tick_due_us(const struct sim_node *node)
+{
+    return node->is_stock ? stock_next_us(node->stock)
+                          : sim_node_world_time(node, cluster_next_us(node->c));
+}
+
 static void tick_plan(struct sim_node *node)
 {
     struct sim *sim = node->sim;
-    uint64_t next_us = node->is_stock ? stock_next_us(node->stock) : cluster_next_us(node->c);
+    uint64_t next_us = tick_due_us(node);
     if (next_us <= sim->now_us)
         next_us = sim->now_us + 1;
     if (next_us >= node->tick_at_us)
@@ -300,11 +314,19 @@ static void step(struct sim_node *node, struct cluster_event *event)
     node->event_us = event->now_us;
     node->event_kind = event->kind;
     node->steps++;
+    struct bus_message unfenced;
+    if (sim->options.unfenced && event->kind == CLUSTER_EVENT_FRAME) {
+        unfenced = *event->frame.message;
+        unfenced.header.mflags &= (uint8_t)~BUS_MFLAG_HANDOVER;
+        event->frame.message = &unfenced;
+    }
     uint64_t start_ns = sim->options.unchecked ? cpu_ns() : 0;
+    event->now_us = sim_node_clock(node, node->event_us);
     if (node->is_stock)
         stock_step(node->stock, event, &actions);
     else
         cluster_step(node->c, event, &actions);
+    event->now_us = node->event_us;
     if (sim->options.unchecked) {
         uint64_t spent_ns = cpu_ns() - start_ns;
         node->steps_ns += spent_ns;
@@ -313,6 +335,8 @@ static void step(struct sim_node *node, struct cluster_event *event)
     for (size_t i = 0; sim->options.trace && i < actions.count; i++)
         if (actions.items[i].kind == CLUSTER_ACTION_LOG)
             sim_text(sim, node, "%s", actions.items[i].log.text);
+    if (sim->sync)
+        sim_gate_stepped(node);
     for (size_t i = 0; i < actions.count; i++)
         act(node, &actions.items[i]);
     cluster_actions_clear(&actions);
@@ -449,8 +473,7 @@ static void tick(struct sim_node *node, const struct sim_item *item)
     if (item->at_us != node->tick_at_us)
         return; /* another one was planned since */
     node->tick_at_us = UINT64_MAX;
-    uint64_t next_us = node->is_stock ? stock_next_us(node->stock) : cluster_next_us(node->c);
-    if (next_us > sim->now_us) {
+    if (tick_due_us(node) > sim->now_us) {
         tick_plan(node);
         return;
     }
@@ -505,7 +528,7 @@ void sim_shell_item(struct sim_node *node, const struct sim_item *item)
 static uint64_t slot_key_count(void *ctx, unsigned slot)
 {
     const struct sim_node *node = ctx;
-    return node->keys ? node->keys[slot] : 0;
+    return sim_transfer_key_count(node, slot, node->keys ? node->keys[slot] : 0);
 }
 
 static uint64_t key_count(void *ctx)
@@ -523,7 +546,9 @@ void sim_shell_start(struct sim_node *node, const struct nodes_conf *saved)
     struct cluster_env env = {.ctx = node,
                               .slot_key_count = slot_key_count,
                               .key_count = key_count,
-                              .link_moved = sim_net_moved};
+                              .link_moved = sim_net_moved,
+                              .log_end = sim_gate_log_end,
+                              .sync_acknowledged = sim->sync ? sim_gate_acknowledged : NULL};
     uint64_t seed = sim->options.seed * 1000003 + node->index * 4099 + node->life + 1;
     const char *id;
     if (node->is_stock) {

@@ -83,7 +83,7 @@ void stock_election_run(struct stock *s)
     if (auth_timeout_ms < AUTH_TIMEOUT_LEAST_MS)
         auth_timeout_ms = AUTH_TIMEOUT_LEAST_MS;
     if (stock_has(self, BUS_NODE_MASTER) || !primary || primary->slot_count == 0 ||
-        (!stock_has(primary, BUS_NODE_FAIL) && !manual) || (too_old(s) && !manual))
+        (!stock_has(primary, BUS_NODE_FAIL) && !manual) || ((too_old(s) || s->config.replica_no_failover) && !manual))
         return;
     if (s->now_ms >= s->auth_ms && s->now_ms - s->auth_ms > auth_timeout_ms * 2) {
         schedule(s);

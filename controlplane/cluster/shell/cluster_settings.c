@@ -2,6 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 #include "compat.h"
+#include "config_lease.h"
+#include "networks.h"
 
 #define BUS_PORT_ABOVE 10000 /* the client port */
 
@@ -60,7 +62,8 @@ static bool names_from(const struct config *c, struct cluster_config *s, char *e
 {
     uint8_t address[BUS_ADDRESS_SIZE];
     const char *ip = c->cluster_announce_ip, *hostname = c->cluster_announce_hostname;
-    copy_address(s->ip, sizeof(s->ip), c->ip[0] != '\0' ? c->ip : c->ip6);
+    char leased[CONFIG_IP_SIZE];
+    copy_address(s->ip, sizeof(s->ip), c->ip[0] != '\0' ? config_ip(c, leased) : c->ip6);
     if (c->ip[0] != '\0')
         copy_address(s->ip6, sizeof(s->ip6), c->ip6);
     if (ip[0] != '\0' && (!bus_address_parse(slice_from(ip, strlen(ip)), address) ||
@@ -104,6 +107,44 @@ static bool announced_from(const struct config *c, struct bus_announced *a, char
            client_ip_from(c->cluster_announce_client_ipv6, true, a->client_ip6, err);
 }
 
+static void address_from(const struct ip_prefix *own, char to[BUS_IP_SIZE])
+{
+    if (own->bits != 0)
+        ip_addr_format(&own->addr, to);
+}
+
+/* If the bus is confined to a further network, nodes know each other by their addresses there, and
+ * announce those of the default network for clients. */
+static void bus_network_from(const struct config *c, struct cluster_config *s)
+{
+    struct networks all;
+    networks_get(c, &all);
+    if (all.traffic[TRAFFIC_BUS].network == 0)
+        return;
+    const struct network *bus = &all.network[all.traffic[TRAFFIC_BUS].network];
+    memset(s->ip, 0, sizeof(s->ip));
+    memset(s->ip6, 0, sizeof(s->ip6));
+    address_from(&bus->ip4, s->ip);
+    address_from(&bus->ip6, s->ip[0] != '\0' ? s->ip6 : s->ip);
+    char leased[CONFIG_IP_SIZE];
+    if (s->announced.client_ip4[0] == '\0')
+        copy_address(s->announced.client_ip4, sizeof(s->announced.client_ip4),
+                     config_ip(c, leased));
+    if (s->announced.client_ip6[0] == '\0')
+        address_from(&all.network[0].ip6, s->announced.client_ip6);
+}
+
+const char *cluster_settings_sync_conflict(const struct config *c)
+{
+    if (c->maxmemory_bytes > 0 && c->maxmemory_policy != POLICY_NOEVICTION)
+        return "sync-replication needs maxmemory-policy noeviction or maxmemory 0, because "
+               "eviction deletes acknowledged writes";
+    if (!c->replica_read_only)
+        return "sync-replication needs replica-read-only yes, because clients could delete a "
+               "replica's copy";
+    return NULL;
+}
+
 bool cluster_settings_from(const struct config *c, struct cluster_config *s, char *err)
 {
     memset(s, 0, sizeof(*s));
@@ -111,11 +152,24 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms;
     s->endpoint = (enum cluster_endpoint)c->cluster_preferred_endpoint_type;
     s->require_full_coverage = c->cluster_require_full_coverage;
+    s->limits_lag = c->replica_max_lag_ms > 0;
     s->replica_no_failover = c->cluster_replica_no_failover;
     s->allow_replica_migration = c->cluster_allow_replica_migration;
     s->migration_barrier = (uint32_t)c->cluster_migration_barrier;
     s->replica_validity_factor = (uint32_t)c->cluster_replica_validity_factor;
+    s->repl_timeout_s = (uint32_t)c->repl_timeout_s;
+    s->import_alone = c->migrate_replica_timeout_ms == 0;
+    s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
     s->shards_by_id = compat(COMPAT_CLUSTER_SHARDS);
     s->short_meet_errors = compat(COMPAT_CLUSTER_MEET_ERRORS);
-    return ports_from(c, s, err) && names_from(c, s, err) && announced_from(c, &s->announced, err);
+    s->sync_replication = c->sync_replication;
+    s->min_sync_replicas = (uint32_t)c->min_sync_replicas;
+    s->sync_replica_timeout_ms = (uint32_t)c->sync_replica_timeout_ms;
+    s->sync_conflict = cluster_settings_sync_conflict(c);
+    if (c->sync_replication && s->sync_conflict != NULL)
+        return refuse(err, s->sync_conflict);
+    if (!ports_from(c, s, err) || !names_from(c, s, err) || !announced_from(c, &s->announced, err))
+        return false;
+    bus_network_from(c, s);
+    return true;
 }

@@ -14,12 +14,11 @@
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
-#include "nodes_conf.h"
 #include "nodes_writer.h"
 #include "qsbr.h"
 #include "replication_cluster.h"
 #include "reserve.h"
-#include "rng.h"
+#include "sync_message.h"
 
 #define REPLICATION_US 100000  /* how far it is, if nothing changes */
 #define CATCH_UP_US 1000       /* while our primary's writes stand still for us */
@@ -33,16 +32,15 @@
 struct retired {
     struct retired *next;
     struct qsbr_grace *grace;
-    struct cluster_view *view;
-    struct cluster_pong *pong;
+    void *memory;
 };
 
 /* ---- actions ---- */
 
-static void retire(struct cluster_shell *s, struct cluster_view *view, struct cluster_pong *pong)
+void cluster_shell_retire(struct cluster_shell *s, void *memory)
 {
     struct retired *r = must_calloc(1, sizeof(*r));
-    *r = (struct retired){.grace = qsbr_grace_begin(), .view = view, .pong = pong};
+    *r = (struct retired){.grace = qsbr_grace_begin(), .memory = memory};
     *s->retired_end = r;
     s->retired_end = &r->next;
 }
@@ -52,7 +50,7 @@ static void publish_view(struct cluster_shell *s, struct cluster_action *a)
     uint64_t version = s->published_version = a->view->version;
     struct cluster_view *old = cluster_view_publish(s->host.shared, a->view);
     a->view = NULL;
-    retire(s, old, NULL);
+    cluster_shell_retire(s, old);
     cluster_view_ack_request(s->seen, version);
 }
 
@@ -67,7 +65,7 @@ static void publish_pong(struct cluster_shell *s, struct cluster_action *a)
     struct cluster_pong *old = cluster_pong_publish(s->host.shared, a->pong);
     a->pong = NULL;
     if (old != NULL)
-        retire(s, NULL, old);
+        cluster_shell_retire(s, old);
 }
 
 /* ---- a primary that has lost its data ---- */
@@ -84,6 +82,9 @@ static void yield_begin(struct cluster_shell *s, uint64_t offset)
     const struct cluster_yield_start start = {.node_timeout_ms = s->settings.node_timeout_ms,
                                               .offset = offset,
                                               .persists = config->appendonly || config->save[0]};
+    /* With synchronous replication, the record decides who has the data. */
+    if (cluster_sync_on(s->cluster))
+        return;
     if (serves_empty() || cluster_shell_is_replica(s) || s->host.key_count(s->host.arg) > 0 ||
         !cluster_yield_begin(&s->handover.yield, clock_now_us(), &start))
         return;
@@ -92,7 +93,7 @@ static void yield_begin(struct cluster_shell *s, uint64_t offset)
     s->host.refuse(s->host.arg, true);
     struct cluster_pong *old = cluster_pong_publish(s->host.shared, NULL);
     if (old != NULL)
-        retire(s, NULL, old);
+        cluster_shell_retire(s, old);
 }
 
 static void yield_end(struct cluster_shell *s)
@@ -106,7 +107,9 @@ static void yield_end(struct cluster_shell *s)
 
 static void yield_tick(struct cluster_shell *s, uint64_t now_us)
 {
-    if (serves_empty()) {
+    if (cluster_sync_on(s->cluster)) {
+        yield_end(s);
+    } else if (serves_empty()) {
         log_warning("This primary now serves clients with an empty dataset: empty-primary-restart "
                     "is serve");
         yield_end(s);
@@ -235,6 +238,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         s->host.delete_slot(s->host.arg, a->slot);
         return;
     case CLUSTER_ACTION_FLUSH:
+        sync_shell_flush(s);
         repl_shell_empty(s->replication, s->host.delete_all, s->host.arg);
         return;
     case CLUSTER_ACTION_DELIVER:
@@ -242,6 +246,9 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         return;
     case CLUSTER_ACTION_LOG:
         tell(a);
+        return;
+    case CLUSTER_ACTION_MIGRATION:
+        migration_shell_order(s, &a->migration);
         return;
     case CLUSTER_ACTION_REPLICATE:
         follow(s, a);
@@ -279,7 +286,7 @@ static void lease_renew(struct cluster_shell *s, enum cluster_event_kind kind, u
     atomic_store_explicit(&s->host.shared->lease_until_us, s->lease_until_us, memory_order_relaxed);
 }
 
-static void step(struct cluster_shell *s, struct cluster_event *event)
+void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event)
 {
     uint64_t now_us = clock_now_us();
     if (event->now_us == 0)
@@ -288,6 +295,7 @@ static void step(struct cluster_shell *s, struct cluster_event *event)
     CHECK(!s->stepping);
     s->stepping = true;
     cluster_step(s->cluster, event, &s->actions);
+    sync_shell_stepped(s);
     for (size_t i = 0; i < s->actions.count; i++)
         act(s, &s->actions.items[i], now_us);
     cluster_actions_clear(&s->actions);
@@ -295,39 +303,42 @@ static void step(struct cluster_shell *s, struct cluster_event *event)
     release(s);
     s->stepping = false;
     lease_renew(s, event->kind, now_us);
+    if (cluster_next_us(s->cluster) < s->tick_due_us)
+        s->tick_due_us = cluster_next_us(s->cluster);
 }
 
 static void on_held(void *arg, uint64_t offset)
 {
     struct cluster_event event = {.kind = CLUSTER_EVENT_PAUSED, .paused_offset = offset};
-    step(arg, &event);
+    cluster_shell_step(arg, &event);
 }
 
-/* How far replication is: on changes of the link, and before it matters. */
-static void standing_tell(struct cluster_shell *s, uint64_t now_us)
+void cluster_shell_standing_tell(struct cluster_shell *s, uint64_t now_us)
 {
     const struct cluster_replication old = s->standing;
     s->standing = repl_shell_standing(s->replication);
+    sync_shell_standing(s, &s->standing);
     if (s->standing.link_up == old.link_up && s->standing.synced == old.synced &&
         s->standing.loading == old.loading && s->standing.restored == old.restored &&
-        now_us < s->standing_due_us)
+        s->standing.incarnation == old.incarnation &&
+        s->standing.wants_resync == old.wants_resync && now_us < s->standing_due_us)
         return;
     s->standing_due_us = now_us + (now_us < s->catches_up_until_us ? CATCH_UP_US : REPLICATION_US);
     struct cluster_event event = {.kind = CLUSTER_EVENT_REPLICATION, .replication = s->standing};
-    step(s, &event);
+    cluster_shell_step(s, &event);
 }
 
 static void on_up(void *arg, cluster_link_id id, struct slice local_ip, struct slice peer_ip)
 {
     struct cluster_event event = {.kind = CLUSTER_EVENT_LINK_UP,
                                   .link = {.id = id, .local_ip = local_ip, .peer_ip = peer_ip}};
-    step(arg, &event);
+    cluster_shell_step(arg, &event);
 }
 
 static void on_failed(void *arg, cluster_link_id id)
 {
     struct cluster_event event = {.kind = CLUSTER_EVENT_LINK_FAILED, .link = {.id = id}};
-    step(arg, &event);
+    cluster_shell_step(arg, &event);
 }
 
 static void on_down(void *arg, cluster_link_id id, bool died)
@@ -335,7 +346,7 @@ static void on_down(void *arg, cluster_link_id id, bool died)
     owed_forget(arg, id);
     struct cluster_event event = {.kind = CLUSTER_EVENT_LINK_DOWN,
                                   .link = {.id = id, .died = died}};
-    step(arg, &event);
+    cluster_shell_step(arg, &event);
 }
 
 /* What our primary says of its log. A manual failover waits for the moment in which we have every
@@ -353,16 +364,26 @@ static void catch_up(struct cluster_shell *s, const struct bus_header *h, uint64
     s->standing_due_us = now_us;
 }
 
+/* An lcore that was descheduled can stamp a frame with a time before it was sent. A replica's lease
+ * promise counts from the event's time, so these messages get the current time instead. */
+static bool needs_exact_time(const struct bus_message *m)
+{
+    return m->header.type == BUS_MODULE && m->module.type >= SYNC_PREPARE &&
+           m->module.type < SYNC_MESSAGE_END;
+}
+
 static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)
 {
     struct cluster_shell *s = arg;
+    if (s->standing.incarnation != s->sync.incarnation.value && s->sync.incarnation.value == 0)
+        cluster_shell_standing_tell(s, clock_now_us()); /* no answer may name the old one */
     cluster_yield_received(&s->handover.yield, &frame->message.header, frame->arrived_us);
     struct cluster_event event = {
         .kind = CLUSTER_EVENT_FRAME,
-        .now_us = frame->arrived_us,
+        .now_us = needs_exact_time(&frame->message) ? 0 : frame->arrived_us,
         .frame = {.link = id, .message = &frame->message, .answered = frame->answered}};
     s->frame = frame;
-    step(s, &event);
+    cluster_shell_step(s, &event);
     catch_up(s, &frame->message.header, frame->arrived_us);
     struct cluster_peer peer;
     const uint8_t *sender = frame->message.header.sender;
@@ -379,36 +400,7 @@ static void on_saved(void *arg, uint64_t ticket, bool ok, const char *error)
         log_warning("Cannot save the cluster state: %s", error);
     struct cluster_event event = {.kind = CLUSTER_EVENT_PERSISTED,
                                   .persisted = {.ticket = ticket, .ok = ok}};
-    step(s, &event);
-}
-
-static uint64_t env_slot_key_count(void *ctx, unsigned slot)
-{
-    struct cluster_shell *s = ctx;
-    return s->host.slot_key_count(s->host.arg, slot);
-}
-
-static uint64_t env_key_count(void *ctx)
-{
-    struct cluster_shell *s = ctx;
-    return s->host.key_count(s->host.arg);
-}
-
-static void env_buffer(void *ctx, cluster_link_id link, uint64_t *allocated, uint64_t *used)
-{
-    const struct cluster_shell *s = ctx;
-    *allocated = *used = bus_port_queued(s->port, link);
-}
-
-static void env_moved(void *ctx, cluster_link_id link, uint64_t *taken_us, uint64_t *heard_us)
-{
-    const struct cluster_shell *s = ctx;
-    bus_port_moved(s->port, link, taken_us, heard_us);
-}
-
-static uint64_t env_overrun(void *ctx)
-{
-    return metric_sum(METRIC_bus_links_overrun);
+    cluster_shell_step(s, &event);
 }
 
 enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_request *request)
@@ -422,7 +414,7 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
                                             .argc = request->word_count,
                                             .resp3 = request->resp3,
                                             .family = request->family}};
-    step(s, &event);
+    cluster_shell_step(s, &event);
     return ADMIN_LATER;
 }
 
@@ -441,7 +433,7 @@ static void publish(struct cluster_shell *s)
             .kind = CLUSTER_EVENT_PUBLISH,
             .publish = {.channel = p->channel, .message = p->message, .sharded = p->sharded}};
         uint64_t unsent = cluster_counts_get(s->cluster)->messages_unsent;
-        step(s, &event);
+        cluster_shell_step(s, &event);
         bus_port_lost(s->port, cluster_counts_get(s->cluster)->messages_unsent - unsent);
         cluster_publication_free(p);
     }
@@ -454,7 +446,7 @@ static void on_seen(void *arg, uint64_t version)
     struct cluster_shell *s = arg;
     s->settled_version = version;
     struct cluster_event event = {.kind = CLUSTER_EVENT_SETTLED, .settled = {.version = version}};
-    step(s, &event);
+    cluster_shell_step(s, &event);
 }
 
 /* Frees what no lcore reads any more. */
@@ -466,8 +458,7 @@ static void collect(struct cluster_shell *s)
         if (s->retired == NULL)
             s->retired_end = &s->retired;
         qsbr_grace_free(r->grace);
-        free(r->view);
-        free(r->pong);
+        free(r->memory);
         free(r);
     }
 }
@@ -482,12 +473,13 @@ void cluster_shell_configure(struct cluster_shell *s)
     s->config_version = config->version;
     if (!cluster_settings_from(config, &settings, err))
         return;
+    sync_shell_settings(s, &settings);
     settings.cport = s->settings.cport; /* where the lcores listen */
     if (memcmp(&settings, &s->settings, sizeof(settings)) == 0)
         return;
     s->settings = settings;
     struct cluster_event event = {.kind = CLUSTER_EVENT_CONFIG, .config = &s->settings};
-    step(s, &event);
+    cluster_shell_step(s, &event);
 }
 
 /* A stock node sends no second PING on a link as long as it hears of us on the other one, and keeps
@@ -506,7 +498,7 @@ static void take_over(struct cluster_shell *s)
     const struct slice words[] = {slice_str("failover"), slice_str("force")};
     struct cluster_event event = {.kind = CLUSTER_EVENT_ADMIN,
                                   .admin = {.id = OWN_REQUEST, .argv = words, .argc = 2}};
-    step(s, &event);
+    cluster_shell_step(s, &event);
 }
 
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
@@ -518,9 +510,12 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     atomic_store_explicit(&s->host.shared->links_bytes, bus_port_queued_all(s->port),
                           memory_order_relaxed);
     owed_settle(s);
+    migration_shell_round(s);
     collect(s);
-    if (s->replication != NULL)
-        standing_tell(s, now_us);
+    if (s->replication != NULL) {
+        sync_shell_round(s, now_us);
+        cluster_shell_standing_tell(s, now_us);
+    }
     if (cluster_shell_succeeds(s, now_us))
         take_over(s);
     if (now_us < s->tick_due_us)
@@ -529,22 +524,25 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     if (s->handover.yield.on)
         yield_tick(s, now_us);
     struct cluster_event event = {.kind = CLUSTER_EVENT_TICK};
-    step(s, &event);
+    cluster_shell_step(s, &event);
     s->tick_due_us = cluster_next_us(s->cluster);
 }
 
 void cluster_shell_loading(struct cluster_shell *s)
 {
     s->loading = true;
+    sync_shell_loading(s);
 }
 
-void cluster_shell_loaded(struct cluster_shell *s, int64_t offset)
+void cluster_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offset,
+                          bool is_snapshot)
 {
     s->loading = false;
-    if (offset >= 0)
-        yield_begin(s, (uint64_t)offset);
+    sync_shell_loaded(s, replid, offset);
+    if (is_snapshot)
+        yield_begin(s, offset > 0 ? (uint64_t)offset : 0);
     struct cluster_event event = {.kind = CLUSTER_EVENT_LOADED};
-    step(s, &event);
+    cluster_shell_step(s, &event);
 }
 
 uint64_t cluster_shell_next_us(struct cluster_shell *s)
@@ -561,91 +559,15 @@ uint64_t cluster_shell_next_us(struct cluster_shell *s)
 
 /* ---- life ---- */
 
-/* NULL with *ok: there is no file yet. */
-static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, bool *ok,
-                                    char err[CLUSTER_SHELL_ERROR_SIZE])
-{
-    char why[NODES_FILE_ERROR_SIZE > NODES_CONF_ERROR_SIZE ? NODES_FILE_ERROR_SIZE
-                                                           : NODES_CONF_ERROR_SIZE];
-    char *text;
-    size_t len;
-    *ok = nodes_file_read(file, &text, &len, why);
-    if (!*ok)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file: %s", why);
-    if (!*ok || text == NULL)
-        return NULL;
-    struct nodes_conf *conf = nodes_conf_parse(slice_from(text, len), why);
-    free(text);
-    *ok = conf != NULL;
-    if (!*ok)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
-                 "cluster-config-file '%s' is damaged: %s. The file holds this node's id and votes "
-                 "and was not changed: correct that line, or restore the file from a backup",
-                 path, why);
-    return conf;
-}
-
-static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
-{
-    bool ok;
-    uint64_t seed;
-    struct nodes_conf *saved = conf_read(s->file, config_get()->cluster_config_file, &ok, err);
-    if (!ok)
-        return false;
-    const struct cluster_env env = {.ctx = s,
-                                    .slot_key_count = env_slot_key_count,
-                                    .key_count = env_key_count,
-                                    .link_buffer = env_buffer,
-                                    .link_moved = env_moved,
-                                    .links_overrun = env_overrun};
-    random_secret(&seed, sizeof(seed));
-    s->cluster = cluster_new(&s->settings, &env, saved, seed);
-    if (saved != NULL && s->cluster != NULL) {
-        cluster_yield_init(&s->handover.yield, saved);
-        /* The data in a replica's files is this primary's. */
-        memcpy(s->following_id, saved->nodes[saved->myself].primary, BUS_NAME_SIZE);
-    }
-    if (saved != NULL)
-        nodes_conf_free(saved);
-    if (s->cluster == NULL)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file has no entry for this node");
-    return s->cluster != NULL;
-}
-
-/* NULL: err. */
-static struct nodes_file *file_get(struct nodes_file *(*get)(const char *path, char *err),
-                                   const struct config *config, char err[CLUSTER_SHELL_ERROR_SIZE])
-{
-    char why[NODES_FILE_ERROR_SIZE];
-    struct nodes_file *file = get(config->cluster_config_file, why);
-    if (file == NULL)
-        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file: %s", why);
-    return file;
-}
-
-bool cluster_shell_test(const struct config *config, char err[CLUSTER_SHELL_ERROR_SIZE])
-{
-    struct cluster_config settings;
-    bool ok = cluster_settings_from(config, &settings, err);
-    struct nodes_file *file = ok ? file_get(nodes_file_look, config, err) : NULL;
-    if (file == NULL)
-        return false;
-    struct nodes_conf *saved = conf_read(file, config->cluster_config_file, &ok, err);
-    if (saved != NULL)
-        nodes_conf_free(saved);
-    nodes_file_close(file);
-    return ok;
-}
-
 static bool shell_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
 {
     const struct config *config = config_get();
     s->config_version = config->version;
     if (!cluster_settings_from(config, &s->settings, err))
         return false;
-    s->file = file_get(nodes_file_open, config, err);
-    if (s->file == NULL || !state_build(s, err))
+    if (!cluster_shell_state_open(s, err))
         return false;
+    sync_shell_init(s);
     s->writer = nodes_writer_start(s->file, s->control, on_saved, s);
     if (s->writer == NULL)
         snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
@@ -674,6 +596,8 @@ struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct 
 void cluster_shell_connect(struct cluster_shell *s, struct repl_shell *replication)
 {
     s->replication = replication;
+    if (replication != NULL)
+        sync_shell_connect(s);
     if (cluster_shell_is_replica(s))
         repl_shell_begin_as_replica(replication);
 }
@@ -703,8 +627,10 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
 {
     bus_port_start(s->port, lcore_count);
     cluster_view_ack_start(s->seen, lcores, lcore_count);
-    if (!s->loading)
+    if (!s->loading) {
+        sync_shell_loaded(s, "", -1);
         yield_begin(s, 0);
+    }
     cluster_shell_round(s, now_us);
 }
 
@@ -716,6 +642,7 @@ bool cluster_shell_votes(const struct cluster_shell *s)
 void cluster_shell_stop(struct cluster_shell *s)
 {
     bus_port_stop(s->port);
+    migration_shell_stop(s);
     replica_query_cancel(&s->handover.query);
     cluster_step_down_end(&s->step_down);
     cluster_messages_drop(&s->messages);
@@ -744,7 +671,9 @@ static bool writer_ended(struct cluster_shell *s)
 
 void cluster_shell_free(struct cluster_shell *s)
 {
+    sync_shell_free(s);
     free(s->owed);
+    migration_shell_free(s);
     bool ended = s->writer == NULL || writer_ended(s);
     bus_port_free(s->port);
     cluster_view_ack_free(s->seen);
@@ -756,8 +685,7 @@ void cluster_shell_free(struct cluster_shell *s)
         while (!qsbr_grace_passed(r->grace))
             qsbr_quiescent();
         qsbr_grace_free(r->grace);
-        free(r->view);
-        free(r->pong);
+        free(r->memory);
         free(r);
     }
     free(s->held_pong);

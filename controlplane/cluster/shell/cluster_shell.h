@@ -11,10 +11,13 @@
 #include "bus_mail.h"
 #include "cluster.h"
 #include "cluster_mail.h"
+#include "config.h"
+#include "incarnation.h"
 #include "mailbox.h"
 
 struct cluster_shell;
-struct config;
+struct export_job;
+struct import_event;
 struct repl_shell;
 
 /* What the rest of the node does for the cluster. Cheap; on the control thread. */
@@ -25,9 +28,16 @@ struct cluster_host {
     uint64_t (*key_count)(void *arg);
     /* Deletes what keys it holds, soon, in pieces, on an lcore. */
     void (*delete_slot)(void *arg, unsigned slot);
+    /* The same after an atomic migration, which has copied the keys of all databases. */
+    void (*delete_migrated)(void *arg, unsigned slot);
+    /* Hands the job to an lcore. */
+    void (*export_start)(void *arg, struct export_job *job);
     void (*delete_all)(void *arg);
     /* Clients and replicas are told -LOADING, or served again. */
     void (*refuse)(void *arg, bool refuses);
+    struct data_files (*files)(void *arg);
+    /* While vouched is set, no reply leaves a node whose AOF is no longer whole. */
+    void (*aof_vouch)(void *arg, bool vouched);
     /* A message of another node, for the clients of this one: as in cluster_messages.h. Copied. */
     bool (*deliver)(void *arg, const struct cluster_publish *message, uint64_t *asked_us);
 };
@@ -55,13 +65,21 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
                          unsigned lcore_count, uint64_t now_us);
 /* Follows the published configuration now, and not with its next tick. */
 void cluster_shell_configure(struct cluster_shell *s);
+/* The config_guard (config_apply.h) of CONFIG SET. */
+bool cluster_shell_allows_config(void *shell, const struct config *next,
+                                 char reason[CONFIG_ERROR_SIZE]);
+/* Call after a successful CONFIG SET with these names and values. It includes
+ * cluster_shell_configure(). */
+void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words, uint32_t count);
 /* Each round of the control thread, after its mail. */
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us);
 /* Before the start: keys are being loaded, until cluster_shell_loaded(). */
 void cluster_shell_loading(struct cluster_shell *s);
-/* Keys were loaded: those of slots that others serve are looked at. offset: our log's end when the
- * file was written, 0 if unknown; -1: an append-only file, which has all that there was. */
-void cluster_shell_loaded(struct cluster_shell *s, int64_t offset);
+/* Call when loading has finished. The arguments are those of struct control_data (control.h). */
+void cluster_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offset,
+                          bool is_snapshot);
+/* Call when a replica's data no longer matches its offset, before repl_shell_spoilt(). */
+void cluster_shell_spoilt(struct cluster_shell *s);
 /* When the next round is wanted. */
 uint64_t cluster_shell_next_us(struct cluster_shell *s);
 /* ADMIN_CLUSTER. */
@@ -69,6 +87,11 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
 /* A client's message, for the other nodes: goes in one of the next rounds, once their links have
  * room. Takes it. */
 void cluster_shell_publish(struct cluster_shell *s, struct cluster_publication *p);
+/* Handles an event of a slot import, and frees it. Also after cluster_shell_stop(). */
+void cluster_shell_import(struct cluster_shell *s, struct import_event *event);
+/* Returns true if this replica should leave the in-sync set before it shuts down, so that its
+ * primary does not wait for it. cluster_shell_step_down() does that. */
+bool cluster_shell_should_leave(const struct cluster_shell *s);
 /* SHUTDOWN FAILOVER (cluster_step_down.h): starts the failover, or stops waiting for it. */
 void cluster_shell_step_down(struct cluster_shell *s, bool begin);
 /* Returns true while that failover is in progress. */
@@ -78,5 +101,7 @@ bool cluster_shell_votes(const struct cluster_shell *s);
 /* The node ends: no event any more, links are reset, the disk gets its last text. Requests that
  * wait are dropped. Lcores read what is published until they have ended. */
 void cluster_shell_stop(struct cluster_shell *s);
-/* No lcore runs any more. */
+/* Call after an orderly shutdown of the lcores, while the node's data still exists. */
+void cluster_shell_halted(struct cluster_shell *s);
+/* No lcore runs any more, and the AOF is closed. */
 void cluster_shell_free(struct cluster_shell *s);

@@ -1,5 +1,4 @@
-/* The shell's state, shared by cluster_shell.c and cluster_shell_shutdown.c. Owner: the control
- * thread. */
+/* The shell's state, shared by the files of this directory. Owner: the control thread. */
 #pragma once
 #include "bus_port.h"
 #include "cluster_handover.h"
@@ -7,6 +6,8 @@
 #include "cluster_settings.h"
 #include "cluster_shell.h"
 #include "cluster_step_down.h"
+#include "migration_shell.h"
+#include "sync_shell.h"
 
 struct cluster_shell {
     struct cluster_host host;
@@ -32,6 +33,8 @@ struct cluster_shell {
     uint64_t catches_up_until_us;
     struct cluster_handover handover;
     struct cluster_step_down step_down;
+    struct migration_shell migration;
+    struct sync_shell sync;
     struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
     cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
     size_t owed_count, owed_size;
@@ -43,6 +46,17 @@ struct cluster_shell {
     bool ticked; /* … and the state has had a TICK since */
     bool stepping;
 };
+
+/* Runs one step of the state machine and carries out its actions. Not from within a step. */
+void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event);
+
+/* Reports the state of replication to the state machine if it has changed or is due. Not from
+ * within a step. */
+void cluster_shell_standing_tell(struct cluster_shell *s, uint64_t now_us);
+/* Frees published memory once no lcore can read it any more. */
+void cluster_shell_retire(struct cluster_shell *s, void *memory);
+/* Locks and reads nodes.conf, and builds s->cluster. Returns false with the reason in err. */
+bool cluster_shell_state_open(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE]);
 
 /* Returns true once when this replica must force a failover, because a Valkey primary has named it
  * as its successor and has then exited. */

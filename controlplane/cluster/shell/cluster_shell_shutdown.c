@@ -1,13 +1,26 @@
-/* SHUTDOWN FAILOVER, on the primary that steps down and on the replica that succeeds it. */
+/* SHUTDOWN FAILOVER, on the primary that steps down and on the replica that succeeds it. Also
+ * the departure of an in-sync replica that shuts down. */
 #include "clock.h"
 #include "cluster_shell_private.h"
 #include "log.h"
 #include "replication_cluster.h"
 
 #define SUCCESSOR_US 5000000 /* for a primary to exit after it has named its successor */
+#define LEAVE_US 2000000     /* for a replica to be removed from the in-sync set */
+
+bool cluster_shell_should_leave(const struct cluster_shell *s)
+{
+    return cluster_sync_on(s->cluster) && !cluster_is_primary(s->cluster) && s->standing.link_up &&
+           !cluster_sync_may_drop(s->cluster);
+}
 
 void cluster_shell_step_down(struct cluster_shell *s, bool begin)
 {
+    s->sync.leaves_until_us = 0;
+    if (begin && cluster_shell_should_leave(s)) {
+        log_notice("Leaving the in-sync set before the shutdown");
+        s->sync.leaves_until_us = clock_now_us() + LEAVE_US;
+    }
     cluster_step_down_end(&s->step_down);
     if (begin && !s->loading && !s->handover.yield.on)
         cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
@@ -16,6 +29,8 @@ void cluster_shell_step_down(struct cluster_shell *s, bool begin)
 
 bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
 {
+    if (now_us < s->sync.leaves_until_us && cluster_shell_should_leave(s))
+        return true;
     return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);
 }
 

@@ -39,12 +39,23 @@ static bool is_replaced_primary(const struct nodes_conf_node *n, const struct no
            memcmp(n->shard_id, self->shard_id, BUS_NAME_SIZE) == 0;
 }
 
+/* A promoted replica that has inherited a committed handover owns its slots before it claims them.
+ */
+static bool has_commit(const struct nodes_conf *saved)
+{
+    for (uint32_t i = 0; i < saved->handover_count; i++) {
+        if (saved->handovers[i].state == HANDOVER_COMMITTED)
+            return true;
+    }
+    return false;
+}
+
 void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved)
 {
     const struct nodes_conf_node *self = &saved->nodes[saved->myself];
     memset(y, 0, sizeof(*y));
     memcpy(y->self, self->id, sizeof(y->self));
-    if (!(self->flags & BUS_NODE_MASTER) || self->slots == NULL)
+    if (!(self->flags & BUS_NODE_MASTER) || (self->slots == NULL && !has_commit(saved)))
         return;
     for (uint32_t i = 0; i < saved->node_count; i++) {
         const struct nodes_conf_node *n = &saved->nodes[i];

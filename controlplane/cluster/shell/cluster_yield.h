@@ -51,7 +51,7 @@ struct cluster_yield {
 };
 
 /* Takes the replicas from nodes.conf of the last run, and any primary that this node has replaced;
- * there are none unless this node had slots. */
+ * there are none unless this node had slots, or a committed handover of slots. */
 void cluster_yield_init(struct cluster_yield *y, const struct nodes_conf *saved);
 /* Starts the wait. Returns false if there is no replica to wait for. */
 bool cluster_yield_begin(struct cluster_yield *y, uint64_t now_us,

@@ -78,6 +78,20 @@ static void test_no_replica_to_wait_for(void **state)
             FIRST, "slave", SELF) VARS));
 }
 
+#define HEIR SELF " 10.0.0.1:1@10001 myself,master - 0 0 3 connected\n" OTHER_LINE
+#define HANDOVER(state) "vars slot-handover " state ":" SECOND ":" OTHER ":100-199\n"
+
+/* Without the wait, this node would claim the slots, and the source would delete their keys. */
+static void test_inherited_commit_counts_as_slots(void **state)
+{
+    assert_false(begin(HEIR REPLICA(FIRST, "slave", SELF) HANDOVER("prepared") VARS));
+    assert_true(begin(HEIR REPLICA(FIRST, "slave", SELF) HANDOVER("committed") VARS));
+    receive(FIRST, 7, 0);
+    assert_false(cluster_yield_nothing_lost(&yield));
+    receive(FIRST, 7, 4 * US);
+    assert_string_equal(promoted(4 * US), FIRST);
+}
+
 static void test_data_elsewhere(void **state)
 {
     assert_true(begin(TWO));
@@ -198,6 +212,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_replica_to_wait_for),
+        cmocka_unit_test(test_inherited_commit_counts_as_slots),
         cmocka_unit_test(test_data_elsewhere),
         cmocka_unit_test(test_failed_replica_is_waited_for),
         cmocka_unit_test(test_offset_0_is_verified),

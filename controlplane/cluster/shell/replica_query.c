@@ -123,8 +123,10 @@ static const struct stream_user_ops user_ops = {
 bool replica_query_start(struct replica_query *q, struct links *links, const char *ip,
                          uint16_t port, enum replica_query_command command)
 {
-    struct link_target to = {
-        .port = port, .timeout_us = TIMEOUT_US, .tls = config_get()->tls_replication};
+    struct link_target to = {.port = port,
+                             .timeout_us = TIMEOUT_US,
+                             .tls = config_get()->tls_replication,
+                             .traffic = TRAFFIC_REPLICATION};
     *q = (struct replica_query){.done = q->done, .arg = q->arg, .command = command};
     if (link_address_parse(ip, to.address))
         q->stream = link_open(links, &to, &user_ops, q);

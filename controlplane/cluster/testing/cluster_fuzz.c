@@ -6,6 +6,9 @@
 #include "check.h"
 #include "cluster.h"
 #include "nodes_conf.h"
+#include "open_slots.h"
+#include "slot_handover.h"
+#include "sync.h"
 
 #define NODES 6 /* the last is a stranger */
 #define LINKS 16
@@ -24,7 +27,10 @@ struct world {
     uint64_t now_us, ticket, version;
     cluster_link_id links[LINKS];
     unsigned link_count, inbound, steps;
+    uint64_t jobs[2];             /* the last export, and the last import */
+    char name[BUS_NAME_SIZE + 1]; /* of the last job */
     bool keys;
+    struct sync_message requests[2]; /* the last PREPARE or STORE, and the last LEASE */
 };
 
 static char ids[NODES][BUS_NAME_SIZE + 1];
@@ -49,6 +55,29 @@ static uint64_t key_count(void *ctx)
     return ((struct world *)ctx)->keys;
 }
 
+static bool sync_acknowledged(void *ctx, uint64_t incarnation, uint64_t *offset)
+{
+    (void)ctx;
+    *offset = 0;
+    return incarnation != 3;
+}
+
+/* Whatever the state has been told, its own messages must be valid. */
+static void sent_note(struct world *w, const struct cluster_frame *frame)
+{
+    static const struct bus_limits limits = {BUS_FRAME_MAX, BUS_PUBLISH_MAX, false};
+    struct bus_message m;
+    struct sync_message sync;
+    enum bus_reason why;
+    if (bus_load16(frame->bytes + BUS_AT_TYPE) != BUS_MODULE ||
+        bus_decode(slice_from(frame->bytes, frame->len), &limits, &m, &why) != BUS_OK ||
+        m.module.type < SYNC_PREPARE)
+        return;
+    CHECK(sync_message_parse(m.module.type, m.module.payload, &sync));
+    if (sync.type == SYNC_PREPARE || sync.type == SYNC_STORE || sync.type == SYNC_LEASE)
+        w->requests[sync.type == SYNC_LEASE] = sync;
+}
+
 static void link_add(struct world *w, cluster_link_id id)
 {
     w->links[w->link_count++ % LINKS] = id;
@@ -71,6 +100,12 @@ static void step(struct world *w, struct cluster_event event)
         const struct cluster_action *a = &w->actions.items[i];
         if (a->kind == CLUSTER_ACTION_OPEN)
             link_add(w, a->open.link);
+        else if (a->kind == CLUSTER_ACTION_SEND)
+            sent_note(w, a->send.frame);
+        else if (a->kind == CLUSTER_ACTION_MIGRATION && a->migration.kind == MIGRATION_CONNECT)
+            w->jobs[0] = a->migration.id;
+        else if (a->kind == CLUSTER_ACTION_MIGRATION && a->migration.kind == MIGRATION_REQUEST)
+            memcpy(w->name, a->migration.text, sizeof(w->name));
         else if (a->kind == CLUSTER_ACTION_VIEW)
             w->version = a->view->version;
         else if (a->kind == CLUSTER_ACTION_PERSIST) {
@@ -95,7 +130,86 @@ static void slots_fill(struct input *in, uint8_t *slots)
         bus_slot_set(slots, (first + i) % SLOTS, true);
 }
 
-static void frame_body(struct world *w, struct bus_writer *writer, unsigned type)
+static void handover_write(struct world *w, struct bus_writer *writer)
+{
+    static const char *const states[] = {"fenced", "released", "committed", "prepared"};
+    char text[256];
+    unsigned type = take(&w->in) % 8, version = take(&w->in), first = take(&w->in) * 64;
+    unsigned record = take(&w->in);
+    if (type >= 6)
+        type += OPEN_SLOTS_SET - 6;
+    if (type == OPEN_SLOTS_SET)
+        snprintf(text, sizeof(text), "%u %u %u:%u:%s:%s", version >> 6, version & 63, first,
+                 first + record, record & 1 ? "to" : "from", ids[record / 4 % NODES]);
+    else if (type == HANDOVER_ACK || type == OPEN_SLOTS_ACK)
+        snprintf(text, sizeof(text), "%u %u 1 %u", version >> 6, version & 63, record);
+    else if (type == HANDOVER_RECORDS)
+        snprintf(text, sizeof(text), "%u %u 1 %s:%s:%s:%u-%u", version >> 6, version & 63,
+                 states[record % 4], w->name, ids[record / 4 % NODES], first, first + 63);
+    else
+        snprintf(text, sizeof(text), "%s", w->name);
+    struct slice payload = slice_str(text);
+    payload.len -= take(&w->in) % 4 ? 0 : take(&w->in) % payload.len;
+    bus_write_module(writer, type ? HANDOVER_MODULE_ID : 1, (uint8_t)type, payload);
+}
+
+static void witnesses_fill(unsigned bits, struct sync_witnesses *witnesses)
+{
+    for (unsigned i = 0; i < NODES; i++)
+        if (bits >> i & 1)
+            memcpy(witnesses->ids[witnesses->count++], ids[i], sizeof(ids[i]));
+}
+
+static void record_fill(struct world *w, struct sync_message *m)
+{
+    struct sync_record *record = &m->record;
+    unsigned bits = take(&w->in), members = take(&w->in);
+    memcpy(record->shard, m->shard, sizeof(record->shard));
+    record->term = m->term;
+    record->version = bits & 7;
+    record->on = bits & 0x18;
+    record->closing = (bits & 0x38) == 0x38;
+    record->minimum = bits >> 6;
+    for (unsigned i = 0; i < NODES; i++) {
+        if (!(members >> i & 1))
+            continue;
+        record->members[record->member_count].incarnation = 1 + (members >> 7);
+        memcpy(record->members[record->member_count++].id, ids[i], sizeof(ids[i]));
+    }
+    witnesses_fill(take(&w->in), &record->witnesses);
+    witnesses_fill(members & 64 ? take(&w->in) : 0, &record->former);
+}
+
+/* An answer repeats the last request, because the state ignores any other. */
+static void sync_write(struct world *w, struct bus_writer *writer, const char *sender)
+{
+    unsigned type = SYNC_PREPARE + take(&w->in) % (SYNC_MESSAGE_END - SYNC_PREPARE);
+    unsigned bits = take(&w->in);
+    struct sync_message m = {.flags = take(&w->in),
+                             .term.number = 1 + take(&w->in) % 8,
+                             .sequence = w->now_us,
+                             .incarnation = bits & 3,
+                             .lease_us = 250000,
+                             .wait_count = bits >> 2 & 1,
+                             .wait_set = {1}};
+    memcpy(m.shard, bits & 8 ? ids[1] : cluster_self_shard_id(w->c), sizeof(m.shard));
+    memcpy(m.term.node, sender, sizeof(m.term.node));
+    if (bits & 16)
+        m.promised = m.term;
+    if (bits & 32)
+        record_fill(w, &m);
+    if (type == SYNC_PROMISE || type == SYNC_STORED || type == SYNC_LEASE_ACK) {
+        m.term = w->requests[type == SYNC_LEASE_ACK].term;
+        m.sequence = w->requests[type == SYNC_LEASE_ACK].sequence;
+    }
+    struct nodes_text text = {0};
+    sync_message_print(&text, &m);
+    bus_write_module(writer, HANDOVER_MODULE_ID, (uint8_t)type, slice_from(text.data, text.len));
+    free(text.data);
+}
+
+static void frame_body(struct world *w, struct bus_writer *writer, unsigned type,
+                       const char *sender)
 {
     uint8_t slots[BUS_SLOTS_SIZE];
     if (bus_type_is_ping(type)) {
@@ -117,8 +231,10 @@ static void frame_body(struct world *w, struct bus_writer *writer, unsigned type
         bus_write_update(writer, take(&w->in), (const uint8_t *)ids[about], slots);
     } else if (type == BUS_PUBLISH || type == BUS_PUBLISHSHARD) {
         bus_write_publish(writer, slice_str("c"), slice_str("m"));
+    } else if (type == BUS_MODULE && take(&w->in) & 1) {
+        sync_write(w, writer, sender);
     } else if (type == BUS_MODULE) {
-        bus_write_module(writer, 1, 2, slice_str("x"));
+        handover_write(w, writer);
     }
 }
 
@@ -133,7 +249,7 @@ static void frame(struct world *w)
     struct bus_header h = {.type = (uint16_t)type,
                            .port = 6379,
                            .cport = 16379,
-                           .mflags = bits & 7,
+                           .mflags = bits & (7 | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC),
                            .current_epoch = take(&w->in),
                            .config_epoch = take(&w->in),
                            .offset = take(&w->in),
@@ -146,7 +262,7 @@ static void frame(struct world *w)
     h.flags = h.replica_of ? BUS_NODE_SLAVE : BUS_NODE_MASTER;
     struct bus_writer writer;
     bus_write_begin(&writer, buf, sizeof(buf), &h);
-    frame_body(w, &writer, type);
+    frame_body(w, &writer, type, (const char *)h.sender);
     struct bus_message m;
     enum bus_reason why;
     CHECK(bus_decode(slice_from(buf, bus_write_end(&writer)), &limits, &m, &why) == BUS_OK);
@@ -181,6 +297,12 @@ static const char *const commands[] = {
     "replicas #",
     "flushslots",
     "addslotsrange 0 16383",
+    "migrateslots slotsrange @ @ node #",
+    "cancelslotmigrations",
+    "cancelslotmigrations force",
+    "sync status",
+    "sync accept-loss",
+    "getslotmigrations",
 };
 
 static void command(struct world *w)
@@ -204,6 +326,27 @@ static void command(struct world *w)
     memcpy(ids[0], cluster_self_id(w->c), sizeof(ids[0]));
 }
 
+static void migration_event(struct world *w)
+{
+    static const char *const texts[] = {"+OK",    "-ERR",          "ACK",
+                                        "PAUSED", "REQUEST-PAUSE", "REQUEST-FAILOVER",
+                                        "SNAPSHOT-EOF", "FAILOVER-GRANTED"};
+    uint8_t slots[BUS_SLOTS_SIZE] = {0};
+    unsigned bits = take(&w->in);
+    struct migration_event migration = {.kind = take(&w->in) % (MIGRATION_BROKEN + 1),
+                                        .id = w->jobs[bits & 1],
+                                        .text = texts[bits / 4 % count_of(texts)],
+                                        .source = ids[bits / 32 % NODES],
+                                        .name = w->name,
+                                        .slots = slots,
+                                        .fenced = bits & 2};
+    if (migration.kind == MIGRATION_ESTABLISH) {
+        migration.id = w->jobs[1] = (w->jobs[1] + 1) | MIGRATION_ID_IMPORT;
+        slots_fill(&w->in, slots);
+    }
+    step(w, (struct cluster_event){.kind = CLUSTER_EVENT_MIGRATION, .migration = migration});
+}
+
 static void link_event(struct world *w, cluster_link_id id, enum cluster_event_kind kind, bool died)
 {
     struct cluster_event event = {.kind = kind};
@@ -216,7 +359,7 @@ static void operation(struct world *w)
 {
     struct cluster_event event = {.kind = CLUSTER_EVENT_TICK};
     unsigned what = take(&w->in);
-    switch (what % 12) {
+    switch (what % 14) {
     case 0:
         w->now_us += 1000ull * (1 + take(&w->in));
         step(w, event);
@@ -249,13 +392,18 @@ static void operation(struct world *w)
         event.replication = (struct cluster_replication){.offset = take(&w->in),
                                                          .link_up = what & 16,
                                                          .synced = what & 32,
-                                                         .contact_us = w->now_us};
+                                                         .contact_us = w->now_us,
+                                                         .incarnation = 3 - what / 64};
         step(w, event);
         break;
     case 8:
         event.kind = what & 16 ? CLUSTER_EVENT_PAUSED : CLUSTER_EVENT_LOADED;
         w->keys = what & 32;
         step(w, event);
+        break;
+    case 9:
+    case 10:
+        migration_event(w);
         break;
     default:
         frame(w);
@@ -269,13 +417,18 @@ static void world_init(struct world *w)
     static uint8_t slots[NODES][BUS_SLOTS_SIZE];
     struct nodes_conf_node nodes[NODES - 1];
     struct nodes_conf conf = {.nodes = nodes, .node_count = NODES - 1, .current_epoch = 5};
-    struct cluster_env env = {.ctx = w, .slot_key_count = slot_key_count, .key_count = key_count};
+    struct cluster_env env = {.ctx = w,
+                              .slot_key_count = slot_key_count,
+                              .key_count = key_count,
+                              .sync_acknowledged = sync_acknowledged};
     struct cluster_config config;
     cluster_config_defaults(&config);
     config.node_timeout_ms = 500;
     memcpy(config.ip, addresses[0], strlen(addresses[0]));
     memset(nodes, 0, sizeof(nodes));
     unsigned role = take(&w->in);
+    config.sync_replication = role & 2;
+    config.sync_switch_off = (role & 14) == 12;
     for (unsigned i = 0; i < NODES; i++) {
         snprintf(ids[i], sizeof(ids[i]), "%040x", 0x1000 + i);
         if (i == NODES - 1)
@@ -288,6 +441,7 @@ static void world_init(struct world *w)
         n->flags = i == 0 ? BUS_NODE_MYSELF : 0;
         n->config_epoch = i < 3 ? i + 1 : 0;
         bool primary = role & 1 ? i > 0 && i < 4 : i < 3;
+        memcpy(n->shard_id, ids[primary ? i : role & 1], sizeof(n->shard_id));
         n->flags |= primary ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
         if (!primary)
             memcpy(n->primary, role & 1 ? nodes[1].id : nodes[0].id, sizeof(n->primary));
@@ -298,6 +452,7 @@ static void world_init(struct world *w)
     if (role & 1)
         snprintf(nodes[0].primary, sizeof(nodes[0].primary), "%s", ids[1]);
     w->now_us = 1000000;
+    memset(w->name, 'a', BUS_NAME_SIZE);
     cluster_actions_init(&w->actions);
     w->c = cluster_new(&config, &env, &conf, role);
     CHECK(w->c);

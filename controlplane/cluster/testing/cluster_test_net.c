@@ -8,6 +8,7 @@
 #define RETRY_US (20 * MS) /* of a held-up link */
 #define SETTLE_US 100
 #define PAUSE_US 1000
+#define CONNECT_US (5 * MS) /* of a replica in a synchronous shard */
 #define START_US (1000 * 1000 * MS) /* so that 0 is never a time */
 #define WALL_OFFSET_MS 1700000000000ull
 #define COMMAND_LIMIT_MS 10000
@@ -130,6 +131,8 @@ static void act(struct test_net *net, unsigned i, struct cluster_action *action)
         break;
     case CLUSTER_ACTION_REPLICATE:
         memcpy(box->following, action->replicate.id, sizeof(box->following));
+        if (cluster_sync_on(box->c))
+            test_later(net, i, WHAT_REPLICATION, CONNECT_US, 1);
         break;
     case CLUSTER_ACTION_REPLICATE_STOP:
         box->following[0] = 0;
@@ -324,9 +327,14 @@ static void replication(struct test_net *net, const struct item *item)
                                                      .synced = !box->unsynced,
                                                      .loading = box->loading,
                                                      .stuck = box->stuck,
-                                                     .contact_us = box->contact_us};
+                                                     .contact_us = box->contact_us,
+                                                     .incarnation = box->incarnation,
+                                                     .wants_resync = box->wants_resync};
+    if (box->config.sync_conflict)
+        event.replication.incarnation = 0;
     step(net, item->node, &event);
-    test_later(net, item->node, WHAT_REPLICATION, 100 * MS, 0);
+    if (item->value == 0)
+        test_later(net, item->node, WHAT_REPLICATION, 100 * MS, 0);
 }
 
 static void run_item(struct test_net *net, const struct item *item)
@@ -418,11 +426,35 @@ static uint64_t key_count(void *ctx)
     return count;
 }
 
+static uint64_t log_end(void *ctx)
+{
+    return ((struct box *)ctx)->offset;
+}
+
+static bool sync_acknowledged(void *ctx, uint64_t incarnation, uint64_t *offset)
+{
+    const struct box *primary = ctx;
+    struct test_net *net = primary->net;
+    for (unsigned i = 0; i < net->count; i++) {
+        const struct box *box = &net->boxes[i];
+        if (!box->view || box->view->sync.acknowledge_as != incarnation || box->replica_stopped ||
+            net->now_us < box->paused_until_us ||
+            strcmp(box->following, cluster_self_id(primary->c)) != 0 || !replication_follow(net, i))
+            continue;
+        *offset = box->offset;
+        return true;
+    }
+    return false;
+}
+
 static void box_start(struct test_net *net, unsigned i)
 {
     struct box *box = &net->boxes[i];
-    const struct cluster_env env = {
-        .ctx = box, .slot_key_count = slot_key_count, .key_count = key_count};
+    const struct cluster_env env = {.ctx = box,
+                                    .slot_key_count = slot_key_count,
+                                    .key_count = key_count,
+                                    .log_end = log_end,
+                                    .sync_acknowledged = sync_acknowledged};
     CHECK(!box->c);
     box->life++;
     box->tick_at_us = 0;
@@ -451,6 +483,7 @@ struct test_net *test_net_new(unsigned count, uint64_t seed)
         box->disk.delay_us = 2 * MS;
         box->disk.works = true;
         box->net = net;
+        box->incarnation = i + 1;
         box_start(net, i);
     }
     return net;
@@ -657,6 +690,21 @@ void test_net_stuck(struct test_net *net, unsigned i, bool stuck)
     net->boxes[i].stuck = stuck;
 }
 
+void test_net_wants_resync(struct test_net *net, unsigned i, bool wants)
+{
+    net->boxes[i].wants_resync = wants;
+}
+
+void test_net_data_lost(struct test_net *net, unsigned i)
+{
+    net->boxes[i].incarnation += TEST_NET_NODES_MAX;
+}
+
+uint64_t test_net_now_us(const struct test_net *net)
+{
+    return net->now_us;
+}
+
 void test_net_write(struct test_net *net, unsigned i, uint64_t bytes)
 {
     CHECK(!net->boxes[i].writes_paused);
@@ -671,4 +719,10 @@ uint64_t test_net_offset(const struct test_net *net, unsigned i)
 void test_net_keys(struct test_net *net, unsigned i, unsigned slot, uint64_t count)
 {
     net->boxes[i].keys[slot] = count;
+}
+
+void test_net_migration(struct test_net *net, unsigned i, const struct migration_event *migration)
+{
+    struct cluster_event event = {.kind = CLUSTER_EVENT_MIGRATION, .migration = *migration};
+    step(net, i, &event);
 }

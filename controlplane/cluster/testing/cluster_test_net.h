@@ -29,6 +29,9 @@ uint64_t test_net_until(struct test_net *net, uint64_t ms, bool (*done)(struct t
 const char *test_net_command(struct test_net *net, unsigned i, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* An event of the data path of a slot migration. */
+void test_net_migration(struct test_net *net, unsigned i, const struct migration_event *migration);
+
 /* Faults. */
 void test_net_crash(struct test_net *net, unsigned i);
 /* The same, and links say that the process has died. */
@@ -62,6 +65,10 @@ void test_net_replica_stop(struct test_net *net, unsigned i, bool stopped);
 void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced);
 void test_net_loading(struct test_net *net, unsigned i, bool loading);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
+void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
+/* Gives the node a new incarnation. It keeps the old one over a restart otherwise. */
+void test_net_data_lost(struct test_net *net, unsigned i);
+uint64_t test_net_now_us(const struct test_net *net); /* the clock of the events */
 void test_net_write(struct test_net *net, unsigned i, uint64_t bytes);
 uint64_t test_net_offset(const struct test_net *net, unsigned i);
 

@@ -63,6 +63,49 @@ struct cluster_replication repl_shell_standing(const struct repl_shell *s)
     return r;
 }
 
+/* ---- synchronous replication ---- */
+
+void repl_shell_guard_resync(struct repl_shell *s, enum repl_resync (*ask)(void *arg), void *arg)
+{
+    s->sync.ask = ask;
+    s->sync.arg = arg;
+}
+
+void repl_shell_on_damage(struct repl_shell *s, bool (*damaged)(void *arg), void *arg)
+{
+    s->sync.damaged = damaged;
+    s->sync.damaged_arg = arg;
+}
+
+bool repl_shell_resyncs(const struct repl_shell *s)
+{
+    return s->sync.resyncs;
+}
+
+void repl_shell_keep_log(struct repl_shell *s, bool keeps)
+{
+    const struct repl_following *f = &s->following;
+    bool leads = !f->follows && !f->changes && !f->loading && f->host[0] == '\0';
+    s->sync.keeps_log = keeps;
+    if (!keeps || !leads || s->host.log(s->host.arg).on) {
+        s->sync.log_ordered = false;
+    } else if (!s->sync.log_ordered) {
+        s->sync.log_ordered = true;
+        s->host.log_on(s->host.arg);
+    }
+}
+
+void repl_shell_refuse_replicas(struct repl_shell *s, bool refuses)
+{
+    s->sync.refuses_replicas = refuses;
+}
+
+const char *repl_shell_history(const struct repl_shell *s)
+{
+    bool known = s->following.follows ? s->following.known : s->host.log(s->host.arg).on;
+    return known && !s->following.changes && !s->sync.resyncs ? s->ids.replid : NULL;
+}
+
 /* ---- how old our copy is ---- */
 
 /* Without the cluster's bus nobody tells how long the primary's log is: what has come counts. */

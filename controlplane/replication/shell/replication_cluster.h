@@ -22,6 +22,28 @@ struct links *repl_shell_links(const struct repl_shell *s);
 /* The primary that we follow has said where its log ends; at_us: when that came. */
 void repl_shell_primary_at(struct repl_shell *s, uint64_t offset, uint64_t at_us);
 
+/* ---- synchronous replication ---- */
+
+enum repl_resync {
+    REPL_RESYNC_DENIED, /* the data must be kept: the replica disconnects and tries again later */
+    REPL_RESYNC_ALLOWED,
+    REPL_RESYNC_TRUSTED, /* the primary has all committed writes, even if it has far fewer keys */
+};
+
+/* Sets the function that is asked before each full resync drops this node's data. */
+void repl_shell_guard_resync(struct repl_shell *s, enum repl_resync (*ask)(void *arg), void *arg);
+/* Sets the function that is called when a link has ended in a way that may have left a command or
+ * transaction half applied. If it returns true, only a full resync can follow. */
+void repl_shell_on_damage(struct repl_shell *s, bool (*damaged)(void *arg), void *arg);
+/* Returns true from the start of a full resync until its data is in place or it has failed. */
+bool repl_shell_resyncs(const struct repl_shell *s);
+/* While keeps is set, a primary's replication log is on, even without replicas. */
+void repl_shell_keep_log(struct repl_shell *s, bool keeps);
+/* While refuses is set, PSYNC and SYNC get an error, so that replicas keep their data. */
+void repl_shell_refuse_replicas(struct repl_shell *s, bool refuses);
+/* Returns the replication ID, or NULL if the ID and the log's end do not identify the data. */
+const char *repl_shell_history(const struct repl_shell *s);
+
 /* Stops writes; held(arg, offset) once nothing changes any more, unless the release comes first. */
 void repl_shell_hold(struct repl_shell *s, void (*held)(void *arg, uint64_t offset), void *arg);
 void repl_shell_release(struct repl_shell *s);

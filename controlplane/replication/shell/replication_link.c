@@ -10,6 +10,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "name_lookup.h"
+#include "networks.h"
 #include "replication_private.h"
 #include "reserve.h"
 
@@ -61,7 +62,7 @@ static void on_synced(struct mail *mail, void *control)
     s->following.known = true;
     if (s->following.settled) /* else another one is wanted by now */
         s->following.copied = true;
-    link->emptied = false;
+    link->emptied = s->sync.resyncs = false;
     repl_primary_drop_all(s);
     if (link->end_asked)
         return;
@@ -81,6 +82,8 @@ static void on_gone(struct mail *mail, void *control)
     /* Files would say, too, that the stream goes on from here. */
     if (link->stuck && link->lost)
         s->following.known = false;
+    if (link->lost && !s->sync.resyncs && s->sync.damaged && s->sync.damaged(s->sync.damaged_arg))
+        s->following.known = false;
     link_end(&s->following);
     if (asked)
         return;
@@ -94,6 +97,7 @@ static void on_released(struct mail *mail, void *control)
     struct primary_link *link = container_from(mail, struct primary_link, released);
     struct repl_shell *s = shell_of(link);
     s->following.link = NULL;
+    s->sync.resyncs = false;
     if (link->emptied)
         s->following.known = s->following.copied = s->following.restored = false;
     free(link);
@@ -184,14 +188,15 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
     struct link_target to = {.lcore = link_lcore(f),
                              .port = f->port,
                              .timeout_us = (uint64_t)config_get()->repl_timeout_s * 1000000,
-                             .tls = config_get()->tls_replication};
+                             .tls = config_get()->tls_replication,
+                             .traffic = TRAFFIC_REPLICATION};
     char text[LINK_ADDRESS_TEXT_SIZE];
     memcpy(to.address, address, sizeof(to.address));
     link_address_print(address, text);
-    if (strcmp(text, f->host) == 0)
-        log_notice("Connecting to the primary %s:%u", text, f->port);
-    else
-        log_notice("Connecting to the primary %s:%u at %s", f->host, f->port, text);
+    const char *network = config_get()->replication_network;
+    bool named = strcmp(text, f->host) != 0;
+    log_notice("Connecting to the primary %s:%u%s%s%s%s", f->host, f->port, named ? " at " : "",
+               named ? text : "", network[0] != '\0' ? " in replication-network " : "", network);
     repl_host_note(s->host.shared, text); /* it may become a replica of ours */
     f->way++;
     f->stream = link_open(f->links, &to, &stream_user_ops, s);
@@ -223,7 +228,8 @@ static void link_open_now(struct repl_shell *s)
         link_open_to(s, address);
         return;
     }
-    f->lookup = name_lookup_begin(slice_str(f->host), config_family(c), LOOKUPS_MAX);
+    f->lookup =
+        name_lookup_begin(slice_str(f->host), networks_family(c, TRAFFIC_REPLICATION), LOOKUPS_MAX);
     if (f->lookup == NULL)
         lookup_failed(s, "cannot start the lookup (invalid name, too many pending lookups, or out "
                          "of memory or threads)");
@@ -267,9 +273,23 @@ static void name_follow(struct repl_shell *s, const struct replica_actions *a)
     repl_shell_publish(s);
 }
 
+static void hand_over_fail(struct repl_shell *s, const char *why)
+{
+    struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = why};
+    repl_link_close(&s->following);
+    repl_replica_step(s, &event);
+}
+
 static void hand_over(struct repl_shell *s, const struct replica_actions *a)
 {
     struct repl_following *f = &s->following;
+    bool asks = a->transfer == REPLICA_TRANSFER_FULL && s->sync.ask != NULL;
+    enum repl_resync resync = asks ? s->sync.ask(s->sync.arg) : REPL_RESYNC_ALLOWED;
+    if (resync == REPL_RESYNC_DENIED) {
+        hand_over_fail(s, "the full resync is postponed until the primary confirms that this node "
+                          "is not in the in-sync set");
+        return;
+    }
     struct primary_link *link = must_calloc(1, sizeof(*link));
     CHECK(f->link == NULL);
     link->synced.run = on_synced;
@@ -278,23 +298,20 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->control = f->control;
     link->lcore = links_lcore(f->links, link_lcore(f));
     link->control_state = s;
-    link->cautious = f->copied || f->restored;
+    link->cautious = (f->copied || f->restored) && resync != REPL_RESYNC_TRUSTED;
     link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));
     if (!link_hand_over(f->stream, s->host.take, link)) {
         /* It answers what it was not asked yet. */
-        struct replica_event event = {
-            .kind = REPLICA_EVENT_DOWN,
-            .why = "the primary replied before the handshake was completely sent"};
         free(link);
-        repl_link_close(f);
-        repl_replica_step(s, &event);
+        hand_over_fail(s, "the primary replied before the handshake was completely sent");
         return;
     }
     f->stream = NULL;
     f->link = link;
+    s->sync.resyncs = link->full;
     if (!link->full) {
         f->copied = true;
         name_follow(s, a);

@@ -119,12 +119,13 @@ static void act(struct repl_shell *s, const struct primary_action *a)
 static void follow_config(struct repl_shell *s)
 {
     const struct config *c = config_get();
+    bool keeps_log = s->view.role == REPL_ROLE_REPLICA || s->sync.keeps_log;
     s->primary.config = (struct primary_config){
         .diskless = c->repl_diskless_sync,
         .delay_s = (uint32_t)c->repl_diskless_sync_delay_s,
         .replicas_max = (uint32_t)c->repl_diskless_sync_max_replicas,
         /* A replica's log is its own way back, too. */
-        .backlog_ttl_s = s->view.role == REPL_ROLE_REPLICA ? 0 : (uint32_t)c->repl_backlog_ttl_s,
+        .backlog_ttl_s = keeps_log ? 0 : (uint32_t)c->repl_backlog_ttl_s,
     };
 }
 
@@ -185,6 +186,7 @@ static void place_take(struct repl_shell *s, struct replica_seat *seat)
     *card = seat->card;
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);
+    atomic_store_explicit(&r->acked, false, memory_order_relaxed);
     atomic_store_explicit(&r->ack_offset, 0, memory_order_relaxed);
     atomic_store_explicit(&r->disk_offset, 0, memory_order_relaxed);
     atomic_store_explicit(&r->ack_us, clock_now_us(), memory_order_relaxed);
@@ -226,6 +228,10 @@ void repl_primary_ask(struct repl_shell *s, struct replica_seat *seat)
     /* An lcore may have admitted PSYNC just before this primary found that it has lost its data. */
     if (s->yield.on || s->following.loading || s->host.is_loading(s->host.arg)) {
         refuse(s, seat, "LOADING Redis is loading the dataset in memory");
+        return;
+    }
+    if (s->sync.refuses_replicas) {
+        refuse(s, seat, "NOMASTERLINK Can't SYNC while this node is not in the in-sync set");
         return;
     }
     seat->place = primary_place_find(&s->primary);

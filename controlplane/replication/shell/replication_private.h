@@ -3,6 +3,7 @@
 #include "failover.h"
 #include "replica_step.h"
 #include "replicas_marker.h"
+#include "replication_cluster.h"
 #include "replication_shell.h"
 #include "rng.h"
 
@@ -74,6 +75,14 @@ struct repl_shell {
     void (*on_writes_stand)(void *arg, uint64_t offset); /* NULL: nobody waits for it */
     void *on_writes_stand_arg;
     struct repl_yield yield;
+    /* What synchronous replication requires: replication_cluster.h. */
+    struct {
+        enum repl_resync (*ask)(void *arg); /* NULL: every full resync is allowed */
+        void *arg;
+        bool (*damaged)(void *arg); /* may be NULL */
+        void *damaged_arg;
+        bool resyncs, keeps_log, log_ordered, refuses_replicas;
+    } sync;
     /* Our primary's log was so long at that time. */
     struct {
         uint64_t offset, at_us;

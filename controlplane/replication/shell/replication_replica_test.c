@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <unistd.h>
 #include "replica_bench.h"
+#include "replica_step.h"
 #include "replication_cluster.h"
 #include "test_resolver.h"
 
@@ -58,6 +59,67 @@ static void test_goes_on_after_a_cut(void **state)
     assert_false(b.primary->full);
     assert_int_equal(b.primary->offset, 150);
     assert_int_equal(view()->link, REPL_LINK_CONNECTED);
+}
+
+static enum repl_resync resync_answer(void *answer)
+{
+    return *(enum repl_resync *)answer;
+}
+
+static void reconnect(void)
+{
+    unsigned opened = b.opened;
+    repl_shell_round(b.shell, clock_now_us() + opened * 2 * (uint64_t)REPLICA_RETRY_US);
+    run();
+    assert_int_equal(b.opened, opened + 1);
+}
+
+static void test_a_full_resync_needs_permission(void **state)
+{
+    enum repl_resync answer = REPL_RESYNC_DENIED;
+    follow();
+    repl_shell_guard_resync(b.shell, resync_answer, &answer);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
+    for (unsigned i = 0; i < 3; i++) { /* more often than a failed resync is retried */
+        reconnect();
+        link_mail_post_control(&b.link->connected);
+        run();
+        says("+PONG\r\n");
+        says("+OK\r\n+OK\r\n+OK\r\n");
+        says("+FULLRESYNC " ID_B " 7\r\n");
+        assert_null(b.primary);
+        assert_string_equal(repl_shell_history(b.shell), ID_A);
+    }
+    answer = REPL_RESYNC_TRUSTED;
+    reconnect();
+    answers("+FULLRESYNC " ID_B " 7\r\n");
+    assert_true(b.primary->full && !b.primary->cautious && repl_shell_resyncs(b.shell));
+    assert_null(repl_shell_history(b.shell));
+    lcore_sends(&b.primary->synced);
+    assert_string_equal(repl_shell_history(b.shell), ID_B);
+}
+
+static bool damage_count(void *count)
+{
+    ++*(unsigned *)count;
+    return true;
+}
+
+static void test_a_half_applied_command_is_reported(void **state)
+{
+    unsigned count = 0;
+    follow();
+    repl_shell_on_damage(b.shell, damage_count, &count);
+    lcore_sends(&b.primary->gone);
+    lcore_sends(&b.primary->released);
+    assert_int_equal(count, 0);
+    reconnect();
+    answers("+CONTINUE\r\n");
+    b.primary->lost = true;
+    lcore_sends(&b.primary->gone);
+    assert_int_equal(count, 1);
+    assert_null(repl_shell_history(b.shell));
 }
 
 static void test_is_promoted(void **state)
@@ -429,6 +491,8 @@ int main(void)
     const struct CMUnitTest tests[] = {TEST(test_follows),
                                        TEST(test_only_exec_is_answered_before_the_role_changes),
                                        TEST(test_goes_on_after_a_cut),
+                                       TEST(test_a_full_resync_needs_permission),
+                                       TEST(test_a_half_applied_command_is_reported),
                                        TEST(test_is_promoted),
                                        TEST(test_replicas_are_cut_before_promotion),
                                        TEST(test_takeover_is_given_up),

@@ -32,6 +32,8 @@ struct repl_host {
     void (*log_append)(void *arg, struct slice raw);
     /* Soon, in a write barrier: changes are not recorded any more. */
     void (*log_off)(void *arg);
+    /* Soon, in a write barrier: a primary's changes are recorded. */
+    void (*log_on)(void *arg);
     /* Takes a snapshot soon, with this id in its head; file: by way of a file; for_valkey: in
      * Valkey's format. What becomes of it comes as mail (struct snapshot_news) for
      * control_snapshot_news(). */

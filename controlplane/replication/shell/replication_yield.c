@@ -67,7 +67,7 @@ static bool is_wanted(struct repl_shell *s)
     if (s->view.role != REPL_ROLE_PRIMARY || is_in_file(s) || s->host.key_count(s->host.arg) == 0 ||
         !s->host.log(s->host.arg).on)
         y->copied = false;
-    else if (repl_replicas_acked(s->host.shared, 0) > 0)
+    else if (repl_replicas_online(s->host.shared) > 0)
         y->copied = true;
     return y->copied;
 }

@@ -4,12 +4,16 @@
 #pragma once
 #include "aggregate.h"
 #include "field_expiry.h"
+#include "gate.h"
 #include "hash.h"
 
 /* Like aggregate_find(), for reading. */
 static inline bool hash_find(struct call *c, struct aggregate *a)
 {
-    return aggregate_find(c, &c->keys[0], OBJ_HASH, a);
+    bool found = aggregate_find(c, &c->keys[0], OBJ_HASH, a);
+    if (gate_holds(c->worker) && found && a->object)
+        gate_reads_hash(c->worker, a->key, a->object);
+    return found;
 }
 
 /* Slow path of hash_enter() and hash_open(). */

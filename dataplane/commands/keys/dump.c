@@ -271,7 +271,7 @@ static bool payload_replace(struct call *c, struct restore *r, struct dump_paylo
 static bool make_portable(struct call *c, struct restore *r, const struct rdb_value *v,
                           uint64_t *cost)
 {
-    if (!repl_is_on(c->worker) || call_is_applied(c) ||
+    if (!repl_is_on(c->worker) ||
         (r->version <= RDB_VERSION_WRITTEN && !has_field_ttls(v->type, v->object)))
         return true;
     struct dump_payload p;

@@ -9,9 +9,11 @@
 #include "databases.h"
 #include "entry_copy.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "notify.h"
 #include "numbers.h"
 #include "object.h"
+#include "persistence_worker.h"
 #include "propagate.h"
 #include "string_value.h"
 
@@ -74,6 +76,34 @@ void cmd_type(struct call *c)
 #define RANDOM_STEPS_AT_ONCE 4
 #define RANDOM_STEP_COST 32 /* in elements (work.h) */
 
+static void key_take(void *arg, const struct entry *e)
+{
+    *(const struct entry **)arg = e;
+}
+
+/* Replies with a key of the first visible slot from a random one on. During an import, nearly all
+ * keys may be hidden, so drawing again might never succeed. */
+static void randomkey_visible(struct call *c)
+{
+    if (call_is_long(c, UINT64_MAX))
+        return;
+    uint64_t start = rng_below(&c->worker->rng, SLOTS);
+    const struct entry *e = NULL;
+    bool continues = true;
+    for (unsigned i = 0; i < SLOTS && continues && !e; i++) {
+        struct ks_hash_slot_scan scan = {c->database, (uint16_t)((start + i) % SLOTS), 0};
+        bool more = ks_hash_slot_count(c->ks->shared, c->database, scan.hash_slot) > 0 &&
+                    !slot_moves_hide(&c->worker->node->persistence->moves, scan.hash_slot);
+        do {
+            more = more && ks_hash_slot_scan(c->ks, &scan, key_take, &e);
+        } while (!e && (continues = call_pace(c, 1)) && more);
+    }
+    if (e)
+        reply_bulk(c->reply, entry_key(e));
+    else
+        reply_null(c->reply);
+}
+
 void cmd_randomkey(struct call *c)
 {
     struct ks_random search = {0};
@@ -92,8 +122,12 @@ void cmd_randomkey(struct call *c)
     if (result == KS_RANDOM_NO_MEMORY) {
         reply_error(c->reply, REPLY_OOM);
     } else if (result == KS_RANDOM_FOUND) {
-        reply_bulk(c->reply, name);
+        bool hidden = slot_moves_hide(&c->worker->node->persistence->moves, key_slot(name));
+        if (!hidden)
+            reply_bulk(c->reply, name);
         free(owned);
+        if (hidden)
+            randomkey_visible(c);
     } else {
         reply_null(c->reply);
     }

@@ -4,11 +4,14 @@
 #include <string.h>
 #include "aggregate.h"
 #include "check.h"
+#include "cluster_view.h"
 #include "exec_worker.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "name_lookup.h"
 #include "notify.h"
 #include "propagate.h"
+#include "repl_pending.h"
 #include "reserve.h"
 #include "session.h"
 #include "stats.h"
@@ -41,6 +44,19 @@ static void job_free(struct job *j)
 
 /* ---- phases ---- */
 
+/* Returns true if the keys' slot is moving, and its other node may be a slotwire node. Redis and
+ * Valkey nodes are spared a request that they would count as an error. */
+static bool target_confirms(const struct migrate *m)
+{
+    struct cluster_shared *shared = m->job.worker->node->cluster;
+    const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
+    if (!view || m->copy)
+        return false;
+    const struct cluster_view_node *peer =
+        cluster_view_move_peer(view, key_hash_slot(&m->keys[0].key));
+    return peer && peer->confirms;
+}
+
 static enum migrate_step look(struct migrate *m)
 {
     struct ks *ks = m->job.ks;
@@ -54,6 +70,8 @@ static enum migrate_step look(struct migrate *m)
     m->next = 0;
     if (m->found == 0)
         m->phase = MIGRATE_FORGET; /* there is nothing to do but to say so */
+    else
+        m->guarded = m->unconfirmed = target_confirms(m);
     return MIGRATE_NEXT;
 }
 
@@ -70,6 +88,14 @@ static enum migrate_step settle(struct migrate *m)
     qsbr_grace_free(m->grace);
     m->grace = NULL;
     return MIGRATE_NEXT;
+}
+
+static enum migrate_step probe(struct migrate *m)
+{
+    enum migrate_step step = migrate_replicas_await(m);
+    if (m->error[0])
+        m->phase = MIGRATE_FORGET; /* skips to the reply */
+    return step;
 }
 
 /* What was taken goes; readers see all of it there, or nothing. */
@@ -93,11 +119,16 @@ static enum migrate_step forget_some(struct migrate *m)
         if (m->job.worker->config->notify_events & NOTIFY_GENERIC)
             notify_tell(m->job.worker, "del", &k->key);
     }
+    struct worker *w = m->job.worker;
     if (gone_count > 1)
-        repl_record(m->job.worker, m->from_database, gone, gone_count);
+        repl_record(w, m->from_database, gone, gone_count);
+    if (gone_count > 1 && w->repl->gated) /* in a cluster, all keys are in one slot */
+        repl_pending_stamp(w, m->keys[0].key.slot, repl_log_taken(w->repl->log));
     if (m->next < m->key_count)
         return MIGRATE_AGAIN;
-    if (m->deleted && !m->known && settle(m) != MIGRATE_NEXT)
+    if (m->deleted && !m->known && !m->wait.begun && settle(m) != MIGRATE_NEXT)
+        return MIGRATE_WAIT;
+    if (m->deleted && !m->known && migrate_replicas_await(m) != MIGRATE_NEXT)
         return MIGRATE_WAIT;
     m->known = true;
     return ks_claim_close(ks, m->claim, SLOTS_PER_STEP) ? MIGRATE_NEXT : MIGRATE_AGAIN;
@@ -105,7 +136,7 @@ static enum migrate_step forget_some(struct migrate *m)
 
 static enum migrate_step forget(struct migrate *m)
 {
-    if (m->copy)
+    if (m->copy || m->unconfirmed)
         return MIGRATE_NEXT;
     ks_claim_let_read(m->job.ks, m->claim, false);
     ks_claim_enter(m->job.ks, m->claim, m->job.worker->now_ms);
@@ -134,6 +165,7 @@ static enum migrate_step say(struct migrate *m)
 static enum migrate_step (*const phases[])(struct migrate *m) = {
     [MIGRATE_LOOK] = look,
     [MIGRATE_SETTLE] = settle,
+    [MIGRATE_PROBE] = probe,
     [MIGRATE_CONNECT] = migrate_connect,
     [MIGRATE_TRANSFER] = migrate_transfer,
     [MIGRATE_FORGET] = forget,
@@ -352,6 +384,20 @@ int command_keys_migrate(const struct slice *argv, uint32_t argc, uint32_t *out,
     return (int)(end - first);
 }
 
+/* The target need not keep the keys as safely, and the deletion is no write of a client. Returns
+ * false after an error reply. */
+static bool mode_allows(struct call *c, const struct migrate *m)
+{
+    struct cluster_shared *shared = c->worker->node->cluster;
+    const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
+    if (m->copy || !view || !view->sync.holds)
+        return true;
+    reply_error(c->reply, "ERR MIGRATE needs the option COPY in a shard with synchronous "
+                          "replication, because moved keys could be lost. Move slots with CLUSTER "
+                          "MIGRATESLOTS");
+    return false;
+}
+
 void cmd_migrate(struct call *c)
 {
     struct request request;
@@ -363,7 +409,7 @@ void cmd_migrate(struct call *c)
     m->job = (struct job){
         .step = step, .free = job_free, .worker = c->worker, .session = c->session, .ks = c->ks};
     m->command_id = c->command->id;
-    bool parsed = parse(c, m, &request);
+    bool parsed = parse(c, m, &request) && mode_allows(c, m);
     bool prepared = parsed && prepare(c, m, &request);
     if (prepared) {
         start(c, m);

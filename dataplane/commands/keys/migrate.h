@@ -9,6 +9,10 @@
  * is parked; the state machine is a job (job.h), woken by what TCP
  * tells. A client that goes away does not end it.
  *
+ * If a slot moves between slotwire nodes, the keys are deleted only after the target has confirmed
+ * that its replicas have them (server/restore_confirm.c). Otherwise it is asked to discard them.
+ * The claim then lasts until this node's replicas have the deletions (migrate_replicas.c).
+ *
  * Owner: the lcore of the client. Bounds: one per parked client; beside one value,
  * MIGRATE_UNSENT_MAX bytes wait to be sent, and MIGRATE_OUT_MAX for the peer. migrate_budget.h
  * bounds all commands together. */
@@ -35,17 +39,25 @@ enum migrate_key_state {
 struct migrate_key {
     struct key key;
     enum migrate_key_state state;
-    bool redis_only; /* it was sent in an RDB version that Valkey rejects */
+    bool redis_only;  /* it was sent in an RDB version that Valkey rejects */
     bool valkey_only; /* its payload has Valkey's RDB version */
 };
 
 enum migrate_phase {
     MIGRATE_LOOK,     /* which keys are there */
     MIGRATE_SETTLE,   /* a grace period */
+    MIGRATE_PROBE,    /* this node's replicas respond */
     MIGRATE_CONNECT,  /* a link, and its handshake */
     MIGRATE_TRANSFER, /* sending and reading */
     MIGRATE_FORGET,   /* the keys that were taken are deleted */
     MIGRATE_REPLY,
+};
+
+/* A wait for this node's replicas. */
+struct migrate_wait {
+    bool begun;
+    uint64_t ticket, offset; /* in the replication log; offset is UINT64_MAX until it is merged */
+    uint64_t since_us;
 };
 
 struct migrate {
@@ -86,9 +98,15 @@ struct migrate {
     uint32_t reply_next;    /* the key that the next reply is about */
     bool any_reply;
     bool resends, resending; /* some keys are MIGRATE_KEY_RESEND; the second pass is running */
-    bool spoilt;                       /* AUTH or SELECT was refused: no key is taken */
-    bool opened;                       /* the claim shows its changes */
-    bool deleted, known;               /* some keys are gone; no command thinks otherwise */
+    bool unconfirmed;        /* the target has yet to confirm the keys, so none may be deleted */
+    bool guarded;            /* the replicas of both sides take part */
+    struct migrate_wait wait;
+    bool discarding;             /* the last pass is running, which revokes the unconfirmed keys */
+    const struct key *last_sent; /* in this pass; NULL: none */
+    uint32_t requests_due;       /* outstanding replies to CONFIRM and DISCARD */
+    bool spoilt;                 /* AUTH or SELECT was refused: no key is taken */
+    bool opened;                 /* the claim shows its changes */
+    bool deleted, known;         /* some keys are gone; no command thinks otherwise */
     char error[MIGRATE_LINE_MAX + 64]; /* what the client is told; empty: +OK */
 };
 
@@ -98,3 +116,7 @@ enum migrate_step migrate_connect(struct migrate *m);
 enum migrate_step migrate_transfer(struct migrate *m);
 /* Gives up what is under way of sending. */
 void migrate_transfer_end(struct migrate *m);
+
+/* ---- migrate_replicas.c ---- */
+/* Waits until this node's replicas have the log up to the first call. Sets m->error on failure. */
+enum migrate_step migrate_replicas_await(struct migrate *m);

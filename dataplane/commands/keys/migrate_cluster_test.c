@@ -196,12 +196,99 @@ static void test_commands_past_the_redirect_check(void **state)
     free(view);
 }
 
+/* ---- confirmation by the target's replicas ---- */
+
+#define REQUEST(argc, words) "*" argc "\r\n$14\r\nRESTORE-ASKING\r\n$1\r\na\r\n$1\r\n0\r\n" words
+#define CONFIRM REQUEST("6", "$0\r\n\r\n$7\r\nCONFIRM\r\n$3\r\n750\r\n")
+#define DISCARD REQUEST("5", "$0\r\n\r\n$7\r\nDISCARD\r\n")
+
+/* Runs MIGRATE until the target has accepted the key and owes the reply to CONFIRM. */
+static struct cluster_view *confirmation_begin(struct cluster_shared *shared)
+{
+    SAYS("SET a hello", OK);
+    struct cluster_view *view = cluster_begin(shared);
+    view->nodes[TARGET].confirms = true;
+    SEND("MIGRATE 10.0.0.2 7001 \"\" 0 1000 KEYS a {a}absent");
+    wait_for_target(1);
+    accept_it(0);
+    assert_sent(0, SELECT_0 REQUEST("4", "$17\r\n"), HELLO_LEN, "\r\n" CONFIRM);
+    answer(0, OK OK);
+    assert_client_waits();
+    TEST_SAYS(other, "GET a\r\n", "$5\r\nhello\r\n");
+    return view;
+}
+
+static void confirmation_end(struct cluster_view *view, const char *key_count)
+{
+    SAYS("DBSIZE", key_count);
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
+static void test_confirmed_keys_are_deleted(void **state)
+{
+    struct cluster_shared shared = {};
+    struct cluster_view *view = confirmation_begin(&shared);
+    answer(0, OK);
+    wait_for_reply(OK);
+    confirmation_end(view, ":0\r\n");
+}
+
+static void test_target_without_confirmation(void **state)
+{
+    struct cluster_shared shared = {};
+    struct cluster_view *view = confirmation_begin(&shared);
+    answer(0, "-ERR syntax error\r\n");
+    wait_for_reply(OK);
+    confirmation_end(view, ":0\r\n");
+}
+
+static void test_unconfirmed_keys_are_discarded(void **state)
+{
+    struct cluster_shared shared = {};
+    struct cluster_view *view = confirmation_begin(&shared);
+    answer(0, "-NOREPLICAS late\r\n");
+    assert_sent(0, DISCARD, 0, "");
+    assert_client_waits();
+    answer(0, OK);
+    wait_for_reply("-ERR Target instance replied with error: NOREPLICAS late\r\n");
+    confirmation_end(view, ":1\r\n");
+}
+
+static void test_target_dies_before_it_confirms(void **state)
+{
+    struct cluster_shared shared = {};
+    struct cluster_view *view = confirmation_begin(&shared);
+    test_node_advance(node, 1000);
+    wait_for_reply("-IOERR error or timeout reading to target instance\r\n");
+    confirmation_end(view, ":1\r\n");
+}
+
+static void test_refused_with_synchronous_replication(void **state)
+{
+    struct cluster_shared shared = {.sync_lease_until_us = UINT64_MAX};
+    SAYS("SET a hello", OK);
+    struct cluster_view *view = cluster_begin(&shared);
+    view->sync.holds = true;
+    SAYS(
+        "MIGRATE 10.0.0.2 7001 a 0 1000",
+        "-ERR MIGRATE needs the option COPY in a shard with synchronous replication, because moved "
+        "keys could be lost. Move slots with CLUSTER MIGRATESLOTS\r\n");
+    SAYS("MIGRATE 10.0.0.2 7001 {a}absent 0 1000 COPY", "+NOKEY\r\n");
+    confirmation_end(view, ":1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_waiting_clients_get_ask),
         TEST(test_a_script_has_the_key),
         TEST(test_commands_past_the_redirect_check),
+        TEST(test_confirmed_keys_are_deleted),
+        TEST(test_target_without_confirmation),
+        TEST(test_unconfirmed_keys_are_discarded),
+        TEST(test_target_dies_before_it_confirms),
+        TEST(test_refused_with_synchronous_replication),
     };
     return cmocka_run_group_tests_name("migrate_cluster", tests, NULL, NULL);
 }

@@ -2,7 +2,11 @@
  *
  * Redis and Valkey have incompatible formats for hash field TTLs. A key that the target rejects for
  * its RDB version is sent again in Valkey's format, in a second pass. Unlike asking the target for
- * its version, this needs no further ACL permission, and costs other keys nothing. */
+ * its version, this needs no further ACL permission, and costs other keys nothing.
+ *
+ * A request to confirm the keys follows the last RESTORE without waiting for its reply. If it fails,
+ * another pass discards the target's copies: they would make a retry fail with BUSYKEY, and would
+ * reappear if a client deleted the originals. */
 #include <stdio.h>
 #include <string.h>
 #include "migrate.h"
@@ -29,7 +33,7 @@ static void on_event(void *user)
     m->job.due_us = 0;
 }
 
-/* What was taken until now is still deleted here. */
+/* What was taken until now is still deleted here, unless it is unconfirmed. */
 static enum migrate_step fail(struct migrate *m, const char *text)
 {
     m->phase = MIGRATE_TRANSFER;
@@ -195,7 +199,35 @@ static void send_restore(struct migrate *m)
     dump_payload_fini(&m->payload);
     m->encoding = false;
     k->state = MIGRATE_KEY_SENT;
+    m->last_sent = &k->key;
     m->next++;
+}
+
+/* Starts a request of server/restore_confirm.c, which has `more` arguments after its name. */
+static void put_request(struct migrate *m, const struct key *key, const char *name, uint32_t more)
+{
+    struct outbuf *out = &m->link->stream->out;
+    put_count(out, '*', 5 + more);
+    put_word(out, slice_str("RESTORE-ASKING"));
+    put_word(out, key->name);
+    put_number(out, 0);
+    put_word(out, slice_str(""));
+    put_word(out, slice_str(name));
+    m->requests_due++;
+}
+
+/* The target must give up before this command's timeout, while its copies can still be revoked. */
+static void send_confirm(struct migrate *m)
+{
+    put_request(m, m->last_sent, "CONFIRM", 1);
+    put_number(&m->link->stream->out, (int64_t)(m->timeout_us * 3 / 4 + 999) / 1000);
+}
+
+static void send_discard(struct migrate *m)
+{
+    const struct migrate_key *k = &m->keys[m->next++];
+    if (k->state == MIGRATE_KEY_TAKEN)
+        put_request(m, &k->key, "DISCARD", 0);
 }
 
 /* A piece of sending; false: nothing to do now. */
@@ -209,10 +241,14 @@ static bool send_step(struct migrate *m)
         return false;
     if (!m->greeted)
         send_greetings(m);
-    if (!m->encoding)
+    if (m->discarding)
+        send_discard(m);
+    else if (!m->encoding)
         encode_begin(m);
     else if (dump_payload_step(&m->payload))
         send_restore(m);
+    if (m->unconfirmed && m->next == m->key_count && m->last_sent)
+        send_confirm(m);
     progress(m); /* the time that encoding takes is not the peer's */
     if (!m->encoding)
         migrate_turn_end(&m->share);
@@ -235,7 +271,19 @@ static bool reply_due(struct migrate *m)
 {
     while (m->reply_next < m->next && m->keys[m->reply_next].state != MIGRATE_KEY_SENT)
         m->reply_next++;
-    return m->greetings_due > 0 || m->reply_next < m->next;
+    return m->greetings_due > 0 || m->reply_next < m->next || m->requests_due > 0;
+}
+
+/* A syntax error shows that the target is not a slotwire node after all. */
+static void request_reply_take(struct migrate *m, const char *line)
+{
+    m->requests_due--;
+    if (m->discarding)
+        return;
+    if (line[0] == '+' || strcmp(line + 1, REPLY_SYNTAX) == 0)
+        m->unconfirmed = false;
+    else
+        refused(m, line);
 }
 
 /* One reply. A greeting that was refused spoils all that follows. */
@@ -248,6 +296,10 @@ static void reply_take(struct migrate *m, const char *line)
             refused(m, line);
         m->greetings_due--;
         m->spoilt |= !good;
+        return;
+    }
+    if (m->reply_next == m->next) {
+        request_reply_take(m, line);
         return;
     }
     struct migrate_key *k = &m->keys[m->reply_next++];
@@ -281,6 +333,13 @@ static bool read_replies(struct migrate *m)
     return true;
 }
 
+static enum migrate_step pass_begin(struct migrate *m)
+{
+    m->next = m->reply_next = m->requests_due = 0;
+    m->last_sent = NULL;
+    return MIGRATE_AGAIN;
+}
+
 /* The link has ended, is silent, or talks nonsense. One that was kept from before may have been
  * stale: when nothing was answered on it yet, another try is made. */
 static enum migrate_step link_failed(struct migrate *m, bool may_retry)
@@ -290,9 +349,8 @@ static enum migrate_step link_failed(struct migrate *m, bool may_retry)
     if (may_retry && !m->retried && !m->any_reply) {
         m->retried = true;
         m->greeted = m->spoilt = false;
-        m->next = m->reply_next = 0;
         m->phase = MIGRATE_CONNECT;
-        return MIGRATE_AGAIN;
+        return pass_begin(m);
     }
     return fail(m, writing ? "IOERR error or timeout writing to target instance"
                            : "IOERR error or timeout reading to target instance");
@@ -312,10 +370,13 @@ enum migrate_step migrate_transfer(struct migrate *m)
     if (!read_replies(m))
         return link_failed(m, false);
     if (m->next == m->key_count && !reply_due(m)) {
-        if (m->resends && !m->resending) {
+        if (m->unconfirmed && m->last_sent) {
+            m->discarding = true;
+            return pass_begin(m);
+        }
+        if (m->resends && !m->resending && !m->discarding) {
             m->resending = true;
-            m->next = m->reply_next = 0;
-            return MIGRATE_AGAIN;
+            return pass_begin(m);
         }
         if (m->error[0] == '\0')
             m->link->database = m->database;

@@ -1,5 +1,6 @@
 #include "scan_elements.h"
 #include "compat.h"
+#include "gate.h"
 #include "hash.h"
 #include "numbers.h"
 
@@ -132,6 +133,8 @@ void scan_elements(struct call *c, enum obj_type type, scan_step step, bool with
         return;
     if (type == OBJ_HASH && hash_has_times(a.object))
         e.times = a.object;
+    if (e.times && gate_holds(c->worker))
+        gate_reads_hash(c->worker, a.key, a.object);
     uint64_t size = object_count(type, a.object);
     if (call_is_long(c, (uint64_t)count < size ? (uint64_t)count : size))
         return;

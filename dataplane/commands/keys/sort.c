@@ -1,4 +1,5 @@
 /* SORT and SORT_RO: see sort.h. */
+#include "gate.h"
 #include "sort.h"
 #include <stdlib.h>
 #include "aggregate.h"
@@ -107,6 +108,8 @@ static struct found look_up(struct sorting *w, const struct sort_pattern *p, str
     const struct entry *e = call_may_read_key(w->call, &key) ? ks_find(w->call->ks, &key, 0) : NULL;
     if (!e)
         return f;
+    if (gate_holds(w->call->worker) && entry_type(e) == OBJ_HASH)
+        gate_reads_hash(w->call->worker, &key, entry_object(e));
     if (p->kind == PATTERN_STRING && entry_type(e) == OBJ_STRING)
         f.string = e;
     else if (p->kind == PATTERN_HASH && entry_type(e) == OBJ_HASH)

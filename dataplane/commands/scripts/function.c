@@ -190,10 +190,10 @@ void cmd_function_dump(struct call *c)
 
 static void apply(struct call *c)
 {
+    call_says_always(c); /* before FUNCTION DUMP, which takes no claim, can see the change */
     (void)functions_apply_node(c->worker->node->persistence, c->argv, c->argc);
     if (c->worker->scripts)
         (void)script_libraries_follow(c); /* frees the deleted libraries */
-    call_says_always(c);
     reply_ok(c->reply);
 }
 

@@ -92,10 +92,10 @@ static bool install(struct call *c, struct incoming *incoming)
         incoming_free(incoming);
         return false;
     }
+    call_says_always(c); /* before FUNCTION DUMP, which takes no claim, can see the change */
     functions_put(c->worker->node->persistence, incoming->sources, incoming->replace_all);
     script_libraries_adopt(c->worker->scripts, incoming->first, incoming->replace_all);
     (void)script_libraries_follow(c); /* normally only updates the generation */
-    call_says_always(c);
     return true;
 }
 

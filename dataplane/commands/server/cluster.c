@@ -7,8 +7,10 @@
 #include "cluster_cmd.h"
 #include "families.h"
 #include "hash_slots.h"
+#include "import.h"
 #include "keyhash.h"
 #include "log.h"
+#include "networks.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "session.h"
@@ -60,9 +62,35 @@ static void migration_warn(const struct call *c)
                     (unsigned)slot, (unsigned long long)keys);
 }
 
+/* Refuses MEET with an address in another of this node's networks than the bus is confined to,
+ * because the handshake would only time out. Returns true if an error was replied. */
+static bool meet_refuse(struct call *c)
+{
+    const struct config *config = c->worker->config;
+    char text[IP_ADDR_TEXT_SIZE] = "";
+    struct ip_addr peer;
+    struct networks all;
+    if (config->cluster_bus_network[0] == '\0' || strcmp(c->command->name, "meet") != 0 ||
+        c->argv[2].len == 0 || c->argv[2].len >= sizeof(text))
+        return false;
+    memcpy(text, c->argv[2].data, c->argv[2].len);
+    if (!ip_addr_parse(text, &peer, NULL))
+        return false;
+    networks_get(config, &all);
+    const struct network *network = &all.network[networks_find(&all, &peer)];
+    const struct ip_prefix *subnet = network_subnet(network, &peer);
+    if (networks_allow(&all, TRAFFIC_BUS, &peer) || !subnet || !ip_prefix_contains(subnet, &peer))
+        return false;
+    reply_errorf(c->reply,
+                 "ERR %s is in network '%s', but the cluster bus is confined to network '%s': use "
+                 "the node's address in that network",
+                 text, network->name, config->cluster_bus_network);
+    return true;
+}
+
 void cmd_cluster_ask(struct call *c)
 {
-    if (!cluster_is_enabled(c) || !cluster_arguments_fit(c))
+    if (!cluster_is_enabled(c) || !cluster_arguments_fit(c) || meet_refuse(c))
         return;
     migration_warn(c);
     admin_ask(c, ADMIN_CLUSTER, c->argv + 1, c->argc - 1);
@@ -74,7 +102,13 @@ void cmd_cluster_keyslot(struct call *c)
         reply_i64(c->reply, key_slot(c->argv[2]));
 }
 
-/* A replica hides the keys of slots that its primary is importing. */
+void cmd_cluster_syncslots(struct call *c)
+{
+    if (cluster_is_enabled(c))
+        import_command(c);
+}
+
+/* The keys of slots that are being imported atomically are hidden. */
 static uint32_t visible_keys(const struct call *c, uint16_t slot)
 {
     if (slot_moves_hide(&c->worker->node->persistence->moves, slot))
@@ -148,6 +182,9 @@ void cmd_cluster_help(struct call *c)
         "    Assign ranges of slots to this node. Both ends are inclusive.",
         "BUMPEPOCH",
         "    Make the config epoch of this node the highest in the cluster.",
+        "CANCELSLOTMIGRATIONS [FORCE]",
+        "    Cancel the atomic slot migrations that this node is the source of. FORCE also gives",
+        "    up handovers in doubt, which can lose writes.",
         "COUNT-FAILURE-REPORTS <node-id>",
         "    Return the number of primaries that report the node as failing.",
         "COUNTKEYSINSLOT <slot>",
@@ -166,6 +203,8 @@ void cmd_cluster_help(struct call *c)
         "    Remove the node from the node table and ignore gossip about it for one minute.",
         "GETKEYSINSLOT <slot> <count>",
         "    Return up to <count> names of keys that this node stores in the slot.",
+        "GETSLOTMIGRATIONS",
+        "    Return the running and the recent atomic slot migrations.",
         "INFO",
         "    Return the state of the cluster as this node sees it.",
         "KEYSLOT <key>",
@@ -174,6 +213,8 @@ void cmd_cluster_help(struct call *c)
         "    Return the cluster bus connections of this node.",
         "MEET <ip> <port> [<bus-port>]",
         "    Connect to another node so that both belong to one cluster.",
+        "MIGRATESLOTS SLOTSRANGE <start slot> <end slot> [...] NODE <node-id> [SLOTSRANGE ...]",
+        "    Start to move the slots and their keys atomically to another primary.",
         "MYID",
         "    Return the ID of this node.",
         "MYSHARDID",
@@ -202,6 +243,11 @@ void cmd_cluster_help(struct call *c)
         "    cluster-slot-stats-enabled, also return their CPU time and network bytes.",
         "SLOTS",
         "    Return the slot ranges and the nodes that serve them.",
+        "SYNC (STATUS|ACCEPT-LOSS)",
+        "    STATUS returns the state of synchronous replication in this node's shard. ACCEPT-LOSS",
+        "    restarts a shard that has lost its in-sync set with this node's data.",
+        "SYNCSLOTS <message> [<argument> ...]",
+        "    Internal: the source of an atomic slot migration sends it to the target.",
         NULL,
     };
     if (cluster_is_enabled(c))

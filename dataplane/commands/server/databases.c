@@ -14,7 +14,7 @@
 #include "propagate.h"
 #include "tracking.h"
 
-/* Returns the number of keys in the slots that this replica's primary is importing. */
+/* Returns the number of keys in the slots that this node or its primary is importing. */
 static uint64_t hidden_keys(const struct call *c)
 {
     struct slot_moves *moves = &c->worker->node->persistence->moves;
@@ -61,9 +61,10 @@ void cmd_flushall(struct call *c)
 {
     if (!flush_parse(c) || !drain_writers(c))
         return;
+    slot_moves_flushed(&c->worker->node->persistence->moves, SLOTS);
+    call_says_always(c);
     ks_flush_all(c->ks);
     tracking_flush(c->worker);
-    call_says_always(c);
     reply_ok(c->reply);
 }
 
@@ -78,6 +79,7 @@ void cmd_flushdb(struct call *c)
 {
     if (!flush_parse(c) || !drain_writers(c))
         return;
+    slot_moves_flushed(&c->worker->node->persistence->moves, SLOTS);
     call_says_always(c);
     if (has_single_database(c)) {
         ks_flush_all(c->ks);
@@ -154,6 +156,7 @@ static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slo
 {
     struct ks_hash_slot_scan scan = {database, hash_slot, 0};
     struct flush_batch batch;
+    slot_moves_flushed(&c->worker->node->persistence->moves, hash_slot);
     if (repl_is_on(c->worker))
         repl_runs(c->worker, database, true);
     do {

@@ -14,9 +14,11 @@
 #include "functions.h"
 #include "info.h"
 #include "migrate_link.h"
+#include "config_lease.h"
 #include "persistence_worker.h"
 #include "rates.h"
 #include "aof_rewrite.h"
+#include "networks.h"
 #include "rdb_save.h"
 #include "repl_log.h"
 #include "script_store.h"
@@ -41,14 +43,31 @@ static void bind_fields(struct text *t, const char *addresses)
     }
 }
 
+static void network_bind_fields(struct text *t, const struct config *config)
+{
+    struct networks all;
+    networks_get(config, &all);
+    for (unsigned i = 1; i < all.count; i++) {
+        const struct ip_prefix *own[] = {&all.network[i].ip4, &all.network[i].ip6};
+        for (size_t k = 0; k < count_of(own); k++) {
+            char text[IP_ADDR_TEXT_SIZE];
+            ip_addr_format(&own[k]->addr, text);
+            if (own[k]->bits != 0)
+                bind_fields(t, text);
+        }
+    }
+}
+
 static void port_listener(struct text *t, const struct config *config, const char *head,
                           int64_t port)
 {
     if (port == 0)
         return;
     text_printf(t, "%s", head);
-    bind_fields(t, config->ip);
+    char leased[CONFIG_IP_SIZE];
+    bind_fields(t, config_ip(config, leased));
     bind_fields(t, config->ip6);
+    network_bind_fields(t, config);
     bind_fields(t, config->floating_ip);
     text_printf(t, ",port=%lld\r\n", (long long)port);
 }

@@ -9,6 +9,7 @@
 #include "aof.h"
 #include "blocking.h"
 #include "check.h"
+#include "cluster_view.h"
 #include "job.h"
 #include "load_place.h"
 #include "log.h"
@@ -205,6 +206,18 @@ static void reload_free(struct job *j)
         reload_end(r);
 }
 
+/* Returns true if the reload could take an in-sync node back in time. Only a primary that saves
+ * first gets exactly its data back. */
+static bool breaks_sync(const struct call *c, bool saves)
+{
+    struct cluster_shared *cluster = c->worker->node->cluster;
+    const struct cluster_view *view = cluster ? cluster_view_get(cluster) : NULL;
+    if (!view)
+        return false;
+    bool leads = view->sync.holds || view->sync.refusal != SYNC_REFUSAL_NONE;
+    return view->sync.acknowledge_as != 0 || (leads && !saves);
+}
+
 void debug_reload(struct call *c)
 {
     bool saves = c->argc == 2;
@@ -214,6 +227,11 @@ void debug_reload(struct call *c)
     }
     if (!call_may_block(c)) { /* EXEC's claim would block the snapshot */
         reply_error(c->reply, "ERR DEBUG RELOAD is not allowed inside MULTI");
+        return;
+    }
+    if (breaks_sync(c, saves)) {
+        reply_error(c->reply, "ERR With sync-replication, DEBUG RELOAD is allowed only on a "
+                              "primary and without NOSAVE");
         return;
     }
     struct reload *r = must_calloc(1, sizeof(*r));

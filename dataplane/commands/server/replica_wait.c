@@ -5,16 +5,19 @@
 #include "blocking.h"
 #include "check.h"
 #include "families.h"
+#include "job.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "repl_feed.h"
 #include "repl_log.h"
 #include "reserve.h"
 #include "session.h"
+#include "shard_ack.h"
+#include "work.h"
 
 #define OFFSET_UNKNOWN UINT64_MAX /* the client's last write is not in the log yet */
 
-#define AOF_POLL_US 5000
+#define POLL_US 5000 /* for the local AOF and the cluster view, which wake no lcore */
 
 struct replica_wait {
     struct replica_wait *next;
@@ -23,10 +26,9 @@ struct replica_wait {
     int64_t wanted;               /* number of replicas */
     bool stored;                  /* WAITAOF: the replicas must have synced their AOFs */
     bool local;                   /* WAITAOF: the local AOF must be synced too */
+    bool shard;                   /* MIGRATE: the cluster view determines wanted */
     bool ack_requested;           /* GETACK has been requested for this offset */
 };
-
-static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
 static int64_t acked_replicas(struct worker *w, const struct replica_wait *wait)
 {
@@ -45,11 +47,31 @@ static bool local_aof_synced(const struct worker *w, const struct replica_wait *
 
 static bool is_fulfilled(struct worker *w, const struct replica_wait *wait)
 {
+    if (wait->shard)
+        return shard_has_acked(w->node, wait->offset);
     return acked_replicas(w, wait) >= wait->wanted && (!wait->local || local_aof_synced(w, wait));
+}
+
+static void reply_shard(struct worker *w, const struct replica_wait *wait, struct reply *r)
+{
+    if (is_fulfilled(w, wait))
+        reply_ok(r);
+    else if (shard_replicas_failed(w->node))
+        reply_error(r, "NOREPLICAS All replicas of the target have failed, so the keys were not "
+                       "moved. Restore or forget them, or set migrate-replica-timeout 0 on the "
+                       "target.");
+    else
+        reply_error(r, "NOREPLICAS The target's replicas did not confirm the keys in time, so the "
+                       "keys were not moved. Check its replication links, the timeout of MIGRATE "
+                       "and migrate-replica-timeout.");
 }
 
 static void reply_state(struct worker *w, const struct replica_wait *wait, struct reply *r)
 {
+    if (wait->shard) {
+        reply_shard(w, wait, r);
+        return;
+    }
     if (wait->stored) {
         reply_array(r, 2);
         reply_i64(r, local_aof_synced(w, wait));
@@ -109,7 +131,8 @@ static bool wait_over(struct replica_wait *wait)
     struct worker *w = wait->session->worker;
     if (wait->offset == OFFSET_UNKNOWN)
         wait->offset = repl_client_offset(wait->session);
-    return is_fulfilled(w, wait) || (wait->deadline_us && wait->deadline_us <= w->now_us);
+    return is_fulfilled(w, wait) || (wait->deadline_us && wait->deadline_us <= w->now_us) ||
+           (wait->shard && shard_replicas_failed(w->node));
 }
 
 /* Fails all waits and closes their connections. On a replica, acknowledgements refer to a different
@@ -140,11 +163,8 @@ void replica_waits_run(struct worker *w)
             wait->ack_requested = request_ack = true;
         }
     }
-    const struct repl_view *view = request_ack ? repl_view_get(&w->node->repl) : NULL;
-    /* no appends during a failover */
-    bool in_failover = view && view->failover != REPL_FAILOVER_NONE;
-    if (request_ack && !in_failover && repl_replicas_count(&w->node->repl) > 0)
-        repl_log_append(w->node->repl_log, slice_str(getack_command), REPL_SAME_DATABASE);
+    if (request_ack)
+        shard_ack_request(w->node);
 }
 
 uint64_t replica_waits_next_us(const struct worker *w)
@@ -155,8 +175,8 @@ uint64_t replica_waits_next_us(const struct worker *w)
             return 0;
         if (wait->deadline_us && wait->deadline_us < next_us)
             next_us = wait->deadline_us;
-        if (wait->local && w->now_us + AOF_POLL_US < next_us)
-            next_us = w->now_us + AOF_POLL_US;
+        if ((wait->local || wait->shard) && w->now_us + POLL_US < next_us)
+            next_us = w->now_us + POLL_US;
     }
     return next_us;
 }
@@ -194,6 +214,31 @@ static void wait_or_reply(struct call *c, struct replica_wait *wait, int64_t tim
         reply_state(c->worker, wait, c->reply);
     else
         wait_begin(c, wait, timeout_ms);
+}
+
+/* A command on a fiber has parked its client already. It polls for the acknowledgement that each
+ * replica sends once per second. */
+static void wait_on_fiber(struct call *c, struct replica_wait *wait, int64_t timeout_ms)
+{
+    struct worker *w = c->worker;
+    wait->session = c->session;
+    wait->offset = OFFSET_UNKNOWN;
+    wait->deadline_us = w->now_us + (uint64_t)timeout_ms * 1000;
+    while (!wait_over(wait) && !jobs_ending(w) && !(c->session->flags & SESSION_CLOSING))
+        call_sleep(c, w->now_us + POLL_US);
+    if (repl_is_replica(&w->node->repl))
+        reply_error(c->reply, BLOCKING_ROLE_ERROR);
+    else
+        reply_state(w, wait, c->reply);
+}
+
+void replica_wait_shard(struct call *c, int64_t timeout_ms)
+{
+    struct replica_wait wait = {.shard = true};
+    if (call_is_time_sliced(c))
+        wait_on_fiber(c, &wait, timeout_ms);
+    else
+        wait_or_reply(c, &wait, timeout_ms);
 }
 
 void cmd_wait(struct call *c)

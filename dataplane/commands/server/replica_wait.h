@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include "server_worker.h"
 
+struct call;
 struct session;
 
 static inline bool replica_waits_any(const struct worker *w)
@@ -21,5 +22,9 @@ static inline bool replica_waits_any(const struct worker *w)
 void replica_waits_run(struct worker *w);
 /* Returns the time (as worker->now_us) at which the waits must next be checked, or UINT64_MAX. */
 uint64_t replica_waits_next_us(const struct worker *w);
+/* For the target of MIGRATE. Replies +OK once this node's replicas in the cluster have acknowledged
+ * the client's writes: all that are not flagged FAIL, and at least one if there are any. Replies
+ * -NOREPLICAS after timeout_ms (above 0), or as soon as all are flagged FAIL. */
+void replica_wait_shard(struct call *c, int64_t timeout_ms);
 /* For CLIENT UNBLOCK. Returns false if the client is not blocked in WAIT or WAITAOF. */
 bool replica_wait_unblock(struct session *s, bool error);

@@ -6,6 +6,7 @@
 #include "families.h"
 #include "numbers.h"
 #include "replica_link.h"
+#include "scrub.h"
 #include "session.h"
 
 /* ---- REPLCONF ---- */
@@ -78,16 +79,36 @@ static enum conf conf_number(struct call *c, struct replica_link *link, struct s
     return CONF_SET;
 }
 
-/* ACK offset [FACK offset], since Redis 7.2. An acknowledgement has no reply. */
+/* ACK offset [FACK offset] [SYNC incarnation]. Redis has FACK since 7.2, and ignores SYNC. An
+ * acknowledgement has no reply. */
 static enum conf conf_ack(const struct call *c, struct replica_link *link, struct slice value)
 {
     int64_t offset, stored = 0;
-    bool more = c->argc == 5 && slice_equal_word(c->argv[3], "fack");
-    if (more && (!parse_i64(c->argv[4], &stored) || stored < 0))
-        stored = 0;
-    if (c->session->flags & SESSION_REPLICA && parse_i64(value, &offset) && offset >= 0)
-        replica_link_ack(link, (uint64_t)offset, (uint64_t)stored);
+    uint64_t incarnation = 0;
+    for (uint32_t i = 3; i < c->argc; i += 2) {
+        struct slice name = c->argv[i], number = c->argv[i + 1];
+        if (slice_equal_word(name, "fack") && (!parse_i64(number, &stored) || stored < 0))
+            stored = 0;
+        if (slice_equal_word(name, "sync") && !parse_u64(number, &incarnation))
+            incarnation = 0;
+    }
+    if (!(c->session->flags & SESSION_REPLICA) || !parse_i64(value, &offset) || offset < 0)
+        return CONF_SILENT;
+    replica_link_ack(link, (uint64_t)offset, (uint64_t)stored);
+    if (incarnation != 0)
+        replica_link_ack_sync(link, (uint64_t)offset, incarnation);
     return CONF_SILENT;
+}
+
+/* ACK 0 SCRUB report: see scrub_wire.h. Returns false for any other command. */
+static bool conf_scrub(const struct call *c, const struct replica_link *link)
+{
+    if (c->argc != 5 || !slice_equal_word(c->argv[3], "scrub") ||
+        !slice_equal_word(c->argv[1], "ack"))
+        return false;
+    if (link->phase == REPLICA_PHASE_ONLINE)
+        scrub_report_received(c->worker, link->seat->place, c->argv[4]);
+    return true;
 }
 
 static enum conf conf_one(struct call *c, struct replica_link *link, struct slice name,
@@ -131,8 +152,11 @@ void cmd_replconf(struct call *c)
         return;
     }
     struct replica_link *link = link_of(c);
-    if (!link)
+    if (!link || conf_scrub(c, link))
         return;
+    /* The handshake of a replica is marked from here on; PSYNC refuses the wrong network. */
+    if (c->session->stream && c->argc > 1 && slice_equal_word(c->argv[1], "listening-port"))
+        (void)stream_classify(c->session->stream, TRAFFIC_REPLICATION);
     for (uint32_t i = 1; i < c->argc; i += 2) {
         if (conf_one(c, link, c->argv[i], c->argv[i + 1]) != CONF_SET)
             return;
@@ -142,13 +166,27 @@ void cmd_replconf(struct call *c)
 
 /* ---- PSYNC, SYNC ---- */
 
+/* Marks the connection as replication. Returns NULL if an error was replied. */
+static struct replica_link *link_for_sync(struct call *c)
+{
+    struct stream *stream = c->session->stream;
+    struct replica_link *link = link_of(c);
+    if (!link || !stream || stream_classify(stream, TRAFFIC_REPLICATION))
+        return link;
+    reply_errorf(c->reply,
+                 "ERR replication is confined to network '%s' (replication-network): connect to "
+                 "this node's address in that network",
+                 c->worker->config->replication_network);
+    return NULL;
+}
+
 void cmd_psync(struct call *c)
 {
     char id[REPL_ID_SIZE + 1] = "";
     int64_t offset;
     if (c->session->flags & SESSION_REPLICA || !arg_i64(c, c->argv[2], &offset))
         return;
-    struct replica_link *link = link_of(c);
+    struct replica_link *link = link_for_sync(c);
     if (!link)
         return;
     /* Whatever else it names, it is no history of ours. */
@@ -165,7 +203,7 @@ void cmd_sync(struct call *c)
 {
     if (c->session->flags & SESSION_REPLICA)
         return;
-    struct replica_link *link = link_of(c);
+    struct replica_link *link = link_for_sync(c);
     if (!link)
         return;
     link->psync = false;

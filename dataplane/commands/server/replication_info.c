@@ -1,7 +1,10 @@
 /* ROLE and INFO replication. */
+#include "cluster_view.h"
 #include "families.h"
+#include "gate.h"
 #include "info.h"
 #include "repl_log.h"
+#include "scrub.h"
 
 /* Of a replica of ours, copied from its place; false: the place is free. */
 struct replica_seen {
@@ -166,6 +169,26 @@ static void info_history(const struct worker *w, struct text *t, const struct re
                 on ? end - start : 0ULL);
 }
 
+static void info_gate(const struct worker *w, struct text *t)
+{
+    struct gate_status status = gate_status_get(w->node);
+    text_printf(t,
+                "sync_commit_offset:%llu\r\n"
+                "sync_held_clients:%llu\r\n"
+                "sync_held_bytes:%llu\r\n",
+                (unsigned long long)status.commit_offset, (unsigned long long)status.held_clients,
+                (unsigned long long)status.held_bytes);
+}
+
+static void info_in_sync_set(const struct worker *w, struct text *t)
+{
+    struct cluster_shared *cluster = w->node->cluster;
+    const char *fields =
+        cluster ? atomic_load_explicit(&cluster->sync_info, memory_order_acquire) : NULL;
+    if (fields)
+        text_printf(t, "%s", fields);
+}
+
 void info_replication(const struct worker *w, struct text *t)
 {
     const struct repl_view *view = repl_view_get(&w->node->repl);
@@ -175,4 +198,8 @@ void info_replication(const struct worker *w, struct text *t)
         info_of_replica(w, t, view);
     info_replicas(w, t);
     info_history(w, t, view);
+    if (w->node->cluster)
+        info_gate(w, t);
+    info_in_sync_set(w, t);
+    scrub_info(w, t);
 }

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "client_filter.h"
 #include "families.h"
+#include "held_replies.h"
 #include "reserve.h"
 #include "session.h"
 #include "subscribe.h"
@@ -121,7 +122,7 @@ static void kill_each(struct gather *g, struct session *s)
         return;
     }
     uint32_t budget = KILL_SUBSCRIPTIONS;
-    session_close(s, true); /* graceful close: a lost RST would leave the peer waiting forever */
+    session_close_dropping_held(s); /* graceful: a lost RST would leave the peer waiting forever */
     (void)subscriptions_drop_some(s, &budget);
 }
 

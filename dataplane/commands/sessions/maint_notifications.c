@@ -13,6 +13,7 @@
 #include "families.h"
 #include "follow_view.h"
 #include "gather.h"
+#include "held_replies.h"
 #include "redirect.h"
 #include "reserve.h"
 #include "session.h"
@@ -73,7 +74,7 @@ static void notification_send(struct gather *g, struct session *s)
     if (!(s->flags & SESSION_HEARS_MOVES) || !s->stream || s->reply.protocol < 3)
         return;
     const struct slice *text = &notification->text[client_family(s)];
-    outbuf_append(&s->stream->out, text->data, text->len);
+    outbuf_append(session_out(s), text->data, text->len);
     session_flush(s);
 }
 

@@ -4,6 +4,7 @@
 #include "cluster_view.h"
 #include "families.h"
 #include "follow_view.h"
+#include "gate.h"
 #include "job.h"
 #include "propagate.h"
 #include "session.h"
@@ -151,6 +152,22 @@ static void publish_slowly(struct call *c, const struct publication *pub, const 
     p->pub.message = p->job.args.argv[2];
 }
 
+/* Returns true if the message is published later, when its script has ended or its transaction is
+ * committed. */
+static bool publish_later(struct call *c, const struct publication *pub)
+{
+    if (call_defers_publish(c, pub)) {
+        c->worker->lag.script_published_us = c->worker->now_us;
+        return true;
+    }
+    if (!gate_holds(c->worker))
+        return false;
+    if (!call_is_nested(c))
+        return gate_queues_publish(c->worker, pub);
+    gate_hold_publish(c->worker, pub);
+    return true;
+}
+
 static void publish_as(struct call *c, bool sharded)
 {
     const struct publication pub = {
@@ -163,8 +180,7 @@ static void publish_as(struct call *c, bool sharded)
         return;
     }
     audience_begin(&a, c->worker->node, &pub);
-    if (call_defers_publish(c, &pub)) {
-        c->worker->lag.script_published_us = c->worker->now_us;
+    if (publish_later(c, &pub)) {
         while (!audience_go_on(&a, &pub))
             continue;
         reply_i64(c->reply, (int64_t)a.receivers);

@@ -281,8 +281,11 @@ static void claimer_close(struct call *c, struct claimer *by)
         /* A replicated claim names a consumer that the primary has, even if the entry is gone. The
          * empty name stands for released entries. */
         size_t before = by->g->consumers.count;
-        stream_consumer_get(c, by->a, by->g, c->argv[3]);
-        by->changed |= by->g->consumers.count != before;
+        const struct xstream_consumer *consumer = stream_consumer_get(c, by->a, by->g, c->argv[3]);
+        if (by->g->consumers.count != before) {
+            by->changed = true;
+            stream_says_consumer(c, by->a->key, by->g, consumer); /* for an import's replicas */
+        }
     } else if (!by->consumer) {
         by->changed |= stream_consumer_visit(c, by->a, by->g, c->argv[3]);
     }

@@ -1,6 +1,7 @@
 /* Sorted sets by ranges of ranks, scores and members: ZRANGE and its family, ZRANGESTORE,
  * ZREMRANGEBY…, ZCOUNT, ZLEXCOUNT. */
 #include "families.h"
+#include "propagate.h"
 #include "zset_args.h"
 
 enum range_by { BY_ANY /* the options say */, BY_RANK, BY_SCORE, BY_LEX };
@@ -110,6 +111,20 @@ static struct zset_span range_span(const struct zset *z, const struct range_args
     }
 }
 
+/* With unequal scores, a range of members depends on the encoding and on the random shape of the
+ * skiplist. Returns true in that case, in which a write must be propagated with ranks. */
+static bool span_is_arbitrary(const struct zset *z, const struct range_args *r)
+{
+    struct zset_iter it;
+    struct zset_item first, last;
+    if (!z || r->by != BY_LEX)
+        return false;
+    zset_iter_init(&it, z, 0, false);
+    bool has_first = zset_iter_next(&it, &first);
+    zset_iter_init(&it, z, zset_count(z) - 1, false);
+    return has_first && zset_iter_next(&it, &last) && first.score != last.score;
+}
+
 /* ---- replying ---- */
 
 static void range_command(struct call *c, enum range_by by, enum range_order order)
@@ -198,10 +213,15 @@ void cmd_zrangestore(struct call *c)
     if (call_is_long(c, span.count))
         return;
     struct zset *copy = a.object ? span_copy(c, a.object, span, r.by == BY_RANK) : zset_new();
+    bool arbitrary = span_is_arbitrary(a.object, &r);
     if (!copy)
         reply_error(c->reply, REPLY_OOM);
     else
         zset_store(c, &c->keys[0], copy, "zrangestore");
+    int64_t first = span.count > 0 ? (int64_t)span.first : 1; /* ranks 1 to 0 are empty */
+    if (arbitrary && call_has_changed(c))
+        call_says(c, SAY("ZRANGESTORE"), c->argv[1], c->argv[2], SAY_I64(first),
+                  SAY_I64(first + (int64_t)span.count - 1));
 }
 
 /* ---- counting, removing ---- */
@@ -235,7 +255,11 @@ static void remove_command(struct call *c, enum range_by by, const char *event)
         span = range_span(a.object, &r);
     if (call_is_long(c, span.count))
         return;
+    bool arbitrary = span_is_arbitrary(a.object, &r);
     span_remove(c, &a, span, event);
+    if (arbitrary && span.count > 0)
+        call_says(c, SAY("ZREMRANGEBYRANK"), c->argv[1], SAY_I64((int64_t)span.first),
+                  SAY_I64((int64_t)(span.first + span.count - 1)));
     reply_i64(c->reply, (int64_t)span.count);
 }
 

@@ -7,13 +7,16 @@
 #include <stdlib.h>
 #include "cluster_view.h"
 #include "exec_worker.h"
+#include "hash_slots.h"
 #include "monitor_line.h"
 #include "numbers.h"
 #include "permit.h"
 #include "primary_redirect.h"
 #include "redirect.h"
+#include "slot_pause.h"
 #include "call_tracking.h"
 #include "handler.h"
+#include "key_costs.h"
 #include "slowlog.h"
 
 struct blocking *blocking_new(void)
@@ -271,6 +274,7 @@ void block_finish(struct block_wait *wait)
     if (s) {
         struct call call = block_call(wait);
         command_account(&call, wait->cycles);
+        key_costs_note(&call, wait->cycles, wait->out.len);
         slowlog_note_call(&call, wait->out.len);
         if (wait->repl_ticket)
             session_wrote(s, wait->repl_ticket);
@@ -332,7 +336,7 @@ void blocking_run(struct worker *w)
         block_deadline_remove(b, wait);
         wait->deadline_us = looks ? again_at(w, wait) : w->now_us + RETRY_US; /* it may wait on */
         block_deadline_add(b, wait);
-        if (looks)
+        if (looks && !slot_is_paused(w, key_hash_slot(wait->call.keys)))
             block_note_time(w, wait);
     }
     blocking_serve(w);

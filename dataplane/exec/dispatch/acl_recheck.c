@@ -3,6 +3,7 @@
 #include "blocking.h"
 #include "check.h"
 #include "gather.h"
+#include "import_session.h"
 #include "reserve.h"
 #include "subscribe.h"
 #include "users.h"
@@ -15,7 +16,8 @@ static bool channel_allowed(const void *arg, enum channel_kind kind, struct slic
 static void recheck_client(struct gather *g, struct session *s)
 {
     const struct users_row *row = session_user(s);
-    if (s->flags & SESSION_PRIMARY)
+    /* An import link is exempt from its user's rules, but does not outlive the user. */
+    if (session_imports(s) ? row != NULL : (s->flags & SESSION_PRIMARY) != 0)
         return;
     if (!row || (!row->rules->everything && !subscriptions_fit(s, channel_allowed, row->rules)))
         session_close(s, true);

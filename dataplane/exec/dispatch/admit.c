@@ -8,7 +8,9 @@
 #include "compat.h"
 #include "eviction_policy.h"
 #include "exec_worker.h"
+#include "gate.h"
 #include "hot.h"
+#include "import_session.h"
 #include "log.h"
 #include "metrics.h"
 #include "numbers.h"
@@ -19,6 +21,7 @@
 #include "repl_feed.h"
 #include "reserve.h"
 #include "session.h"
+#include "slot_pause.h"
 #include "stats.h"
 #include "subscribe.h"
 #include "call_tracking.h"
@@ -231,7 +234,13 @@ static enum admit_result redirect(struct call *c, const char *text)
 static enum admit_result check_redirect(struct call *c)
 {
     char text[REDIRECT_TEXT_SIZE];
-    return redirect_check(c, text) ? ADMIT_RUN : redirect(c, text);
+    bool waits = false;
+    if (!redirect_admit(c, text, &waits))
+        return redirect(c, text);
+    if (likely_true(!waits))
+        return ADMIT_RUN;
+    session_hold(c->session);
+    return ADMIT_DONE;
 }
 
 /* The transaction's commands count for EXEC itself. */
@@ -296,6 +305,23 @@ static enum admit_result hold(struct call *c)
     return ADMIT_DONE;
 }
 
+/* Synchronous replication. It comes after the slot's check, so its view is not an older one. */
+static hot_noinline enum admit_result check_gate(struct call *c)
+{
+    const char *error;
+    switch (gate_admit(c, effective_flags(c), &error)) {
+    case GATE_REFUSE:
+        return refuse(c, error);
+    case GATE_LATER:
+        return hold(c);
+    case GATE_POSTPONE:
+        session_pause(c->session);
+        return ADMIT_DONE;
+    default:
+        return ADMIT_RUN;
+    }
+}
+
 /* Records for replicas pile up behind those of an lcore that does not get the CPU. */
 static enum admit_result check_log(struct call *c)
 {
@@ -345,6 +371,15 @@ static bool is_always_full(const struct call *c)
            ks_deletes_expired(c->ks);
 }
 
+/* RESTORE-ASKING without a payload stores nothing. MIGRATE needs it to confirm or discard the keys
+ * that have just filled the memory. */
+static hot_noinline enum admit_result refuse_oom(struct call *c)
+{
+    if (c->command->flags & CMD_ASKING && c->argc > 4 && c->argv[3].len == 0)
+        return ADMIT_RUN;
+    return refuse_write(c, REPLY_OOM);
+}
+
 static enum admit_result check_memory(struct call *c)
 {
     uint32_t flags = effective_flags(c);
@@ -361,15 +396,18 @@ static enum admit_result check_memory(struct call *c)
         return refuse_write(c, REPLY_MISCONF_AOF);
     if (flags & CMD_WRITE && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
         return hold(c);
+    if (likely_false(limits & WRITES_SLOTS_PAUSED) && flags & (CMD_WRITE | CMD_MAY_REPLICATE) &&
+        slot_pause_holds(c))
+        return hold(c);
     if (likely_false(limits & WRITES_NO_MEMORY) && grows)
-        return refuse_write(c, REPLY_OOM);
+        return refuse_oom(c);
     if (!(grows || may_grow) || !c->worker->config->maxmemory_bytes)
         return ADMIT_RUN;
     switch (ks_make_room(c->ks, request_bytes(c))) {
     case KS_ROOM_LATER:
         return hold(c);
     case KS_ROOM_NONE:
-        return grows ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
+        return grows ? refuse_oom(c) : ADMIT_RUN;
     default:
         return grows && is_always_full(c) ? refuse_write(c, REPLY_OOM) : ADMIT_RUN;
     }
@@ -424,6 +462,9 @@ const char *admit_within(const struct call *c, bool allows_oom)
         return limits & WRITES_REFUSED ? REPLY_MISCONF : REPLY_MISCONF_AOF;
     if (!admit_has_replicas(c))
         return REPLY_NOREPLICAS;
+    const char *refusal = c->worker->node->cluster ? gate_write_refusal(c->worker) : NULL;
+    if (refusal)
+        return refusal;
     return flags & CMD_DENYOOM && !allows_oom && admit_is_oom(c) ? REPLY_OOM : NULL;
 }
 
@@ -491,7 +532,8 @@ static enum admit_result check_pause(struct call *c)
     enum pause_kind kind = pause_now(c->worker);
     bool waits = kind == PAUSE_ALL ||
                  (kind == PAUSE_WRITES && effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE));
-    if (!waits)
+    /* Held replies need the replicas' acknowledgements. */
+    if (!waits || (c->session->flags & SESSION_REPLICA && gate_holds(c->worker)))
         return ADMIT_RUN;
     if (atomic_load_explicit(&c->worker->node->holds, memory_order_relaxed) & HOLD_ALL)
         session_hold(c->session); /* for some microseconds */
@@ -545,6 +587,8 @@ static enum admit_result admit_long(const struct call *c)
 static enum admit_result admit_primary(struct call *c)
 {
     struct session *s = c->session;
+    if (session_imports(s) && !import_hooks->admit(c))
+        return ADMIT_DONE;
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
                 (c->ks->crowded && ks_crowded(c->ks));
     if (likely_false(held) && effective_flags(c) & CMD_WRITE)
@@ -577,6 +621,8 @@ bool admit_only_reads(const struct call *c)
 {
     if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
         return false;
+    if (session_imports(c->session))
+        return true;
     return (c->worker->config->replica_read_only || admit_reloads(c->worker->node)) &&
            !(c->session->flags & SESSION_PRIMARY);
 }
@@ -672,8 +718,12 @@ enum admit_result admit(struct call *c)
     if (likely_false(!session_is_unrestricted(s)))
         TRY(check_user(c));
     /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
-    if (admit_applies(w, ADMIT_CHECK_CLUSTER) && !is_in_own_slot(c))
-        TRY(check_redirect(c));
+    if (admit_applies(w, ADMIT_CHECK_CLUSTER)) {
+        if (!is_in_own_slot(c))
+            TRY(check_redirect(c));
+        if (likely_false(gate_applies(w, cluster_view_get(w->node->cluster))))
+            TRY(check_gate(c));
+    }
     if (admit_applies(w, ADMIT_CHECK_MEMORY))
         TRY(check_memory(c));
     if (admit_applies(w, ADMIT_CHECK_LOG))

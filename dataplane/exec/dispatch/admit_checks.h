@@ -13,7 +13,7 @@
 #include "session.h"
 
 enum admit_check {
-    ADMIT_CHECK_CLUSTER,    /* the slot's owner */
+    ADMIT_CHECK_CLUSTER,    /* the slot's owner, and synchronous replication */
     ADMIT_CHECK_MEMORY,     /* maxmemory, retired memory, failed or lagging persistence */
     ADMIT_CHECK_LOG,        /* backpressure of the replication log */
     ADMIT_CHECK_REPLICAS,   /* min-replicas-to-write */

@@ -1,7 +1,9 @@
 #include "burst.h"
 #include "admit.h"
 #include "clock.h"
+#include "gate.h"
 #include "hot.h"
+#include "key_costs.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "session.h"
@@ -86,8 +88,9 @@ void burst_flush_stats_slow(struct worker *w)
 void command_burst_begin(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
+    gate_follow(w);
     /* While it is closed, each command is admitted, executed and timed on its own. */
-    b->open = w->exec->slot_stats == NULL && w->config->fast_paths;
+    b->open = key_costs_sinks(w) == 0 && w->config->fast_paths;
     b->reader = b->writer = NULL;
     b->fast_path_ok = b->set_fast_path_ok = false;
     b->fresh = true;
@@ -98,17 +101,20 @@ void command_burst_end(struct worker *w)
     repl_share_end(w);
     burst_flush_stats(w);
     w->exec->burst.open = false;
+    if (likely_false(w->exec->burst.gated))
+        gate_settle(w);
 }
 
 /* ---- GETs and SETs ---- */
 
-/* Returns the cluster view, or NULL if there is none, the cluster is down or the lease has
- * expired. */
+/* Returns the cluster view, or NULL if there is none, the cluster is down, the lease has
+ * expired, or the view's policy for synchronous replication is newer than the burst. */
 static const struct cluster_view *serving_view(const struct worker *w)
 {
     struct cluster_shared *shared = w->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    return view && view->ok && cluster_lease_holds(shared, w->now_us) ? view : NULL;
+    bool serves = view && view->ok && cluster_lease_holds(shared, w->now_us);
+    return serves && (!gate_applies(w, view) || gate_is_current(w, view)) ? view : NULL;
 }
 
 /* The conditions of burst_counts() that concern the node. */

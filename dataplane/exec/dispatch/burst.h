@@ -16,6 +16,7 @@
 #include "cluster_view.h"
 #include "command.h"
 #include "exec_worker.h"
+#include "gate.h"
 #include "metrics.h"
 #include "monitor_line.h"
 #include "permit.h"
@@ -266,8 +267,12 @@ static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, s
 /* Executes one command of a burst after command_prefetch(). */
 static inline void burst_execute(struct command_hint *hint)
 {
-    if (burst_serves(hint, 1, 0) == 0)
+    if (hint->session->worker->exec->burst.gated) {
+        if (gate_serves(hint, 1, 0) == 0)
+            gate_execute(hint);
+    } else if (burst_serves(hint, 1, 0) == 0) {
         command_execute(hint->session, hint->argv, hint->argc, hint);
+    }
 }
 
 /* ---- timing groups ---- */

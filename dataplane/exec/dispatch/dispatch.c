@@ -8,13 +8,14 @@
 #include "clock.h"
 #include "exec_worker.h"
 #include "hot.h"
+#include "import_session.h"
+#include "key_costs.h"
 #include "metrics.h"
 #include "monitor_line.h"
 #include "propagate.h"
 #include "redact.h"
 #include "reserve.h"
 #include "session.h"
-#include "slot_stats.h"
 #include "slowlog.h"
 #include "stats.h"
 #include "call_tracking.h"
@@ -205,7 +206,7 @@ static void call_account(struct call *c, size_t replied_before)
     uint64_t now = clock_tsc(), cycles = now - c->worker->tsc;
     c->worker->tsc = now;
     burst_account(c, cycles);
-    slot_stats_note(c, cycles, c->reply->out->len - replied_before);
+    key_costs_note(c, cycles, c->reply->out->len - replied_before);
     if (c->nested != NESTED_IN_SCRIPT) /* no client has sent it or receives its reply */
         slowlog_note_call(c, c->reply->out->len - replied_before);
 }
@@ -328,6 +329,8 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
     if (likely_false(s->flags & (SESSION_ASKING | SESSION_CACHING | SESSION_NO_TOUCH))) {
         w->ks->keeps_clocks = false;
         asking_end(&c);
+        if (session_imports(s))
+            import_hooks->executed(&c);
     }
     if (likely_false(s->flags & (SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT)) &&
         !(s->flags & (SESSION_PAUSED | SESSION_PARKED)))

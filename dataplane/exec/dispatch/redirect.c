@@ -6,6 +6,7 @@
 #include "cluster_view.h"
 #include "hash_slots.h"
 #include "session.h"
+#include "slot_drop.h"
 #include "transaction.h"
 #include "transaction_run.h"
 #include "handler.h"
@@ -288,7 +289,23 @@ static void route_presence(struct route *r, struct cluster_shared *shared)
     } while (r->entry != before);
 }
 
-bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE])
+bool redirect_find_slot(struct call *c, uint16_t *slot)
+{
+    struct route r = {.call = c, .sharded = c->command->flags & CMD_PUBSUB};
+    if (c->command->keys[0].begin != 0 || c->command->flags & CMD_EXEC)
+        route_each(&r, look_slot);
+    *slot = r.slot;
+    return r.first_key.data != NULL;
+}
+
+/* The keys that a slot had when it left this node must be gone before an import adds new ones. */
+static bool route_waits(const struct route *r)
+{
+    return r->entry & CLUSTER_VIEW_HELD ||
+           (r->entry & CLUSTER_VIEW_IMPORTING && slot_drop_pending(r->call->worker->node, r->slot));
+}
+
+bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
 {
     struct cluster_shared *shared = c->worker->node->cluster;
     if (shared == NULL || (c->command->keys[0].begin == 0 && !(c->command->flags & CMD_EXEC)) ||
@@ -312,7 +329,14 @@ bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE])
     if (likely_false(pass && r.met) && c->work == NULL && !(c->command->flags & CMD_PARKS) &&
         !c->nested)
         c->verdict = CALL_BLOCKED;
+    if (likely_false(waits && r.entry != CLUSTER_VIEW_SELF))
+        *waits = pass && route_waits(&r);
     return pass;
+}
+
+bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE])
+{
+    return redirect_admit(c, text, NULL);
 }
 
 /* The keys of one command are all in one slot. */

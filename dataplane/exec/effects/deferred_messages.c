@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "gate.h"
 #include "reserve.h"
 
 struct deferred_message {
@@ -35,15 +36,24 @@ void deferred_messages_add(struct deferred_messages *h, const struct publication
     h->last = m;
 }
 
+static void message_publish(struct worker *w, const struct deferred_message *m)
+{
+    if (gate_holds(w)) {
+        (m->own ? gate_hold_event : gate_hold_publish)(w, &m->pub);
+        return;
+    }
+    if (!m->own)
+        publish_to_cluster(w, &m->pub);
+    publish_own(w, &m->pub);
+}
+
 static void end(struct worker *w, struct deferred_messages *h)
 {
     while (h->first) {
         struct deferred_message *m = h->first;
         h->first = m->next;
-        if (w && !m->own)
-            publish_to_cluster(w, &m->pub);
         if (w)
-            publish_own(w, &m->pub);
+            message_publish(w, m);
         free(m);
     }
     h->last = NULL;

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "blocking.h"
 #include "exec_worker.h"
+#include "gate.h"
 #include "pause.h"
 #include "repl_feed.h"
 #include "reserve.h"
@@ -32,6 +33,8 @@ static void publish_event(struct worker *w, const char *class, unsigned database
     const struct publication pub = {.channel = slice_from(channel, len), .message = message};
     if (w->exec->deferred)
         deferred_messages_add(w->exec->deferred, &pub, true);
+    else if (gate_holds(w))
+        gate_hold_event(w, &pub);
     else
         publish_own(w, &pub);
     if (channel != inline_channel)
@@ -105,7 +108,7 @@ static void on_miss(void *arg, const struct key *key)
         notify_tell(w, "keymiss", key);
 }
 
-static void on_change(void *arg)
+static void on_change(void *arg, uint16_t slot)
 {
     repl_on_change(arg);
 }

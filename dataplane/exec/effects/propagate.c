@@ -2,7 +2,9 @@
 #include <stdlib.h>
 #include "block_wait.h"
 #include "exec_worker.h"
+#include "gate.h"
 #include "hot.h"
+#include "repl_pending.h"
 #include "reserve.h"
 #include "session.h"
 #include "handler.h"
@@ -54,6 +56,15 @@ static void pace(void *arg, size_t bytes)
         call_pace(c, work_cost(bytes));
 }
 
+static void gate_tell(const struct call *c)
+{
+    /* A change of a stream's consumer groups is logged, but the keyspace does not report it. */
+    if (c->worker->repl->unit.told && c->key_count > 0)
+        repl_pending_unit(c->worker, c->keys[0].slot);
+    if (c->nested && c->key_count == 0)
+        gate_ran_nested(c);
+}
+
 hot_flatten void call_handle_logged(struct call *c)
 {
     struct worker *w = c->worker;
@@ -75,6 +86,8 @@ hot_flatten void call_handle_logged(struct call *c)
     /* It ran out of memory half-way, and a replica or the AOF would do all of it. */
     if (likely_false(c->reply->failed) && reply_oom_count != oom_count && w->repl->unit.changed)
         w->repl->unit.lost = true;
+    if (gate_holds(w))
+        gate_tell(c);
     repl_ran(w, c->argv, c->argc);
     if (outer)
         call_log_end(c);

@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
+#include "held_replies.h"
 #include "slowlog.h"
 #include "tracking.h"
 #include "work.h"
@@ -86,7 +87,7 @@ static void job_account(struct job *j)
 /* Reads the stream's queue, because the reply may be redirected while its length is unknown. */
 static size_t queued_bytes(const struct session *s)
 {
-    return s && s->stream ? s->stream->out.len : 0;
+    return s && s->stream ? session_out(s)->len : 0;
 }
 
 static bool job_step_measured(struct job *j)

@@ -2,7 +2,9 @@
 #include <stdlib.h>
 #include "check.h"
 #include "claim.h"
+#include "cluster_view.h"
 #include "hash_slots.h"
+#include "job.h"
 #include "keyhash.h"
 #include "keyspace.h"
 #include "repl_feed.h"
@@ -16,8 +18,10 @@ struct slot_drop {
     struct mail mail; /* first */
     unsigned slot;
     struct ks_hash_slot_scan scan;
-    bool found;        /* keys, in this pass over scan.database */
-    uint64_t piece_us; /* the round of the last piece */
+    bool found;             /* keys, in this pass over scan.database */
+    uint64_t piece_us;      /* the round of the last piece */
+    struct slot_drop *next; /* in the lcore's queue, of which only the first is running */
+    uint64_t view_version;  /* of the last returned_start() */
     struct worker *worker;
     struct claim *claim; /* of all keys */
 };
@@ -62,8 +66,6 @@ static bool database_find(struct slot_drop *d, const struct keyspace *k)
 static bool drop_piece(struct slot_drop *d, struct worker *w)
 {
     struct ks *ks = w->ks;
-    if (!database_find(d, ks->shared))
-        return false;
     struct piece p = {.in = ks->databases[d->scan.database]};
     uint16_t slot = ks_slot_in(p.in, d->scan.hash_slot);
     bool more = true;
@@ -78,10 +80,24 @@ static bool drop_piece(struct slot_drop *d, struct worker *w)
     d->found |= p.count > 0;
     if (!more) {
         if (!d->found)
-            d->scan.database++; /* only expired keys are left */
+            d->scan.database++;
         d->found = false;
     }
     return !follows;
+}
+
+/* Expired keys must go too, because an import of the slot would treat them as present. A client
+ * that is blocked on a stream must get MOVED, not the error for a deleted stream. */
+static bool drop_quietly(struct slot_drop *d, struct worker *w)
+{
+    struct ks *ks = w->ks;
+    const struct ks before = *ks;
+    ks->applying = true;
+    ks->on_ready = NULL;
+    bool more = drop_piece(d, w);
+    ks->applying = before.applying;
+    ks->on_ready = before.on_ready;
+    return more;
 }
 
 /* On whichever lcore let the claim in. */
@@ -107,31 +123,99 @@ static bool drop_all(struct slot_drop *d, struct ks *ks)
     return false;
 }
 
+static void drop_all_run(struct mail *mail, void *receiver)
+{
+    struct slot_drop *d = (struct slot_drop *)mail;
+    if (!drop_all(d, d->worker->ks))
+        free(d);
+}
+
+/* Takes the orders for slots that this node serves or imports again out of the queue, and starts
+ * them, because they would delete the new keys too. */
+static void returned_start(struct worker *w, struct slot_drop *first)
+{
+    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
+    if (!view || view->version == first->view_version)
+        return;
+    first->view_version = view->version;
+    w->last_drop = first;
+    for (struct slot_drop *d; (d = w->last_drop->next) != NULL;) {
+        unsigned entry = cluster_view_entry(view, d->slot);
+        if (cluster_entry_is_ours(entry) || entry & CLUSTER_VIEW_IMPORTING) {
+            w->last_drop->next = d->next;
+            mail_post(&w->mailbox, &d->mail);
+        } else {
+            w->last_drop = d;
+        }
+    }
+}
+
+static void drop_end(struct slot_drop *d, struct worker *w)
+{
+    if (d == w->drops && (w->drops = d->next) != NULL) {
+        w->drops->piece_us = d->piece_us;
+        w->drops->view_version = d->view_version;
+        mail_post(&w->mailbox, &w->drops->mail);
+    }
+    atomic_fetch_sub_explicit(&w->node->slot_drops[d->slot], 1, memory_order_release);
+    free(d);
+}
+
 static void drop_run(struct mail *mail, void *receiver)
 {
     struct slot_drop *d = (struct slot_drop *)mail;
     struct worker *w = receiver;
-    bool more = true;
-    if (d->slot == SLOTS) {
-        if (drop_all(d, w->ks))
-            return;
-        more = false;
-    } else if (w->now_us != d->piece_us) {
+    if (jobs_ending(w)) {
+        /* Mail that is still queued could neither be found nor be freed safely. */
+        if (d != w->drops)
+            free(d);
+        return;
+    }
+    if (d == w->drops)
+        returned_start(w, d);
+    bool more = database_find(d, w->ks->shared);
+    if (more && w->now_us != d->piece_us) {
         d->piece_us = w->now_us;
-        more = drop_piece(d, w);
+        more = drop_quietly(d, w);
     }
     if (more)
         mail_post(&w->mailbox, &d->mail);
     else
-        free(d);
+        drop_end(d, w);
+}
+
+static void drop_enqueue(struct mail *mail, void *receiver)
+{
+    struct slot_drop *d = (struct slot_drop *)mail;
+    struct worker *w = receiver;
+    d->mail.run = drop_run;
+    if (!database_find(d, w->ks->shared)) {
+        drop_end(d, w);
+    } else if (w->drops) {
+        w->last_drop = w->last_drop->next = d;
+    } else {
+        w->drops = w->last_drop = d;
+        drop_run(mail, w);
+    }
 }
 
 void slot_drop_order(struct worker *w, unsigned slot)
 {
     struct slot_drop *d = must_calloc(1, sizeof(*d));
-    d->mail.run = drop_run;
+    d->mail.run = slot == SLOTS ? drop_all_run : drop_enqueue;
     d->slot = slot;
     d->scan.hash_slot = (uint16_t)slot;
     d->worker = w;
+    if (slot < SLOTS)
+        atomic_fetch_add_explicit(&w->node->slot_drops[slot], 1, memory_order_relaxed);
     mail_post(&w->mailbox, &d->mail);
+}
+
+void slot_drops_free(struct worker *w)
+{
+    while (w->drops) {
+        struct slot_drop *d = w->drops;
+        w->drops = d->next;
+        free(d);
+    }
 }

@@ -20,7 +20,8 @@
 #include "redirect.h"
 #include "reserve.h"
 #include "session.h"
-#include "slot_stats.h"
+#include "slot_pause.h"
+#include "key_costs.h"
 #include "call_tracking.h"
 #include "slowlog.h"
 #include "transaction.h"
@@ -45,6 +46,7 @@ struct work {
     uint32_t swaps;            /* ks_swaps() when the claim was made */
     bool cancelled;            /* the client is gone, but the grant mail is still in flight */
     bool restarting;           /* is in the job list, waiting for its second claim */
+    bool restarted;            /* its claim is not the one from its admission */
     const void *waits_for;     /* the token of work_wait(); NULL: not waiting */
     struct work *waiting_next, **waiting_from; /* in worker->exec->waiting */
     struct admin_request *early_requests;
@@ -232,8 +234,15 @@ static void work_main(void *arg)
     }
     /* The keys may have moved to another node while the command waited. */
     char text[REDIRECT_TEXT_SIZE];
-    if (!redirect_check(c, text)) {
-        work_refuse(c, text);
+    bool held = false, ours = redirect_admit(c, text, &held);
+    /* A restart may have put it behind the barrier of a migration's write pause. */
+    held = likely_false(w->restarted) && ours && (held || slot_seal_holds(c));
+    if (held && !jobs_ending(c->worker) && !(c->session->flags & SESSION_CLOSING)) {
+        call_restart(c);
+        return;
+    }
+    if (!ours || held) {
+        work_refuse(c, ours ? "ERR the node is shutting down" : text);
         return;
     }
     /* The node may also have become a replica, if the command waited for that write barrier. */
@@ -327,6 +336,11 @@ void work_sleep(struct work *w, uint64_t until_us)
     w->job.due_us = 0;
 }
 
+void call_sleep(struct call *c, uint64_t until_us)
+{
+    work_sleep(c->work, until_us);
+}
+
 /* The incomplete reply counts against maxmemory-clients, because many commands may be building
  * replies concurrently. */
 static void reply_account(struct work *w, bool ended)
@@ -391,7 +405,7 @@ static void work_end(struct work *w)
     if (c->verdict == CALL_WAITS)
         return;
     command_account(c, w->cycles);
-    slot_stats_note(c, w->cycles, w->out.len);
+    key_costs_add(c, &(struct call_costs){w->cycles, w->request_bytes, w->out.len});
     slowlog_note_sizes(c, w->request_bytes, w->out.len);
     struct session *s = c->session;
     s->reply.failed = w->reply.failed;
@@ -410,6 +424,7 @@ static void work_restart(struct work *w)
 {
     struct call *c = &w->call;
     c->verdict = CALL_DONE;
+    w->restarted = true;
     outbuf_clear(&w->out);
     blocking_claim_release(c->worker, w->claim);
     claim_free(w->claim);
@@ -745,6 +760,7 @@ void work_take_over(struct call *c)
     w->call.argv = w->args.argv;
     w->call.paced = false;
     keys_find(w);
+    w->request_bytes = slowlog_request_bytes(&w->call, false);
     w->call.paced = true;
     ks_claim_from_locks(c->ks, w->claim);
     repl_unit_swap(c->worker, &w->repl);

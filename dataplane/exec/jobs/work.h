@@ -32,6 +32,8 @@ bool work_wait(struct work *w, const void *what);
 bool work_answer(struct worker *worker, const void *what);
 /* Suspends the command until until_us, or until its client disconnects or the node shuts down. */
 void work_sleep(struct work *w, uint64_t until_us);
+/* The same, for the handler of a time-sliced call. */
+void call_sleep(struct call *c, uint64_t until_us);
 /* Returns the head of the list of requests that EXEC has sent to the control thread ahead of their
  * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include "hash_slots.h"
 #include "keyhash.h"
-#include "slowlog.h"
 #include "stats.h"
 
 struct slot_row {
@@ -52,6 +51,7 @@ void slot_stats_follow(struct worker *w)
         if (e->slot_stats)
             atomic_store_explicit(&e->slot_stats->resets, COUNTS_NOTHING, memory_order_relaxed);
         e->slot_stats = NULL;
+        key_costs_switch(w, COST_SINK_SLOTS, false);
         return;
     }
     if (!e->slot_stats)
@@ -59,6 +59,7 @@ void slot_stats_follow(struct worker *w)
     if (e->slot_stats &&
         atomic_load_explicit(&e->slot_stats->resets, memory_order_relaxed) != resets)
         rows_clear(e->slot_stats, resets);
+    key_costs_switch(w, COST_SINK_SLOTS, e->slot_stats != NULL);
 }
 
 void slot_stats_free(struct slot_stats *stats)
@@ -88,12 +89,10 @@ struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot)
     return sum;
 }
 
-void slot_stats_add(struct call *c, uint64_t cycles, size_t replied)
+void slot_stats_add(const struct call *c, const struct call_costs *costs)
 {
-    if (c->key_count == 0 || c->nested == NESTED_IN_SCRIPT)
-        return;
     struct slot_row *row = &c->worker->exec->slot_stats->rows[key_hash_slot(c->keys)];
-    stat_add(&row->cycles, cycles);
-    stat_add(&row->bytes_in, slowlog_request_bytes(c, false));
-    stat_add(&row->bytes_out, replied);
+    stat_add(&row->cycles, costs->cycles);
+    stat_add(&row->bytes_in, costs->bytes_in);
+    stat_add(&row->bytes_out, costs->bytes_out);
 }

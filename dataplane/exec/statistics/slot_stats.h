@@ -7,9 +7,7 @@
  * Each lcore writes its own counters (relaxed), and any thread may sum them. A reset takes effect
  * immediately, because sums skip the lcores that have not cleared their counters yet. */
 #pragma once
-#include <stdatomic.h>
-#include "command.h"
-#include "exec_worker.h"
+#include "key_costs.h"
 
 struct slot_costs {
     uint64_t cycles, bytes_in, bytes_out;
@@ -25,11 +23,5 @@ void slot_stats_reset(const struct node *node);
 /* Returns a slot's totals over all lcores. */
 struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot);
 
-/* The slow path of slot_stats_note(). */
-void slot_stats_add(struct call *c, uint64_t cycles, size_t replied);
-/* Charges a command that has run. */
-static inline void slot_stats_note(struct call *c, uint64_t cycles, size_t replied)
-{
-    if (likely_false(c->worker->exec->slot_stats != NULL))
-        slot_stats_add(c, cycles, replied);
-}
+/* Called by key_costs_add(). */
+void slot_stats_add(const struct call *c, const struct call_costs *costs);

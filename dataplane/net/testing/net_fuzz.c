@@ -11,7 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <rte_mbuf.h>
+#include "autoconf.h"
 #include "check.h"
+#include "conflict.h"
 #include "net_fuzz.h"
 #include "test_port.h"
 
@@ -185,6 +187,20 @@ static void foreign(void *arg, uint16_t lcore, struct rte_mbuf *m)
     netif_input(net.nif, &m, 1);
 }
 
+static void autoconf_delivered(void *arg, const struct autoconf_packet *packet)
+{
+    CHECK(packet->len <= sizeof(packet->payload));
+}
+
+static void autoconf_enable(void)
+{
+    struct autoconf *a = autoconf_new(net.nif);
+    CHECK(a != NULL);
+    a->dhcp = a->router_adverts = true;
+    a->probed = test_ip("10.77.0.50").w[3];
+    a->deliver = autoconf_delivered;
+}
+
 /* Whatever made us send, the frame is sound. */
 static void check_sent(void)
 {
@@ -206,6 +222,7 @@ static void run_record(uint8_t kind, const uint8_t *bytes, uint16_t len)
         if (kind & 8)
             addresses_move(kind, bytes, len);
         floating_tick(net.nif);
+        conflict_tick(net.nif);
         break;
     case 6:
         segment_out(bytes, len);
@@ -238,6 +255,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(net.nif != NULL);
     net.nif->now_us = TEST_NOW_US;
     net.nif->foreign = foreign;
+    conflict_begin(net.nif);
+    if (size % 2 == 1)
+        autoconf_enable();
     for (unsigned records = 0; size >= 3 && records < 200; records++) {
         size_t len = get16(data + 1);
         if (len > size - 3)

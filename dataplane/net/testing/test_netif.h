@@ -32,6 +32,18 @@ static int net_tear_down(void **state)
         assert_int_equal(net.port.sent_count, sent);                       \
     } while (0)
 
+/* Asserts that the frame increments counter, is not delivered, and is answered with one frame. */
+#define ASSERT_REJECTED(m, counter)                            \
+    do {                                                       \
+        uint64_t before = net.nif->stats->counter;             \
+        uint32_t segments = net.seen.segments;                 \
+        test_net_input(&net, m);                               \
+        assert_int_equal(net.nif->stats->counter, before + 1); \
+        assert_int_equal(net.seen.segments, segments);         \
+        assert_int_equal(net.port.sent_count, 1);              \
+        test_port_drop_sent(&net.port);                        \
+    } while (0)
+
 /* Asserts that the frame's segment reaches TCP. */
 #define ASSERT_DELIVERED(m)                                \
     do {                                                   \

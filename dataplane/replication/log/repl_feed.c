@@ -3,6 +3,7 @@
 #include "bytes_copy.h"
 #include "hot.h"
 #include "numbers.h"
+#include "repl_pending.h"
 #include "repl_record.h"
 
 #define BLOCK_BYTES (64 * 1024)
@@ -416,6 +417,8 @@ hot_flatten uint64_t repl_end(struct worker *w)
         ticket = u->ticket = repl_ticket_take(f->log);
     if (ticket)
         unit_commit(f, u);
+    if (likely_false(u->pending != NULL))
+        repl_pending_end(w, ticket);
     *u = (struct repl_unit){0};
     return ticket;
 }
@@ -425,6 +428,9 @@ void repl_unit_swap(struct worker *w, struct repl_unit *unit)
     struct repl_unit old = w->repl->unit;
     w->repl->unit = *unit;
     *unit = old;
+    const struct repl_unit *u = &w->repl->unit;
+    if (likely_false(w->repl->gated) && u->late && (u->changed || u->record) && !u->pending)
+        repl_pending_adopt(w);
 }
 
 /* ---- what is propagated ---- */
@@ -489,7 +495,8 @@ void repl_forget(struct worker *w)
                             .abandoned = u->abandoned,
                             .database = u->database,
                             .pace = u->pace,
-                            .pace_arg = u->pace_arg};
+                            .pace_arg = u->pace_arg,
+                            .pending = u->pending};
 }
 
 void repl_abandon(struct worker *w)
@@ -501,6 +508,8 @@ void repl_abandon(struct worker *w)
 void repl_always(struct worker *w)
 {
     repl_on_change(w);
+    if (w->repl->gated)
+        repl_pending_everything(w);
 }
 
 void repl_record(struct worker *w, uint16_t database, const struct slice *argv, uint32_t argc)
@@ -515,6 +524,16 @@ void repl_record(struct worker *w, uint16_t database, const struct slice *argv, 
     unit_commit(f, &unit);
 }
 
+/* Logs a change of the key, which is about to happen, in a record of its own. */
+static void key_record(struct worker *w, const struct key *key, const struct slice *argv,
+                       uint32_t argc)
+{
+    struct repl_feed *f = w->repl;
+    repl_record(w, (uint16_t)ks_database_of(w->ks->shared, key->slot), argv, argc);
+    if (likely_false(f->gated))
+        repl_pending_stamp(w, key->slot, repl_log_taken(f->log));
+}
+
 /* One that the running command has changed, or may have, goes with it: its ticket is older than the
  * deletion. So does one that an undo of the running script would restore. Else the key was absent
  * for everybody already, and the deletion comes first. */
@@ -524,9 +543,11 @@ void repl_beside(struct worker *w, const struct key *key, const struct slice *ar
     uint16_t database = (uint16_t)ks_database_of(w->ks->shared, key->slot);
     bool begun = u->open && (u->ticket || u->record || u->changed || w->ks->withholds);
     if (!begun || !ks_owns(w->ks, key)) {
-        repl_record(w, database, argv, argc);
+        key_record(w, key, argv, argc);
         return;
     }
+    if (likely_false(w->repl->gated))
+        repl_pending_unit(w, key->slot);
     bool muted = unit_mute(u, false);
     unit_add(w->repl, u, database, argv, argc);
     unit_mute(u, muted);
@@ -536,7 +557,7 @@ void repl_on_delete(struct worker *w, const struct key *key, bool lazy, bool for
 {
     const struct slice argv[] = {slice_str(lazy ? "UNLINK" : "DEL"), key->name};
     if (for_good)
-        repl_record(w, (uint16_t)ks_database_of(w->ks->shared, key->slot), argv, 2);
+        key_record(w, key, argv, 2);
     else
         repl_beside(w, key, argv, 2);
 }

@@ -39,6 +39,7 @@ struct repl_unit {
     struct repl_record *record; /* the commands; NULL: none */
     size_t size;                /* of its bytes */
     size_t start;               /* length of the earlier units' commands, in a shared record */
+    struct repl_unit_pending *pending; /* repl_pending.h; NULL: it has no unplaced change */
 };
 
 struct repl_feed {
@@ -57,6 +58,10 @@ struct repl_feed {
     /* Where the log may grow to, for the replicas of this lcore (replication/primary/replica_limits.h); w: the
      * lcore, r: any, where pacing_lcores has its bit */
     _Atomic(uint64_t) may_end;
+    /* For repl_pending.h. */
+    bool gated; /* synchronous replication holds this lcore's replies */
+    struct repl_unplaced *unplaced, *last_unplaced;
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) oldest_unplaced; /* 0: none; w: the lcore, r: any */
 };
 
 /* False: out of memory. */
@@ -82,7 +87,7 @@ void repl_forget(struct worker *w);
 /* The unit, which is late, stays out of the log, with all that is still added to it: a script was
  * aborted by the shutdown, and the AOF must not contain a part of it or of its transaction. */
 void repl_abandon(struct worker *w);
-/* It is propagated although it has changed nothing. */
+/* It is propagated although it has changed nothing, or is about to change everything. */
 void repl_always(struct worker *w);
 /* Until told otherwise commands are propagated as nothing, whatever they say. */
 void repl_mute(struct worker *w, bool muted);

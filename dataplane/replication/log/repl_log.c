@@ -41,7 +41,9 @@ struct repl_log *repl_log_new(struct keyspace *k)
     l->keyspace = k;
     l->cells = calloc(REPL_TICKETS, sizeof(*l->cells));
     l->chain = byte_chain_new(0, CHAIN_BLOCK_BYTES);
-    if (!l->cells || !l->chain) {
+    l->slot_tickets = calloc(SLOTS, sizeof(*l->slot_tickets));
+    if (!l->cells || !l->chain || !l->slot_tickets) {
+        free(l->slot_tickets);
         free(l->cells);
         byte_chain_free(l->chain);
         free(l);
@@ -56,6 +58,7 @@ void repl_log_free(struct repl_log *l)
         return;
     CHECK(repl_log_settled(l));
     byte_chain_free(l->chain);
+    free(l->slot_tickets);
     free(l->cells);
     free(l);
 }
@@ -72,6 +75,8 @@ static void settle(struct repl_log *l)
 void repl_log_switch(struct repl_log *l, bool on)
 {
     settle(l);
+    if (on != repl_log_on(l))
+        atomic_fetch_add_explicit(&l->epoch, 1, memory_order_release);
     atomic_store_explicit(&l->on, on, memory_order_relaxed);
     ks_tell_changes(l->keyspace, on);
 }
@@ -99,6 +104,7 @@ static void chain_replace(struct repl_log *l, struct byte_chain *chain, uint64_t
     chain_lock(l);
     struct byte_chain *old = l->chain;
     l->chain = chain;
+    atomic_fetch_add_explicit(&l->epoch, 1, memory_order_release);
     atomic_store_explicit(&l->start, offset, memory_order_release);
     atomic_store_explicit(&l->end, offset, memory_order_release);
     atomic_store_explicit(&l->times_end, 0, memory_order_release);

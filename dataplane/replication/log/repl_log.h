@@ -40,6 +40,12 @@ struct repl_log {
     void (*appended)(void *arg);
     void *appended_arg;
     struct repl_cell *cells;                       /* [REPL_TICKETS] */
+    _Atomic(uint64_t) epoch;                       /* repl_log_epoch() */
+    /* For repl_pending.h. */
+    _Atomic(uint64_t) *slot_tickets;     /* [SLOTS] */
+    _Atomic(uint64_t) everything_ticket; /* of the last change of several slots */
+    _Atomic(uint32_t) everything_open;   /* units in repl_pending_everything() */
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) unplaced_count;
     _Alignas(CACHE_LINE) _Atomic(uint64_t) taken;  /* tickets, from 1 on */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) merged; /* up to this ticket; w: who merges */
     _Atomic(uint64_t) end, start;                  /* of chain; w: who merges */
@@ -75,6 +81,12 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database);
 static inline uint64_t repl_log_restarts(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->restarts, memory_order_acquire);
+}
+/* Advances whenever the log may miss changes: at a restart or gap, and when it is switched on or off.
+ * A replica that has acknowledged an offset of an earlier epoch may lack them. */
+static inline uint64_t repl_log_epoch(const struct repl_log *l)
+{
+    return atomic_load_explicit(&l->epoch, memory_order_acquire);
 }
 /* The last ticket that was taken: all that was changed until now has this one or an older. */
 static inline uint64_t repl_log_taken(const struct repl_log *l)

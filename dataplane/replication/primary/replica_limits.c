@@ -20,7 +20,9 @@ static uint64_t log_behind(const struct replica_link *link)
     const struct replica_seat *seat = link->seat;
     if (link->phase == REPLICA_PHASE_ASKED || !seat->log.block) /* the control thread's so far */
         return 0;
-    return repl_log_end(link->session->worker->node->repl_log) - seat->log.offset;
+    /* A restarted log may end before the reader's offset. */
+    uint64_t end = repl_log_end(link->session->worker->node->repl_log);
+    return end > seat->log.offset ? end - seat->log.offset : 0;
 }
 
 /* Returns the bytes that count against the replica's limits: the log and the send queue. */

@@ -15,6 +15,23 @@ static void test_limit(void **state)
     assert_true(test_is_closed(replica));
 }
 
+/* Another lcore has appended a record, and is preempted before it publishes the log's new end. */
+static void test_a_merge_in_progress_is_no_lag(void **state)
+{
+    static const char ping[] = "*1\r\n$4\r\nPING\r\n";
+    ask("PSYNC ? -1\r\n");
+    answer(REPLICA_CONTINUE, repl_log_end(log_of()));
+    assert_true(byte_chain_append(log_of()->chain, ping, sizeof(ping) - 1));
+    run();
+    test_replies(replica, NULL);
+    cron();
+    assert_false(test_is_closed(replica));
+    assert_int_equal(seat->log.offset, repl_log_end(log_of()));
+    TEST_SAYS(client, "SET a 1\r\n", OK);
+    run();
+    assert_memory_equal(test_replies(replica, NULL), ping, sizeof(ping) - 1);
+}
+
 /* Sends writes one at a time for this many iterations. Returns how many were acknowledged. */
 static unsigned writes(unsigned rounds)
 {
@@ -252,6 +269,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_limit),
+        TEST(test_a_merge_in_progress_is_no_lag),
         TEST(test_payload_in_flight_stays_below_the_limit),
         TEST(test_writers_are_throttled_during_full_resync),
         TEST(test_a_late_snapshot_fits_below_the_limit),

@@ -4,6 +4,7 @@
 #include <string.h>
 #include "aof.h"
 #include "check.h"
+#include "cluster_view.h"
 #include "due.h"
 #include "functions.h"
 #include "log.h"
@@ -16,6 +17,7 @@
 #include "subscribe.h"
 #include "tracking.h"
 
+#define SYNC_LOG_INTERVAL_US 5000000
 #define NEWLINE_US 1000000
 #define VALKEY_WITH_FIELD_TTL 9 /* major version; also the first with its own RDB format */
 #define VALKEY_WITH_CLUSTER_DATABASES 9
@@ -235,14 +237,42 @@ static bool cut_single_database(struct replica_link *link)
     return true;
 }
 
+/* Records the link's last acknowledgement in the current tenure, and wakes the lcores that wait. */
+static void sync_record(struct replica_link *link, const struct cluster_view *view)
+{
+    const struct worker *w = link->session->worker;
+    struct node *node = w->node;
+    link->sync_tenure = view->sync.tenure;
+    sync_acks_put(&node->cluster->sync_acks, &view->sync, link->sync);
+    if (node->lcore_count == 1)
+        return;
+    /* Not a load: it must be ordered after the table's stores. */
+    uint64_t lcores = atomic_fetch_or(&node->replicas->gate_lcores, 0) & ~(UINT64_C(1) << w->id);
+    for (; lcores; lcores &= lcores - 1)
+        mailbox_wake(&node->workers[__builtin_ctzll(lcores)]->mailbox);
+}
+
+/* A new tenure voids the table. What a live link has acknowledged is still true, just as if it had
+ * arrived late, and an idle replica would repeat it only after a second. */
+static void sync_follow_tenure(struct replica_link *link)
+{
+    const struct cluster_view *view = cluster_view_get(link->session->worker->node->cluster);
+    if (view && view->sync.tenure != link->sync_tenure)
+        sync_record(link, view);
+}
+
 bool replica_links_run(struct worker *w)
 {
     bool sent = false;
     for (struct replica_link *link = w->replicas->links; link; link = link->next) {
         if (link->session->flags & SESSION_CLOSING || !link->seat || cut_ignorant(link))
             continue;
+        if (link->sync.incarnation != 0)
+            sync_follow_tenure(link);
+        /* The chain shows a merge's bytes before the log's end does. A replica must not get them
+         * yet, because its lag and its acknowledgements are measured against that end. */
         if (link->phase == REPLICA_PHASE_ONLINE)
-            sent |= send_from(link, &link->seat->log, UINT64_MAX);
+            sent |= send_from(link, &link->seat->log, repl_log_end(w->node->repl_log));
         else if (link->phase == REPLICA_PHASE_PAYLOAD && (link->complete || !link->seat->file))
             sent |= payload_run(link);
     }
@@ -295,7 +325,7 @@ static void answer_full(struct replica_link *link)
     link_say(link, text, (size_t)len);
     link->catches_up = true;
     link->log_may_end = UINT64_MAX;
-    link->sync_since_us = link->session->worker->now_us;
+    link->sync_since_us = link->sync_logged_us = link->session->worker->now_us;
     if (link->payload_only && seat->log.block)
         chain_reader_close(&seat->log); /* it does not go on with what is written meanwhile */
     phase_enter(link, REPLICA_PHASE_PAYLOAD);
@@ -433,10 +463,28 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     uint64_t end = repl_log_end(node->repl_log);
     bool more = offset_grows(&place->ack_offset, offset < end ? offset : end);
     more |= offset_grows(&place->disk_offset, stored < end ? stored : end);
+    /* Writes from before the log began are at offset 0, which the first acknowledgement confirms. */
+    more |= !atomic_exchange(&place->acked, true);
     if (!more)
         return;
     for (uint64_t lcores = atomic_load(&node->repl.waiting_lcores); lcores; lcores &= lcores - 1)
         mailbox_wake(&node->workers[__builtin_ctzll(lcores)]->mailbox);
+}
+
+void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t incarnation)
+{
+    struct node *node = link->session->worker->node;
+    const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
+    if (!view || link->phase != REPLICA_PHASE_ONLINE || link->payload_only)
+        return;
+    /* After a gap or restart of the log, this replica's offsets belong to another history. */
+    uint64_t epoch = repl_log_epoch(node->repl_log);
+    bool checked = link->sync.incarnation != 0 && link->sync.log_epoch == epoch;
+    if (!checked && !repl_log_feeds(node->repl_log, &link->seat->log))
+        return;
+    uint64_t sent = link->seat->log.offset;
+    link->sync = (struct sync_ack){incarnation, offset < sent ? offset : sent, epoch};
+    sync_record(link, view);
 }
 
 /* ---- its end ---- */
@@ -478,12 +526,35 @@ static void newline(struct replica_link *link)
     link_say(link, "\n", 1);
 }
 
+static void sync_progress_log(struct replica_link *link)
+{
+    const double mb = 1024 * 1024;
+    const struct replica_seat *seat = link->seat;
+    uint64_t now_us = link->session->worker->now_us;
+    bool sends = link->phase == REPLICA_PHASE_PAYLOAD;
+    if ((!sends && link->phase != REPLICA_PHASE_LOADING) ||
+        now_us < link->sync_logged_us + SYNC_LOG_INTERVAL_US)
+        return;
+    link->sync_logged_us = now_us;
+    unsigned long long elapsed_s = (now_us - link->sync_since_us) / 1000000;
+    char total[48] = "";
+    if (link->complete)
+        snprintf(total, sizeof(total), " of %.1f", (double)seat->payload_end / mb);
+    if (sends)
+        log_notice("Sending the snapshot to replica %s:%u: %.1f%s MB in %llu s", seat->card.host,
+                   seat->card.port, (double)seat->payload.offset / mb, total, elapsed_s);
+    else
+        log_notice("Waiting for replica %s:%u to load the snapshot, after %llu s",
+                   seat->card.host, seat->card.port, elapsed_s);
+}
+
 void replica_links_cron(struct worker *w)
 {
     for (struct replica_link *link = w->replicas->links; link; link = link->next) {
         if (!link->seat || link->session->flags & SESSION_CLOSING)
             continue;
         newline(link);
+        sync_progress_log(link);
         const char *why = replica_limits_broken(link);
         if (why)
             link_cut(link, why);

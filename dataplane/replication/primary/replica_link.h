@@ -23,6 +23,7 @@
 #include <stdint.h>
 #include "replica_mail.h"
 #include "session.h"
+#include "sync_acks.h"
 
 #define REPLICA_LINKS_MAX 256
 #define REPLICA_WINDOW (2u << 20)
@@ -62,9 +63,12 @@ struct replica_link {
     uint64_t taken_before;   /* then; only its growth counts */
     uint64_t limit_since_us; /* above the soft limit; 0: below */
     uint64_t sync_since_us;  /* began to synchronise in full */
+    uint64_t sync_logged_us; /* when its progress was last logged */
     uint64_t log_may_end;    /* writers wait beyond it; UINT64_MAX: they need not */
     bool acked;              /* its data is loaded */
     bool catches_up;         /* synchronises in full, or lacks much of what was written meanwhile */
+    struct sync_ack sync;    /* its last acknowledgement with SYNC; incarnation 0: none */
+    uint64_t sync_tenure;    /* in which that was recorded */
 };
 
 /* The link of a session that has said REPLCONF, PSYNC or SYNC; NULL: none. */
@@ -75,6 +79,8 @@ struct replica_link *replica_link_get(struct session *s);
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset);
 /* REPLCONF ACK offset FACK stored: what its append-only file has on the disk; 0: it has not said. */
 void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t stored);
+/* After replica_link_ack(), if it had SYNC incarnation: records it for synchronous replication. */
+void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t incarnation);
 
 /* Each round, behind what was added to the log: queues what there is. True: bytes were. */
 bool replica_links_run(struct worker *w);

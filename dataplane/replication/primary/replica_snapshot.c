@@ -108,8 +108,9 @@ void replica_snapshot_order(struct worker *w, const char *replid, bool file, boo
 static void off(void *arg, uint64_t log_end)
 {
     const struct worker *w = arg;
-    /* The append-only file is written from it. */
-    if (repl_replicas_count(&w->node->repl) == 0 && !aof_is_on(w->node->persistence->aof))
+    /* The append-only file and slot migrations read it too. */
+    if (repl_replicas_count(&w->node->repl) == 0 && !aof_is_on(w->node->persistence->aof) &&
+        atomic_load_explicit(&w->node->exports, memory_order_relaxed) == 0)
         repl_log_switch(w->node->repl_log, false);
 }
 
@@ -123,5 +124,26 @@ void replica_log_off_order(struct worker *w)
 {
     struct mail *mail = must_calloc(1, sizeof(*mail));
     mail->run = off_run;
+    mail_post(&w->mailbox, mail);
+}
+
+static void on(void *arg, uint64_t log_end)
+{
+    const struct worker *w = arg;
+    if (!repl_log_on(w->node->repl_log) &&
+        !atomic_load_explicit(&w->node->follows, memory_order_relaxed))
+        repl_log_switch(w->node->repl_log, true);
+}
+
+static void on_run(struct mail *mail, void *worker)
+{
+    free(mail);
+    write_barrier(worker, on, worker);
+}
+
+void replica_log_on_order(struct worker *w)
+{
+    struct mail *mail = must_calloc(1, sizeof(*mail));
+    mail->run = on_run;
     mail_post(&w->mailbox, mail);
 }

@@ -12,3 +12,5 @@ void replica_snapshot_order(struct worker *w, const char *replid, bool file, boo
                             void (*news_run)(struct mail *mail, void *control));
 /* The same: changes are not recorded any more. */
 void replica_log_off_order(struct worker *w);
+/* The same: a primary records its changes from now on. */
+void replica_log_on_order(struct worker *w);

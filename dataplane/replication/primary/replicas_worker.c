@@ -5,7 +5,7 @@
 
 bool replicas_node_new(struct node *node)
 {
-    node->replicas = calloc(1, sizeof(*node->replicas));
+    node->replicas = worker_part_new(sizeof(*node->replicas));
     if (node->replicas)
         replica_links_init(node);
     return node->replicas != NULL;

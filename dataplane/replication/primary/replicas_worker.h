@@ -9,16 +9,31 @@
 
 struct replica_link;
 
+/* Private to replication/scrub and follower_scrub.c, except that the loop tests `tasks`. */
+struct scrub_lcore {
+    struct scrub_task *tasks;
+    struct fiber *spare; /* saves a replica from mapping a stack for each mark */
+    _Atomic(bool) woken; /* w: any thread */
+    bool busy;           /* with other work, between the last two samples */
+    uint64_t own_cycles, sample_cycles, sample_tsc;
+    struct scrub_task *answer; /* on a replica, to the last mark; NULL once it is sent */
+    uint64_t sequence;         /* of that mark */
+};
+
 struct replicas_worker {
     struct replica_link *links; /* replica_link.h */
     uint32_t link_count;
+    struct scrub_lcore scrub;
     uint64_t paced_us; /* replica_limits.h */
 };
 
 struct replicas_node {
+    struct scrub_node *scrub;  /* replication/scrub/scrub.h */
     _Atomic(uint64_t) lcores;  /* a bit per lcore with links */
     _Atomic(uint32_t) spools;  /* running threads of replica_spool.h */
     _Atomic(bool) spools_stop; /* asks those threads to exit */
+    /* A bit per lcore that holds replies until an acknowledgement (exec/gate/gate.h); seq_cst. */
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) gate_lcores;
 };
 
 /* The node's replication log must already exist. Returns false if out of memory;

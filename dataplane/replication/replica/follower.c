@@ -4,13 +4,16 @@
 #include <string.h>
 #include "aof_rewrite.h"
 #include "check.h"
+#include "cluster_view.h"
 #include "follower_private.h"
 #include "metrics.h"
 #include "numbers.h"
+#include "persistence_worker.h"
 #include "reserve.h"
 #include "session.h"
 
 #define ACK_US 1000000
+#define AOF_POLL_US 5000 /* while an acknowledgement waits for an AOF rewrite, which wakes no lcore */
 
 /* ---- what the primary hears ---- */
 
@@ -23,20 +26,71 @@ static void tell(struct follower *f, const char *text, size_t len)
     f->tcp->ops->kick(f->tcp);
 }
 
+/* Returns the incarnation for synchronous replication, or 0. */
+static uint64_t sync_incarnation(const struct follower *f)
+{
+    struct cluster_shared *shared = f->worker->node->cluster;
+    const struct cluster_view *view = shared && f->tcp ? cluster_view_get(shared) : NULL;
+    return view ? view->sync.acknowledge_as : 0;
+}
+
+/* With appendfsync always an incarnation outlives a restart, so it vouches only for synced data. */
+static bool syncs_always(const struct follower *f)
+{
+    return f->worker->config->appendonly && config_appendfsync() == AOF_SYNC_ALWAYS;
+}
+
+static bool is_kept(const struct follower *f, uint64_t offset)
+{
+    const struct node *node = f->worker->node;
+    return !syncs_always(f) ||
+           (aof_is_on(node->persistence->aof) && aof_is_whole(node) && aof_stored(node) >= offset);
+}
+
+static void reply_option(struct reply *r, const char *name, uint64_t value)
+{
+    char digits[NUMBER_TEXT_SIZE];
+    reply_bulk_str(r, name);
+    reply_bulk(r, slice_from(digits, format_u64(digits, value)));
+}
+
 void follower_acknowledge(struct follower *f)
 {
-    char offset[NUMBER_TEXT_SIZE], disk[NUMBER_TEXT_SIZE], text[160];
     uint64_t applied = f->offset + f->applied, stored = aof_stored(f->worker->node);
-    size_t digits = format_u64(offset, applied);
-    int len = snprintf(text, sizeof(text),
-                       "*%d\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$%zu\r\n%.*s\r\n", stored > 0 ? 5 : 3,
-                       digits, (int)digits, offset);
-    if (stored > 0) { /* primaries before Redis 7.2 read no further than ACK */
-        digits = format_u64(disk, stored < applied ? stored : applied);
-        len += snprintf(text + len, sizeof(text) - (size_t)len, "$4\r\nFACK\r\n$%zu\r\n%.*s\r\n",
-                        digits, (int)digits, disk);
+    uint64_t incarnation = is_kept(f, applied) ? sync_incarnation(f) : 0;
+    f->told_us = f->worker->now_us;
+    if (!f->tcp)
+        return;
+    struct reply r = {.out = &f->tcp->out, .protocol = 2};
+    reply_array(&r, 3u + (stored > 0 ? 2u : 0u) + (incarnation != 0 ? 2u : 0u));
+    reply_bulk_str(&r, "REPLCONF");
+    reply_option(&r, "ACK", applied);
+    if (stored > 0) /* primaries before Redis 7.2 read no further than ACK */
+        reply_option(&r, "FACK", stored < applied ? stored : applied);
+    if (incarnation != 0) {
+        reply_option(&r, "SYNC", incarnation);
+        f->acked_as = incarnation;
+        f->acked_offset = applied;
     }
-    tell(f, text, (size_t)len);
+    f->tcp->ops->kick(f->tcp);
+}
+
+static bool owes_sync_ack(const struct follower *f)
+{
+    uint64_t incarnation = f->phase == FOLLOWER_APPLIES ? sync_incarnation(f) : 0;
+    return incarnation != 0 && (incarnation != f->acked_as || f->offset > f->acked_offset);
+}
+
+/* f->offset never lies inside a transaction. The lcore would wait for the disk anyway before it
+ * transmits. */
+static void batch_acknowledge(struct follower *f)
+{
+    if (!owes_sync_ack(f))
+        return;
+    if (syncs_always(f))
+        aof_wait(f->worker);
+    if (is_kept(f, f->offset + f->applied))
+        follower_acknowledge(f);
 }
 
 /* ---- the connection ---- */
@@ -255,6 +309,7 @@ bool follower_run(struct worker *w)
     if (f->phase == FOLLOWER_ENDS)
         return end_go_on(f);
     bool more = f->phase == FOLLOWER_LOADS ? follower_load(f) : follower_apply(f);
+    batch_acknowledge(f);
     if (f->phase != FOLLOWER_ENDS && !more)
         patience(f);
     return more || f->phase == FOLLOWER_ENDS;
@@ -266,6 +321,8 @@ uint64_t follower_next_us(const struct worker *w)
     if (!f || f->phase == FOLLOWER_ENDS)
         return UINT64_MAX;
     uint64_t load_us = follower_load_next_us(f), ack_us = f->told_us + ACK_US;
+    if (owes_sync_ack(f))
+        ack_us = w->now_us + AOF_POLL_US;
     return load_us < ack_us ? load_us : ack_us;
 }
 

@@ -24,7 +24,7 @@ void follower_take(void *link, void *worker, struct stream *stream, struct slice
 bool follower_run(struct worker *w);
 /* When the next acknowledgement or the end of patience is due. */
 uint64_t follower_next_us(const struct worker *w);
-/* For role_promoted (role.h). Ends the atomic slot migrations that the former primary left
+/* For role_promoted (role.h). Ends the atomic slot migrations that a former Redis primary left
  * unfinished, and deletes the keys of their slots unless this node serves them. */
 void follower_abort_moves(struct worker *w);
 /* The lcore is about to end: so does the link. True: its loops should go on for a moment, something

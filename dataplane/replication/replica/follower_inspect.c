@@ -179,7 +179,7 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
 {
     const struct slice *argv = c->hint.argv;
     if (slice_equal_word(argv[0], "ping"))
-        return INSPECTED_DONE;
+        return c->hint.argc == 2 ? follower_scrub_inspect(f, c) : INSPECTED_DONE;
     if (slice_equal_word(argv[0], "replconf")) {
         if (c->hint.argc > 1 && slice_equal_word(argv[1], "getack"))
             follower_acknowledge(f);

@@ -10,7 +10,9 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 #include "check.h"
+#include "cluster_view.h"
 #include "follower_private.h"
+#include "hash_slots.h"
 #include "load_place.h"
 #include "load_thread.h"
 #include "log.h"
@@ -89,13 +91,29 @@ static uint64_t live_keys(struct ks *ks)
     return estimate > lasting ? estimate : lasting;
 }
 
+/* Counts the keys in slots of other shards. The primary deletes them after a slot migration has
+ * succeeded or failed, so their absence is no sign of data loss. */
+static uint64_t foreign_keys(const struct worker *w)
+{
+    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
+    uint64_t keys = 0;
+    for (unsigned slot = 0; view && slot < SLOTS; slot++) {
+        unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
+        if (owner != CLUSTER_VIEW_NONE && owner != view->self_primary &&
+            !bus_slot_get(view->incoming, slot))
+            keys += ks_hash_slot_total(w->ks->shared, (uint16_t)slot);
+    }
+    return keys;
+}
+
 /* A primary that came back without its data must not take ours along: docs/internals/cluster-rules.md, 22. */
 static bool is_suspicious(const struct follower *f, const struct load_result *result)
 {
     const struct worker *w = f->worker;
     bool behind = f->link->offset < repl_log_end(w->node->repl_log) ||
                   f->link->offset < f->link->restored_offset;
-    return f->link->cautious && behind && result->info.keys * 10 < live_keys(w->ks);
+    return f->link->cautious && behind &&
+           result->info.keys * 10 + foreign_keys(w) < live_keys(w->ks);
 }
 
 /* In a write barrier. */

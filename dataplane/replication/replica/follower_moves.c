@@ -1,4 +1,4 @@
-/* Follows the atomic slot migrations of a Redis 8.4 or Valkey 9 primary (slot_moves.h). */
+/* Follows the atomic slot migrations of the primary (slot_moves.h). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,20 +37,20 @@ static bool establish(struct slot_moves *moves, const struct command_hint *c)
     return slot_moves_import(moves, option_value(c, "name"), &slots);
 }
 
-/* An AOF's migrations are history, and a standalone node serves all slots. Other subcommands
- * concern only the two primaries. */
+/* An import that an AOF leaves unfinished is cleaned up after loading, and a standalone node serves
+ * all slots. Other subcommands concern only the two primaries. */
 enum inspected follower_moves_inspect(struct follower *f, const struct follower_command *c)
 {
     struct node *node = f->worker->node;
     struct slot_moves *moves = &node->persistence->moves;
     bool noted = true;
-    if (f->link->file || !node->cluster || c->hint.argc < 3)
+    if (!node->cluster || c->hint.argc < 3)
         return INSPECTED_DONE;
     if (slice_equal_word(c->hint.argv[2], "establish"))
         noted = establish(moves, &c->hint);
     else if (slice_equal_word(c->hint.argv[2], "finish"))
         slot_moves_finish(moves, option_value(&c->hint, "name"));
-    else if (slice_equal_word(c->hint.argv[2], "conf"))
+    else if (slice_equal_word(c->hint.argv[2], "conf") && !f->link->file)
         noted = slot_moves_task(moves, option_value(&c->hint, "asm-task"));
     if (noted)
         return INSPECTED_DONE;
@@ -66,10 +66,8 @@ static void failure_propagate(struct repl_log *log, const struct slot_move *move
 {
     static const char redis[] =
         "*5\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$4\r\nCONF\r\n$8\r\nASM-TASK\r\n";
-    static const char valkey[] = "*7\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$6\r\nFINISH\r\n"
-                                 "$5\r\nSTATE\r\n$6\r\nFAILED\r\n$4\r\nNAME\r\n";
-    char *command = must_malloc(sizeof(valkey) + NUMBER_TEXT_SIZE + move->len + 5);
-    size_t len = (size_t)sprintf(command, "%s$%zu\r\n", move->of_redis ? redis : valkey, move->len);
+    char *command = must_malloc(sizeof(redis) + NUMBER_TEXT_SIZE + move->len + 5);
+    size_t len = (size_t)sprintf(command, "%s$%zu\r\n", redis, move->len);
     memcpy(command + len, move->text, move->len);
     len += move->len;
     command[len++] = '\r';
@@ -98,7 +96,7 @@ static unsigned unserved_drop(struct worker *w, const struct cluster_view *view,
 void follower_abort_moves(struct worker *w)
 {
     struct node *node = w->node;
-    struct slot_move *list = slot_moves_take(&node->persistence->moves);
+    struct slot_move *list = slot_moves_take_tasks(&node->persistence->moves);
     const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
     for (const struct slot_move *move = list; move && view; move = move->next) {
         if (move->state != SLOT_MOVE_UNTRIMMED && repl_log_on(node->repl_log))

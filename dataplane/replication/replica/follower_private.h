@@ -26,6 +26,7 @@ struct follower {
     bool eof;
     bool end_asked;
     uint64_t heard_us, told_us;
+    uint64_t acked_as, acked_offset; /* the last acknowledgement for synchronous replication */
     uint64_t refused_us; /* when the log was told last of a command that failed */
 
     struct follower_load *load; /* NULL: no payload is being loaded */
@@ -89,7 +90,7 @@ struct follower_command {
 enum inspected {
     INSPECTED_RUN,
     INSPECTED_DONE, /* there is nothing to be run */
-    INSPECTED_WAIT, /* it runs in a write barrier */
+    INSPECTED_WAIT, /* it runs in a write barrier, or must be inspected again */
     INSPECTED_STOP, /* the link ends */
 };
 
@@ -102,6 +103,10 @@ void follower_select(struct follower *f, uint16_t database);
 /* ---- follower_moves.c ---- */
 /* Handles CLUSTER SYNCSLOTS. */
 enum inspected follower_moves_inspect(struct follower *f, const struct follower_command *c);
+
+/* ---- follower_scrub.c ---- */
+/* Handles PING with an argument, which may be the mark of a scrub. */
+enum inspected follower_scrub_inspect(struct follower *f, const struct follower_command *c);
 
 /* ---- follower_ttl.c ---- */
 /* Before it is executed. */

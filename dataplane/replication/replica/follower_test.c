@@ -142,6 +142,44 @@ static void test_commands_and_offsets(void **state)
     assert_int_equal(gone, 0);
 }
 
+#define SYNC_ACK(digits, offset, incarnation)                                          \
+    "*5\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$" digits "\r\n" offset "\r\n$4\r\nSYNC\r\n" \
+    "$1\r\n" incarnation "\r\n"
+
+static void test_synchronous_acknowledgements(void **state)
+{
+    char *text;
+    struct cluster_view *view = cluster_view_alloc(2, 0, 0, &text);
+    struct cluster_shared shared = {.view = view};
+    test_node_shared(node)->cluster = &shared;
+    begin("");
+    feed(SET_A_B);
+    expect_sent(ACK("1", "0"));
+    view->sync.acknowledge_as = 7;
+    run();
+    expect_sent(SYNC_ACK("2", "27", "7"));
+    feed(SET_A_B SET_A_B "*1\r\n$5\r\nMULTI\r\n" SET_A_B);
+    expect_sent(SYNC_ACK("2", "81", "7"));
+    feed(SET_A_B);
+    expect_sent("");
+    feed("*1\r\n$4\r\nEXEC\r\n");
+    expect_sent(SYNC_ACK("3", "164", "7"));
+    /* The AOF does not have the data set yet. */
+    test_node_config(node, "appendfsync", "always");
+    struct config *config = config_copy(config_get());
+    config->appendonly = true;
+    test_worker(node, 0)->config = config;
+    test_stream_push(tcp, SET_A_B, sizeof(SET_A_B) - 1);
+    assert_true(follower_run(test_worker(node, 0)));
+    expect_sent("");
+    test_worker(node, 0)->config = config_get();
+    config_free(config);
+    run();
+    expect_sent(SYNC_ACK("3", "191", "7"));
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+}
+
 static void test_any_split(void **state)
 {
     static const char stream[] =
@@ -650,6 +688,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_commands_and_offsets),
+        TEST(test_synchronous_acknowledgements),
         TEST(test_any_split),
         TEST(test_incomplete_transaction),
         TEST(test_long_command),

@@ -1,15 +1,15 @@
 inc_repl_replica = include_directories('.')
 
 repl_replica_sources = files('follower.c', 'follower_apply.c', 'follower_inspect.c', 'follower_load.c',
-  'follower_moves.c', 'follower_session.c', 'follower_ttl.c')
+  'follower_moves.c', 'follower_scrub.c', 'follower_session.c', 'follower_ttl.c')
 repl_replica_lib = static_library('repl_replica', repl_replica_sources,
   include_directories: inc_repl_replica,
-  dependencies: exec_dep)
+  dependencies: scrub_dep)
 
 repl_replica_dep = declare_dependency(
   include_directories: inc_repl_replica,
   link_with: repl_replica_lib,
-  dependencies: exec_dep)
+  dependencies: scrub_dep)
 
 node_tests += {
   'replica/follower': files('follower_test.c'),

@@ -3,7 +3,9 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_names.h"
+#include "client_stats.h"
 #include "compat.h"
+#include "held_replies.h"
 #include "log.h"
 #include "reserve.h"
 #include "session_private.h"
@@ -21,7 +23,7 @@ size_t session_mem_bytes(const struct session *s)
         bytes += s->stream->out.mem_bytes;
     if (s->stream && s->stream->ops->held_bytes)
         bytes += s->stream->ops->held_bytes(s->stream);
-    return bytes + client_attrs_mem_bytes(s);
+    return bytes + session_held_bytes(s) + client_attrs_mem_bytes(s);
 }
 
 /* One letter per flag, as in Redis, or "N" if there is none. */
@@ -80,13 +82,24 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
         .arguments = resp_parser_mem_bytes(&s->input->parser),
         .transaction = transaction_mem_bytes(s),
         .out = out ? out->len : 0,
-        .out_mem = out ? out->mem_bytes : 0,
+        .out_mem = (out ? out->mem_bytes : 0) + session_held_bytes(s),
         .blocks = out ? out->block_count : 0,
         .total = session_mem_bytes(s),
     };
 }
 
 #define DESCRIBE_BYTES 1024
+#define TOTALS_SIZE 104
+
+static void totals_text(const struct session *s, char text[TOTALS_SIZE])
+{
+    struct client_totals totals = client_stats_get(s);
+    text[0] = '\0';
+    if (s->worker->config->client_stats_enabled)
+        snprintf(text, TOTALS_SIZE, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
+                 (unsigned long long)totals.bytes_in, (unsigned long long)totals.bytes_out,
+                 (unsigned long long)totals.commands);
+}
 
 /* Some client libraries reject a line with a field that they do not know. So capa is shown only for
  * a client that has a capability, and at level 7.0 watch is shown only if it is not 0. */
@@ -97,7 +110,8 @@ static char *describe(const struct session *s, bool redacted)
     if (watched > 0 || compat(COMPAT_ZERO_FIELDS))
         snprintf(watch, sizeof(watch), " watch=%u", watched);
     char peer[STREAM_NAME_SIZE] = "?:0", local[STREAM_NAME_SIZE] = "?:0";
-    char flags[SESSION_FLAGS_TEXT_SIZE];
+    char flags[SESSION_FLAGS_TEXT_SIZE], totals[TOTALS_SIZE];
+    totals_text(s, totals);
     if (s->stream) {
         s->stream->ops->name_peer(s->stream, peer);
         s->stream->ops->name_local(s->stream, local);
@@ -126,7 +140,7 @@ static char *describe(const struct session *s, bool redacted)
         "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
         "ssub=%u multi=%d%s qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
         "oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%.*s redir=%lld resp=%u "
-        "lib-name=%s lib-ver=%s%s",
+        "lib-name=%s lib-ver=%s%s%s",
         (unsigned long long)s->id, peer, local, name, age_s,
         (unsigned long long)((s->worker->now_us - session_active_us(s)) / 1000000), flags,
         (unsigned)s->database, subscriptions_count(s, CHANNEL_NAME),
@@ -135,7 +149,7 @@ static char *describe(const struct session *s, bool redacted)
         n.arguments, n.transaction, n.out, n.blocks, n.out_mem, n.total, n.out > 0 ? "rw" : "r",
         s->last_command == SESSION_NO_COMMAND ? "NULL" : rules_command_name(s->last_command),
         (int)user.len, (const char *)user.data, tracking ? (long long)tracking->redirect : -1LL,
-        s->reply.protocol, lib, lib_version, s->flags & SESSION_REDIRECTS ? " capa=r" : "");
+        s->reply.protocol, lib, lib_version, totals, s->flags & SESSION_REDIRECTS ? " capa=r" : "");
     return text;
 }
 

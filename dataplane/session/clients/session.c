@@ -3,7 +3,9 @@
 #include "check.h"
 #include "client_memory.h"
 #include "client_names.h"
+#include "client_stats.h"
 #include "gather.h"
+#include "import_session.h"
 #include "log.h"
 #include "monitor.h"
 #include "pause.h"
@@ -20,6 +22,7 @@ _Static_assert(sizeof(struct session) <= 160, "a size of jemalloc's");
 
 void (*session_wake)(struct session *s);
 void (*session_replica_ended)(struct session *s);
+const struct import_hooks *import_hooks;
 
 struct session_list *session_list_new(void)
 {
@@ -279,7 +282,7 @@ struct session_totals session_totals(const struct node *node)
     return totals;
 }
 
-static void session_resume(struct session *s)
+void session_resume(struct session *s)
 {
     s->flags &= ~(uint32_t)(SESSION_PAUSED | SESSION_PAUSED_ALL);
     s->worker->sessions->paused--;
@@ -332,6 +335,10 @@ static void session_end(struct session *s)
     monitor_remove(s);
     if (s->flags & SESSION_REPLCONF)
         session_replica_ended(s);
+    if (session_imports(s))
+        import_hooks->ended(s);
+    if (session_is_gated(s))
+        held_replies_free(s);
     list_remove(l, s);
     atomic_fetch_sub_explicit(&s->worker->node->client_count, 1, memory_order_relaxed);
     if (s->stream) {
@@ -343,6 +350,7 @@ static void session_end(struct session *s)
     }
     session_input_free(s);
     client_attrs_drop(s);
+    client_stats_drop(s);
     free(s);
 }
 
@@ -373,7 +381,8 @@ bool session_reap(struct worker *w)
         client_memory_sweep(w);
     while (likely_false(*place != NULL)) {
         struct session *s = *place;
-        bool waits = s->flags & (SESSION_READABLE | SESSION_BUSY);
+        bool waits = s->flags & (SESSION_READABLE | SESSION_BUSY) ||
+                     (session_is_gated(s) && held_replies_linger(s));
         if (waits || !subscriptions_drop_some(s, &budget)) {
             place = &s->closing_next;
             more |= !waits;
@@ -406,12 +415,14 @@ static void cron_one(struct session *s)
     struct worker *w = s->worker;
     if (s->flags & SESSION_CLOSING)
         return;
-    if (s->flags & SESSION_PAUSED && pause_passes(s))
+    bool throttled = session_is_gated(s) && held_replies_of(s)->throttled;
+    if (s->flags & SESSION_PAUSED && !throttled && pause_passes(s))
         session_resume(s);
     if (s->output_watch)
         session_check_output(s);
+    client_stats_cron(s);
     int64_t timeout_s = w->config->timeout_s;
-    if (timeout_s > 0 &&
+    if (timeout_s > 0 && !session_is_gated(s) &&
         !(s->flags & (SESSION_PUBSUB | SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY |
                       SESSION_PARKED | SESSION_PAUSED)) &&
         w->now_us - session_active_us(s) > (uint64_t)timeout_s * 1000000)
@@ -485,8 +496,11 @@ void session_flush(struct session *s)
         return;
     if (likely_false(s->stream->out.failed))
         session_check_output(s);
-    if (s->stream->out.len == 0)
+    if (s->stream->out.len == 0) {
+        if (session_is_gated(s))
+            session_check_output(s);
         return;
+    }
     s->stream->ops->kick(s->stream);
     if (likely_false(s->stream->out.mem_bytes > OUTPUT_UNCOUNTED_BYTES || s->output_watch))
         session_check_output(s);

@@ -76,8 +76,8 @@ struct session {
      * whoever parses leaves that as new (session_input_parsed()). */
     struct session_input *input;
     uint32_t flags; /* enum session_flags */
-    /* Non-zero while changes of the send queue must be checked. Low 31 bits: when it exceeded the
-     * soft limit, in monotonic seconds (0: it is below). High bit: see client_memory.h. */
+    /* Non-zero while changes of the send queue must be checked. Low 30 bits: when it exceeded the
+     * soft limit, in monotonic seconds (0: it is below). Then: held_replies.h, client_memory.h. */
     uint32_t output_watch;
     union {
         struct chain_node by_id; /* in the table of ids: its hash is the id */

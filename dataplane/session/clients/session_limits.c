@@ -48,17 +48,20 @@ static void output_limit_close(struct session *s, const char *kind)
     session_close(s, false);
 }
 
-/* Seconds that start at 1, so that 0 can mean never. */
+/* Seconds that start at 1, so that 0 can mean never. They must stay below the flags of
+ * output_watch, whatever the origin of the clock. */
 static uint32_t soft_clock_s(const struct worker *w)
 {
-    return (uint32_t)(w->now_us / 1000000) + 1;
+    return (uint32_t)(w->now_us / 1000000 % (OUTPUT_WATCH_HELD - 1)) + 1;
 }
 
 static void output_limits_check(struct session *s)
 {
     if (s->flags & (SESSION_CLOSING | SESSION_REPLICA) || !s->stream)
         return; /* a replica's limit counts what it has not been sent yet: replica_link.c */
-    size_t bytes = s->stream->out.mem_bytes > OUTPUT_UNCOUNTED_BYTES ? s->stream->out.mem_bytes : 0;
+    const uint32_t flags = OUTPUT_WATCH_MEMORY | OUTPUT_WATCH_HELD;
+    size_t queued = s->stream->out.mem_bytes + session_held_bytes(s);
+    size_t bytes = queued > OUTPUT_UNCOUNTED_BYTES ? queued : 0;
     const struct output_limit *limit = &s->worker->config->client_output_limit[session_class(s)];
     if (limit->hard_bytes && bytes >= limit->hard_bytes) {
         output_limit_close(s, "hard");
@@ -69,11 +72,11 @@ static void output_limits_check(struct session *s)
         return;
     }
     if (!limit->soft_bytes || bytes < limit->soft_bytes) {
-        s->output_watch &= OUTPUT_WATCH_MEMORY;
+        s->output_watch &= flags;
         return;
     }
     uint32_t now_s = soft_clock_s(s->worker);
-    uint32_t since_s = s->output_watch & ~OUTPUT_WATCH_MEMORY;
+    uint32_t since_s = s->output_watch & ~flags;
     if (!since_s)
         s->output_watch |= now_s;
     else if (now_s - since_s > (uint64_t)limit->soft_s)
@@ -84,6 +87,8 @@ void session_check_output(struct session *s)
 {
     if (s->stream && s->stream->out.failed)
         session_out_of_memory(s, "its replies");
+    if (session_is_gated(s))
+        held_replies_written(s);
     output_limits_check(s);
     client_memory_update(s);
 }

@@ -1,5 +1,6 @@
 /* What the files of session/ share. */
 #pragma once
+#include "held_replies.h"
 #include "session.h"
 
 struct session_list {
@@ -25,6 +26,8 @@ struct session_list {
     uint64_t refusal_log_due_us;  /* no refused client is logged before this time */
     /* Clients with subscriptions, and with watched keys; w: this lcore, r: INFO on any, relaxed. */
     _Atomic(uint32_t) subscribers, watchers;
+    struct chain_table stats; /* client_stats.h */
+    struct held_table held_replies;
 };
 
 /* Changes a counter of the calling lcore's list. */
@@ -34,6 +37,8 @@ static inline void session_count_add(_Atomic(uint32_t) *count, int delta)
     atomic_store_explicit(count, before + (uint32_t)delta, memory_order_relaxed);
 }
 
+/* session.c: ends session_pause(). */
+void session_resume(struct session *s);
 /* session.c: consumes all received bytes. */
 void stream_discard_input(struct stream *stream);
 /* session.c: closes the stream after its queued bytes, without a reset. */

@@ -53,7 +53,7 @@ uint32_t publication_send(struct publication *pub, struct session *s)
         session_out_of_memory(s, "a pub/sub message"); /* closing signals the lost message */
         return 1;
     }
-    outbuf_append(&s->stream->out, pub->rendered[i], pub->rendered_len[i]);
+    outbuf_append(session_out(s), pub->rendered[i], pub->rendered_len[i]);
     session_flush(s);
     return 1 + (uint32_t)(pub->rendered_len[i] / DELIVERY_UNIT_BYTES);
 }

@@ -2,6 +2,7 @@
  * it. Each of those notifies its clients incrementally, or their redirect targets on any lcore. */
 #include <stdlib.h>
 #include "check.h"
+#include "held_replies.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "tracking_private.h"
@@ -37,7 +38,7 @@ static void message_write(struct session *s, bool redirected, const struct slice
 {
     if (s->flags & SESSION_REPLICA)
         return; /* a replica receives only the replication stream */
-    struct reply r = {.out = &s->stream->out, .protocol = s->reply.protocol};
+    struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
     if (r.protocol > 2) {
         reply_push(&r, 2);
         reply_bulk_str(&r, "invalidate");
@@ -63,7 +64,7 @@ static void redirect_broke(struct tracker *c)
     c->state.mode |= TRACKING_BROKEN;
     if (s->reply.protocol < 3 || !s->stream || s->flags & SESSION_CLOSING)
         return;
-    struct reply r = {.out = &s->stream->out, .protocol = s->reply.protocol};
+    struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
     reply_push(&r, 2);
     reply_bulk_str(&r, "tracking-redir-broken");
     reply_i64(&r, (int64_t)c->state.redirect);

@@ -3,6 +3,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from faults import FAULTS, Wipe
+from members import Members
 from reshard import end_imports
 from shards import eventually
 
@@ -22,6 +23,7 @@ class Episode:
         self.rng, self.shards, self.roles = rng, shards, roles
         self.free_nodes, self.free_slots = self.nodes(), list(slots)
         self.faults, self.delays = [], []
+        self.members = Members(shards)
 
     def nodes(self):
         return [node for members in self.roles for node in members]
@@ -54,7 +56,7 @@ class Episode:
     def add(self, name):
         # A second wipe could delete a shard's last copy, or silence the majority that has to elect the replicas.
         if name == "wipe" and any(isinstance(fault, Wipe) for fault in self.faults):
-            name = "kill"
+            name = "kill" if self.shards.persistent else "pause"
         self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
         self.faults.append(FAULTS[name](self))
 

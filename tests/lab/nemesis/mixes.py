@@ -18,17 +18,33 @@ class Mix:
     episodes: int
     directives: tuple  # in addition to DIRECTIVES
     forbid: tuple  # names in checker.ANOMALIES; the others are only reported
+    constant: tuple = ()  # further faults, which every episode has
+    varied: bool = False  # the clients of clients.VARIED, which send no WAIT
+    replicas: int = 1  # for each primary
 
 
 MIXES = {
     # Planned changes, one at a time, lose nothing. The timeout keeps a busy machine from causing an unplanned one.
-    "planned": Mix(("failover", "reshard"), 1, 6, ("cluster-node-timeout 60000",), tuple(ANOMALIES)),
+    "planned": Mix(("failover", "reshard", "atomic"), 1, 6, ("cluster-node-timeout 60000",), tuple(ANOMALIES)),
     # Without failover each slot has one history, and every reply waits for the disk.
     "durable": Mix(("kill", "pause", "partition"), 3, 2,
                    ("appendonly yes", "appendfsync always", "cluster-replica-no-failover yes"), tuple(ANOMALIES)),
     # A node that has lost its files never takes the other copies with it.
     "wipe": Mix(("wipe",), 1, 3, ("appendonly yes",), INTEGRITY + ("emptied", "lost_confirmed")),
-    # A failover loses the writes that the replica lacks, and resharding can lose confirmed ones.
+    # Whichever node fails during an atomic migration, the slot ends with one owner, which has the confirmed writes.
+    "moving": Mix(("kill", "pause", "partition", "failover"), 1, 1, ("appendonly yes", "appendfsync always"),
+                  INTEGRITY + ("emptied", "lost_confirmed"), constant=("atomic",)),
+    # Neither kind of migration leaves confirmed writes on a primary alone.
+    "stranded": Mix(("strand_keys", "strand_slot"), 1, 2,
+                    ("appendonly yes", "migrate-replica-timeout 500", "cluster-replica-no-failover yes"),
+                    INTEGRITY + ("emptied", "lost_confirmed")),
+    # A failover loses the writes that the replica lacks. On the source of a key-by-key move, it can lose confirmed ones.
     "all": Mix(("kill", "pause", "partition", "wipe", "failover", "reshard"), 3, 2,
                ("appendonly yes", "appendfsync always"), INTEGRITY + ("emptied",)),
+    # With synchronous replication, no answered write or read is undone. A killed node keeps its data.
+    "sync": Mix(("kill", "wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 3,
+                ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES), varied=True),
+    # The same holds without persistence, where the replicas have the only other copies.
+    "sync_memory": Mix(("wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 2, ("sync-replication yes",),
+                       tuple(ANOMALIES), varied=True, replicas=2),
 }

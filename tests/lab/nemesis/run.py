@@ -4,6 +4,7 @@
 The run fails if a node crashes, if the cluster does not converge after an episode of faults, if a replica ends with other
 data than its primary, or if the history shows a forbidden anomaly. The options override the settings of the mix."""
 import argparse
+import itertools
 import os
 import random
 import shlex
@@ -14,12 +15,13 @@ from collections import Counter
 
 LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 sys.path.insert(0, LIB)
+from atomic import no_hidden_keys  # noqa: E402
 from checker import ANOMALIES, check, describe, summary  # noqa: E402
-from clients import Workload  # noqa: E402
+from clients import UNIFORM, VARIED, Workload  # noqa: E402
 from cluster import Failed, end_with  # noqa: E402
 from episodes import OVERLAP_MAX, Episode, fault_names  # noqa: E402
 from faults import FAULTS  # noqa: E402
-from mixes import DIRECTIVES, MIXES  # noqa: E402
+from mixes import DIRECTIVES, INTEGRITY, MIXES  # noqa: E402
 from seed import default_seed  # noqa: E402
 from shards import SHARDS, UNAVAILABLE, Shards, call, eventually, expect_no_crash  # noqa: E402
 
@@ -32,15 +34,18 @@ def parse_options():
     parser.add_argument("mix", choices=MIXES)
     parser.add_argument("--seed", type=int, default=default_seed())
     parser.add_argument("--episodes", type=int, help="default: the mix's, times %d with SLOTWIRE_LONG" % LONG_FACTOR)
+    parser.add_argument("--minutes", type=float, help="run episodes for this long, instead of a fixed number")
+    parser.add_argument("--control", action="store_true",
+                        help="turn sync-replication off; the run then fails unless the checker finds lost writes")
     parser.add_argument("--faults", nargs="+", choices=FAULTS)
     parser.add_argument("--overlap", type=int, choices=range(1, OVERLAP_MAX + 1), help="faults in each episode")
     parser.add_argument("--forbid", nargs="*", choices=ANOMALIES, help="the anomalies that fail the run")
-    parser.add_argument("--replicas", type=int, choices=(1, 2, 3), default=1, help="for each of the three primaries")
+    parser.add_argument("--replicas", type=int, choices=(1, 2, 3), help="for each of the three primaries")
     parser.add_argument("--directive", action="append", default=[], help="one more line for every node, such as 'lcores 2'")
     parser.add_argument("--history", metavar="FILE", help="save the history for checker.py")
     parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
     mix = MIXES[parser.parse_args().mix]
-    parser.set_defaults(faults=mix.faults, overlap=mix.overlap, forbid=mix.forbid,
+    parser.set_defaults(faults=mix.faults, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas,
                         episodes=mix.episodes * (LONG_FACTOR if os.environ.get("SLOTWIRE_LONG") else 1))
     return parser.parse_args()
 
@@ -55,6 +60,8 @@ def start_lab(options):
         if name not in command:
             command += [name, str(value)]
     directives = [*DIRECTIVES, *MIXES[options.mix].directives, *options.directive]
+    if options.control:
+        directives.append("sync-replication no")
     # The bus links stay open, so the count of connections has no baseline to return to.
     environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives), EXPECT_NODE_DEAD="yes")
     lab = [os.path.join(LIB, "with_lab"), str(SHARDS * (1 + options.replicas)), "cluster"]
@@ -65,12 +72,21 @@ def start_lab(options):
     return code
 
 
+def episode_numbers(options):
+    if options.minutes is None:
+        return range(1, options.episodes + 1)
+    end = time.monotonic() + 60 * options.minutes
+    return itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(1))
+
+
 def run_episodes(options, shards, workload):
     rng = random.Random(options.seed)
     names = fault_names(rng, options.faults)
-    for number in range(1, options.episodes + 1):
+    for number in episode_numbers(options):
         time.sleep(QUIET_SECONDS)
         episode = Episode(rng, shards, eventually("the cluster converges", shards.converged), workload.slots())
+        for name in MIXES[options.mix].constant:
+            episode.add(name)
         for _ in range(options.overlap):
             episode.add(next(names))
         print("%s episode %d\n%s" % (time.strftime("%H:%M:%S"), number, episode), flush=True)
@@ -83,6 +99,8 @@ def explain_failure(shards):
     for node in shards.nodes:
         try:
             print("--- node %d\n%s" % (node, call(node, "CLUSTER", "NODES", timeout=1).decode()), flush=True)
+            if shards.synchronous:
+                print(call(node, "CLUSTER", "SYNC", "STATUS", timeout=1), flush=True)
         except UNAVAILABLE as obstacle:
             print("--- node %d: %r" % (node, obstacle), flush=True)
     for node in shards.nodes:
@@ -94,7 +112,9 @@ def judge(options, history):
     found = check(history)
     print(", ".join("%s: %d" % entry for entry in sorted(outcomes.items())))
     print(summary(found), flush=True)
-    broken = [describe(name, found[name]) for name in options.forbid if found[name]]
+    broken = [describe(name, found[name]) for name in (INTEGRITY if options.control else options.forbid) if found[name]]
+    if options.control and not found["lost"]:
+        broken.append("no write was lost without sync-replication, so these faults or clients prove nothing")
     if broken:
         raise Failed("\n".join(broken))
 
@@ -105,7 +125,7 @@ def main():
         return start_lab(options)
     print("mix %s, seed %d" % (options.mix, options.seed), flush=True)
     shards = Shards(options.replicas)
-    workload = Workload(shards, options.seed)
+    workload = Workload(shards, options.seed, VARIED if MIXES[options.mix].varied else UNIFORM)
     try:
         shards.form()
         eventually("the cluster forms", shards.converged)
@@ -113,6 +133,7 @@ def main():
         run_episodes(options, shards, workload)
         workload.stop()
         eventually("replicas have their primaries' data", shards.equal_digests)
+        eventually("no import has left keys", lambda: no_hidden_keys(shards))
         workload.read_final()
     except Exception:
         explain_failure(shards)

@@ -80,10 +80,10 @@ class Member:
         return any(first <= slot <= last for first, last in self.slots)
 
 
-def view(node):
+def view(node, timeout=20):
     """Returns the Member for each node that `node` knows."""
     members = {}
-    for line in call(node, "CLUSTER", "NODES").decode().splitlines():
+    for line in call(node, "CLUSTER", "NODES", timeout=timeout).decode().splitlines():
         _, endpoint, flags, primary_id, _, _, epoch, _, *slots = line.split()
         flags = flags.split(",")
         number = node if "myself" in flags else int(endpoint.split(":")[0].split(".")[-1] or 0)
@@ -100,6 +100,13 @@ class Shards:
         self.nodes = list(range(1, SHARDS * (1 + replicas) + 1))
         self.members = [self.nodes[shard::SHARDS] for shard in range(SHARDS)]
         self.ids = {node: call(node, "CLUSTER", "MYID").decode() for node in self.nodes}
+        self.synchronous = self.is_set("sync-replication", "yes")
+        self.persistent = self.is_set("appendonly", "yes")
+        self.durable = self.persistent and self.is_set("appendfsync", "always")
+
+    @staticmethod
+    def is_set(directive, value):
+        return call(1, "CONFIG", "GET", directive)[1].decode() == value
 
     @staticmethod
     def first_slots(shard):
@@ -148,6 +155,10 @@ class Shards:
                 info = fields(replica, "INFO", "replication")
                 require((info.get("master_host"), info.get("master_link_status")) == (address(primary), "up"),
                         "node %d is not synchronised with node %d" % (replica, primary))
+            if self.synchronous:
+                info = fields(primary, "INFO", "replication")
+                state = info["sync_replication_state"], int(info["sync_replication_replicas"])
+                require(state == ("serving", self.replicas), "node %d is %s with %d in-sync replicas" % (primary, *state))
         return roles
 
     def equal_digests(self):

@@ -1,5 +1,9 @@
 #include <string.h>
-#include "test_cmocka.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
 #include "ip_addr.h"
 
 static void parses_and_formats(void **state)

@@ -1,0 +1,18 @@
+/* Sends log messages to the system logger. It does not use syslog(3), which blocks while the logger
+ * is not reading. Each message is a datagram addressed to the path, so a logger may start or
+ * restart at any time.
+ *
+ * Open it before other threads log. Sending is safe on any thread and in a signal handler. */
+#pragma once
+#include "log_format.h"
+
+#define LOG_SYSLOG_PATH "/dev/log"
+
+/* Returns the facility for a value of syslog-facility, or -1 if there is none. */
+int log_syslog_facility(const char *name);
+/* Returns false and sets errno if the socket cannot be created. */
+bool log_syslog_open(const char *ident, int facility);
+void log_syslog_close(void);
+bool log_syslog_is_open(void);
+/* Returns false and sets errno if the logger has not accepted the message. */
+bool log_syslog_send(const struct log_record *record);

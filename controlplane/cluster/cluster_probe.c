@@ -1,0 +1,94 @@
+/* Decides when each node is due for its next PING (docs/internals/cluster-rules.md, 9; ADR 24).
+ *
+ * While the cluster changes, or a node may have failed, every node is probed at the short
+ * interval. A calm cluster probes less often. So that this delays no failover, the timeout then
+ * counts from the moment at which the short interval would have sent the PING. */
+#include <string.h>
+#include "cluster_state.h"
+
+#define INTERVAL_PER_NODE_US (10 * MS)
+#define INTERVAL_SHORTEST_US (50 * MS)
+#define CALM_AFTER_US (5 * SECOND) /* without a change */
+#define VOTER_GAP_PART 16          /* of the node timeout */
+#define VOTER_GAP_LONGEST_US (500 * MS)
+#define OTHER_GAP_PART 2
+#define OTHER_GAP_LONGEST_US (2500 * MS)
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t short_interval_us(const struct cluster *c)
+{
+    uint64_t us = larger(c->node_count * INTERVAL_PER_NODE_US, INTERVAL_SHORTEST_US);
+    return smaller(us, cluster_timeout_us(c) / 2);
+}
+
+static uint64_t voter_gap_us(const struct cluster *c)
+{
+    return smaller(cluster_timeout_us(c) / VOTER_GAP_PART, VOTER_GAP_LONGEST_US);
+}
+
+static uint64_t other_gap_us(const struct cluster *c)
+{
+    return smaller(cluster_timeout_us(c) / OTHER_GAP_PART, OTHER_GAP_LONGEST_US);
+}
+
+/* True if a failover of n would wait for this node's timeout. */
+static bool is_watched(const struct cluster *c, const struct cluster_node *n)
+{
+    return (node_votes(c->self) && node_votes(n)) || n == c->self->primary;
+}
+
+void cluster_probe_unsettle(struct cluster *c)
+{
+    c->calm_from_us = c->now_us + CALM_AFTER_US;
+}
+
+void cluster_probe_tick(struct cluster *c)
+{
+    bool unsettled = !c->ok || c->stalled || c->pfail_count > 0 || c->handshake_count > 0;
+    if (unsettled || c->view_version != c->calm_view_version)
+        cluster_probe_unsettle(c);
+    c->calm_view_version = c->view_version;
+    bool saves = voter_gap_us(c) > short_interval_us(c) + CLUSTER_TICK_LONGEST_US;
+    bool was_calm = c->calm;
+    c->calm = saves && c->now_us >= c->calm_from_us;
+    if (c->calm)
+        c->calm_seen_us = c->now_us;
+    else if (was_calm)
+        cluster_node_wake(c, NULL);
+}
+
+uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n)
+{
+    if (!c->calm || (n == c->self->primary && c->config.limits_lag))
+        return n->pong_received_us + short_interval_us(c);
+    uint64_t due_us = n->pong_received_us + other_gap_us(c);
+    if (!is_watched(c, n))
+        return due_us;
+    /* One exchange shows each side that the other is alive. Of two voters, the one with the
+     * smaller ID starts it, and the other steps in only if it is a TICK late. */
+    bool starts = n == c->self->primary || memcmp(c->self->id, n->id, BUS_NAME_SIZE) < 0;
+    uint64_t gap_us = voter_gap_us(c) + (starts ? 0 : CLUSTER_TICK_LONGEST_US);
+    return smaller(due_us, n->data_received_us + gap_us);
+}
+
+uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct cluster_node *n)
+{
+    if (!is_watched(c, n))
+        return c->now_us;
+    /* The first PINGs after a calm period end a long gap too. */
+    if (c->calm_seen_us == 0 || c->calm_seen_us + CLUSTER_TICK_LONGEST_US < n->data_received_us)
+        return c->now_us;
+    /* If this node was late itself, the excess is not held against n. */
+    uint64_t from_us = n->data_received_us + larger(short_interval_us(c), CLUSTER_TICK_LONGEST_US);
+    uint64_t earliest_us = c->now_us - voter_gap_us(c) - CLUSTER_TICK_LONGEST_US;
+    return smaller(larger(from_us, earliest_us), c->now_us);
+}

@@ -1,0 +1,96 @@
+#include "handover_record.h"
+#include <stdio.h>
+#include <string.h>
+#include "bus_codec.h"
+#include "check.h"
+#include "nodes_conf.h"
+#include "numbers.h"
+#include "reserve.h"
+
+static const char *const state_words[] = {
+    [HANDOVER_FENCED] = "fenced",
+    [HANDOVER_RELEASED] = "released",
+    [HANDOVER_PREPARED] = "prepared",
+    [HANDOVER_COMMITTED] = "committed",
+};
+
+struct slice handover_field_take(struct slice *rest, char separator)
+{
+    struct slice field = *rest;
+    const uint8_t *end = field.len > 0 ? memchr(field.data, separator, field.len) : NULL;
+    *rest = slice_from(NULL, 0);
+    if (end) {
+        *rest = slice_from(end + 1, field.len - (size_t)(end - field.data) - 1);
+        field.len = (size_t)(end - field.data);
+    }
+    return field;
+}
+
+static bool name_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
+{
+    if (text.len != BUS_NAME_SIZE || !bus_name_valid(text.data))
+        return false;
+    memcpy(name, text.data, BUS_NAME_SIZE);
+    return true;
+}
+
+/* The ranges must ascend, which bounds the work. */
+static bool ranges_parse(struct slice rest, uint8_t *slots)
+{
+    uint64_t next = 0, first, last;
+    do {
+        struct slice range = handover_field_take(&rest, ',');
+        if (!parse_u64(handover_field_take(&range, '-'), &first) || !parse_u64(range, &last) ||
+            first < next || first > last || last >= BUS_SLOTS)
+            return false;
+        for (next = first; next <= last; next++)
+            bus_slot_set(slots, (unsigned)next, true);
+    } while (rest.data);
+    return true;
+}
+
+bool handover_record_parse(struct slice text, struct handover_record *record)
+{
+    memset(record, 0, sizeof(*record));
+    struct slice word = handover_field_take(&text, ':');
+    unsigned state = 0;
+    while (state < count_of(state_words) && !slice_equal(word, slice_str(state_words[state])))
+        state++;
+    if (state == count_of(state_words))
+        return false;
+    record->state = (enum handover_state)state;
+    return name_parse(handover_field_take(&text, ':'), record->name) &&
+           name_parse(handover_field_take(&text, ':'), record->peer_shard) &&
+           ranges_parse(text, record->slots);
+}
+
+static void append(struct nodes_text *out, const char *text, int len)
+{
+    if (out->size - out->len < (size_t)len) {
+        out->size = (out->len + (size_t)len) * 2;
+        out->data = must_realloc(out->data, out->size);
+    }
+    memcpy(out->data + out->len, text, (size_t)len);
+    out->len += (size_t)len;
+}
+
+void slot_ranges_print(struct nodes_text *out, const uint8_t *slots, char separator)
+{
+    char text[32];
+    unsigned first, end = 0;
+    while ((first = bus_slot_next(slots, end, true)) < BUS_SLOTS) {
+        if (end > 0)
+            append(out, &separator, 1);
+        end = bus_slot_next(slots, first, false);
+        append(out, text, snprintf(text, sizeof(text), "%u-%u", first, end - 1));
+    }
+}
+
+void handover_record_print(struct nodes_text *out, const struct handover_record *record)
+{
+    char text[128];
+    append(out, text,
+           snprintf(text, sizeof(text), "%s:%s:%s:", state_words[record->state], record->name,
+                    record->peer_shard));
+    slot_ranges_print(out, record->slots, ',');
+}

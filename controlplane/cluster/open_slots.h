@@ -1,0 +1,70 @@
+/* Keeps a key-by-key move going through a failover of either side. A slot is open between CLUSTER
+ * SETSLOT MIGRATING or IMPORTING and the end of the move. Part of the cluster state machine.
+ *
+ * A primary mirrors its open slots to its slotwire replicas. A replica keeps them in memory only,
+ * and neither shows nor uses them until it is promoted. The other side of the move then replaces
+ * the former primary by the new one. */
+#pragma once
+#include "cluster.h"
+
+struct cluster_node;
+
+/* Further message types of HANDOVER_MODULE_ID. Their payload is words, separated by spaces. */
+enum open_slots_message {
+    OPEN_SLOTS_SET = 16, /* to replicas: incarnation, version, and FIRST:LAST:to|from:NODE each */
+    OPEN_SLOTS_ACK,      /* to the primary: incarnation and version */
+};
+
+#define OPEN_SLOTS_RANGES_MAX 1024 /* further ranges are not mirrored */
+#define OPEN_SLOTS_WAIT_MS 1000
+
+struct open_range {
+    uint16_t first, last;
+    bool importing;
+    char peer[BUS_NAME_SIZE];
+};
+
+struct open_slots {
+    /* As a primary. */
+    uint64_t incarnation, version; /* version 0: no slot has been open in this process */
+    bool opened;                   /* a slot was opened since the set was last sent */
+    uint64_t send_us;              /* when to send the set, or a replica's reminder */
+    /* By slot, the handle of the node that it has recently been imported from; NULL: none has. */
+    uint16_t *sources;
+    uint64_t sources_until_us;
+    /* As a replica: the primary's set. */
+    struct {
+        struct open_range *ranges;
+        uint32_t count;
+        uint64_t incarnation, version;
+        char shard_id[BUS_NAME_SIZE];
+    } mirror;
+};
+
+/* What a primary knows about a replica. */
+struct open_slots_peer {
+    uint64_t version; /* of our set, which it has acknowledged */
+    bool late;        /* it let a wait expire, and is not waited for until it acknowledges */
+};
+
+/* One of this node's slots was opened, redirected or closed. */
+void open_slots_changed(struct cluster *c, bool opened);
+/* Delays the command's pending reply until the replicas have the set, or for OPEN_SLOTS_WAIT_MS. */
+void open_slots_hold_reply(struct cluster *c, const struct cluster_admin *admin);
+/* This node has been promoted and has its primary's slots: opens those that were open there. */
+void open_slots_inherit(struct cluster *c);
+/* Returns true if a claim for a slot that is being imported comes from the source's own shard. */
+bool open_slots_source_claims(const struct cluster *c, unsigned slot,
+                              const struct cluster_node *claimant);
+/* CLUSTER SETSLOT NODE is about to end the slot's import. */
+void open_slots_imported(struct cluster *c, unsigned slot);
+/* Returns true if the claimant has replaced the source of a recent import, and has not heard of its
+ * end. The slot must then be imported again, because its only keys are here. */
+bool open_slots_reclaimed(const struct cluster *c, unsigned slot,
+                          const struct cluster_node *claimant);
+void open_slots_message_take(struct cluster *c, struct cluster_node *sender,
+                             const struct bus_message *m);
+/* Called in each step, before and after cluster_self_flush() respectively. */
+void open_slots_advance(struct cluster *c);
+void open_slots_send(struct cluster *c);
+void open_slots_free(struct cluster *c);

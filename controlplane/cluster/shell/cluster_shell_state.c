@@ -1,0 +1,130 @@
+/* Builds the state machine from nodes.conf, and answers its queries (struct cluster_env). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "cluster_shell_private.h"
+#include "metrics.h"
+#include "nodes_conf.h"
+#include "nodes_file.h"
+#include "rng.h"
+
+static uint64_t env_slot_key_count(void *ctx, unsigned slot)
+{
+    struct cluster_shell *s = ctx;
+    return s->host.slot_key_count(s->host.arg, slot);
+}
+
+static uint64_t env_key_count(void *ctx)
+{
+    struct cluster_shell *s = ctx;
+    return s->host.key_count(s->host.arg);
+}
+
+static void env_buffer(void *ctx, cluster_link_id link, uint64_t *allocated, uint64_t *used)
+{
+    const struct cluster_shell *s = ctx;
+    *allocated = *used = bus_port_queued(s->port, link);
+}
+
+static void env_moved(void *ctx, cluster_link_id link, uint64_t *taken_us, uint64_t *heard_us)
+{
+    const struct cluster_shell *s = ctx;
+    bus_port_moved(s->port, link, taken_us, heard_us);
+}
+
+static uint64_t env_overrun(void *ctx)
+{
+    return metric_sum(METRIC_bus_links_overrun);
+}
+
+static bool env_loading(void *ctx)
+{
+    const struct cluster_shell *s = ctx;
+    return s->loading || s->handover.yield.on;
+}
+
+/* NULL with *ok: there is no file yet. */
+static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, bool *ok,
+                                    char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    char why[NODES_FILE_ERROR_SIZE > NODES_CONF_ERROR_SIZE ? NODES_FILE_ERROR_SIZE
+                                                           : NODES_CONF_ERROR_SIZE];
+    char *text;
+    size_t len;
+    *ok = nodes_file_read(file, &text, &len, why);
+    if (!*ok)
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file: %s", why);
+    if (!*ok || text == NULL)
+        return NULL;
+    struct nodes_conf *conf = nodes_conf_parse(slice_from(text, len), why);
+    free(text);
+    *ok = conf != NULL;
+    if (!*ok)
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
+                 "cluster-config-file '%s' is damaged: %s. The file holds this node's id and votes "
+                 "and was not changed: correct that line, or restore the file from a backup",
+                 path, why);
+    return conf;
+}
+
+static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    bool ok;
+    uint64_t seed;
+    struct nodes_conf *saved = conf_read(s->file, config_get()->cluster_config_file, &ok, err);
+    if (!ok)
+        return false;
+    const struct cluster_env env = {.ctx = s,
+                                    .slot_key_count = env_slot_key_count,
+                                    .key_count = env_key_count,
+                                    .link_buffer = env_buffer,
+                                    .link_moved = env_moved,
+                                    .links_overrun = env_overrun,
+                                    .loading = env_loading,
+                                    .log_end = sync_shell_log_end,
+                                    .sync_acknowledged = sync_shell_acknowledged,
+                                    .migration_progress = migration_shell_progress};
+    random_secret(&seed, sizeof(seed));
+    s->cluster = cluster_new(&s->settings, &env, saved, seed);
+    if (saved != NULL && s->cluster != NULL) {
+        cluster_yield_init(&s->handover.yield, saved);
+        /* The data in a replica's files is this primary's. */
+        memcpy(s->following_id, saved->nodes[saved->myself].primary, BUS_NAME_SIZE);
+    }
+    if (saved != NULL)
+        nodes_conf_free(saved);
+    if (s->cluster == NULL)
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file has no entry for this node");
+    return s->cluster != NULL;
+}
+
+/* NULL: err. */
+static struct nodes_file *file_get(struct nodes_file *(*get)(const char *path, char *err),
+                                   const struct config *config, char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    char why[NODES_FILE_ERROR_SIZE];
+    struct nodes_file *file = get(config->cluster_config_file, why);
+    if (file == NULL)
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE, "cluster-config-file: %s", why);
+    return file;
+}
+
+bool cluster_shell_test(const struct config *config, char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    struct cluster_config settings;
+    bool ok = cluster_settings_from(config, &settings, err);
+    struct nodes_file *file = ok ? file_get(nodes_file_look, config, err) : NULL;
+    if (file == NULL)
+        return false;
+    struct nodes_conf *saved = conf_read(file, config->cluster_config_file, &ok, err);
+    if (saved != NULL)
+        nodes_conf_free(saved);
+    nodes_file_close(file);
+    return ok;
+}
+
+bool cluster_shell_state_open(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
+{
+    s->file = file_get(nodes_file_open, config_get(), err);
+    return s->file != NULL && state_build(s, err);
+}

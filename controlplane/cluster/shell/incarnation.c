@@ -1,0 +1,158 @@
+#include "incarnation.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+#include "config.h"
+#include "log.h"
+#include "rng.h"
+
+static void aof_subject(char subject[INCARNATION_SUBJECT_SIZE], const char *node_id)
+{
+    snprintf(subject, INCARNATION_SUBJECT_SIZE, "%.40s aof", node_id);
+}
+
+static void rdb_subject(char subject[INCARNATION_SUBJECT_SIZE], const char *node_id,
+                        const char *replid, uint64_t offset)
+{
+    snprintf(subject, INCARNATION_SUBJECT_SIZE, "%.40s rdb %.40s %" PRIu64, node_id, replid,
+             offset);
+}
+
+/* The path is absolute, because CONFIG SET can change the working directory. */
+static void proof_init(struct incarnation_proof *proof, const char *dir, const char *name)
+{
+    int len = snprintf(proof->path, sizeof(proof->path), "%s/%s" INCARNATION_FILE_SUFFIX,
+                       name[0] == '/' ? "" : dir, name);
+    if (len < 0 || (size_t)len >= sizeof(proof->path))
+        proof->path[0] = '\0';
+    proof->may_exist = access(proof->path, F_OK) == 0;
+}
+
+static bool proof_remove(struct incarnation_proof *proof)
+{
+    if (proof->may_exist && !incarnation_file_remove(proof->path)) {
+        log_warning("Cannot remove %s: %s", proof->path, strerror(errno));
+        return false;
+    }
+    proof->may_exist = false;
+    return true;
+}
+
+static bool proof_write(struct incarnation *inc, struct incarnation_proof *proof,
+                        const char *subject)
+{
+    proof->may_exist = true;
+    bool written = incarnation_file_write(proof->path, inc->value, subject);
+    if (!written && !inc->write_failed)
+        log_warning("Cannot write %s: %s. A restart will remove this node from the in-sync set",
+                    proof->path, strerror(errno));
+    inc->write_failed = !written;
+    return written;
+}
+
+/* Returns true if this start will create an empty AOF, or replace the AOF with a backup. */
+static bool aof_is_replaced(const struct config *config, const char *aof_name)
+{
+    char manifest[PATH_MAX + 16], backup[PATH_MAX];
+    snprintf(manifest, sizeof(manifest), "%s.manifest", aof_name);
+    snprintf(backup, sizeof(backup), "%s.restore", config->db_filename);
+    return access(manifest, F_OK) != 0 || access(backup, F_OK) == 0;
+}
+
+void incarnation_init(struct incarnation *inc, const struct config *config)
+{
+    char aof_name[PATH_MAX];
+    memset(inc, 0, sizeof(*inc));
+    snprintf(aof_name, sizeof(aof_name), "%s/%s", config->appenddirname, config->appendfilename);
+    proof_init(&inc->aof, config->dir, aof_name);
+    proof_init(&inc->rdb, config->dir, config->cluster_config_file);
+    if (inc->aof.may_exist && aof_is_replaced(config, aof_name) && !proof_remove(&inc->aof))
+        inc->dir_changed = true;
+}
+
+bool incarnation_resume(struct incarnation *inc, const struct incarnation_data *data)
+{
+    char subject[INCARNATION_SUBJECT_SIZE];
+    uint64_t value = 0;
+    if (data->aof && !inc->dir_changed) {
+        aof_subject(subject, data->node_id);
+        value = incarnation_file_read(inc->aof.path, subject);
+    } else if (!data->aof && data->offset >= 0) {
+        rdb_subject(subject, data->node_id, data->replid, (uint64_t)data->offset);
+        value = incarnation_file_read(inc->rdb.path, subject);
+    }
+    bool stays_true = value != 0 && data->aof && data->aof_always;
+    if (!(stays_true ? proof_remove(&inc->rdb) : incarnation_proofs_remove(inc)))
+        return false;
+    inc->value = value;
+    inc->aof_proven = stays_true;
+    return value != 0;
+}
+
+bool incarnation_proofs_remove(struct incarnation *inc)
+{
+    inc->aof_proven = false;
+    inc->sync_goal = 0;
+    bool aof_removed = proof_remove(&inc->aof);
+    return proof_remove(&inc->rdb) && aof_removed;
+}
+
+bool incarnation_end(struct incarnation *inc)
+{
+    inc->value = 0;
+    return incarnation_proofs_remove(inc);
+}
+
+/* 63 bits, so that the number is also a valid RESP integer. */
+void incarnation_begin(struct incarnation *inc)
+{
+    (void)incarnation_end(inc);
+    while (inc->value == 0) {
+        random_secret(&inc->value, sizeof(inc->value));
+        inc->value >>= 1;
+    }
+}
+
+void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool wanted,
+                            const struct data_files *files)
+{
+    char subject[INCARNATION_SUBJECT_SIZE];
+    if (!wanted || !files->aof_whole || inc->value == 0 || inc->dir_changed) {
+        inc->sync_goal = 0;
+        if (inc->aof_proven)
+            (void)incarnation_proofs_remove(inc);
+        return;
+    }
+    if (inc->aof_proven)
+        return;
+    /* What was acknowledged under another appendfsync must reach the disk first. */
+    if (inc->sync_goal == 0) {
+        inc->sync_goal = files->log_end + 1;
+    } else if (files->aof_synced + 1 >= inc->sync_goal) {
+        aof_subject(subject, node_id);
+        inc->aof_proven = proof_write(inc, &inc->aof, subject);
+    }
+}
+
+void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, const char *replid,
+                              const struct data_files *files)
+{
+    if (inc->value == 0 || inc->aof_proven || !files->log_settled)
+        return;
+    if (files->aof_whole && files->aof_written >= files->log_end && !inc->dir_changed) {
+        aof_subject(inc->exit_subject, node_id);
+        inc->exit_proof = &inc->aof;
+    } else if (replid != NULL) {
+        rdb_subject(inc->exit_subject, node_id, replid, files->log_end);
+        inc->exit_proof = &inc->rdb;
+    }
+}
+
+void incarnation_exit(struct incarnation *inc)
+{
+    if (inc->exit_proof != NULL)
+        (void)proof_write(inc, inc->exit_proof, inc->exit_subject);
+    inc->exit_proof = NULL;
+}

@@ -1,0 +1,183 @@
+/* Which restarts keep the incarnation. */
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <cmocka.h>
+#include "config.h"
+#include "incarnation.h"
+#include "test_folder.h"
+
+#define AOF_PROOF "aof.incarnation"
+
+static struct test_folder folder;
+static struct config config;
+static struct incarnation inc;
+static uint64_t first; /* the value of the first run */
+
+static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
+static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
+static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
+static const struct data_files synced = {true, true, 90, 90, 90};
+static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
+
+static int setup(void **state)
+{
+    test_folder_make(&folder);
+    assert_int_equal(chdir(folder.path), 0);
+    config = (struct config){.dir = folder.path,
+                             .appenddirname = ".",
+                             .appendfilename = "aof",
+                             .db_filename = "dump.rdb",
+                             .cluster_config_file = "nodes.conf"};
+    test_file_write("aof.manifest", "", 0);
+    incarnation_init(&inc, &config);
+    incarnation_begin(&inc);
+    first = inc.value;
+    assert_int_not_equal(first, 0);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    assert_int_equal(chdir("/"), 0);
+    test_folder_remove(&folder);
+    return 0;
+}
+
+/* Starts as after a crash. Returns true if the node has its first incarnation. */
+static bool restart(const struct incarnation_data *data)
+{
+    incarnation_init(&inc, &config);
+    bool resumed = incarnation_resume(&inc, data);
+    assert_int_equal(inc.value, resumed ? first : 0);
+    return resumed;
+}
+
+static void shut_down(const char *replid, const struct data_files *files)
+{
+    inc.value = first;
+    incarnation_exit_prepare(&inc, "node", replid, files);
+    incarnation_exit(&inc);
+}
+
+static void prove_aof(void)
+{
+    inc.value = first;
+    incarnation_aof_follow(&inc, "node", true, &synced);
+    incarnation_aof_follow(&inc, "node", true, &synced);
+    assert_true(inc.aof_proven);
+}
+
+static void test_rdb_proof_is_used_once(void **state)
+{
+    shut_down("history", &no_aof);
+    assert_true(restart(&rdb));
+    assert_false(restart(&rdb));
+}
+
+static void test_rdb_must_match(void **state)
+{
+    struct incarnation_data others[] = {rdb, rdb, rdb, everysec};
+    others[0].offset = 89;
+    others[1].replid = "another";
+    others[2].node_id = "another";
+    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+        shut_down("history", &no_aof);
+        assert_false(restart(&others[i]));
+        assert_false(restart(&rdb));
+    }
+}
+
+static void test_incomplete_shutdown_proves_nothing(void **state)
+{
+    shut_down("history", &(struct data_files){.log_end = 90});
+    assert_false(restart(&rdb));
+    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89});
+    assert_false(restart(&everysec));
+}
+
+static void test_aof_proof_lasts_only_with_always(void **state)
+{
+    prove_aof();
+    assert_true(restart(&always));
+    assert_true(restart(&always));
+    assert_true(restart(&everysec));
+    assert_false(restart(&everysec));
+    shut_down("history", &synced);
+    assert_true(restart(&everysec));
+    assert_false(restart(&always));
+}
+
+static void test_aof_proof_waits_for_earlier_writes(void **state)
+{
+    for (unsigned i = 0; i < 3; i++)
+        incarnation_aof_follow(&inc, "node", true, &(struct data_files){true, true, 90, 90, 89});
+    assert_false(inc.aof_proven);
+    incarnation_aof_follow(&inc, "node", true, &(struct data_files){true, true, 200, 200, 90});
+    assert_true(restart(&always));
+}
+
+static void test_aof_proof_ends(void **state)
+{
+    prove_aof();
+    incarnation_aof_follow(&inc, "node", true, &no_aof);
+    assert_false(restart(&always));
+    prove_aof();
+    assert_true(incarnation_end(&inc));
+    assert_false(restart(&always));
+    prove_aof();
+    assert_false(restart(&rdb));
+    assert_false(restart(&always));
+}
+
+static void test_replaced_aof(void **state)
+{
+    prove_aof();
+    test_file_write("dump.rdb.restore", "", 0);
+    incarnation_init(&inc, &config);
+    assert_int_equal(unlink("dump.rdb.restore"), 0);
+    assert_false(restart(&always));
+    prove_aof();
+    assert_int_equal(unlink("aof.manifest"), 0);
+    assert_false(restart(&always));
+}
+
+static void test_copies_are_rejected(void **state)
+{
+    /* As by cp -a, which sets the modification time. */
+    const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
+    prove_aof();
+    assert_int_equal(utimensat(AT_FDCWD, AOF_PROOF, times, 0), 0);
+    assert_false(restart(&always));
+    /* As by cp, long after the original was written. */
+    static const char text[] = "7 1000 node aof\n";
+    uint64_t created_s;
+    assert_int_equal(incarnation_text_parse(slice_str(text), "node aof", &created_s), 7);
+    test_file_write(AOF_PROOF, text, strlen(text));
+    assert_int_equal(incarnation_file_read(AOF_PROOF, "node aof"), 0);
+    for (size_t len = 0; len < strlen(text); len++)
+        assert_int_equal(incarnation_text_parse(slice_from(text, len), "node aof", &created_s), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_rdb_proof_is_used_once),
+        TEST(test_rdb_must_match),
+        TEST(test_incomplete_shutdown_proves_nothing),
+        TEST(test_aof_proof_lasts_only_with_always),
+        TEST(test_aof_proof_waits_for_earlier_writes),
+        TEST(test_aof_proof_ends),
+        TEST(test_replaced_aof),
+        TEST(test_copies_are_rejected),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

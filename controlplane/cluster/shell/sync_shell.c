@@ -1,0 +1,331 @@
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include "clock.h"
+#include "cluster_print.h"
+#include "cluster_shell_private.h"
+#include "log.h"
+#include "replication_cluster.h"
+
+#define REVIEW_US 50000
+#define AOF_WAIT_US 2000000 /* at shutdown, for the last bytes of the log to be written */
+#define APPENDFSYNC_ALWAYS 0
+
+static bool aof_is_synchronous(const struct config *config)
+{
+    return config->appendonly && config->appendfsync == APPENDFSYNC_ALWAYS;
+}
+
+/* ---- what the state machine gets ---- */
+
+void sync_shell_settings(const struct cluster_shell *s, struct cluster_config *settings)
+{
+    settings->sync_replication &= !s->sync.inherited;
+    settings->sync_switch_off = s->sync.switch_off;
+}
+
+void sync_shell_standing(const struct cluster_shell *s, struct cluster_replication *standing)
+{
+    standing->incarnation = s->sync.incarnation.value;
+    standing->wants_resync = s->sync.resync_denied || s->sync.leaves_until_us != 0;
+}
+
+uint64_t sync_shell_log_end(void *shell)
+{
+    const struct cluster_shell *s = shell;
+    return s->host.files(s->host.arg).log_end;
+}
+
+bool sync_shell_acknowledged(void *shell, uint64_t incarnation, uint64_t *offset)
+{
+    const struct cluster_shell *s = shell;
+    const struct cluster_view *view = cluster_view_get(s->host.shared);
+    return view != NULL &&
+           sync_acks_get(&s->host.shared->sync_acks, view->sync.tenure, incarnation, offset);
+}
+
+void sync_shell_stepped(struct cluster_shell *s)
+{
+    _Atomic(uint64_t) *published = &s->host.shared->sync_lease_until_us;
+    uint64_t until_us = cluster_sync_lease_us(s->cluster);
+    if (until_us != atomic_load_explicit(published, memory_order_relaxed))
+        atomic_store_explicit(published, until_us, memory_order_release);
+}
+
+/* ---- the incarnation ---- */
+
+static void incarnation_follow(struct cluster_shell *s)
+{
+    struct sync_shell *y = &s->sync;
+    const struct config *config = config_get();
+    if (cluster_is_primary(s->cluster))
+        y->may_differ = y->resync_requested = false;
+    else if (!config->replica_read_only)
+        y->may_differ = true;
+    bool eligible = cluster_settings_sync_conflict(config) == NULL;
+    if (eligible && y->may_differ && !y->resync_requested && cluster_sync_on(s->cluster) &&
+        !repl_shell_resyncs(s->replication)) {
+        y->resync_requested = true;
+        repl_shell_spoilt(s->replication);
+    }
+    bool wanted = eligible && !y->may_differ && y->started && !s->loading;
+    if (wanted && y->incarnation.value == 0)
+        incarnation_begin(&y->incarnation);
+    else if (!wanted && y->incarnation.value != 0)
+        (void)incarnation_end(&y->incarnation);
+}
+
+static void proof_follow(struct cluster_shell *s)
+{
+    const struct data_files files = s->host.files(s->host.arg);
+    bool wanted = cluster_sync_on(s->cluster) && aof_is_synchronous(config_get()) &&
+                  !repl_shell_resyncs(s->replication);
+    struct incarnation *inc = &s->sync.incarnation;
+    incarnation_aof_follow(inc, cluster_self_id(s->cluster), wanted, &files);
+    /* The goal is set one call before the proof is written, so that call sees any earlier gap. */
+    s->host.aof_vouch(s->host.arg, inc->aof_proven || inc->sync_goal != 0);
+}
+
+/* The previous link has ended, so none of its data is acknowledged under the next incarnation. This
+ * runs inside a step of replication, and therefore must not step the cluster. */
+static enum repl_resync on_full_resync(void *shell)
+{
+    struct cluster_shell *s = shell;
+    struct sync_shell *y = &s->sync;
+    y->resync_denied = !cluster_sync_may_drop(s->cluster);
+    if (y->resync_denied)
+        return REPL_RESYNC_DENIED;
+    if (!incarnation_end(&y->incarnation))
+        return REPL_RESYNC_DENIED;
+    y->may_differ = y->resync_requested = false;
+    return cluster_sync_on(s->cluster) ? REPL_RESYNC_TRUSTED : REPL_RESYNC_ALLOWED;
+}
+
+/* Elected with such data, this node would show a part of a write. The next review begins a new
+ * incarnation, which can join only after a full resync. This must not step the cluster either. */
+static bool on_damage(void *shell)
+{
+    struct cluster_shell *s = shell;
+    if (!cluster_sync_on(s->cluster))
+        return false;
+    log_warning("This node leaves the in-sync set, because it may have applied only a part of a "
+                "command or transaction");
+    (void)incarnation_end(&s->sync.incarnation);
+    s->sync.review_us = 0;
+    return true;
+}
+
+void cluster_shell_spoilt(struct cluster_shell *s)
+{
+    if (cluster_is_primary(s->cluster) || repl_shell_resyncs(s->replication))
+        return;
+    s->sync.may_differ = s->sync.resync_requested = true;
+    (void)incarnation_end(&s->sync.incarnation);
+    cluster_shell_standing_tell(s, clock_now_us());
+}
+
+void sync_shell_flush(struct cluster_shell *s)
+{
+    (void)incarnation_end(&s->sync.incarnation);
+}
+
+void sync_shell_loading(struct cluster_shell *s)
+{
+    if (s->sync.started)
+        (void)incarnation_end(&s->sync.incarnation);
+}
+
+static void resume(struct cluster_shell *s, const char *replid, int64_t offset)
+{
+    const struct config *config = config_get();
+    const struct incarnation_data data = {.node_id = cluster_self_id(s->cluster),
+                                          .aof = config->appendonly,
+                                          .aof_always = aof_is_synchronous(config),
+                                          .replid = replid,
+                                          .offset = offset};
+    bool resumed = incarnation_resume(&s->sync.incarnation, &data);
+    const char *conflict = cluster_settings_sync_conflict(config);
+    if (!cluster_sync_on(s->cluster))
+        return;
+    if (conflict != NULL)
+        log_warning("This node cannot be in its shard's in-sync set: %s", conflict);
+    else if (resumed)
+        log_notice("The loaded data has all writes that this node has acknowledged");
+    else
+        log_notice("This node may have lost acknowledged writes, and must join the in-sync set "
+                   "again: it had neither appendfsync always nor an orderly shutdown with a save, "
+                   "or its files were replaced");
+}
+
+void sync_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offset)
+{
+    if (!s->sync.started)
+        resume(s, replid, offset);
+    s->sync.started = true;
+    s->sync.review_us = 0;
+}
+
+/* ---- the configuration ---- */
+
+static void directive_publish(bool value)
+{
+    char reason[CONFIG_ERROR_SIZE];
+    const struct slice word = slice_str(value ? "yes" : "no");
+    struct config *next = config_copy(config_get());
+    CHECK(config_set(next, slice_str("sync-replication"), &word, 1, true, reason));
+    config_publish(next);
+}
+
+static void directive_follow(struct cluster_shell *s)
+{
+    struct sync_shell *y = &s->sync;
+    bool on = cluster_sync_on(s->cluster), eligible = !cluster_settings_sync_conflict(config_get());
+    if (y->switch_off && (!on || !cluster_is_primary(s->cluster))) {
+        y->switch_off = false;
+        s->config_version = 0;
+    }
+    if (on && eligible && !y->switch_off && !config_get()->sync_replication) {
+        y->inherited = true;
+        directive_publish(true);
+    } else if (!on && y->inherited) {
+        y->inherited = false;
+        directive_publish(false);
+    }
+    cluster_shell_configure(s);
+}
+
+static bool voters_suffice(const struct cluster_shell *s, char reason[CONFIG_ERROR_SIZE])
+{
+    struct sync_status status;
+    cluster_sync_status(s->cluster, &status);
+    if (status.on || status.enough_voters)
+        return true;
+    snprintf(reason, CONFIG_ERROR_SIZE,
+             "sync-replication needs at least 3 primaries with slots that support it, and they "
+             "must be a majority. This node knows %u such primaries of %u",
+             status.sync_voters, status.voters);
+    return false;
+}
+
+bool cluster_shell_allows_config(void *shell, const struct config *next,
+                                 char reason[CONFIG_ERROR_SIZE])
+{
+    struct cluster_shell *s = shell;
+    struct incarnation *inc = &s->sync.incarnation;
+    const struct config *now = config_get();
+    const char *conflict = cluster_settings_sync_conflict(next);
+    if (conflict && cluster_sync_on(s->cluster) && !cluster_settings_sync_conflict(now)) {
+        snprintf(reason, CONFIG_ERROR_SIZE, "%s. It is still on in this shard", conflict);
+        return false;
+    }
+    if (next->sync_replication && !now->sync_replication && !voters_suffice(s, reason))
+        return false;
+    bool moves = strcmp(next->dir, now->dir) != 0;
+    bool weakens = moves || (aof_is_synchronous(now) && !aof_is_synchronous(next));
+    if (weakens && !incarnation_proofs_remove(inc)) {
+        snprintf(reason, CONFIG_ERROR_SIZE, "cannot remove the incarnation file; see the log");
+        return false;
+    }
+    return true;
+}
+
+void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words, uint32_t count)
+{
+    struct sync_shell *y = &s->sync;
+    int directive = config_option_find(slice_str("sync-replication"));
+    int minimum = config_option_find(slice_str("min-sync-replicas"));
+    for (uint32_t i = 0; i < count; i += 2) {
+        /* With an inherited mode, the state machine would keep the record's minimum. */
+        if (config_option_find(words[i]) == minimum && cluster_is_primary(s->cluster))
+            y->inherited = false;
+        if (config_option_find(words[i]) != directive)
+            continue;
+        bool ends = !config_get()->sync_replication && cluster_sync_on(s->cluster);
+        y->inherited = false;
+        y->switch_off = ends && cluster_is_primary(s->cluster);
+        if (ends && !y->switch_off)
+            log_notice("Synchronous replication stays on until it is switched off on the primary");
+    }
+    y->incarnation.dir_changed |= strcmp(config_get()->dir, y->dir) != 0;
+    y->review_us = 0;
+    sync_shell_round(s, clock_now_us());
+}
+
+/* ---- INFO ---- */
+
+static void info_publish(struct cluster_shell *s)
+{
+    struct nodes_text text = {0};
+    _Atomic(char *) *published = &s->host.shared->sync_info;
+    char *old = atomic_load_explicit(published, memory_order_relaxed);
+    cluster_print_sync_info(s->cluster, &text);
+    cluster_print(&text, "sync_replication_survives_crash:%d\r\n%c", s->sync.incarnation.aof_proven,
+                  '\0');
+    if (text.failed || (old != NULL && strcmp(old, text.data) == 0)) {
+        free(text.data);
+        return;
+    }
+    atomic_store_explicit(published, text.data, memory_order_release);
+    if (old != NULL)
+        cluster_shell_retire(s, old);
+}
+
+void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
+{
+    struct sync_shell *y = &s->sync;
+    if (now_us < y->review_us && y->view_version == s->published_version)
+        return;
+    y->review_us = now_us + REVIEW_US;
+    if (s->standing.link_up || cluster_is_primary(s->cluster))
+        y->resync_denied = false;
+    incarnation_follow(s);
+    cluster_shell_standing_tell(s, now_us);
+    directive_follow(s);
+    proof_follow(s);
+    y->view_version = s->published_version;
+    bool idle = !cluster_sync_on(s->cluster) && !config_get()->sync_replication;
+    if (idle && y->idle)
+        return;
+    y->idle = idle;
+    struct sync_status status;
+    cluster_sync_status(s->cluster, &status);
+    repl_shell_keep_log(s->replication, status.on);
+    repl_shell_refuse_replicas(s->replication, status.state == SYNC_STATE_NOT_MEMBER);
+    info_publish(s);
+}
+
+/* ---- life ---- */
+
+void sync_shell_init(struct cluster_shell *s)
+{
+    incarnation_init(&s->sync.incarnation, config_get());
+    snprintf(s->sync.dir, sizeof(s->sync.dir), "%s", config_get()->dir);
+}
+
+void sync_shell_connect(struct cluster_shell *s)
+{
+    repl_shell_guard_resync(s->replication, on_full_resync, s);
+    repl_shell_on_damage(s->replication, on_damage, s);
+}
+
+void cluster_shell_halted(struct cluster_shell *s)
+{
+    if (!cluster_sync_on(s->cluster))
+        return;
+    uint64_t until_us = clock_now_us() + AOF_WAIT_US;
+    struct data_files files = s->host.files(s->host.arg);
+    while (files.aof_whole && files.aof_written < files.log_end && clock_now_us() < until_us) {
+        usleep(1000);
+        files = s->host.files(s->host.arg);
+    }
+    if (!repl_shell_resyncs(s->replication))
+        incarnation_exit_prepare(&s->sync.incarnation, cluster_self_id(s->cluster),
+                                 repl_shell_history(s->replication), &files);
+}
+
+void sync_shell_free(struct cluster_shell *s)
+{
+    incarnation_exit(&s->sync.incarnation);
+    free(atomic_exchange_explicit(&s->host.shared->sync_info, NULL, memory_order_relaxed));
+}

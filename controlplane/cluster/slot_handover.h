@@ -1,0 +1,170 @@
+/* The fenced handover: how two slotwire shards agree on the owner of migrating slots, whichever
+ * node fails at whichever step. Part of the cluster state machine (cluster_state.h).
+ *
+ * A primary has a set of records (handover_record.h). It saves them in nodes.conf and mirrors them
+ * to its replicas over the bus, so that they survive a restart or a failover. The set is confirmed
+ * when every replica has acknowledged its current version, or cannot be elected
+ * (absent_replicas.h). A primary acts on a record, or on the absence of one, only while the set is
+ * confirmed.
+ *
+ *  - The source confirms a FENCED record before it grants the failover. It drops the record only
+ *    when it has lost the slots or the target's shard has answered that it will not take them.
+ *  - The target confirms a PREPARED record before it requests the pause. A primary that inherits
+ *    it deletes the keys only once it has confirmed that no replica has a commit.
+ *  - The target confirms a COMMITTED record before it claims the slots. It keeps the record, and
+ *    rejects claims of the source's shard, until that shard has answered that its fence is gone.
+ *
+ * docs/internals/slot-migration.md has the reasoning and the assumptions. */
+#pragma once
+#include "absent_replicas.h"
+#include "cluster.h"
+#include "handover_record.h"
+
+struct cluster_node;
+
+/* The module ID in bus messages of type MODULE, which other servers ignore. It reads the same in
+ * both byte orders. */
+#define HANDOVER_MODULE_ID UINT64_C(0x736c6f74746f6c73)
+
+/* A replica with one of these flags is declared absent. NOADDR: another node has its address. */
+#define HANDOVER_EXCUSED (BUS_NODE_FAIL | BUS_NODE_NOADDR)
+
+/* The module message types. Their payload is words, separated by spaces. */
+enum handover_message {
+    HANDOVER_RECORDS = 1, /* primary to its shard: incarnation, version, time, records */
+    HANDOVER_ACK,         /* replica to primary: the head of RECORDS, led_epoch, offset_end */
+    HANDOVER_ASK,         /* to the nodes of the other shard: the job's name */
+    HANDOVER_ANSWER,      /* the job's name; the header shows the outcome, which is final */
+};
+
+struct handover {
+    struct handover *next;
+    struct handover_record record;
+    /* The rest is not mirrored or saved. */
+    /* FENCED, PREPARED: a running job is in charge. The view omits the slots of any other fence. */
+    bool served;
+    bool inherited; /* this node has been promoted with the record */
+    bool claimed;   /* COMMITTED: this node has taken the slots */
+    bool contested; /* COMMITTED: the source's shard has shown an epoch that is not below ours */
+    bool announced; /* COMMITTED: the claim is in our headers */
+    uint64_t epoch; /* the current epoch when this node became responsible for it */
+    uint64_t delete_us; /* RELEASED: when the deletion may be ordered again */
+    uint64_t ticket;    /* FENCED, PREPARED: the save that includes it */
+    uint64_t version;   /* COMMITTED: the first version of the set with it; 0: not known */
+    uint64_t ask_us;    /* when to send the next ASK; 0: the record needs no answer now */
+    uint64_t empty_us;  /* RELEASED: since when this node has none of the keys; 0: it has some */
+    uint64_t offset;    /* RELEASED: an offset of the replication log after their deletion */
+    uint64_t look_us;   /* RELEASED: when to count the keys again */
+};
+
+struct handovers {
+    struct handover *list;
+    uint32_t count;
+    /* Identify the set: a primary's own, or the one that a replica has mirrored. */
+    uint64_t incarnation, version;
+    uint64_t send_us;         /* when to send RECORDS, or a replica's reminder */
+    uint64_t active_until_us; /* an empty set is sent until then */
+    uint64_t scan_us;         /* when to look for nodes of the shard that do not follow us */
+    uint64_t asked_us;        /* a replica: when another shard last asked for an answer */
+    uint64_t ticket;          /* a replica: the save that includes all fences and commits */
+    uint64_t set_ticket;      /* a replica: the save that includes the whole set */
+    uint64_t owed_us; /* a replica: the time in RECORDS that it has yet to acknowledge; 0: none */
+    bool primary;     /* the role that the fields above belong to */
+    char shard_id[BUS_NAME_SIZE + 1];
+    struct absences absences;
+};
+
+/* What a primary knows about another node. */
+struct handover_peer {
+    bool unable;         /* its headers lack BUS_MFLAG_HANDOVER */
+    bool able;           /* they have it; neither is set before the first header */
+    uint64_t version;    /* of our set, which it has acknowledged */
+    uint64_t fresh_us;   /* when we sent the message that it acknowledged */
+    uint64_t led_epoch;  /* the last epoch in which it acted as a primary, by its ACK */
+    uint64_t offset_end; /* one more than its offset, by its ACK; 0: it was not connected */
+    struct absent_peer absent;
+};
+
+#define SLOTS_EACH(slot, slots) \
+    for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
+
+/* ---- slot_handover.c: the records ---- */
+void handover_load(struct cluster *c, const struct handover_record *records, uint32_t count);
+/* Restores the records and the marks of absent replicas from nodes.conf. */
+void handover_restore(struct cluster *c, const struct nodes_conf *saved);
+/* Appends the lines for nodes.conf. */
+void handover_save(const struct cluster *c, struct nodes_text *text);
+/* Returns NULL if the node has too many records. */
+struct handover *handover_add(struct cluster *c, const struct handover_record *record);
+/* Turns a PREPARED record into a COMMITTED one. */
+void handover_commit(struct cluster *c, struct handover *h);
+void handover_remove(struct cluster *c, struct handover *h);
+/* Removes all records without telling anybody. */
+void handover_clear(struct cluster *c);
+struct handover *handover_find(const struct cluster *c, enum handover_state state,
+                               const char *name);
+/* Returns a record in this state that has one of the slots, or NULL. */
+struct handover *handover_overlap(const struct cluster *c, enum handover_state state,
+                                  const uint8_t *slots);
+/* The operator gives up waiting for the other shards: lifts the fences that are in doubt, and drops
+ * the commits that have been claimed. Returns false if there are none. */
+bool handover_abandon(struct cluster *c);
+/* Returns true if some record has this name. */
+bool handover_named(const struct cluster *c, const char *name);
+/* Returns the record with the slot, other than a RELEASED one, or NULL. */
+const struct handover *handover_pins(const struct cluster *c, unsigned slot);
+/* Returns true if the slot is in any record. */
+bool handover_covers(const struct cluster *c, unsigned slot);
+/* The slots are about to be imported: cancels pending deletions of their keys. */
+void handover_keep(struct cluster *c, const uint8_t *slots);
+/* Returns true if a claim for a slot of this shard must be ignored. */
+bool handover_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
+                      unsigned slot);
+/* Returns true if all remaining slots of this shard's primary are committed ones, which its
+ * successor is going to claim. */
+bool handover_passes_to(const struct cluster *c, const struct cluster_node *primary,
+                        const struct cluster_node *successor);
+enum handover_tie { HANDOVER_TIE_BY_ID, HANDOVER_TIE_WIN, HANDOVER_TIE_WAIT, HANDOVER_TIE_FOLLOW };
+/* Decides an epoch collision during a handover. A claim takes its epoch without a vote, and may
+ * collide with the election of this node's successor. */
+enum handover_tie handover_tie(const struct cluster *c, const struct cluster_node *other);
+/* The other shard has answered. */
+void handover_answered(struct cluster *c, struct cluster_node *sender, const struct bus_header *h,
+                       const char *name);
+/* Returns true if this replica must stand for election although its primary has no slots. */
+bool handover_needs_primary(const struct cluster *c);
+/* Hides fenced slots, and fills in view->incoming. */
+void handover_view(const struct cluster *c, struct cluster_view *view);
+void handover_advance(struct cluster *c);
+
+/* ---- slot_handover_bus.c: shards and messages ---- */
+/* Returns the primary that speaks for a shard, or NULL if none is known. */
+struct cluster_node *handover_leader(const struct cluster *c, const char *shard_id);
+/* Returns true if no node of the shard is left that could be a primary. */
+bool handover_shard_gone(const struct cluster *c, const char *shard_id);
+/* This node is about to move to another primary. If that announces no shard ID, as Redis 7.0 does,
+ * takes a new one: after a promotion, two shards would otherwise have the same ID. */
+void handover_shard_leave(struct cluster *c, const struct cluster_node *primary);
+/* Returns true if this node is its shard's primary, has announced that, and has its data. With
+ * synchronous replication it also has a term. */
+bool handover_leads(const struct cluster *c);
+/* Returns true if n is another slotwire node of this shard. */
+bool handover_is_member(const struct cluster *c, const struct cluster_node *n);
+/* Returns true if n has recently acknowledged the current records. */
+bool handover_has_acknowledged(const struct cluster *c, const struct cluster_node *n);
+/* Sends the records for another second, even if there are none. */
+void handover_keep_sending(struct cluster *c);
+/* Sends a message of HANDOVER_MODULE_ID, if the node takes part and its link is up. */
+void handover_send(struct cluster *c, const struct cluster_node *to, unsigned type,
+                   struct slice text);
+/* Returns the ID of a node of this shard that has yet to acknowledge the records, or NULL. */
+const char *handover_laggard(const struct cluster *c);
+bool handover_confirmed(const struct cluster *c);
+/* The set has changed, or must be confirmed again. */
+void handover_changed(struct cluster *c);
+/* Sends ASK or ANSWER to the nodes of the record's other shard. */
+void handover_tell_peers(struct cluster *c, enum handover_message type,
+                         const struct handover_record *record);
+void handover_mirror(struct cluster *c);
+void handover_message_take(struct cluster *c, struct cluster_node *sender,
+                           const struct bus_message *m);

@@ -1,0 +1,136 @@
+/* Advances synchronous replication in each step, and derives the policy for the lcores. */
+#include "sync_private.h"
+
+#define POSTPONE_US SECOND
+
+static enum sync_refusal refusal_of(enum sync_state state)
+{
+    switch (state) {
+    case SYNC_STATE_FEW_VOTERS:
+        return SYNC_REFUSAL_FEW_VOTERS;
+    case SYNC_STATE_NO_TERM:
+        return SYNC_REFUSAL_NO_TERM;
+    case SYNC_STATE_NOT_MEMBER:
+        return SYNC_REFUSAL_NOT_MEMBER;
+    case SYNC_STATE_FEW_REPLICAS:
+        return SYNC_REFUSAL_FEW_REPLICAS;
+    default:
+        return SYNC_REFUSAL_NONE;
+    }
+}
+
+static void policy_update(struct cluster *c, enum sync_state state)
+{
+    struct sync *s = &c->sync;
+    struct sync_policy policy;
+    memset(&policy, 0, sizeof(policy)); /* it is compared bytewise */
+    policy.tenure = s->tenure;
+    policy.refusal = refusal_of(state);
+    policy.holds = s->phase == SYNC_LEADING;
+    for (uint32_t i = 0; policy.holds && i < s->lead.replica_count; i++)
+        policy.replicas[policy.replica_count++] = s->lead.replicas[i].incarnation;
+    if (state != SYNC_STATE_OFF && c->self->primary && c->self->primary->sync.able)
+        policy.acknowledge_as = s->incarnation;
+    if (state == SYNC_STATE_NO_TERM) {
+        policy.postpones = c->now_us < s->state_us + POSTPONE_US;
+        sync_due(c, s->state_us + POSTPONE_US);
+    }
+    if (memcmp(&policy, &s->policy, sizeof(policy)) == 0)
+        return;
+    memcpy(&s->policy, &policy, sizeof(policy));
+    c->view_want = CLUSTER_WANT_NOW;
+}
+
+static void state_log(struct cluster *c, enum sync_state state)
+{
+    const char *reason = sync_state_reason(c, state);
+    if (state == SYNC_STATE_OFF)
+        cluster_log(c, LOG_LEVEL_WARNING, "Synchronous replication is off");
+    else if (state == SYNC_STATE_SERVING)
+        cluster_log(c, LOG_LEVEL_NOTICE, "Synchronous replication: serving reads and writes");
+    else if (state == SYNC_STATE_IN_SYNC)
+        cluster_log(c, LOG_LEVEL_NOTICE, "Synchronous replication: this replica is in sync");
+    else if (state == SYNC_STATE_OUT_OF_SYNC || state == SYNC_STATE_NO_TERM)
+        cluster_log(c, LOG_LEVEL_NOTICE, "Synchronous replication: %s", reason);
+    else
+        cluster_log(c, LOG_LEVEL_WARNING, "Synchronous replication: rejecting %s: %s",
+                    sync_refuses_reads(refusal_of(state)) ? "reads and writes" : "writes", reason);
+}
+
+void sync_advance(struct cluster *c, bool timed)
+{
+    struct sync *s = &c->sync;
+    s->due_us = 0;
+    if (s->follow.promised_until_us == 0)
+        s->follow.promised_until_us = c->now_us + SYNC_LEASE_LONGEST_US;
+    if (s->entry_count == 0 && !c->config.sync_replication && s->state == SYNC_STATE_OFF)
+        return;
+    sync_outsider_advance(c);
+    sync_term_advance(c);
+    if (s->phase == SYNC_LEADING)
+        sync_lead_advance(c, timed || s->poked);
+    if (s->phase == SYNC_RESIGNED)
+        sync_lease_release(c);
+    s->poked = false;
+    sync_spread_advance(c);
+    enum sync_state state = sync_state_of(c);
+    if (state != s->state) {
+        s->state = state;
+        s->state_us = c->now_us;
+        state_log(c, state);
+    }
+    policy_update(c, state);
+}
+
+void sync_on_replication(struct cluster *c, const struct cluster_replication *replication)
+{
+    /* The incarnation that appears after a load may be one that the wait set has. */
+    if (c->sync.incarnation == 0 && replication->incarnation != 0)
+        c->sync.follow.unlisted = false;
+    c->sync.incarnation = replication->incarnation;
+    c->sync.wants_resync = replication->wants_resync;
+}
+
+void sync_on_role(struct cluster *c)
+{
+    struct sync_follow *f = &c->sync.follow;
+    f->unlisted = false;
+    f->heard_us = f->yield_us = f->replace_us = f->moved_us = 0;
+    if (node_is_primary(c->self))
+        return;
+    c->self->sync.voted_us = 0;
+    /* An election that was abandoned must not lend its term to the next one. */
+    if (c->sync.phase != SYNC_IDLE)
+        sync_term_end(c, 0);
+}
+
+void sync_reset(struct cluster *c, bool hard)
+{
+    sync_term_end(c, 0);
+    c->sync.accept_loss_until_us = 0;
+    if (hard)
+        sync_free(c);
+}
+
+void sync_validate(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    const struct sync_lead *lead = &s->lead;
+    for (uint32_t i = 1; i < s->entry_count; i++)
+        CHECK(strcmp(s->entries[i - 1]->stored.shard, s->entries[i]->stored.shard) < 0);
+    CHECK(s->policy.holds == (s->phase == SYNC_LEADING));
+    if (s->phase != SYNC_LEADING)
+        return;
+    CHECK(node_is_primary(c->self) && (lead->established || !lead->open));
+    /* The replies wait for every replica that could be elected. */
+    const struct sync_record *records[] = {lead->established ? &lead->stored : NULL,
+                                           lead->proposing ? &lead->proposal : NULL};
+    for (unsigned r = 0; r < count_of(records); r++) {
+        for (uint32_t m = 1; records[r] && m < records[r]->member_count; m++) {
+            bool awaited = false;
+            for (uint32_t i = 0; i < s->policy.replica_count; i++)
+                awaited |= s->policy.replicas[i] == records[r]->members[m].incarnation;
+            CHECK(awaited);
+        }
+    }
+}

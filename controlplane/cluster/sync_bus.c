@@ -1,0 +1,102 @@
+/* Sends and dispatches the bus messages of synchronous replication. */
+#include <stdlib.h>
+#include "nodes_conf.h"
+#include "sync_private.h"
+
+struct sync_message sync_message_of(const struct cluster *c, enum sync_message_type type)
+{
+    struct sync_message m = {.type = type, .term = c->sync.term};
+    memcpy(m.shard, c->self->shard_id, sizeof(m.shard));
+    return m;
+}
+
+struct sync_message sync_answer_to(const struct sync_message *request, enum sync_message_type type)
+{
+    struct sync_message m = {.type = type, .term = request->term, .sequence = request->sequence};
+    memcpy(m.shard, request->shard, sizeof(m.shard));
+    return m;
+}
+
+void sync_send(struct cluster *c, const struct cluster_node *to, const struct sync_message *m,
+               uint64_t ticket)
+{
+    const struct cluster_link *link = to->link && to->link->up ? to->link : to->inbound;
+    if (!to->sync.able || !link || !c->identity_durable)
+        return;
+    struct nodes_text text = {0};
+    sync_message_print(&text, m);
+    struct cluster_frame *frame = cluster_build_module(c, HANDOVER_MODULE_ID, (uint8_t)m->type,
+                                                       slice_from(text.data, text.len));
+    cluster_send_durable(c, link->id, frame, ticket);
+    cluster_frame_put(frame);
+    free(text.data);
+}
+
+void sync_send_to_replicas(struct cluster *c, const struct sync_message *m)
+{
+    const struct cluster_node *n;
+    for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));)
+        sync_send(c, n, m, 0);
+}
+
+static void dispatch(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
+{
+    switch (m->type) {
+    case SYNC_PREPARE:
+    case SYNC_STORE:
+        sync_witness_take(c, sender, m);
+        break;
+    case SYNC_PROMISE:
+    case SYNC_STORED:
+        sync_answer_take(c, sender, m);
+        break;
+    case SYNC_LEASE:
+        sync_lease_take(c, sender, m);
+        break;
+    case SYNC_LEASE_ACK:
+        sync_lease_ack_take(c, sender, m);
+        break;
+    case SYNC_RELEASE:
+        sync_release_take(c, sender, m);
+        break;
+    case SYNC_SPREAD:
+        sync_spread_take(c, sender, m);
+        break;
+    case SYNC_SPREAD_ACK:
+        sender->sync.spread_generation = m->sequence;
+        break;
+    case SYNC_YIELD:
+        if (sender == c->self->primary) {
+            c->sync.follow.yield_us = c->now_us;
+            c->sync.follow.unlisted = false;
+        }
+        break;
+    case SYNC_MESSAGE_END:
+        break;
+    }
+}
+
+static bool speaks_for_term(enum sync_message_type type)
+{
+    return type == SYNC_PREPARE || type == SYNC_STORE || type == SYNC_LEASE || type == SYNC_RELEASE;
+}
+
+void sync_message_take(struct cluster *c, struct cluster_node *sender,
+                       const struct bus_message *bus)
+{
+    struct sync_message m;
+    if (bus->module.id != HANDOVER_MODULE_ID || bus->light || bus->module.type < SYNC_PREPARE ||
+        bus->module.type >= SYNC_MESSAGE_END)
+        return;
+    if (!sync_message_parse(bus->module.type, bus->module.payload, &m) ||
+        (speaks_for_term(m.type) && !sync_same_id(m.term.node, sender->id))) {
+        c->counts.frames_refused++;
+        return;
+    }
+    /* A witness keeps the record of a STORE only if it grants the request. */
+    struct sync_entry *e;
+    if (m.type != SYNC_STORE && m.record.term.number != 0 && (e = sync_entry_get(c, m.shard)))
+        sync_entry_learn(c, e, &m.record);
+    dispatch(c, sender, &m);
+    c->sync.poked |= sync_same_id(m.shard, c->self->shard_id);
+}

@@ -1,0 +1,177 @@
+/* Ties terms to the ordinary failover. A member is promoted only with both votes and a term. A
+ * primary that is not a member (an outsider) serves nothing, and a member replaces it by a forced
+ * election. */
+#include "sync_private.h"
+
+#define YIELD_INTERVAL_US (100 * MS)
+#define YIELD_VALID_US SECOND
+#define RANK_US (500 * MS) /* per member with a better claim */
+#define RETURN_TIMEOUTS 2  /* node timeouts for a former primary to remove a moved replica */
+#define ACCEPT_LOSS_US (30 * SECOND)
+
+const char *sync_candidate_obstacle(const struct cluster *c)
+{
+    if (sync_own_record(c) && !sync_self_is_member(c))
+        return "this replica is not in the in-sync set, so it may lack acknowledged writes";
+    return NULL;
+}
+
+bool sync_may_promote(const struct cluster *c)
+{
+    return !sync_own_record(c) || c->sync.phase == SYNC_WON;
+}
+
+bool sync_governs(const struct cluster *c, const struct cluster_node *replica, bool *member)
+{
+    const struct sync_record *record = cluster_sync_record(c, cluster_shard_of(replica)->shard_id);
+    *member = record && record->on && sync_record_member(record, replica->id);
+    return record && record->on;
+}
+
+bool sync_needs_replica(const struct cluster *c)
+{
+    const struct sync_record *record = sync_own_record(c);
+    return sync_self_is_member(c) && record->member_count - 1 <= record->minimum;
+}
+
+/* After a claim for all slots this node follows the claimant and is elected again. After a claim
+ * for some of them, no replica would follow the claimant, and nothing would replace it. */
+bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
+                  const uint8_t *slots)
+{
+    if (cluster_sync_lease_us(c) <= c->now_us || !node_is_primary(c->self) ||
+        epoch <= c->self->config_epoch || !sync_same_id(claimant->shard_id, c->self->shard_id))
+        return false;
+    uint32_t contested = 0;
+    for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
+        contested += cluster_slot_node(c, slot) == c->self;
+    if (contested == 0 || contested == c->self->slot_count)
+        return false;
+    c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
+    cluster_self_changed(c);
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Node %s claims slots of this shard without a term. configEpoch set to %llu",
+                claimant->id, (unsigned long long)c->self->config_epoch);
+    return true;
+}
+
+static bool follows_outsider(const struct cluster *c)
+{
+    const struct cluster_node *primary = c->self->primary;
+    uint64_t yield_us = c->sync.follow.yield_us;
+    if (!primary || !node_is_primary(primary) ||
+        (primary->slot_count == 0 && !handover_needs_primary(c)))
+        return false;
+    return primary->sync.unable || (yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US);
+}
+
+static uint32_t members_ahead(const struct cluster *c, const struct sync_record *record)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < record->member_count; i++) {
+        const struct cluster_node *n = cluster_node_find(c, record->members[i].id);
+        if (!n || n == c->self || n == c->self->primary || !sync_node_works(n) ||
+            node_has(n, BUS_NODE_NOFAILOVER))
+            continue;
+        uint64_t ours = cluster_offset_told(c);
+        count += n->offset > ours || (n->offset == ours && strcmp(n->id, c->self->id) < 0);
+    }
+    return count;
+}
+
+static void replacement_advance(struct cluster *c, const struct sync_record *record)
+{
+    struct sync_follow *f = &c->sync.follow;
+    if (!follows_outsider(c) || !sync_self_is_member(c) || c->config.replica_no_failover ||
+        c->election.manual != MANUAL_NONE) {
+        f->replace_us = 0;
+        return;
+    }
+    if (f->replace_us == 0)
+        f->replace_us = c->now_us + members_ahead(c, record) * RANK_US;
+    sync_due(c, f->replace_us);
+    if (c->now_us < f->replace_us)
+        return;
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Starting a forced failover: primary %s is not in the in-sync set",
+                c->self->primary->id);
+    manual_force(c);
+}
+
+/* A working primary removes a replica that has moved to another shard at once. If the record still
+ * lists it, it may have the last copy, and only a replica of that shard can be elected. */
+static void return_advance(struct cluster *c)
+{
+    struct sync_follow *f = &c->sync.follow;
+    const struct sync_record *record =
+        c->sync.wants_resync && c->self->primary ? sync_membership_elsewhere(c) : NULL;
+    if (!record || f->moved_us == 0)
+        f->moved_us = record ? c->now_us : 0;
+    if (!record || c->now_us - f->moved_us < RETURN_TIMEOUTS * cluster_timeout_us(c))
+        return;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        struct cluster_node *n = c->nodes[i];
+        if (!node_votes(n) || !sync_same_id(n->shard_id, record->shard))
+            continue;
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Reconfiguring myself as a replica of %s: its shard has not removed this node "
+                    "from the in-sync set, and may need its data",
+                    n->id);
+        cluster_self_follow(c, n);
+        return;
+    }
+}
+
+void sync_outsider_advance(struct cluster *c)
+{
+    struct sync *s = &c->sync;
+    return_advance(c);
+    const struct sync_record *record = sync_own_record(c);
+    if (!record)
+        return;
+    if (!node_is_primary(c->self)) {
+        /* Its requests for votes would delay a sibling that is a member. */
+        if (c->election.state == ELECTION_ASKING && !c->election.forced && !sync_self_is_member(c))
+            election_abandon(c);
+        replacement_advance(c, record);
+    } else if (c->now_us >= s->yield_send_us && sync_state_of(c) == SYNC_STATE_NOT_MEMBER) {
+        struct sync_message m = sync_message_of(c, SYNC_YIELD);
+        m.record = *record;
+        sync_send_to_replicas(c, &m);
+        s->yield_send_us = c->now_us + YIELD_INTERVAL_US;
+    }
+}
+
+static const char *loss_obstacle(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    const struct sync_record *record = sync_own_record(c);
+    if (!record)
+        return "Synchronous replication is not enabled in this shard";
+    if (s->incarnation == 0)
+        return "This node is loading its data, or cannot be in an in-sync set";
+    if (s->follow.heard_us != 0 && c->now_us - s->follow.heard_us < SYNC_LEASE_LONGEST_US &&
+        !node_is_primary(c->self))
+        return "The shard's primary is in the in-sync set and has a term, so nothing is lost";
+    if (sync_self_is_member(c) && sync_witnesses_reachable(c, &record->witnesses) &&
+        sync_witnesses_reachable(c, &record->former))
+        return "This node is in the in-sync set and can reach the witnesses, so nothing is lost";
+    return NULL;
+}
+
+const char *sync_accept_loss(struct cluster *c)
+{
+    const char *obstacle = loss_obstacle(c);
+    if (obstacle)
+        return obstacle;
+    cluster_alarm(c, "CLUSTER SYNC ACCEPT-LOSS: this node takes over its shard with the data that "
+                     "it has. Acknowledged writes may be lost");
+    if (!node_is_primary(c->self)) {
+        c->current_epoch = cluster_epoch_max(c) + 1;
+        cluster_self_promote(c, c->current_epoch);
+    }
+    sync_term_end(c, 0);
+    c->sync.accept_loss_until_us = c->now_us + ACCEPT_LOSS_US;
+    c->sync.counts.losses_accepted++;
+    return NULL;
+}

@@ -1,0 +1,72 @@
+#include "sync_message.h"
+#include <inttypes.h>
+#include <string.h>
+#include "nodes_conf.h"
+#include "numbers.h"
+
+static struct slice word_take(struct slice *rest)
+{
+    return handover_field_take(rest, ' ');
+}
+
+static bool number_take(struct slice *rest, uint64_t max, uint64_t *value)
+{
+    return parse_u64(word_take(rest), value) && *value <= max;
+}
+
+static bool is_absent(struct slice word)
+{
+    return slice_equal(word, slice_str("-"));
+}
+
+static bool wait_set_parse(struct slice rest, struct sync_message *message)
+{
+    if (is_absent(rest))
+        return true;
+    do {
+        if (message->wait_count == SYNC_REPLICAS_MAX ||
+            !parse_u64(handover_field_take(&rest, ','), &message->wait_set[message->wait_count++]))
+            return false;
+    } while (rest.data);
+    return true;
+}
+
+bool sync_message_parse(unsigned type, struct slice payload, struct sync_message *message)
+{
+    uint64_t flags;
+    if (type < SYNC_PREPARE || type >= SYNC_MESSAGE_END)
+        return false;
+    memset(message, 0, sizeof(*message));
+    message->type = (enum sync_message_type)type;
+    if (!sync_name_parse(word_take(&payload), message->shard) ||
+        !sync_term_parse(word_take(&payload), &message->term) ||
+        !sync_term_parse(word_take(&payload), &message->promised) ||
+        !number_take(&payload, SYNC_COUNTER_LIMIT - 1, &message->version) ||
+        !number_take(&payload, UINT64_MAX, &message->sequence) ||
+        !number_take(&payload, UINT64_MAX, &message->incarnation) ||
+        !number_take(&payload, UINT32_MAX, &message->lease_us) ||
+        !number_take(&payload, UINT32_MAX, &flags) || !wait_set_parse(word_take(&payload), message))
+        return false;
+    message->flags = (uint32_t)flags;
+    struct slice record = word_take(&payload);
+    return is_absent(record) || (sync_record_parse(record, &message->record) &&
+                                 strcmp(message->shard, message->record.shard) == 0);
+}
+
+void sync_message_print(struct nodes_text *out, const struct sync_message *message)
+{
+    nodes_text_add(out, "%.40s ", message->shard);
+    sync_term_print(out, &message->term);
+    nodes_text_add(out, " ");
+    sync_term_print(out, &message->promised);
+    nodes_text_add(out, " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 " ",
+                   message->version, message->sequence, message->incarnation, message->lease_us,
+                   message->flags);
+    for (uint32_t i = 0; i < message->wait_count; i++)
+        nodes_text_add(out, "%s%" PRIu64, i > 0 ? "," : "", message->wait_set[i]);
+    nodes_text_add(out, "%s ", message->wait_count == 0 ? "-" : "");
+    if (message->record.term.number == 0)
+        nodes_text_add(out, "-");
+    else
+        sync_record_print(out, &message->record);
+}

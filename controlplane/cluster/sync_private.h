@@ -1,0 +1,145 @@
+/* What the files of synchronous replication (sync.h) call in each other. */
+#pragma once
+#include <string.h>
+#include "cluster_state.h"
+
+#define SYNC_RESEND_US (100 * MS)
+#define SYNC_POLL_US (2 * MS) /* for acknowledgements, while clients wait for the outcome */
+/* A primary that has lost its term to a candidate gives the candidate this long to be elected. */
+#define SYNC_DEFER_US (500 * MS)
+#define SYNC_VOTERS_LEAST 3
+
+static inline bool sync_same_id(const char *a, const char *b)
+{
+    return memcmp(a, b, BUS_NAME_SIZE) == 0;
+}
+
+/* Asks for a TICK, for this step's state only. */
+static inline void sync_due(struct cluster *c, uint64_t at_us)
+{
+    if (at_us > c->now_us && (c->sync.due_us == 0 || at_us < c->sync.due_us))
+        c->sync.due_us = at_us;
+}
+
+static inline bool sync_node_works(const struct cluster_node *n)
+{
+    return !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL | BUS_NODE_NOADDR) && n->died_us == 0;
+}
+
+static inline uint64_t sync_log_end(const struct cluster *c)
+{
+    return c->env.log_end ? c->env.log_end(c->env.ctx) : 0;
+}
+
+/* ---- sync_registers.c ---- */
+struct sync_entry *sync_entry_find(const struct cluster *c, const char *shard);
+/* Finds or adds the entry. Returns NULL if the table is full or memory is short. */
+struct sync_entry *sync_entry_get(struct cluster *c, const char *shard);
+/* Returns the highest term that the entry has promised or has a record of. */
+const struct sync_term *sync_entry_term(const struct sync_entry *e);
+/* Each changes the entry only if the argument is newer. */
+void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync_record *record);
+void sync_entry_promise(struct cluster *c, struct sync_entry *e, const struct sync_term *term);
+/* Returns the save that includes the entry's last change, and starts it if necessary. */
+uint64_t sync_entry_ticket(struct cluster *c, const struct sync_entry *e);
+/* Returns the newest record of this node's shard if it is on, or NULL. */
+const struct sync_record *sync_own_record(const struct cluster *c);
+/* Drops the entries of shards that have long had no node. */
+void sync_entries_collect(struct cluster *c);
+
+/* ---- sync_bus.c ---- */
+/* Returns a message about this node's shard and term. */
+struct sync_message sync_message_of(const struct cluster *c, enum sync_message_type type);
+/* Returns an answer that repeats what identifies the request. */
+struct sync_message sync_answer_to(const struct sync_message *request, enum sync_message_type type);
+/* Sends once the save `ticket` is durable (0: now). Does nothing if `to` does not know the protocol
+ * or has no link. */
+void sync_send(struct cluster *c, const struct cluster_node *to, const struct sync_message *m,
+               uint64_t ticket);
+void sync_send_to_replicas(struct cluster *c, const struct sync_message *m);
+
+/* ---- sync_witness.c ---- */
+/* Answers PREPARE or STORE, which may be this node's own. */
+void sync_witness_take(struct cluster *c, struct cluster_node *sender,
+                       const struct sync_message *m);
+
+/* ---- sync_quorum.c ---- */
+struct sync_voters {
+    uint32_t able, all;
+};
+struct sync_voters sync_voters_count(const struct cluster *c);
+bool sync_voters_suffice(struct sync_voters voters);
+/* Selects the witnesses for this node's shard among the voters. */
+void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses *current,
+                           struct sync_witnesses *chosen);
+bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b);
+/* Returns true if the list is empty or a majority of it is linked and not suspected. */
+bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses);
+void sync_round_begin(struct cluster *c);
+/* Sends the request, when it is due, to the witnesses of `electorate` that have not granted it.
+ * This node answers it only with to_self, but then immediately. */
+void sync_round_send(struct cluster *c, const struct sync_record *electorate,
+                     struct sync_message *request, bool to_self);
+bool sync_round_granted(const struct cluster *c, const struct sync_record *electorate);
+
+/* ---- sync_term.c ---- */
+/* Returns true if this node is a primary that is configured for the mode and has or gets slots. */
+bool sync_wanted(const struct cluster *c);
+bool sync_accepts_loss(const struct cluster *c);
+void sync_term_advance(struct cluster *c);
+/* Ends the term or the attempt. Held replies are never sent. */
+void sync_term_end(struct cluster *c, uint64_t retry_after_us);
+/* Another node has reported a term above this node's. */
+void sync_term_superseded(struct cluster *c, const struct sync_term *by, uint64_t retry_after_us);
+/* Takes PROMISE or STORED. */
+void sync_answer_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
+
+/* ---- sync_members.c ---- */
+struct sync_replica *sync_replica_find(struct cluster *c, const char *id);
+/* A replica outside the wait set has made a promise. Adds and returns it if it has caught up. */
+struct sync_replica *sync_replica_admit(struct cluster *c, struct cluster_node *n,
+                                        uint64_t incarnation);
+void sync_replica_leave(struct cluster *c, struct sync_replica *r, const char *reason);
+void sync_replicas_review(struct cluster *c);
+/* Returns the number of replicas that are in the stored record and are not leaving. */
+uint32_t sync_replicas_stored(const struct cluster *c);
+/* Returns true if a working replica is expected to become ready, or with `stored` a member. */
+bool sync_replicas_awaited(struct cluster *c, bool stored);
+/* Returns the number of replicas without which writes are refused. */
+uint32_t sync_minimum(const struct cluster *c);
+
+/* ---- sync_propose.c ---- */
+void sync_lead_begin(struct cluster *c);
+/* review: check the replicas and the witnesses too. */
+void sync_lead_advance(struct cluster *c, bool review);
+
+/* ---- sync_lease.c ---- */
+uint64_t sync_lease_length_us(const struct cluster *c);
+uint64_t sync_lease_interval_us(const struct cluster *c);
+void sync_lease_send(struct cluster *c);
+/* Gives up the term for a replica's manual failover, once the held replies have been sent. */
+void sync_lease_hand_over(struct cluster *c);
+void sync_lease_release(struct cluster *c);
+void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
+void sync_lease_ack_take(struct cluster *c, struct cluster_node *sender,
+                         const struct sync_message *m);
+void sync_release_take(struct cluster *c, const struct cluster_node *sender,
+                       const struct sync_message *m);
+
+/* ---- sync_spread.c ---- */
+/* This primary has a new record for all nodes. */
+void sync_spread_restart(struct cluster *c);
+void sync_spread_advance(struct cluster *c);
+void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
+
+/* ---- sync_election.c ---- */
+/* Makes a member replace a primary that is not one. */
+void sync_outsider_advance(struct cluster *c);
+
+/* ---- sync_status.c ---- */
+bool sync_shard_has_slots(const struct cluster *c, const char *shard);
+/* A replica that has moved may still be needed by the shard that it has left. Returns the record of
+ * that shard, or NULL. */
+const struct sync_record *sync_membership_elsewhere(const struct cluster *c);
+enum sync_state sync_state_of(const struct cluster *c);
+const char *sync_state_reason(const struct cluster *c, enum sync_state state);

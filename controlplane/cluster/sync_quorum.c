@@ -1,0 +1,146 @@
+/* Chooses a shard's witnesses, and collects their answers to one PREPARE or STORE (a round).
+ *
+ * A round needs a majority of the witnesses, and of the former ones during a joint consensus. The
+ * rounds that switch the mode on also need a majority of all voters, so that they intersect with
+ * the votes of any replica that does not know the record. */
+#include "sync_private.h"
+
+struct sync_voters sync_voters_count(const struct cluster *c)
+{
+    struct sync_voters voters = {0, 0};
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        voters.all += node_votes(n);
+        voters.able += node_votes(n) && (n->sync.able || n == c->self);
+    }
+    return voters;
+}
+
+bool sync_voters_suffice(struct sync_voters voters)
+{
+    return voters.able >= SYNC_VOTERS_LEAST && voters.able > voters.all / 2;
+}
+
+/* Rendezvous hashing: in a large cluster each voter is a witness of a few shards, and a failover
+ * changes only their records. Failed voters come last. */
+static uint64_t witness_score(const struct cluster *c, const struct cluster_node *n)
+{
+    /* Not key_hash(): its seed differs between processes, and a successor should agree. */
+    uint64_t score = 0;
+    for (unsigned i = 0; i < BUS_NAME_SIZE; i++) {
+        score ^= (uint64_t)(uint8_t)c->self->shard_id[i] << 8 | (uint8_t)n->id[i];
+        score *= UINT64_C(0x9e3779b97f4a7c15);
+        score ^= score >> 32;
+    }
+    score >>= 1;
+    return node_has(n, BUS_NODE_FAIL) ? score : score | UINT64_C(1) << 63;
+}
+
+void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses *current,
+                           struct sync_witnesses *chosen)
+{
+    uint64_t scores[SYNC_WITNESSES_MAX];
+    memset(chosen, 0, sizeof(*chosen));
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (!node_votes(n) || n->sync.unable)
+            continue;
+        if (n != c->self && !n->sync.able && !sync_witnesses_has(current, n->id))
+            continue;
+        uint64_t score = witness_score(c, n);
+        uint32_t at = chosen->count;
+        if (at == SYNC_WITNESSES_MAX) {
+            at = 0;
+            for (uint32_t j = 1; j < SYNC_WITNESSES_MAX; j++)
+                at = scores[j] < scores[at] ? j : at;
+            if (scores[at] >= score)
+                continue;
+        } else {
+            chosen->count++;
+        }
+        scores[at] = score;
+        memcpy(chosen->ids[at], n->id, sizeof(chosen->ids[at]));
+    }
+}
+
+bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b)
+{
+    for (uint32_t i = 0; i < a->count; i++)
+        if (!sync_witnesses_has(b, a->ids[i]))
+            return false;
+    return a->count == b->count;
+}
+
+static bool majority_is(const struct cluster *c, const struct sync_witnesses *witnesses,
+                        bool (*test)(const struct cluster *c, const struct cluster_node *n))
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < witnesses->count; i++) {
+        const struct cluster_node *n = cluster_node_find(c, witnesses->ids[i]);
+        count += n && test(c, n);
+    }
+    return witnesses->count == 0 || count > witnesses->count / 2;
+}
+
+static bool is_reachable(const struct cluster *c, const struct cluster_node *n)
+{
+    return n == c->self || (n->sync.able && sync_node_works(n) && n->link && n->link->up);
+}
+
+bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses)
+{
+    return majority_is(c, witnesses, is_reachable);
+}
+
+static bool has_granted(const struct cluster *c, const struct cluster_node *n)
+{
+    return n->sync.round == c->sync.round &&
+           (n != c->self || c->sync.self_ticket <= c->ticket_durable);
+}
+
+void sync_round_begin(struct cluster *c)
+{
+    /* Random, so that an answer to an earlier process of this node does not count. */
+    c->sync.round = rng_next(&c->rng) | 1;
+    c->sync.round_granted = false;
+    c->sync.send_us = 0;
+}
+
+static bool is_asked(const struct cluster *c, const struct sync_record *electorate,
+                     const struct cluster_node *n)
+{
+    return (c->sync.first && node_votes(n)) || sync_witnesses_has(&electorate->witnesses, n->id) ||
+           sync_witnesses_has(&electorate->former, n->id);
+}
+
+void sync_round_send(struct cluster *c, const struct sync_record *electorate,
+                     struct sync_message *request, bool to_self)
+{
+    struct sync *s = &c->sync;
+    request->sequence = s->round;
+    request->flags |= s->first ? SYNC_FIRST : 0;
+    if (to_self && c->self->sync.round != s->round &&
+        (request->type == SYNC_STORE || is_asked(c, electorate, c->self)))
+        sync_witness_take(c, c->self, request);
+    if (c->now_us < s->send_us)
+        return;
+    s->send_us = c->now_us + SYNC_RESEND_US;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && n->sync.round != s->round && is_asked(c, electorate, n))
+            sync_send(c, n, request, 0);
+    }
+}
+
+bool sync_round_granted(const struct cluster *c, const struct sync_record *electorate)
+{
+    if (!majority_is(c, &electorate->witnesses, has_granted) ||
+        !majority_is(c, &electorate->former, has_granted))
+        return false;
+    if (!c->sync.first)
+        return true;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        count += node_votes(c->nodes[i]) && has_granted(c, c->nodes[i]);
+    return count >= cluster_quorum(c);
+}

@@ -1,0 +1,175 @@
+#include "sync_record.h"
+#include <inttypes.h>
+#include <string.h>
+#include "bus_codec.h"
+#include "nodes_conf.h"
+#include "numbers.h"
+
+static int number_compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+int sync_term_compare(const struct sync_term *a, const struct sync_term *b)
+{
+    if (a->number != b->number || a->number == 0)
+        return number_compare(a->number, b->number);
+    return memcmp(a->node, b->node, BUS_NAME_SIZE);
+}
+
+int sync_record_compare(const struct sync_record *a, const struct sync_record *b)
+{
+    int order = sync_term_compare(&a->term, &b->term);
+    return order != 0 ? order : number_compare(a->version, b->version);
+}
+
+const struct sync_member *sync_record_member(const struct sync_record *record, const char *id)
+{
+    for (uint32_t i = 0; i < record->member_count; i++)
+        if (memcmp(record->members[i].id, id, BUS_NAME_SIZE) == 0)
+            return &record->members[i];
+    return NULL;
+}
+
+bool sync_record_has(const struct sync_record *record, const char *id, uint64_t incarnation)
+{
+    const struct sync_member *member = sync_record_member(record, id);
+    return member && member->incarnation == incarnation;
+}
+
+bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id)
+{
+    for (uint32_t i = 0; i < witnesses->count; i++)
+        if (memcmp(witnesses->ids[i], id, BUS_NAME_SIZE) == 0)
+            return true;
+    return false;
+}
+
+/* ---- parsing ---- */
+
+bool sync_name_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
+{
+    if (text.len != BUS_NAME_SIZE || !bus_name_valid(text.data))
+        return false;
+    memcpy(name, text.data, BUS_NAME_SIZE);
+    name[BUS_NAME_SIZE] = '\0';
+    return true;
+}
+
+static bool counter_parse(struct slice text, uint64_t *value)
+{
+    return parse_u64(text, value) && *value < SYNC_COUNTER_LIMIT;
+}
+
+bool sync_term_parse(struct slice text, struct sync_term *term)
+{
+    memset(term, 0, sizeof(*term));
+    if (slice_equal(text, slice_str("-")))
+        return true;
+    return counter_parse(handover_field_take(&text, '/'), &term->number) && term->number != 0 &&
+           sync_name_parse(text, term->node);
+}
+
+static bool members_parse(struct slice rest, struct sync_record *record)
+{
+    for (bool more = rest.len > 0; more; more = rest.data) {
+        if (record->member_count == SYNC_MEMBERS_MAX)
+            return false;
+        struct sync_member *member = &record->members[record->member_count];
+        struct slice text = handover_field_take(&rest, ',');
+        if (!sync_name_parse(handover_field_take(&text, '/'), member->id) ||
+            !parse_u64(text, &member->incarnation) || member->incarnation == 0 ||
+            sync_record_member(record, member->id))
+            return false;
+        record->member_count++;
+    }
+    return true;
+}
+
+static bool witnesses_parse(struct slice rest, struct sync_witnesses *witnesses)
+{
+    for (bool more = rest.len > 0; more; more = rest.data) {
+        if (witnesses->count == SYNC_WITNESSES_MAX)
+            return false;
+        char *id = witnesses->ids[witnesses->count];
+        if (!sync_name_parse(handover_field_take(&rest, ','), id) ||
+            sync_witnesses_has(witnesses, id))
+            return false;
+        witnesses->count++;
+    }
+    return true;
+}
+
+static bool mode_parse(struct slice text, struct sync_record *record)
+{
+    record->closing = slice_equal(text, slice_str("closing"));
+    record->on = record->closing || slice_equal(text, slice_str("on"));
+    return record->on || slice_equal(text, slice_str("off"));
+}
+
+bool sync_record_parse(struct slice text, struct sync_record *record)
+{
+    uint64_t minimum;
+    memset(record, 0, sizeof(*record));
+    if (!sync_name_parse(handover_field_take(&text, ':'), record->shard) ||
+        !sync_term_parse(handover_field_take(&text, ':'), &record->term) ||
+        !counter_parse(handover_field_take(&text, ':'), &record->version) ||
+        !mode_parse(handover_field_take(&text, ':'), record) ||
+        !parse_u64(handover_field_take(&text, ':'), &minimum) || minimum > SYNC_REPLICAS_MAX)
+        return false;
+    record->minimum = (uint32_t)minimum;
+    return members_parse(handover_field_take(&text, ':'), record) &&
+           witnesses_parse(handover_field_take(&text, ':'), &record->witnesses) && text.data &&
+           witnesses_parse(text, &record->former) && record->term.number != 0 &&
+           record->witnesses.count > 0;
+}
+
+bool sync_register_parse(struct slice text, struct sync_register *stored)
+{
+    memset(stored, 0, sizeof(*stored));
+    if (!sync_name_parse(handover_field_take(&text, ':'), stored->shard) ||
+        !sync_term_parse(handover_field_take(&text, ':'), &stored->promised))
+        return false;
+    return !text.data || (sync_record_parse(text, &stored->record) &&
+                          strcmp(stored->shard, stored->record.shard) == 0);
+}
+
+/* ---- printing ---- */
+
+void sync_term_print(struct nodes_text *out, const struct sync_term *term)
+{
+    if (term->number == 0)
+        nodes_text_add(out, "-");
+    else
+        nodes_text_add(out, "%" PRIu64 "/%.40s", term->number, term->node);
+}
+
+static void witnesses_print(struct nodes_text *out, const struct sync_witnesses *witnesses)
+{
+    nodes_text_add(out, ":");
+    for (uint32_t i = 0; i < witnesses->count; i++)
+        nodes_text_add(out, "%s%.40s", i > 0 ? "," : "", witnesses->ids[i]);
+}
+
+void sync_record_print(struct nodes_text *out, const struct sync_record *record)
+{
+    const char *mode = record->closing ? "closing" : record->on ? "on" : "off";
+    nodes_text_add(out, "%.40s:", record->shard);
+    sync_term_print(out, &record->term);
+    nodes_text_add(out, ":%" PRIu64 ":%s:%" PRIu32 ":", record->version, mode, record->minimum);
+    for (uint32_t i = 0; i < record->member_count; i++)
+        nodes_text_add(out, "%s%.40s/%" PRIu64, i > 0 ? "," : "", record->members[i].id,
+                       record->members[i].incarnation);
+    witnesses_print(out, &record->witnesses);
+    witnesses_print(out, &record->former);
+}
+
+void sync_register_print(struct nodes_text *out, const struct sync_register *stored)
+{
+    nodes_text_add(out, "%.40s:", stored->shard);
+    sync_term_print(out, &stored->promised);
+    if (stored->record.term.number != 0) {
+        nodes_text_add(out, ":");
+        sync_record_print(out, &stored->record);
+    }
+}

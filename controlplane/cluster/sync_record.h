@@ -1,0 +1,82 @@
+/* The record of a shard's in-sync set (docs/internals/sync-replication.md), and its text in
+ * nodes.conf and on the bus:
+ *
+ *   term      NUMBER/NODE, or - for none
+ *   record    SHARD:TERM:VERSION:on|closing|off:MINIMUM:MEMBERS:WITNESSES:FORMER_WITNESSES
+ *   members   NODE/INCARNATION,NODE/INCARNATION,...
+ *   register  SHARD:PROMISED_TERM[:RECORD]
+ *
+ * Pure functions. The text comes from outside the process, so parsing checks all of it. Parsing
+ * zeroes what is unused. IDs are NUL-terminated; an ID argument needs only its BUS_NAME_SIZE
+ * characters. */
+#pragma once
+#include <stdbool.h>
+#include "bus_wire.h"
+#include "slice.h"
+#include "sync_gate.h"
+
+struct nodes_text;
+
+#define SYNC_MEMBERS_MAX (SYNC_REPLICAS_MAX + 1)
+#define SYNC_WITNESSES_MAX 15
+#define SYNC_REGISTERS_MAX 4096 /* that one node stores */
+/* Term numbers and versions are below this, so that adding to one cannot wrap. */
+#define SYNC_COUNTER_LIMIT (UINT64_C(1) << 63)
+
+/* A ballot. The node that proposed it makes it unique. All zero: none, which is the lowest. */
+struct sync_term {
+    uint64_t number;
+    char node[BUS_NAME_SIZE + 1];
+};
+
+struct sync_member {
+    char id[BUS_NAME_SIZE + 1];
+    uint64_t incarnation; /* not 0 */
+};
+
+/* Without duplicates, in any order. */
+struct sync_witnesses {
+    uint32_t count;
+    char ids[SYNC_WITNESSES_MAX][BUS_NAME_SIZE + 1];
+};
+
+struct sync_record {
+    char shard[BUS_NAME_SIZE + 1];
+    struct sync_term term; /* not none; term.node is the primary that wrote the record */
+    uint64_t version;
+    bool on;
+    bool closing;     /* on, but the next record is off */
+    uint32_t minimum; /* min-sync-replicas, at most SYNC_REPLICAS_MAX */
+    uint32_t member_count;
+    struct sync_member members[SYNC_MEMBERS_MAX]; /* with the primary; each ID once */
+    struct sync_witnesses witnesses;              /* not empty */
+    struct sync_witnesses former;                 /* not empty only during a joint consensus */
+};
+
+/* What a node stores about one shard. */
+struct sync_register {
+    char shard[BUS_NAME_SIZE + 1];
+    struct sync_term promised;
+    struct sync_record record; /* term.number 0: none */
+};
+
+/* These return a negative number, 0 or a positive number. Records compare by term, then version. */
+int sync_term_compare(const struct sync_term *a, const struct sync_term *b);
+int sync_record_compare(const struct sync_record *a, const struct sync_record *b);
+
+/* Returns the member with this node ID, or NULL. */
+const struct sync_member *sync_record_member(const struct sync_record *record, const char *id);
+/* Returns true if the node is a member with this incarnation. */
+bool sync_record_has(const struct sync_record *record, const char *id, uint64_t incarnation);
+bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id);
+
+/* Each returns false if the text is invalid. */
+bool sync_name_parse(struct slice text, char name[BUS_NAME_SIZE + 1]);
+bool sync_term_parse(struct slice text, struct sync_term *term);
+bool sync_record_parse(struct slice text, struct sync_record *record);
+bool sync_register_parse(struct slice text, struct sync_register *stored);
+
+/* Each appends the text, without a separator. */
+void sync_term_print(struct nodes_text *out, const struct sync_term *term);
+void sync_record_print(struct nodes_text *out, const struct sync_record *record);
+void sync_register_print(struct nodes_text *out, const struct sync_register *stored);

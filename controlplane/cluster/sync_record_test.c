@@ -1,0 +1,176 @@
+/* The texts of sync_record.h and sync_message.h, and the registers in nodes.conf. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+#include "check.h"
+#include "nodes_conf.h"
+#include "sync_message.h"
+
+#define ID(x) x "000000000000000000000000000000000000000"
+#define A ID("a")
+#define B ID("b")
+#define C ID("c")
+#define SHARD ID("5")
+#define HEAD SHARD ":3/" A ":7:on:1:"
+#define RECORD HEAD A "/11," B "/18446744073709551615:" A "," C ":" B
+#define NODE_LINE A " 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-5\n"
+#define LAST_LINE "vars currentEpoch 1 lastVoteEpoch 0\n"
+
+static void expect_text(struct nodes_text *text, const char *want)
+{
+    assert_int_equal(text->len, strlen(want));
+    assert_memory_equal(text->data, want, text->len);
+    free(text->data);
+}
+
+static void test_record_fields(void **state)
+{
+    struct sync_record record;
+    struct nodes_text text = {0};
+    assert_true(sync_record_parse(slice_str(RECORD), &record));
+    assert_string_equal(record.shard, SHARD);
+    assert_string_equal(record.term.node, A);
+    assert_true(record.term.number == 3 && record.version == 7 && record.on && record.minimum == 1);
+    assert_true(sync_record_has(&record, A, 11) && sync_record_has(&record, B, UINT64_MAX));
+    assert_false(sync_record_has(&record, A, 12));
+    assert_null(sync_record_member(&record, C));
+    assert_true(sync_witnesses_has(&record.witnesses, C) && sync_witnesses_has(&record.former, B));
+    assert_false(sync_witnesses_has(&record.witnesses, B));
+    sync_record_print(&text, &record);
+    expect_text(&text, RECORD);
+}
+
+static void test_invalid_records(void **state)
+{
+    static const char *const texts[] = {
+        "",
+        SHARD ":-:7:on:1:" A "/11:" A ":",
+        SHARD ":0/" A ":7:on:1:" A "/11:" A ":",
+        SHARD ":9223372036854775808/" A ":7:on:1:" A "/11:" A ":",
+        SHARD ":3/" A ":9223372036854775808:on:1:" A "/11:" A ":",
+        SHARD ":3/" A ":7:maybe:1:" A "/11:" A ":",
+        SHARD ":3/" A ":7:on:8:" A "/11:" A ":",
+        HEAD A "/0:" A ":",
+        HEAD A "/11," A "/12:" A ":",
+        HEAD A "/11,:" A ":",
+        HEAD A "/11::",
+        HEAD A "/11:" A "," A ":",
+        HEAD A "/11:" A,
+        HEAD A "/11:" A "::",
+        HEAD "a/11:" A ":",
+    };
+    struct sync_record record;
+    assert_true(sync_record_parse(slice_str(HEAD A "/11:" A ":"), &record));
+    for (size_t i = 0; i < count_of(texts); i++)
+        if (sync_record_parse(slice_str(texts[i]), &record))
+            fail_msg("accepted: %s", texts[i]);
+}
+
+static bool parses_with(unsigned members, unsigned witnesses)
+{
+    struct sync_record record;
+    struct nodes_text text = {0};
+    nodes_text_add(&text, HEAD);
+    for (unsigned i = 0; i < members; i++)
+        nodes_text_add(&text, "%s%040x/1", i > 0 ? "," : "", i);
+    for (unsigned i = 0; i < witnesses; i++)
+        nodes_text_add(&text, "%c%040x", i > 0 ? ',' : ':', i);
+    nodes_text_add(&text, ":");
+    bool parses = sync_record_parse(slice_from(text.data, text.len), &record);
+    free(text.data);
+    return parses;
+}
+
+static void test_list_limits(void **state)
+{
+    assert_true(parses_with(SYNC_MEMBERS_MAX, SYNC_WITNESSES_MAX));
+    assert_false(parses_with(SYNC_MEMBERS_MAX + 1, 1));
+    assert_false(parses_with(1, SYNC_WITNESSES_MAX + 1));
+}
+
+static void test_order(void **state)
+{
+    const struct sync_record ascending[] = {
+        {.version = 0},
+        {.term = {1, B}, .version = 9},
+        {.term = {2, A}, .version = 1},
+        {.term = {2, A}, .version = 2},
+        {.term = {2, B}, .version = 1},
+    };
+    for (int i = 0; i < (int)count_of(ascending); i++) {
+        for (int j = 0; j < (int)count_of(ascending); j++) {
+            int order = sync_record_compare(&ascending[i], &ascending[j]);
+            assert_int_equal((order > 0) - (order < 0), (i > j) - (i < j));
+        }
+    }
+}
+
+#define LEASE SHARD " 3/" A " 4/" B " 5 6 7 400000 8 12,13 -"
+
+static void test_messages(void **state)
+{
+    static const char *const valid[] = {SHARD " 3/" A " - 0 0 0 0 0 - " RECORD, LEASE};
+    static const char *const invalid[] = {
+        SHARD " - - 0 0 0 0 0 -",
+        SHARD " - - 0 0 0 4294967296 0 - -",
+        SHARD " - - 0 0 0 0 0 1,2,3,4,5,6,7,8 -",
+        C " - - 0 0 0 0 0 - " RECORD,
+    };
+    struct sync_message m;
+    for (size_t i = 0; i < count_of(invalid); i++)
+        assert_false(sync_message_parse(SYNC_STORE, slice_str(invalid[i]), &m));
+    assert_false(sync_message_parse(SYNC_PREPARE - 1, slice_str(LEASE), &m));
+    assert_false(sync_message_parse(SYNC_MESSAGE_END, slice_str(LEASE), &m));
+    for (size_t i = 0; i < count_of(valid); i++) {
+        struct nodes_text text = {0};
+        assert_true(sync_message_parse(SYNC_LEASE, slice_str(valid[i]), &m));
+        sync_message_print(&text, &m);
+        expect_text(&text, valid[i]);
+    }
+    assert_true(sync_message_parse(SYNC_LEASE, slice_str(LEASE " from a later version"), &m));
+    assert_true(m.term.number == 3 && m.promised.number == 4 && m.version == 5 && m.sequence == 6);
+    assert_true(m.incarnation == 7 && m.lease_us == 400000 && m.flags == 8);
+    assert_true(m.wait_count == 2 && m.wait_set[1] == 13 && m.record.term.number == 0);
+}
+
+static void expect_refused(const char *file, const char *want)
+{
+    char err[NODES_CONF_ERROR_SIZE];
+    assert_null(nodes_conf_parse(slice_str(file), err));
+    assert_string_equal(err, want);
+}
+
+static void test_nodes_conf(void **state)
+{
+    static const char file[] = NODE_LINE "vars sync-register " SHARD ":4/" B ":" RECORD "\n"
+                                         "vars sync-register " C ":1/" B "\n" LAST_LINE;
+    char err[NODES_CONF_ERROR_SIZE];
+    struct nodes_text text = {0};
+    struct nodes_conf *conf = nodes_conf_parse(slice_str(file), err);
+    assert_non_null(conf);
+    assert_int_equal(conf->register_count, 2);
+    assert_true(conf->registers[0].promised.number == 4 && conf->registers[0].record.version == 7);
+    assert_int_equal(conf->registers[1].record.term.number, 0);
+    nodes_conf_print(&text, conf);
+    expect_text(&text, file);
+    nodes_conf_free(conf);
+
+    expect_refused(NODE_LINE "vars sync-register " C ":-:" RECORD "\n" LAST_LINE,
+                   "line 2: invalid sync-register entry");
+    expect_refused(NODE_LINE "vars sync-register " C ":-\nvars sync-register " C ":-\n" LAST_LINE,
+                   "line 3: duplicate sync-register entry for a shard");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_record_fields), cmocka_unit_test(test_invalid_records),
+        cmocka_unit_test(test_list_limits),   cmocka_unit_test(test_order),
+        cmocka_unit_test(test_messages),      cmocka_unit_test(test_nodes_conf),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,124 @@
+/* Spreads records to the nodes that are not witnesses. Voters need them to deny votes, and any node
+ * may become a voter. Safety does not depend on this, except for a node that is promoted without
+ * ever having heard of its shard's record. */
+#include "sync_private.h"
+
+#define BATCH 64 /* messages per TICK */
+#define PASS_US SECOND
+#define SCAN_US SECOND
+#define QUERY_US (200 * MS)
+
+static void record_send(struct cluster *c, const struct cluster_node *to,
+                        const struct sync_record *record, uint64_t generation)
+{
+    struct sync_message m = {.type = SYNC_SPREAD, .sequence = generation, .record = *record};
+    memcpy(m.shard, record->shard, sizeof(m.shard));
+    sync_send(c, to, &m, 0);
+}
+
+void sync_record_tell(struct cluster *c, const struct cluster_node *to,
+                      const struct cluster_node *about)
+{
+    const struct sync_record *record = cluster_sync_record(c, cluster_shard_of(about)->shard_id);
+    if (record && record->on)
+        record_send(c, to, record, 0);
+}
+
+/* A node that has a newer record returns it. */
+void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
+{
+    const struct sync_record *known = cluster_sync_record(c, m->shard);
+    if (known && sync_record_compare(known, &m->record) > 0)
+        record_send(c, sender, known, 0);
+    if (m->sequence != 0) {
+        struct sync_message answer = sync_answer_to(m, SYNC_SPREAD_ACK);
+        sync_send(c, sender, &answer, 0);
+    }
+}
+
+void sync_spread_restart(struct cluster *c)
+{
+    c->sync.spread_generation++;
+    c->sync.spread_next = 0;
+    c->sync.spread_us = 0;
+}
+
+/* Returns the record that this node is responsible for spreading, or NULL. */
+static const struct sync_record *record_to_spread(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    if (s->phase == SYNC_LEADING)
+        return s->lead.established ? &s->lead.stored : NULL;
+    const struct sync_record *record = cluster_sync_record(c, c->self->shard_id);
+    return record && !record->on && node_is_primary(c->self) ? record : NULL;
+}
+
+static void pass_advance(struct cluster *c)
+{
+    struct sync *s = &c->sync;
+    const struct sync_record *record = c->now_us >= s->spread_us ? record_to_spread(c) : NULL;
+    if (!record)
+        return;
+    for (unsigned sent = 0; s->spread_next < c->node_count && sent < BATCH; s->spread_next++) {
+        const struct cluster_node *n = c->nodes[s->spread_next];
+        if (n->sync.able && n->sync.spread_generation != s->spread_generation) {
+            record_send(c, n, record, s->spread_generation);
+            sent++;
+        }
+    }
+    bool done = s->spread_next >= c->node_count;
+    s->spread_us = c->now_us + (done ? PASS_US : CLUSTER_TICK_LONGEST_US / 2);
+    if (done)
+        s->spread_next = 0;
+}
+
+/* A primary that did not write its shard's record may not know of it. */
+static void strangers_tell(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        const struct sync_record *record =
+            node_votes(n) && n != c->self ? cluster_sync_record(c, n->shard_id) : NULL;
+        if (record && record->on && !sync_same_id(record->term.node, n->id) &&
+            (n == c->self->primary || sync_witnesses_has(&record->witnesses, c->self->id)))
+            record_send(c, n, record, 0);
+    }
+}
+
+static void witnesses_query(struct cluster *c, const struct sync_record *record,
+                            const struct sync_witnesses *witnesses)
+{
+    for (uint32_t i = 0; i < witnesses->count; i++) {
+        const struct cluster_node *n = cluster_node_find(c, witnesses->ids[i]);
+        if (n && n != c->self)
+            record_send(c, n, record, 0);
+    }
+}
+
+/* A node that is needed as primary may be a member of a record that has not reached it. */
+static void query_advance(struct cluster *c)
+{
+    struct sync *s = &c->sync;
+    const struct sync_record *record = c->now_us >= s->query_us ? sync_own_record(c) : NULL;
+    if (!record || s->phase != SYNC_IDLE || s->incarnation == 0 || sync_self_is_member(c) ||
+        (!node_is_primary(c->self) && c->now_us - s->follow.heard_us < SYNC_LEASE_LONGEST_US))
+        return;
+    s->query_us = c->now_us + QUERY_US;
+    witnesses_query(c, record, &record->witnesses);
+    witnesses_query(c, record, &record->former);
+}
+
+void sync_spread_advance(struct cluster *c)
+{
+    struct sync *s = &c->sync;
+    pass_advance(c);
+    query_advance(c);
+    bool due = c->now_us >= s->scan_us;
+    if (due || s->scanned_generation != c->slots_generation)
+        strangers_tell(c);
+    s->scanned_generation = c->slots_generation;
+    if (!due)
+        return;
+    s->scan_us = c->now_us + SCAN_US;
+    sync_entries_collect(c);
+}

@@ -1,0 +1,142 @@
+/* Answers questions about synchronous replication, and changes nothing. */
+#include "sync_private.h"
+
+bool cluster_sync_on(const struct cluster *c)
+{
+    return sync_own_record(c) != NULL;
+}
+
+bool sync_applies(const struct cluster *c)
+{
+    return cluster_sync_on(c) || sync_wanted(c);
+}
+
+bool sync_leads(const struct cluster *c)
+{
+    return c->sync.phase == SYNC_LEADING && c->sync.lead.open && node_is_primary(c->self);
+}
+
+bool sync_self_is_member(const struct cluster *c)
+{
+    const struct sync_record *record = sync_own_record(c);
+    return record && sync_record_has(record, c->self->id, c->sync.incarnation);
+}
+
+bool sync_is_member(const struct cluster *c, const struct cluster_node *n)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    if (c->sync.phase == SYNC_LEADING)
+        return sync_record_member(&lead->stored, n->id) ||
+               (lead->proposing && sync_record_member(&lead->proposal, n->id));
+    const struct sync_record *record = sync_own_record(c);
+    return record && sync_record_member(record, n->id);
+}
+
+bool sync_shard_has_slots(const struct cluster *c, const char *shard)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (node_votes(c->nodes[i]) && sync_same_id(c->nodes[i]->shard_id, shard))
+            return true;
+    return false;
+}
+
+const struct sync_record *sync_membership_elsewhere(const struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (record->on && sync_record_has(record, c->self->id, c->sync.incarnation) &&
+            !sync_same_id(record->shard, c->self->shard_id) &&
+            sync_shard_has_slots(c, record->shard))
+            return record;
+    }
+    return NULL;
+}
+
+bool cluster_sync_may_drop(const struct cluster *c)
+{
+    const struct sync_follow *f = &c->sync.follow;
+    if (cluster_sync_on(c)) {
+        const struct sync_entry *e = sync_entry_find(c, c->self->shard_id);
+        if (!f->unlisted || sync_term_compare(&f->term, sync_entry_term(e)) < 0)
+            return false;
+    }
+    return !sync_membership_elsewhere(c);
+}
+
+enum sync_state sync_state_of(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    if (!sync_applies(c))
+        return SYNC_STATE_OFF;
+    if (!node_is_primary(c->self))
+        return sync_self_is_member(c) ? SYNC_STATE_IN_SYNC : SYNC_STATE_OUT_OF_SYNC;
+    if (sync_leads(c) && s->lead.drain_version == 0)
+        return sync_replicas_stored(c) < sync_minimum(c) ? SYNC_STATE_FEW_REPLICAS
+                                                         : SYNC_STATE_SERVING;
+    /* With a conflicting directive no incarnation will appear, so a member must take over. */
+    if (s->phase != SYNC_IDLE || (s->incarnation == 0 && !c->config.sync_conflict))
+        return SYNC_STATE_NO_TERM;
+    if (!cluster_sync_on(c))
+        return s->few_voters ? SYNC_STATE_FEW_VOTERS : SYNC_STATE_NO_TERM;
+    return sync_self_is_member(c) || sync_accepts_loss(c) ? SYNC_STATE_NO_TERM
+                                                          : SYNC_STATE_NOT_MEMBER;
+}
+
+static const char *no_term_reason(const struct cluster *c)
+{
+    const struct sync *s = &c->sync;
+    if (s->incarnation == 0)
+        return "this node is loading its data";
+    if (c->election.pause == PAUSE_STOPPED)
+        return "a manual failover is in progress";
+    if (s->phase == SYNC_LEADING && s->lead.established)
+        return "this primary is waiting for its replicas to join the in-sync set";
+    return "a majority of the shard's witnesses has not confirmed this primary";
+}
+
+const char *sync_state_reason(const struct cluster *c, enum sync_state state)
+{
+    if (c->sync.phase == SYNC_LEADING && c->sync.lead.overdue)
+        return "a majority of the shard's witnesses has not stored a change of the in-sync set, so "
+               "replies may wait for a failed replica";
+    switch (state) {
+    case SYNC_STATE_FEW_VOTERS:
+        return "at least three primaries with slots, and a majority of all, must support "
+               "synchronous replication";
+    case SYNC_STATE_NO_TERM:
+        return no_term_reason(c);
+    case SYNC_STATE_NOT_MEMBER:
+        return "this primary may lack acknowledged writes. Start a member of the in-sync set, or "
+               "run CLUSTER SYNC ACCEPT-LOSS if none has its data";
+    case SYNC_STATE_FEW_REPLICAS:
+        return "fewer replicas are in sync than min-sync-replicas requires";
+    case SYNC_STATE_OUT_OF_SYNC:
+        return "this replica is not in the in-sync set and cannot be elected";
+    default:
+        return "";
+    }
+}
+
+void cluster_sync_status(const struct cluster *c, struct sync_status *status)
+{
+    const struct sync *s = &c->sync;
+    struct sync_voters voters = sync_voters_count(c);
+    enum sync_state state = sync_state_of(c);
+    bool has_term = s->phase == SYNC_LEADING && s->lead.established;
+    *status = (struct sync_status){
+        .state = state,
+        .reason = sync_state_reason(c, state),
+        .on = cluster_sync_on(c),
+        .has_term = has_term,
+        .member = sync_self_is_member(c),
+        .record = has_term ? &s->lead.stored : cluster_sync_record(c, c->self->shard_id),
+        .policy = s->policy,
+        .lease_until_us = cluster_sync_lease_us(c),
+        .incarnation = s->incarnation,
+        .may_drop_data = cluster_sync_may_drop(c),
+        .sync_voters = voters.able,
+        .voters = voters.all,
+        .enough_voters = sync_voters_suffice(voters),
+        .counts = s->counts,
+    };
+}

@@ -1,0 +1,60 @@
+/* What the shell, the admin commands and the simulator read of synchronous replication
+ * (docs/internals/sync-replication.md). Thread: that of cluster_step(), between steps. */
+#pragma once
+#include "sync_record.h"
+
+struct cluster;
+
+enum sync_state {
+    SYNC_STATE_OFF,
+    /* A primary. */
+    SYNC_STATE_FEW_VOTERS, /* the mode is wanted, but cannot be switched on */
+    SYNC_STATE_NO_TERM,
+    SYNC_STATE_NOT_MEMBER,
+    SYNC_STATE_FEW_REPLICAS,
+    SYNC_STATE_SERVING,
+    /* A replica. */
+    SYNC_STATE_IN_SYNC,
+    SYNC_STATE_OUT_OF_SYNC,
+};
+
+struct sync_counts {
+    uint64_t terms_won, terms_lost;
+    uint64_t replicas_joined, replicas_removed;
+    uint64_t losses_accepted;
+};
+
+/* The pointers are valid until the next step. */
+struct sync_status {
+    enum sync_state state;
+    const char *reason; /* for the operator; empty if nothing is wrong */
+    bool on;            /* by the record */
+    bool has_term;      /* a primary whose first record has been stored by the witnesses */
+    bool member;        /* this node and its incarnation are in the record */
+    /* With has_term, the last record that the witnesses have stored. Otherwise the newest known
+     * record of this node's shard, or NULL. */
+    const struct sync_record *record;
+    struct sync_policy policy;
+    uint64_t lease_until_us;
+    uint64_t incarnation;
+    bool may_drop_data;
+    uint32_t sync_voters, voters; /* primaries with slots: those that know the protocol, and all */
+    bool enough_voters;           /* to switch the mode on */
+    struct sync_counts counts;
+};
+/* Walks the node table. */
+void cluster_sync_status(const struct cluster *c, struct sync_status *status);
+
+/* The functions below are cheap enough to call after every step. */
+
+/* Returns the value for cluster_shared.sync_lease_until_us, on the clock of the events: 0 without a
+ * lease, UINT64_MAX if no other node is electable. Store it after each step, before the step's
+ * actions are carried out. */
+uint64_t cluster_sync_lease_us(const struct cluster *c);
+/* Returns true if the newest known record of this node's shard is on. */
+bool cluster_sync_on(const struct cluster *c);
+/* Returns true if a replica may drop its data for a full resync. If not, the shell sets
+ * cluster_replication.wants_resync, and the primary removes the replica from the set. */
+bool cluster_sync_may_drop(const struct cluster *c);
+/* Returns the newest record of a shard that this node knows, or NULL. */
+const struct sync_record *cluster_sync_record(const struct cluster *c, const char *shard_id);

@@ -1,0 +1,112 @@
+/* The reply gate: the primary's data plane of synchronous replication
+ * (docs/internals/reply-gate.md).
+ *
+ * Commands run immediately. A reply that reveals data is sent when all replicas of the policy
+ * (sync_gate.h) have acknowledged the ticket that it depends on, and the lease is valid at some
+ * time after the command ran. A client's replies keep their order.
+ *
+ * A command writes its reply to the send queue as usual. At the end of the burst, before any
+ * transport has seen those bytes, the gate takes back the ones that must wait (held_replies.h).
+ *
+ * Owner: the lcore. A node outside a cluster pays one test for each inline function below. */
+#pragma once
+#include "cluster_view.h"
+#include "command_prefetch.h"
+#include "exec_worker.h"
+#include "repl_feed.h"
+#include "subscribe.h"
+
+struct hash;
+
+/* Returns NULL when out of memory. */
+struct gate *gate_new(void);
+void gate_free(struct worker *w);
+/* The lease is compared with this clock. Without one, it is compared with worker->now_us. */
+void gate_clock_set(struct worker *w, uint64_t (*now_us)(void));
+
+/* Returns true if this lcore holds replies. */
+static inline bool gate_holds(const struct worker *w)
+{
+    return likely_false(w->repl->gated);
+}
+
+/* ---- the lcore's loop ---- */
+
+void gate_follow_slow(struct worker *w);
+bool gate_run_slow(struct worker *w);
+
+/* Adopts the published policy. Call it after each quiescent state, before a command runs or ends.
+ */
+static inline void gate_follow(struct worker *w)
+{
+    if (w->node->cluster)
+        gate_follow_slow(w);
+}
+
+/* Releases what is committed. Call it after the log was merged and before session_reap(). Returns
+ * true if it has done something, or must be called again immediately. */
+static inline bool gate_run(struct worker *w)
+{
+    return w->node->cluster && gate_run_slow(w);
+}
+
+/* Returns when gate_run() is due, or UINT64_MAX. An acknowledgement wakes the lcore by itself. */
+uint64_t gate_next_us(const struct worker *w);
+/* For shutdown: closes the clients whose replies are still held, without sending those. */
+void gate_stop(struct worker *w);
+
+/* ---- a burst, if burst.gated is set ---- */
+
+/* Replaces burst_serves() and command_execute(). Returns the number of commands that the fast paths
+ * have executed. If that is 0, call gate_execute(). */
+uint32_t gate_serves(struct command_hint *hint, uint32_t count, size_t stride);
+void gate_execute(struct command_hint *hint);
+/* Takes back the burst's replies that must wait. */
+void gate_settle(struct worker *w);
+
+/* ---- admission ---- */
+
+/* Returns true if the view's policy, or the lcore's, holds replies or refuses commands. */
+static inline bool gate_applies(const struct worker *w, const struct cluster_view *view)
+{
+    return w->exec->burst.gated || (view && (view->sync.holds || view->sync.refusal));
+}
+
+/* Returns false if the view has a policy that this lcore has not adopted yet. */
+bool gate_is_current(const struct worker *w, const struct cluster_view *view);
+
+enum gate_verdict {
+    GATE_RUN,
+    GATE_REFUSE,
+    GATE_LATER,    /* try again in the next loop iteration */
+    GATE_POSTPONE, /* call session_pause(); the gate resumes the client when the policy changes */
+};
+/* Notes what the command reveals. flags are its own, or those of its transaction. For GATE_REFUSE,
+ * *error is the reply. */
+enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error);
+/* For a script's first write in a cluster: returns the error, or NULL if writes are allowed. */
+const char *gate_write_refusal(const struct worker *w);
+
+/* ---- side effects of commands, if gate_holds() ---- */
+
+/* Publishes a keyspace event when the running command's changes are committed. */
+void gate_hold_event(struct worker *w, const struct publication *pub);
+/* The same for PUBLISH in a script or transaction, whose message also goes to the cluster. */
+void gate_hold_publish(struct worker *w, const struct publication *pub);
+/* For any other PUBLISH. Returns true if it was queued behind such messages, which it must not
+ * overtake. */
+bool gate_queues_publish(struct worker *w, const struct publication *pub);
+/* [locked] The running command reads this hash. If it has expired fields, the reply waits for their
+ * deletion. */
+void gate_reads_hash(struct worker *w, const struct key *key, const struct hash *h);
+/* Call it after a command of a script or transaction. If that has scanned the keyspace, the reply
+ * also waits for the time-sliced writes in progress. */
+void gate_ran_nested(const struct call *c);
+
+/* ---- INFO; any lcore ---- */
+
+struct gate_status {
+    uint64_t commit_offset; /* 0 unless replies are held and all replicas have acknowledged */
+    uint64_t held_clients, held_bytes;
+};
+struct gate_status gate_status_get(const struct node *node);

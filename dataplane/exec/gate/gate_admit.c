@@ -1,0 +1,141 @@
+/* What a command reveals, and whether the policy refuses it. */
+#include <string.h>
+#include "gate_private.h"
+#include "hash_slots.h"
+
+static const char *refusal_text(enum sync_refusal refusal)
+{
+    switch (refusal) {
+    case SYNC_REFUSAL_NONE:
+        return NULL;
+    case SYNC_REFUSAL_FEW_REPLICAS:
+        return "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires";
+    case SYNC_REFUSAL_FEW_VOTERS:
+        return "NOSYNCREPLICAS sync-replication needs at least three slotwire primaries with "
+               "slots, and they must be a majority of all primaries with slots";
+    case SYNC_REFUSAL_NO_TERM:
+        return "CLUSTERDOWN The voting primaries have not confirmed this node as the primary of "
+               "its shard";
+    case SYNC_REFUSAL_NOT_MEMBER:
+        break;
+    }
+    return "CLUSTERDOWN This node is not in its shard's in-sync set and may lack acknowledged "
+           "writes. See CLUSTER SYNC STATUS";
+}
+
+const char *gate_write_refusal(const struct worker *w)
+{
+    const struct cluster_view *view = cluster_view_get(w->node->cluster);
+    if (likely_true(!view || !view->sync.refusal))
+        return NULL;
+    metric_inc(sync_commands_refused);
+    return refusal_text(view->sync.refusal);
+}
+
+/* ---- what a command reveals ---- */
+
+/* Function libraries are replicated data. The script cache is not. */
+static bool shows_functions(const struct command *command)
+{
+    return strcmp(command->full_name, "function|list") == 0 ||
+           strcmp(command->full_name, "function|dump") == 0;
+}
+
+/* Never returns SCOPE_SLOT, which depends on the arguments. */
+static enum reply_scope scope_of(const struct command *command)
+{
+    bool has_keys = command->keys[0].begin != 0;
+    if (command->flags & CMD_READONLY && !has_keys)
+        return SCOPE_UNPLACED;
+    if (command->flags & (CMD_READONLY | CMD_WRITE | CMD_EXEC) ||
+        (command->acl & ACL_SCRIPTING && (has_keys || shows_functions(command))))
+        return SCOPE_LOG;
+    return SCOPE_NOTHING;
+}
+
+struct reply_source gate_source_of(const struct worker *w, const struct command *command)
+{
+    const struct gate *g = w->exec->gate;
+    if (!command)
+        return (struct reply_source){0};
+    return (struct reply_source){.scope = (uint8_t)scope_of(command),
+                                 .refusal = (uint8_t)g->policy.refusal,
+                                 .writes = !(command->flags & CMD_READONLY),
+                                 .hidden = g->hidden,
+                                 .hidden_lost = g->hidden_lost};
+}
+
+void gate_ran_nested(const struct call *c)
+{
+    if (scope_of(c->command) == SCOPE_UNPLACED)
+        c->worker->exec->gate->hidden++;
+}
+
+static bool stays_in_slot(const struct call *c)
+{
+    const struct command *command = c->command;
+    return c->first_key && !(command->flags & (CMD_LOCK_ALL | CMD_EXEC)) &&
+           !(command->acl & ACL_SCRIPTING) && !command->other_database && !command->any_key;
+}
+
+uint64_t gate_dependency(const struct session *s, const struct reply_source *source)
+{
+    const struct gate *g = s->worker->exec->gate;
+    const struct repl_log *l = s->worker->repl->log;
+    if (likely_false(source->hidden_lost != g->hidden_lost))
+        return DEPENDENCY_LOST;
+    if (likely_false(source->scope == SCOPE_UNPLACED || source->hidden != g->hidden))
+        return repl_depends_on_all(l);
+    if (source->scope == SCOPE_LOG)
+        return repl_depends_on_log(l);
+    uint64_t dependency = repl_depends_on_slot(l, source->slot);
+    /* A command can log something without a change that the keyspace reports. */
+    bool wrote = source->writes && s->flags & SESSION_WROTE;
+    uint64_t own = wrote ? repl_ticket_full(l, s->repl_ticket) : 0;
+    return own > dependency ? own : dependency;
+}
+
+/* ---- admission ---- */
+
+static bool is_queued(const struct call *c)
+{
+    return c->session->flags & SESSION_MULTI && !(c->command->flags & CMD_EXEC);
+}
+
+/* SPUBLISH has neither flag, and read-only scripts may call it. */
+static bool may_publish(const struct command *command, uint32_t flags)
+{
+    return flags & (CMD_WRITE | CMD_MAY_REPLICATE | CMD_EXEC) ||
+           command->channels == CHANNELS_FIRST ||
+           (command->acl & ACL_SCRIPTING && command->keys[0].begin != 0);
+}
+
+enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error)
+{
+    struct worker *w = c->worker;
+    struct gate *g = w->exec->gate;
+    struct reply_source source = gate_source_of(w, c->command);
+    if (may_publish(c->command, flags) && likely_false(gate_messages_are_behind(w)))
+        return GATE_LATER;
+    if (source.scope == SCOPE_NOTHING)
+        return GATE_RUN;
+    if (likely_false(!gate_is_current(w, cluster_view_get(w->node->cluster))))
+        return GATE_LATER;
+    enum sync_refusal refusal = g->policy.refusal;
+    if (likely_false(refusal) && g->policy.postpones &&
+        (source.writes || sync_refuses_reads(refusal)))
+        return GATE_POSTPONE;
+    if (likely_false(refusal) && (flags & CMD_WRITE || sync_refuses_reads(refusal))) {
+        metric_inc(sync_commands_refused);
+        *error = refusal_text(refusal);
+        return GATE_REFUSE;
+    }
+    if (is_queued(c) || !g->policy.holds)
+        return GATE_RUN;
+    if (stays_in_slot(c)) {
+        source.scope = SCOPE_SLOT;
+        source.slot = ks_slot_in(c->ks->databases[c->database], key_hash_slot(c->first_key));
+    }
+    g->source = source;
+    return GATE_RUN;
+}

@@ -1,0 +1,235 @@
+/* Runs a burst's commands, notes what their replies depend on, and holds those that must wait. */
+#include "burst.h"
+#include "gate_private.h"
+#include "hot.h"
+#include "numbers.h"
+
+/* ---- the end of a burst ---- */
+
+static void runs_clear(struct gate *g)
+{
+    g->run_count = 0;
+    g->run_session = NULL;
+    g->may_hold = false;
+}
+
+/* Returns the session's held replies, to which the run's replies from that offset on are moved. */
+static struct held_replies *run_take_back(const struct gate_run *run, size_t from)
+{
+    struct session *s = run->session;
+    return session_is_gated(s) ? held_replies_of(s)
+                               : held_replies_begin(s, s->stream->out.len - from);
+}
+
+void gate_runs_abandon(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    for (const struct gate_run *run = g->runs; run < g->runs + g->run_count; run++) {
+        (void)run_take_back(run, run->from);
+        gate_abandon(run->session);
+    }
+    runs_clear(g);
+}
+
+static void run_hold(struct worker *w, const struct gate_run *run, bool serves)
+{
+    struct gate *g = w->exec->gate;
+    struct session *s = run->session;
+    uint64_t dependency = run->dependency;
+    if (dependency != DEPENDENCY_LOST)
+        dependency = repl_dependency_resolve(w->node, dependency);
+    size_t from = serves ? run->waits_from : run->from;
+    if (!session_is_gated(s) &&
+        ((serves && dependency < g->pending_from) || from == s->stream->out.len))
+        return;
+    struct held_replies *h = run_take_back(run, from);
+    if (likely_false(dependency == DEPENDENCY_LOST))
+        gate_abandon(s);
+    held_replies_seal(h, dependency);
+    g->must_pass |= dependency < g->pending_from || dependency >= REPL_UNPLACED;
+}
+
+void gate_settle(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    uint64_t now_us;
+    if (g->run_count == 0)
+        return;
+    bool leased = gate_lease_check(w, &now_us);
+    if (likely_true(g->policy.holds)) {
+        (void)gate_commit_update(w);
+        bool serves = leased && g->pending_from > 0;
+        uint32_t count = !serves || g->may_hold ? g->run_count : 0;
+        for (const struct gate_run *run = g->runs; run < g->runs + count; run++) {
+            if (!serves || run->waits_from != SIZE_MAX || session_is_gated(run->session))
+                run_hold(w, run, serves);
+        }
+    }
+    runs_clear(g);
+}
+
+/* ---- one command ---- */
+
+/* A client's commands in a burst are consecutive. */
+static inline bool is_in_run(const struct gate *g, const struct session *s)
+{
+    return g->run_session == s;
+}
+
+/* Notes replies, from that offset on, that need only the lease. */
+static inline void run_enter(struct gate *g, struct session *s, size_t from)
+{
+    if (is_in_run(g, s))
+        return;
+    g->runs[g->run_count++] = (struct gate_run){.session = s, .from = from, .waits_from = SIZE_MAX};
+    g->run_session = s;
+}
+
+static inline void run_note(struct gate *g, struct session *s, size_t from, uint64_t dependency)
+{
+    run_enter(g, s, from);
+    if (likely_true(dependency < g->pending_from))
+        return;
+    struct gate_run *run = &g->runs[g->run_count - 1];
+    g->may_hold = true;
+    if (run->waits_from == SIZE_MAX)
+        run->waits_from = from;
+    if (dependency > run->dependency)
+        run->dependency = dependency;
+}
+
+static uint64_t reply_limit(const struct session *s)
+{
+    return (uint64_t)s->worker->config->sync_reply_buffer_limit_bytes;
+}
+
+/* Prepares for a command of a client that has held replies. Returns false if it has too many. */
+static hot_noinline bool held_may_run(struct gate *g, struct session *s)
+{
+    struct held_replies *h = held_replies_of(s);
+    g->may_hold = true;
+    if (h->parked.scope && !is_in_run(g, s))
+        gate_seal(h);
+    return !h->discards && (!h->first || held_replies_bytes(h) < reply_limit(s));
+}
+
+static inline bool may_run(struct gate *g, struct session *s)
+{
+    if (likely_false(g->run_count == GATE_RUNS) && !is_in_run(g, s))
+        gate_settle(s->worker);
+    return likely_true(!session_is_gated(s)) || held_may_run(g, s);
+}
+
+static const struct command_hint *hint_after(const struct command_hint *hint, size_t stride)
+{
+    return (const struct command_hint *)(const void *)((const char *)hint + stride);
+}
+
+/* Returns the length of the replies to count GETs of the fast path. The result is too small if a
+ * key has expired since, so that more is held. */
+static size_t gets_reply_bytes(const struct command_hint *hint, uint32_t count, size_t stride)
+{
+    const struct worker *w = hint->session->worker;
+    size_t bytes = 0;
+    for (; count > 0 && !hint->session->reply.muted; count--, hint = hint_after(hint, stride)) {
+        char digits[NUMBER_TEXT_SIZE];
+        struct slice value = ks_prefetched_value(w->ks, &hint->first, w->exec->burst.clock);
+        if (!value.data)
+            break;
+        bytes += sizeof("$\r\n\r\n") - 1 + format_u64(digits, value.len) + value.len;
+    }
+    return bytes;
+}
+
+/* The GETs before the first one with an uncommitted change need not wait for it. */
+static hot_noinline void gets_note(struct gate *g, const struct command_hint *hint, uint32_t count,
+                                   size_t stride, size_t from)
+{
+    struct session *s = hint->session;
+    const struct repl_log *l = s->worker->repl->log;
+    uint64_t dependency = 0;
+    uint32_t committed = 0;
+    const struct command_hint *get = hint;
+    for (uint32_t i = 0; i < count; i++, get = hint_after(get, stride)) {
+        uint64_t own = repl_depends_on_slot(l, get->first.key.slot);
+        dependency = own > dependency ? own : dependency;
+        committed += dependency < g->pending_from;
+    }
+    /* A queue that has run out of memory lacks some of their bytes. */
+    if (committed > 0 && committed < count && !s->reply.out->failed) {
+        run_note(g, s, from, 0);
+        from += gets_reply_bytes(hint, committed, stride);
+    }
+    run_note(g, s, from, dependency);
+}
+
+/* Not inline, because it would cost the GETs registers. */
+static hot_noinline hot_flatten uint32_t sets_serve(struct gate *g, struct command_hint *hint,
+                                                    uint32_t count, size_t stride)
+{
+    struct session *s = hint->session;
+    size_t from = s->reply.out->len;
+    uint32_t sets = g->policy.refusal ? 0 : burst_sets(hint, count, stride);
+    if (sets > 0)
+        run_note(g, s, from, repl_depends_on_log(s->worker->repl->log));
+    return sets;
+}
+
+hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size_t stride)
+{
+    struct session *s = hint->session;
+    const struct worker *w = s->worker;
+    struct gate *g = w->exec->gate;
+    if (!may_run(g, s) || likely_false(!g->policy.holds || sync_refuses_reads(g->policy.refusal)))
+        return 0;
+    if (!hint->is_get)
+        return sets_serve(g, hint, count, stride);
+    size_t from = s->reply.out->len;
+    uint32_t gets = burst_gets(hint, count, stride);
+    if (likely_false(gets == 0))
+        return 0;
+    if (likely_true(repl_depends_on_log(w->repl->log) < g->pending_from))
+        run_enter(g, s, from);
+    else
+        gets_note(g, hint, gets, stride, from);
+    return gets;
+}
+
+/* The reply comes later. The client's earlier replies are settled first, because the rest of its
+ * output goes to its held replies from now on. */
+static hot_noinline void parked_note(struct worker *w, struct session *s,
+                                     const struct reply_source *source)
+{
+    gate_settle(w);
+    if (!w->exec->gate->policy.holds && !session_is_gated(s))
+        return;
+    struct held_replies *h = session_is_gated(s) ? held_replies_of(s) : held_replies_begin(s, 0);
+    h->parked = *source;
+}
+
+void gate_execute(struct command_hint *hint)
+{
+    struct session *s = hint->session;
+    struct gate *g = s->worker->exec->gate;
+    bool runs = may_run(g, s);
+    if (s->flags & SESSION_CLOSING)
+        return;
+    if (!runs) {
+        metric_inc(sync_clients_throttled);
+        held_replies_throttle(held_replies_of(s));
+        return;
+    }
+    size_t from = s->reply.out->len;
+    g->source.scope = SCOPE_NOTHING;
+    command_execute(s, hint->argv, hint->argc, hint);
+    struct reply_source source = g->source;
+    if (source.scope == SCOPE_NOTHING || s->flags & SESSION_PAUSED)
+        return;
+    bool parked = s->flags & SESSION_PARKED;
+    size_t len = s->reply.out->len;
+    run_note(g, s, from, parked && from == len ? 0 : gate_dependency(s, &source));
+    if (likely_false(parked))
+        parked_note(s->worker, s, &source);
+    else if (likely_false(len - g->runs[g->run_count - 1].from >= reply_limit(s)))
+        gate_settle(s->worker); /* so that the limit applies to the client's next command */
+}

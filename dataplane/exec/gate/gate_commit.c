@@ -1,0 +1,107 @@
+/* Turns the commit offset into a ticket: the greatest one whose record ends at or before it. */
+#include "gate_private.h"
+
+void gate_commit_reset(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    g->pending_from = g->mark_ticket = 0;
+    g->released_below = 0; /* pending_from may return to the same value */
+    g->floor = repl_log_taken(w->repl->log);
+    g->seen_merged = UINT64_MAX;
+}
+
+/* Returns the first ticket in [low, merged + 1] that may end after offset. repl_ticket_end() never
+ * returns too little, so a reused cell only makes the result smaller. */
+static uint64_t first_pending(const struct repl_log *l, uint64_t low, uint64_t merged,
+                              uint64_t offset)
+{
+    if (repl_ticket_end(l, merged) <= offset)
+        return merged + 1;
+    uint64_t found = low, high = merged;
+    if (high > low + REPL_TICKETS / 2)
+        low = high - REPL_TICKETS / 2;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        if (repl_ticket_end(l, middle) <= offset)
+            found = low = middle + 1;
+        else
+            high = middle;
+    }
+    return found;
+}
+
+/* The search covers only recent tickets. The mark ensures progress if a replica lags by more. */
+static void commit_advance(struct gate *g, const struct repl_log *l, uint64_t merged,
+                           uint64_t offset)
+{
+    uint64_t pending_from = g->pending_from;
+    if (g->mark_ticket >= pending_from && g->mark_ticket > 0 && g->mark_offset <= offset)
+        pending_from = g->mark_ticket + 1;
+    pending_from = first_pending(l, pending_from, merged, offset);
+    if (pending_from > g->mark_ticket || g->mark_ticket == 0) {
+        g->mark_ticket = merged;
+        g->mark_offset = repl_ticket_end(l, merged);
+    }
+    if (pending_from > g->floor)
+        g->pending_from = pending_from;
+}
+
+/* Returns false if the log does not describe this node's data, or cannot reach its replicas. */
+static bool may_commit(const struct worker *w, const struct sync_policy *policy)
+{
+    return !sync_refuses_reads(policy->refusal) &&
+           !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
+           (policy->replica_count == 0 || repl_log_on(w->repl->log));
+}
+
+bool gate_commit_update(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    const struct repl_log *l = w->repl->log;
+    struct sync_acks *acks = &w->node->cluster->sync_acks;
+    uint64_t epoch = repl_log_epoch(l), offset;
+    if (likely_false(epoch != g->log_epoch)) {
+        g->log_epoch = epoch;
+        sync_acks_follow_log(acks, epoch);
+        gate_commit_reset(w);
+    }
+    if (likely_false(!may_commit(w, &g->policy))) {
+        gate_commit_reset(w);
+        return false;
+    }
+    uint64_t taken = repl_log_taken(l);
+    if (taken < g->pending_from)
+        return false;
+    uint64_t merged = repl_log_merged(l);
+    enum sync_commit result = sync_acks_commit(acks, &g->policy, epoch, &offset);
+    if (result != SYNC_COMMIT_KNOWN)
+        return result == SYNC_COMMIT_BUSY;
+    if (offset != g->seen_offset || merged != g->seen_merged)
+        commit_advance(g, l, merged, offset);
+    g->seen_offset = offset;
+    g->seen_merged = merged;
+    /* A ticket that another lcore merges may add no bytes, or need no acknowledgement. */
+    return merged < taken && g->pending_from > merged;
+}
+
+struct gate_status gate_status_get(const struct node *node)
+{
+    struct gate_status status = {0};
+    const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        const struct held_table *t = held_table_of(node->workers[i]);
+        status.held_clients += atomic_load_explicit(&t->clients, memory_order_relaxed);
+        status.held_bytes += atomic_load_explicit(&t->bytes, memory_order_relaxed);
+    }
+    if (!view || !view->sync.holds || sync_refuses_reads(view->sync.refusal))
+        return status;
+    status.commit_offset = repl_log_end(node->repl_log);
+    for (uint32_t i = 0; i < view->sync.replica_count; i++) {
+        uint64_t offset = 0;
+        (void)sync_acks_get(&node->cluster->sync_acks, view->sync.tenure, view->sync.replicas[i],
+                            &offset);
+        if (offset < status.commit_offset)
+            status.commit_offset = offset;
+    }
+    return status;
+}

@@ -1,0 +1,161 @@
+/* Keyspace events, and messages of scripts and transactions, wait for the changes that they
+ * announce. All lcores mail them to the first one, which publishes them in that order. The events
+ * of a key are mailed under its lock or claim, so they stay in the order of its changes. */
+#include <stdlib.h>
+#include <string.h>
+#include "gate_private.h"
+
+/* Above the first limit, commands that may publish wait. Above the second, events are dropped:
+ * nothing postpones expiry, key misses or a command that is already running. */
+#define BEHIND_BYTES ((size_t)16 << 20)
+#define EVENT_BYTES_MAX ((size_t)64 << 20)
+#define PUBLISHED_MAX 128 /* per loop iteration */
+
+enum message_kind {
+    MESSAGE_EVENT,   /* for this node's subscribers */
+    MESSAGE_PUBLISH, /* also for the cluster */
+    MESSAGE_QUEUED,  /* the same; it depends on nothing but its place in the queue */
+};
+
+struct held_message {
+    struct mail mail;
+    struct held_message *next;
+    struct publication pub; /* points into bytes */
+    enum message_kind kind;
+    uint64_t dependency, tenure;
+    uint8_t bytes[];
+};
+
+static struct gate *first_gate(const struct worker *w)
+{
+    return w->node->workers[0]->exec->gate;
+}
+
+static size_t message_bytes(const struct publication *pub)
+{
+    return sizeof(struct held_message) + pub->channel.len + pub->message.len;
+}
+
+static size_t queued_bytes(const struct worker *w)
+{
+    return atomic_load_explicit(&first_gate(w)->message_bytes, memory_order_relaxed);
+}
+
+bool gate_messages_are_behind(const struct worker *w)
+{
+    return queued_bytes(w) > BEHIND_BYTES;
+}
+
+/* ---- any lcore ---- */
+
+static void message_arrived(struct mail *mail, void *receiver)
+{
+    struct held_message *m = container_from(mail, struct held_message, mail);
+    struct gate *g = ((struct worker *)receiver)->exec->gate;
+    *(g->messages_first ? &g->messages_last->next : &g->messages_first) = m;
+    g->messages_last = m;
+}
+
+static struct slice copied(uint8_t *to, struct slice from)
+{
+    if (from.len > 0)
+        memcpy(to, from.data, from.len);
+    return slice_from(to, from.len);
+}
+
+static void message_post(struct worker *w, const struct publication *pub, enum message_kind kind)
+{
+    struct held_message *m = malloc(message_bytes(pub));
+    if (!m) {
+        metric_inc(sync_messages_dropped);
+        return;
+    }
+    *m = (struct held_message){.mail.run = message_arrived,
+                               .pub = {.sharded = pub->sharded, .lost = pub->lost},
+                               .kind = kind,
+                               .dependency = kind == MESSAGE_QUEUED ? 0 : repl_depends_on_unit(w),
+                               .tenure = w->exec->gate->policy.tenure};
+    m->pub.channel = copied(m->bytes, pub->channel);
+    m->pub.message = copied(m->bytes + pub->channel.len, pub->message);
+    atomic_fetch_add_explicit(&first_gate(w)->message_bytes, message_bytes(pub),
+                              memory_order_relaxed);
+    if (kind != MESSAGE_EVENT)
+        atomic_fetch_add_explicit(&first_gate(w)->publishes, 1, memory_order_relaxed);
+    mail_post(&w->node->workers[0]->mailbox, &m->mail);
+}
+
+void gate_hold_event(struct worker *w, const struct publication *pub)
+{
+    struct audience audience;
+    audience_begin(&audience, w->node, pub);
+    if (audience_go_on(&audience, pub) && audience.lcores == 0)
+        return;
+    if (queued_bytes(w) > EVENT_BYTES_MAX)
+        metric_inc(sync_messages_dropped);
+    else
+        message_post(w, pub, MESSAGE_EVENT);
+}
+
+void gate_hold_publish(struct worker *w, const struct publication *pub)
+{
+    message_post(w, pub, MESSAGE_PUBLISH);
+}
+
+bool gate_queues_publish(struct worker *w, const struct publication *pub)
+{
+    if (atomic_load_explicit(&first_gate(w)->publishes, memory_order_acquire) == 0)
+        return false;
+    message_post(w, pub, MESSAGE_QUEUED);
+    return true;
+}
+
+/* ---- the first lcore ---- */
+
+static void first_free(struct gate *g)
+{
+    struct held_message *m = g->messages_first;
+    g->messages_first = m->next;
+    atomic_fetch_sub_explicit(&g->message_bytes, message_bytes(&m->pub), memory_order_relaxed);
+    if (m->kind != MESSAGE_EVENT)
+        atomic_fetch_sub_explicit(&g->publishes, 1, memory_order_release);
+    free(m);
+}
+
+/* The policy was read after the message's mail, so it is not older than the sender's. */
+static bool is_void(const struct gate *g, const struct held_message *m)
+{
+    return m->kind != MESSAGE_QUEUED && m->tenure != g->policy.tenure;
+}
+
+static bool is_committed(const struct worker *w, struct held_message *m)
+{
+    const struct gate *g = w->exec->gate;
+    m->dependency = repl_dependency_resolve(w->node, m->dependency);
+    return m->kind == MESSAGE_QUEUED || !g->policy.holds || m->dependency < g->pending_from;
+}
+
+bool gate_messages_run(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    unsigned done = 0;
+    for (struct held_message *m; (m = g->messages_first) && done < PUBLISHED_MAX; done++) {
+        if (is_void(g, m)) {
+            metric_inc(sync_messages_dropped);
+        } else if (!is_committed(w, m) || publish_is_behind(w->node) ||
+                   publish_to_cluster_is_behind(w->node)) {
+            break;
+        } else {
+            if (m->kind != MESSAGE_EVENT)
+                publish_to_cluster(w, &m->pub);
+            publish_own(w, &m->pub);
+        }
+        first_free(g);
+    }
+    return done > 0;
+}
+
+void gate_messages_free(struct gate *g)
+{
+    while (g->messages_first)
+        first_free(g);
+}

@@ -1,0 +1,168 @@
+/* Follows the published policy, and decides what a change means for the replies that are held. */
+#include <stdlib.h>
+#include "gate_private.h"
+#include "hot.h"
+
+struct gate *gate_new(void)
+{
+    return worker_part_new(sizeof(struct gate));
+}
+
+void gate_free(struct worker *w)
+{
+    if (!w->exec->gate)
+        return;
+    gate_expiry_drop(w);
+    gate_messages_free(w->exec->gate);
+    free(w->exec->gate);
+}
+
+void gate_clock_set(struct worker *w, uint64_t (*now_us)(void))
+{
+    w->exec->gate->now_us = now_us;
+}
+
+void gate_abandon(struct session *s)
+{
+    if (!s->stream || (session_is_gated(s) && held_replies_of(s)->discards))
+        return;
+    metric_inc(sync_clients_closed);
+    session_close_dropping_held(s);
+}
+
+/* ---- all clients ---- */
+
+static void abandon_any(struct held_replies *h)
+{
+    gate_abandon(h->session);
+}
+
+/* A parked command that has not replied yet is judged by the policy at its end (gate_seal()), so
+ * that blocked clients survive a change of the in-sync set. */
+static void abandon_if_replied(struct held_replies *h)
+{
+    if (h->first || h->open.len > 0)
+        gate_abandon(h->session);
+}
+
+void gate_stop(struct worker *w)
+{
+    (void)gate_run(w);
+    held_replies_each(w, abandon_any);
+}
+
+static const struct command *command_in(const struct command *command, uint16_t id)
+{
+    const struct command *found = command->id == id ? command : NULL;
+    for (const struct command *sub = command->subcommands; !found && sub && sub->name; sub++)
+        found = command_in(sub, id);
+    return found;
+}
+
+/* Holds the future reply of a command that was parked before the mode was switched on. */
+static void parked_adopt(void *arg, struct session *s)
+{
+    if ((s->flags & (SESSION_PARKED | SESSION_PRIMARY | SESSION_REPLICA)) != SESSION_PARKED ||
+        session_is_gated(s))
+        return;
+    const struct command *command = NULL;
+    for (unsigned i = 0; !command && i < command_count(); i++)
+        command = command_in(command_at(i), s->last_command);
+    struct reply_source source = gate_source_of(s->worker, command);
+    source.refusal = SYNC_REFUSAL_NONE;
+    if (source.scope != SCOPE_NOTHING)
+        held_replies_begin(s, 0)->parked = source;
+}
+
+/* ---- a new policy ---- */
+
+static void on_change(void *worker, uint16_t slot)
+{
+    repl_pending_change(worker, slot);
+}
+
+static void holds_begin(struct worker *w)
+{
+    w->exec->gate->on_change = w->ks->on_change;
+    w->ks->on_change = on_change;
+    w->ks->on_hidden = gate_on_hidden;
+    w->repl->gated = true;
+    session_each(w, parked_adopt, NULL);
+}
+
+static void holds_end(struct worker *w)
+{
+    w->ks->on_change = w->exec->gate->on_change;
+    w->ks->on_hidden = NULL;
+    w->repl->gated = false;
+    gate_expiry_drop(w);
+    held_replies_each(w, gate_release_all);
+}
+
+/* A running script may write from now on, so a refusal that returns must apply to it. */
+static void parked_readmit(struct held_replies *h)
+{
+    enum sync_refusal refusal = h->session->worker->exec->gate->policy.refusal;
+    if (h->parked.refusal > refusal)
+        h->parked.refusal = (uint8_t)refusal;
+}
+
+static hot_noinline void policy_change(struct worker *w, const struct sync_policy *policy)
+{
+    struct gate *g = w->exec->gate;
+    bool held = g->policy.holds;
+    bool breaks = policy->tenure != g->policy.tenure || policy->refusal > g->policy.refusal;
+    bool relaxes = policy->refusal < g->policy.refusal;
+    g->resumes |= g->policy.postpones;
+    g->policy = *policy;
+    g->must_pass = true;
+    w->exec->burst.gated = policy->holds || policy->refusal;
+    if (held && breaks) {
+        gate_runs_abandon(w);
+        held_replies_each(w, policy->holds ? abandon_if_replied : abandon_any);
+    }
+    if (held && relaxes)
+        held_replies_each(w, parked_readmit);
+    if (breaks || !held)
+        gate_commit_reset(w);
+    if (policy->holds && !held)
+        holds_begin(w);
+    else if (!policy->holds && held)
+        holds_end(w);
+}
+
+static const struct sync_policy *policy_of(const struct cluster_view *view)
+{
+    static const struct sync_policy off;
+    return view ? &view->sync : &off;
+}
+
+bool gate_is_current(const struct worker *w, const struct cluster_view *view)
+{
+    const struct sync_policy *own = &w->exec->gate->policy, *policy = policy_of(view);
+    return own->holds == policy->holds && own->refusal == policy->refusal &&
+           own->tenure == policy->tenure && own->postpones == policy->postpones;
+}
+
+void gate_follow_slow(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    const struct cluster_view *view = cluster_view_get(w->node->cluster);
+    const struct sync_policy *policy = policy_of(view);
+    if (likely_false(!gate_is_current(w, view)))
+        policy_change(w, policy);
+    else if (policy->holds)
+        g->policy = *policy; /* its replicas may have changed */
+}
+
+/* The lease may belong to a later tenure than the one that this lcore knows, so the policy is read
+ * after it. */
+bool gate_lease_check(struct worker *w, uint64_t *now_us)
+{
+    const struct gate *g = w->exec->gate;
+    *now_us = g->now_us ? g->now_us() : w->now_us;
+    uint64_t until_us =
+        atomic_load_explicit(&w->node->cluster->sync_lease_until_us, memory_order_acquire);
+    gate_follow_slow(w);
+    return *now_us < until_us;
+}

@@ -1,0 +1,26 @@
+/* The source's data path of an atomic slot migration: sends the keys of some hash slots, and then
+ * every change to them, to the target as commands (docs/internals/slot-migration.md). The control
+ * thread directs it by mail (common/mail/export_mail.h).
+ *
+ * Owner: one lcore for each job. Bound: slot-migration-buffer-limit for each job, plus a copy of
+ * one command of the replication log. */
+#pragma once
+#include "export_mail.h"
+#include "worker.h"
+
+/* Control thread. Starts to connect on w's lcore. */
+void export_start(struct worker *w, struct export_job *job);
+
+/* ---- the lcore ---- */
+/* Once per loop iteration if w->exports is set: works for about budget_us. Returns true if there is
+ * more to do immediately. */
+bool exports_run(struct worker *w, uint32_t budget_us);
+/* Returns when exports_run() must be called at the latest, in terms of worker->now_us. */
+uint64_t exports_next_us(const struct worker *w);
+/* Set by lcore/; may be NULL. Runs on every lcore when a write pause has ended, to redirect the
+ * clients that wait for the slots or listen to them. */
+extern void (*export_pause_ended)(struct worker *w);
+/* The lcore shuts down: fails all of its jobs. */
+void exports_stop(struct worker *w);
+/* Frees the state of jobs that were never ended, when no mail runs any more. */
+void exports_free(struct worker *w);

@@ -1,0 +1,285 @@
+/* Reads the replication log, and forwards the commands whose keys the target already has.
+ *
+ * A command on keys that have not been sent is dropped, because their later copy includes its
+ * effect. A command on keys of both kinds cannot run on the target. It is dropped too, and the sent
+ * keys that it has changed become pending, so that they are sent again.
+ *
+ * A key becomes a sent one only under a claim and after export_changes_sync(). So a command is
+ * always classified by the state that its keys had when it was executed. */
+#include <stdlib.h>
+#include <string.h>
+#include "barrier.h"
+#include "command.h"
+#include "export_private.h"
+#include "numbers.h"
+#include "repl_log.h"
+
+#define ARGS_INLINE 64
+#define COPY_STEP_MIN_BYTES 512
+#define COPY_KEPT_BYTES ((size_t)128 << 10)
+#define PACE_COMMANDS 32
+#define MERGE_ATTEMPTS 64 /* before yielding to wait for another lcore's record */
+
+/* ---- opening ---- */
+
+static void open_in_barrier(void *arg, uint64_t log_end)
+{
+    struct export *x = arg;
+    struct node *node = x->worker->node;
+    struct repl_log *log = node->repl_log;
+    x->answered = true;
+    if (x->failed || atomic_load_explicit(&node->follows, memory_order_relaxed))
+        return; /* the next time slice reports the new role */
+    if (!repl_log_on(log))
+        repl_log_switch(log, true);
+    x->changes.restarts = repl_log_restarts(log);
+    x->changes.database = repl_log_database(log);
+    if (!repl_log_open(log, &x->changes.reader, repl_log_end(log)))
+        export_fail(x, "Cannot read the replication log of the source");
+}
+
+void export_changes_open(struct export *x)
+{
+    /* Counted before the barrier, so that one that switches the log off sees it or comes first. */
+    atomic_fetch_add_explicit(&x->worker->node->exports, 1, memory_order_seq_cst);
+    x->changes.counted = true;
+    write_barrier(x->worker, open_in_barrier, x);
+    export_await(x);
+    if (!x->changes.reader.block)
+        export_fail(x, "The source is no longer a primary");
+}
+
+void export_changes_close(struct export *x)
+{
+    struct export_changes *c = &x->changes;
+    if (c->reader.block)
+        chain_reader_close(&c->reader);
+    if (c->counted)
+        atomic_fetch_sub_explicit(&x->worker->node->exports, 1, memory_order_relaxed);
+    resp_parser_free(&c->parser);
+    free(c->copy);
+    *c = (struct export_changes){0};
+}
+
+uint64_t export_changes_lag(const struct export *x)
+{
+    const struct export_changes *c = &x->changes;
+    if (!c->reader.block)
+        return 0;
+    uint64_t known = c->copy_len > 0 ? resp_parser_bulk_end(&c->parser) : 0;
+    uint64_t from = c->reader.offset + (known > c->copy_len ? known - c->copy_len : 0);
+    uint64_t end = repl_log_end(x->worker->node->repl_log);
+    return end > from ? end - from : 0;
+}
+
+/* ---- classifying a command ---- */
+
+static bool key_is_sent(const struct export *x, const struct key *key, unsigned database)
+{
+    bool passed =
+        database < x->walk_database || (database == x->walk_database && key->hash < x->walk_hash);
+    return passed && !pending_has(&x->pending, key);
+}
+
+static void written_keys_invalidate(struct export *x, const struct call *c)
+{
+    bool written[KS_LOCK_MANY_MAX], known = c->key_count <= KS_LOCK_MANY_MAX;
+    if (known)
+        command_keys_written(c->command, c->argv, c->argc, written, c->key_count);
+    for (uint32_t i = 0; i < c->key_count && !x->failed; i++) {
+        unsigned database = ks_database_of(c->ks->shared, c->keys[i].slot);
+        if ((!known || written[i]) && key_is_sent(x, &c->keys[i], database) &&
+            !pending_add(&x->pending, &c->keys[i], (uint16_t)database, true))
+            export_fail(x, "Out of memory on the source");
+    }
+}
+
+/* For a command in the slot that is being sent: returns true if the target has all of its keys. */
+static bool keys_are_sent(struct export *x, const struct command *command,
+                          const struct resp_command *r)
+{
+    struct key room[COMMAND_KEYS_INLINE], *allocated;
+    struct call c = {.worker = x->worker,
+                     .ks = x->worker->ks,
+                     .command = command,
+                     .argv = r->argv,
+                     .argc = r->argc,
+                     .database = x->changes.database};
+    command_keys_find(&c, room, &allocated);
+    bool sent = !(command->any_key && command->any_key(r->argv, r->argc));
+    for (uint32_t i = 0; i < c.key_count && sent; i++)
+        sent = key_is_sent(x, &c.keys[i], ks_database_of(c.ks->shared, c.keys[i].slot));
+    if (!sent)
+        written_keys_invalidate(x, &c);
+    free(allocated);
+    return sent;
+}
+
+static bool is_one_of(const struct command *command, const char *const *names)
+{
+    for (; *names; names++)
+        if (strcmp(command->full_name, *names) == 0)
+            return true;
+    return false;
+}
+
+/* Expiry and eviction continue during the pause. The target expires its own copy, and may keep an
+ * evicted one, which is still current. Any other change would be lost. */
+static void paused_check(struct export *x, const struct command *command)
+{
+    static const char *const deleting[] = {"del", "unlink", "hdel", NULL};
+    if (!is_one_of(command, deleting))
+        export_fail(x, "%s has changed a slot while writes were paused", command->full_name);
+}
+
+static void keyless_check(struct export *x, const struct command *command)
+{
+    static const char *const flushing[] = {"flushall", "flushdb", "swapdb", NULL};
+    if (is_one_of(command, flushing))
+        export_fail(x, "Data was flushed on the source (%s)", command->full_name);
+}
+
+static const struct command *command_find(const struct resp_command *r)
+{
+    struct slice name = r->argv[0];
+    const struct command *command = command_lookup(name);
+    if (!command)
+        command = command_lookup_renamed(&name, true);
+    if (command && command->subcommands && r->argc > 1)
+        return command_sub_lookup(command, r->argv[1]);
+    return command;
+}
+
+/* Returns true if the command must be forwarded. A cluster node executes no command whose keys are
+ * in different hash slots, so the first key decides about the slot. */
+static bool command_is_due(struct export *x, const struct resp_command *r)
+{
+    static const char *const extended[] = {"xidmprecord", "xcfgset", "xnack", NULL};
+    const struct command *command = command_find(r);
+    int64_t database;
+    uint32_t at;
+    if (command && command->role == ROLE_SELECT && parse_i64(r->argv[1], &database))
+        x->changes.database = (uint16_t)database;
+    if (!command || !(command->flags & CMD_WRITE))
+        return false;
+    if (command->flags & CMD_ONE_KEY) {
+        at = (uint32_t)command->keys[0].begin;
+    } else if (command_keys(command, r->argv, r->argc, &at, 1) <= 0) {
+        keyless_check(x, command);
+        return false;
+    }
+    unsigned slot = key_slot(r->argv[at]);
+    if (!export_has_slot(x, slot) || slot > x->slot ||
+        (slot == x->slot && !keys_are_sent(x, command, r)))
+        return false;
+    if (x->paused)
+        paused_check(x, command);
+    else if (command->acl & ACL_STREAM && !x->job->extended && is_one_of(command, extended))
+        export_fail_extended(x, r->argv[at]);
+    return !x->paused;
+}
+
+static void command_process(struct export *x, const struct resp_command *r, const uint8_t *bytes)
+{
+    if (!command_is_due(x, r))
+        return;
+    export_select(x, x->changes.database);
+    export_write(x, slice_from(bytes, r->consumed));
+    export_write_end(x);
+    x->changes.sent_bytes += r->consumed;
+}
+
+/* ---- reading ---- */
+
+static bool copy_append(struct export *x, struct slice bytes)
+{
+    struct export_changes *c = &x->changes;
+    size_t needed = c->copy_len + bytes.len;
+    if (needed > c->copy_size) {
+        /* Room for the whole of a long argument saves moving its first part. */
+        size_t announced = (size_t)resp_parser_bulk_end(&c->parser) + COPY_KEPT_BYTES;
+        size_t size = announced > 2 * needed ? announced : 2 * needed;
+        uint8_t *copy = realloc(c->copy, size);
+        if (!copy) {
+            export_fail(x, "Out of memory on the source");
+            return false;
+        }
+        c->copy = copy;
+        c->copy_size = size;
+    }
+    memcpy(c->copy + c->copy_len, bytes.data, bytes.len);
+    c->copy_len = needed;
+    return true;
+}
+
+static void copy_end(struct export_changes *c)
+{
+    c->copy_len = 0;
+    if (c->copy_size <= 2 * COPY_KEPT_BYTES)
+        return;
+    free(c->copy);
+    c->copy = NULL;
+    c->copy_size = 0;
+}
+
+/* Processes the command that starts or continues in piece. Returns false if it is incomplete. */
+static bool piece_process(struct export *x, struct slice piece)
+{
+    static const struct resp_limits limits = {
+        .bulk_max_bytes = INT64_MAX, .inline_max_bytes = RESP_INLINE_MAX, .authenticated = true};
+    struct export_changes *c = &x->changes;
+    struct slice argv[ARGS_INLINE], data = piece;
+    struct resp_command r;
+    size_t before = c->copy_len;
+    if (before > 0) {
+        /* The command probably ends soon, so the copy grows in steps. */
+        size_t step = before > COPY_STEP_MIN_BYTES ? before : COPY_STEP_MIN_BYTES;
+        piece.len = piece.len < step ? piece.len : step;
+        if (!copy_append(x, piece))
+            return false;
+        data = slice_from(c->copy, c->copy_len);
+    }
+    enum resp_result result = resp_parse(&c->parser, data, &limits, argv, ARGS_INLINE, &r);
+    if (result == RESP_INVALID) {
+        export_fail(x, "Cannot read the replication log of the source: %s", r.error);
+        return false;
+    }
+    if (result == RESP_MORE) {
+        if (before > 0 || copy_append(x, piece))
+            chain_reader_skip(&c->reader, piece.len);
+        return false;
+    }
+    if (result == RESP_COMMAND)
+        command_process(x, &r, data.data);
+    chain_reader_skip(&c->reader, r.consumed - before);
+    if (resp_parser_lends(&c->parser))
+        resp_parser_trim(&c->parser);
+    copy_end(c);
+    return true;
+}
+
+void export_changes_drain(struct export *x)
+{
+    struct chain_reader *reader = &x->changes.reader;
+    uint64_t end = repl_log_end(x->worker->node->repl_log);
+    for (unsigned count = 1; !x->failed && reader->offset < end; count++) {
+        struct slice piece = chain_reader_peek(reader);
+        if (piece.len == 0) /* the log was restarted, which the next time slice reports */
+            export_yield(x, true);
+        else if (!piece_process(x, piece) || count % PACE_COMMANDS == 0)
+            export_pace(x);
+    }
+}
+
+void export_changes_sync(struct export *x)
+{
+    struct repl_log *log = x->worker->node->repl_log;
+    uint64_t ticket = repl_log_taken(log);
+    for (unsigned attempt = 1; repl_log_merged(log) < ticket && !x->failed; attempt++) {
+        if (repl_log_merge(log) || attempt % MERGE_ATTEMPTS == 0) {
+            export_yield(x, true);
+            export_changes_drain(x);
+        }
+    }
+    export_changes_drain(x);
+}

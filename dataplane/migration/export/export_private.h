@@ -1,0 +1,186 @@
+/* What the files of the export share.
+ *
+ * From EXPORT_SNAPSHOT on, all data is produced on one fiber. Functions marked [fiber] may yield.
+ * After a failure they return without further output, so callers only test `failed` in loops. */
+#pragma once
+#include "byte_chain.h"
+#include "chain_table.h"
+#include "claim.h"
+#include "export.h"
+#include "object.h"
+#include "parse.h"
+#include "slot_pause.h"
+#include "stream.h"
+
+#define EXPORT_INPUT_SIZE 1024
+/* Output of the snapshot that may wait for TCP. */
+#define EXPORT_WINDOW_BYTES ((size_t)256 << 10)
+/* Values up to this size are sent without yielding, and without a claim of their own. */
+#define EXPORT_SMALL_BYTES 8192
+#define EXPORT_NO_DATABASE UINT32_MAX
+
+enum export_link_state { LINK_CONNECTING, LINK_AUTHENTICATING, LINK_OPEN };
+
+/* A key that the walk has passed, but of which the target has no current copy. */
+struct pending_key {
+    struct chain_node node; /* first */
+    struct pending_key *next;
+    struct key key;
+    uint16_t database;
+    bool stale; /* the target may have an earlier value */
+    uint8_t name[];
+};
+
+struct pending_keys {
+    struct chain_table table;
+    struct pending_key *first, *last; /* those that are not stale come first */
+    size_t bytes;
+};
+
+/* The reader of the replication log. */
+struct export_changes {
+    struct chain_reader reader;
+    uint64_t restarts; /* of the log, when the reader was opened */
+    uint16_t database; /* that the log has selected */
+    bool counted;      /* in node->exports */
+    struct resp_parser parser;
+    uint8_t *copy; /* of a command that spans blocks of the log */
+    size_t copy_len, copy_size;
+    uint64_t sent_bytes;
+};
+
+struct export
+{
+    struct export *next; /* of the lcore */
+    struct worker *worker;
+    struct export_job *job;
+    bool failed, ending;
+
+    struct stream *stream; /* NULL: closed */
+    enum export_link_state link;
+    uint8_t input[EXPORT_INPUT_SIZE];
+    size_t input_len;
+
+    struct outbuf *out;    /* the stream's queue; only while !failed */
+    struct outbuf control; /* commands of the control thread that wait for !in_command */
+    bool in_command;       /* the fiber has yielded in the middle of a command */
+    uint32_t database;     /* that the target has selected */
+    uint64_t sent_keys;
+
+    struct fiber *fiber; /* NULL: not started, or finished */
+    bool busy;           /* the fiber can continue immediately */
+    uint64_t until_tsc;  /* the end of the time slice */
+    size_t until_len;    /* of out, which also ends it */
+    struct mail granted;
+    bool claims_keys; /* for a large value, so that waiting for the target delays others */
+    bool answered;    /* the claim, visit or barrier that the fiber waits for is there */
+
+    /* The walk has passed all lower hash slots, and in this one the lower databases and hashes. */
+    uint32_t slot, walk_database;
+    uint64_t walk_hash;
+    struct pending_keys pending;
+    struct export_changes changes;
+
+    bool pause_ordered;
+    uint64_t pause_ordered_us;
+    bool overfull;        /* writes wait because of slot-migration-buffer-limit */
+    bool contended;       /* writes wait because they keep invalidating sent keys */
+    bool pausing;         /* writes wait until EXPORT_END */
+    bool sealed;          /* and no earlier one is left */
+    enum slot_pause gate; /* what the lcores have been told */
+    bool paused;          /* EXPORT_PAUSED has been posted */
+};
+
+static inline bool export_has_slot(const struct export *x, unsigned slot)
+{
+    return x->job->slots[slot / 64] >> (slot % 64) & 1;
+}
+
+/* ---- export.c ---- */
+/* Reports the first failure and closes the connection. */
+void export_fail(struct export *x, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same for a connection that has ended. */
+void export_disconnected(struct export *x, const char *text);
+void export_report(struct export *x, enum export_event_kind kind);
+/* [fiber] Ends the time slice. busy: the next one is due immediately. */
+void export_yield(struct export *x, bool busy);
+bool export_is_late(const struct export *x);
+/* [fiber] Ends the time slice if it is used up. */
+void export_pace(struct export *x);
+/* [fiber] Waits until x->answered is set, also after a failure, and clears it. */
+void export_await(struct export *x);
+/* [fiber] Gets a shared claim, and processes all earlier changes to its keys. Takes over claim,
+ * which may be NULL for lack of memory. Returns false, with the claim freed, after a failure. */
+bool export_claim(struct export *x, struct claim *claim);
+void export_release(struct export *x, struct claim *claim);
+
+/* ---- export_link.c ---- */
+void export_link_open(struct export *x);
+/* Reports what the target has sent. */
+void export_link_read(struct export *x);
+void export_link_close(struct export *x);
+
+/* ---- export_out.c; nothing may be written after a failure ---- */
+/* Fails the job if its queue has lost bytes for lack of memory. Returns false after any failure. */
+bool export_out_check(struct export *x);
+void export_put_array(struct outbuf *out, size_t count);
+void export_put_bulk(struct outbuf *out, struct slice bytes);
+void export_put_bulk_head(struct outbuf *out, size_t len);
+/* Writes a command without yielding. */
+void export_put_command(struct outbuf *out, const struct slice *argv, size_t argc);
+void export_select(struct export *x, unsigned database);
+/* Returns true if a quarter of the buffer limit is queued. A claimed value may run that far ahead
+ * of the target, because its writers wait until all of it is queued. */
+bool export_is_far_ahead(const struct export *x);
+/* [fiber] Writes a part of a command, of any length. */
+void export_write(struct export *x, struct slice bytes);
+/* [fiber] Ends the command that export_write() has begun. */
+void export_write_end(struct export *x);
+/* [fiber] Writes a command with arguments of any length. */
+void export_command(struct export *x, const struct slice *argv, size_t argc);
+#define EXPORT_COMMAND(x, ...) \
+    export_command(x, (struct slice[]){__VA_ARGS__}, count_of(((struct slice[]){__VA_ARGS__})))
+/* Returns the number's text, which is stored in text. */
+struct slice export_number(char *text, int64_t number);
+/* [fiber] Between the commands of a large value: processes changes, and waits for the target. */
+void export_between_commands(struct export *x);
+/* Queues a command of the control thread. */
+void export_control(struct export *x, struct slice command);
+
+/* ---- export_changes.c ---- */
+/* [fiber] Switches the replication log on, and starts to read it. */
+void export_changes_open(struct export *x);
+void export_changes_close(struct export *x);
+/* [fiber] Processes the log up to its current end. */
+void export_changes_drain(struct export *x);
+/* [fiber] The same for all changes that have taken a ticket. */
+void export_changes_sync(struct export *x);
+/* Returns the bytes of the log that wait, without those of the command that is being read. */
+uint64_t export_changes_lag(const struct export *x);
+
+/* ---- export_pending.c ---- */
+bool pending_has(const struct pending_keys *p, const struct key *key);
+/* Returns false when out of memory. */
+bool pending_add(struct pending_keys *p, const struct key *key, uint16_t database, bool stale);
+void pending_drop_first(struct pending_keys *p);
+
+/* ---- export_keys.c ---- */
+/* [fiber] Sends all keys. */
+void export_keys(struct export *x);
+
+/* ---- export_value.c, export_stream.c; the caller has selected the database ---- */
+/* Sends the key without yielding, or returns false if it is too large for that. */
+bool export_small_value(struct export *x, const struct entry *e);
+/* [fiber] Sends any key, which must be claimed. */
+void export_value(struct export *x, const struct entry *e);
+struct xstream;
+void export_stream(struct export *x, struct slice name, const struct xstream *s);
+/* Fails because Valkey lacks the stream features of Redis 8.6 and 8.8 that the key uses. */
+void export_fail_extended(struct export *x, struct slice name);
+
+/* ---- export_pause.c ---- */
+/* Pauses or resumes the admission of writes, as overfull, contended and pausing require. */
+void export_gate_update(struct export *x);
+/* [fiber] Stops all writes to the slots, and queues the last changes. */
+void export_pause(struct export *x);
+void export_resume(struct export *x);

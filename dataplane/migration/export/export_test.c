@@ -1,0 +1,663 @@
+/* An export from a node with two lcores, in the shortest time slices. The bytes that the target
+ * would receive are executed on a second node, which must then have the same data. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+#include "cluster_view.h"
+#include "export.h"
+#include "test_node.h"
+
+#define LCORES 2
+#define STEPS_MAX 2000000
+#define LIMIT_BYTES (1u << 20)
+
+/* The slots of {a} and {b} move, and that of {o} stays. */
+static const char *const tags[] = {"{a}", "{b}", "{o}"};
+
+static struct fixture {
+    struct test_node *node;
+    struct test_client *client, *writers[LCORES];
+    struct test_stream *link;
+    struct mailbox control;
+    struct export_job *job;
+    unsigned events[EXPORT_RELEASED + 1];
+    char texts[EXPORT_RELEASED + 1][EXPORT_TEXT_SIZE];
+    struct outbuf wire;
+    size_t link_bytes; /* that the target reads in each step */
+    uint64_t most_buffered;
+    struct rng rng;
+} f;
+
+/* ---- the control thread and the target ---- */
+
+static void on_event(struct export_job *job, const struct export_event *event, void *control)
+{
+    f.events[event->kind]++;
+    memcpy(f.texts[event->kind], event->text, sizeof(event->text));
+}
+
+static struct stream *link_connect(struct worker *w, const uint8_t address[16], uint16_t port,
+                                   const struct stream_user_ops *user_ops, void *user)
+{
+    f.link->stream.user_ops = user_ops;
+    f.link->stream.user = user;
+    return &f.link->stream;
+}
+
+static void step(void)
+{
+    static uint8_t bytes[65536];
+    for (unsigned i = 0; i < LCORES; i++)
+        test_lcore_run(f.node, i);
+    exports_run(test_worker(f.node, 0), 0);
+    mailbox_run(&f.control, NULL, 64);
+    outbuf_append(&f.wire, bytes, outbuf_take(&f.link->stream.out, bytes, f.link_bytes));
+    uint64_t buffered = atomic_load(&f.job->buffer_bytes);
+    f.most_buffered = buffered > f.most_buffered ? buffered : f.most_buffered;
+}
+
+static void steps(unsigned count)
+{
+    while (count-- > 0)
+        step();
+}
+
+/* Runs until the event has come, and calls each(), which may be NULL, before every step. */
+static void await(enum export_event_kind kind, void (*each)(void))
+{
+    for (unsigned i = 0; !f.events[kind]; i++) {
+        assert_string_equal(f.texts[EXPORT_FAILED], "");
+        assert_true(i < STEPS_MAX);
+        if (each)
+            each();
+        step();
+    }
+}
+
+static void push(struct test_client *c, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static void push(struct test_client *c, const char *format, ...)
+{
+    char *text;
+    va_list args;
+    va_start(args, format);
+    int len = vasprintf(&text, format, args);
+    va_end(args);
+    assert_true(len > 0);
+    test_stream_push(c->stream, text, (size_t)len);
+    test_stream_push(c->stream, "\r\n", 2);
+    free(text);
+}
+
+/* For a command that the export does not hold up. */
+static const char *call(const char *command)
+{
+    push(f.client, "%s", command);
+    test_node_run(f.node);
+    return test_replies(f.client, NULL);
+}
+
+static void node_open(void)
+{
+    f.node = test_node_new(LCORES);
+    test_node_config(f.node, "slot-migration-buffer-limit", "1mb");
+    test_node_config(f.node, "enable-debug-command", "yes");
+    f.client = test_connect(f.node, 0);
+}
+
+static int setup(void **state)
+{
+    f = (struct fixture){.link_bytes = 4096, .link = test_stream_new("10.0.0.2:6379")};
+    node_open();
+    assert_true(mailbox_init(&f.control));
+    for (unsigned i = 0; i < LCORES; i++)
+        f.writers[i] = test_connect(f.node, i);
+    test_worker(f.node, 0)->connect_replication = link_connect;
+    f.job = export_job_new();
+    f.job->control = &f.control;
+    f.job->control_run = on_event;
+    f.job->extended = true;
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned slot = key_slot(slice_str(tags[i]));
+        f.job->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
+    }
+    return 0;
+}
+
+static void link_open(void)
+{
+    export_start(test_worker(f.node, 0), f.job);
+    step();
+    f.link->stream.user_ops->connected(&f.link->stream);
+}
+
+static void snapshot_start(void)
+{
+    link_open();
+    await(EXPORT_CONNECTED, NULL);
+    export_order(f.job, EXPORT_SNAPSHOT);
+}
+
+static void pause_await(void (*each)(void))
+{
+    await(EXPORT_SNAPSHOT_SENT, each);
+    export_order(f.job, EXPORT_PAUSE);
+    await(EXPORT_PAUSED, each);
+    while (f.link->stream.out.len > 0)
+        step();
+}
+
+static void job_end(void)
+{
+    if (f.events[EXPORT_RELEASED])
+        return;
+    export_order(f.job, EXPORT_END);
+    for (unsigned i = 0; !f.events[EXPORT_RELEASED]; i++) {
+        assert_true(i < STEPS_MAX);
+        step();
+    }
+    test_node_run(f.node);
+    assert_true(f.link->aborted);
+    assert_int_equal(test_node_shared(f.node)->exports, 0);
+    for (unsigned i = 0; i < LCORES; i++)
+        assert_int_equal(test_worker(f.node, i)->write_limits, 0);
+}
+
+static int teardown(void **state)
+{
+    job_end();
+    test_node_free(f.node);
+    export_job_free(f.job);
+    test_stream_free(f.link);
+    outbuf_clear(&f.wire);
+    mailbox_fini(&f.control);
+    return 0;
+}
+
+/* Replaces the source with a node that has executed what the source has sent. */
+static void become_target(void)
+{
+    static uint8_t bytes[65536];
+    unsigned errors = 0;
+    job_end();
+    test_node_free(f.node);
+    node_open();
+    while (f.wire.len > 0) {
+        test_send(f.client, bytes, outbuf_take(&f.wire, bytes, sizeof(bytes)));
+        const char *replies = test_replies(f.client, NULL);
+        errors += replies[0] == '-';
+        for (const char *at = replies; (at = strstr(at, "\n-")) != NULL; at++)
+            errors++;
+    }
+    assert_int_equal(errors, 1); /* SNAPSHOT-EOF, because this is no import link */
+    call("SELECT 0");
+}
+
+/* Compares the reply to a command on the paused source and on the target. */
+static void expect_same(const char *command)
+{
+    char *want = strdup(call(command));
+    assert_true(want[0] != '-' && strlen(want) > 40);
+    become_target();
+    assert_string_equal(call(command), want);
+    free(want);
+}
+
+/* ---- random writes ---- */
+
+#define KEYS 300
+
+static void keys_fill(void)
+{
+    static const char script[] =
+        "EVAL \"for _, t in ipairs{'{a}', '{b}'} do for db = 0, 2 do redis.call('SELECT', db) "
+        "for i = 0, 299, 2 do redis.call('SET', t..'s'..i, i) redis.call('SADD', t..'e'..i, i) end "
+        "for i = 1, 900 do local v = string.rep('v', 40)..i redis.call('RPUSH', t..'l'..i % 2, v, "
+        "v)"
+        " redis.call('HSET', t..'h0', v, i) redis.call('ZADD', t..'z0', i / 3, v) "
+        "redis.call('SADD', t..'e1', v) end redis.call('HPEXPIRE', t..'h0', 9e6, 'FIELDS', 1, "
+        "string.rep('v', 40)..7) redis.call('PEXPIRE', t..'z0', 9e6) "
+        "redis.call('SETRANGE', t..'s1', 300000, 'x') end end return 1\" 0";
+    assert_string_equal(call(script), ":1\r\n");
+}
+
+static void write_one(struct test_client *c)
+{
+    const char *t = tags[rng_below(&f.rng, 2)];
+    unsigned a = (unsigned)rng_below(&f.rng, KEYS), b = (unsigned)rng_below(&f.rng, KEYS);
+    switch (rng_below(&f.rng, 14)) {
+    case 0:
+        return push(c, "SELECT %u", a % 3);
+    case 1:
+        return push(c, "APPEND %ss%u %u", t, a, b);
+    case 2:
+        return push(c, "RENAME %ss%u %ss%u", t, a, t, b);
+    case 3:
+        return push(c, "DEL %ss%u %se%u", t, a, t, b | 2);
+    case 4:
+        return push(c, "MSET %ss%u %u %ss%u x", t, a | 2, b, t, b | 2);
+    case 5:
+        return push(c, "LMOVE %sl%u %sl%u LEFT RIGHT", t, a % 3, t, b % 3);
+    case 6:
+        return push(c, "SUNIONSTORE %se%u %se%u %se%u", t, a | 2, t, a | 2, t, b | 2);
+    case 7:
+        return push(c, "MOVE %ss%u %u", t, a, b % 3);
+    case 8:
+        return push(c, "COPY %se%u %se%u DB %u REPLACE", t, a | 2, t, b | 2, b % 3);
+    case 9:
+        return push(c, "MULTI\r\nHINCRBY %sh0 n 1\r\nZINCRBY %sz0 1 %u\r\nEXEC", t, t, a);
+    case 10:
+        return push(c, "EVAL \"redis.call('LPUSH', '%sl%u', %u)\" 0", t, a % 3, b);
+    case 11:
+        return push(c, "PEXPIRE %ss%u 1000000", t, a);
+    case 12:
+        return push(c, "SMOVE %se%u %se1 %u", t, a, t, a);
+    default:
+        return push(c, "MULTI\r\nSET {o}%u x\r\nDEL {o}%u\r\nEXEC", a, a);
+    }
+}
+
+static void write_randomly(void)
+{
+    struct test_client *c = f.writers[rng_below(&f.rng, LCORES)];
+    const struct session *s = c->stream->stream.user;
+    (void)test_replies(c, NULL);
+    if (!c->stream->first && !test_is_waiting(c) && !session_input_pending(s))
+        write_one(c);
+}
+
+static void test_random_writes(void **state)
+{
+    const char *text = getenv("SLOTWIRE_SEED");
+    uint64_t first = text && *text ? strtoull(text, NULL, 10) : 1;
+    for (uint64_t seed = first; seed < first + 4; seed++) {
+        setup(NULL);
+        rng_seed(&f.rng, seed);
+        f.link_bytes = (size_t)1024 << 2 * (seed % 4);
+        keys_fill();
+        snapshot_start();
+        pause_await(write_randomly);
+        for (unsigned i = 0; i < LCORES; i++)
+            test_stream_reset(f.writers[i]->stream);
+        steps(10);
+        assert_int_equal(f.link->stream.out.len, 0);
+        assert_in_range(f.most_buffered, 1, LIMIT_BYTES);
+        assert_int_equal(f.job->slots_done, 2);
+        expect_same("DEBUG DIGEST");
+        teardown(NULL);
+    }
+}
+
+/* ---- values ---- */
+
+#define XINFO "XINFO STREAM {a} FULL COUNT 0"
+
+/* Pending entries are trimmed, deleted and released. */
+static void stream_fill(void)
+{
+    assert_string_equal(
+        call("EVAL \"for i = 1, 900 do redis.call('XADD', '{a}', i, 'f', string.rep('v', 90)) end "
+             "return 1\" 0"),
+        ":1\r\n");
+    call("XGROUP CREATE {a} g 0\r\nXGROUP CREATE {a} h 5\r\nXGROUP CREATECONSUMER {a} h idle");
+    call("XREADGROUP GROUP g c COUNT 20 STREAMS {a} >\r\nXREADGROUP GROUP h d STREAMS {a} >");
+    call("XCLAIM {a} g e 0 9 RETRYCOUNT 7\r\nXTRIM {a} MINID 8");
+}
+
+static void stream_expect_same(void)
+{
+    snapshot_start();
+    pause_await(NULL);
+    expect_same(XINFO);
+}
+
+static void test_stream_with_trimmed_entries(void **state)
+{
+    stream_fill();
+    stream_expect_same();
+}
+
+static void test_stream_with_deleted_entries(void **state)
+{
+    stream_fill();
+    assert_string_equal(call("XDEL {a} 12 900\r\nXNACK {a} g FAIL IDS 1 13"), ":2\r\n:1\r\n");
+    stream_expect_same();
+}
+
+static void test_emptied_stream(void **state)
+{
+    stream_fill();
+    call("XDEL {a} 12\r\nXTRIM {a} MAXLEN 0");
+    stream_expect_same();
+}
+
+static void test_idempotent_producer(void **state)
+{
+    stream_fill();
+    char *id = strdup(call("XADD {a} IDMP p i * f v"));
+    snapshot_start();
+    pause_await(NULL);
+    become_target();
+    assert_string_equal(call("XADD {a} IDMP p i * f v"), id);
+    free(id);
+}
+
+static void expect_failure(const char *part)
+{
+    await(EXPORT_FAILED, NULL);
+    assert_non_null(strstr(f.texts[EXPORT_FAILED], part));
+    assert_true(f.link->aborted);
+}
+
+static void test_valkey_lacks_a_stream_feature(void **state)
+{
+    f.job->extended = false;
+    call("XADD {a} IDMP p i * f v");
+    snapshot_start();
+    expect_failure("The stream '{a}' uses XADD IDMP");
+}
+
+static void test_valkey_lacks_a_command(void **state)
+{
+    f.job->extended = false;
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    call("XADD {a} IDMP p i * f v");
+    expect_failure("The stream '{a}' uses XADD IDMP");
+}
+
+static void test_flush(void **state)
+{
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    call("FLUSHDB");
+    expect_failure("flushed");
+}
+
+/* ---- memory ---- */
+
+static void test_slow_target_holds_writers(void **state)
+{
+    struct test_client *c = f.writers[1];
+    unsigned written = 0;
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    f.link_bytes = 0;
+    do {
+        push(c, "APPEND {a} %020000d", 0);
+        steps(5);
+    } while (++written < 100 && *test_replies(c, NULL));
+    assert_in_range(written, 20, 40);
+    push(f.client, "SET {o} 1\r\nDEL {o}");
+    steps(5);
+    assert_string_equal(test_replies(f.client, NULL), "+OK\r\n:1\r\n");
+    f.link_bytes = 4096;
+    steps(200);
+    assert_int_equal(*test_replies(c, NULL), ':');
+    pause_await(NULL);
+    assert_in_range(f.most_buffered, LIMIT_BYTES / 2, LIMIT_BYTES);
+    expect_same("DEBUG DIGEST");
+}
+
+/* The element is in the snapshot, and the string in the changes. */
+static void test_values_above_the_limit(void **state)
+{
+    assert_string_equal(call("EVAL \"return redis.call('RPUSH', '{a}', string.rep('x', 3e6))\" 0"),
+                        ":1\r\n");
+    snapshot_start();
+    for (unsigned i = 0; i < 50; i++) /* also in the middle of the long command */
+        step();
+    assert_true(export_send(f.job, (struct slice[]){slice_str("PING")}, 1));
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    push(f.writers[1], "EVAL \"redis.call('SET', KEYS[1], string.rep('y', 3e6))\" 1 {b}");
+    steps(2000);
+    pause_await(NULL);
+    assert_in_range(f.most_buffered, 1, LIMIT_BYTES);
+    expect_same("DEBUG DIGEST");
+}
+
+/* ---- the pause ---- */
+
+static bool waits(const char *command, unsigned lcore)
+{
+    struct test_client *c = test_connect(f.node, lcore);
+    push(c, "%s", command);
+    steps(20);
+    const char *replies = test_replies(c, NULL);
+    assert_null(strchr(replies, '-'));
+    bool done = strstr(replies, ":1\r\n") != NULL;
+    test_stream_reset(c->stream);
+    steps(5);
+    return !done;
+}
+
+static void test_pause(void **state)
+{
+    call("SET {a} 1");
+    snapshot_start();
+    pause_await(NULL);
+    for (unsigned lcore = 0; lcore < LCORES; lcore++) {
+        assert_false(waits("EXISTS {a}", lcore));
+        assert_false(waits("DEL {o}\r\nINCR {o}", lcore));
+        assert_false(waits("EVAL \"redis.call('SET', '{o}x', 1) return 1\" 1 {o}", lcore));
+        assert_false(waits("MULTI\r\nDEL {o}\r\nEXEC", lcore));
+        assert_true(waits("SET {a} 2\r\nEXISTS {a}", lcore));
+        assert_true(waits("SELECT 5\r\nINCR {b}", lcore));
+        assert_true(waits("MULTI\r\nDEL {a}\r\nEXEC", lcore));
+        assert_true(waits("EVAL \"return redis.call('DEL', KEYS[1])\" 1 {a}", lcore));
+        assert_true(waits("EVAL \"return redis.call('DEL', '{a}')\" 0", lcore));
+        assert_true(waits("FLUSHALL\r\nEXISTS {b} {a} {o}\r\nINCR {o}", lcore));
+    }
+    push(f.writers[0], "INCR {b}");
+    push(f.writers[1], "INCR {a}");
+    test_stream_reset(f.link); /* a failure does not end the pause */
+    f.link->aborted = true;
+    steps(20);
+    assert_int_equal(f.events[EXPORT_FAILED], 1);
+    assert_string_equal(test_replies(f.writers[0], NULL), "");
+    assert_string_equal(test_replies(f.writers[1], NULL), "");
+    job_end();
+    assert_string_equal(test_replies(f.writers[0], NULL), ":1\r\n");
+    assert_string_equal(test_replies(f.writers[1], NULL), ":2\r\n");
+}
+
+/* The script has only used its declared key so far. It is admitted before the pause, and finds that
+ * it needs the whole keyspace once the barrier is queued. */
+static void test_pause_stops_a_restarted_script(void **state)
+{
+    static const char script[] = "EVAL \"for i = 1, ARGV[1] do redis.call('EXISTS', KEYS[1]) end "
+                                 "return redis.call('INCR', ARGV[2])\" 1 {a}";
+    for (unsigned i = 0; i < 2; i++) {
+        push(f.writers[1], "%s 1 {a}", script);
+        test_node_run(f.node);
+    }
+    assert_string_equal(test_replies(f.writers[1], NULL), ":1\r\n:2\r\n");
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    test_node_job_budget(f.node, 0);
+    push(f.writers[1], "%s 50000 {a}x", script);
+    step();
+    pause_await(NULL);
+    steps(2000);
+    assert_int_equal(f.events[EXPORT_FAILED], 0);
+    assert_string_equal(test_replies(f.writers[1], NULL), "");
+    assert_false(waits("INCR {o}", 0));
+    job_end();
+    assert_string_equal(test_replies(f.writers[1], NULL), ":1\r\n");
+}
+
+static void test_script_from_another_slot(void **state)
+{
+    static const char reads[] = "EVAL \"return redis.call('EXISTS', '{b}')\" 1 {o}";
+    static struct cluster_shared shared;
+    char *text;
+    struct cluster_view *view = cluster_view_alloc(2, 0, 0, &text);
+    view->ok = view->primary = true;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        view->slots[slot] = CLUSTER_VIEW_SELF;
+    shared.view = view;
+    shared.lease_until_us = UINT64_MAX;
+    test_node_shared(f.node)->cluster = &shared;
+    snapshot_start();
+    pause_await(NULL);
+    assert_non_null(strstr(call("EVAL \"redis.call('INCR', '{b}')\" 1 {o}"), "being handed over"));
+    assert_string_equal(call(reads), ":0\r\n");
+    view->slots[key_slot(slice_str("b"))] |= CLUSTER_VIEW_HELD;
+    assert_non_null(strstr(call(reads), "being handed over"));
+    assert_true(waits("EXISTS {b}\r\nINCR {o}", 1));
+    test_node_shared(f.node)->cluster = NULL;
+    free(view);
+}
+
+static void write_fast(void)
+{
+    (void)test_replies(f.writers[1], NULL);
+    if (!f.writers[1]->stream->first && !session_input_pending(f.writers[1]->stream->stream.user))
+        push(f.writers[1], "SET {a} %010000d", 0);
+}
+
+static void test_pause_with_writers_that_outrun_the_target(void **state)
+{
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    for (unsigned i = 0; i < 20; i++) {
+        write_fast();
+        step();
+    }
+    pause_await(write_fast);
+    assert_in_range(f.most_buffered, LIMIT_BYTES / 2, LIMIT_BYTES);
+}
+
+static void test_stalled_target_releases_a_large_value(void **state)
+{
+    call("SETRANGE {a} 2000000 x");
+    f.link_bytes = 0;
+    snapshot_start();
+    steps(200);
+    push(f.writers[1], "APPEND {a} y");
+    steps(20);
+    assert_string_equal(test_replies(f.writers[1], NULL), "");
+    test_node_advance(f.node, 11000);
+    expect_failure("has not read a large value");
+    steps(20);
+    assert_string_equal(test_replies(f.writers[1], NULL), ":2000002\r\n");
+}
+
+static void test_queue_without_memory(void **state)
+{
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    assert_true(f.link->stream.out.may_fail);
+    outbuf_fail(&f.link->stream.out);
+    expect_failure("Out of memory");
+}
+
+static void test_pause_stops_a_blocked_claim(void **state)
+{
+    call("XADD {a} 1 f v\r\nXGROUP CREATE {a} g 0\r\nXREADGROUP GROUP g c STREAMS {a} >");
+    push(f.writers[1], "XREADGROUP GROUP g d BLOCK 0 CLAIM 5000 STREAMS {a} >");
+    snapshot_start();
+    pause_await(NULL);
+    test_node_advance(f.node, 6000);
+    steps(20);
+    assert_string_equal(test_replies(f.writers[1], NULL), "");
+    job_end();
+    test_node_advance(f.node, 6000);
+    test_node_run(f.node);
+    assert_non_null(strstr(test_replies(f.writers[1], NULL), "1-0"));
+}
+
+static void test_end_at_any_step(void **state)
+{
+    for (unsigned count = 0; count < 1500; count = 2 * count + 1) {
+        setup(NULL);
+        rng_seed(&f.rng, count);
+        keys_fill();
+        snapshot_start();
+        for (unsigned i = 0; i < count; i++) {
+            write_randomly();
+            step();
+        }
+        job_end();
+        assert_int_equal(f.events[EXPORT_FAILED], 0);
+        assert_string_equal(call("FLUSHALL"), "+OK\r\n"); /* no claim is left */
+        teardown(NULL);
+    }
+}
+
+/* ---- the connection ---- */
+
+static void target_sends(const char *text)
+{
+    for (; *text; text++)
+        test_stream_push(f.link, text, 1);
+    step();
+}
+
+static void test_messages(void **state)
+{
+    test_node_config(f.node, "masteruser", "mover");
+    test_node_config(f.node, "masterauth", "secret");
+    link_open();
+    assert_memory_equal(outbuf_whole(&f.link->stream.out),
+                        "*3\r\n$4\r\nAUTH\r\n$5\r\nmover\r\n$6\r\nsecret\r\n", 37);
+    step();
+    assert_int_equal(f.events[EXPORT_CONNECTED], 0);
+    target_sends("+OK\r\n-ERR no\r\n*2\r\n$1\r\nA\r\n$2\r\nBC\r\n");
+    assert_int_equal(f.events[EXPORT_CONNECTED], 1);
+    assert_string_equal(f.texts[EXPORT_REPLY], "-ERR no");
+    assert_string_equal(f.texts[EXPORT_MESSAGE], "ABC");
+    target_sends("*1\r\n$99999\r\n");
+    expect_failure("invalid message");
+}
+
+static void test_wrong_password(void **state)
+{
+    test_node_config(f.node, "masterauth", "secret");
+    link_open();
+    target_sends("-WRONGPASS invalid\r\n");
+    expect_failure("masterauth: WRONGPASS invalid");
+}
+
+static void test_endless_line(void **state)
+{
+    link_open();
+    for (unsigned i = 0; i < 200; i++)
+        target_sends("+++++++");
+    expect_failure("more than 1024 bytes");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_random_writes),
+        TEST(test_stream_with_trimmed_entries),
+        TEST(test_stream_with_deleted_entries),
+        TEST(test_emptied_stream),
+        TEST(test_idempotent_producer),
+        TEST(test_valkey_lacks_a_stream_feature),
+        TEST(test_valkey_lacks_a_command),
+        TEST(test_flush),
+        TEST(test_slow_target_holds_writers),
+        TEST(test_values_above_the_limit),
+        TEST(test_pause),
+        TEST(test_pause_stops_a_restarted_script),
+        TEST(test_script_from_another_slot),
+        TEST(test_pause_with_writers_that_outrun_the_target),
+        TEST(test_stalled_target_releases_a_large_value),
+        TEST(test_queue_without_memory),
+        TEST(test_pause_stops_a_blocked_claim),
+        cmocka_unit_test(test_end_at_any_step),
+        TEST(test_messages),
+        TEST(test_wrong_password),
+        TEST(test_endless_line),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,347 @@
+/* Decides what happens to each command on an import link, and checks its result. */
+#include <ctype.h>
+#include <stdlib.h>
+#include "aof.h"
+#include "aof_rewrite.h"
+#include "eviction_policy.h"
+#include "hash_slots.h"
+#include "import_private.h"
+#include "numbers.h"
+#include "repl_feed.h"
+#include "shield.h"
+
+#define ACK_US 1000000
+#define MESSAGES_MAX 64
+/* An import fails if eviction has not made room for one command in this time. */
+#define STARVED_MAX_US 5000000
+/* While memory is full, has_most_keys() is checked whenever this part of maxmemory has arrived. */
+#define SHARE_CHECK_PART 64
+#define COMMAND_BYTES 64
+
+/* ---- results ---- */
+
+/* Returns false, after import_break(), if the last command has failed. */
+static bool result_check(struct import *job)
+{
+    struct session *s = job->session;
+    if (s->flags & SESSION_PARKED)
+        return true;
+    const struct command *command = job->running;
+    job->running = NULL;
+    if (likely_true(!s->reply.failed))
+        return true;
+    if (!command)
+        import_break(job, "The source sent an unknown or malformed command");
+    else if (reply_oom_count != job->oom_count)
+        import_break(job, "The target ran out of memory in the command '%s'", command->full_name);
+    else
+        import_break(job, "The command '%s' failed on the target", command->full_name);
+    return false;
+}
+
+void import_executed(struct call *c)
+{
+    bool admitted = c->ks->applying;
+    c->ks->applying = false;
+    struct import *job = import_find(c->worker, c->session->id);
+    if (!job || job->phase != PHASE_RECEIVING)
+        return;
+    /* A parked command runs between other work, so its growth cannot be measured. */
+    if (admitted && c->session->flags & SESSION_PARKED)
+        job->stored_bytes += (int64_t)job->running_bytes;
+    else if (admitted)
+        job->stored_bytes += ks_own_used_bytes(c->ks) - job->used_before;
+    (void)result_check(job);
+}
+
+/* The conditions that are cheap enough to check for each command. */
+static bool node_can_import(struct import *job)
+{
+    struct worker *w = job->worker;
+    if (load_state_get(&w->node->load) != LOAD_NONE)
+        import_break(job, "The target is loading another dataset");
+    else if (import_node_follows(w))
+        import_break(job, "The target has become a replica");
+    else if (w->write_limits & (WRITES_REFUSED | WRITES_UNWRITTEN))
+        import_break(job, "The target cannot write to its disk");
+    return !job->broken;
+}
+
+bool import_is_sound(struct import *job)
+{
+    if (!result_check(job) || !node_can_import(job))
+        return false;
+    if (!slot_moves_intact(import_moves(job->worker), slice_str(job->name)))
+        import_break(job, "Data was flushed on the target");
+    return !job->broken;
+}
+
+/* ---- CLUSTER SYNCSLOTS ---- */
+
+/* Returns true once job->log_offset is at or after the end of the link's commands, and the AOF has
+ * been written up to there. */
+static bool log_has_commands(struct import *job)
+{
+    struct worker *w = job->worker;
+    struct repl_log *log = w->node->repl_log;
+    const struct aof *aof = w->node->persistence->aof;
+    if (!job->awaits_log) {
+        repl_share_end(w);
+        job->log_ticket = repl_log_taken(log);
+        job->log_offset = 0;
+        job->awaits_log = true;
+    }
+    if (!repl_log_on(log))
+        return true;
+    (void)repl_log_merge(log);
+    if (repl_log_merged(log) < job->log_ticket)
+        return false;
+    if (job->log_offset == 0)
+        job->log_offset = repl_log_end(log);
+    if (!aof_is_on(aof) || !aof_is_whole(w->node))
+        return true;
+    return atomic_load_explicit(&aof->written, memory_order_relaxed) >= job->log_offset;
+}
+
+static void message_report(struct import *job, struct slice word, uint64_t log_offset)
+{
+    struct import_event *event = import_event_new(job, IMPORT_MESSAGE);
+    for (size_t i = 0; i < word.len && i < IMPORT_ID_SIZE; i++)
+        event->text[i] = isgraph(word.data[i]) ? (char)toupper(word.data[i]) : '?';
+    event->log_offset = log_offset;
+    import_event_post(job, event);
+}
+
+static void ack_take(struct import *job, struct slice word)
+{
+    uint64_t now_us = job->worker->now_us;
+    if (job->ack_reported_us != 0 && now_us - job->ack_reported_us < ACK_US)
+        return;
+    job->ack_reported_us = now_us;
+    if (job->ack_sent_us == 0)
+        job->ack_sent_us = now_us;
+    message_report(job, word, 0);
+}
+
+static void message_take(struct import *job, const struct call *c)
+{
+    struct slice word = c->argv[2];
+    if (slice_equal_word(word, "capa") || !import_is_sound(job))
+        return;
+    if (slice_equal_word(word, "ack")) {
+        ack_take(job, word);
+        return;
+    }
+    if (!log_has_commands(job)) {
+        session_hold(c->session);
+        return;
+    }
+    job->awaits_log = false;
+    if (++job->messages > MESSAGES_MAX) {
+        import_break(job, "The source sent too many protocol messages");
+        return;
+    }
+    /* Valkey 9.1.0 buffers its changes as if database 0 were selected, and sends them after a
+     * snapshot that ends in any database. */
+    if (slice_equal_word(word, "snapshot-eof")) {
+        c->session->database = 0;
+        job->missing_database = 0;
+    }
+    message_report(job, word, job->log_offset);
+}
+
+/* ---- other commands without keys ---- */
+
+/* The source also selects databases that have no keys in the slots, so a database that this node
+ * lacks is an error only if it is written to. */
+static void database_select(struct import *job, const struct call *c)
+{
+    int64_t database;
+    if (!parse_i64(c->argv[1], &database) || database < 0) {
+        import_break(job, "The source selected an invalid database");
+        return;
+    }
+    job->missing_database = database < ks_databases(c->ks->shared) ? 0 : database;
+    if (job->missing_database == 0)
+        c->session->database = (uint16_t)database;
+}
+
+/* Clients do not see the keys yet, so transactions need no isolation, and no client subscribes to
+ * the slots' channels here. */
+static bool is_ignored(const struct command *command)
+{
+    return command->role == ROLE_PING || command->flags & CMD_EXEC ||
+           strcmp(command->full_name, "multi") == 0 || strcmp(command->full_name, "spublish") == 0;
+}
+
+static void other_take(struct import *job, const struct call *c)
+{
+    if (c->command->role == ROLE_SELECT)
+        database_select(job, c);
+    else if (strcmp(c->command->full_name, "cluster|syncslots") == 0)
+        message_take(job, c);
+    else if (!is_ignored(c->command))
+        import_break(job, "The source sent '%s', which is not allowed in a slot migration",
+                     c->command->full_name);
+}
+
+/* ---- writes ---- */
+
+static bool slot_is_imported(struct import *job, const struct call *c, unsigned slot)
+{
+    if (likely_true(hash_slot_set_has(&job->slots, slot)))
+        return true;
+    import_break(job, "The source sent '%s' for slot %u, which is not part of the migration",
+                 c->command->full_name, slot);
+    return false;
+}
+
+static bool keys_are_imported(struct import *job, const struct call *c)
+{
+    if (likely_true(c->first_key && c->command->flags & CMD_ONE_KEY))
+        return slot_is_imported(job, c, key_hash_slot(c->first_key));
+    uint32_t few[COMMAND_KEYS_INLINE], *at = few;
+    int count = command_keys(c->command, c->argv, c->argc, at, COMMAND_KEYS_INLINE);
+    if (count > COMMAND_KEYS_INLINE && (at = malloc((size_t)count * sizeof(*at))))
+        count = command_keys(c->command, c->argv, c->argc, at, (uint32_t)count);
+    if (count <= 0 || !at) {
+        import_break(job, "The target cannot find the keys of '%s'", c->command->full_name);
+        count = 0;
+    }
+    for (int i = 0; i < count && slot_is_imported(job, c, key_slot(c->argv[at[i]])); i++) {
+    }
+    if (at != few)
+        free(at);
+    return !job->broken;
+}
+
+static size_t argument_bytes(const struct call *c)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 1; i < c->argc; i++)
+        bytes += c->argv[i].len;
+    return bytes;
+}
+
+static bool has_most_keys(const struct import *job)
+{
+    const struct keyspace *k = job->worker->ks->shared;
+    uint64_t keys = 0;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (hash_slot_set_has(&job->slots, slot))
+            keys += ks_hash_slot_total(k, (uint16_t)slot);
+    return keys > ks_count(k) / 2;
+}
+
+/* Imported keys cannot be evicted. Without these limits, an import that does not fit would evict
+ * all of the node's own keys before it fails. Call it only while memory is full. */
+static bool may_evict(struct import *job, uint64_t max)
+{
+    if (job->stored_bytes + (int64_t)job->running_bytes > (int64_t)(max / 2))
+        return false;
+    job->unchecked_bytes -= (int64_t)job->running_bytes + COMMAND_BYTES;
+    if (job->unchecked_bytes >= 0)
+        return true;
+    job->unchecked_bytes = (int64_t)(max / SHARE_CHECK_PART);
+    return !has_most_keys(job);
+}
+
+static enum ks_room room_make(struct import *job, const struct call *c)
+{
+    struct worker *w = job->worker;
+    uint64_t max = (uint64_t)w->config->maxmemory_bytes, step = max / SHARE_CHECK_PART;
+    size_t bytes = job->running_bytes;
+    /* Background eviction may keep a full node just under its limit. It would also make room for a
+     * large value after this command, however many keys that takes. */
+    if (ks_used_bytes(c->ks->shared) + bytes <= max - step) {
+        job->starved_us = 0;
+        return KS_ROOM_FREE;
+    }
+    if (w->config->maxmemory_policy != POLICY_NOEVICTION && !may_evict(job, max))
+        return KS_ROOM_NONE;
+    enum ks_room room = ks_make_room(c->ks, bytes);
+    if (room != KS_ROOM_LATER)
+        job->starved_us = 0;
+    else if (job->starved_us == 0)
+        job->starved_us = w->now_us;
+    else if (w->now_us - job->starved_us > STARVED_MAX_US)
+        return KS_ROOM_NONE;
+    return room;
+}
+
+/* Returns false if the command is postponed or the import has failed. */
+static bool has_memory(struct import *job, const struct call *c)
+{
+    const struct worker *w = job->worker;
+    if (w->write_limits & WRITES_NO_MEMORY) {
+        import_break(job, "The target is out of memory: the kernel refuses to provide more");
+        return false;
+    }
+    enum ks_room room = w->config->maxmemory_bytes ? room_make(job, c) : KS_ROOM_FREE;
+    if (room == KS_ROOM_LATER)
+        session_hold(c->session);
+    else if (room == KS_ROOM_NONE)
+        import_break(job,
+                     "The target is out of memory: the slots do not fit into its maxmemory of "
+                     "%llu bytes%s",
+                     (unsigned long long)w->config->maxmemory_bytes,
+                     w->config->maxmemory_policy == POLICY_NOEVICTION
+                         ? ""
+                         : ", even with eviction. It may have evicted some of its own keys");
+    return room == KS_ROOM_FREE;
+}
+
+bool import_admit(struct call *c)
+{
+    const struct command *command = c->command;
+    struct import *job = import_find(c->worker, c->session->id);
+    if (!job || job->phase != PHASE_RECEIVING || !result_check(job) || !node_can_import(job))
+        return false;
+    if ((command->flags & (CMD_WRITE | CMD_BLOCKING | CMD_PARKS)) != CMD_WRITE ||
+        command->keys[0].begin == 0) {
+        other_take(job, c);
+        return false;
+    }
+    if (likely_false(job->missing_database != 0)) {
+        import_break(job,
+                     "The slots have keys in database %lld, which the target does not have: "
+                     "increase its 'cluster-databases'",
+                     (long long)job->missing_database);
+        return false;
+    }
+    job->running_bytes = argument_bytes(c);
+    if (!keys_are_imported(job, c) || (command->flags & CMD_DENYOOM && !has_memory(job, c)))
+        return false;
+    if (repl_is_on(c->worker) && repl_feed_holds(c->worker)) {
+        session_hold(c->session);
+        return false;
+    }
+    job->running = command;
+    job->oom_count = reply_oom_count;
+    job->used_before = ks_own_used_bytes(c->ks);
+    c->ks->applying = true;
+    return true;
+}
+
+/* ---- timers ---- */
+
+void import_link_cron(struct import *job)
+{
+    struct session *s = job->session;
+    const struct worker *w = job->worker;
+    if (!s || !import_is_sound(job))
+        return;
+    /* While a command waits, the silence is not the source's. */
+    uint64_t active_us =
+        s->flags & (SESSION_PARKED | SESSION_PAUSED) ? w->now_us : session_active_us(s);
+    if (active_us > job->heard_us)
+        job->heard_us = active_us;
+    if (w->now_us - job->heard_us > (uint64_t)w->config->repl_timeout_s * 1000000) {
+        import_break(job, "The source sent nothing for %lld s (repl-timeout)",
+                     (long long)w->config->repl_timeout_s);
+    } else if (job->ack_sent_us != 0 && w->now_us - job->ack_sent_us >= ACK_US) {
+        /* Before its first ACK, a Valkey source takes all input for the reply to ESTABLISH. */
+        job->ack_sent_us = w->now_us;
+        import_send(job, "ACK");
+    }
+}

@@ -1,0 +1,139 @@
+#include "repl_pending.h"
+#include <stdlib.h>
+#include "reserve.h"
+
+/* The changes of a unit that has no ticket yet. */
+struct repl_unit_pending {
+    struct repl_unplaced change;
+    uint16_t slot;
+    bool has_slot;
+    bool several;    /* slots */
+    bool everything; /* counted in everything_open */
+};
+
+/* A command under a claim holds no slot lock, and slots of different databases share an entry, so
+ * an older ticket may come later. */
+static void ticket_raise(_Atomic(uint64_t) *at, uint64_t ticket)
+{
+    uint64_t seen = atomic_load_explicit(at, memory_order_relaxed);
+    while (seen < ticket && !atomic_compare_exchange_weak_explicit(
+                                at, &seen, ticket, memory_order_relaxed, memory_order_relaxed))
+        continue;
+}
+
+void repl_pending_stamp(struct worker *w, uint16_t slot, uint64_t ticket)
+{
+    _Atomic(uint64_t) *at = &w->repl->log->slot_tickets[slot % SLOTS];
+    if (w->node->lcore_count > 1)
+        ticket_raise(at, ticket);
+    else if (atomic_load_explicit(at, memory_order_relaxed) < ticket)
+        atomic_store_explicit(at, ticket, memory_order_relaxed);
+}
+
+/* ---- unplaced changes ---- */
+
+static void oldest_publish(struct repl_feed *f)
+{
+    atomic_store_explicit(&f->oldest_unplaced, f->unplaced ? f->unplaced->number : 0,
+                          memory_order_release);
+}
+
+void repl_unplaced_add(struct worker *w, struct repl_unplaced *change)
+{
+    struct repl_feed *f = w->repl;
+    *change = (struct repl_unplaced){
+        .prev = f->last_unplaced,
+        .number = 1 + atomic_fetch_add_explicit(&f->log->unplaced_count, 1, memory_order_relaxed)};
+    *(change->prev ? &change->prev->next : &f->unplaced) = change;
+    f->last_unplaced = change;
+    oldest_publish(f);
+}
+
+void repl_unplaced_remove(struct worker *w, struct repl_unplaced *change)
+{
+    struct repl_feed *f = w->repl;
+    *(change->prev ? &change->prev->next : &f->unplaced) = change->next;
+    *(change->next ? &change->next->prev : &f->last_unplaced) = change->prev;
+    oldest_publish(f);
+}
+
+uint64_t repl_dependency_resolve(const struct node *node, uint64_t dependency)
+{
+    if (dependency < REPL_UNPLACED)
+        return dependency;
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        const struct repl_feed *f = node->workers[i]->repl;
+        uint64_t oldest = atomic_load_explicit(&f->oldest_unplaced, memory_order_acquire);
+        if (oldest != 0 && oldest <= dependency - REPL_UNPLACED)
+            return dependency;
+    }
+    return repl_log_taken(node->repl_log);
+}
+
+/* ---- units ---- */
+
+static struct repl_unit_pending *unit_pending(struct worker *w)
+{
+    struct repl_unit *u = &w->repl->unit;
+    if (!u->pending) {
+        u->pending = must_calloc(1, sizeof(*u->pending));
+        repl_unplaced_add(w, &u->pending->change);
+    }
+    return u->pending;
+}
+
+void repl_pending_unit(struct worker *w, uint16_t slot)
+{
+    const struct repl_unit *u = &w->repl->unit;
+    if (likely_true(u->ticket)) {
+        repl_pending_stamp(w, slot, u->ticket);
+    } else if (u->open) {
+        struct repl_unit_pending *p = unit_pending(w);
+        p->several |= p->has_slot && p->slot != slot;
+        p->has_slot = true;
+        p->slot = slot;
+    }
+}
+
+void repl_pending_change(struct worker *w, uint16_t slot)
+{
+    repl_on_change(w);
+    repl_pending_unit(w, slot);
+}
+
+void repl_pending_everything(struct worker *w)
+{
+    struct repl_unit_pending *p = w->repl->unit.open ? unit_pending(w) : NULL;
+    if (!p || p->everything)
+        return;
+    p->everything = true;
+    atomic_fetch_add_explicit(&w->repl->log->everything_open, 1, memory_order_release);
+}
+
+void repl_pending_adopt(struct worker *w)
+{
+    unit_pending(w)->several = true;
+}
+
+void repl_pending_end(struct worker *w, uint64_t ticket)
+{
+    struct repl_log *l = w->repl->log;
+    struct repl_unit_pending *p = w->repl->unit.pending;
+    if (p->several || p->everything)
+        ticket_raise(&l->everything_ticket, ticket);
+    else if (p->has_slot)
+        repl_pending_stamp(w, p->slot, ticket);
+    if (p->everything)
+        atomic_fetch_sub_explicit(&l->everything_open, 1, memory_order_release);
+    repl_unplaced_remove(w, &p->change);
+    free(p);
+}
+
+uint64_t repl_depends_on_unit(struct worker *w)
+{
+    const struct repl_unit *u = &w->repl->unit;
+    if (!u->open || u->ticket)
+        return repl_depends_on_log(w->repl->log);
+    (void)unit_pending(w);
+    return repl_depends_on_all(w->repl->log);
+}

@@ -1,0 +1,30 @@
+#include "shard_ack.h"
+#include "cluster_view.h"
+#include "repl_log.h"
+#include "replication_shared.h"
+#include "worker.h"
+
+static const char getack_command[] = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
+
+/* A replica that is flagged FAIL may return and be elected, so a write that no replica has is never
+ * confirmed. If another replica has it, that one wins the election by its offset. */
+bool shard_has_acked(struct node *node, uint64_t offset)
+{
+    const struct cluster_view *view = cluster_view_get(node->cluster);
+    unsigned alive = (unsigned)(view->replicas - view->replicas_failed);
+    return view->replicas == 0 || repl_replicas_acked(&node->repl, offset) >= (alive ? alive : 1);
+}
+
+bool shard_replicas_failed(struct node *node)
+{
+    const struct cluster_view *view = cluster_view_get(node->cluster);
+    return view->replicas > 0 && view->replicas_failed == view->replicas;
+}
+
+void shard_ack_request(struct node *node)
+{
+    const struct repl_view *view = repl_view_get(&node->repl);
+    bool in_failover = view && view->failover != REPL_FAILOVER_NONE;
+    if (!in_failover && !repl_is_replica(&node->repl) && repl_replicas_count(&node->repl) > 0)
+        repl_log_append(node->repl_log, slice_str(getack_command), REPL_SAME_DATABASE);
+}

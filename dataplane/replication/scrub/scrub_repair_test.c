@@ -1,0 +1,117 @@
+/* Repairs when the n-th allocation fails, for every n: the log gets the whole repair or nothing,
+ * and never a gap, which would force a full resync on every replica. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+#include <cmocka.h>
+#include "scrub_read.h"
+#include "scrub_repair.h"
+#include "test_log.h"
+
+void *__real_malloc(size_t size);
+void *__real_calloc(size_t count, size_t size);
+void *__real_realloc(void *memory, size_t size);
+void *__wrap_malloc(size_t size);
+void *__wrap_calloc(size_t count, size_t size);
+void *__wrap_realloc(void *memory, size_t size);
+
+static _Thread_local unsigned countdown; /* the allocation that takes it to 0 fails */
+
+static bool fails(void)
+{
+    return countdown > 0 && --countdown == 0;
+}
+
+void *__wrap_malloc(size_t size)
+{
+    return fails() ? NULL : __real_malloc(size);
+}
+
+void *__wrap_calloc(size_t count, size_t size)
+{
+    return fails() ? NULL : __real_calloc(count, size);
+}
+
+void *__wrap_realloc(void *memory, size_t size)
+{
+    return fails() ? NULL : __real_realloc(memory, size);
+}
+
+struct repair {
+    struct scrub_task task; /* first */
+    const char *key;        /* NULL for the function libraries */
+    unsigned failing;       /* the number of the allocation that fails */
+    bool failed, logged;
+};
+
+static void repair_run(struct scrub_task *t)
+{
+    struct repair *r = (struct repair *)t;
+    struct scrub_view view = scrub_view_of(t->worker->ks, (struct scrub_scope){0, SLOTS - 1, 0, 1});
+    struct slice name = slice_str(r->key ? r->key : "");
+    const struct key key = key_in(view.in, name);
+    scrub_claim_request(t, scrub_keys_claim(&view, &name, 1));
+    scrub_claim_open(t);
+    countdown = r->failing;
+    r->logged = r->key ? scrub_repair_key(t, 0, &key) : scrub_repair_functions(t);
+    r->failed = countdown == 0;
+    countdown = 0;
+    scrub_claim_end(t);
+}
+
+static bool is_wanted(struct scrub_task *t)
+{
+    return true;
+}
+
+static void repair_free(struct scrub_task *t)
+{
+}
+
+static void fail_each(struct test_node *node, struct test_log *log, const char *key,
+                      const char *command)
+{
+    struct worker *w = test_worker(node, 0);
+    uint64_t epoch = repl_log_epoch(w->node->repl_log);
+    struct repair r = {.failed = true};
+    for (unsigned n = 1; r.failed; n++) {
+        r = (struct repair){
+            .task = {.worker = w, .run = repair_run, .is_wanted = is_wanted, .free = repair_free},
+            .key = key,
+            .failing = n};
+        assert_true(scrub_task_start(&r.task));
+        while (scrub_tasks_run(w, 1000))
+            continue;
+        test_node_run(node);
+        assert_int_equal(repl_log_epoch(w->node->repl_log), epoch);
+        assert_true(r.failed || (r.logged && n > 1));
+        if (r.logged)
+            assert_non_null(strstr(test_log_take(log), command));
+        else
+            assert_string_equal(test_log_take(log), "");
+    }
+}
+
+static void a_repair_without_memory_leaves_no_gap(void **state)
+{
+    struct test_node *node = test_node_new(1);
+    struct test_log *log = test_log_new(node);
+    struct test_client *c = test_connect(node, 0);
+    TEST_SAYS(c, "SET s v\r\nHSET h a 1 b 2\r\nHPEXPIREAT h 4102444800000 FIELDS 2 a b\r\n",
+              "+OK\r\n:2\r\n*2\r\n:1\r\n:1\r\n");
+    (void)test_log_take(log);
+    fail_each(node, log, "s", "RESTORE s 0 ");
+    fail_each(node, log, "h", "RESTORE h 0 ");
+    fail_each(node, log, "absent", "UNLINK absent\n");
+    fail_each(node, log, NULL, "FUNCTION RESTORE ");
+    test_log_free(log);
+    test_node_free(node);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_repair_without_memory_leaves_no_gap)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

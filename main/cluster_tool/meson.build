@@ -1,0 +1,26 @@
+inc_cluster_tool = include_directories('.')
+
+cluster_tool_lib = static_library('cluster_tool',
+  'cluster_tool.c', 'node_list.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
+  'tool_survey.c', 'tool_terminal.c',
+  dependencies: [common_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
+
+cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,
+  dependencies: common_dep)
+
+if cmocka.found()
+  test('cluster_tool/slot_plan',
+    executable('slot_plan_test', 'slot_plan_test.c', dependencies: [cluster_tool_dep, cmocka]),
+    suite: 'unit', timeout: 120)
+endif
+
+test('cluster_tool/node_list_seeds',
+  executable('node_list_replay', fuzz_replay, 'testing/node_list_fuzz.c', dependencies: [cluster_tool_dep, test_program]),
+  args: files('testing/node_list_fuzz_seeds/three_nodes'), suite: 'unit')
+
+# The source is compiled into the fuzzer, so that its branches guide it.
+if get_option('fuzz')
+  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
+  fuzzers += executable('node_list_fuzz', 'testing/node_list_fuzz.c', 'node_list.c',
+    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster_tool, dependencies: common_dep)
+endif

@@ -1,0 +1,41 @@
+/* Parses the reply to CLUSTER NODES, as slotwire, Redis and Valkey write it. Pure. */
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include "keyhash.h"
+
+#define NODE_ID_SIZE 41
+#define NODE_HOST_SIZE 256
+#define NODE_NONE UINT16_MAX
+#define NODE_LIST_MAX 16384
+
+struct listed_node {
+    char id[NODE_ID_SIZE];
+    char primary_id[NODE_ID_SIZE]; /* of a replica */
+    char ip[NODE_HOST_SIZE];       /* empty if unknown */
+    char hostname[NODE_HOST_SIZE]; /* empty unless announced */
+    unsigned port;
+    unsigned slots;
+    bool myself, primary, failing, handshake;
+};
+
+struct node_list {
+    struct listed_node *nodes;
+    unsigned count;
+    unsigned myself;
+    unsigned open_slot;     /* one that is MIGRATING or IMPORTING, or SLOTS */
+    uint16_t owners[SLOTS]; /* indexes into nodes, or NODE_NONE */
+};
+
+/* Overwrites the list. Returns false, and leaves it empty, if the text is malformed or if memory is
+ * exhausted. */
+bool node_list_parse(struct node_list *list, const char *text, size_t len);
+void node_list_free(struct node_list *list);
+/* Returns the node's index, or NODE_NONE. */
+unsigned node_list_find(const struct node_list *list, const char *id);
+
+/* Parses "N" or "FIRST-LAST". Returns false unless it is a valid range of slots. */
+bool slot_range_parse(const char *text, unsigned *first, unsigned *last);
+/* Parses "HOST:PORT" or "[HOST]:PORT". The port follows the last colon. */
+bool node_address_parse(const char *text, char host[NODE_HOST_SIZE], unsigned *port);

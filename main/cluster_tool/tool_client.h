@@ -1,0 +1,40 @@
+/* A synchronous client of one node, over the kernel's TCP. hiredis encodes the commands and parses
+ * the replies. The transport is here, because hiredis has TLS only from version 1.0 on. */
+#pragma once
+#include <hiredis/hiredis.h>
+#include <openssl/types.h>
+#include "tool_options.h"
+
+#define CLIENT_NAME_SIZE (NODE_HOST_SIZE + 16)
+#define CLIENT_ERROR_SIZE 1024
+
+struct tool_client {
+    const struct tool_options *options;
+    SSL_CTX *tls; /* NULL without TLS */
+    char host[NODE_HOST_SIZE], certificate_name[NODE_HOST_SIZE];
+    unsigned port;
+    char name[CLIENT_NAME_SIZE];   /* HOST:PORT, for messages */
+    char error[CLIENT_ERROR_SIZE]; /* why the last call failed, with the node's name */
+    bool refused;                  /* that failure was an error reply */
+
+    redisReader *reader; /* NULL while disconnected */
+    int fd;
+    SSL *ssl;
+    redisReply *reply;
+};
+
+/* Returns NULL after printing an error. */
+SSL_CTX *client_tls_new(const struct tool_options *options);
+
+/* Sets the address. The first call connects and authenticates, and so does the next one after a
+ * connection has failed. */
+void client_address_set(struct tool_client *c, const char *host, unsigned port);
+/* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
+ * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
+const redisReply *client_call(struct tool_client *c, int type, const char *command);
+void client_close(struct tool_client *c);
+
+/* Look up a field in an array of names and values. They return NULL, "" or -1 if it is missing. */
+const redisReply *reply_field(const redisReply *map, const char *name, int type);
+const char *reply_text(const redisReply *map, const char *name);
+long long reply_number(const redisReply *map, const char *name);

@@ -1,0 +1,300 @@
+#include "tool_options.h"
+#include <errno.h>
+#include <getopt.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+#include "numbers.h"
+#include "tool_terminal.h"
+
+#define DEFAULT_PORT 6379
+#define WEIGHT_MAX 1e6
+#define UNSET UINT_MAX
+
+const char *const tool_metric_names[TOOL_METRICS] = {"slots", "keys", "memory", "load"};
+
+const char tool_usage[] =
+    "Usage: slotwire cluster rebalance HOST[:PORT] [option ...]\n"
+    "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
+    "\n"
+    "Moves slots between the primaries of a running slotwire or Valkey 9 cluster,\n"
+    "with atomic slot migrations. HOST is any member. NODE is a node's IP:PORT, its\n"
+    "ID, or the beginning of its ID. After an interruption, run the same command\n"
+    "again.\n"
+    "\n"
+    "rebalance gives each primary an equal share:\n"
+    "  --by METRIC           slots (default), keys, memory (estimated) or load.\n"
+    "  --fill-empty          Include the primaries that have no slots.\n"
+    "  --drain NODE          Move all slots off this primary. Repeatable.\n"
+    "  --weight NODE=WEIGHT  Its relative share (default 1). Repeatable.\n"
+    "  --threshold PERCENT   Move nothing if every primary is this close to its\n"
+    "                        share (default 2; 10 for load).\n"
+    "  --sample SECONDS      How long to measure the load (default 10).\n"
+    "\n"
+    "reshard moves slots to one primary:\n"
+    "  --to NODE             The target.\n"
+    "  --slots RANGES        Move these slots, such as 0-99,4000.\n"
+    "  --total COUNT         Move slots until the target has this many.\n"
+    "  --from NODE           Take slots only from this primary; all of them without\n"
+    "                        --slots or --total. Repeatable.\n"
+    "\n"
+    "Both:\n"
+    "  --dry-run             Print the plan and exit.\n"
+    "  -y, --yes             Do not ask for confirmation.\n"
+    "  --batch COUNT         Slots per migration (default 512).\n"
+    "  --timeout SECONDS     Limit for a reply, and for the nodes to agree\n"
+    "                        (default 30).\n"
+    "  --user NAME           The ACL user.\n"
+    "  --pass-file FILE      Read the password from the first line of FILE.\n"
+    "  --askpass             Prompt for the password.\n"
+    "  -a, --pass PASSWORD   Visible to other users of this host. The default is\n"
+    "                        $SLOTWIRE_PASSWORD, or else $REDISCLI_AUTH.\n"
+    "  --tls                 Connect with TLS. The following options imply it.\n"
+    "  --cacert FILE         The trusted CAs (default: those of the system).\n"
+    "  --cert FILE           The client certificate.\n"
+    "  --key FILE            Its private key (default: in the certificate's file).\n"
+    "  --sni NAME            The name in every node's certificate (default: the\n"
+    "                        node's announced hostname, or else its address).\n"
+    "  --any-name            Accept any certificate that a trusted CA has signed.\n";
+
+enum option_id {
+    OPT_BY = 256, /* rebalance only */
+    OPT_FILL_EMPTY,
+    OPT_DRAIN,
+    OPT_WEIGHT,
+    OPT_THRESHOLD,
+    OPT_SAMPLE,
+    OPT_TO, /* reshard only */
+    OPT_SLOTS,
+    OPT_TOTAL,
+    OPT_FROM,
+    OPT_DRY_RUN, /* both */
+    OPT_BATCH,
+    OPT_TIMEOUT,
+    OPT_USER,
+    OPT_PASS_FILE,
+    OPT_ASKPASS,
+    OPT_TLS, /* these turn on TLS */
+    OPT_CACERT,
+    OPT_CERT,
+    OPT_KEY,
+    OPT_SNI,
+    OPT_ANY_NAME,
+};
+
+static const struct option table[] = {
+    {"by", required_argument, NULL, OPT_BY},
+    {"fill-empty", no_argument, NULL, OPT_FILL_EMPTY},
+    {"drain", required_argument, NULL, OPT_DRAIN},
+    {"weight", required_argument, NULL, OPT_WEIGHT},
+    {"threshold", required_argument, NULL, OPT_THRESHOLD},
+    {"sample", required_argument, NULL, OPT_SAMPLE},
+    {"to", required_argument, NULL, OPT_TO},
+    {"slots", required_argument, NULL, OPT_SLOTS},
+    {"total", required_argument, NULL, OPT_TOTAL},
+    {"from", required_argument, NULL, OPT_FROM},
+    {"dry-run", no_argument, NULL, OPT_DRY_RUN},
+    {"batch", required_argument, NULL, OPT_BATCH},
+    {"timeout", required_argument, NULL, OPT_TIMEOUT},
+    {"user", required_argument, NULL, OPT_USER},
+    {"pass-file", required_argument, NULL, OPT_PASS_FILE},
+    {"askpass", no_argument, NULL, OPT_ASKPASS},
+    {"tls", no_argument, NULL, OPT_TLS},
+    {"cacert", required_argument, NULL, OPT_CACERT},
+    {"cert", required_argument, NULL, OPT_CERT},
+    {"key", required_argument, NULL, OPT_KEY},
+    {"sni", required_argument, NULL, OPT_SNI},
+    {"any-name", no_argument, NULL, OPT_ANY_NAME},
+    {"pass", required_argument, NULL, 'a'},
+    {"yes", no_argument, NULL, 'y'},
+    {"help", no_argument, NULL, 'h'},
+    {NULL, 0, NULL, 0},
+};
+
+static bool number_take(const char *name, unsigned min, unsigned max, unsigned *value)
+{
+    int64_t number;
+    if (!parse_i64(slice_from(optarg, strlen(optarg)), &number) || number < min || number > max)
+        return TOOL_FAIL("--%s needs an integer from %u to %u, not '%s'", name, min, max, optarg);
+    *value = (unsigned)number;
+    return true;
+}
+
+static bool metric_take(struct tool_options *o)
+{
+    for (o->metric = 0; o->metric < TOOL_METRICS; o->metric++)
+        if (strcmp(optarg, tool_metric_names[o->metric]) == 0)
+            return true;
+    return TOOL_FAIL("--by needs slots, keys, memory or load, not '%s'", optarg);
+}
+
+static bool node_take(struct tool_options *o, double weight)
+{
+    if (o->node_count == TOOL_NODE_OPTIONS_MAX)
+        return TOOL_FAIL("At most %d nodes can be named", TOOL_NODE_OPTIONS_MAX);
+    o->nodes[o->node_count++] = (struct node_option){.name = optarg, .weight = weight};
+    return true;
+}
+
+static bool weight_take(struct tool_options *o)
+{
+    char *equals = strchr(optarg, '='), *end = NULL;
+    double weight = equals ? strtod(equals + 1, &end) : -1;
+    if (!equals || end == equals + 1 || *end != '\0' || !(weight >= 0 && weight <= WEIGHT_MAX))
+        return TOOL_FAIL("--weight needs NODE=WEIGHT with a weight from 0 to %.0f, not '%s'",
+                         WEIGHT_MAX, optarg);
+    *equals = '\0';
+    return node_take(o, weight);
+}
+
+static bool slots_take(struct tool_options *o)
+{
+    for (char *rest = optarg; rest;) {
+        const char *range = strsep(&rest, ",");
+        unsigned first, last;
+        if (!slot_range_parse(range, &first, &last))
+            return TOOL_FAIL("--slots needs slots or ranges within 0-%d, not '%s'", SLOTS - 1,
+                             range);
+        while (first <= last)
+            o->slots[first++] = true;
+    }
+    o->has_slots = true;
+    return true;
+}
+
+/* The options whose values are not validated here. */
+static void plain_take(struct tool_options *o, int id)
+{
+    o->help |= id == 'h';
+    o->yes |= id == 'y';
+    o->dry_run |= id == OPT_DRY_RUN;
+    o->fill_empty |= id == OPT_FILL_EMPTY;
+    o->ask_password |= id == OPT_ASKPASS;
+    o->any_name |= id == OPT_ANY_NAME;
+    o->tls |= id >= OPT_TLS;
+    const struct {
+        int id;
+        const char **value;
+    } strings[] = {{OPT_TO, &o->to},         {OPT_USER, &o->user},
+                   {'a', &o->password},      {OPT_PASS_FILE, &o->password_file},
+                   {OPT_CACERT, &o->cacert}, {OPT_CERT, &o->cert},
+                   {OPT_KEY, &o->key},       {OPT_SNI, &o->sni}};
+    for (size_t i = 0; i < sizeof(strings) / sizeof(*strings); i++)
+        if (strings[i].id == id)
+            *strings[i].value = optarg;
+}
+
+static bool option_take(struct tool_options *o, int id, const char *name)
+{
+    if (id >= OPT_BY && id < OPT_DRY_RUN && o->reshard != (id >= OPT_TO))
+        return TOOL_FAIL("--%s is an option of %s", name, o->reshard ? "rebalance" : "reshard");
+    switch (id) {
+    case OPT_BY:
+        return metric_take(o);
+    case OPT_DRAIN:
+    case OPT_FROM:
+        return node_take(o, 0);
+    case OPT_WEIGHT:
+        return weight_take(o);
+    case OPT_SLOTS:
+        return slots_take(o);
+    case OPT_THRESHOLD:
+        return number_take(name, 0, 99, &o->threshold_percent);
+    case OPT_SAMPLE:
+        return number_take(name, 1, 86400, &o->sample_s);
+    case OPT_TOTAL:
+        return number_take(name, 1, SLOTS, &o->total);
+    case OPT_BATCH:
+        return number_take(name, 1, SLOTS, &o->batch_slots);
+    case OPT_TIMEOUT:
+        return number_take(name, 1, 86400, &o->timeout_s);
+    default:
+        plain_take(o, id);
+        return true;
+    }
+}
+
+static bool host_take(struct tool_options *o, const char *text)
+{
+    char with_port[NODE_HOST_SIZE + 16];
+    const char *colon = strrchr(text, ':');
+    /* An IPv6 address has a port only after brackets. */
+    bool has_port = colon && (colon == strchr(text, ':') || colon[-1] == ']');
+    snprintf(with_port, sizeof(with_port), "%s:%d", text, DEFAULT_PORT);
+    if (!node_address_parse(has_port ? text : with_port, o->host, &o->port) || !o->host[0])
+        return TOOL_FAIL("Invalid address '%s': expected HOST, HOST:PORT or [IPV6]:PORT", text);
+    return true;
+}
+
+static bool password_file_read(struct tool_options *o)
+{
+    FILE *file = fopen(o->password_file, "r");
+    if (!file)
+        return TOOL_FAIL("Cannot open %s: %s", o->password_file, strerror(errno));
+    bool has_line = fgets(o->password_read, sizeof(o->password_read), file) != NULL;
+    fclose(file);
+    if (!has_line)
+        return TOOL_FAIL("Cannot read a password from %s", o->password_file);
+    o->password_read[strcspn(o->password_read, "\r\n")] = '\0';
+    o->password = o->password_read;
+    return true;
+}
+
+static bool password_get(struct tool_options *o)
+{
+    if (o->ask_password + (o->password != NULL) + (o->password_file != NULL) > 1)
+        return TOOL_FAIL("Give only one of --pass, --pass-file and --askpass");
+    if (o->password_file)
+        return password_file_read(o);
+    if (o->ask_password)
+        o->password = getpass("Password: ");
+    if (!o->password)
+        o->password = getenv("SLOTWIRE_PASSWORD");
+    if (!o->password)
+        o->password = getenv("REDISCLI_AUTH");
+    return true;
+}
+
+static bool combination_check(const struct tool_options *o)
+{
+    if (o->reshard && !o->to)
+        return TOOL_FAIL("reshard needs --to NODE");
+    if (o->reshard && !o->has_slots && o->total == 0 && o->node_count == 0)
+        return TOOL_FAIL("reshard needs --slots, --total or --from");
+    if (o->has_slots && o->total > 0)
+        return TOOL_FAIL("Give only one of --slots and --total");
+    if (o->key && !o->cert)
+        return TOOL_FAIL("--key needs --cert");
+    return true;
+}
+
+bool tool_options_parse(struct tool_options *o, int argc, char **argv)
+{
+    const char *command = argc > 1 ? argv[1] : "";
+    int id, index = 0;
+    o->batch_slots = 512;
+    o->timeout_s = 30;
+    o->sample_s = 10;
+    o->threshold_percent = UNSET;
+    o->help = strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0;
+    o->reshard = strcmp(command, "reshard") == 0;
+    if (!o->help && !o->reshard && strcmp(command, "rebalance") != 0)
+        return TOOL_FAIL("Expected rebalance or reshard; see 'slotwire cluster --help'");
+    /* getopt_long() starts its own error messages with the first word. */
+    argc--;
+    argv++;
+    argv[0] = "slotwire";
+    while (!o->help && (id = getopt_long(argc, argv, "a:yh", table, &index)) != -1)
+        if (id == '?' || !option_take(o, id, table[index].name))
+            return false;
+    if (o->help)
+        return true;
+    if (optind != argc - 1)
+        return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
+                         command);
+    if (o->threshold_percent == UNSET)
+        o->threshold_percent = o->metric == BY_LOAD ? 10 : 2;
+    return host_take(o, argv[optind]) && combination_check(o) && password_get(o);
+}

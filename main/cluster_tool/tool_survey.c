@@ -1,0 +1,350 @@
+#include "tool_survey.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "tool_terminal.h"
+
+#define RETRY_MS 200
+#define REASON_SIZE (CLIENT_ERROR_SIZE + 256)
+
+enum health { HEALTHY, BUSY, UNSETTLED, BROKEN };
+
+/* Writes the reason and evaluates to the verdict. */
+#define VERDICT(health, reason, ...) (snprintf(reason, REASON_SIZE, __VA_ARGS__), health)
+
+bool survey_view(struct tool_client *c, struct node_list *view)
+{
+    const redisReply *reply = client_call(c, REDIS_REPLY_STRING, "CLUSTER NODES");
+    if (!reply || node_list_parse(view, reply->str, reply->len))
+        return reply != NULL;
+    snprintf(c->error, sizeof(c->error), "Cannot parse CLUSTER NODES from %s", c->name);
+    return false;
+}
+
+bool job_is_finished(const redisReply *job)
+{
+    const char *state = reply_text(job, "state");
+    return !strcmp(state, "success") || !strcmp(state, "failed") || !strcmp(state, "cancelled");
+}
+
+void survey_free(struct survey *s)
+{
+    for (unsigned i = 0; s->members && i < s->list.count; i++)
+        client_close(&s->members[i].client);
+    free(s->members);
+    s->members = NULL;
+    node_list_free(&s->list);
+}
+
+/* ---- discovery ---- */
+
+static enum health members_list(struct survey *s, char *reason)
+{
+    struct tool_client seed = {.options = s->options, .tls = s->tls};
+    client_address_set(&seed, s->options->host, s->options->port);
+    bool listed = survey_view(&seed, &s->list);
+    client_close(&seed);
+    if (!listed)
+        return VERDICT(BROKEN, reason, "%s", seed.error);
+    if (!(s->members = calloc(s->list.count, sizeof(*s->members))))
+        return VERDICT(BROKEN, reason, "Out of memory");
+    for (unsigned i = 0; i < s->list.count; i++) {
+        const struct listed_node *node = &s->list.nodes[i];
+        struct member *m = &s->members[i];
+        m->client = seed;
+        if (!node->myself) {
+            client_address_set(&m->client, node->ip, node->port);
+            memcpy(m->client.certificate_name, node->hostname, NODE_HOST_SIZE);
+        }
+        m->usable = node->primary && !node->failing && !node->handshake;
+        unsigned primary = node_list_find(&s->list, node->primary_id);
+        if (primary != NODE_NONE && !node->failing)
+            s->members[primary].replicas++;
+    }
+    return HEALTHY;
+}
+
+static enum health list_check(const struct survey *s, char *reason)
+{
+    for (unsigned i = 0; i < s->list.count; i++) {
+        const struct listed_node *node = &s->list.nodes[i];
+        const char *name = s->members[i].client.name;
+        if (node->handshake)
+            return VERDICT(UNSETTLED, reason, "%s is still joining the cluster", name);
+        if (node->slots > 0 && !s->members[i].usable)
+            return VERDICT(BROKEN, reason,
+                           "The primary %s is flagged as failing. Restart it or fail it over first",
+                           name);
+    }
+    return HEALTHY;
+}
+
+static enum health jobs_check(struct member *m, char *reason)
+{
+    struct tool_client *c = &m->client;
+    const redisReply *jobs = client_call(c, REDIS_REPLY_ARRAY, "CLUSTER GETSLOTMIGRATIONS");
+    m->migrates = jobs != NULL;
+    if (!jobs && !(c->refused && strcasestr(c->error, "unknown subcommand")))
+        return VERDICT(BROKEN, reason, "%s", c->error);
+    for (size_t i = 0; jobs && i < jobs->elements; i++) {
+        const redisReply *job = jobs->element[i];
+        if (strcmp(reply_text(job, "state"), "in-doubt") == 0)
+            return VERDICT(BROKEN, reason,
+                           "The handover of slots %.100s from %s is in doubt. Bring the target's "
+                           "shard back first",
+                           reply_text(job, "slot_ranges"), c->name);
+        if (!job_is_finished(job))
+            return VERDICT(BUSY, reason,
+                           "A migration of slots %.100s is running on %s. If another run of this "
+                           "tool has started it, stop one of the two",
+                           reply_text(job, "slot_ranges"), c->name);
+    }
+    return HEALTHY;
+}
+
+static const char *owner_id(const struct node_list *list, unsigned slot)
+{
+    return list->owners[slot] == NODE_NONE ? "" : list->nodes[list->owners[slot]].id;
+}
+
+static enum health view_compare(const struct survey *s, unsigned index,
+                                const struct node_list *view, char *reason)
+{
+    const char *name = s->members[index].client.name;
+    if (strcmp(view->nodes[view->myself].id, s->list.nodes[index].id) != 0)
+        return VERDICT(BROKEN, reason, "The node at %s is not the cluster's member %s", name,
+                       s->list.nodes[index].id);
+    if (view->open_slot < SLOTS)
+        return VERDICT(BROKEN, reason,
+                       "Slot %u is open on %s: a key-by-key migration is running or was "
+                       "interrupted. Let it finish, or run 'valkey-cli --cluster fix' "
+                       "(redis-cli, if only database 0 is used)",
+                       view->open_slot, name);
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        if (strcmp(owner_id(view, slot), owner_id(&s->list, slot)) != 0)
+            return VERDICT(UNSETTLED, reason, "%s and %s disagree about the owner of slot %u", name,
+                           s->members[s->list.myself].client.name, slot);
+        if (view->owners[slot] == NODE_NONE)
+            return VERDICT(UNSETTLED, reason, "Slot %u has no owner", slot);
+    }
+    for (unsigned i = 0; i < s->list.count; i++) {
+        unsigned seen = node_list_find(view, s->list.nodes[i].id);
+        if (s->members[i].usable &&
+            (seen == NODE_NONE || !view->nodes[seen].primary || view->nodes[seen].failing))
+            return VERDICT(UNSETTLED, reason, "%s does not see %s as a working primary", name,
+                           s->members[i].client.name);
+    }
+    return HEALTHY;
+}
+
+static enum health member_check(struct survey *s, unsigned index, char *reason)
+{
+    struct tool_client *c = &s->members[index].client;
+    struct node_list view;
+    if (!survey_view(c, &view))
+        return VERDICT(BROKEN, reason, "%s", c->error);
+    enum health health = view_compare(s, index, &view, reason);
+    node_list_free(&view);
+    if (health != HEALTHY)
+        return health;
+    const redisReply *info = client_call(c, REDIS_REPLY_STRING, "CLUSTER INFO");
+    if (!info)
+        return VERDICT(BROKEN, reason, "%s", c->error);
+    if (!strstr(info->str, "cluster_state:ok"))
+        return VERDICT(UNSETTLED, reason, "%s reports that the cluster is down", c->name);
+    return HEALTHY;
+}
+
+static enum health cluster_check(struct survey *s, char *reason)
+{
+    survey_free(s);
+    enum health health = members_list(s, reason);
+    if (health == HEALTHY)
+        health = list_check(s, reason);
+    /* Jobs first: one that ends after this check is seen in the views that are read next. */
+    unsigned primaries = 0;
+    for (unsigned i = 0; health == HEALTHY && i < s->list.count; i++)
+        if (s->members[i].usable)
+            health = jobs_check(&s->members[i], reason);
+    for (unsigned i = 0; health == HEALTHY && i < s->list.count; i++) {
+        if (s->members[i].usable)
+            health = member_check(s, i, reason);
+        primaries += s->members[i].usable;
+    }
+    if (health == HEALTHY && primaries == 0)
+        return VERDICT(BROKEN, reason, "The cluster has no working primary");
+    return health;
+}
+
+bool survey_discover(struct survey *s)
+{
+    char reason[REASON_SIZE], shown[REASON_SIZE] = "";
+    uint64_t since_ms = tool_now_ms();
+    enum health health;
+    while ((health = cluster_check(s, reason)) != HEALTHY) {
+        if (health == BUSY)
+            since_ms = tool_now_ms();
+        if (health == BROKEN || tool_now_ms() - since_ms > s->options->timeout_s * UINT64_C(1000))
+            return TOOL_FAIL("%s", reason);
+        if (strcmp(reason, shown) != 0)
+            tool_print("Waiting: %s.", reason);
+        memcpy(shown, reason, strlen(reason) + 1);
+        tool_sleep_ms(RETRY_MS);
+    }
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].failing)
+            tool_print("Warning: %s is flagged as failing. It has no slots and is ignored.",
+                       s->members[i].client.name);
+    return true;
+}
+
+static bool has_host(const struct listed_node *n, const char *host)
+{
+    return host[0] && (strcmp(host, n->ip) == 0 || strcmp(host, n->hostname) == 0);
+}
+
+unsigned survey_find(const struct survey *s, const char *name)
+{
+    char host[NODE_HOST_SIZE];
+    unsigned port, found = NODE_NONE, matches = 0;
+    bool is_address = node_address_parse(name, host, &port);
+    for (unsigned i = 0; i < s->list.count; i++) {
+        const struct listed_node *n = &s->list.nodes[i];
+        bool is_listed_so = is_address ? port == n->port && has_host(n, host)
+                                       : name[0] && strncmp(n->id, name, strlen(name)) == 0;
+        if (is_listed_so || has_host(n, name) || strcmp(name, s->members[i].client.name) == 0) {
+            found = i;
+            matches++;
+        }
+    }
+    if (matches == 1)
+        return found;
+    tool_error("%s node matches '%s'. Give an IP:PORT or an ID from CLUSTER NODES",
+               matches ? "More than one" : "No", name);
+    return NODE_NONE;
+}
+
+/* Returns the working primary in an entry of CLUSTER SHARDS, if the entry also lists this node. */
+static unsigned shard_search(const struct survey *s, const redisReply *shard, unsigned index)
+{
+    const redisReply *nodes = reply_field(shard, "nodes", REDIS_REPLY_ARRAY);
+    unsigned primary = NODE_NONE;
+    bool is_listed = false;
+    for (size_t i = 0; nodes && i < nodes->elements; i++) {
+        unsigned node = node_list_find(&s->list, reply_text(nodes->element[i], "id"));
+        is_listed |= node == index;
+        if (node != NODE_NONE && s->members[node].usable)
+            primary = node;
+    }
+    return is_listed ? primary : NODE_NONE;
+}
+
+unsigned survey_shard_primary(struct survey *s, unsigned index)
+{
+    if (!s->list.nodes[index].primary)
+        return node_list_find(&s->list, s->list.nodes[index].primary_id);
+    /* CLUSTER NODES does not connect a failed primary with its successor. */
+    const redisReply *shards =
+        client_call(&s->members[s->list.myself].client, REDIS_REPLY_ARRAY, "CLUSTER SHARDS");
+    unsigned primary = NODE_NONE;
+    for (size_t i = 0; shards && i < shards->elements && primary == NODE_NONE; i++)
+        primary = shard_search(s, shards->element[i], index);
+    return primary;
+}
+
+/* ---- measurement ---- */
+
+/* Stores one metric of CLUSTER SLOT-STATS for a member's slots. Returns false with the client's
+ * error set. */
+static bool stats_read(struct survey *s, unsigned index, const char *metric, uint64_t *values)
+{
+    struct tool_client *c = &s->members[index].client;
+    const redisReply *rows =
+        client_call(c, REDIS_REPLY_ARRAY, "CLUSTER SLOT-STATS SLOTSRANGE 0 16383");
+    for (size_t i = 0; rows && i < rows->elements; i++) {
+        const redisReply *row = rows->element[i];
+        long long value = row->elements == 2 ? reply_number(row->element[1], metric) : -1;
+        if (value < 0) {
+            snprintf(
+                c->error, sizeof(c->error),
+                "%s does not report %s. Set cluster-slot-stats-enabled to yes on every primary",
+                c->name, metric);
+            return false;
+        }
+        long long slot = row->element[0]->integer;
+        if (slot >= 0 && slot < SLOTS && s->list.owners[slot] == index)
+            values[slot] = (uint64_t)value;
+    }
+    return rows != NULL;
+}
+
+/* Returns the sum of the numbers that follow each occurrence of the label. */
+static uint64_t info_sum(const char *info, const char *label)
+{
+    uint64_t sum = 0;
+    for (const char *at = info; (at = strstr(at, label)); at++)
+        sum += strtoull(at + strlen(label), NULL, 10);
+    return sum;
+}
+
+static bool sizes_read(struct survey *s, unsigned index)
+{
+    struct member *m = &s->members[index];
+    if (!stats_read(s, index, "key-count", s->keys))
+        return false;
+    const redisReply *info = client_call(&m->client, REDIS_REPLY_STRING, "INFO memory keyspace");
+    if (!info)
+        return false;
+    m->used_memory = info_sum(info->str, "\nused_memory:");
+    uint64_t not_counted = info_sum(info->str, "\nmem_not_counted_for_evict:");
+    m->used_memory -= not_counted < m->used_memory ? not_counted : m->used_memory;
+    m->maxmemory = info_sum(info->str, "\nmaxmemory:");
+    /* Unlike the slots' counts, these include keys that a past migration has yet to delete. */
+    uint64_t keys = info_sum(info->str, ":keys=");
+    uint64_t key_bytes = keys ? info_sum(info->str, "\nused_memory_dataset:") / keys : 0;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (s->list.owners[slot] == index)
+            s->bytes[slot] = s->keys[slot] * key_bytes;
+    return true;
+}
+
+static bool cpu_read(struct survey *s, uint64_t *values)
+{
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->members[i].usable && !stats_read(s, i, "cpu-usec", values))
+            return TOOL_FAIL("%s", s->members[i].client.error);
+    return true;
+}
+
+/* The counters have run for different times on different nodes, so only their growth compares. */
+static bool load_sample(struct survey *s)
+{
+    uint64_t before[SLOTS] = {0};
+    if (!cpu_read(s, before))
+        return false;
+    tool_print("Measuring the load for %u s.", s->options->sample_s);
+    tool_sleep_ms(s->options->sample_s * 1000);
+    /* A node with the directive timeout may have closed an idle connection. */
+    for (unsigned i = 0; i < s->list.count; i++)
+        client_close(&s->members[i].client);
+    if (!cpu_read(s, s->cpu_us))
+        return false;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (s->cpu_us[slot] >= before[slot]) /* unless CONFIG RESETSTAT has intervened */
+            s->cpu_us[slot] -= before[slot];
+    return true;
+}
+
+bool survey_measure(struct survey *s)
+{
+    enum tool_metric metric = s->options->metric;
+    s->has_keys = true;
+    for (unsigned i = 0; i < s->list.count; i++) {
+        if (!s->members[i].usable || sizes_read(s, i))
+            continue;
+        if (metric == BY_KEYS || metric == BY_MEMORY)
+            return TOOL_FAIL("%s", s->members[i].client.error);
+        s->has_keys = false;
+    }
+    return metric != BY_LOAD || load_sample(s);
+}

@@ -1,0 +1,40 @@
+/* Discovers the cluster, checks that slots can be moved in it, and measures the slots. The
+ * functions that return false have printed the reason. */
+#pragma once
+#include "tool_client.h"
+
+struct member {
+    struct tool_client client;
+    bool usable;   /* a primary that is not failing */
+    bool migrates; /* it has CLUSTER MIGRATESLOTS */
+    unsigned replicas;
+    uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
+};
+
+struct survey {
+    const struct tool_options *options;
+    SSL_CTX *tls;
+    struct node_list list;  /* as the node on the command line sees it */
+    struct member *members; /* same indexes as the list */
+    bool has_keys;          /* keys and bytes are known for all slots */
+    uint64_t keys[SLOTS];
+    uint64_t bytes[SLOTS];  /* estimated from the average size of the owner's keys */
+    uint64_t cpu_us[SLOTS]; /* during the sample, with --by load */
+};
+
+/* Succeeds if every slot has a reachable owner, no slot is open, and the primaries agree. It waits
+ * for running migrations without a limit, and for other transient states up to the timeout. */
+bool survey_discover(struct survey *s);
+/* Fails only if the chosen metric is unavailable. */
+bool survey_measure(struct survey *s);
+void survey_free(struct survey *s);
+
+/* Returns the index of the node with this address, host, ID or ID prefix. Prints an error and
+ * returns NODE_NONE unless exactly one node matches. */
+unsigned survey_find(const struct survey *s, const char *name);
+/* Returns the index of the working primary of a node's shard, or NODE_NONE if it is unknown. */
+unsigned survey_shard_primary(struct survey *s, unsigned index);
+/* Reads a node's CLUSTER NODES. Returns false with the client's error set, and prints nothing. */
+bool survey_view(struct tool_client *c, struct node_list *view);
+/* Returns true if an entry of CLUSTER GETSLOTMIGRATIONS is in a final state. */
+bool job_is_finished(const redisReply *job);

@@ -1,0 +1,26 @@
+/* The tool's contact with the user and the process: messages, the progress bar, signals and time.
+ * The tool has one thread. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Prints a line to standard output, in place of the progress bar. */
+void tool_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints a line to standard error. */
+void tool_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints the error and evaluates to false. */
+#define TOOL_FAIL(...) (tool_error(__VA_ARGS__), false)
+
+/* Redraws the bar on a terminal. Otherwise it prints a line, if milestone is set or after ten
+ * seconds without one. */
+void tool_progress(unsigned done, unsigned total, const char *detail, bool milestone);
+/* Asks on the terminal. Returns true if the answer is yes. */
+bool tool_confirm(const char *question);
+
+/* From now on the first SIGINT, SIGTERM or SIGHUP only sets tool_interrupted(). */
+void tool_catch_signals(void);
+bool tool_interrupted(void);
+
+uint64_t tool_now_ms(void);
+/* Returns early after a signal. */
+void tool_sleep_ms(unsigned ms);

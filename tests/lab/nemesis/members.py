@@ -1,0 +1,42 @@
+"""Keeps the faults inside the promise of synchronous replication: one member of each in-sync set must keep its data.
+
+A timeout can shrink a set at any moment, so the schedule cannot know its members. The records in the nodes' nodes.conf
+files can be read even while a node is paused or down."""
+import os
+import threading
+
+from cluster import Failed
+from shards import directory
+
+MEMBERS_FIELD = 7  # of a register; see controlplane/cluster/sync_record.h
+
+
+def stored_sets(node):
+    """Returns the IDs of the members of each record that the node has stored."""
+    with open(os.path.join(directory(node), "nodes.conf"), encoding="utf-8") as file:
+        registers = [line.split()[2].split(":") for line in file if line.startswith("vars sync-register ")]
+    return [{member.split("/")[0] for member in register[MEMBERS_FIELD].split(",")}
+            for register in registers if len(register) > MEMBERS_FIELD]
+
+
+class Members:
+    """Tracks the nodes whose data one episode has destroyed."""
+
+    def __init__(self, shards):
+        self.shards = shards
+        self.destroyed = set()
+        self.lock = threading.Lock()
+
+    def claim(self, node):
+        """Returns true if every stored record of the node's shard names another member with intact data. The caller must
+        then destroy the node's data. The node must be paused, so that it cannot propose a smaller set meanwhile."""
+        ids = self.shards.ids
+        shard = {ids[n] for members in self.shards.members if node in members for n in members}
+        with self.lock:
+            sets = [members for n in self.shards.nodes for members in stored_sets(n) if members & shard]
+            if not sets:
+                raise Failed("no nodes.conf has a record of the shard of node %d" % node)
+            if not all(members - self.destroyed - {ids[node]} for members in sets):
+                return False
+            self.destroyed.add(ids[node])
+            return True

@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# slot_import.sh valkey|redis|round [SEED]: atomic slot migrations from Valkey 9.1 to a node with Valkey or Redis
+# replicas, or back and forth between two shards.
+set -euo pipefail
+[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
+here=$(cd "$(dirname "$0")" && pwd)
+lib=$here/../lib
+# The links of the bus stay open, so there is no baseline to return to.
+export EXPECT_NODE_DEAD=yes
+common="appendonly yes;cluster-databases 6;cluster-node-timeout 60000;cluster-allow-replica-migration no;${SLOTWIRE_EXTRA:-}"
+case $1 in
+  valkey) SLOTWIRE_EXTRA=$common exec "$lib/with_peer" valkey-9.1 \
+    "$lib/with_lab" 3 cluster python3 "$here/slot_import_valkey.py" "$@" ;;
+  # A node with several databases refuses Redis as a replica.
+  redis) SLOTWIRE_EXTRA="$common;cluster-databases 1" exec "$lib/with_peer" redis-7.4 "$lib/with_peer" redis-8.8 \
+    "$lib/with_peer" valkey-9.1 "$lib/with_lab" 1 cluster python3 "$here/slot_import_valkey.py" "$@" ;;
+esac
+TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)
+trap 'rm -rf "$TLS_FOLDER"' EXIT
+"$lib/certificates" "$TLS_FOLDER"
+SLOTWIRE_EXTRA="lcores 2;tls-port 7000;tls-replication yes;tls-cluster yes;tls-cert-file $TLS_FOLDER/node.crt;\
+tls-key-file $TLS_FOLDER/node.key;tls-ca-cert-file $TLS_FOLDER/ca.crt;$common" \
+  "$lib/with_lab" 4 cluster python3 "$here/slot_import_round.py" "${@:2}"

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# Runs sync_restart.py with four nodes.
+set -euo pipefail
+[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
+here=$(cd "$(dirname "$0")" && pwd)
+# The links of the bus stay open, so there is no baseline to return to.
+export EXPECT_NODE_DEAD=yes
+export SLOTWIRE_EXTRA="cluster-node-timeout 10000;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
+metrics-port 9121"
+exec "$here/../lib/with_lab" 4 cluster python3 "$here/sync_restart.py"

@@ -1,0 +1,24 @@
+"""Partitions between the nodes of a lab, made with nftables on its bridge. The clients still reach every node."""
+import subprocess
+from contextlib import contextmanager
+
+from cluster import Ours
+
+
+def nft(commands):
+    return subprocess.run(["nft", "-f", "-"], input=commands, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+@contextmanager
+def dropping(table, directions, match=""):
+    """Drops the packets for each pair of senders and receivers, which are lists of node numbers. `match` is a further
+    nftables condition. The rules match addresses, because a restarted node has a new TAP device that would lack any
+    setting of its bridge port."""
+    def hosts(numbers):
+        return ", ".join(Ours(number).host for number in numbers)
+
+    rules = ["ip saddr { %s } ip daddr { %s } %s counter drop\n" % (hosts(senders), hosts(receivers), match)
+             for senders, receivers in directions]
+    nft("table bridge %s {\nchain cut {\ntype filter hook forward priority 0\n%s}\n}\n" % (table, "".join(rules)))
+    yield
+    nft("delete table bridge %s\n" % table)

@@ -1,0 +1,166 @@
+#!/usr/bin/env python3
+"""Checks the Promela models of synchronous replication with spin (docs/internals/sync-replication.md).
+
+Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
+each mutant must violate the property that its rule protects.
+"""
+import argparse
+import os
+import pathlib
+import shutil
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+from verifier import Inconclusive, Verifier  # noqa: E402
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+def shard(**changes: int) -> dict:
+    bounds = {
+        "NODES": 2,        # in the shard; at most 3
+        "LISTS": 1,        # witness lists that the primary cycles through; at most 3
+        "LIST_SIZE": 1,    # 1 or 3
+        "LIST_SHIFT": 1,   # how many witnesses a change replaces
+        "ELECTIONS": 2,    # ballots after the initial term; at most 3
+        "PROPOSALS": 0,    # records, apart from the first one of each term; at most 7
+        "DATA_LOSSES": 0,  # restarts without data and full resyncs; restarts with data are unlimited
+        # Switches.
+        "WRITES": 1, "JOINS": 1, "LEASES": 0, "RESYNCS": 0, "SPREAD": 0, "SWITCH_OFF": 0,
+    }
+    assert changes.keys() <= bounds.keys()
+    bounds.update(changes)
+    return {**bounds, "WITNESS_COUNT": bounds["LIST_SIZE"] + (bounds["LISTS"] - 1) * bounds["LIST_SHIFT"]}
+
+
+EVERYTHING = {"DATA_LOSSES": 1, "LEASES": 1, "RESYNCS": 1}
+
+# For each model: the configurations of every run, and those that --long adds.
+CONFIGURATIONS = {
+    "sync_replication": ({
+        "pair": shard(PROPOSALS=2, SPREAD=1, **EVERYTHING),
+        "trio": shard(NODES=3, ELECTIONS=1, PROPOSALS=1, **EVERYTHING),
+        "rivals": shard(NODES=3, LEASES=1),
+        "majorities": shard(LIST_SIZE=3, PROPOSALS=1, LEASES=1),
+        "new_voter": shard(LISTS=2, LIST_SIZE=3, ELECTIONS=1, PROPOSALS=3, JOINS=0),
+        "two_changes": shard(LISTS=3, PROPOSALS=4, JOINS=0),
+        "switch_off": shard(LIST_SIZE=3, ELECTIONS=1, PROPOSALS=3, SWITCH_OFF=1),
+    }, {
+        "pair_with_majorities": shard(LIST_SIZE=3, PROPOSALS=2, **EVERYTHING),
+        "trio_with_majorities": shard(NODES=3, LIST_SIZE=3, ELECTIONS=1, PROPOSALS=1, **EVERYTHING),
+        "stale_candidates": shard(LISTS=2, PROPOSALS=3, JOINS=0, SPREAD=1),
+        "switch_off_with_spread": shard(LIST_SIZE=3, ELECTIONS=1, PROPOSALS=3, SWITCH_OFF=1, SPREAD=1),
+        "rivals_with_data_loss": shard(NODES=3, PROPOSALS=1, DATA_LOSSES=1, JOINS=0, LEASES=1),
+        "three_elections": shard(ELECTIONS=3, PROPOSALS=2, **EVERYTHING),
+        "new_voter_two_elections": shard(LISTS=2, LIST_SIZE=3, PROPOSALS=2, JOINS=0),
+        "new_voter_with_leases": shard(LISTS=2, LIST_SIZE=3, ELECTIONS=1, PROPOSALS=3, **EVERYTHING),
+    }),
+    "switch_on": ({
+        "three_voters": {"VOTERS": 3, "OUR_VOTERS": 3},
+        "mixed_voters": {"VOTERS": 5, "OUR_VOTERS": 3},
+        "seven_voters": {"VOTERS": 7, "OUR_VOTERS": 5},
+    }, {}),
+}
+
+# For each mutant: a configuration that is also searched without it, and the property that must fail.
+MUTANTS = {
+    "elect_outsider": ("pair", "no_lost_write"),
+    "ignore_newer_record": ("pair", "no_lost_write"),
+    "prepare_minority": ("majorities", "no_lost_write"),
+    "promise_lower_ballot": ("pair", "no_lost_write"),
+    "store_below_promise": ("pair", "no_lost_write"),
+    "store_minority": ("majorities", "no_lost_write"),
+    "witness_forgets": ("pair", "no_lost_write"),
+    "serve_before_first_record": ("pair", "no_lost_write"),
+    "restart_forgets_term": ("pair", "one_lease"),
+
+    "commit_on_one_ack": ("trio", "no_lost_write"),
+    "commit_ignores_joiners": ("pair", "no_lost_write"),
+    "join_without_log": ("pair", "no_lost_write"),
+    "leave_before_stored": ("pair", "no_lost_write"),
+
+    "read_without_lease": ("pair", "no_stale_read"),
+    "stand_during_promise": ("pair", "no_stale_read"),
+    "restart_forgets_promise": ("pair", "no_stale_read"),
+    "lease_from_older_term": ("pair", "no_stale_read"),
+    "lease_ignores_proposals": ("pair", "one_lease"),
+    "lease_outlives_promise": ("pair", "no_stale_read"),
+
+    "incarnation_kept": ("pair", "no_lost_write"),
+    "drop_without_permission": ("pair", "members_keep_data"),
+    "permission_before_first_record": ("pair", "members_keep_data"),
+    "join_without_lease": ("pair", "members_keep_data"),
+
+    "no_joint_record": ("new_voter", "no_lost_write"),
+    "leave_joint_early": ("two_changes", "no_lost_write"),
+    "first_record_leaves_joint": ("two_changes", "no_lost_write"),
+    "prepare_new_list_only": ("two_changes", "no_lost_write"),
+    "store_new_list_only": ("two_changes", "no_lost_write"),
+    "store_old_list_only": ("two_changes", "no_lost_write"),
+
+    "off_without_closing": ("switch_off", "off_is_final"),
+    "first_record_on_our_majority": ("mixed_voters", "no_asynchronous_successor"),
+    "first_record_after_vote": ("three_voters", "no_asynchronous_successor"),
+    "vote_for_outsider": ("three_voters", "no_asynchronous_successor"),
+    "vote_forgotten_early": ("three_voters", "no_asynchronous_successor"),
+}
+
+
+def check_model(model: str, directory: pathlib.Path, long: bool, selected: list) -> list:
+    """Runs the model's searches, or the selected ones. Returns the failures."""
+    usual, large = CONFIGURATIONS[model]
+    configurations = {**usual, **large}
+    mutants = [name for name, (configuration, _) in MUTANTS.items() if configuration in usual]
+    wanted = selected or [*usual, *mutants, *(large if long else [])]
+    names = [name for name in wanted if name in configurations or name in mutants]
+    if not names:
+        return []
+    verifier = Verifier(HERE / f"{model}.pml", list(next(iter(usual.values()))), directory / model)
+    failures = [f"{name} is missing from the model or from MUTANTS" for name in set(mutants) ^ set(verifier.mutants)]
+    reached = set()
+    for name in names:
+        configuration, expected = MUTANTS.get(name, (name, ""))
+        try:
+            result = verifier.search(configurations[configuration], name if expected else "", expected,
+                                     hash_bits=25 if name in large else 20)
+        except Inconclusive as error:
+            failures.append(f"{name}: the search was not completed:\n{error}")
+            continue
+        outcome = f"violates {result.violated}" if result.violated else "no violation"
+        print(f"{name:32}{result.states:12,} states {result.seconds:6.1f} s  {outcome}", flush=True)
+        if result.violated != expected:
+            failures.append(f"{name}: {outcome}")
+        if not expected:
+            reached |= result.reached
+    if not selected:
+        print("reached:", ", ".join(sorted(reached)))
+        failures += [f"no configuration reaches {goal}" for goal in verifier.goals if goal not in reached]
+    return failures
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--long", action="store_true", default=bool(os.environ.get("SLOTWIRE_LONG")),
+                        help="add the large configurations, which need up to 3 GB of memory")
+    parser.add_argument("--keep", type=pathlib.Path, metavar="DIRECTORY",
+                        help="build here, and keep the last counterexample")
+    parser.add_argument("names", nargs="*", help="run only these configurations and mutants")
+    arguments = parser.parse_args()
+    known = set(MUTANTS).union(*(group for groups in CONFIGURATIONS.values() for group in groups))
+    if not known.issuperset(arguments.names):
+        parser.error("the names are: " + " ".join(sorted(known)))
+    if not shutil.which("spin") or not shutil.which("gcc"):
+        print("skipped: spin and gcc are required")
+        return 77
+    with tempfile.TemporaryDirectory(prefix="slotwire-model.") as temporary:
+        directory = (arguments.keep or pathlib.Path(temporary)).resolve()
+        failures = [failure for model in CONFIGURATIONS
+                    for failure in check_model(model, directory, arguments.long, arguments.names)]
+    for failure in failures:
+        print("FAIL", failure)
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
