@@ -7,6 +7,7 @@ HIREDIS_CLUSTER names it. Beside them, PUBLISH and SPUBLISH.
 Runs inside a laboratory with three nodes in cluster mode."""
 import itertools
 import os
+import select
 import subprocess
 import sys
 import tempfile
@@ -185,7 +186,7 @@ class ShardListener(Worker):
         within(20, "SSUBSCRIBE", self.try_subscribe)
 
     def try_subscribe(self):
-        c = Client(*(self.client.owners.get(0) or self.client.first), timeout=0.2)
+        c = Client(*(self.client.owners.get(0) or self.client.first))
         reply = c.call("SSUBSCRIBE", self.channel)
         if isinstance(reply, Error):
             c.close()
@@ -198,10 +199,11 @@ class ShardListener(Worker):
     def step(self):
         if self.connection is None:
             self.subscribe()
-        try:
-            kind, _, payload = self.connection.read()
-        except TimeoutError:
+        # A socket timeout could expire in the middle of a message, which would then be lost.
+        c = self.connection
+        if c.at == len(c.buffer) and not select.select([c.sock], [], [], 0.2)[0]:
             return
+        kind, _, payload = c.read()
         if kind == b"smessage":
             self.got.append(int(payload))
             return
@@ -248,6 +250,7 @@ def run(nodes):
     workers = writers + [publisher, shard_publisher, shard_listener]
     for w in workers:
         w.start()
+    within(30, "the first SSUBSCRIBE", lambda: shard_listener.connection)
     clients = start_clients()
     try:
         go_round(nodes, 3 if os.environ.get("SLOTWIRE_LONG") else 1)
@@ -262,7 +265,7 @@ def run(nodes):
     for w in writers + [publisher, shard_publisher]:
         w.finish()
     # What is under way is read before the end.
-    within(10, "the last message", lambda: shard_publisher.heard[-1] in shard_listener.got)
+    within(30, "the last message", lambda: shard_publisher.heard[-1] in shard_listener.got)
     shard_listener.finish()
     expect("sharded messages", shard_listener.got, shard_publisher.heard)
     expect("the subscriber followed", shard_listener.followed >= len(nodes), True)

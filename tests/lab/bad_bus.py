@@ -122,7 +122,7 @@ def main():
     for node in (one, two):
         within(20, "%r is ok" % node, lambda: node.info()["cluster_state"] == "ok" and
                len(state(node)[0]) == 2 and b"handshake" not in node.call("CLUSTER", "NODES"))
-    within(5, "both have one epoch", lambda: state(one) == state(two) or
+    within(20, "both have one epoch", lambda: state(one) == state(two) or
            one.info()["cluster_current_epoch"] == two.info()["cluster_current_epoch"])
     expect("CONFIG SET", one.call("CONFIG", "SET", "cluster-bus-allow", "10.77.0.0/30"), b"OK")
     before = state(one), state(two)
@@ -141,7 +141,7 @@ def main():
         expect(name, answer(data, frame(PING)), STAYS)
         unharmed(name)
     expect("epochs refused", count(one, "bus_epochs_refused"), refused + 1)
-    within(5, "an alarm", lambda: count(one, "cluster_alarms") > alarms)
+    within(20, "an alarm", lambda: count(one, "cluster_alarms") > alarms)
 
     rng = random.Random(1)
     for _ in range(300):

@@ -28,7 +28,7 @@ def tell(member, node, *frames):
     epoch = max(member.epoch, int(node.info()["cluster_current_epoch"])) + 1
     for data in (*frames, member.frame(PING, epoch=epoch)):
         member.own.sendall(data)
-    within(10, "%r has heard it" % node, lambda: int(node.info()["cluster_current_epoch"]) >= epoch)
+    within(30, "%r has heard it" % node, lambda: int(node.info()["cluster_current_epoch"]) >= epoch)
     member.epoch = epoch
 
 
@@ -42,7 +42,7 @@ def form(one, two, members):
                b"handshake" not in node.call("CLUSTER", "NODES"))
     expect("REPLICATE", two.call("CLUSTER", "REPLICATE", one.id()), b"OK")
     within(20, "it follows", lambda: two.call("ROLE")[3:4] == [b"connected"])
-    within(10, "both know", lambda: b"slave" in one.call("CLUSTER", "NODES"))
+    within(30, "both know", lambda: b"slave" in one.call("CLUSTER", "NODES"))
 
 
 def gossip_refused(one, member):
@@ -79,7 +79,7 @@ def one_vote_often(one, two, members):
     one.kill()
     members[0].link_to(two)
     members[0].own.sendall(members[0].frame(FAIL, failed))
-    within(10, "votes are asked for", lambda: all(m.asked for m in members))
+    within(30, "votes are asked for", lambda: all(m.asked for m in members))
     for _ in range(10):
         vote(members[0])
         time.sleep(0.05)
@@ -89,7 +89,7 @@ def one_vote_often(one, two, members):
         for m in members:
             vote(m)
         return two.call("ROLE")[0] == b"master"
-    within(10, "three voters elect it", elected)
+    within(30, "three voters elect it", elected)
     print("ok   one vote ten times", flush=True)
 
 

@@ -44,17 +44,21 @@ is_clean() { lab exec timeout 30 redis-cli --cluster check 10.77.0.1:6379 > "$wo
 # Refused until the others agree about the one that joined before.
 add_node() { lab exec timeout 30 redis-cli --cluster add-node "10.77.0.254:$1" 10.77.0.1:6379 > "$work/add"; }
 stock_answers() { [ "$(stock_cli "$1" ping 2> /dev/null)" = PONG ]; }
+# is_linked COUNT CLI...: cluster_known_nodes also counts nodes that PUBLISH cannot reach yet.
+is_linked() {
+  [[ $("${@:2}" cluster info) == *cluster_known_nodes:$1* && ! $("${@:2}" cluster nodes) =~ handshake|disconnected ]]
+}
 known_by_all() { # HOW MANY
   local n
-  for n in 1 2 3; do [[ $(cli $n cluster info) == *cluster_known_nodes:$1* ]] || return 1; done
-  for n in 7001 7002; do [[ $(stock_cli $n cluster info) == *cluster_known_nodes:$1* ]] || return 1; done
+  for n in 1 2 3; do is_linked "$1" cli $n || return 1; done
+  for n in 7001 7002; do is_linked "$1" stock_cli $n || return 1; done
 }
 
 lab up 3 cluster
 lab exec timeout 60 redis-cli --cluster create 10.77.0.1:6379 10.77.0.2:6379 10.77.0.3:6379 --cluster-yes > "$work/create" ||
   { cat "$work/create"; fail "redis-cli --cluster create"; }
 grep -q "All 16384 slots covered" "$work/create" || fail "create did not cover all slots"
-for n in 1 2 3; do within 10 "node $n says that the cluster is ok" is_ok $n; done
+for n in 1 2 3; do within 30 "node $n says that the cluster is ok" is_ok $n; done
 
 echo "keys go to their nodes, clients follow"
 for i in $(seq 60); do [ "$(cli 1 -c set "key$i" "value$i")" = OK ] || fail "SET key$i"; done
@@ -72,26 +76,26 @@ for port in 7001 7002; do
     --cluster-node-timeout 5000 --dir "$work/$port" --save "" > "$work/$port/log" &
   stock+=($!)
 done
-for port in 7001 7002; do within 10 "stock node $port answers" stock_answers $port; done
+for port in 7001 7002; do within 30 "stock node $port answers" stock_answers $port; done
 for port in 7001 7002; do
-  within 15 "stock node $port joins" add_node $port
-  within 15 "--cluster check is clean" is_clean
+  within 30 "stock node $port joins" add_node $port
+  within 30 "--cluster check is clean" is_clean
 done
-within 10 "all five know each other" known_by_all 5
+within 30 "all five know each other" known_by_all 5
 served_by_stock() { [ "$(stock_cli 7001 -c get key7 2> /dev/null)" = value7 ]; }
-within 10 "a stock node sends clients to the right node" served_by_stock
+within 30 "a stock node sends clients to the right node" served_by_stock
 
 echo "PUBLISH reaches the clients of all nodes"
 for at in "10.77.0.2 6379" "10.77.0.254 7001"; do
   set -- $at
-  lab exec timeout 8 redis-cli -h "$1" -p "$2" subscribe news > "$work/sub-$1" &
+  lab exec timeout 60 redis-cli -h "$1" -p "$2" subscribe news > "$work/sub-$1" &
 done
 subscribed() { grep -q subscribe "$work/sub-10.77.0.2" && grep -q subscribe "$work/sub-10.77.0.254"; }
-within 5 "two subscribers" subscribed
+within 20 "two subscribers" subscribed
 cli 3 publish news from-ours > /dev/null
 stock_cli 7002 publish news from-stock > /dev/null
 heard() { for f in "$work"/sub-*; do grep -q from-ours "$f" && grep -q from-stock "$f" || return 1; done; }
-within 5 "both heard both" heard
+within 20 "both heard both" heard
 
 echo "a node is stopped for longer than the timeout: it looks around before it serves"
 lab node 3 pause
@@ -109,7 +113,7 @@ echo "a node dies: found out by all, and back again"
 id=$(cli 3 cluster myid)
 lab node 3 kill
 within 20 "nodes, stock ones too, call it failed" all_know "*,fail *"
-within 10 "without its slots the cluster is down" is_down 1
+within 30 "without its slots the cluster is down" is_down 1
 [[ $(cli 1 get key1) == "CLUSTERDOWN The cluster is down" || $(cli 1 get key2) == "CLUSTERDOWN The cluster is down" ]] ||
   fail "no CLUSTERDOWN"
 lab node 3 start

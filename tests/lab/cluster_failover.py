@@ -10,8 +10,8 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
-from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, stock_nodes,  # noqa: E402
-                     tool_ok, within)
+from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, promote,  # noqa: E402
+                     stock_nodes, tool_ok, within)
 from stock import info, wait_for  # noqa: E402
 from shard_writer import ShardWriter, tag_in  # noqa: E402
 
@@ -47,7 +47,7 @@ def reads(primary, replica):
     first = next(s[0] for s in primary.call("CLUSTER", "SLOTS") if s[2][:2] == [primary.host.encode(), primary.port])
     key = b"{%s}" % tag_in(first, first + 5000)
     expect("SET", primary.call("SET", key, "value"), b"OK")
-    expect("WAIT", primary.call("WAIT", 1, 5000), 1)
+    expect("WAIT", primary.call("WAIT", 1, 15000), 1)
     expect("GET of a replica", replica.call("GET", key).split()[0], b"MOVED")
     expect("READONLY", replica.call("READONLY"), b"OK")
     expect("GET of a replica, READONLY", replica.call("GET", key), b"value")
@@ -163,8 +163,7 @@ def restarted(primaries, replicas):
     pair = [primaries[1], replicas[1]]
     if not isinstance(pair[0], Ours):
         is_known(pair[1], pair[0], primaries + replicas)
-        expect("CLUSTER FAILOVER", pair[1].call("CLUSTER", "FAILOVER"), b"OK")
-        within(15, "%r leads" % pair[1], lambda: role(pair[1]) == "master")
+        promote(pair[1])
         follows(*pair)
         pair.reverse()
     old, new = pair
@@ -180,8 +179,7 @@ def restarted(primaries, replicas):
     print("restarted: %r, then %r; no writes for %.1f s" % (old, new, took), flush=True)
     if new is not primaries[1]:
         is_known(old, new, primaries + replicas)
-        expect("CLUSTER FAILOVER", primaries[1].call("CLUSTER", "FAILOVER"), b"OK")
-        within(15, "%r leads again" % old, lambda: role(primaries[1]) == "master")
+        promote(primaries[1])
         follows(new, old)
 
 

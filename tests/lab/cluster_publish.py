@@ -78,6 +78,8 @@ def shards(ours, redis):
     all_ok(ours + redis)
     for primary, replica in pairs:
         within(40, "%r follows %r" % (replica, primary), lambda r=replica: r.call("ROLE")[3:4] == [b"connected"])
+        # SPUBLISH reaches only known replicas, and Redis does not broadcast its new role.
+        within(40, "%r knows its replica" % primary, lambda p=primary: len(p.call("CLUSTER", "REPLICAS", p.id())) == 1)
     return pairs
 
 
@@ -118,7 +120,8 @@ def bursts(ours, redis, pairs):
 def one_node_stalls(ours, redis):
     publisher, stalled = ours[0], ours[3]
     others = [n for n in ours + redis if n is not stalled]
-    publisher.call("CONFIG", "SET", "cluster-node-timeout", 2000)
+    # A link is closed after half of this time, which a healthy node on a busy machine must not reach.
+    publisher.call("CONFIG", "SET", "cluster-node-timeout", 7000)
     stalled.pause()
     all_receive(publisher, "PUBLISH", b"news", others, BURST)
     within(30, "the dropped messages are counted", lambda: lost(publisher) > 0)

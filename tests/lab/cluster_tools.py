@@ -134,12 +134,12 @@ def tools_alone(nodes):
     settled(nodes, keys, "create")
     output = tool_ok("info", nodes[1])
     expect("info", "600 keys in 3 masters" in output, True)
-    expect("call", tool_ok("call", nodes[0], "CONFIG", "GET", "cluster-node-timeout").count("5000"), 3)
-    output = tool_ok("set-timeout", nodes[0], 6000)
+    expect("call", tool_ok("call", nodes[0], "CONFIG", "GET", "cluster-node-timeout").count("10000"), 3)
+    output = tool_ok("set-timeout", nodes[0], 11000)
     expect("set-timeout", "3 OK, 0 ERR" in output, True)
     for node in nodes:
-        expect("its timeout", node.call("CONFIG", "GET", "cluster-node-timeout"), [b"cluster-node-timeout", b"6000"])
-    tool_ok("set-timeout", nodes[0], 5000)
+        expect("its timeout", node.call("CONFIG", "GET", "cluster-node-timeout"), [b"cluster-node-timeout", b"11000"])
+    tool_ok("set-timeout", nodes[0], 10000)
     settled(nodes, keys, "info, call, set-timeout")
     reshard(nodes[0], nodes[1], 60, nodes, keys, "reshard from one to another")
     tool_ok("reshard", nodes[0], "--cluster-from", "all", "--cluster-to", nodes[2].id(), "--cluster-slots", 90,

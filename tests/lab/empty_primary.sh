@@ -29,7 +29,7 @@ within 30 1 cli 2 dbsize
 
 # Its last key was deleted: a file that says so is not lost data.
 within 1 1 cli 1 del key
-within 10 0 cli 2 dbsize
+within 30 0 cli 2 dbsize
 within 1 OK cli 1 config set save "3600 1"
 lab node 1 stop
 lab node 1 start
@@ -40,7 +40,7 @@ within 30 1 cli 2 dbsize
 if [ "${1:-}" != aof ]; then
   lab node 1 kill
   lab node 1 start &
-  within 20 LOADING cli 1 get key
+  within 60 LOADING cli 1 get key
   sleep 3
   within 1 LOADING cli 1 get key
   within 1 1 cli 2 dbsize
@@ -51,7 +51,7 @@ fi
 lab node 1 kill
 rm -rf "/tmp/slotwire-$SLOTWIRE_LAB/node-1/"{appendonlydir,dump.rdb}
 lab node 1 start & # returns when the node serves
-within 20 LOADING cli 1 get key
+within 60 LOADING cli 1 get key
 sleep 3
 within 1 LOADING cli 1 get key
 within 1 1 cli 2 dbsize

@@ -94,6 +94,18 @@ def saved_line(node, other_id):
         return next((line.split() for line in f if line.startswith(other_id)), [""] * 4)
 
 
+def meet(primary, node):
+    """Repeats CLUSTER MEET, because a handshake expires after the node timeout of one second."""
+    name = node.id().encode()
+
+    def is_known():
+        known = primary.call("CLUSTER", "NODES")
+        if name not in known and b"handshake" not in known:
+            expect("MEET", primary.call("CLUSTER", "MEET", node.host, node.port), b"OK")
+        return name in known
+    within(30, "%r knows %r" % (primary, node), is_known)
+
+
 def shard(primary, replicas, voters=()):
     """Each voter serves one slot, and the primary serves the others."""
     expect("ADDSLOTSRANGE", primary.call("CLUSTER", "ADDSLOTSRANGE", len(voters), 16383), b"OK")
@@ -101,7 +113,7 @@ def shard(primary, replicas, voters=()):
         expect("ADDSLOTS", voter.call("CLUSTER", "ADDSLOTS", slot), b"OK")
     nodes = [primary, *replicas, *voters]
     for node in nodes[1:]:
-        expect("MEET", primary.call("CLUSTER", "MEET", node.host, node.port), b"OK")
+        meet(primary, node)
     for replica in replicas:
         within(20, "REPLICATE", lambda r=replica: r.call("CLUSTER", "REPLICATE", primary.id()) == b"OK")
         for node in nodes:

@@ -14,6 +14,8 @@ expect() { # WANTED CMD...
   [ "$got" = "$wanted" ] || { echo "FAIL: $*: wanted '$wanted', got '$got'"; exit 1; }
   echo "ok   $* -> $got"
 }
+# After its first reply, ping waits only for two round trips, whatever -W says. So each request has its own ping.
+pings() { for _ in 1 2 3; do lab exec ping -c 1 -W 10 -q "$@" | grep ' 0% packet loss' > /dev/null; done; }
 
 lab up 2 standalone
 expect OK cli 1 set k v1
@@ -22,9 +24,9 @@ expect v1 cli 1 get k
 expect v2 cli 2 get k
 
 echo "the kernel pings both nodes, IPv4 and IPv6"
-lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.1 | grep ' 0% packet loss' > /dev/null
-lab exec ping -c 3 -i 0.2 -W 2 -q 10.77.0.2 | grep ' 0% packet loss' > /dev/null
-lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep ' 0% packet loss' > /dev/null
+pings 10.77.0.1
+pings 10.77.0.2
+pings -6 fd77::1
 expect PONG lab exec timeout 10 redis-cli -h fd77::2 ping
 
 echo "paused, flooded, resumed (no signal kills a node whose queue ran over)"
@@ -64,7 +66,7 @@ for mtu in 1000 9000 1500; do
   cli 1 -x set value < "$value" | grep -qx OK
   cli 1 --raw get value | cmp -n "$(stat -c %s "$value")" - "$value"
 done
-lab exec ping -6 -c 3 -i 0.2 -W 2 -q fd77::1 | grep ' 0% packet loss' > /dev/null
+pings -6 fd77::1
 
 echo "down, by the quick start's --stop: every verb says so"
 "$root/scripts/quickstart" --stop | grep "Stopped lab '$SLOTWIRE_LAB'" > /dev/null || { echo "FAIL: --stop ended another lab"; exit 1; }

@@ -96,6 +96,7 @@ def join(here, there):
     clients[0].call("CLUSTER", "MEET", *there)
     for client in clients:
         wait_for("two links", lambda c=client: len(c.call("CLUSTER", "LINKS")) == 2)
+        wait_for("the end of the handshake", lambda c=client: b"handshake" not in c.call("CLUSTER", "NODES"))
         client.close()
 
 

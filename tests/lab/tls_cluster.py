@@ -80,6 +80,11 @@ def reshard(source, target, nodes):
     verify(nodes, "200 slots from %r to %r" % (source, target))
 
 
+def set_node_timeout(nodes, milliseconds):
+    for node in nodes:
+        expect("%r: cluster-node-timeout" % node, node.call("CONFIG", "SET", "cluster-node-timeout", milliseconds), b"OK")
+
+
 def fail_over(primary, replica, nodes):
     """Kills the primary, waits for the replica's promotion, and restarts the old primary as a replica."""
     replica_id = replica.id()
@@ -153,6 +158,7 @@ def main():
                        *tls.server(port + 100)) for port in (7501, 7502, 7503)]
         nodes = ours + redis
         try:
+            set_node_timeout(ours, 15000)  # a node that stalls for half of it replies CLUSTERDOWN
             # Primaries: slotwire, slotwire, Redis. Replicas: Redis, Redis, slotwire.
             primaries, replicas = [ours[0], ours[1], redis[0]], [redis[1], redis[2], ours[2]]
             tool_ok("create", *map(tls_name, primaries), "--cluster-yes", *tls.cli())
@@ -170,6 +176,7 @@ def main():
             reshard(redis[0], ours[1], nodes)
             reshard(ours[1], ours[0], nodes)
             strangers_are_refused(nodes)
+            set_node_timeout(ours, 5000)
             fail_over(redis[0], ours[2], nodes)
             fail_over(ours[0], redis[1], nodes)
             verify(nodes, "all keys")
