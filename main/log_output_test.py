@@ -122,8 +122,8 @@ def check_formats(node: Node) -> None:
     records = [json.loads(line) for line in node.lines()]
     assert all(list(record) == ["pid", "role", "timestamp", "level", "message"] for record in records)
     assert any(record["message"].startswith("port ") for record in records), "the startup report is missing"
-    assert [records[-2][name] for name in ("pid", "role", "level", "message")] == \
-        [node.process.pid, "primary", "warning", text], records[-2]
+    found = [[record[name] for name in ("pid", "role", "level")] for record in records if record["message"] == text]
+    assert found == [[node.process.pid, "primary", "warning"]], records[-3:]
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\+05:30", records[-1]["timestamp"]), records[-1]
 
     assert node.call("CONFIG", "SET", "log-format", "logfmt", "log-timestamp-format", "milliseconds") == b"+OK\r\n"

@@ -65,7 +65,7 @@ def main():
 
         expect("DELSLOTS", NODES[1].call("CLUSTER", "DELSLOTS", 16383), b"OK")
         await_ready(NODES[1], 503, "cluster: the cluster is down")
-        expect("/healthz of a node whose cluster is down", get(NODES[1].host, "/healthz")[0], 200)
+        within(PATIENCE_S, "/healthz of a node whose cluster is down", lambda: get(NODES[1].host, "/healthz")[0] == 200)
         await_values('slotwire_check_ok{check="cluster", instance="10.77.0.2:9121"}', [0])
 
 

@@ -26,6 +26,7 @@ ROUTER, DEAD_ROUTER = "fe80::254", "fe80::dead"
 REMOTE, REMOTE6 = "10.88.0.1", "fd88::1"  # reachable only through a gateway
 SECOND_GATEWAY, BEHIND_SECOND = "10.99.0.1", "10.89.0.1"
 RENEW_SOON = "--dhcp-option=option:T1,3"
+IPV6_FREEBIND = 78
 
 
 def run(command):
@@ -84,7 +85,10 @@ class Started(Node):
 
             def accept():
                 port = server.getsockname()[1]
-                expect("MEET", self.call("CLUSTER", "MEET", host, port, port), b"OK")
+                reply = self.call("CLUSTER", "MEET", host, port, port)
+                if reply.startswith(b"LOADING"):
+                    return False
+                expect("MEET", reply, b"OK")
                 connection, peer = server.accept()
                 connection.close()
                 sources.append(peer[0])
@@ -118,8 +122,8 @@ def without_server(node):
     node.start()
     expect("status", [node.field("dhcp_" + name) for name in ("state", "lease_ok", "address")], ["selecting", "0", "none"])
     within(PATIENCE_S, "/healthz", lambda: get(node.ip6, "/healthz")[0] == 200)
-    status, body = get(node.ip6, "/readyz")
-    expect("/readyz", (status, "address: the node has no DHCP lease" in body), (503, True))
+    within(PATIENCE_S, "/readyz", lambda: (reply := get(node.ip6, "/readyz"))[0] == 503
+           and "address: the node has no DHCP lease" in reply[1])
     node.process.terminate()
     node.await_exit()
     node.start()
@@ -233,6 +237,7 @@ def advertise(source, lifetime_s, preference=0, hop_limit=255):
     with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as s:
         bridge = socket.if_nametoindex("br0")
         s.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, hop_limit)
+        s.setsockopt(socket.IPPROTO_IPV6, IPV6_FREEBIND, 1)  # no host may answer for the dead router
         s.bind((source, 0, 0, bridge))
         s.sendto(struct.pack(">BBHBBHII", 134, 0, 0, 64, preference << 3, lifetime_s, 0, 0), ("ff02::1", 0, 0, bridge))
 
@@ -246,9 +251,7 @@ def router_found(node):
 
 
 def advertise_dead_router(hop_limit=255):
-    run("ip addr add %s/64 dev br0 nodad" % DEAD_ROUTER)
     advertise(DEAD_ROUTER, 600, preference=1, hop_limit=hop_limit)
-    run("ip addr del %s/64 dev br0" % DEAD_ROUTER)
 
 
 def routers_change(node):

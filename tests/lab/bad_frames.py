@@ -114,19 +114,26 @@ def sent_and_counted(frames, names):
 FLOOD = 2000  # more than tcp-backlog
 
 
+def send_paced(frames):
+    """Waits for the node after every 250 frames, so that the port's queue does not overflow while the node stalls."""
+    for i, frame in enumerate(frames, 1):
+        wire.send(bytes(frame))
+        if i % 250 == 0:
+            assert neighbour.call("PING") == b"PONG"
+
+
 def flood_once(first_port):
     """A flood, and a newcomer behind it: whether that is served, how many cookies were sent, how many were good."""
     before = counters()
     strangers = [(IP(src="10.77.0.%d" % (100 + i % 100), dst=HOST), first_port + i) for i in range(FLOOD)]
-    for source, port in strangers:
-        wire.send(bytes(ether / source / TCP(sport=port, dport=6379, flags="S", seq=port)))
+    send_paced(ether / source / TCP(sport=port, dport=6379, flags="S", seq=port) for source, port in strangers)
     assert neighbour.call("PING") == b"PONG"
     newcomer = Client(HOST)
     good = newcomer.call("ECHO", "x" * 5000) == b"x" * 5000
     newcomer.close()
     now = counters()
-    for source, port in strangers:  # what they have left would stay for a minute
-        wire.send(bytes(ether / source / TCP(sport=port, dport=6379, flags="R", seq=port + 1)))
+    # The half-open connections would stay for a minute.
+    send_paced(ether / source / TCP(sport=port, dport=6379, flags="R", seq=port + 1) for source, port in strangers)
     return good, *(now[name] - before[name] for name in ("tcp_syn_cookies_sent", "tcp_syn_cookies_good"))
 
 

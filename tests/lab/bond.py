@@ -35,12 +35,16 @@ def idle_failover():
 
 def backup_is_drained():
     """Broadcasts reach the backup too. If they stayed in its ring, the lcores could not sleep."""
+    def received():
+        """Broadcasts again, because the switch may not forward on the restored link yet."""
+        for _ in range(10):
+            udp.sendto(b"x", ("10.88.0.255", 9))
+        return int(members()[0]["rx_packets"]) >= before + 10
+
     before = int(members()[0]["rx_packets"])
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-        for _ in range(10):
-            udp.sendto(b"x", ("10.88.0.255", 9))
-    within(PATIENCE_S, "the backup is drained", lambda: int(members()[0]["rx_packets"]) >= before + 10)
+        within(PATIENCE_S, "the backup is drained", received)
 
 
 def main():

@@ -282,7 +282,7 @@ def own_file():
     expect("REWRITE", admin("2", "CONFIG", "REWRITE"), (0, "OK"))
     client = Client("10.77.0.2")
     lab("2", "kill")
-    expect("a dead node's own address has a MAC", mac_of("10.77.0.2") is not None, True)
+    within(BOUND_S, "a dead node's own address has a MAC", lambda: mac_of("10.77.0.2") is not None)
     expect("those that float", [mac_of(a) for a in FLOATING], [None, None])
     client.close()
     lab("2", "start")
@@ -325,7 +325,8 @@ def main():
     notify("1", "backup")
     notify("2", "backup")
     expect("no node has the address", [mac_of(a) for a in FLOATING], [None, None])
-    expect("connections", info(Client("10.77.0.2"), "clients")["connected_clients"], "1")
+    client = Client("10.77.0.2")
+    within(BOUND_S, "no other connection remains", lambda: info(client, "clients")["connected_clients"] == "1")
 
 
 end_with(main)

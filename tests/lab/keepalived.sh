@@ -20,7 +20,9 @@ run_keepalived() {
   mkdir /var/lib/slotwire
   mount --bind "$LAB_DIR/node-$1" /var/lib/slotwire
   mount -t tmpfs -o mode=755 none /etc/keepalived
-  recipe '^global_defs' | sed "s/priority 100 .*/priority $((110 - 10 * $1))/" > /etc/keepalived/keepalived.conf
+  # With the guide's timeout, a stall of two seconds would cause a failover.
+  recipe '^global_defs' | sed "s/priority 100 .*/priority $((110 - 10 * $1))/; s/timeout 1\$/timeout 10/" \
+    > /etc/keepalived/keepalived.conf
   recipe '^#!.bin.sh' ${REPLICA:+2} > /etc/keepalived/floating-ip
   [ -z "$REPLICA" ] || sed -i 's/state BACKUP/&\n    nopreempt/' /etc/keepalived/keepalived.conf
   chmod 755 /etc/keepalived/floating-ip
@@ -69,6 +71,7 @@ serves() {
   id=$(run_id "10.77.0.$1") && [ "$(run_id 10.77.0.100)" = "$id" ] && [ "$(run_id fd77::100)" = "$id" ]
 }
 has_value() { [ "$(ask "$1" get k)" = "$2" ]; }
+has_no_addresses() { [ "$(ask "$1" config get floating-ip)" = floating-ip ]; }
 lab() { "$here/../../scripts/lab" "$@"; }
 
 declare -A keepalived
@@ -124,5 +127,5 @@ has 1 "node 1 has its link again"
 kill "${keepalived[1]}"
 has 2 "keepalived 1 has ended"
 end
-[ -z "$(redis-cli -h 10.77.0.2 config get floating-ip | sed -n 2p)" ] || { echo "FAIL: node 2 keeps them"; exit 1; }
-echo "ok   keepalived 2 has ended: no node has the addresses"
+# keepalived does not wait for its notify_stop script.
+within "keepalived 2 has ended: no node has the addresses" has_no_addresses 10.77.0.2

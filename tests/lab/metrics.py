@@ -152,14 +152,19 @@ def certificate_expiry():
 # ---- the server ----
 
 def bad_requests(host):
-    for request, status in [(b"POST /metrics HTTP/1.1\r\nContent-Length: 1\r\n\r\nx", 405),
-                            (b"GET /../etc/passwd HTTP/1.1\r\n\r\n", 404), (b"*1\r\n$8\r\nFLUSHALL\r\n", 400),
-                            (b"\x16\x03\x01\x02\x00", 400), (b"GET /" + b"a" * 9000, 431),
-                            (b"GET /healthz?x HTTP/1.0\r\n\r\n", 200)]:
+    def status_line(request):
         with connect(host) as s:
             s.sendall(request)
             # A reset may follow the response, because the node does not read all of a bad request.
-            expect("%s: %.30r" % (host, request), s.recv(12), b"HTTP/1.1 %d" % status)
+            return s.recv(12)
+
+    for request, status in [(b"POST /metrics HTTP/1.1\r\nContent-Length: 1\r\n\r\nx", 405),
+                            (b"GET /../etc/passwd HTTP/1.1\r\n\r\n", 404), (b"*1\r\n$8\r\nFLUSHALL\r\n", 400),
+                            (b"\x16\x03\x01\x02\x00", 400), (b"GET /" + b"a" * 9000, 431)]:
+        expect("%s: %.30r" % (host, request), status_line(request), b"HTTP/1.1 %d" % status)
+    # /healthz fails while an lcore has not been scheduled for a second.
+    within(PATIENCE_S, "%s: a query string is ignored" % host,
+           lambda: status_line(b"GET /healthz?x HTTP/1.0\r\n\r\n") == b"HTTP/1.1 200")
     with connect(host) as s:
         s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for byte in b"HEAD /metrics HTTP/1.1\r\n\r\n":
@@ -230,7 +235,7 @@ def slow_clients_end(clients):
 def protected_mode():
     routed = "10.99.0.1"
     subprocess.run(["ip", "addr", "add", routed + "/32", "dev", "lo"], check=True)
-    expect("a routed client", get(ONE.host, "/healthz", source=routed)[0], 200)
+    expect("a routed client", get(ONE.host, "/metrics", source=routed)[0], 200)
     configure(ONE, "protected-mode", "yes")
     for password in ["password", ""]:
         configure(ONE, "requirepass", password)
@@ -269,7 +274,7 @@ def stalled_lcore():
         ptrace(PTRACE_INTERRUPT)
         os.waitpid(thread, WAIT_ALL)
         await_checks(LOOPBACK, "lcores:", "lcores:")
-        expect("a stalled lcore", 1 in [value for _, value in Metrics(LOOPBACK).all("lcore_stalled")], True)
+        within(PATIENCE_S, "a stalled lcore", lambda: 1 in [value for _, value in Metrics(LOOPBACK).all("lcore_stalled")])
     finally:
         ptrace(PTRACE_DETACH)
     await_checks(LOOPBACK, "ok", "ok")
@@ -298,7 +303,8 @@ def loading():
     await_checks(LOOPBACK, "ok", "ok")
     ONE.call("DEBUG", "POPULATE", 3000)
     configure(ONE, "key-load-delay", 100000, "empty-primary-restart", "serve")
-    expect("SAVE and CONFIG REWRITE", [ONE.call("SAVE"), ONE.call("CONFIG", "REWRITE")], [b"OK", b"OK"])
+    within(PATIENCE_S, "SAVE", lambda: ONE.call("SAVE") == b"OK")  # a snapshot for node 2 may be in progress
+    expect("CONFIG REWRITE", ONE.call("CONFIG", "REWRITE"), b"OK")
     with restarting(ONE):
         await_checks(LOOPBACK, "ok", "loading: the node is loading")
         expect("loading", Metrics(LOOPBACK).value("loading"), 1)
@@ -326,7 +332,8 @@ def main():
            lambda: TWO.lab("log").count(b"metrics-port: cannot listen on port") == 2)
     loading()
     slow_clients_end(slow)
-    expect("REPLICAOF", TWO.call("REPLICAOF", "NO", "ONE"), b"OK")
+    # The restart of node 1 causes a full resync, and a replica rejects REPLICAOF while it loads.
+    within(PATIENCE_S, "REPLICAOF NO ONE", lambda: TWO.call("REPLICAOF", "NO", "ONE") == b"OK")
 
 
 end_with(main)

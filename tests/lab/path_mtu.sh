@@ -10,6 +10,8 @@ namespaces=("$near" "$far" "$client")
 router() { # NETNS: one that forwards
   ip netns add "$1"
   ip netns exec "$1" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+  # A router cannot resolve a next hop while its link-local address is tentative.
+  ip netns exec "$1" sysctl -qw net.ipv6.conf.all.accept_dad=0 net.ipv6.conf.default.accept_dad=0
 }
 link() { # NETNS DEVICE NETWORK HOST MTU
   ip -n "$1" addr add "10.$3.0.$4/24" dev "$2"

@@ -23,7 +23,7 @@ from stock import Stock, info  # noqa: E402
 
 DYING, STAYS, HERE, STOCK_PORT = "10.77.0.1", "10.77.0.2", "10.77.0.254", 7500
 BUS = 10000  # offset from the client port
-BOUND_S = 5  # allows for a busy machine; without a reset the clients would wait forever
+BOUND_S = 20  # allows for a busy machine; without a reset the clients would wait forever
 
 
 def node(action):
@@ -40,7 +40,7 @@ def waiting(host, port):
         clients[kind].send(*words)
         if kind != "BLPOP":
             clients[kind].read()
-    within(10, "BLPOP waits", lambda: info(clients["idle"], "clients")["blocked_clients"] == "1")
+    within(30, "BLPOP waits", lambda: info(clients["idle"], "clients")["blocked_clients"] == "1")
     return {kind: client.sock for kind, client in clients.items()}
 
 

@@ -25,7 +25,7 @@ dies() {
   begin "$1"
   inside timeout 20 redis-cli -h 10.88.0.1 blpop queue 0 > "$work/waits" 2>&1 &
   local client=$! code=0
-  for _ in $(seq 100); do [[ $(cli info clients) != *blocked_clients:1* ]] || break; done
+  for _ in $(seq 100); do [[ $(cli info clients) != *blocked_clients:1* ]] || break; sleep 0.1; done
   kill -KILL "$node"
   wait "$client" || code=$?
   [ $code = 1 ] || fail "the client has not heard of the node's death: $code, $(cat "$work/waits")"
@@ -51,8 +51,8 @@ inside ip addr del 10.88.0.1/24 dev sw0
 echo "af_packet: what is too long for it is told of, with the remedy"
 begin af_packet:sw0
 [ "$(cli ping)" = PONG ] || fail "no answer"
-inside timeout 2 redis-cli -h 10.88.0.1 -x set big < "$work/big" > /dev/null || true
-for _ in $(seq 50); do
+for _ in $(seq 30); do
+  inside timeout 2 redis-cli -h 10.88.0.1 -x set big < "$work/big" > /dev/null || true
   grep -q "ip link set PEER gso_max_segs 1" "$work/node.log" && break
   sleep 0.1
 done
@@ -120,7 +120,7 @@ far_cli() { ip netns exec "$netns-b" timeout 5 redis-cli -h 10.88.0.1 "$@"; }
 begin af_packet:sw0
 far_cli blpop queue 0 > "$work/waits" 2>&1 &
 client=$!
-for _ in $(seq 100); do [[ $(far_cli info clients) != *blocked_clients:1* ]] || break; done
+for _ in $(seq 100); do [[ $(far_cli info clients) != *blocked_clients:1* ]] || break; sleep 0.1; done
 guard="slotwire-guard of $node"
 kill -KILL "$node"
 node=''

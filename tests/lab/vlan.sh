@@ -89,11 +89,11 @@ link_is bare down || fail "the primary is reached without a tag"
 stop other
 stop bare
 stop primary
-within 5 "the replica detects its primary's death" link_is replica down
+within 20 "the replica detects its primary's death" link_is replica down
 stop replica
 
 pair af_packet:left af_packet:right
 stop primary
-within 5 "the replica detects its primary's death" link_is replica down
+within 20 "the replica detects its primary's death" link_is replica down
 stop replica
 pair af_xdp:left af_xdp:right

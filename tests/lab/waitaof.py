@@ -16,6 +16,7 @@ from resp import Client, Closed  # noqa: E402
 from stock import info, wait_for  # noqa: E402
 
 PRIMARY, REPLICA, HERE = ("10.77.0.1", 6379), ("10.77.0.2", 6379), ("10.77.0.254", 7530)
+PATIENCE_S = 90  # the first WAITAOF waits for a rewrite, with several fsyncs
 
 
 def expect(what, got, wanted):
@@ -32,13 +33,13 @@ def waits(client, replicas):
     """Checks that writes reach the local disk and those of the replicas."""
     for i in range(3):
         expect("SET", client.call("SET", "key", i), b"OK")
-        expect("WAITAOF", client.call("WAITAOF", 1, replicas, 20000), [1, replicas])
+        expect("WAITAOF", client.call("WAITAOF", 1, replicas, 1000 * (PATIENCE_S - 10)), [1, replicas])
     expect("WAITAOF for one too many", client.call("WAITAOF", 0, replicas + 1, 50), [1, replicas])
 
 
 def connected(address):
     try:
-        return Client(*address)
+        return Client(*address, timeout=PATIENCE_S)
     except (OSError, Closed):
         return None
 
@@ -74,7 +75,7 @@ def unloaded_replica_does_not_count(primary):
 
 
 def main():
-    primary, replica = Client(*PRIMARY), Client(*REPLICA)
+    primary, replica = Client(*PRIMARY, timeout=PATIENCE_S), Client(*REPLICA, timeout=PATIENCE_S)
     expect("SET", primary.call("SET", "key", "before"), b"OK")
     expect("CONFIG SET", primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0), b"OK")
     unloaded_replica_does_not_count(primary)
