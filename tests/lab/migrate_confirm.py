@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import SLOTS, Ours, all_ok, await_link, end_stock, end_with, expect, key_slot, stock_nodes, within
+from cluster import SLOTS, Ours, all_ok, await_link, end_stock, end_with, expect, key_slot, slot_owners, stock_nodes, within
 
 KEY_COUNT = 100
 LOGIN = ("AUTH2", "mover", "secret")
@@ -54,6 +54,7 @@ def with_failover(first, second, replica):
     slot, half = key_slot(b"{stalled}"), KEY_COUNT // 2
     expect("MIGRATE of one half", migrate(second, first, keys[:half]), b"OK")
     within(60, "the replica has the deletions", lambda: counts(keys, replica) == [half])
+    within(60, "the replica knows that its primary has the slot", lambda: slot_owners(replica, [first, second])[slot] is second)
     expect("FAILOVER", replica.call("CLUSTER", "FAILOVER", "TAKEOVER"), b"OK")
     within(60, "the replica serves", lambda: replica.call("GET", keys[-1]) == keys[-1].encode())
     expect("creating a moved key again", replica.call("SET", keys[0], "again", "NX"),
@@ -73,6 +74,8 @@ def main():
             source.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
             everyone = nodes + [redis]
             for number, node in enumerate(everyone):
+                # A collision of epochs that is resolved late could outbid SETSLOT NODE or the takeover.
+                expect("SET-CONFIG-EPOCH", node.call("CLUSTER", "SET-CONFIG-EPOCH", number + 1), b"OK")
                 for other in everyone[:number]:
                     node.call("CLUSTER", "MEET", other.host, other.port)
             all_ok(everyone, 60)

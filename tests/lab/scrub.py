@@ -302,8 +302,8 @@ def random_writes(primary):
         return step
 
     with AllCommands((primary.host, primary.port, PATIENCE_S), SEED) as load, background(primary, documented), background(primary, group_reads):
+        within(PATIENCE_S, "the load runs", lambda: load.written > 0)
         yield load
-    expect("the load has run", load.written > 0, True)
 
 
 def print_findings(now, nodes):

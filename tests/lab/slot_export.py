@@ -234,6 +234,7 @@ def with_tools(source, valkey, other):
     slots = range(2000, 16384, 50)
     source.pipeline([["SELECT", 5], *(["SET", TAGS[slot], slot] for slot in slots), ["SELECT", 0]])
     exports = len(source.call("CLUSTER", "GETSLOTMIGRATIONS"))
+    check_clean(source, 60)  # the tool refuses to start while the nodes disagree
     valkey_cli("reshard", source, "--cluster-from", source.id(), "--cluster-to", valkey.id(), "--cluster-slots", 3000)
     check_clean(source)
     valkey_cli("rebalance", source, "--cluster-use-empty-primaries")

@@ -12,7 +12,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden, expect_settled, fill,
                               follow, form, keys_of, node_id, ranges_of, serves, slot_of, stored_keys)
-from cluster import STOCK_IP, Ours, end_with, expect, promote, within
+from cluster import STOCK_IP, Ours, check_clean, end_with, expect, promote, within
 from contents import caught_up, contents, expect_equal, pairs
 from seed import default_seed
 from slot_jobs import ATTEMPTS, Attempts, timed_out
@@ -152,6 +152,7 @@ def promoted(migration, heir, replicas):
 
 def resharded(source, target):
     slot = slot_of(KEPT)
+    check_clean(target, 60)  # the tool refuses to start while the nodes disagree
     for _ in range(ATTEMPTS):
         done = subprocess.run(["valkey-9.1-cli", "--cluster", "reshard", "%s:%d" % source.sock.getpeername(), "--cluster-from",
                                node_id(source), "--cluster-to", node_id(target), "--cluster-slots", str(slot + 1), "--cluster-yes",

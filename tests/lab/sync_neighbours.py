@@ -46,19 +46,23 @@ def votes_requested(node):
     return int(node.info().get("cluster_stats_messages_auth-req_received", 0))
 
 
+def votes_granted():
+    for node in OURS[:3]:
+        node.call("CLUSTER", "SAVECONFIG")  # a vote is sent once it is on disk
+    return [node.info().get("cluster_stats_messages_auth-ack_sent") for node in OURS[:3]]
+
+
 def outsider_is_not_elected(their_replica):
     """Their primary grants its vote, but the slotwire majority does not."""
+    granted = votes_granted()
     before = [votes_requested(node) for node in OURS[1:3]]
-    granted = [node.info().get("cluster_stats_messages_auth-ack_sent") for node in OURS[:3]]
 
     def has_asked():
         their_replica.call("CLUSTER", "FAILOVER", "FORCE")
         return all(votes_requested(node) > count for node, count in zip(OURS[1:3], before))
 
     within(60, "%r requests votes" % their_replica, has_asked)
-    for node in OURS[:3]:
-        node.call("CLUSTER", "SAVECONFIG")  # a vote is sent once it is on disk
-    expect("votes granted", [node.info().get("cluster_stats_messages_auth-ack_sent") for node in OURS[:3]], granted)
+    expect("votes granted", votes_granted(), granted)
     expect("the role of %r" % their_replica, their_replica.call("ROLE")[0], b"slave")
 
 
@@ -103,8 +107,7 @@ def story(their_primary, their_replica):
         writer.finish()
         expect("lost writes", writer.lost(owners[first]), [])
     for primary, replica in ((OURS[3], their_replica), (their_primary, OURS[4])):
-        size = primary.call("DBSIZE")
-        within(60, "%r has all keys" % replica, lambda r=replica, s=size: r.call("DBSIZE") == s)
+        within(60, "%r has all keys" % replica, lambda r=replica, p=primary: r.call("DBSIZE") == p.call("DBSIZE"))
     expect("the mode of their shard", sync.status(OURS[4])["state"], "off")
     expect_nothing_unknown(their_primary)
     expect_nothing_unknown(their_replica)

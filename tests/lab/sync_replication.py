@@ -21,6 +21,7 @@ from cluster import (Failed, Ours, all_ok, await_link, end_with, expect, key_slo
 from partition import dropping  # noqa: E402
 from resp import Client, Closed, Error, encode  # noqa: E402
 from shard_writer import ShardWriter, tag_in  # noqa: E402
+from slot_jobs import SYNC_START_LIMITS, TIME_LIMITS, Attempts  # noqa: E402
 from stock import info_fields  # noqa: E402
 
 TLS_PORT = 7000
@@ -106,9 +107,9 @@ def await_progress(writer):
 
 
 @contextmanager
-def writing():
+def writing(nodes=NODES):
     """Yields a client that sends SET without WAIT. Each of its acknowledged writes must exist afterwards."""
-    writer = ShardWriter([(node.host, node.port) for node in NODES], LOAD_TAG)
+    writer = ShardWriter([(node.host, node.port) for node in nodes], LOAD_TAG)
     writer.start()
     await_progress(writer)
     yield writer
@@ -140,7 +141,8 @@ def form():
 
 
 def switching_under_load():
-    with writing() as writer:
+    # After a slow reply the writer tries its next node, and any other node would answer MOVED.
+    with writing([PRIMARY]) as writer:
         for on in (True, False, True):
             sync.switch(PRIMARY, on, 1)
             sync.await_status(REPLICA, state="in-sync" if on else "off")
@@ -291,7 +293,7 @@ def refusals():
     refused(PRIMARY.call("CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru"), b"ERR", b"sync-replication")
     refused(PRIMARY.call("CLUSTER", "SETSLOT", 0, "MIGRATING", NODES[1].id()), b"ERR", b"MIGRATESLOTS")
     configure([PRIMARY], "min-sync-replicas", 2)
-    sync.await_status(PRIMARY, state="few-replicas", rejects_writes=1, stopped=0)
+    sync.await_status(PRIMARY, state="few-replicas", rejects_writes=1, stopped=0, min_replicas=2)
     client = connect()
     within(20, "writes are rejected", lambda: isinstance(client.call("DEL", key(23)), Error))
     refused(client.call("SET", key(23), 1), b"NOSYNCREPLICAS")
@@ -343,8 +345,20 @@ def manual_failover():
             await_link(PRIMARY if node is REPLICA else REPLICA)
 
 
-def move_slots(source, target):
-    ok(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 100, "NODE", target.id())
+def move_slots(source, target, limits=TIME_LIMITS):
+    def start():
+        """The source refuses until it has learnt the target's shard and its in-sync set."""
+        replies = []
+
+        def is_started():
+            replies.append(source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 100, "NODE", target.id()))
+            return not any(words in replies[-1] for words in (b"try again", b"has only just switched it on"))
+
+        within(60, "%r knows the shard of %r" % (source, target), is_started)
+        expect("MIGRATESLOTS", replies[-1], b"OK")
+
+    start()
+    Attempts(source, target, start, limits).await_state(b"success")
     within(60, "all nodes know that %r has the slots" % target,
            lambda: all(slot_owners(node, NODES)[LOAD_SLOT] is target for node in NODES))
 
@@ -364,7 +378,7 @@ def adding_and_removing_a_shard():
     configure(NODES[4:], "sync-replication", "yes")
     replicate(replica, primary)
     with writing() as writer:
-        move_slots(PRIMARY, primary)
+        move_slots(PRIMARY, primary, TIME_LIMITS + SYNC_START_LIMITS)
         sync.await_in_sync(primary, 1)
         await_witnesses([*NODES[:3], primary])
         await_progress(writer)
@@ -373,6 +387,8 @@ def adding_and_removing_a_shard():
         within(60, "node 1 knows the new primary", lambda: slot_owners(PRIMARY, NODES)[LOAD_SLOT] is replica)
         move_slots(replica, PRIMARY)
         await_witnesses(NODES[:3])
+        within(60, "%r has deleted the keys, so that it can be reset" % replica,
+               lambda: all(line.startswith("keys=0,") for line in info_fields(replica.call("INFO", "keyspace")).values()))
         for node in (primary, replica):
             done = subprocess.run(["redis-cli", "--cluster", "del-node", repr(PRIMARY), node.id()], check=False,
                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60)

@@ -230,9 +230,12 @@ def crash_with_aof():
     crash_both()
     replica.start()
     running = [node for node in NODES if node is not primary]
+    timeout_ms = WITNESS.call("CONFIG", "GET", "cluster-node-timeout")[1]
     set_timeout(running, 1000)
     await_state(replica, "few-replicas")
-    set_timeout(running, 10000)
+    # A stall may have flagged another primary FAIL. That lasts two node timeouts, so it must end under the short one.
+    within(PATIENCE_S, "the cluster is up", lambda: all(node.info().get("cluster_state") == "ok" for node in running))
+    set_timeout(running, timeout_ms)
     expect("the value from the AOF", answer(replica, "GET", KEY), value)
     primary.start()
 

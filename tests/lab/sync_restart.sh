@@ -5,6 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # The links of the bus stay open, so there is no baseline to return to.
 export EXPECT_NODE_DEAD=yes
-export SLOTWIRE_EXTRA="cluster-node-timeout 10000;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
+# A replica that stalls for half the node timeout leaves the set, which closes the connections with held replies.
+export SLOTWIRE_EXTRA="cluster-node-timeout 30000;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
 metrics-port 9121"
 exec "$here/../lib/with_lab" 4 cluster python3 "$here/sync_restart.py"
