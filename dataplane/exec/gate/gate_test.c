@@ -116,6 +116,32 @@ static void test_reads_of_a_consumer_group_wait(void **state)
     expect_held(other, "XPENDING a g - + 1\r\n", "*0\r\n");
 }
 
+static void test_reads_of_function_libraries_wait(void **state)
+{
+    static const char *const reads[] = {"FUNCTION DUMP\r\n", "FUNCTION LIST\r\n"};
+    for (size_t i = 0; i < count_of(reads); i++) {
+        TEST_SAYS(
+            client,
+            "FUNCTION LOAD \"#!lua name=held\\nredis.register_function('f', function() end)\"\r\n",
+            "");
+        send_text(other, reads[i]);
+        acknowledge_as(INCARNATION, log_end() - 1);
+        REPLIES(other, "");
+        commit();
+        assert_non_null(strstr(test_replies(other, NULL), "held"));
+        REPLIES(client, "$4\r\nheld\r\n");
+
+        TEST_SAYS(client, "FUNCTION DELETE held\r\n", "");
+        send_text(other, reads[i]);
+        acknowledge_as(INCARNATION, log_end() - 1);
+        REPLIES(other, "");
+        commit();
+        const char *reply = test_replies(other, NULL);
+        assert_true(reply[0] != '\0' && reply[0] != '-' && !strstr(reply, "held"));
+        REPLIES(client, OK);
+    }
+}
+
 static void test_other_slots_do_not_wait(void **state)
 {
     expect_committed("SET b 2\r\nHSET c f 1\r\nSET a 2\r\n");
@@ -359,6 +385,7 @@ int main(void)
         GATED_TEST(test_reads_after_late_tickets_wait),
         GATED_TEST(test_scans_wait_for_a_write_in_progress),
         GATED_TEST(test_reads_of_a_consumer_group_wait),
+        GATED_TEST(test_reads_of_function_libraries_wait),
         GATED_TEST(test_other_slots_do_not_wait),
         GATED_TEST(test_run_of_gets),
         GATED_TEST(test_run_of_gets_without_memory),
