@@ -8,6 +8,8 @@
 
 #define RANGES_SHOWN 4
 #define CELL_SIZE 80
+/* With fewer primaries, synchronous replication keeps the drained ones as its witnesses. */
+#define WITNESSES_MIN 3
 
 static const char *name_of(const struct survey *s, unsigned index)
 {
@@ -16,9 +18,9 @@ static const char *name_of(const struct survey *s, unsigned index)
 
 /* ---- planning ---- */
 
-/* Returns NODE_NONE after printing an error. A node that only gives slots may be a replica, because
- * a drained primary becomes one and the same command must work again. It then follows the target,
- * which is NODE_NONE if that can be any primary. */
+/* Returns NODE_NONE after printing an error. A node that only gives slots may be a replica if its
+ * shard has nothing to give: its primary is empty or is the target, which is NODE_NONE if that can
+ * be any primary. Otherwise a drained primary looks like one that has failed over. */
 static unsigned node_resolve(struct survey *s, const char *name, bool receives, unsigned target)
 {
     unsigned index = survey_find(s, name);
@@ -35,10 +37,13 @@ static unsigned node_resolve(struct survey *s, const char *name, bool receives, 
         return NODE_NONE;
     }
     bool is_drained =
-        primary != NODE_NONE && (primary == target || s->list.nodes[primary].slots == 0 ||
-                                 (target == NODE_NONE && !node->primary));
+        primary != NODE_NONE && (primary == target || s->list.nodes[primary].slots == 0);
     if (!is_drained) {
         tool_error("%s is %s and cannot give slots%s", name_of(s, index), what, hint);
+        if (!node->primary)
+            tool_error("After a failover, name the new primary. If an earlier run has drained %s, "
+                       "it has joined another shard: omit it from the command",
+                       name_of(s, index));
         return NODE_NONE;
     }
     tool_print("%s is %s and has no slots%s.", name_of(s, index), what, hint);
@@ -98,6 +103,33 @@ static bool reshard_plan(struct survey *s, struct slot_plan *plan)
     return true;
 }
 
+static unsigned witnesses_count(const struct survey *s, const uint16_t *owners)
+{
+    bool counted[NODE_LIST_MAX] = {false};
+    unsigned count = 0;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        count += s->members[owners[slot]].can_witness && !counted[owners[slot]];
+        counted[owners[slot]] = true;
+    }
+    return count;
+}
+
+/* Returns false, after printing an error, if the plan leaves too few witnesses. */
+static bool witnesses_check(const struct survey *s, const struct slot_plan *plan)
+{
+    unsigned left = witnesses_count(s, plan->owners);
+    if (left >= WITNESSES_MIN || left >= witnesses_count(s, s->list.owners))
+        return true;
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->members[i].synchronous)
+            return TOOL_FAIL(
+                "%s uses synchronous replication, which needs %d slotwire primaries with "
+                "slots as witnesses, and the plan leaves %u. Add another shard first, or run "
+                "'CONFIG SET sync-replication no' on every primary and then on the replicas",
+                name_of(s, i), WITNESSES_MIN, left);
+    return true;
+}
+
 bool tool_plan_make(struct survey *s, struct slot_plan *plan)
 {
     const uint64_t *metrics[] = {
@@ -119,7 +151,8 @@ bool tool_plan_make(struct survey *s, struct slot_plan *plan)
     if (is_unused)
         tool_print("Warning: %s, so the plan balances the number of slots instead.",
                    s->options->metric == BY_LOAD ? "no load was measured" : "there are no keys");
-    return s->options->reshard ? reshard_plan(s, plan) : rebalance_plan(s, plan);
+    bool planned = s->options->reshard ? reshard_plan(s, plan) : rebalance_plan(s, plan);
+    return planned && witnesses_check(s, plan);
 }
 
 bool tool_plan_is_supported(const struct survey *s, const struct slot_plan *plan)

@@ -152,6 +152,10 @@ static enum health member_check(struct survey *s, unsigned index, char *reason)
         return VERDICT(BROKEN, reason, "%s", c->error);
     if (!strstr(info->str, "cluster_state:ok"))
         return VERDICT(UNSETTLED, reason, "%s reports that the cluster is down", c->name);
+    if (!(info = client_call(c, REDIS_REPLY_STRING, "INFO replication")))
+        return VERDICT(BROKEN, reason, "%s", c->error);
+    s->members[index].can_witness = strstr(info->str, "\nsync_replication_enabled:") != NULL;
+    s->members[index].synchronous = strstr(info->str, "\nsync_replication_enabled:1") != NULL;
     return HEALTHY;
 }
 

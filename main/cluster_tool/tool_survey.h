@@ -5,8 +5,10 @@
 
 struct member {
     struct tool_client client;
-    bool usable;   /* a primary that is not failing */
-    bool migrates; /* it has CLUSTER MIGRATESLOTS */
+    bool usable;      /* a primary that is not failing */
+    bool migrates;    /* it has CLUSTER MIGRATESLOTS */
+    bool can_witness; /* it supports synchronous replication */
+    bool synchronous; /* its shard has that mode on */
     unsigned replicas;
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };

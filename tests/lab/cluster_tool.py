@@ -12,9 +12,11 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import tls
-from cluster import ROOT, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, end_stock, end_with, expect, slot_owners, slot_tags, stock_nodes, within
+from cluster import (ROOT, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, slot_owners, slot_tags,
+                     stock_nodes, within)
 from resp import Client, Error
 from slot_jobs import ATTEMPTS, TIME_LIMITS
+from stock import info
 
 BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("SLOTWIRE_PASSWORD", "REDISCLI_AUTH")} | {"TERM": "xterm"}
@@ -74,8 +76,9 @@ class Terminal:
 class Writer(threading.Thread):
     """Increments counters all over the slot map. A lost or repeated write, or any error but MOVED, fails the test."""
 
-    def __init__(self, node, values=None):
+    def __init__(self, node, values=None, words=("INCR",)):
         super().__init__(daemon=True)
+        self.words = words
         self.counts = values or {TAGS[slot] + "counter": 0 for slot in range(5, SLOTS, 97)}
         self.owners, self.clients = dict.fromkeys(self.counts, (node.host, node.port)), {}
         self.stopping, self.failure, self.rounds = threading.Event(), None, 0
@@ -87,7 +90,7 @@ class Writer(threading.Thread):
             address = self.owners[key]
             if address not in self.clients:
                 self.clients[address] = Client(*address, timeout=120)
-            reply = self.clients[address].call("INCR", key)
+            reply = self.clients[address].call(*self.words, key)
             if not (isinstance(reply, Error) and reply.startswith(b"MOVED ")):
                 return reply
             host, port = reply.split()[2].decode().rsplit(":", 1)
@@ -163,13 +166,13 @@ def interruptions(a, b, c):
             process.send_signal(number)
             process.communicate(timeout=120)
             expect("the exit code", process.returncode, code)
-    expect("some slots have moved", SLOTS - 4000 < counts(nodes)[0] <= SLOTS - 6, True)
+    within(60, "some slots have moved", lambda: SLOTS - 4000 < counts(nodes)[0] <= SLOTS - 6)
     tool(*fill, "--yes", "--batch", 2048, shows="100% ")
     expect("slots", sorted(counts(nodes)), [5461, 5461, 5462])
     tool(*fill, "--threshold", 0, shows="Nothing to move")
 
 
-def by_size_and_load(nodes):
+def by_memory(nodes):
     a, b = nodes[:2]
     large = [slot for slot, owner in enumerate(slot_owners(a, nodes)) if owner is a][:60]
     a.pipeline([["SET", "%s%d" % (TAGS[slot], i), "x" * 2000] for slot in large for i in range(50)])
@@ -186,23 +189,6 @@ def by_size_and_load(nodes):
         mine = [slot for slot in large if owners[slot] is node]
         expect("about a third of the large slots is on %r: %d" % (node, len(mine)), 15 <= len(mine) <= 25, True)
         expect("their keys", [node.call("CLUSTER", "COUNTKEYSINSLOT", slot) >= 50 for slot in mine], [True] * len(mine))
-        node.call("CONFIG", "SET", "cluster-slot-stats-enabled", "yes")
-
-    tool("rebalance", a, "--by", "load", "--sample", 1, "--dry-run", shows="no load was measured")
-    hot, stopping = [slot for slot in large if owners[slot] is a][:12], threading.Event()
-
-    def load():
-        client = Client(a.host, timeout=120)
-        while not stopping.wait(0.01):
-            client.pipeline([["EVAL", "for i = 1, 200 do redis.call('STRLEN', KEYS[1]) end", 1, TAGS[slot] + "0"] for slot in hot])
-
-    thread = threading.Thread(target=load, daemon=True)
-    thread.start()
-    # Which slots move depends on the measured times, and a stalled machine may measure no load at all.
-    within(120, "a plan takes load off %r" % a,
-           lambda: "from %r" % a in tool("rebalance", a, "--by", "load", "--sample", 1, "--dry-run", shows="CPU (of one core)"))
-    stopping.set()
-    thread.join(120)
 
 
 def by_keys(nodes):
@@ -219,10 +205,56 @@ def by_keys(nodes):
     within(60, "the nodes have about as many keys", lambda: spread() <= 400)
 
 
+def by_load(nodes):
+    a = nodes[0]
+    for node in nodes:
+        node.call("CONFIG", "SET", "cluster-slot-stats-enabled", "yes")
+    balance = ["rebalance", a, "--by", "load", "--sample", 1, "--batch", SLOTS]
+    tool(*balance, "--dry-run", shows="no load was measured")
+    # Balancing by any other metric would leave the lowest slots where they are, or move them together.
+    hot = [slot for slot, owner in enumerate(slot_owners(a, nodes)) if owner is a][:12]
+    script = "for i = 1, 200 do redis.call('STRLEN', KEYS[1]) end return redis.call('INCR', KEYS[1])"
+    writer = Writer(a, {TAGS[slot] + "hot": 0 for slot in hot}, ("EVAL", script, 1))
+
+    def is_spread():
+        tool(*balance, "--yes", shows="CPU (of one core)")
+        owners = slot_owners(a, nodes)
+        return writer.failure or {owners[slot] for slot in hot} == set(nodes)
+
+    # Which slots move depends on the measured times, and a stalled machine may measure no load at all.
+    within(120, "every primary has some of the hot slots", is_spread)
+    writer.verify()
+
+
+def too_few_witnesses(a, b, c):
+    """Only b's shard has synchronous replication, and it is neither drained nor named."""
+    def switch(mode, state):
+        expect("CONFIG SET", b.call("CONFIG", "SET", "min-sync-replicas", 0, "sync-replication", mode), b"OK")
+        within(60, "the state is " + state, lambda: info(b, "replication")["sync_replication_state"] == state)
+
+    switch("yes", "serving")
+    before = counts([a, b, c])
+    for words in (["rebalance", a, "--drain", c], ["reshard", a, "--from", c, "--to", a]):
+        tool(*words, "--yes", code=2, shows="%r uses synchronous replication" % b)
+    expect("slots", counts([a, b, c]), before)
+    tool("rebalance", a, "--weight", "%r=0.01" % c, "--dry-run", shows="Move ")
+    switch("no", "off")
+
+
+def await_replica(replica, nodes):
+    """Returns its primary, once the resync has ended and all nodes know its role."""
+    await_link(replica)
+    primary = next(node for node in nodes if node.host == info(replica, "replication")["master_host"])
+    for node in nodes:
+        within(60, "%r knows the replica %r" % (node, replica),
+               lambda n=node: replica.id() in repr(n.call("CLUSTER", "REPLICAS", primary.id())))
+    return primary
+
+
 def changes_under_a_plan(a, b, c):
     """c is a replica. The plan is made before each change, and confirmed after it."""
     nodes = [a, b, c]
-    primary = next(node for node in (a, b) if node.call("CLUSTER", "REPLICAS", node.id()))
+    primary = await_replica(c, nodes)
     other = b if primary is a else a
     move = ["reshard", other, "--to", primary.host, "--slots", slot_owners(a, nodes).index(other)]
     run = Terminal(*move)
@@ -231,6 +263,8 @@ def changes_under_a_plan(a, b, c):
     run.answer(b"[y/N]", b"y")
     run.ends(b"probably another run of this tool", 1)
 
+    # A replica that missed the move would take over without that slot, and with too low an epoch.
+    within(60, "the replica knows of the move", lambda: slot_owners(c, nodes)[move[-1]] is primary)
     move[-1] = slot_owners(other, nodes).index(other)
     run = Terminal(*move)
     run.shows(b"[y/N]")
@@ -242,6 +276,8 @@ def changes_under_a_plan(a, b, c):
     tool(*move, code=2, shows="The primary of its shard is %r" % c)
     tool("reshard", other, "--from", primary, "--to", other, "--yes", code=2, shows="cannot give slots. The primary of its shard is %r" % c)
     tool("reshard", other, "--from", primary, "--to", c, "--yes", shows="Nothing to move")
+    for words in (["--drain", primary], ["--weight", "%r=0" % primary]):
+        tool("rebalance", other, *words, "--yes", code=2, shows="cannot give slots. The primary of its shard is %r" % c)
 
 
 class DyingTarget:
@@ -284,7 +320,7 @@ class DyingTarget:
                 return "-ERR Target node is not reachable on the cluster bus"
             self.jobs = [["name", "1", "target_node", self.IDS[1], "slot_ranges", "0-0", "state", "success"]]
             return "+OK"
-        return {"NODES": self.nodes(me), "INFO": "cluster_state:ok", "GETSLOTMIGRATIONS": self.jobs,
+        return {"NODES": self.nodes(me), "INFO": "cluster_state:ok", "replication": "role:master", "GETSLOTMIGRATIONS": self.jobs,
                 "SHARDS": [["nodes", [["id", node] for node in shard]] for shard in (self.IDS[:1], self.IDS[1:])]}.get(word, "-ERR")
 
 
@@ -323,17 +359,19 @@ def with_slotwire(directory):
     refusals(a, b)
     interruptions(a, b, c)
     writer.verify()  # a full node refuses the writer too
-    by_size_and_load(nodes)
+    by_memory(nodes)
     by_keys(nodes)
     full_target(a, b, nodes)
+    by_load(nodes)
+    too_few_witnesses(a, b, c)
 
     writer = Writer(a, writer.counts)
     drain = ["rebalance", c, "--drain", c.id()[:12], "--weight", "%r=3" % b, "--yes", "--batch", 4096]
     tool(*drain, shows="gives up its last slot")
     expect("slots", counts(nodes), [4096, 12288, 0])
-    within(60, "the drained primary is a replica", lambda: c.call("ROLE")[0] == b"slave")
+    await_replica(c, nodes)
     drain[1], drain[3] = a, c.host
-    tool(*drain, shows="Nothing to move")
+    tool(*drain, code=2, shows="If an earlier run has drained %r" % c)
     writer.verify()
 
     old = stock_nodes([7600], directory, 60000)
