@@ -5,7 +5,7 @@ import subprocess
 import sys
 import time
 
-from resp import Client, Error
+from resp import Client, Closed, Error
 
 SLOTS = 16384
 STOCK_IP = "10.77.0.254"
@@ -36,7 +36,7 @@ def within(seconds, what, done):
         try:
             if done():
                 return
-        except (OSError, EOFError):
+        except (OSError, EOFError, Closed):
             pass
         if time.monotonic() > end:
             raise Failed("not within %d s: %s" % (seconds, what))

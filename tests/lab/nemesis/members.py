@@ -5,18 +5,31 @@ files can be read even while a node is paused or down."""
 import os
 import threading
 
-from cluster import Failed
-from shards import directory
+from cluster import Failed, Ours, within
+from shards import UNAVAILABLE, call, directory
 
 MEMBERS_FIELD = 7  # of a register; see controlplane/cluster/sync_record.h
+SAVE_SECONDS = 5  # longer than any pause
+
+
+def stored_lines(node):
+    with open(os.path.join(directory(node), "nodes.conf"), encoding="utf-8") as file:
+        return file.readlines()
 
 
 def stored_sets(node):
     """Returns the IDs of the members of each record that the node has stored."""
-    with open(os.path.join(directory(node), "nodes.conf"), encoding="utf-8") as file:
-        registers = [line.split()[2].split(":") for line in file if line.startswith("vars sync-register ")]
+    registers = [line.split()[2].split(":") for line in stored_lines(node) if line.startswith("vars sync-register ")]
     return [{member.split("/")[0] for member in register[MEMBERS_FIELD].split(",")}
             for register in registers if len(register) > MEMBERS_FIELD]
+
+
+def has_saved(node):
+    """Returns true if the node's file has every record that has reached the node."""
+    try:
+        return call(node, "CLUSTER", "SAVECONFIG", timeout=1) == b"OK"
+    except UNAVAILABLE:
+        return not Ours(node).lab("pid").strip()
 
 
 class Members:
@@ -27,9 +40,22 @@ class Members:
         self.destroyed = set()
         self.lock = threading.Lock()
 
+    def proposals_are_saved(self, node):
+        """A paused primary may have just proposed a set without its replicas, which no file shows yet."""
+        if not any("myself,master" in line for line in stored_lines(node)):
+            return True
+        try:
+            for other in set(self.shards.nodes) - {node}:
+                within(SAVE_SECONDS, "node %d saves" % other, lambda n=other: has_saved(n))
+        except Failed:
+            return False
+        return True
+
     def claim(self, node):
         """Returns true if every stored record of the node's shard names another member with intact data. The caller must
         then destroy the node's data. The node must be paused, so that it cannot propose a smaller set meanwhile."""
+        if not self.proposals_are_saved(node):
+            return False
         ids = self.shards.ids
         shard = {ids[n] for members in self.shards.members if node in members for n in members}
         with self.lock:
