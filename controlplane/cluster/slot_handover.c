@@ -3,6 +3,7 @@
 #include "cluster_state.h"
 #include "nodes_conf.h"
 #include "reserve.h"
+#include "sync_slots.h"
 
 #define ASK_US (100 * MS)
 #define FIRST_ASK_US (5 * MS) /* after a claim: the source needs a moment to save its loss */
@@ -392,8 +393,11 @@ bool handover_passes_to(const struct cluster *c, const struct cluster_node *prim
                         const struct cluster_node *successor)
 {
     uint32_t committed = 0;
+    /* Every later term descends from a member that has acknowledged the commits. */
+    bool has_term = sync_slots_has_term(c, successor);
     for (const struct handover *h = c->handovers.list; h; h = h->next)
-        if (h->record.state == HANDOVER_COMMITTED && successor->handover.version >= h->version)
+        if (h->record.state == HANDOVER_COMMITTED &&
+            (has_term || successor->handover.version >= h->version))
             committed += slots_owned(c, h->record.slots, primary);
     return committed == primary->slot_count && in_shard(successor, c->self->shard_id);
 }

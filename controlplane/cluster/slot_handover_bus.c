@@ -181,12 +181,23 @@ static void records_send(struct cluster *c)
     free(text.data);
 }
 
-/* After a failover in a shard without slots, no claim tells the other nodes of the new primary. */
+/* A replaced primary may keep its committed slots, because it rejects their source's claims. */
+static bool is_replaced_by(const struct cluster *c, const struct cluster_node *primary,
+                           const struct cluster_node *leader)
+{
+    return primary->slot_count == 0 ||
+           (leader->slot_count > 0 && leader->config_epoch > primary->config_epoch &&
+            handover_passes_to(c, primary, leader));
+}
+
+/* No claim tells the other nodes of the new primary if the shard had no slots, or if some of its
+ * slots have moved on since the failover. */
 static void leader_follow(struct cluster *c)
 {
     const struct cluster_node *ours = c->self->primary ? c->self->primary : c->self;
     struct cluster_node *leader = handover_leader(c, c->self->shard_id);
-    if (!leader || leader == ours || ours->slot_count > 0 || node_has(leader, BUS_NODE_FAIL))
+    if (!leader || leader == ours || node_has(leader, BUS_NODE_FAIL) ||
+        !is_replaced_by(c, ours, leader))
         return;
     cluster_log(c, LOG_LEVEL_WARNING,
                 "Reconfiguring this node as a replica of %s, which was elected in this shard "

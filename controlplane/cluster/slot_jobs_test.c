@@ -588,6 +588,62 @@ static void the_target_waits_for_its_replica(void **state)
     status_has(0, "did not receive the imported keys in time");
 }
 
+static bool node_0_reaches(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    const uint32_t *peers = ctx;
+    (void)m;
+    return (from != 0 && to != 0) || *peers >> (from + to) & 1;
+}
+
+static bool node_0_has_claimed(struct test_net *unused)
+{
+    (void)unused;
+    return test_net_owner(net, 0, 6000) == 0;
+}
+
+static void slot_give(unsigned slot, unsigned from, unsigned to)
+{
+    assert_string_equal(test_net_command(net, to, "setslot %u importing %s", slot, id_of(from)),
+                        "+OK\r\n");
+    assert_string_equal(test_net_command(net, to, "setslot %u node %s", slot, id_of(to)),
+                        "+OK\r\n");
+    test_net_run(net, 1000);
+}
+
+/* Its commit makes it reject the source's claim for the imported slot, and the last of its other
+ * slots goes to a third shard. No single claim therefore shows that it has been replaced. */
+static void a_replaced_target_follows_after_further_moves(void **state)
+{
+    static uint32_t peers;
+    (void)state;
+    begin(NOBODY);
+    struct cluster_config config = *test_net_config(net, 0);
+    config.allow_replica_migration = false;
+    test_net_configure(net, 0, &config);
+    establish(IMPORT, id_of(1), 6000);
+    event(0, IMPORT, MIGRATION_MESSAGE, "SNAPSHOT-EOF");
+    test_net_run(net, 300);
+    event(0, IMPORT, MIGRATION_MESSAGE, "PAUSED");
+    test_net_run(net, 300);
+    const struct migration_event grant = {
+        .kind = MIGRATION_MESSAGE, .id = IMPORT, .text = "FAILOVER-GRANTED"};
+    test_net_migration(net, 0, &grant);
+    assert_true(test_net_until(net, 1000, node_0_has_claimed) != UINT64_MAX);
+    peers = 0;
+    test_net_watch(net, node_0_reaches, &peers);
+    test_net_run(net, 10000);
+    assert_int_equal(test_net_owner(net, 1, 6000), 3);
+    slot_give(6000, 3, 1);
+    slot_give(10, 3, 2);
+    peers = 1u << 3;
+    test_net_run(net, 3000);
+    test_net_watch(net, NULL, NULL);
+    test_net_run(net, 5000);
+    assert_false(cluster_is_primary(test_net_node(net, 0)));
+    assert_true(test_net_agrees(net));
+    assert_int_equal(test_net_owner(net, 0, 6000), 1);
+}
+
 static void the_target_needs_one_working_replica(void **state)
 {
     (void)state;
@@ -675,6 +731,7 @@ int main(void)
         cmocka_unit_test_teardown(a_node_in_its_handshake_is_not_marked, end),
         cmocka_unit_test_teardown(bad_imports_are_refused, end),
         cmocka_unit_test_teardown(the_target_waits_for_its_replica, end),
+        cmocka_unit_test_teardown(a_replaced_target_follows_after_further_moves, end),
         cmocka_unit_test_teardown(the_target_needs_one_working_replica, end),
         cmocka_unit_test_teardown(a_replica_leaves_its_shard_id_behind, end),
         cmocka_unit_test(records_are_parsed_strictly),

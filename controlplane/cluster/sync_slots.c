@@ -82,6 +82,12 @@ static const struct sync_record *record_on(const struct cluster *c, const struct
     return record && record->on ? record : NULL;
 }
 
+bool sync_slots_has_term(const struct cluster *c, const struct cluster_node *n)
+{
+    const struct sync_record *record = record_on(c, n);
+    return record && sync_same_id(record->term.node, n->id);
+}
+
 const char *sync_slots_target_obstacle(const struct cluster *c, const struct cluster_node *target)
 {
     if (!sync_applies(c))
@@ -111,10 +117,8 @@ const char *sync_slots_by_key_obstacle(const struct cluster *c, const struct clu
 bool sync_slots_defends(struct cluster *c, const struct cluster_node *claimant, unsigned slot)
 {
     if (cluster_sync_lease_us(c) <= c->now_us || handover_covers(c, slot) ||
-        cluster_slot_migrating(c, slot) || sync_same_id(claimant->shard_id, c->self->shard_id))
-        return false;
-    const struct sync_record *record = record_on(c, claimant);
-    if (record && sync_same_id(record->term.node, claimant->id))
+        cluster_slot_migrating(c, slot) || sync_same_id(claimant->shard_id, c->self->shard_id) ||
+        sync_slots_has_term(c, claimant))
         return false;
     c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
     cluster_self_changed(c);

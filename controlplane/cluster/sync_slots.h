@@ -12,6 +12,8 @@ struct cluster_node;
 /* Returns true if this replica may take the handover records of its primary: one without the newest
  * term could have outdated ones. */
 bool sync_slots_trusts(const struct cluster *c, const struct cluster_node *primary);
+/* Returns true if the newest known record of n's shard is on, and n has won its term. */
+bool sync_slots_has_term(const struct cluster *c, const struct cluster_node *n);
 /* Returns true if the replica has the handover records, as it must before it joins the set. */
 bool sync_slots_may_join(const struct cluster *c, const char *id);
 /* Returns true if some replica is waiting for that. */
