@@ -7,7 +7,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Ours, all_ok, end_with, expect, form, tool_ok, within  # noqa: E402
+from cluster import Ours, all_ok, await_link, end_with, expect, form, tool_ok, within  # noqa: E402
 from shard_writer import tag_in  # noqa: E402
 
 TIMEOUT_MS = 100000  # for the last case: a dead process has 10 s to restart
@@ -24,9 +24,21 @@ def deaths_logged(node):
         return log.read().count("The process of node ")
 
 
+def await_links(primary, replica, nodes):
+    """Only a node with a bus link to the primary learns of its death, and only a synchronised replica replaces it."""
+    def is_linked(node):
+        return b"disconnected" not in node.call("CLUSTER", "NODES")
+
+    for node in nodes:
+        within(60, "%r has its bus links" % node, lambda n=node: is_linked(n))
+    await_link(replica)
+    within(60, "the replica is online", lambda: b"state=online" in primary.call("INFO", "replication"))
+
+
 def restart_without_failover(primary, replica, nodes):
     """Restarts the primary and checks that no election took place."""
     primary.start()
+    await_links(primary, replica, nodes)
     all_ok(nodes, 60)
     expect("role", role(primary), b"master")
     expect("its replica's role", role(replica), b"slave")
@@ -51,7 +63,7 @@ def main():
 
     primary.kill()
     for node in nodes[1:]:
-        within(10, "%r knows of the death" % node, lambda n=node: deaths_logged(n) == 1)
+        within(30, "%r knows of the death" % node, lambda n=node: deaths_logged(n) == 1)
     restart_without_failover(primary, replica, nodes)
     print("ok   killed, and back", flush=True)
 
@@ -62,6 +74,7 @@ def main():
     within(30, "it serves", lambda: replica.call("SET", KEY, "other") == b"OK")
     primary.start()
     within(60, "the old primary follows", lambda: role(primary) == b"slave")
+    await_links(replica, primary, nodes)
     all_ok(nodes, 60)
     print("ok   killed, and replaced", flush=True)
 
