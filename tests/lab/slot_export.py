@@ -17,7 +17,7 @@ import tls
 from cluster import (Failed, Ours, Stock, all_ok, await_link, check_clean, end_stock, end_with, expect, key_slot, slot_owners,
                      slot_tags, within)
 from contents import contents, pairs
-from documented_writes import FAR_S, DocumentedWrites
+from documented_writes import FAR_S, STREAM_MS, DocumentedWrites
 from resp import Client, Error, Push
 from seed import default_seed
 from slot_jobs import Attempts
@@ -52,6 +52,24 @@ class Tee:
 
     def call(self, *words):
         return self.pipeline([words])[0]
+
+
+class ForwardedWrites(DocumentedWrites):
+    """Avoids the stream IDs with which a correct migration would differ from the model, or fail."""
+
+    def __init__(self, client, rng, target, tags):
+        self.to_valkey = isinstance(target, Stock)
+        super().__init__(client, rng, NOT_REPEATABLE + NOT_IN_VALKEY * self.to_valkey, tags)
+
+    def stream_id(self):
+        chosen = super().stream_id()
+        # Reading a pending entry again raises its delivery count, which is not propagated, as in Redis.
+        if self.name == "xreadgroup" and chosen != ">":
+            return "%d-0" % (STREAM_MS + 1)
+        # Valkey refuses a last ID below the last deleted one. The other commands name only IDs below these.
+        if self.name == "xsetid" and self.to_valkey:
+            return "%d-%d" % (STREAM_MS, self.rng.randrange(12, 100))
+        return chosen
 
 
 class Counter(threading.Thread):
@@ -162,8 +180,7 @@ def waiting_clients(source, tag):
 def migrate_under_writes(nodes, target, slots, rng):
     source, model = nodes
     tee = Tee(source, model)
-    without = NOT_REPEATABLE + NOT_IN_VALKEY * isinstance(target, Stock)
-    writes = DocumentedWrites(tee, rng, without, [TAGS[slots[i]] for i in (1, len(slots) // 2, -1)])
+    writes = ForwardedWrites(tee, rng, target, [TAGS[slots[i]] for i in (1, len(slots) // 2, -1)])
     fill(tee, slots, writes)
     check_clients = waiting_clients(source, TAGS[slots[3]])
     counter = Counter(source, [slots[2], slots[-2], slots[-1]])
@@ -190,14 +207,18 @@ def migrate_under_writes(nodes, target, slots, rng):
     within(60, "the source has deleted the keys", lambda: stored_keys(source) == 0)
 
 
-def without_groups(keys):
-    """Valkey does not send all state of consumer groups, such as pending entries whose messages are deleted."""
-    return {key: (kind, expiry, data[0] if kind == b"stream" else data) for key, (kind, expiry, data) in keys.items()}
+def sent_by_valkey(keys):
+    """Omits the pending entries whose messages are deleted, which Valkey does not send."""
+    def stream(data, groups):
+        ids = {entry[0] for entry in data[0]}
+        return data, [(name, last, [p for p in pending if p[0] in ids], consumers) for name, last, pending, consumers in groups]
+
+    return {key: (kind, expiry, stream(*data) if kind == b"stream" else data) for key, (kind, expiry, data) in keys.items()}
 
 
 def round_trip(ring, model, slots):
     """Moves the slots from the first node through the others and back, under writes."""
-    want = without_groups(keys_in(model, slots))
+    want = sent_by_valkey(keys_in(model, slots))
     for source, target in zip(ring, ring[1:] + ring[:1]):
         within(60, "%r knows the owner" % target, lambda s=source, t=target: slot_owners(t, ring)[slots[0]] is s)
         counter = Counter(source, [slots[2], slots[-1]])
@@ -206,7 +227,7 @@ def round_trip(ring, model, slots):
         begin()
         Attempts(source, target, begin).await_state(b"success")
         counter.verify()
-        got = without_groups(keys_in(target, slots))
+        got = sent_by_valkey(keys_in(target, slots))
         for key in want.keys() | got.keys():
             expect("%r on %r" % (key, target), got.get(key), want.get(key))
         within(60, "%r has deleted the keys" % source, lambda s=source: stored_keys(s) == 0)
