@@ -410,7 +410,8 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
         bool rival = in_shard(other, c->self->shard_id);
         if (rival && !h->inherited)
             return HANDOVER_TIE_FOLLOW;
-        if (c->stalled)
+        /* Without a confirmation, a successor may exist that this node has not heard from yet. */
+        if (rival ? c->stalled : !handover_confirmed(c))
             return HANDOVER_TIE_WAIT;
         if (rival)
             return HANDOVER_TIE_WIN;

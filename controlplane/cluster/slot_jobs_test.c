@@ -588,11 +588,13 @@ static void the_target_waits_for_its_replica(void **state)
     status_has(0, "did not receive the imported keys in time");
 }
 
+static uint32_t peers_of_0; /* a bit for each node */
+
 static bool node_0_reaches(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
-    const uint32_t *peers = ctx;
+    (void)ctx;
     (void)m;
-    return (from != 0 && to != 0) || *peers >> (from + to) & 1;
+    return (from != 0 && to != 0) || peers_of_0 >> (from + to) & 1;
 }
 
 static bool node_0_has_claimed(struct test_net *unused)
@@ -610,38 +612,69 @@ static void slot_give(unsigned slot, unsigned from, unsigned to)
     test_net_run(net, 1000);
 }
 
-/* Its commit makes it reject the source's claim for the imported slot, and the last of its other
- * slots goes to a third shard. No single claim therefore shows that it has been replaced. */
-static void a_replaced_target_follows_after_further_moves(void **state)
+/* Node 0 claims slot 6000 of node 1 and is cut off before any node has heard of it. */
+static void claim_and_cut_off(void)
 {
-    static uint32_t peers;
-    (void)state;
-    begin(NOBODY);
-    struct cluster_config config = *test_net_config(net, 0);
-    config.allow_replica_migration = false;
-    test_net_configure(net, 0, &config);
+    const struct migration_event grant = {
+        .kind = MIGRATION_MESSAGE, .id = IMPORT, .text = "FAILOVER-GRANTED"};
     establish(IMPORT, id_of(1), 6000);
     event(0, IMPORT, MIGRATION_MESSAGE, "SNAPSHOT-EOF");
     test_net_run(net, 300);
     event(0, IMPORT, MIGRATION_MESSAGE, "PAUSED");
     test_net_run(net, 300);
-    const struct migration_event grant = {
-        .kind = MIGRATION_MESSAGE, .id = IMPORT, .text = "FAILOVER-GRANTED"};
     test_net_migration(net, 0, &grant);
     assert_true(test_net_until(net, 1000, node_0_has_claimed) != UINT64_MAX);
-    peers = 0;
-    test_net_watch(net, node_0_reaches, &peers);
-    test_net_run(net, 10000);
-    assert_int_equal(test_net_owner(net, 1, 6000), 3);
-    slot_give(6000, 3, 1);
-    slot_give(10, 3, 2);
-    peers = 1u << 3;
+    peers_of_0 = 0;
+    test_net_watch(net, node_0_reaches, NULL);
+}
+
+/* Node 0 reaches one peer first, and then all. It must end as a replica. */
+static void cut_heals(unsigned first_peer)
+{
+    peers_of_0 = 1u << first_peer;
     test_net_run(net, 3000);
     test_net_watch(net, NULL, NULL);
     test_net_run(net, 5000);
     assert_false(cluster_is_primary(test_net_node(net, 0)));
     assert_true(test_net_agrees(net));
+}
+
+/* Its commit makes it reject the source's claim for the imported slot, and the last of its other
+ * slots goes to a third shard. No single claim therefore shows that it has been replaced. */
+static void a_replaced_target_follows_after_further_moves(void **state)
+{
+    (void)state;
+    begin(NOBODY);
+    struct cluster_config config = *test_net_config(net, 0);
+    config.allow_replica_migration = false;
+    test_net_configure(net, 0, &config);
+    claim_and_cut_off();
+    test_net_run(net, 10000);
+    assert_int_equal(test_net_owner(net, 1, 6000), 3);
+    slot_give(6000, 3, 1);
+    slot_give(10, 3, 2);
+    cut_heals(3);
     assert_int_equal(test_net_owner(net, 0, 6000), 1);
+}
+
+/* Another import has taken the epoch of its claim. A greater one would undo the failover. */
+static void a_replaced_target_does_not_resolve_a_collision(void **state)
+{
+    (void)state;
+    begin(NOBODY);
+    /* In a collision, the node with the smaller ID takes a new epoch. */
+    unsigned other = strcmp(id_of(0), id_of(1)) < 0 ? 1 : 2;
+    assert_true(strcmp(id_of(0), id_of(other)) < 0);
+    claim_and_cut_off();
+    test_net_command(net, other, "bumpepoch");
+    assert_int_equal(test_net_node(net, other)->self->config_epoch,
+                     test_net_node(net, 0)->self->config_epoch);
+    test_net_run(net, 10000);
+    assert_int_equal(test_net_owner(net, 1, 0), 3);
+    uint64_t elected_epoch = test_net_node(net, 3)->self->config_epoch;
+    cut_heals(other);
+    assert_int_equal(test_net_node(net, 3)->self->config_epoch, elected_epoch);
+    assert_int_equal(test_net_owner(net, 0, 0), 3);
 }
 
 static void the_target_needs_one_working_replica(void **state)
@@ -732,6 +765,7 @@ int main(void)
         cmocka_unit_test_teardown(bad_imports_are_refused, end),
         cmocka_unit_test_teardown(the_target_waits_for_its_replica, end),
         cmocka_unit_test_teardown(a_replaced_target_follows_after_further_moves, end),
+        cmocka_unit_test_teardown(a_replaced_target_does_not_resolve_a_collision, end),
         cmocka_unit_test_teardown(the_target_needs_one_working_replica, end),
         cmocka_unit_test_teardown(a_replica_leaves_its_shard_id_behind, end),
         cmocka_unit_test(records_are_parsed_strictly),
