@@ -164,13 +164,27 @@ static void gossip_write(const struct cluster *c, struct bus_writer *w,
     bus_write_gossip(w, &entry);
 }
 
+/* Returns true if the primary of a failed node's shard still suspects it, and has therefore missed
+ * the FAIL message. Its handovers wait until it has enough reports (absent_replicas.h). */
+static bool failure_is_missed(const struct cluster *c, const struct cluster_node *n)
+{
+    uint64_t timeout_us = cluster_timeout_us(c);
+    for (uint32_t i = 0; node_has(n, BUS_NODE_FAIL) && i < n->report_count; i++) {
+        const struct cluster_report *r = &n->reports[i];
+        if (r->at_us > n->fail_us + timeout_us && c->now_us - r->at_us <= timeout_us &&
+            r->by->handover.able && memcmp(r->by->shard_id, n->shard_id, BUS_NAME_SIZE) == 0)
+            return true;
+    }
+    return false;
+}
+
 static bool gossip_fits(const struct cluster *c, const struct cluster_node *n)
 {
     if (n == c->self || n->gossip_mark == c->gossip_sequence)
         return false;
     if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_HANDSHAKE | BUS_NODE_NOADDR))
         return false; /* those in PFAIL are written besides */
-    return (n->link && n->link->up) || n->slot_count > 0;
+    return (n->link && n->link->up) || n->slot_count > 0 || failure_is_missed(c, n);
 }
 
 static uint32_t gossip_wanted(const struct cluster *c, uint32_t random)
