@@ -172,6 +172,7 @@ static void type_take(struct cluster *c, struct cluster_node *sender,
         publish_take(c, m);
         break;
     case BUS_AUTH_REQUEST:
+        handover_candidate_note(sender);
         /* Of the time when we stood still: it is repeated if it still counts. */
         if (!cluster_stall_pending(c))
             election_on_auth_request(c, sender, m);
@@ -183,6 +184,7 @@ static void type_take(struct cluster *c, struct cluster_node *sender,
         update_take(c, m);
         break;
     case BUS_MFSTART:
+        handover_candidate_note(sender);
         election_on_mfstart(c, sender, event->link);
         break;
     case BUS_MODULE:

@@ -152,6 +152,8 @@ bool handover_leads(const struct cluster *c);
 bool handover_is_member(const struct cluster *c, const struct cluster_node *n);
 /* Returns true if n has recently acknowledged the current records. */
 bool handover_has_acknowledged(const struct cluster *c, const struct cluster_node *n);
+/* The node has begun a failover, so its last acknowledgement no longer counts. */
+void handover_candidate_note(struct cluster_node *n);
 /* Sends the records for another second, even if there are none. */
 void handover_keep_sending(struct cluster *c);
 /* Sends a message of HANDOVER_MODULE_ID, if the node takes part and its link is up. */

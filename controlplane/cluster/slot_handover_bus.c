@@ -101,6 +101,11 @@ bool handover_has_acknowledged(const struct cluster *c, const struct cluster_nod
            (age_us <= FRESH_LEAST_US || age_us <= cluster_timeout_us(c) / 2);
 }
 
+void handover_candidate_note(struct cluster_node *n)
+{
+    n->handover.fresh_us = 0;
+}
+
 const char *handover_laggard(const struct cluster *c)
 {
     if (cluster_sync_on(c))
