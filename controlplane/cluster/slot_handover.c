@@ -306,8 +306,9 @@ static void prepared_advance(struct cluster *c, struct handover *h)
     slot_jobs_due(c, c->now_us);
 }
 
-/* A slot stays with a third shard: only a record that is long out of date can name such a slot. */
-static void claim(struct cluster *c, struct handover *h)
+/* A slot stays with a third shard: only a record that is long out of date can name such a slot.
+ * The claims of one step share an epoch: a second one would exceed that of a successor. */
+static void claim(struct cluster *c, struct handover *h, uint64_t step_epoch)
 {
     bool taken = false;
     SLOTS_EACH(slot, h->record.slots)
@@ -319,7 +320,7 @@ static void claim(struct cluster *c, struct handover *h)
         cluster_slot_set(c, slot, c->self);
         taken = true;
     }
-    if (taken || h->contested)
+    if ((taken || h->contested) && c->self->config_epoch == step_epoch)
         cluster_epoch_renew(c);
     h->claimed = true;
     h->contested = h->announced = false;
@@ -336,7 +337,7 @@ static bool was_overtaken(const struct cluster *c, const struct handover *h)
     return false;
 }
 
-static void committed_advance(struct cluster *c, struct handover *h)
+static void committed_advance(struct cluster *c, struct handover *h, uint64_t step_epoch)
 {
     if (!h->claimed || h->contested) {
         if (!handover_confirmed(c))
@@ -345,7 +346,7 @@ static void committed_advance(struct cluster *c, struct handover *h)
             h->record.state = HANDOVER_PREPARED;
             handover_changed(c);
         } else {
-            claim(c, h);
+            claim(c, h, step_epoch);
         }
         return;
     }
@@ -516,6 +517,7 @@ static void role_follow(struct cluster *c)
 void handover_advance(struct cluster *c)
 {
     role_follow(c);
+    uint64_t step_epoch = c->self->config_epoch;
     struct handover *next = c->handovers.list && handover_leads(c) ? c->handovers.list : NULL;
     while (next) {
         struct handover *h = next;
@@ -527,6 +529,6 @@ void handover_advance(struct cluster *c)
         else if (h->record.state == HANDOVER_PREPARED)
             prepared_advance(c, h);
         else
-            committed_advance(c, h);
+            committed_advance(c, h, step_epoch);
     }
 }
