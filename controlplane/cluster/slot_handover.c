@@ -504,8 +504,9 @@ static void role_follow(struct cluster *c)
     set->send_us = 0;
     set->incarnation = set->version = set->asked_us = set->active_until_us = set->owed_us = 0;
     for (struct handover *h = set->list; h; h = h->next) {
-        *h = (struct handover){
-            .next = h->next, .record = h->record, .inherited = primary && !started};
+        /* This node saves a commit of its own only together with the slots. */
+        bool inherited = primary && (!started || slots_owned(c, h->record.slots, c->self) == 0);
+        *h = (struct handover){.next = h->next, .record = h->record, .inherited = inherited};
         h->epoch = c->current_epoch;
         /* The election has brought slots back whose keys this shard may have deleted. */
         if (h->record.state == HANDOVER_RELEASED && slots_owned(c, h->record.slots, c->self) > 0)

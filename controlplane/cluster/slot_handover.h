@@ -43,7 +43,7 @@ struct handover {
     /* The rest is not mirrored or saved. */
     /* FENCED, PREPARED: a running job is in charge. The view omits the slots of any other fence. */
     bool served;
-    bool inherited; /* this node has been promoted with the record */
+    bool inherited; /* COMMITTED: this node has been promoted with the record */
     bool claimed;   /* COMMITTED: this node has taken the slots */
     bool contested; /* COMMITTED: the source's shard has shown an epoch that is not below ours */
     bool announced; /* COMMITTED: the claim is in our headers */
