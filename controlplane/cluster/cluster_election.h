@@ -131,6 +131,9 @@ void election_validate(const struct cluster *c);
 
 /* ---- cluster_vote.c ---- */
 
+/* Returns true if this node has just started, stalled or been in a minority, and may therefore have
+ * a successor that it has not heard from. */
+bool election_may_be_succeeded(const struct cluster *c);
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m);
 

@@ -9,8 +9,7 @@
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
 #define START_US (2 * SECOND)
 
-/* We have just started, stood still, or were in a minority until now. */
-static bool may_be_succeeded(const struct cluster *c)
+bool election_may_be_succeeded(const struct cluster *c)
 {
     return c->stalled || c->first_us == 0 || c->now_us - c->first_us < START_US ||
            (c->minority_us != 0 && c->now_us - c->minority_us < cluster_rejoin_us(c));
@@ -49,7 +48,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
         return "the epoch of the request is older than this node's current epoch";
     if (c->last_vote_epoch >= c->current_epoch)
         return "already voted in this epoch";
-    if (may_be_succeeded(c))
+    if (election_may_be_succeeded(c))
         return "this node has just started, stalled or been in a minority, and may itself have "
                "been replaced";
     if (node_is_primary(sender))

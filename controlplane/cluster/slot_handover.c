@@ -417,6 +417,11 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
         if (rival)
             return HANDOVER_TIE_WIN;
     }
+    /* The collision of two concurrent imports can outlast their commits. */
+    uint32_t i = 0;
+    bool replaceable = c->self->slot_count > 0 && cluster_replica_next(c, c->self, &i);
+    if (replaceable && !in_shard(other, c->self->shard_id) && election_may_be_succeeded(c))
+        return HANDOVER_TIE_WAIT;
     return HANDOVER_TIE_BY_ID;
 }
 
