@@ -64,12 +64,18 @@ static void claim_consequences(struct cluster *c, const struct claim *claim)
     bool follow = claim->taken_from_us > 0 && ours &&
                   (ours->slot_count == 0 || handover_passes_to(c, ours, claim->claimant)) &&
                   (c->config.allow_replica_migration || successor);
+    struct cluster_node *primary = claim->claimant;
+    /* The last slot may have moved on to another shard since the failover. */
+    if (claim->taken_from_us > 0 && ours && ours->slot_count == 0 && handover_successor(c, ours)) {
+        primary = handover_successor(c, ours);
+        follow = true;
+    }
     if (follow) {
         /* Failed over, or our primary was: its successor has the data that we would want. */
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Configuration change detected. Reconfiguring myself as a replica of %s",
-                    claim->claimant->id);
-        cluster_self_follow(c, claim->claimant);
+                    primary->id);
+        cluster_self_follow(c, primary);
     }
 }
 

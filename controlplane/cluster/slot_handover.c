@@ -379,10 +379,14 @@ static void contest(struct cluster *c, struct handover *h)
 bool handover_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                       unsigned slot)
 {
+    const struct cluster_node *ours = cluster_slot_node(c, slot);
     for (struct handover *h = c->handovers.list; h; h = h->next) {
         if (h->record.state != HANDOVER_COMMITTED || !bus_slot_get(h->record.slots, slot) ||
             !in_shard(claimant, h->record.peer_shard))
             continue;
+        /* A replaced primary can never contest the claim, and the slot may have moved back. */
+        if (!cluster_sync_on(c) && handover_successor(c, ours))
+            return false;
         if (epoch >= c->self->config_epoch)
             contest(c, h);
         return true;

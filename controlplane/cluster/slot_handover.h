@@ -140,6 +140,9 @@ void handover_advance(struct cluster *c);
 /* ---- slot_handover_bus.c: shards and messages ---- */
 /* Returns the primary that speaks for a shard, or NULL if none is known. */
 struct cluster_node *handover_leader(const struct cluster *c, const char *shard_id);
+/* Returns the primary with slots that has replaced this one in this node's shard, or NULL. */
+struct cluster_node *handover_successor(const struct cluster *c,
+                                        const struct cluster_node *primary);
 /* Returns true if no node of the shard is left that could be a primary. */
 bool handover_shard_gone(const struct cluster *c, const char *shard_id);
 /* This node is about to move to another primary. If that announces no shard ID, as Redis 7.0 does,

@@ -47,6 +47,13 @@ struct cluster_node *handover_leader(const struct cluster *c, const char *shard_
     return leader;
 }
 
+struct cluster_node *handover_successor(const struct cluster *c, const struct cluster_node *primary)
+{
+    struct cluster_node *leader = handover_leader(c, c->self->shard_id);
+    bool newer = leader && serves_slots(leader) && leader->config_epoch > primary->config_epoch;
+    return newer ? leader : NULL;
+}
+
 bool handover_shard_gone(const struct cluster *c, const char *shard_id)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
