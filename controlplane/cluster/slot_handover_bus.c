@@ -310,6 +310,23 @@ static void released_rebind(struct cluster *c, const struct handover_record *rec
     }
 }
 
+/* The primary has checked that the source owns the slots. A replica that has missed their last move
+ * binds them to a third shard, and would leave them out of its claim if it were promoted. */
+static void prepared_rebind(struct cluster *c, const struct handover_record *record)
+{
+    struct cluster_node *source = handover_leader(c, record->peer_shard);
+    SLOTS_EACH(slot, record->slots)
+    {
+        const struct cluster_node *owner = cluster_slot_node(c, slot);
+        if (!source || !owner || in_shard(owner, record->peer_shard) ||
+            in_shard(owner, c->self->shard_id))
+            continue;
+        cluster_slot_set(c, slot, source);
+        /* The record may be outdated, so any claim replaces the binding and UPDATE omits it. */
+        bus_slot_set(c->unclaimed, slot, true);
+    }
+}
+
 /* Once promoted, this node would lift a fence for a shard that it has never seen, as if that were
  * gone. The other records cannot be rejected: the source's shard may really be gone. */
 static bool is_acceptable(const struct cluster *c, const struct handover_record *record)
@@ -341,8 +358,11 @@ static bool records_adopt(struct cluster *c, struct slice text)
     if (new_binding || !binding)
         c->handovers.ticket = new_binding ? ticket : 0;
     handover_clear(c);
-    while (text.data && handover_record_parse(handover_field_take(&text, ' '), &record))
+    while (text.data && handover_record_parse(handover_field_take(&text, ' '), &record)) {
         handover_load(c, &record, 1);
+        if (record.state == HANDOVER_PREPARED)
+            prepared_rebind(c, &record);
+    }
     c->view_want = CLUSTER_WANT_NOW;
     return true;
 }
