@@ -41,7 +41,7 @@ if cmocka.found()
   foreach name : ['cluster_join', 'cluster_death', 'cluster_failure', 'cluster_slots', 'cluster_admin',
                   'cluster_input', 'cluster_election', 'cluster_trouble', 'cluster_vote',
                   'cluster_manual', 'cluster_migration', 'cluster_ports', 'slot_jobs', 'cluster_probe',
-                  'sync_slots', 'open_slots', 'sync']
+                  'slot_handover', 'sync_slots', 'open_slots', 'sync']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),
