@@ -51,7 +51,8 @@ struct cluster_node *handover_successor(const struct cluster *c, const struct cl
 {
     struct cluster_node *leader = handover_leader(c, c->self->shard_id);
     bool newer = leader && serves_slots(leader) && leader->config_epoch > primary->config_epoch;
-    return newer ? leader : NULL;
+    /* A replica of a Redis 7.0 node may still have the ID of its former shard. */
+    return newer && in_shard(primary, c->self->shard_id) ? leader : NULL;
 }
 
 bool handover_shard_gone(const struct cluster *c, const char *shard_id)
@@ -198,8 +199,7 @@ static bool is_replaced_by(const struct cluster *c, const struct cluster_node *p
                            const struct cluster_node *leader)
 {
     return primary->slot_count == 0 ||
-           (leader->slot_count > 0 && leader->config_epoch > primary->config_epoch &&
-            handover_passes_to(c, primary, leader));
+           (leader == handover_successor(c, primary) && handover_passes_to(c, primary, leader));
 }
 
 /* No claim tells the other nodes of the new primary if the shard had no slots, or if some of its
