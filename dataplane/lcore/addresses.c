@@ -78,6 +78,9 @@ static void follow(struct mail *mail, void *worker)
         if (config_floating_named(config, text))
             changed |= floating_use(l->net, &list[i]);
     }
+    /* The resets for an earlier change must not reach the client that waits for this reply. */
+    if (changed)
+        tcp_addresses_changing(l->tcp);
     l->addresses_moved |= changed;
 }
 

@@ -96,6 +96,8 @@ void tcp_fast_paths_set(struct tcp *t, bool on);
  * that their peers look for its new holder; so are those to one that has come here. Some at a time,
  * by tcp_timers(), after the next tcp_flush(). */
 void tcp_addresses_changed(struct tcp *t);
+/* Suspends those resets until the next tcp_addresses_changed(), which covers all changes. */
+void tcp_addresses_changing(struct tcp *t);
 
 /* Walks a connection's invariants; aborts on a broken one. Tests and fuzzers call it after each
  * step. */

@@ -70,6 +70,22 @@ static void test_pending_reply_precedes_the_reset(void **state)
     EXPECT_NONE();
 }
 
+static void test_resets_wait_for_a_further_change(void **state)
+{
+    tcp_test_start(0);
+    hold(FLOATS);
+    peer_talks_to(FLOATS);
+    OPEN();
+    hold(FLOATS); /* starts a sweep */
+    floating_set(T.net.nif, &(struct ip_addr){0}, 0, false);
+    tcp_addresses_changing(T.tcp);
+    ADVANCE(1);
+    EXPECT_NONE();
+    tcp_addresses_changed(T.tcp);
+    ADVANCE(1);
+    EXPECT(.seq = 1, .ack = 1, .flags = RST | ACK);
+}
+
 static void test_half_open_ones_too(void **state)
 {
     tcp_test_start(0);
@@ -115,6 +131,7 @@ int main(void)
         TCP_TEST(test_it_is_served_like_the_nodes_own),
         TCP_TEST(test_connections_are_reset_when_it_goes),
         TCP_TEST(test_pending_reply_precedes_the_reset),
+        TCP_TEST(test_resets_wait_for_a_further_change),
         TCP_TEST(test_half_open_ones_too),
         TCP_TEST(test_others_stay),
         TCP_TEST(test_connections_to_it_end_when_it_comes),

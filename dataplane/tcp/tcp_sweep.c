@@ -20,6 +20,11 @@ void tcp_addresses_changed(struct tcp *t)
     begin(t, TCP_CHANGE_ADDRESSES);
 }
 
+void tcp_addresses_changing(struct tcp *t)
+{
+    t->changed &= (uint8_t)~TCP_CHANGE_ADDRESSES;
+}
+
 static void follow_keepalive(struct tcp *t, struct tcp_conn *c)
 {
     if (c->state < TCP_ESTABLISHED || (c->flags & TCPF_ORPHAN))
