@@ -1,6 +1,8 @@
 """maxclients and the open file limit, for clients on the loopback address and the unix socket.
 
 Usage: local_clients.py NODE_DIRECTORY NODE_PID. The node has maxclients 2400."""
+import contextlib
+import os
 import resource
 import socket
 import sys
@@ -47,16 +49,27 @@ def connect_many(count, unix):
     return clients
 
 
+def node_sockets():
+    count = 0
+    for entry in os.scandir(f"/proc/{PID}/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            count += os.readlink(entry.path).startswith("socket:")
+    return count
+
+
 def close_all(clients):
     for client in clients:
         client.close()
     wait_for("clients to close", lambda: info("connected_clients") == 1)
+    # The control thread closes a descriptor some time after the lcore has dropped its client.
+    wait_for("descriptors to close", lambda: node_sockets() <= idle_sockets)
 
 
 hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 admin = connect(True)
 wait_for("the lab's own client to close", lambda: info("connected_clients") == 1)
+idle_sockets = node_sockets()
 
 print("maxclients applies to both kinds together")
 clients = connect_many(1200, False) + connect_many(1199, True)
