@@ -44,7 +44,7 @@ client=$!
 for _ in $(seq 300); do [[ $(inside redis-cli info clients) != *blocked_clients:1* ]] || break; sleep 0.1; done
 kill -KILL "$node"
 wait "$node" || true
-for _ in $(seq 300); do [ ! -e "$work/connections.left" ] || break; sleep 0.1; done
+for _ in $(seq 300); do [ ! -s "$work/connections.left" ] || break; sleep 0.1; done
 rm "$work/node.log"
 inside ip link set cable0 down
 printf '#!/bin/sh\nexec setpriv --bounding-set -all,+net_raw,+ipc_lock,+dac_override %q "$@"\n' "$binary" > "$work/limited"

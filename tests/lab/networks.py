@@ -187,9 +187,10 @@ def cluster(capture):
     nodes[1].kill()
     until("the replica takes over", lambda: cli("10.88.0.2", "get", "big").endswith(" 10.88.0.4:6379"))
     until("and serves the value", lambda: cli("10.88.0.2", "-c", "get", "big").endswith(BIG))
+    marked = {(20, BUS[1], BUS[0]), (20, REPLICATION[1], REPLICATION[0])}
+    until("the guard has reset the bus and the replication link, with their marks",
+          lambda: marked <= {s[:3] for s in capture.segments() if s.src == "10.1.0.1" and s.flags == RST | ACK})
     segments = capture.segments()
-    resets = {s[:3] for s in segments if s.src == "10.1.0.1" and s.flags == RST | ACK}
-    assert {(20, BUS[1], BUS[0]), (20, REPLICATION[1], REPLICATION[0])} <= resets, resets
     bus = [s for s in segments if 16379 in (s.sport, s.dport) and not s.flags & RST]
     assert_marks("the bus", bus, 20, BUS)
     assert_marks("clients", [s for s in segments if s.dst in ("10.88.0.254", "fd88::fe")], 0, CLIENTS)

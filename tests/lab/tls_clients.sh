@@ -87,7 +87,7 @@ for name in none old stranger; do
   [ "$(as $name ping 2>&1)" != PONG ] || fail "a client with the certificate '$name' is served"
   await "$((before + 1))" counter tls_handshakes_failed
 done
-grep -q "TLS handshake with 10.77.0.254:.*certificate has expired" "$dir/node-1/slotwire.log" || fail "the log does not give the reason"
+await "certificate has expired" grep "TLS handshake with 10.77.0.254:.*certificate has expired" "$dir/node-1/slotwire.log"
 expect OK plain config set tls-auth-clients optional
 expect PONG as none ping
 [ "$(as old ping 2>&1)" != PONG ] || fail "a client with an expired certificate is served"

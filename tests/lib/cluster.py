@@ -258,7 +258,10 @@ def await_link(replica):
 
 
 def promote(replica, *options):
-    """Repeats CLUSTER FAILOVER until it has succeeded, because a manual failover times out after five seconds."""
+    """Repeats CLUSTER FAILOVER until it has succeeded, because a manual failover times out after five seconds.
+
+    ROLE changes before nodes.conf is saved. The node serves its slots only after that, and becomes a replica again if
+    the save takes too long."""
     asked = None
 
     def is_promoted():
@@ -266,7 +269,8 @@ def promote(replica, *options):
         if asked is None or time.monotonic() > asked + 6:
             asked = time.monotonic()
             replica.call("CLUSTER", "FAILOVER", *options)
-        return replica.call("ROLE")[0] == b"master"
+        return (replica.call("ROLE")[0] == b"master" and replica.call("CLUSTER", "SAVECONFIG") == b"OK"
+                and b"myself,master" in replica.call("CLUSTER", "NODES"))
 
     within(60, "%r is promoted" % replica, is_promoted)
 
