@@ -15,7 +15,9 @@ from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, exp
 from stock import info, wait_for  # noqa: E402
 from shard_writer import ShardWriter, tag_in  # noqa: E402
 
-TIMEOUT_MS = 2000
+# The node timeout of the Redis nodes. It outlasts a stall. A Redis replica holds one election in four timeouts, which
+# must not be less than the two timeouts (see cluster_failover.sh) that a slotwire node waits between votes.
+TIMEOUT_MS = 4000
 
 
 def role(node):
@@ -66,9 +68,9 @@ def build(primaries, replicas):
     all_ok(primaries)
     for primary, replica in zip(primaries, replicas):
         tool_ok("add-node", replica, primaries[0], "--cluster-slave", "--cluster-master-id", primary.id())
+        follows(replica, primary)  # the next add-node queries this replica, which must not be loading
     all_ok(primaries + replicas)
-    for i, (primary, replica) in enumerate(zip(primaries, replicas)):
-        follows(replica, primary)
+    for i, primary in enumerate(primaries):
         code = "#!lua name=lib%d\nredis.register_function('f%d', function() return %d end)" % (i, i, i)
         expect("FUNCTION LOAD", primary.call("FUNCTION", "LOAD", code), b"lib%d" % i)
 
@@ -79,13 +81,14 @@ def writers(nodes):
     result = [ShardWriter(places, tag_in(*span), copies=1) for span in ((0, 5000), (5600, 10800), (11000, 16383))]
     for w in result:
         w.start()
+    within(30, "each shard has an acknowledged write", lambda: all(w.acked for w in result))
     return result
 
 
 def leads(shard, node, after):
     """It takes the shard's writes; how long there were none."""
     try:
-        within(30, "%r accepts writes" % node, lambda: shard.first_by(node, after) is not None)
+        within(60, "%r accepts writes" % node, lambda: shard.first_by(node, after) is not None)
     except Failed as e:
         raise Failed("%s; the writer is at %r: %r, %r" % (e, shard.at, shard.failure, shard.errors[-3:])) from e
     return shard.silence(after)
@@ -112,6 +115,9 @@ def killed(primaries, replicas):
     if saves:
         expect("SAVE", old.call("SAVE"), b"OK")
         expect("CONFIG SET", new.call("CONFIG", "SET", "repl-backlog-size", "100mb"), b"OK")
+        # A file that is ahead of the replica would need a full resync.
+        saved = int(info(old)["master_repl_offset"])
+        within(30, "%r has the saved writes" % new, lambda: int(info(new)["slave_repl_offset"]) >= saved)
     full = synced_in_full(new)
     at = time.monotonic()
     old.kill()
@@ -121,6 +127,7 @@ def killed(primaries, replicas):
     follows(old, new)
     if saves:
         expect("full synchronisations", synced_in_full(new), full)
+    all_ok(primaries + replicas, 60)
     time.sleep(0.5)
     finish(shards, [new] + primaries[1:])
     same_data(new, old)
@@ -128,13 +135,22 @@ def killed(primaries, replicas):
     print("killed: %r, then %r; no writes for %.1f s" % (old, new, took), flush=True)
 
 
+def lists_replica(table, name, of):
+    """Returns true if the text of CLUSTER NODES or nodes.conf has node `name` as a replica of node `of`."""
+    return any(words[:1] == [name] and words[3:4] == [of] for words in map(str.split, table.splitlines()))
+
+
+def nodes_conf(node):
+    with open("%s/node-%d/nodes.conf" % (os.environ["LAB_DIR"], node.number), encoding="utf-8") as file:
+        return file.read()
+
+
 def is_known(replica, primary, nodes):
     """Who has not heard yet that a node is a replica gives it no vote, and an election by command is held once."""
     name, of = replica.id(), primary.id()
     for node in nodes:
-        within(20, "%r knows that %r follows %r" % (node, replica, primary),
-               lambda n=node: any(line.split()[0] == name and line.split()[3] == of
-                                  for line in n.call("CLUSTER", "NODES").decode().splitlines()))
+        within(60, "%r knows that %r follows %r" % (node, replica, primary),
+               lambda n=node: lists_replica(n.call("CLUSTER", "NODES").decode(), name, of))
 
 
 def commanded(primaries, replicas):
@@ -167,13 +183,18 @@ def restarted(primaries, replicas):
         follows(*pair)
         pair.reverse()
     old, new = pair
+    is_known(new, old, primaries + replicas)
+    # The restarted node waits only for the replicas in its file, which is written in the background.
+    within(60, "%r has saved its replica" % old, lambda: lists_replica(nodes_conf(old), new.id(), old.id()))
     shards = writers(primaries + replicas)
-    time.sleep(2)
+    # For two timeouts, a Redis replica would count the votes of its previous election again.
+    time.sleep(2 * TIMEOUT_MS / 1000)
     at = time.monotonic()
     old.kill()
     old.start()
     took = leads(shards[1], new, at)
     follows(old, new)
+    all_ok(primaries + replicas, 60)
     time.sleep(0.5)
     finish(shards, [primaries[0], new, primaries[2]])
     print("restarted: %r, then %r; no writes for %.1f s" % (old, new, took), flush=True)
@@ -215,10 +236,13 @@ def main():
     kinds = [k for k in KINDS if k in sys.argv] or (KINDS[1:] if os.environ.get("SLOTWIRE_AGAIN") else KINDS)
     stories = [s for name, s in STORIES.items() if name in sys.argv] or STORIES.values()
     ours = [Ours(i) for i in (1, 2, 3)]
-    with tempfile.TemporaryDirectory() as folder:
-        stock = stock_nodes((7001, 7002, 7003), folder, TIMEOUT_MS)
-        try:
-            for kind in kinds:
+    for kind in kinds:
+        # New Redis nodes, because CLUSTER RESET does not clear the time of the last election.
+        with tempfile.TemporaryDirectory() as folder:
+            stock = stock_nodes((7001, 7002, 7003), folder, TIMEOUT_MS)
+            try:
+                for node in stock:
+                    expect("CONFIG SET", node.call("CONFIG", "SET", "repl-diskless-sync-delay", 0), b"OK")
                 primaries, replicas = (stock, ours) if kind == "stock" else (ours, stock)
                 print("--- primaries: %s" % kind, flush=True)
                 build(primaries, replicas)
@@ -228,8 +252,8 @@ def main():
                 for story in stories:
                     story(primaries, replicas)
                 dissolve(primaries, replicas)
-        finally:
-            end_stock(stock)
+            finally:
+                end_stock(stock)
 
 
 if __name__ == "__main__":

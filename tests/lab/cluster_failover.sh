@@ -3,6 +3,7 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
+# A node that stalls for half of its timeout stops serving and voting for a while.
+export SLOTWIRE_EXTRA="cluster-node-timeout 8000;repl-diskless-sync-delay 0"
 # The links of the bus stay open, so there is no baseline to return to.
-export SLOTWIRE_EXTRA="cluster-node-timeout 2000;repl-diskless-sync-delay 0"
 EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_failover.py" "$@"

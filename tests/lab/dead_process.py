@@ -27,12 +27,18 @@ def deaths_logged(node):
 def await_links(primary, replica, nodes):
     """Only a node with a bus link to the primary learns of its death, and only a synchronised replica replaces it."""
     def is_linked(node):
-        return b"disconnected" not in node.call("CLUSTER", "NODES")
+        table = node.call("CLUSTER", "NODES")  # an error while the node is loading
+        return b"myself" in table and b"disconnected" not in table
 
     for node in nodes:
         within(60, "%r has its bus links" % node, lambda n=node: is_linked(n))
     await_link(replica)
     within(60, "the replica is online", lambda: b"state=online" in primary.call("INFO", "replication"))
+
+
+def write_replicated(primary):
+    expect("SET", primary.call("SET", KEY, "value"), b"OK")
+    within(30, "the replica has it", lambda: primary.call("WAIT", 1, 1000) == 1)
 
 
 def restart_without_failover(primary, replica, nodes):
@@ -52,8 +58,7 @@ def main():
     form(nodes[:3])
     tool_ok("add-node", replica, primary, "--cluster-slave", "--cluster-master-id", primary.id())
     all_ok(nodes)
-    expect("SET", primary.call("SET", KEY, "value"), b"OK")
-    within(30, "the replica has it", lambda: primary.call("WAIT", 1, 1000) == 1)
+    write_replicated(primary)
 
     primary.forget()
     primary.lab("stop")
@@ -69,6 +74,8 @@ def main():
 
     for node in nodes:
         expect("CONFIG SET", node.call("CONFIG", "SET", "cluster-node-timeout", TIMEOUT_MS), b"OK")
+    # A restart can reset the offsets. A replica at offset 0 is no successor once its primary has logged a PING.
+    write_replicated(primary)
     primary.kill()
     within(TIMEOUT_MS / 2000, "the replica leads", lambda: role(replica) == b"master")
     within(30, "it serves", lambda: replica.call("SET", KEY, "other") == b"OK")

@@ -266,10 +266,19 @@ def taken_through_itself():
     expect("both have gone", held("1"), [])
 
 
+def attach_tap(node):
+    """Creates a stopped node's TAP device on the bridge. The lab attaches a new device only after the node has started,
+    which can be too late for its probes."""
+    create = ["ip", "tuntap", "add", "sw" + node, "mode", "tap", "multi_queue"]
+    within(BOUND_S, "the TAP device is created again", lambda: subprocess.run(create, check=False).returncode == 0)
+    subprocess.run(["ip", "link", "set", "sw" + node, "master", "br0", "up"], check=True)
+
+
 def old_file():
     """Node 1 saves the addresses in its configuration. They move to node 2 while it is down, and must stay there."""
     expect("REWRITE", admin("1", "CONFIG", "REWRITE"), (0, "OK"))
     lab("1", "stop")
+    attach_tap("1")
     notify("2", "master")
     lab("1", "start")
     name_nodes("1")

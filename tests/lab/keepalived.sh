@@ -20,9 +20,10 @@ run_keepalived() {
   mkdir /var/lib/slotwire
   mount --bind "$LAB_DIR/node-$1" /var/lib/slotwire
   mount -t tmpfs -o mode=755 none /etc/keepalived
-  # With the guide's timeout, a stall of two seconds would cause a failover.
+  # With the guide's timeout and advertisement interval, a stall of two or three seconds would cause a failover.
   recipe '^global_defs' | sed "s/priority 100 .*/priority $((110 - 10 * $1))/; s/timeout 1\$/timeout 10/" \
     > /etc/keepalived/keepalived.conf
+  sed -i 's/state BACKUP/&\n    advert_int 2/' /etc/keepalived/keepalived.conf
   recipe '^#!.bin.sh' ${REPLICA:+2} > /etc/keepalived/floating-ip
   [ -z "$REPLICA" ] || sed -i 's/state BACKUP/&\n    nopreempt/' /etc/keepalived/keepalived.conf
   chmod 755 /etc/keepalived/floating-ip
@@ -49,9 +50,9 @@ keepalived_start() {
   ip link add "vrrp$1" type veth peer name eth0 netns "${keepalived[$1]}"
   ip link set "vrrp$1" master br0 up
 }
-# within DESCRIPTION CMD...: CMD must succeed within 30 s.
+# within DESCRIPTION CMD...: CMD must succeed within 60 s.
 within() {
-  local what=$1 until=$((SECONDS + 30)); shift
+  local what=$1 until=$((SECONDS + 60)); shift
   while [ $SECONDS -lt $until ]; do
     if "$@"; then echo "ok   $what"; return; fi
     sleep 0.1
@@ -72,6 +73,14 @@ serves() {
 }
 has_value() { [ "$(ask "$1" get k)" = "$2" ]; }
 has_no_addresses() { [ "$(ask "$1" config get floating-ip)" = floating-ip ]; }
+rewrites() { grep -c 'CONFIG REWRITE' "$LAB_DIR/node-$1/slotwire.log"; }
+has_rewritten() { [ "$(rewrites "$1")" -gt "$2" ]; }
+# preempts WHEN: node 1 takes the addresses from node 2. keepalived does not serialize its notify scripts, so the next
+# transition must wait for that of node 2.
+preempts() {
+  within "$1: node 2 has no addresses" has_no_addresses 10.77.0.2
+  has 1 "$1"
+}
 lab() { "$here/../../scripts/lab" "$@"; }
 
 declare -A keepalived
@@ -85,6 +94,12 @@ end() {
 }
 
 if [ -n "$REPLICA" ]; then
+  # The lab attaches a new TAP device to the bridge only after the node has started, which can be too late for the
+  # probes of a restarted node. A persistent device stays attached.
+  lab node 1 stop
+  within "node 1 has a persistent TAP device" ip tuntap add sw1 mode tap multi_queue
+  ip link set sw1 master br0 up
+  lab node 1 start
   ask_once 10.77.0.1 set k 1
   keepalived_start 1
   has 1 "the first keepalived"
@@ -96,7 +111,7 @@ if [ -n "$REPLICA" ]; then
     { echo "FAIL: node 2 has no data, or takes none"; exit 1; }
   lab node 1 start
   within "node 1 is back, as a replica" has_value 10.77.0.1 2
-  sleep 5 # longer than an election takes
+  sleep 8 # longer than an election takes
   has 2 "node 1 has the higher priority, and leaves them there"
   kill "${keepalived[2]}"
   has 1 "keepalived 2 has ended"
@@ -104,7 +119,10 @@ if [ -n "$REPLICA" ]; then
   within "node 2 is its replica again" has_value 10.77.0.2 3
   wait "${keepalived[2]}"
   within "the interface of keepalived 2 is gone" test ! -e /sys/class/net/vrrp2
+  # The notify_backup script must not run after the notify_master script. It ends with CONFIG REWRITE.
+  before=$(rewrites 2)
   keepalived_start 2
+  within "keepalived 2 has run its notify script" has_rewritten 2 "$before"
   ip link set sw1 down
   has 2 "node 1 has no link"
   ip link set sw1 up
@@ -115,15 +133,15 @@ if [ -n "$REPLICA" ]; then
 fi
 
 for i in 1 2; do keepalived_start $i; done
-has 1 "the higher priority"
+preempts "the higher priority"
 lab node 1 kill
 has 2 "node 1 has died"
 lab node 1 start
-has 1 "node 1 is back"
+preempts "node 1 is back"
 ip link set sw1 down # keepalived's own interface stays up
 has 2 "node 1 has no link"
 ip link set sw1 up
-has 1 "node 1 has its link again"
+preempts "node 1 has its link again"
 kill "${keepalived[1]}"
 has 2 "keepalived 1 has ended"
 end
