@@ -265,6 +265,7 @@ struct cluster_action {
             char ip[BUS_IP_SIZE];
             uint16_t port;
             bool by_command; /* CLUSTER REPLICATE, not a failover: even from an empty primary */
+            bool resumes;    /* the promotion was abandoned, and this is the primary from before */
         } replicate;
         unsigned slot;
         struct migration_order migration;

@@ -252,6 +252,49 @@ static void old_data_is_no_data(void **state)
     assert_int_equal(owner_of(0, 3), 3);
 }
 
+struct orders {
+    unsigned all, resuming;
+};
+
+static void count_orders_of_3(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    struct orders *orders = ctx;
+    if (node != 3 || action->kind != CLUSTER_ACTION_REPLICATE)
+        return;
+    orders->all++;
+    orders->resuming += action->replicate.resumes;
+}
+
+static bool node_3_asks(struct test_net *n)
+{
+    return counts(3, false) > 0;
+}
+
+/* Only the return from an abandoned promotion leaves the data a copy of the primary's. */
+static void an_abandoned_promotion_resumes_replication(void **state)
+{
+    (void)state;
+    struct orders orders = {0, 0};
+    begin(3, 6);
+    test_net_watch_actions(net, count_orders_of_3, &orders);
+    test_net_crash(net, 0);
+    assert_true(test_net_until(net, 5000, node_3_asks) != UINT64_MAX);
+    test_net_disk(net, 3, 700, true);
+    test_net_run(net, 600);
+    assert_int_equal(counts(3, true), 1);
+    assert_false(cluster_is_primary(test_net_node(net, 3)));
+    assert_int_equal(orders.resuming, 1);
+    test_net_disk(net, 3, 1, true);
+    assert_true(test_net_until(net, 10000, writes_again) != UINT64_MAX);
+    /* The old primary returns as a replica, and then takes its slots back. */
+    test_net_restart(net, 0);
+    test_net_run(net, 3000);
+    assert_string_equal(test_net_command(net, 0, "failover takeover"), "+OK\r\n");
+    test_net_run(net, 1000);
+    assert_int_equal(orders.all, 2);
+    assert_int_equal(orders.resuming, 1);
+}
+
 static void replica_no_failover_means_it(void **state)
 {
     (void)state;
@@ -279,6 +322,7 @@ int main(void)
         cmocka_unit_test_teardown(a_silent_sibling_is_waited_for_500_ms, end),
         cmocka_unit_test_teardown(an_unsynchronised_replica_never_stands, end),
         cmocka_unit_test_teardown(old_data_is_no_data, end),
+        cmocka_unit_test_teardown(an_abandoned_promotion_resumes_replication, end),
         cmocka_unit_test_teardown(replica_no_failover_means_it, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -124,6 +124,7 @@ void cluster_self_follow(struct cluster *c, struct cluster_node *primary)
         self->flags |= BUS_NODE_SLAVE;
     }
     cluster_node_link_primary(self, primary);
+    c->won_abandoned = false;
     c->replication = (struct cluster_replication){.contact_us = c->replication.contact_us};
     self->offset = 0;
     if (primary->shard_id[0])
@@ -178,6 +179,7 @@ void cluster_self_tick(struct cluster *c)
     self->config_epoch = 0;
     c->in_flight_void = c->persist_in_flight;
     cluster_self_follow(c, old);
+    c->won_abandoned = true;
 }
 
 /* The order to follow goes out once every lcore has stopped serving as a primary. */
@@ -201,7 +203,8 @@ static void follow_flush(struct cluster *c)
     memcpy(action->replicate.ip, n->ip, sizeof(n->ip));
     action->replicate.port = port;
     action->replicate.by_command = c->follow_by_command;
-    c->follow_by_command = false;
+    action->replicate.resumes = c->won_abandoned && strcmp(n->id, c->won_from) == 0;
+    c->follow_by_command = c->won_abandoned = false;
 }
 
 static void persist_flush(struct cluster *c)

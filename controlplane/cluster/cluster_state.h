@@ -175,6 +175,7 @@ struct cluster {
     /* An election that was won, and is not durable yet: whom from, and how long it may take. */
     char won_from[BUS_NAME_SIZE + 1];
     uint64_t won_until_us; /* 0: none */
+    bool won_abandoned;    /* the next REPLICATE returns to won_from */
     enum cluster_want persist_want;
     uint64_t persist_at_us, persist_retry_us; /* not before: when it can wait; after a failure */
     uint64_t view_version, view_settled, settling_version; /* 0: nothing is settling */

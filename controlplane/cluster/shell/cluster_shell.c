@@ -186,7 +186,10 @@ static void follow(struct cluster_shell *s, const struct cluster_action *a)
     if (s->handover.yield.on)
         yield_end(s);
     repl_shell_identify(s->replication, cluster_self_id(s->cluster));
-    repl_shell_follow(s->replication, a->replicate.ip, a->replicate.port, same);
+    if (a->replicate.resumes)
+        repl_shell_resume(s->replication, a->replicate.ip, a->replicate.port);
+    else
+        repl_shell_follow(s->replication, a->replicate.ip, a->replicate.port, same);
 }
 
 static void release(struct cluster_shell *s)

@@ -19,7 +19,22 @@ void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool
 
 void repl_shell_lead(struct repl_shell *s)
 {
+    struct repl_following *f = &s->following;
+    f->former = (struct repl_former){.copied = f->copied,
+                                     .restored = f->restored,
+                                     .contact_us = repl_shell_standing(s).contact_us};
     repl_replica_want(s, "", 0);
+}
+
+void repl_shell_resume(struct repl_shell *s, const char *ip, uint16_t port)
+{
+    struct repl_following *f = &s->following;
+    repl_shell_follow(s, ip, port, false);
+    f->copied = s->view.copied = f->former.copied;
+    f->restored = f->former.restored;
+    if (f->former.contact_us != 0)
+        s->view.link_down_since_us = f->former.contact_us;
+    repl_shell_publish(s);
 }
 
 void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg)

@@ -10,6 +10,9 @@ void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool
 void repl_shell_identify(struct repl_shell *s, const char *node_id);
 /* We are a primary: what was applied stays, and is the beginning of a history of our own. */
 void repl_shell_lead(struct repl_shell *s);
+/* Undoes repl_shell_lead() for a promotion that has served no slot. The node follows the same
+ * primary again, and its data counts as the copy that it was, with the same age. */
+void repl_shell_resume(struct repl_shell *s, const char *ip, uint16_t port);
 /* After that: empty() deletes all data, soon; it is called once nothing of our old primary is under
  * way any more, and what is left then is no state of its history. */
 void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg);

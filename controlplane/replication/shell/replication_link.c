@@ -98,8 +98,10 @@ static void on_released(struct mail *mail, void *control)
     struct repl_shell *s = shell_of(link);
     s->following.link = NULL;
     s->sync.resyncs = false;
-    if (link->emptied)
+    if (link->emptied) {
         s->following.known = s->following.copied = s->following.restored = false;
+        s->following.former = (struct repl_former){0};
+    }
     free(link);
     if (s->stopped)
         return;

@@ -34,6 +34,11 @@ struct repl_following {
     void *empty_arg;
     struct admin_request *waiting; /* answered when it is settled */
     uint64_t tick_due_us;
+    /* The state at the last promotion, for repl_shell_resume(). Cleared if the data is dropped. */
+    struct repl_former {
+        bool copied, restored;
+        uint64_t contact_us;
+    } former;
 };
 
 /* replication_yield.c */

@@ -52,6 +52,7 @@ void repl_replica_empty(struct repl_shell *s)
     f->empty(f->empty_arg);
     f->empty = NULL;
     f->known = f->copied = f->restored = false;
+    f->former = (struct repl_former){0};
 }
 
 /* One step towards what is wanted; called again when that is done. */

@@ -319,6 +319,50 @@ static void test_emptied_behind_the_link(void **state)
                         REPL_ID_NONE); /* what is left is no state of that history */
 }
 
+/* The link's lcore releases it after the promotion was ordered. */
+static void promote_and_abandon(void)
+{
+    repl_shell_lead(b.shell);
+    run();
+    if (b.primary != NULL)
+        lcore_sends(&b.primary->released);
+    role_changes();
+    assert_int_equal(view()->role, REPL_ROLE_PRIMARY);
+    repl_shell_resume(b.shell, "10.0.0.1", 6379);
+    role_changes();
+    assert_int_equal(view()->role, REPL_ROLE_REPLICA);
+}
+
+static void test_an_abandoned_promotion_keeps_the_copy(void **state)
+{
+    follow();
+    atomic_store(&b.shared->incoming.heard_us, 1234);
+    promote_and_abandon();
+    assert_true(repl_shell_standing(b.shell).synced && view()->copied);
+    assert_int_equal(repl_shell_standing(b.shell).contact_us, 1234);
+    answers("+FULLRESYNC " ID_B " 7\r\n");
+    assert_true(b.primary->cautious);
+}
+
+static void test_an_abandoned_promotion_after_a_restart(void **state)
+{
+    b.keys = 1;
+    repl_shell_begin_as_replica(b.shell);
+    repl_shell_follow(b.shell, "10.0.0.1", 6379, true);
+    run();
+    promote_and_abandon();
+    assert_true(repl_shell_standing(b.shell).restored);
+    assert_false(repl_shell_standing(b.shell).synced);
+}
+
+static void test_an_abandoned_promotion_without_data(void **state)
+{
+    follow();
+    b.primary->emptied = true;
+    promote_and_abandon();
+    assert_false(repl_shell_standing(b.shell).synced);
+}
+
 /* The bus says where our primary's log ends. Under constant writes we never have its last byte. */
 static void test_how_old_a_copy_is(void **state)
 {
@@ -503,6 +547,9 @@ int main(void)
                                        TEST(test_a_place_that_is_lost_here),
                                        TEST(test_load_ends_after_another_is_wanted),
                                        TEST(test_emptied_behind_the_link),
+                                       TEST(test_an_abandoned_promotion_keeps_the_copy),
+                                       TEST(test_an_abandoned_promotion_after_a_restart),
+                                       TEST(test_an_abandoned_promotion_without_data),
                                        TEST(test_how_old_a_copy_is),
                                        TEST(test_no_address),
                                        TEST(test_a_name_is_looked_up_each_time),
