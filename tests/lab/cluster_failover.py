@@ -238,7 +238,7 @@ def main():
     ours = [Ours(i) for i in (1, 2, 3)]
     for kind in kinds:
         # New Redis nodes, because CLUSTER RESET does not clear the time of the last election.
-        with tempfile.TemporaryDirectory() as folder:
+        with tempfile.TemporaryDirectory(dir=os.environ["LAB_DIR"]) as folder:
             stock = stock_nodes((7001, 7002, 7003), folder, TIMEOUT_MS)
             try:
                 for node in stock:
