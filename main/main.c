@@ -290,6 +290,14 @@ static void ready(struct run *run)
     supervisor_ready();
 }
 
+/* Clients have been refused up to here. A replica's full resync, which also sets the load state,
+ * cannot start before a later iteration of the control loop. */
+static void loading_end(struct run *run, const struct control_data *data)
+{
+    if (control_loaded(run->control, data))
+        load_state_set(&run->machine->node.load, LOAD_NONE);
+}
+
 static void on_loaded(void *arg, const struct rdb_load_info *info)
 {
     struct run *run = arg;
@@ -298,7 +306,7 @@ static void on_loaded(void *arg, const struct rdb_load_info *info)
         .offset = info->repl_offset,
         .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
         .is_snapshot = !run->aof.begun || run->aof.only_seed};
-    control_loaded(run->control, &data);
+    loading_end(run, &data);
     ready(run);
 }
 
@@ -308,7 +316,7 @@ static void on_reload(void *arg, bool over)
     struct run *run = arg;
     run->serves = over;
     if (over)
-        control_loaded(run->control, &(struct control_data){.replid = "", .offset = -1});
+        loading_end(run, &(struct control_data){.replid = "", .offset = -1});
     else
         control_loads_anew(run->control);
 }

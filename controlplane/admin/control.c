@@ -243,13 +243,15 @@ void control_no_file(struct control *c)
 {
     if (c->server.replication != NULL)
         repl_shell_no_file(c->server.replication);
+    if (c->server.cluster != NULL)
+        cluster_shell_no_file(c->server.cluster);
 }
 
-void control_loaded(struct control *c, const struct control_data *data)
+bool control_loaded(struct control *c, const struct control_data *data)
 {
     struct repl_shell *replication = c->server.replication;
     if (c->server.ending)
-        return;
+        return false;
     if (replication != NULL) {
         repl_shell_restored_at(replication, data->offset_least);
         repl_shell_loaded(replication, data->replid, data->offset);
@@ -258,6 +260,8 @@ void control_loaded(struct control *c, const struct control_data *data)
         repl_shell_snapshot_loaded(replication);
     if (c->server.cluster != NULL)
         cluster_shell_loaded(c->server.cluster, data->replid, data->offset, data->is_snapshot);
+    return !(replication != NULL && repl_shell_yields(replication)) &&
+           !(c->server.cluster != NULL && cluster_shell_yields(c->server.cluster));
 }
 
 void control_halted(struct control *c)

@@ -99,8 +99,9 @@ struct control_data {
     uint64_t offset_least; /* a lower bound for the offset, also where that is unknown */
     bool is_snapshot;      /* it comes from an RDB file alone, so later writes may be missing */
 };
-/* On the control thread: loading has finished. */
-void control_loaded(struct control *c, const struct control_data *data);
+/* On the control thread: loading has finished. Returns true if clients may now be served, and false
+ * if the node is shutting down, or is an empty primary whose replicas may have its data. */
+bool control_loaded(struct control *c, const struct control_data *data);
 /* Any thread; why lives as long as the process. */
 void control_stop(struct control *c, const char *why);
 /* For struct node: a client's PUBLISH for the other nodes (common/mail/cluster_mail.h). control:

@@ -18,6 +18,7 @@
 #include "admin_mail.h"
 #include "check.h"
 #include "clock.h"
+#include "cluster_shell.h"
 #include "config.h"
 #include "control.h"
 #include "local_mail.h"
@@ -498,6 +499,49 @@ static void test_no_socket_no_control(void **state)
     assert_non_null(strstr(err, "a file with that name exists and is not a socket"));
 }
 
+/* ---- a cluster node ---- */
+
+#define PRIMARY_ID "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+#define REPLICA_ID "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+
+static uint64_t no_keys(void *arg)
+{
+    return 0;
+}
+
+static void on_refuse(void *refused, bool refuses)
+{
+    *(bool *)refused = refuses;
+}
+
+/* The lcores serve clients before control_run() is called. */
+static void test_an_empty_primary_refuses_clients_before_the_run(void **state)
+{
+    static const char nodes[] =
+        PRIMARY_ID " 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-16383\n" REPLICA_ID
+                   " 10.0.0.2:6379@16379 slave " PRIMARY_ID " 0 0 1 connected\n"
+                   "vars currentEpoch 1 lastVoteEpoch 0\n";
+    static struct cluster_shared shared;
+    char err[CONTROL_ERROR_SIZE];
+    bool refused = false;
+    struct config *config = config_copy(config_get());
+    struct slice path = slice_str(test_path(&bench.folder, "nodes.conf"));
+    test_file_write(test_path(&bench.folder, "nodes.conf"), nodes, sizeof(nodes) - 1);
+    assert_true(config_set(config, slice_str("cluster-config-file"), &path, 1, true, err));
+    config->cluster_enabled = true;
+    qsbr_register();
+    config_publish(config);
+    const struct cluster_host host = {
+        .arg = &refused, .shared = &shared, .key_count = no_keys, .refuse = on_refuse};
+    struct control *control = control_new(&(struct control_options){.cluster = &host}, err);
+    if (!control)
+        fail_msg("%s", err);
+    control_no_file(control);
+    control_free(control);
+    qsbr_unregister();
+    assert_true(refused);
+}
+
 /* ---- the unix socket ---- */
 
 static int client_connect(void)
@@ -609,6 +653,7 @@ int main(void)
         TEST(test_an_lcore_that_hangs_is_not_waited_for_longer),
         TEST(test_ticks),
         TEST(test_no_socket_no_control),
+        TEST(test_an_empty_primary_refuses_clients_before_the_run),
         TEST(test_clients_of_the_unix_socket),
     };
     control_signals_setup(); /* before the first thread */

@@ -148,10 +148,7 @@ static bool go_on(struct boot_aof *b)
 static void start(void *arg, uint64_t log_end)
 {
     struct boot_aof *b = arg;
-    struct node *node = b->node;
     b->ok = go_on(b);
-    if (b->ok)
-        load_state_set(&node->load, LOAD_NONE);
     rdb_saves_loaded(b->node->workers[0]);
     b->mail.run = on_started;
     mail_post(b->control, &b->mail);

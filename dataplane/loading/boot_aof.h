@@ -1,7 +1,7 @@
 /* Loads the AOF at startup with appendonly yes. The loader thread reads the RDB part of the base
  * file. Lcore 0 then applies the commands that follow it and those of the incremental files, like a
  * replication stream (replication/replica/follower.h). Clients get -LOADING until everything is
- * loaded and the AOF is open for appending.
+ * loaded, the AOF is open for appending, and loaded() has reset the load state.
  *
  * A crash can leave an incomplete last command or transaction. It is truncated from the file,
  * unless aof-load-truncated is no. Any other error makes the node exit and leaves the files

@@ -66,7 +66,6 @@ static void placed(void *arg, uint64_t log_end)
         repl_log_switch(node->repl_log,
                         !atomic_load_explicit(&node->follows, memory_order_relaxed));
     }
-    load_state_set(&node->load, LOAD_NONE);
     rdb_saves_loaded(b->node->workers[0]);
     b->mail.run = on_placed;
     mail_post(b->control, &b->mail);

@@ -11,7 +11,8 @@
 struct boot_load {
     struct node *node;
     struct mailbox *control;
-    /* Once: the data set is in its place; info: what its file says. */
+    /* Once: the data set is in its place; info: what its file says. The load state is still
+     * LOAD_ALL, so that the callee decides whether clients are served. */
     void (*loaded)(void *arg, const struct rdb_load_info *info);
     void (*failed)(void *arg); /* or this; logged already */
     void *arg;

@@ -8,3 +8,5 @@ loading_dep = declare_dependency(
   include_directories: inc_loading,
   link_with: loading_lib,
   dependencies: repl_replica_dep)
+
+node_tests += {'loading/boot_load': files('boot_load_test.c')}

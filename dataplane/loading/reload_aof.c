@@ -76,7 +76,7 @@ static void still(void *arg, uint64_t log_end)
 {
     struct reload_aof *r = arg;
     struct node *node = r->node;
-    if (!is_complete(r, log_end)) {
+    if (load_state_get(&node->load) != LOAD_NONE || !is_complete(r, log_end)) {
         post_control(r, on_refused);
         return;
     }

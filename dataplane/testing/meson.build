@@ -39,7 +39,7 @@ if cmocka.found()
   foreach suites, tests : {'unit': node_tests, 'unit race-tsan': node_race_tests}
     foreach name, source : tests
       program = executable(name.underscorify() + '_test', source,
-        link_args: node_test_options.get(name, []), dependencies: [test_node_dep, export_dep, cmocka])
+        link_args: node_test_options.get(name, []), dependencies: [test_node_dep, export_dep, loading_dep, cmocka])
       if name in ['persistence/snapshot_race', 'scripts/script_race', 'scripts/script_undo']
         # Too slow for ThreadSanitizer, which checks moves in race/linear_defrag.
         test(name + '_defrag', program, env: ['SLOTWIRE_DEFRAG_FORCE=1'], timeout: 180, suite: 'unit')

@@ -537,6 +537,16 @@ void cluster_shell_loading(struct cluster_shell *s)
     sync_shell_loading(s);
 }
 
+void cluster_shell_no_file(struct cluster_shell *s)
+{
+    yield_begin(s, 0);
+}
+
+bool cluster_shell_yields(const struct cluster_shell *s)
+{
+    return s->handover.yield.on;
+}
+
 void cluster_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offset,
                           bool is_snapshot)
 {
@@ -630,10 +640,8 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
 {
     bus_port_start(s->port, lcore_count);
     cluster_view_ack_start(s->seen, lcores, lcore_count);
-    if (!s->loading) {
+    if (!s->loading)
         sync_shell_loaded(s, "", -1);
-        yield_begin(s, 0);
-    }
     cluster_shell_round(s, now_us);
 }
 

@@ -75,6 +75,10 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us);
 /* Before the start: keys are being loaded, until cluster_shell_loaded(). */
 void cluster_shell_loading(struct cluster_shell *s);
+/* Call instead if there is no file to load, before the lcores run. */
+void cluster_shell_no_file(struct cluster_shell *s);
+/* Returns true while this primary refuses clients because its replicas may have its data. */
+bool cluster_shell_yields(const struct cluster_shell *s);
 /* Call when loading has finished. The arguments are those of struct control_data (control.h). */
 void cluster_shell_loaded(struct cluster_shell *s, const char *replid, int64_t offset,
                           bool is_snapshot);

@@ -105,6 +105,8 @@ void repl_shell_no_file(struct repl_shell *s);
 /* After repl_shell_loaded(): the data is that of an RDB file. If it has no keys, it counts as no
  * file. */
 void repl_shell_snapshot_loaded(struct repl_shell *s);
+/* Returns true while this primary refuses clients because its replicas may have its data. */
+bool repl_shell_yields(const struct repl_shell *s);
 /* A lower bound for the primary's offset, from an AOF, which does not record the offset itself. */
 void repl_shell_restored_at(struct repl_shell *s, uint64_t offset);
 /* The data, and the log, are a state of this history; "" or offset -1: of none that is known. */

@@ -108,6 +108,11 @@ void repl_shell_snapshot_loaded(struct repl_shell *s)
         repl_shell_no_file(s);
 }
 
+bool repl_shell_yields(const struct repl_shell *s)
+{
+    return s->yield.on;
+}
+
 void repl_yield_end(struct repl_shell *s)
 {
     if (!s->yield.on)
