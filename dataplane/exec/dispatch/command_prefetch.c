@@ -110,18 +110,22 @@ static inline void hint_repeat_get(struct command_hint *hint, const struct comma
     hint->first.use = LOOKUP_READ;
 }
 
-/* Returns true for a SET without options. */
-static inline bool is_plain_set(const struct command_hint *hint)
-{
-    return hint->command && hint->command->role == ROLE_SET && hint->argc == 3;
-}
-
-static inline void hint_repeat_set(struct command_hint *hint, const struct command_hint *before,
-                                   const _Atomic(struct ks_database) *databases)
+/* The same for any command whose only key is its first argument. */
+static inline void hint_repeat(struct command_hint *hint, const struct command_hint *before,
+                               const _Atomic(struct ks_database) *databases)
 {
     hint_repeat_get(hint, before, databases);
     hint->is_get = false;
-    hint->first.use = LOOKUP_WRITE;
+    hint->first.use = before->first.use;
+    hint->several_count = 0;
+}
+
+/* Returns true if hint_repeat() can follow this command. A renamed one is never in the cache. */
+static inline bool is_repeatable(const struct command_hint *hint, const struct name_cache *before)
+{
+    const struct command *cmd = hint->command;
+    return command_hint_has_key(hint) && cmd->flags & CMD_ONE_KEY && cmd->keys[0].begin == 1 &&
+           cmd == before[hint->argc == 2].command;
 }
 
 /* Scripts may work on any type. */
@@ -172,8 +176,8 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
 {
     struct worker *w = first->session->worker;
     struct name_cache before[2] = {0}; /* [1]: commands with one argument; [0]: all others */
-    /* the previous command, if it was a GET or SET */
-    const struct command_hint *get = NULL, *set = NULL;
+    /* The previous command, if it is repeatable. GET has its own branch, with constants. */
+    const struct command_hint *get = NULL, *other = NULL;
     struct key_pool pool = {.lookups = w->exec->lookups};
     bool objects = false, only_gets = true;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
@@ -183,13 +187,13 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
             hint_repeat_get(hint, get, w->ks->databases);
             continue;
         }
-        if (set && hint->again) {
-            hint_repeat_set(hint, set, w->ks->databases);
+        if (other && hint->again) {
+            hint_repeat(hint, other, w->ks->databases);
             continue;
         }
         hint_fill(hint, before, &pool);
         get = hint->is_get && hint->command == before[1].command ? hint : NULL; /* not renamed */
-        set = is_plain_set(hint) && hint->command == before[0].command ? hint : NULL;
+        other = !hint->is_get && is_repeatable(hint, before) ? hint : NULL;
         if (likely_true(hint->is_get))
             continue;
         only_gets = false;
