@@ -3,6 +3,9 @@
 #include "check.h"
 #include "ks_memory.h"
 
+/* In elements of an aggregate. A slab holds two chunks, so every second one frees a slab too. */
+#define PART_FREE_COST 4u
+
 static size_t version_bytes(unsigned patch_count)
 {
     return sizeof(struct bigstr) + patch_count * sizeof(uint64_t);
@@ -80,7 +83,7 @@ bool bigstr_put_some(struct bigstr *b, uint32_t *budget)
     while (b->root) {
         if (*budget == 0)
             return false;
-        --*budget;
+        *budget -= *budget < PART_FREE_COST ? *budget : PART_FREE_COST;
         tree_dismantle_one(&b->root, b->height);
     }
     ks_mem_free(b, version_bytes(b->patch_count));

@@ -21,8 +21,8 @@ struct bigstr *bigstr_new(struct slice value);
 struct bigstr *bigstr_get(struct bigstr *b); /* one more reference */
 void bigstr_put(struct bigstr *b);
 /* The same in pieces, where the last put would free much: called again until it returns true.
- * budget: parts freed at most; what is left of it. Nobody else may put the same reference
- * meanwhile. */
+ * budget is in elements of an aggregate, and is reduced by the work done; a part costs several.
+ * Nobody else may put the same reference meanwhile. */
 bool bigstr_put_some(struct bigstr *b, uint32_t *budget);
 size_t bigstr_len(const struct bigstr *b);
 size_t bigstr_mem_bytes(const struct bigstr *b);

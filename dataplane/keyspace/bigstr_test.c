@@ -147,7 +147,7 @@ static void test_put_in_pieces(void **state)
     memcpy(bytes + 100, "abc", 3);
     unsigned calls = 0;
     for (bool gone = false; !gone; calls++) {
-        uint32_t budget = 10;
+        uint32_t budget = 40;
         gone = bigstr_put_some(b, &budget);
     }
     /* Nearly all of it is the next version's. */
@@ -155,7 +155,7 @@ static void test_put_in_pieces(void **state)
     assert_bytes(next, bytes, len);
     calls = 0;
     for (bool gone = false; !gone; calls++) {
-        uint32_t budget = 10;
+        uint32_t budget = 40; /* ten parts */
         gone = bigstr_put_some(next, &budget);
     }
     assert_true(calls > len / BIGSTR_CHUNK / 10);

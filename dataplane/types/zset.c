@@ -25,7 +25,9 @@ static struct zset_table *table_new(void)
 
 static bool table_free_some(struct zset_table *t, uint32_t budget)
 {
-    if (!skiplist_free_some(&t->order, budget) || !dict_free_some(t->scores, budget))
+    /* One call may end the first structure and begin the second. */
+    uint32_t half = budget - budget / 2;
+    if (!skiplist_free_some(&t->order, half) || !dict_free_some(t->scores, half))
         return false;
     free(t);
     return true;

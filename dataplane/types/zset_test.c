@@ -444,7 +444,7 @@ static void freeing_goes_in_pieces(void **state)
 {
     unsigned steps;
     count_free_steps(1000, 100, &steps);
-    assert_in_range(steps, 15, 40);
+    assert_in_range(steps, 40, 60); /* two structures, half of the budget */
     count_free_steps(5, 1, &steps);
     assert_int_equal(steps, 1);
 }
