@@ -66,6 +66,13 @@ static uint64_t small_target(const struct s3fifo *s)
     return queued_count(s) / 10 + s->tuning.small_extra;
 }
 
+/* Returns true if the small queue also holds room that the main queue has not claimed yet, as it
+ * does when the cache first fills. The margin allows for the lcores' batches. */
+static bool small_is_overfull(const struct s3fifo *s, uint64_t tenth)
+{
+    return s->queues[ROUTE_SMALL].count > small_target(s) + tenth / 2;
+}
+
 static bool favours_recency(const struct s3fifo *s)
 {
     return s->tuning.small_extra > queued_count(s) * 3 / 20;
@@ -73,14 +80,17 @@ static bool favours_recency(const struct s3fifo *s)
 
 /* A miss among the last keys that left a queue is a hit that the queue would have had with a tenth
  * of the cache more. The small queue's target moves until both queues have equally many of them.
- * Growth needs promotions, because a loop has such misses too but gains nothing from LRU order. */
-static void target_adapt(struct s3fifo_tuning *t, const struct ghost_hit *hit, uint64_t tenth)
+ * Growth needs promotions, because a loop has such misses too but gains nothing from LRU order.
+ * It also waits while the small queue is overfull: the main queue then evicts nothing, so it has no
+ * misses to compare with, and a higher target would not lengthen the small queue. */
+static void target_adapt(struct s3fifo *s, const struct ghost_hit *hit, uint64_t tenth)
 {
+    struct s3fifo_tuning *t = &s->tuning;
     if (hit->age >= tenth)
         return;
     if (hit->from_main) {
         t->small_extra -= t->small_extra < TARGET_STEP ? t->small_extra : TARGET_STEP;
-    } else if (t->growth_left > 0) {
+    } else if (t->growth_left > 0 && !small_is_overfull(s, tenth)) {
         t->growth_left--;
         t->small_extra += TARGET_STEP;
     }
@@ -118,7 +128,7 @@ static enum record_route route_new(struct s3fifo *s, uint64_t record)
     struct ghost_hit hit;
     uint64_t tenth = queued_count(s) / 10;
     if (s->ghost.sets && ghost_take(&s->ghost, record_id(record), &hit)) {
-        target_adapt(t, &hit, tenth);
+        target_adapt(s, &hit, tenth);
         if (ghost_admits(s, &hit, tenth))
             return ROUTE_MAIN;
         if (hit.sampled && hit.age >= 9 * tenth)
@@ -129,7 +139,7 @@ static enum record_route route_new(struct s3fifo *s, uint64_t record)
     /* A loop that is longer than the ghost set promotes no keys, so the small queue keeps the main
      * queue's unused share and has no hits. Any fixed part of the loop is a better use of it. */
     t->fills_left--;
-    return s->queues[ROUTE_SMALL].count > small_target(s) + tenth / 2 ? ROUTE_MAIN : ROUTE_SMALL;
+    return small_is_overfull(s, tenth) ? ROUTE_MAIN : ROUTE_SMALL;
 }
 
 static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route route)

@@ -233,6 +233,20 @@ static void test_a_loop_larger_than_the_ghost_set(void **state)
     assert_true(replay(start(state, "allkeys-s3fifo"), next_in_long_loop) > 0.2);
 }
 
+/* A loop over 1,700 keys. Every fourth is used twice, and followed by a key used only once. */
+static unsigned next_in_loop_with_scan(struct rng *rng, unsigned i)
+{
+    unsigned group = i / 6, step = i % 6;
+    return step == 5 ? 10000 + group : (4 * group + (step < 4 ? step : 3)) % 1700;
+}
+
+/* The loop's second pass misses keys that have just left the small queue. If that raises the small
+ * queue's target, the loop no longer fits in the main queue. The published algorithm has 0.80. */
+static void test_the_first_evictions_leave_room_for_a_loop(void **state)
+{
+    assert_true(replay(start(state, "allkeys-s3fifo"), next_in_loop_with_scan) > 0.79);
+}
+
 /* Uses a window of 1,800 keys, which moves on by one key every eight accesses. */
 static unsigned next_in_window(struct rng *rng, unsigned i)
 {
@@ -492,6 +506,7 @@ int main(void)
         TEST(test_a_copied_clock_keeps_the_record),
         TEST(test_a_loop_larger_than_the_cache),
         TEST(test_a_loop_larger_than_the_ghost_set),
+        TEST(test_the_first_evictions_leave_room_for_a_loop),
         TEST(test_keys_that_are_no_longer_used_leave_soon),
         TEST(test_the_small_queue_grows_for_recent_keys),
         TEST(test_writes_do_not_wait_for_a_full_pass),
