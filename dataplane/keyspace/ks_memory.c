@@ -477,9 +477,14 @@ void *ks_mem_alloc(size_t size)
     return malloc_is_ours ? malloc(size) : mallocx(size, 0);
 }
 
+/* ks_mem_free() puts small index segments on the shelves, so they must be allocated from there too.
+ * jemalloc aligns every block of a size class that is a multiple of the cache line. */
 void *ks_mem_alloc_lines(size_t size)
 {
-    return mallocx(size, MALLOCX_ALIGN(CACHE_LINE) | MALLOCX_ZERO);
+    if (!ks_mem_shelves || size > KS_MEM_SMALL_MAX || size % CACHE_LINE != 0)
+        return mallocx(size, MALLOCX_ALIGN(CACHE_LINE) | MALLOCX_ZERO);
+    void *memory = ks_mem_alloc(size);
+    return memory ? memset(memory, 0, size) : NULL;
 }
 
 /* Lines are whole powers of two, so that their class is the same with and without alignment. */

@@ -45,6 +45,22 @@ static void test_free_lists_are_lifo(void **state)
     ks_mem_free(b, SIZE);
 }
 
+static void test_index_segments_reuse_freed_blocks(void **state)
+{
+    static const char zeros[KS_MEM_SMALL_MAX];
+    for (size_t size = CACHE_LINE; size <= KS_MEM_SMALL_MAX; size *= 2) {
+        void *entry = ks_mem_alloc(size - 1);
+        assert_non_null(entry);
+        memset(entry, 1, size - 1);
+        ks_mem_free(entry, size - 1);
+        void *segment = ks_mem_alloc_lines(size);
+        assert_ptr_equal(segment, entry);
+        assert_int_equal((uintptr_t)segment % CACHE_LINE, 0);
+        assert_memory_equal(segment, zeros, size);
+        ks_mem_free(segment, size);
+    }
+}
+
 static void test_blocks_do_not_overlap(void **state)
 {
     static uint32_t *blocks[MANY];
@@ -184,6 +200,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_free_lists_are_lifo),
+        cmocka_unit_test(test_index_segments_reuse_freed_blocks),
         cmocka_unit_test(test_blocks_do_not_overlap),
         cmocka_unit_test(test_free_lists_are_bounded_and_decay),
         cmocka_unit_test(test_partly_released_ranges_get_no_huge_pages),
