@@ -12,6 +12,7 @@
 #define DEFERRED_BLOCKS 32
 #define COLLAPSES_PER_CALL 2 /* each copies 2 MB, and an lcore that accesses the block waits */
 #define PAGE_BYTES_MIN 4096
+#define TAIL_FRACTION 64
 
 static struct {
     bool on;              /* set before the lcores start */
@@ -54,15 +55,21 @@ void huge_pages_request(void *start, size_t bytes)
                               memory_order_relaxed);
 }
 
+/* An arena fills a block in ascending order, so an untouched tail means that the data set ends in
+ * this block. Untouched pages elsewhere are holes, which may never be filled. */
 static bool block_is_nearly_full(char *block)
 {
     unsigned char resident[HUGE_PAGE / PAGE_BYTES_MIN];
-    size_t pages = HUGE_PAGE / (size_t)sysconf(_SC_PAGESIZE), count = 0;
+    size_t pages = HUGE_PAGE / (size_t)sysconf(_SC_PAGESIZE), count = 0, end = 0;
     if (mincore(block, HUGE_PAGE, resident) != 0)
         return false;
-    for (size_t i = 0; i < pages; i++)
-        count += resident[i] & 1;
-    return count >= pages - pages / 8;
+    for (size_t i = 0; i < pages; i++) {
+        if (resident[i] & 1) {
+            count++;
+            end = i + 1;
+        }
+    }
+    return count >= pages - pages / 8 && end >= pages - pages / TAIL_FRACTION;
 }
 
 static void block_collapse(void *block)

@@ -51,6 +51,14 @@ static void test_a_small_data_set_gets_only_full_huge_pages(void **state)
     assert_false(wants_huge_pages(blocks + 3 * HUGE_PAGE));
     assert_false(wants_huge_pages(f->k->reads));
 
+    /* A sixteenth is untouched: first at the end of the block, then as a hole. */
+    memset(blocks + 3 * HUGE_PAGE, 1, HUGE_PAGE - HUGE_PAGE / 16);
+    huge_pages_watch(f->k);
+    assert_false(wants_huge_pages(blocks + 3 * HUGE_PAGE));
+    blocks[4 * HUGE_PAGE - 1] = 1;
+    huge_pages_watch(f->k);
+    assert_true(wants_huge_pages(blocks + 3 * HUGE_PAGE));
+
     assert_false(wants_huge_pages(blocks_request(28)));
     assert_true(wants_huge_pages(blocks_request(1)));
     ks_account(f->ks, 64 << 20);
