@@ -25,6 +25,7 @@
 #include "port_privileges.h"
 #include "port_probe.h"
 #include "port_spec.h"
+#include "qsbr.h"
 #include "rates.h"
 #include "reset_guard.h"
 #include "resources.h"
@@ -416,6 +417,17 @@ void machine_destroy(struct machine *m)
     eal_stop(&m->eal);
 }
 
+/* These calls can take milliseconds and read nothing that is protected by QSBR. If the thread
+ * stayed online, the lcores could not reuse the entries that they replace meanwhile. */
+static void memory_watch(struct machine *m, uint64_t now_us)
+{
+    qsbr_offline();
+    allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
+    defrag_status_watch(now_us);
+    huge_pages_watch(m->keyspace);
+    qsbr_online();
+}
+
 void machine_watch(struct machine *m, uint64_t now_us)
 {
     port_poll(m->port);
@@ -423,9 +435,7 @@ void machine_watch(struct machine *m, uint64_t now_us)
     machine_info_sample(m, now_us);
     rates_sample(now_us);
     machine_autoconf_tick(m, now_us);
-    allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
-    defrag_status_watch(now_us);
-    huge_pages_watch(m->keyspace);
+    memory_watch(m, now_us);
     for (unsigned i = 0; i < m->lcore_count; i++) {
         if (atomic_load_explicit(&m->lcores[i]->stopped, memory_order_relaxed)) {
             m->heart_stopped[i] = false;
