@@ -7,16 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/uio.h>
 #include <unistd.h>
 #include <rte_ip.h>
 #include <rte_mbuf.h>
 #include <rte_tcp.h>
-#include "clock.h"
 
 #define SEGMENTS_MAX 64
-#define RELEASES_PER_POLL 4          /* each is a system call that frees 64 KB */
 #define FRAME_BYTES_MAX (65536 + 64) /* the largest IP packet and its link-layer headers */
 
 struct prefix {
@@ -25,16 +22,14 @@ struct prefix {
 };
 
 /* The queue holds one reference, and an mbuf that is attached holds another. Freeing the mbuf
- * decrements the count with release ordering, and buffer_is_attached() reads it with acquire
- * ordering, so the queue overwrites or discards the bytes only after another lcore has finished
- * reading them. */
+ * decrements the count with release ordering, and buffer_choose() reads it with acquire ordering,
+ * so the queue overwrites the bytes only after another lcore has finished reading them. */
 struct tap_buffer {
     struct rte_mbuf_ext_shared_info shared;
     _Alignas(RTE_CACHE_LINE_SIZE) uint8_t bytes[FRAME_BYTES_MAX];
 };
 
 _Static_assert(sizeof(struct prefix) == TAP_PREFIX_BYTES_MAX, "no padding");
-_Static_assert(TAP_RX_BUFFERS <= 32, "spares_resident has a bit for each buffer");
 
 int tap_open_detached(const char *name, bool header)
 {
@@ -110,41 +105,14 @@ void tap_queue_fini(struct tap_queue *tap)
 
 /* --- receiving --- */
 
-static bool buffer_is_attached(const struct tap_buffer *buffer)
-{
-    return __atomic_load_n(&buffer->shared.refcnt, __ATOMIC_ACQUIRE) > 1;
-}
-
-/* Returns the index of the first free buffer, which is the most likely to be in the CPU cache. */
-static int buffer_choose(const struct tap_queue *tap)
+/* Returns the first free buffer, which is the most likely to be in the CPU cache. */
+static struct tap_buffer *buffer_choose(const struct tap_queue *tap)
 {
     int i = 0;
-    while (i < TAP_RX_BUFFERS - 1 && buffer_is_attached(tap->buffers[i]))
+    while (i < TAP_RX_BUFFERS - 1 &&
+           __atomic_load_n(&tap->buffers[i]->shared.refcnt, __ATOMIC_ACQUIRE) > 1)
         i++;
-    return i;
-}
-
-/* Discards only the pages that lie entirely within buffer->bytes. */
-static void buffer_pages_release(struct tap_buffer *buffer)
-{
-    size_t page = (size_t)sysconf(_SC_PAGESIZE);
-    size_t skipped = -(uintptr_t)buffer->bytes & (page - 1);
-    if (skipped + page <= FRAME_BYTES_MAX)
-        (void)madvise(buffer->bytes + skipped, (FRAME_BYTES_MAX - skipped) & ~(page - 1),
-                      MADV_DONTNEED);
-}
-
-static void spares_release(struct tap_queue *tap)
-{
-    if (clock_now_us() - tap->spare_filled_us < TAP_RX_SPARE_US)
-        return;
-    for (int i = TAP_RX_BUFFERS_KEPT, n = 0; i < TAP_RX_BUFFERS && n < RELEASES_PER_POLL; i++) {
-        if (!(tap->spares_resident & 1u << i) || buffer_is_attached(tap->buffers[i]))
-            continue;
-        buffer_pages_release(tap->buffers[i]);
-        tap->spares_resident &= ~(1u << i);
-        n++;
-    }
+    return tap->buffers[i];
 }
 
 /* frame holds the first bytes, and buffer the others at their offset in the frame. */
@@ -184,8 +152,7 @@ static struct rte_mbuf *frame_read(struct tap_queue *tap)
 {
     struct prefix prefix;
     struct rte_mbuf *frame = tap->ready;
-    int index = buffer_choose(tap);
-    struct tap_buffer *buffer = tap->buffers[index];
+    struct tap_buffer *buffer = buffer_choose(tap);
     uint16_t room = rte_pktmbuf_tailroom(frame);
     struct iovec parts[] = {{&prefix, sizeof(prefix)},
                             {rte_pktmbuf_mtod(frame, void *), room},
@@ -199,12 +166,8 @@ static struct rte_mbuf *frame_read(struct tap_queue *tap)
     frame->data_len = len < room ? (uint16_t)len : room;
     if (likely(len <= room))
         return frame;
-    if (index >= TAP_RX_BUFFERS_KEPT) {
-        tap->spares_resident |= 1u << index;
-        tap->spare_filled_us = clock_now_us();
-    }
     if (prefix.net.gso_type != VIRTIO_NET_HDR_GSO_NONE && len <= UINT16_MAX &&
-        index != TAP_RX_BUFFERS - 1) {
+        buffer != tap->buffers[TAP_RX_BUFFERS - 1]) {
         frame_attach(frame, buffer, (uint16_t)len);
         return frame;
     }
@@ -230,8 +193,6 @@ uint16_t tap_rx_burst(struct tap_queue *tap, struct rte_mempool *pool, struct rt
             break;
         bytes += frames[count++]->pkt_len;
     }
-    if (count == 0 && unlikely(tap->spares_resident != 0))
-        spares_release(tap);
     tap->rx.packets += count;
     tap->rx.bytes += bytes;
     return count;

@@ -17,11 +17,6 @@ struct tap_buffer;
  * with an external buffer, which any lcore may free. The last buffer is never passed on: while all
  * others are in use, segments are copied from it into chains of ordinary mbufs. */
 #define TAP_RX_BUFFERS 17
-/* One burst needs the first TAP_RX_BUFFERS_KEPT. The others are spare buffers, which only a backlog
- * fills. An empty poll returns their pages to the kernel if no spare buffer has been filled for
- * TAP_RX_SPARE_US. */
-#define TAP_RX_BUFFERS_KEPT 3
-#define TAP_RX_SPARE_US 10000
 /* A receive burst ends at this size, which takes some 30 us to read. */
 #define TAP_RX_BURST_BYTES (128u << 10)
 #define TAP_PREFIX_BYTES_MAX 14
@@ -40,8 +35,6 @@ struct tap_queue {
     uint64_t rx_no_buffer;
     struct rte_mbuf *ready; /* for the next frame; may be NULL */
     struct tap_buffer *buffers[TAP_RX_BUFFERS];
-    uint32_t spares_resident; /* bitmap by buffer index */
-    uint64_t spare_filled_us;
 };
 
 /* Opens a detached queue, which receives nothing; creates the interface if necessary. The first

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -326,30 +325,6 @@ static void test_large_segments_cross_a_bridge(void **state)
     bridge_end(a, b);
 }
 
-static struct rte_mbuf *large_hold(struct port_queue *tx, struct port_queue *rx, uint8_t fill)
-{
-    struct test_frame options = {.pool = tx->pool,
-                                 .payload_len = LARGE_BYTES,
-                                 .fill = fill,
-                                 .from = tx->info->mac,
-                                 .to = rx->info->mac};
-    struct rte_mbuf *frame = test_frame_new(&options);
-    frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
-    frame->tso_segsz = LARGE_MSS;
-    assert_int_equal(tx->tx(tx, &frame, 1), 1);
-    assert_non_null(frame = receive(rx));
-    return frame;
-}
-
-static void large_check_and_free(struct rte_mbuf *frame, uint8_t fill)
-{
-    uint8_t *bytes = test_frame_bytes(frame);
-    for (int at = 0; at < LARGE_BYTES; at++)
-        assert_int_equal(bytes[54 + at], (uint8_t)(fill + at * 7));
-    free(bytes);
-    rte_pktmbuf_free(frame);
-}
-
 /* Frames that are kept, even beyond the port's end, stay intact and do not stop the port. */
 static void test_more_large_segments_are_held_than_there_are_buffers(void **state)
 {
@@ -359,64 +334,28 @@ static void test_more_large_segments_are_held_than_there_are_buffers(void **stat
     struct rte_mbuf *held[HELD];
     bridge_make();
     for (int i = 0; i < HELD; i++) {
-        held[i] = large_hold(tx, rx, (uint8_t)i);
+        struct test_frame options = {.pool = tx->pool,
+                                     .payload_len = LARGE_BYTES,
+                                     .fill = (uint8_t)i,
+                                     .from = tx->info->mac,
+                                     .to = rx->info->mac};
+        struct rte_mbuf *frame = test_frame_new(&options);
+        frame->ol_flags |= RTE_MBUF_F_TX_TCP_SEG;
+        frame->tso_segsz = LARGE_MSS;
+        assert_int_equal(tx->tx(tx, &frame, 1), 1);
+        assert_non_null(held[i] = receive(rx));
         assert_int_equal(held[i]->nb_segs == 1, i < TAP_RX_BUFFERS - 1);
     }
     port_close(b);
     for (int i = 0; i < HELD; i++) {
+        uint8_t *bytes = test_frame_bytes(held[i]);
         assert_int_equal(held[i]->pkt_len, 54 + LARGE_BYTES);
-        large_check_and_free(held[i], (uint8_t)i);
+        for (int at = 0; at < LARGE_BYTES; at++)
+            assert_int_equal(bytes[54 + at], (uint8_t)(i + at * 7));
+        free(bytes);
+        rte_pktmbuf_free(held[i]);
     }
     bridge_end(a, NULL);
-}
-
-static bool is_resident(char *address)
-{
-    unsigned char resident;
-    address -= (uintptr_t)address % (uintptr_t)sysconf(_SC_PAGESIZE);
-    assert_int_equal(mincore(address, 1, &resident), 0);
-    return resident & 1;
-}
-
-/* Polls the queue until the page at address has been returned to the kernel. */
-static void release_wait(struct port_queue *rx, char *address)
-{
-    if (sysconf(_SC_PAGESIZE) > LARGE_BYTES / 2)
-        return; /* the page extends beyond the buffer */
-    for (int tries = 0; tries < 20000 && is_resident(address); tries++) {
-        struct rte_mbuf *other;
-        if (rx->rx(rx, &other, 1) == 1)
-            rte_pktmbuf_free(other);
-        usleep(1000);
-    }
-    assert_false(is_resident(address));
-}
-
-static void test_an_idle_queue_releases_its_spare_buffers(void **state)
-{
-    enum { HELD = TAP_RX_BUFFERS - 1, IN_USE = TAP_RX_BUFFERS_KEPT + 1 };
-    struct port *a = port_large("tap:swt0", "", 0), *b = port_large("tap:swt1", "", 0);
-    struct port_queue *tx = port_queue_get(a, 0), *rx = port_queue_get(b, 0);
-    bridge_make();
-    for (int backlog = 0; backlog < 2; backlog++) { /* the second one refills released buffers */
-        struct rte_mbuf *held[HELD];
-        char *middle[HELD];
-        for (int i = 0; i < HELD; i++) {
-            held[i] = large_hold(tx, rx, (uint8_t)i);
-            middle[i] = rte_pktmbuf_mtod_offset(held[i], char *, LARGE_BYTES / 2);
-        }
-        for (int i = 0; i < HELD; i++)
-            if (i != IN_USE)
-                large_check_and_free(held[i], (uint8_t)i);
-        for (int i = TAP_RX_BUFFERS_KEPT; i < HELD; i++)
-            if (i != IN_USE)
-                release_wait(rx, middle[i]);
-        large_check_and_free(held[IN_USE], IN_USE);
-        release_wait(rx, middle[IN_USE]);
-        for (int i = 0; i < TAP_RX_BUFFERS_KEPT; i++)
-            assert_true(is_resident(middle[i]));
-    }
-    bridge_end(a, b);
 }
 
 /* Frames on their way to a second thread, which checks and frees them like a flow's owner. */
@@ -738,7 +677,6 @@ int main(void)
         cmocka_unit_test(test_node_to_node),
         cmocka_unit_test(test_large_segments_cross_a_bridge),
         cmocka_unit_test(test_more_large_segments_are_held_than_there_are_buffers),
-        cmocka_unit_test(test_an_idle_queue_releases_its_spare_buffers),
         cmocka_unit_test(test_another_thread_frees_large_segments),
         cmocka_unit_test(test_a_port_with_faults_has_wire_frames),
         cmocka_unit_test(test_capture_secondary_has_wire_frames),
