@@ -143,12 +143,10 @@ size_t ks_mem_usable(size_t size)
  *
  * Objects that a round has replaced are freed together, and the next round wants as many. So a
  * thread keeps up to 1,024 free pieces of each small size at hand; by default 200, beyond which
- * they go back to the arena one by one. A full cache returns an eighth of its blocks instead of
- * half, because each may cost a cache miss, and 512 of them would exceed a time slice. */
+ * they go back to the arena one by one. */
 extern const char *malloc_conf;
 __attribute__((used, visibility("default"))) const char *malloc_conf =
-    "lg_extent_max_active_fit:30,tcache_nslots_small_max:1024,lg_tcache_nslots_mul:3,"
-    "lg_tcache_flush_small_div:3";
+    "lg_extent_max_active_fit:30,tcache_nslots_small_max:1024,lg_tcache_nslots_mul:3";
 
 /* malloc() is jemalloc's, and much quicker than mallocx(); unless another one was preloaded, whose
  * memory ks_mem_free() could not free. */
