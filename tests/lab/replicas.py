@@ -19,6 +19,7 @@ ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib"), os.path.join(ROOT, "conformance")]
 import random_load  # noqa: E402
 from resp import Client, Closed, Error, encode  # noqa: E402
+from seed import default_seed  # noqa: E402
 from stock import Stock, info, wait_for  # noqa: E402
 
 NODE = ("10.77.0.1", 6379)
@@ -147,6 +148,35 @@ def cut(node, args):
         expect("full synchronisations", counters(node)[0], full)
         print("cut: %d links cut, %d commands, no full synchronisation" % (cuts, load.written), flush=True)
     node.call("CONFIG", "SET", "repl-backlog-size", "1mb")
+
+
+def damage(rng, value):
+    """Returns value with bytes appended, removed or overwritten."""
+    at = rng.randrange(len(value))
+    return rng.choice((value + rng.randbytes(1), value + rng.randbytes(rng.randint(2, 9)), value[:-rng.randint(1, 3)],
+                       value[:at] + rng.randbytes(1) + value[at + 1:]))
+
+
+def damaged(node, args):
+    """Redis skips a replicated command that fails, so the node must not accept a HyperLogLog that Redis rejects."""
+    rng, rounds, rejected = random.Random(args.seed), 1000, 0
+
+    def elements(*counts):
+        return [rng.getrandbits(32) for _ in range(rng.choice(counts))]
+
+    with replica(7511) as r:
+        synced(r)
+        for i in range(rounds):
+            key = "damaged:%d" % i
+            node.call("PFADD", key, *elements(0, 3, 300, 1600))
+            node.call("SET", key, damage(rng, node.call("GET", key)))
+            reply = node.call(*rng.choice((["PFMERGE", key + ":union", key], ["PFMERGE", key], ["PFCOUNT", key],
+                                           ["PFDEBUG", "TODENSE", key], ["PFADD", key, *elements(1, 5, 300)])))
+            rejected += isinstance(reply, Error)
+        same(node, r, "damaged")
+    expect("some commands were rejected, and some were not", 0 < rejected < rounds, True)
+    node.call("FLUSHALL")
+    print("damaged: %d of %d commands on damaged HyperLogLogs were rejected" % (rejected, rounds), flush=True)
 
 
 def chain(node, args):
@@ -557,7 +587,8 @@ def emptied(_, args):
     print("emptied: Redis's replica has no keys, ours %d" % keys, flush=True)
 
 
-STORIES = (follow, cut, chain, handover, scripts, slow, pressed, waiting, tools, silent, odd, aborted, ended, emptied)
+STORIES = (follow, cut, damaged, chain, handover, scripts, slow, pressed, waiting, tools, silent, odd, aborted, ended,
+           emptied)
 
 
 def main():
@@ -565,7 +596,7 @@ def main():
     parser.add_argument("stories", nargs="*", default=[s.__name__ for s in STORIES])
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--plain", action="store_true", help="only commands that mean the same wherever they run")
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 30))
+    parser.add_argument("--seed", type=int, default=default_seed())
     args = parser.parse_args()
     print("replicas: seed", args.seed, flush=True)
     Load.everything = not args.plain
