@@ -175,6 +175,17 @@ bool hll_run_next(struct slice hll, size_t *at, struct hll_run *run)
     return true;
 }
 
+/* A byte that cannot begin a two-byte run always ends a run, so the bytes after it form pairs. */
+bool hll_is_truncated(struct slice hll)
+{
+    size_t at = hll.len;
+    if (hll_is_dense(hll))
+        return false;
+    while (at > HLL_HEADER_BYTES && (hll.data[at - 1] & 0xc0) == 0x40)
+        at--;
+    return (hll.len - at) % 2 == 1;
+}
+
 static uint8_t value_run(unsigned value, unsigned len)
 {
     return (uint8_t)(0x80u | (value - 1) << 2 | (len - 1));

@@ -28,6 +28,9 @@ bool hll_is_valid(struct slice head, size_t len);
 bool hll_is_dense(struct slice head);
 /* Whether it is too long for what its encoding can say. */
 bool hll_is_too_long(size_t len);
+/* Returns true if a valid string ends with the first byte of a two-byte run. The other functions
+ * ignore that byte. */
+bool hll_is_truncated(struct slice hll);
 
 /* The cardinality that was stored last; false: it is not valid any more. */
 bool hll_cache_get(struct slice head, uint64_t *cardinality);

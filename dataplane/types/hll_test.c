@@ -124,6 +124,11 @@ static void test_garbage(void **state)
             h.len = HLL_HEADER_BYTES + rng_below(&rng, h.len - HLL_HEADER_BYTES);
         if (!hll_is_valid(bytes_of(&h), h.len))
             continue;
+        struct hll_run run;
+        size_t end = HLL_HEADER_BYTES;
+        while (hll_run_next(bytes_of(&h), &end, &run))
+            continue;
+        assert_int_equal(hll_is_truncated(bytes_of(&h)), end < h.len);
         uint64_t count;
         bool sound = hll_count(bytes_of(&h), &count);
         assert_int_equal(hll_merge(registers, bytes_of(&h)), sound);

@@ -80,7 +80,7 @@ def fill(primary):
         ["SET", "ttl", "v", "PXAT", FAR_MS], ["SET", ODD_NAME, "v"], ["SETRANGE", "text", 3000000, "end"],
         ["RPUSH", "list", 1, 2, 3], ["SADD", "set", 1, 2, 3], ["ZADD", "zset", "-0", "a", 1.5, "b"], ["PFADD", "hll", "a", "b"],
         ["HSET", "hash", "a", 1, "b", 2], ["HSET", "timed", "a", 1, "b", 2], ["HPEXPIREAT", "timed", FAR_MS, "FIELDS", 1, "a"],
-        ["HSET", "large", *(word for i in many for word in (i, i))], ["SET", "type", 1],
+        ["HSET", "large", *(word for i in many for word in (i, i))], ["SET", "type", 1], ["PFADD", "stray", "a"],
         *(["XADD", name, "1-%d" % i, "f", i] for name in ("stream", "pending") for i in range(1, 9)),
         ["XGROUP", "CREATE", "pending", "g", 0], ["XREADGROUP", "GROUP", "g", "c", "COUNT", 3, "STREAMS", "pending", ">"],
         ["FUNCTION", "LOAD", LIBRARY % 1], ["SELECT", 9], ["MSET", "key:1", "v", "key:2", "v"], ["SELECT", 0]])
@@ -102,6 +102,7 @@ DAMAGE = [
     (0, b"set", "value", [["SREM", "set", 1], ["SADD", "set", 4]]),
     (0, b"zset", "value", [["ZINCRBY", "zset", "1e-15", "b"]]),
     (0, b"hll", "value", [["PFADD", "hll", "c"]]),
+    (0, b"stray", "value", [["APPEND", "stray", "A"]]),
     (0, b"hash", "value", [["HSET", "hash", "a", 2, "b", 1]]),
     (0, b"timed", "value", [["HPEXPIREAT", "timed", FAR_MS + 1, "FIELDS", 1, "a"]]),
     (0, b"large", "value", [["HINCRBY", "large", 12345, 1]]),

@@ -59,6 +59,13 @@ static bool view_open_whole(struct call *c, const struct entry *e, struct hll_vi
     return !v->too_long;
 }
 
+/* Redis rejects a truncated run wherever it reads all registers, so a Redis replica would skip the
+ * command. Older versions accepted it, and their replication streams and AOFs must still apply. */
+static bool rejects_truncated(const struct call *c, struct slice hll)
+{
+    return hll_is_truncated(hll) && !call_is_applied(c);
+}
+
 static void view_copy(const struct hll_view *v, struct hll *h)
 {
     hll_begin(h, v->bytes.len);
@@ -117,6 +124,7 @@ static struct entry *pfadd_build(struct call *c, const struct entry *old, void *
     struct pfadd *add = arg;
     struct hll h;
     uint32_t first = 2;
+    bool must_stay_sparse = false;
     add->is_corrupt = false;
     if (old) {
         struct hll_view v;
@@ -134,11 +142,13 @@ static struct entry *pfadd_build(struct call *c, const struct entry *old, void *
                 reply_i64(c->reply, 0);
             return NULL;
         }
+        must_stay_sparse = rejects_truncated(c, v.bytes);
         view_copy(&v, &h);
     } else {
         hll_init(&h);
     }
-    if (!pfadd_elements(c, add, &h, first)) {
+    if (!pfadd_elements(c, add, &h, first) ||
+        (must_stay_sparse && hll_is_dense(slice_from(h.bytes, h.len)))) {
         string_make_raw(c, &c->keys[0], old);
         reply_error(c->reply, corrupt);
         return NULL;
@@ -186,7 +196,7 @@ static struct entry *pfcount_build(struct call *c, const struct entry *old, void
         reply_i64(c->reply, (int64_t)*count);
         return NULL;
     }
-    if (v.too_long || !hll_count(v.bytes, count)) {
+    if (v.too_long || rejects_truncated(c, v.bytes) || !hll_count(v.bytes, count)) {
         string_make_raw(c, &c->keys[0], old);
         reply_error(c->reply, corrupt);
         return NULL;
@@ -210,7 +220,7 @@ static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers
         return true;
     if (!view_open_whole(c, e, &v))
         return false;
-    if (!hll_merge(registers, v.bytes)) {
+    if (rejects_truncated(c, v.bytes) || !hll_merge(registers, v.bytes)) {
         reply_error(c->reply, corrupt);
         return false;
     }
@@ -311,7 +321,7 @@ static bool debug_make_dense(struct call *c, struct hll *h, const struct entry *
 {
     if (hll_is_dense(slice_from(h->bytes, h->len)))
         return true;
-    if (!hll_make_dense(h)) {
+    if (rejects_truncated(c, slice_from(h->bytes, h->len)) || !hll_make_dense(h)) {
         reply_error(c->reply, corrupt);
         return false;
     }

@@ -103,6 +103,24 @@ static void test_corrupt(void **state)
     SAYS("PFCOUNT long", CORRUPT);
 }
 
+/* All registers are present, and the first byte of a two-byte run follows them. */
+static void test_truncated_run(void **state)
+{
+    SAYS("PFADD k a b c", ":1\r\n");
+    SAYS("APPEND k A", ":28\r\n");
+    SAYS("PFCOUNT k", CORRUPT);
+    SAYS("PFCOUNT k k", CORRUPT);
+    SAYS("PFMERGE to k", CORRUPT);
+    SAYS("PFMERGE k", CORRUPT);
+    SAYS("PFDEBUG TODENSE k", CORRUPT);
+    SAYS("EXISTS to", ":0\r\n");
+    /* As in Redis, PFADD notices the damage only when it converts the encoding. */
+    SAYS("PFADD k q", ":1\r\n");
+    test_node_config(node, "hll-sparse-max-bytes", "30");
+    SAYS("PFADD k 1 2 3 4", CORRUPT);
+    SAYS("PFDEBUG ENCODING k", "+sparse\r\n");
+}
+
 /* One long enough to be counted in pieces, in and outside of transactions. */
 static void test_many(void **state)
 {
@@ -143,6 +161,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_becomes_dense, setup, teardown),
         cmocka_unit_test_setup_teardown(test_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_corrupt, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_run, setup, teardown),
         cmocka_unit_test_setup_teardown(test_many, setup, teardown),
     };
     return cmocka_run_group_tests_name("hyperloglog", tests, NULL, NULL);

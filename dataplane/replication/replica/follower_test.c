@@ -502,6 +502,17 @@ static void test_failed_commands_stop_replication(void **state)
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
+/* Older versions ignored a stray byte after a HyperLogLog, so their streams and AOFs may rely on
+ * it. */
+static void test_truncated_hyperloglog_of_older_primaries(void **state)
+{
+    begin("*3\r\n$5\r\nPFADD\r\n$3\r\nhll\r\n$1\r\nx\r\n"
+          "*3\r\n$6\r\nAPPEND\r\n$3\r\nhll\r\n$1\r\nA\r\n"
+          "*3\r\n$7\r\nPFMERGE\r\n$5\r\nunion\r\n$3\r\nhll\r\n");
+    assert_int_equal(gone, 0);
+    TEST_SAYS(client, "PFCOUNT union\r\n", ":1\r\n");
+}
+
 /* Failures are tolerated on a writable replica, which may diverge anyway, and while loading an
  * AOF. */
 static void test_failures_tolerated_where_data_may_diverge(void **state)
@@ -704,6 +715,7 @@ int main(void)
         TEST(test_subcommands_that_do_not_write_are_skipped),
         TEST(test_flushslot),
         TEST(test_failed_commands_stop_replication),
+        TEST(test_truncated_hyperloglog_of_older_primaries),
         TEST(test_failures_tolerated_where_data_may_diverge),
         TEST(test_missing_database_matters_only_for_writes),
         TEST(test_subcommands_that_write),

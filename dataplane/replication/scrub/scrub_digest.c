@@ -99,7 +99,7 @@ static bool add_hll(struct chain *c, const struct entry *e)
     struct slice hll = big ? slice_from(copy, entry_string_len(e)) : entry_string(e), piece;
     for (size_t at = 0; big && (piece = bigstr_peek(big, at)).len > 0; at += piece.len)
         memcpy(copy + at, piece.data, piece.len);
-    if (!hll_is_valid(hll, hll.len) || !hll_merge(registers, hll))
+    if (!hll_is_valid(hll, hll.len) || hll_is_truncated(hll) || !hll_merge(registers, hll))
         return false;
     add_bytes(c, slice_from(hll.data + HLL_ENCODING_END, HLL_HEADER_BYTES - HLL_ENCODING_END));
     add_bytes(c, slice_from(registers, sizeof(registers)));
