@@ -88,8 +88,9 @@ void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class)
         free(pieces[i]);
 }
 
-void ks_mem_tidy(void)
+bool ks_mem_tidy(void)
 {
+    return true;
 }
 
 void *ks_mem_alloc_near(const void *block, size_t size)
@@ -104,6 +105,11 @@ struct ks_mem_shelf *ks_mem_uncached_begin(void)
 
 void ks_mem_uncached_end(struct ks_mem_shelf *shelves)
 {
+}
+
+void ks_mem_free_one_of(void *block, size_t count)
+{
+    free(block);
 }
 
 void ks_mem_purge_soon(bool soon)
@@ -154,7 +160,7 @@ static bool malloc_is_ours;
 static _Thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
 
 #define SHELF_BYTES_MAX (256u << 10)
-#define SHELF_TIDY 64 /* pieces of a class that go back in one go */
+#define TIDY_STEPS 8 /* for each class, in a pass of ks_mem_tidy() */
 
 static bool malloc_counts(void)
 {
@@ -228,9 +234,9 @@ static struct {
 
 static _Thread_local bool in_bulk;
 
-/* The address ranges of the lcores' arenas, which jemalloc never unmaps. Its own lookup takes a lock
- * that the control thread holds while it samples statistics. Append only: a range is published by
- * the release store of its size. */
+/* The address ranges of the lcores' arenas, which jemalloc never unmaps. Its own lookup takes a
+ * lock that the control thread holds while it samples statistics. Append only: a range is published
+ * by the release store of its size. */
 #define RANGES_MAX 1024
 static struct range {
     uintptr_t start;
@@ -516,6 +522,14 @@ void ks_mem_uncached_end(struct ks_mem_shelf *shelves)
     free_flags = 0;
 }
 
+void ks_mem_free_one_of(void *block, size_t count)
+{
+    if (count > KS_MEM_CACHED_BLOCKS && malloc_is_ours)
+        dallocx(block, MALLOCX_TCACHE_NONE);
+    else
+        free(block);
+}
+
 void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class)
 {
     uint32_t kept = 0;
@@ -532,18 +546,33 @@ void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class)
         sdallocx(pieces[kept], class_bytes[class], 0);
 }
 
-void ks_mem_tidy(void)
+/* These blocks have left the CPU's caches, and each may be the last one of its slab. They bypass
+ * jemalloc's thread cache, which would later return hundreds of them in one step. */
+static void shelf_release_oldest(struct ks_mem_shelf *s, uint32_t count)
 {
-    for (unsigned i = 0; ks_mem_shelves && i < KS_MEM_CLASSES; i++) {
-        struct ks_mem_shelf *s = &ks_mem_shelves[i];
+    for (uint32_t i = 0; i < count; i++)
+        dallocx(s->pieces[i], MALLOCX_TCACHE_NONE);
+    s->count -= count;
+    s->least -= count;
+    memmove(s->pieces, s->pieces + count, s->count * sizeof(*s->pieces));
+}
+
+bool ks_mem_tidy(void)
+{
+    static _Thread_local unsigned step;
+    while (ks_mem_shelves && step < KS_MEM_CLASSES * TIDY_STEPS) {
+        struct ks_mem_shelf *s = &ks_mem_shelves[step / TIDY_STEPS];
         shelf_count(s);
-        uint32_t gone = s->least < SHELF_TIDY ? s->least : SHELF_TIDY;
-        for (uint32_t n = 0; n < gone; n++)
-            free(s->pieces[n]);
-        s->count -= gone;
-        memmove(s->pieces, s->pieces + gone, s->count * sizeof(*s->pieces));
-        s->least = s->count;
+        uint32_t unused = s->least < KS_MEM_TIDY_BLOCKS ? s->least : KS_MEM_TIDY_BLOCKS;
+        if (unused > 0)
+            shelf_release_oldest(s, unused);
+        if (++step % TIDY_STEPS == 0)
+            s->least = s->count;
+        if (unused > 0)
+            return false;
     }
+    step = 0;
+    return true;
 }
 
 size_t ks_mem_usable(size_t size)

@@ -65,7 +65,7 @@ size_t ks_mem_class_bytes(unsigned class);
 #define KS_MEM_SHELF_AHEAD 4
 struct ks_mem_shelf {
     uint32_t count;
-    uint32_t least; /* that count was since the last ks_mem_tidy() */
+    uint32_t least; /* that count was since the last pass of ks_mem_tidy() */
     void *pieces[KS_MEM_SHELF_MAX];
 };
 /* [KS_MEM_CLASSES]; NULL: the thread is no lcore, or has no jemalloc. */
@@ -87,9 +87,11 @@ static inline void *ks_mem_alloc_small(size_t size, unsigned class)
 /* All are of that class. */
 void ks_mem_free_many(void *const *pieces, uint32_t count, unsigned class);
 
-/* Some of what the calling lcore keeps and has not wanted since the last call goes back to the
- * heap: some times a second. */
-void ks_mem_tidy(void);
+/* One step of a pass that frees some of the blocks which the calling lcore has not needed since the
+ * previous pass. A step frees at most KS_MEM_TIDY_BLOCKS. Returns true when the pass is complete.
+ * Run a pass several times per second. */
+#define KS_MEM_TIDY_BLOCKS 8
+bool ks_mem_tidy(void);
 /* Allocates from the lcore arena that block belongs to, or else from the thread's own, without the
  * thread's caches. The result is aligned to a cache line if size is a multiple of one. */
 void *ks_mem_alloc_near(const void *block, size_t size);
@@ -97,6 +99,11 @@ void *ks_mem_alloc_near(const void *block, size_t size);
  * them. The result of the first is the argument of the second. */
 struct ks_mem_shelf *ks_mem_uncached_begin(void);
 void ks_mem_uncached_end(struct ks_mem_shelf *shelves);
+/* free() for one of count blocks that are freed in consecutive slices. If they would overflow
+ * jemalloc's thread cache, they bypass it, at about twice the cost. A full cache returns 512 blocks
+ * at once, which takes more than 100 us if their metadata has left the CPU's caches. */
+#define KS_MEM_CACHED_BLOCKS 1024 /* of one size class: tcache_nslots_small_max in malloc_conf */
+void ks_mem_free_one_of(void *block, size_t count);
 /* While soon is true, the lcores' arenas keep free pages for 1 s instead of 30 s. jemalloc's
  * background thread does the purging. Control thread, several times per second. */
 void ks_mem_purge_soon(bool soon);

@@ -79,19 +79,72 @@ static void test_blocks_do_not_overlap(void **state)
     }
 }
 
+/* Returns the most bytes that one step has freed. */
+static uint64_t tidy_passes_run(void)
+{
+    uint64_t most = 0;
+    for (unsigned passes = 0; passes < 100;) {
+        uint64_t before = freed_bytes();
+        passes += ks_mem_tidy();
+        uint64_t freed = freed_bytes() - before;
+        most = freed > most ? freed : most;
+    }
+    return most;
+}
+
+static void test_free_lists_decay_in_short_steps(void **state)
+{
+    enum { EACH = 200 };
+    void *blocks[EACH];
+    tidy_passes_run();
+    for (size_t size = 16; size <= KS_MEM_SMALL_MAX; size *= 2) {
+        for (unsigned i = 0; i < EACH; i++)
+            blocks[i] = ks_mem_alloc(size);
+        for (unsigned i = 0; i < EACH; i++)
+            ks_mem_free(blocks[i], size);
+    }
+    assert_int_equal(tidy_passes_run(), KS_MEM_TIDY_BLOCKS * KS_MEM_SMALL_MAX);
+}
+
+/* Returns the number of blocks of this size that are in use or in a thread cache. */
+static size_t blocks_outside_slabs(size_t size)
+{
+    uint64_t epoch = 1;
+    size_t value, len = sizeof(value);
+    char name[64];
+    assert_int_equal(mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch)), 0);
+    for (unsigned bin = 0;; bin++) {
+        snprintf(name, sizeof(name), "arenas.bin.%u.size", bin);
+        assert_int_equal(mallctl(name, &value, &len, NULL, 0), 0);
+        if (value < size)
+            continue;
+        snprintf(name, sizeof(name), "stats.arenas.%u.bins.%u.curregs", MALLCTL_ARENAS_ALL, bin);
+        assert_int_equal(mallctl(name, &value, &len, NULL, 0), 0);
+        return value;
+    }
+}
+
+static void test_blocks_of_a_large_value_bypass_the_thread_cache(void **state)
+{
+    void *of_small = malloc(SIZE), *of_large = malloc(SIZE);
+    size_t before = blocks_outside_slabs(SIZE);
+    ks_mem_free_one_of(of_large, KS_MEM_CACHED_BLOCKS + 1);
+    assert_int_equal(blocks_outside_slabs(SIZE), before - 1);
+    ks_mem_free_one_of(of_small, KS_MEM_CACHED_BLOCKS);
+    assert_int_equal(blocks_outside_slabs(SIZE), before - 1);
+}
+
 static void test_free_lists_are_bounded_and_decay(void **state)
 {
     static void *blocks[MANY];
     for (unsigned i = 0; i < MANY; i++)
         blocks[i] = ks_mem_alloc(SIZE);
-    for (unsigned i = 0; i < 100; i++)
-        ks_mem_tidy();
+    tidy_passes_run();
     uint64_t before = freed_bytes();
     for (unsigned i = 0; i < MANY; i++)
         ks_mem_free(blocks[i], SIZE);
     assert_in_range(freed_bytes() - before, MANY * SIZE - (256 << 10), MANY * SIZE - 1);
-    for (unsigned i = 0; i < 100; i++)
-        ks_mem_tidy();
+    tidy_passes_run();
     assert_in_range(freed_bytes() - before, MANY * SIZE - 1024, MANY * SIZE + 1024);
 }
 
@@ -202,6 +255,8 @@ int main(void)
         cmocka_unit_test(test_free_lists_are_lifo),
         cmocka_unit_test(test_index_segments_reuse_freed_blocks),
         cmocka_unit_test(test_blocks_do_not_overlap),
+        cmocka_unit_test(test_free_lists_decay_in_short_steps),
+        cmocka_unit_test(test_blocks_of_a_large_value_bypass_the_thread_cache),
         cmocka_unit_test(test_free_lists_are_bounded_and_decay),
         cmocka_unit_test(test_partly_released_ranges_get_no_huge_pages),
         cmocka_unit_test(test_fully_released_ranges_may_get_huge_pages),

@@ -388,8 +388,10 @@ enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget)
                                     ? run_after_flush(ks, idle, budget)
                                     : retire_run(ks, idle, budget);
     if (likely_false((uint64_t)(ks->now_ms - ks->p->retire.tidied_ms) >= TIDY_MS)) {
-        ks->p->retire.tidied_ms = ks->now_ms;
-        ks_mem_tidy();
+        if (ks_mem_tidy())
+            ks->p->retire.tidied_ms = ks->now_ms;
+        else
+            retired = KS_RECLAIM_MORE;
     }
     ks->crowded = retired_over(ks, RETIRED_HALF);
     ks->p->retired_quota = retired_quota(ks);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "keyhash.h"
+#include "ks_memory.h"
 #include "mem.h"
 #include "object_defrag.h"
 
@@ -204,16 +205,19 @@ static void dict_dispose(struct dict *d)
 
 bool dict_free_some(struct dict *d, uint32_t budget)
 {
+    enum { FREE_AHEAD = 8 };
     uint32_t done = 0;
     for (; d->free_bucket < d->bucket_count; d->free_bucket++) {
         chain_link *head = bucket_at(d, d->free_bucket);
+        if (d->free_bucket + FREE_AHEAD < d->bucket_count)
+            __builtin_prefetch(link_target(*bucket_at(d, d->free_bucket + FREE_AHEAD)));
         while (*head) {
             if (done >= budget)
                 return false;
             struct element *e = link_target(*head);
             *head = e->next;
-            free(e);
-            done++;
+            ks_mem_free_one_of(e, d->count);
+            done += d->count > KS_MEM_CACHED_BLOCKS ? 2 : 1;
         }
         /* Empty buckets cost a little, too. */
         if (d->free_bucket % 8 == 0)

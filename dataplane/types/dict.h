@@ -28,8 +28,8 @@ enum dict_result { DICT_ADDED, DICT_UPDATED, DICT_NO_MEMORY };
 /* with_values: elements carry a value, else keys only. NULL: no memory. */
 struct dict *dict_new(bool with_values);
 void dict_free(struct dict *d);
-/* Frees about budget elements; true when the dict itself is gone. Nothing else may be done with a
- * dict after the first call. */
+/* Frees about budget elements, or half as many of a large dict; true when the dict itself is gone.
+ * Nothing else may be done with a dict after the first call. */
 bool dict_free_some(struct dict *d, uint32_t budget);
 
 size_t dict_count(const struct dict *d);

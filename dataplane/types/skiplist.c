@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include "check.h"
+#include "ks_memory.h"
 #include "mem.h"
 #include "object_defrag.h"
 
@@ -228,7 +229,7 @@ bool skiplist_free_some(struct skiplist *s, uint32_t budget)
         if (budget-- == 0)
             return false;
         s->head[0].next = n->links[0].next;
-        free(n);
+        ks_mem_free_one_of(n, s->count);
     }
     return true;
 }
