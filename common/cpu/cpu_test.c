@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include <cmocka.h>
+#include "copy_uncached.h"
 #include "stack_switch.h"
 #include "vec128.h"
 #include "word_match.h"
@@ -47,6 +48,24 @@ static void each_combination_of_words_matches(void **state)
 #else
     skip();
 #endif
+}
+
+static void an_uncached_copy_equals_memcpy_at_each_alignment(void **state)
+{
+    enum { LINE = 64, LEN_MAX = 3 * LINE + 1, SIZE = LEN_MAX + 2 * LINE };
+    _Alignas(LINE) uint8_t from[SIZE], to[SIZE], expected[SIZE];
+    for (size_t i = 0; i < SIZE; i++)
+        from[i] = (uint8_t)(i % 251 + 1);
+    for (size_t offset = 0; offset < LINE; offset++) {
+        for (size_t len = 0; len <= LEN_MAX; len++) {
+            memset(to, 0, SIZE);
+            memset(expected, 0, SIZE);
+            memcpy(expected + offset, from + len % 17, len);
+            copy_uncached(to + offset, from + len % 17, len);
+            copy_uncached_fence();
+            assert_memory_equal(to, expected, SIZE);
+        }
+    }
 }
 
 static void *outside, *inside;
@@ -101,6 +120,7 @@ int main(void)
         cmocka_unit_test(a_byte_is_found_at_each_position),
         cmocka_unit_test(a_difference_in_any_bit_is_found),
         cmocka_unit_test(each_combination_of_words_matches),
+        cmocka_unit_test(an_uncached_copy_equals_memcpy_at_each_alignment),
         cmocka_unit_test(registers_survive_a_stack_switch),
     };
     return cmocka_run_group_tests_name("cpu", tests, NULL, NULL);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_memory.h"
+#include "copy_uncached.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
@@ -31,6 +32,8 @@
 #define QUERY_RESERVE_MAX ((size_t)1 << 30) /* behind it the buffer doubles again */
 /* Smaller arguments are cheaper to copy than to take over with their buffer. */
 #define ARGS_TAKE_MIN (16 * 1024)
+/* From this size on, a piece of a large argument repays the fence of copy_uncached(). */
+#define UNCACHED_PIECE_MIN 8192
 
 /* What stands in the shared one is this session's: it takes it along. */
 static void input_own(struct session *s)
@@ -132,7 +135,15 @@ static void query_append(struct session *s, struct slice piece)
     size_t len = s->input->query_len + piece.len;
     if (len > s->input->query_size && !query_grow(s, len))
         return;
-    memcpy(s->input->query + s->input->query_len, piece.data, piece.len);
+    uint8_t *to = s->input->query + s->input->query_len;
+    /* The parser skips the bytes of an argument, and this buffer may become the stored value. */
+    if (likely_false(piece.len >= UNCACHED_PIECE_MIN && s->input->query_size > QUERY_MOVE_MAX &&
+                     resp_parser_bulk_end(&s->input->parser) >= len)) {
+        copy_uncached(to, piece.data, piece.len);
+        copy_uncached_fence();
+    } else {
+        memcpy(to, piece.data, piece.len);
+    }
     s->input->query_len = len;
 }
 
