@@ -45,6 +45,7 @@ struct burst {
     uint32_t clock;                  /* ks_clock_now() */
     bool fresh;                      /* the current client has run only GETs since the prefetch */
     bool logs;                       /* SETs go to the replication log */
+    bool large_prefetched;           /* burst_prefetch_large() has run in this burst */
     struct ks_replaces replaces;
 };
 

@@ -45,4 +45,8 @@ bool bigstr_write_own(struct bigstr *b, size_t offset, struct slice data);
 bool bigstr_write_lent(struct bigstr *b, size_t offset, struct slice data, struct lent *lent);
 /* Contiguous bytes from offset on (at most to the end of their chunk); empty at the end. */
 struct slice bigstr_peek(const struct bigstr *b, size_t offset);
+/* Prefetches one level of the way to the first bytes. Each level reads the previous one, so call it
+ * for several strings with level 0, then 1 and so on, to overlap their cache misses. */
+#define BIGSTR_PREFETCH_LEVELS 3
+void bigstr_prefetch(const struct bigstr *b, unsigned level);
 void bigstr_copy(const struct bigstr *b, size_t offset, size_t len, uint8_t *dst);

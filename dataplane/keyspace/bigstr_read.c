@@ -80,6 +80,21 @@ struct slice bigstr_peek(const struct bigstr *b, size_t offset)
     return piece;
 }
 
+void bigstr_prefetch(const struct bigstr *b, unsigned level)
+{
+    enum { CHILDREN = 5 }; /* the chunks of 64 KB; for longer strings, the copy dominates */
+    if (level == 0) {
+        __builtin_prefetch(b);
+        __builtin_prefetch(&b->patch_count);
+    } else if (level == 1) {
+        __builtin_prefetch(b->root);
+    } else if (b->root && b->height > 0) {
+        struct part *const *child = ((const struct node *)b->root)->child;
+        for (unsigned i = 0; i < CHILDREN && child[i]; i++)
+            __builtin_prefetch(child[i]);
+    }
+}
+
 void bigstr_copy(const struct bigstr *b, size_t offset, size_t len, uint8_t *dst)
 {
     while (len > 0) {

@@ -1,4 +1,5 @@
 #include "burst.h"
+#include "bigstr.h"
 #include "admit.h"
 #include "clock.h"
 #include "gate.h"
@@ -94,6 +95,7 @@ void command_burst_begin(struct worker *w)
     b->reader = b->writer = NULL;
     b->fast_path_ok = b->set_fast_path_ok = false;
     b->fresh = true;
+    b->large_prefetched = false;
 }
 
 void command_burst_end(struct worker *w)
@@ -298,6 +300,24 @@ hot_noinline uint32_t burst_run_checked_sets(const struct command_hint *hint, ui
     if (b->writer != hint->session)
         count = permitted_sets(hint, count, stride);
     return burst_run_sets(b, hint, count, stride, b->logs);
+}
+
+hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t count,
+                                       size_t stride)
+{
+    struct burst *b = &hint->session->worker->exec->burst;
+    if (b->large_prefetched || !entry_big(hint->first.seen))
+        return;
+    b->large_prefetched = true;
+    for (unsigned level = 0; level < BIGSTR_PREFETCH_LEVELS; level++) {
+        for (uint32_t i = 0; i < count; i++) {
+            const struct command_hint *next = (const void *)((const char *)hint + i * stride);
+            const struct bigstr *big =
+                next->is_get && next->first.seen ? entry_big(next->first.seen) : NULL;
+            if (big)
+                bigstr_prefetch(big, level);
+        }
+    }
 }
 
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)

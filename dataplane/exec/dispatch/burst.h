@@ -114,6 +114,11 @@ static inline void burst_switch_client(struct worker *w)
  * number of keys found, or 1 with no entry if the client has changed its database. */
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride);
 
+/* If this GET has found a string that is too large for its entry, prefetches the chunks of all such
+ * strings that the next count commands read, once per burst. Their entries may have been replaced
+ * since the burst's prefetch, but are not freed before it ends. */
+void burst_prefetch_large(const struct command_hint *hint, uint32_t count, size_t stride);
+
 /* Replies to a GET that burst_allows_fast_path() has accepted, and to the same client's consecutive
  * GETs after it. Returns the number of replies. */
 static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hint *hint,
@@ -179,7 +184,10 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
         return 0;
     if (likely_false(b->reader != s))
         count = burst_permitted_gets(hint, count, stride);
-    return burst_reply_gets(b, hint, count, stride);
+    uint32_t done = burst_reply_gets(b, hint, count, stride);
+    if (likely_false(done == 0) && b->fresh)
+        burst_prefetch_large(hint, count, stride);
+    return done;
 }
 
 /* As ks_replace(), and appends the command to the replication log. */

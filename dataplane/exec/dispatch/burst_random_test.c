@@ -24,6 +24,9 @@
 #define LONG_VALUE                                                     \
     "................................................................" \
     "................................................................"
+#define FOUR_TIMES(text) text text text text
+/* 16 KB: stored outside the entry, in two chunks. */
+#define LARGE_VALUE FOUR_TIMES(FOUR_TIMES(FOUR_TIMES(LONG_VALUE LONG_VALUE)))
 
 /* Commands at or near the fast paths, chosen more often than the others. */
 static const char *const quick[] = {"GET k",
@@ -110,6 +113,9 @@ static const char *const others[] = {"MULTI",
                                      "DEL longer:key",
                                      "APPEND longer:key x",
                                      "SET longer:key vvvvvvvvvvvv",
+                                     "SET k " LARGE_VALUE,
+                                     "MSET k " LARGE_VALUE " {k}1 1",
+                                     "SET longer:key " LARGE_VALUE,
                                      "WATCH longer:key",
                                      "RENAME longer:key k",
                                      "RENAME k longer:key",
