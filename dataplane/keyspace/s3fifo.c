@@ -8,6 +8,8 @@
  * a row, which takes under a millisecond, and after that SPARED_PER_EVICTION for each eviction. */
 #define SPARED_MAX 8192
 #define SPARED_PER_EVICTION 128u
+/* Keys below this fraction of the mean size together take at most the same fraction of memory. */
+#define TINY_DIVISOR 16
 
 /* Returns a pseudo-random tag other than 0. A counter could repeat in step with the workload. */
 static unsigned tag_next(struct s3fifo_lcore *l)
@@ -48,6 +50,11 @@ void s3fifo_enqueue(struct ks *ks, const struct key *key, struct entry *e, enum 
                           memory_order_relaxed);
 }
 
+void s3fifo_resized(struct ks *ks, int64_t delta_bytes)
+{
+    ks->p->s3fifo->added_bytes += delta_bytes;
+}
+
 void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const struct entry *old)
 {
     if (entry_has_expiry(e))
@@ -59,6 +66,8 @@ void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const s
         s3fifo_enqueue(ks, key, e, ROUTE_NEW, 0);
         return;
     }
+    if (likely_false(!head_is_inline(entry_head(e))) && entry_big(e))
+        s3fifo_resized(ks, key_bytes(e) - key_bytes(old));
     /* An overwritten key keeps its place, and is not evicted at the end of this pass. */
     uint32_t clock = entry_clock(old);
     clock += clock_s3fifo_frequency(clock) == 0;
@@ -108,6 +117,13 @@ static bool is_large(const struct s3fifo_lcore *l, const struct entry *e)
     return l->mean_bytes > 0 && key_bytes(e) > 2 * l->mean_bytes;
 }
 
+/* [locked] The first comparison only saves time. */
+static bool is_tiny(const struct s3fifo_lcore *l, const struct entry *e)
+{
+    int64_t limit = l->mean_bytes / TINY_DIVISOR;
+    return (int64_t)entry_alloc_bytes(e) < limit && key_bytes(e) < limit;
+}
+
 /* [locked] Evicts the key of a record that has reached the end of its queue, or queues it again. */
 static void record_process(struct ks *ks, uint64_t record, enum record_route queue)
 {
@@ -121,6 +137,11 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
     unsigned price = frequency > 0 && is_large(l, e) ? 2 : 1; /* hits that another pass costs */
     if (!is_eligible(ks->shared, e)) {
         s3fifo_enqueue(ks, &key, e, queue, frequency); /* clears its tag */
+    } else if (queue == ROUTE_SMALL && is_tiny(l, e) && l->spared < SPARED_MAX) {
+        /* The small queue and the ghost set count keys. While a few large keys fill the memory,
+         * both are too short to notice that many tiny keys are used again. */
+        l->spared++;
+        s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, frequency);
     } else if (frequency >= price && l->spared < SPARED_MAX) {
         l->spared++;
         /* Where recency matters, saved hits only keep keys that are no longer used. */

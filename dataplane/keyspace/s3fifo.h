@@ -4,8 +4,9 @@
  * A new key enters the small queue. At its end, the key moves to the main queue if it has had a
  * hit. Otherwise it is evicted and remembered in a ghost set, and if it returns soon it enters the
  * main queue directly. At the end of the main queue, a key that has had hits goes round again. A
- * key of more than twice the mean size needs two hits for each of these steps. The small queue's
- * share and the admission to the main queue adapt to the workload (s3fifo_queues.c).
+ * key of more than twice the mean size needs two hits for each of these steps, and one far below
+ * the mean size needs none for the first. The small queue's share and the admission to the main
+ * queue adapt to the workload (s3fifo_queues.c).
  *
  * All lcores and databases share the queues (s3fifo_queues.h). They hold records, not pointers: a
  * slot, 40 bits of the hash, and a tag that is also in the entry's clock (entry_clock.h). So an
@@ -42,6 +43,9 @@ struct s3fifo_lcore *s3fifo_lcore_new(void);
 /* [locked] Sets the clock of e before it is published, and queues the key if it is new. old is the
  * entry that e replaces, or NULL. Only while s3fifo_is_on(). */
 void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const struct entry *old);
+/* Notes that a value has grown or shrunk. The change counts towards the size of new keys, since
+ * many values are built by several commands. Only while s3fifo_is_on(). */
+void s3fifo_resized(struct ks *ks, int64_t delta_bytes);
 /* Deletes expired keys, or processes one record. Returns false if the queues are empty. No lock may
  * be held. */
 bool s3fifo_evict_step(struct ks *ks);

@@ -136,6 +136,100 @@ static void test_a_scan_of_large_values_leaves_the_used_keys(void **state)
     assert_int_equal(present(ks, 0, KEYS), KEYS);
 }
 
+typedef void large_add(struct ks *ks, struct key key, size_t bytes);
+
+static void string_of(struct ks *ks, struct key key, size_t bytes)
+{
+    char *value = calloc(1, bytes + 1);
+    assert_non_null(value);
+    test_set(ks, key, memset(value, 'x', bytes), EXPIRY_NONE);
+    free(value);
+}
+
+static void string_grown_to(struct ks *ks, struct key key, size_t bytes)
+{
+    string_of(ks, key, 10);
+    string_of(ks, key, bytes);
+}
+
+static void hash_grown_to(struct ks *ks, struct key key, size_t bytes)
+{
+    ks_lock(ks, key.slot);
+    ks_put(ks, &key, ks_entry_object(ks, &key, OBJ_HASH, ENC_LISTPACK, toy_new(0), EXPIRY_NONE));
+    ks_changed(ks, &key, ENC_HASHTABLE, (int64_t)bytes);
+    ks_unlock(ks, key.slot);
+}
+
+/* Each round reads the hot keys and stores those that miss. It then adds large keys and reads each
+ * twice, so that they enter the main queue. Returns the hit ratio of the hot keys. */
+static double hot_hit_ratio(void **state, unsigned hot, large_add *add, size_t large_bytes)
+{
+    enum { ROUNDS = 60, BYTES_PER_ROUND = 2000000 };
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    limit_set(16 << 20);
+    store(ks, 0, hot, EXPIRY_NONE);
+    unsigned hits = 0, next = hot;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 0; i < hot; i++) {
+            if (count_found(ks, i, i + 1, 0))
+                hits++;
+            else
+                admit_and_store(ks, i);
+        }
+        for (size_t added = 0; added < BYTES_PER_ROUND; added += large_bytes, next++) {
+            add(ks, key_at(next), large_bytes);
+            count_found(ks, next, next + 1, 0);
+            count_found(ks, next, next + 1, 0);
+            settle(ks);
+        }
+    }
+    return (double)hits / ROUNDS / hot;
+}
+
+static void test_tiny_hot_keys_outlast_large_keys(void **state)
+{
+    assert_true(hot_hit_ratio(state, KEYS, string_of, 50000) > 0.99);
+}
+
+static void test_tiny_hot_keys_outlast_huge_keys(void **state)
+{
+    assert_true(hot_hit_ratio(state, KEYS, string_of, 2000000) > 0.99);
+}
+
+static void test_tiny_hot_keys_outlast_growing_strings(void **state)
+{
+    assert_true(hot_hit_ratio(state, KEYS, string_grown_to, 200000) > 0.99);
+}
+
+static void test_tiny_hot_keys_outlast_growing_hashes(void **state)
+{
+    assert_true(hot_hit_ratio(state, KEYS, hash_grown_to, 200000) > 0.99);
+}
+
+/* These take a fifth of the memory, so they are not tiny while all of them are present. */
+static void test_many_hot_keys_outlast_large_keys(void **state)
+{
+    assert_true(hot_hit_ratio(state, 6 * KEYS, string_of, 50000) > 0.95);
+}
+
+static void test_a_scan_of_tiny_keys_leaves_the_used_large_keys(void **state)
+{
+    enum { LARGE_KEYS = 200 };
+    static char large[20001];
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    memset(large, 'x', sizeof(large) - 1);
+    for (unsigned i = 0; i < LARGE_KEYS; i++)
+        test_set(ks, key_at(i), large, EXPIRY_NONE);
+    limit_set(ks_used_bytes(ks->shared) * 5 / 4);
+    for (unsigned i = LARGE_KEYS; i < 20 * KEYS; i++) {
+        if (i % 1000 == 0)
+            assert_int_equal(count_found(ks, 0, LARGE_KEYS, 0), LARGE_KEYS);
+        if (i % 100 == 0)
+            settle(ks);
+        admit_and_store(ks, i);
+    }
+}
+
 static void test_an_overwrite_keeps_record_and_frequency(void **state)
 {
     struct ks *ks = start(state, "allkeys-s3fifo");
@@ -501,6 +595,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_scan_leaves_the_used_keys),
         TEST(test_a_scan_of_large_values_leaves_the_used_keys),
+        TEST(test_tiny_hot_keys_outlast_large_keys),
+        TEST(test_tiny_hot_keys_outlast_huge_keys),
+        TEST(test_tiny_hot_keys_outlast_growing_strings),
+        TEST(test_tiny_hot_keys_outlast_growing_hashes),
+        TEST(test_many_hot_keys_outlast_large_keys),
+        TEST(test_a_scan_of_tiny_keys_leaves_the_used_large_keys),
         TEST(test_an_overwrite_keeps_record_and_frequency),
         TEST(test_a_large_key_needs_two_hits),
         TEST(test_a_copied_clock_keeps_the_record),

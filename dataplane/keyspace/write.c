@@ -376,6 +376,8 @@ void ks_changed(struct ks *ks, const struct key *key, enum obj_encoding enc, int
         due_note_object(ks, key->slot, entry_type(e), entry_object(e));
     entry_object_bytes_set(e, entry_object_bytes(e) + mem_delta);
     ks_used_add(ks, mem_delta);
+    if (likely_false(s3fifo_is_on(ks->shared)))
+        s3fifo_resized(ks, mem_delta);
     watch_touch(ks, key, WATCH_CHANGED);
     section_end(ks, key->slot, begun);
 }
