@@ -2,6 +2,9 @@
 # Resident memory of a full cache whose value sizes shift, with activedefrag: slotwire and Valkey
 #
 # Each server runs twice. After the shift, one instance is idle and the other keeps receiving writes.
+# "growth" is the final growth of resident memory, and "ratio" divides it by maxmemory. "1.25 after" is the time from
+# which that ratio stayed at 1.25 or below. "in slabs" is unused memory in partly filled pages, and "unpurged" is free
+# pages that the allocator has not returned to the kernel. "moves" counts the blocks that defragmentation has moved.
 # WAIT is the number of seconds from the end of the shift to the last measurement.
 # VALKEY is the path of valkey-server, or "no" to skip it; by default it is taken from PATH or installed from
 # conda-forge with micromamba. EXTRA holds further directives for slotwire, separated by ';'.
