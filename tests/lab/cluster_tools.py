@@ -257,12 +257,18 @@ def killed_tool(source, target, nodes, keys, what):
     fix(nodes, keys, "redis-cli killed, " + what)
 
 
+def more_than_a_socket_holds():
+    """A size in bytes that cannot arrive completely while the receiver is paused. Recent kernels buffer up to 32 MB."""
+    with open("/proc/sys/net/ipv4/tcp_rmem", encoding="ascii") as limits:
+        return max(20 << 20, int(limits.read().split()[2]) + (4 << 20))
+
+
 def dead_node(source, target, victim, nodes, keys, what):
     """A node is killed while MIGRATE of a large key is under way, and started again. Without persistence it loses what
     it had; nobody else loses anything, and half a key is no key."""
     slot = owned(source, nodes)[3]
     key = b"huge:{%s}" % TAGS[slot]
-    value = random.Random(1).randbytes(20 << 20)
+    value = random.Random(1).randbytes(more_than_a_socket_holds())
     expect("SET", source.call("SET", key, value), b"OK")
     keys.known[key] = (("GET", key), value, False)
     expect("IMPORTING", target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id()), b"OK")
