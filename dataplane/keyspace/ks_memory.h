@@ -101,7 +101,7 @@ struct ks_mem_shelf *ks_mem_uncached_begin(void);
 void ks_mem_uncached_end(struct ks_mem_shelf *shelves);
 /* free() for one of count blocks that are freed in consecutive slices. If they would overflow
  * jemalloc's thread cache, they bypass it, at about twice the cost. A full cache returns 512 blocks
- * at once, which takes more than 100 us if their metadata has left the CPU's caches. */
+ * in one call, which takes more than 100 us if their metadata has left the CPU's caches. */
 #define KS_MEM_CACHED_BLOCKS 1024 /* of one size class: tcache_nslots_small_max in malloc_conf */
 void ks_mem_free_one_of(void *block, size_t count);
 /* While soon is true, the lcores' arenas keep free pages for 1 s instead of 30 s. jemalloc's
