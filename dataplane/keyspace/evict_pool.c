@@ -24,6 +24,7 @@ struct sample {
     uint64_t entry;  /* address; never dereferenced after the batch */
     uint32_t prefix; /* upper half of a hash that leads to its bucket */
     uint16_t slot;
+    uint16_t index; /* of its word in the bucket */
 };
 
 struct evict_pool {
@@ -43,12 +44,13 @@ struct evict_pool *evict_pool_new(void)
     return calloc(1, sizeof(struct evict_pool));
 }
 
-static inline uint64_t entry_score(struct ks *ks, const struct entry *e, uint32_t clock, int policy)
+static inline uint64_t entry_score(struct ks *ks, const struct entry *e, uint32_t clock, int policy,
+                                   int64_t now_ms)
 {
     if (eviction_is_lru(policy))
-        return ((uint64_t)ks_now(ks) / 1000 - clock) & HEAD_CLOCK_MASK;
+        return ((uint64_t)now_ms / 1000 - clock) & HEAD_CLOCK_MASK;
     if (eviction_is_lfu(policy))
-        return 255u - clock_lfu_counter(clock, ks_now(ks));
+        return 255u - clock_lfu_counter(clock, now_ms);
     if (policy == POLICY_VOLATILE_TTL)
         return UINT64_MAX - (uint64_t)entry_expiry_ms(e);
     return rng_next(&ks->p->rng);
@@ -67,7 +69,9 @@ static void chain_sample(struct evict_pool *pool, const struct bucket *b, struct
     for (; b && n + BUCKET_WORDS <= BATCH_SAMPLES; b = bucket_next(b)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) { /* without branches, which would be random */
             uint64_t word = bucket_word(b, i);
-            pool->batch[n] = where;
+            pool->batch[n].prefix = where.prefix;
+            pool->batch[n].slot = where.slot;
+            pool->batch[n].index = (uint16_t)i;
             pool->batch[n].entry = word & WORD_POINTER;
             n += (word != 0) & ((word & (WORD_CHAIN | wanted)) == wanted);
         }
@@ -77,11 +81,14 @@ static void chain_sample(struct evict_pool *pool, const struct bucket *b, struct
 
 static void batch_score(struct ks *ks, struct evict_pool *pool)
 {
+    const struct sample *end = pool->batch + pool->batch_count;
+    int64_t now_ms = ks_now(ks);
+    int policy = pool->policy;
     /* Loads, not prefetches: a CPU drops prefetches when it has many cache misses outstanding. */
-    for (unsigned i = 0; i < pool->batch_count; i++)
-        pool->batch[i].score = entry_clock(word_entry(pool->batch[i].entry));
-    for (struct sample *s = pool->batch; s < pool->batch + pool->batch_count; s++)
-        s->score = entry_score(ks, word_entry(s->entry), (uint32_t)s->score, pool->policy);
+    for (struct sample *s = pool->batch; s < end; s++)
+        s->score = entry_clock(word_entry(s->entry));
+    for (struct sample *s = pool->batch; s < end; s++)
+        s->score = entry_score(ks, word_entry(s->entry), (uint32_t)s->score, policy, now_ms);
     ks->p->evict_steps -= (int32_t)pool->batch_count;
 }
 
@@ -183,7 +190,7 @@ static void pool_fill(struct ks *ks, struct evict_pool *pool)
     }
 }
 
-/* [locked] Returns the candidate's entry, or NULL if it is no longer there or eligible. */
+/* [locked] Returns the candidate's entry, or NULL if it has moved or is no longer eligible. */
 static struct entry *candidate_find(struct ks *ks, const struct sample *candidate, int policy,
                                     struct place *place)
 {
@@ -192,12 +199,11 @@ static struct entry *candidate_find(struct ks *ks, const struct sample *candidat
     if (root == 0)
         return NULL;
     place->head = index_locate(root, (uint64_t)candidate->prefix << 32, &place->depth);
+    place->index = candidate->index;
     for (place->at = place->head; place->at; place->at = bucket_next(place->at)) {
-        for (place->index = 0; place->index < BUCKET_WORDS; place->index++) {
-            uint64_t word = bucket_word(place->at, place->index);
-            if ((word & (WORD_POINTER | WORD_CHAIN | wanted)) == (candidate->entry | wanted))
-                return word_entry(word);
-        }
+        uint64_t word = bucket_word(place->at, place->index);
+        if ((word & (WORD_POINTER | WORD_CHAIN | wanted)) == (candidate->entry | wanted))
+            return word_entry(word);
     }
     return NULL;
 }
@@ -209,8 +215,8 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     ks_lock(ks, candidate->slot);
     struct entry *e = candidate_find(ks, candidate, policy, &place);
     bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
-    bool evicted =
-        e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy) >= candidate->score);
+    bool evicted = e && (!ranks_by_use ||
+                         entry_score(ks, e, entry_clock(e), policy, ks_now(ks)) >= candidate->score);
     if (evicted) {
         struct key key = key_of_entry(e, candidate->slot);
         evicted = entry_evict(ks, &key, &place);

@@ -91,12 +91,14 @@ void ghost_prefetch(const struct ghost *g, uint64_t id)
     __builtin_prefetch(set_of(g, id), 1);
 }
 
-/* The loops over a set are reductions without branches, which the compiler vectorizes. */
+/* The loops over a set are reductions without branches, which the compiler vectorizes. GCC does so
+ * only if it has not unrolled them first. */
 void ghost_add(struct ghost *g, uint64_t id, bool from_main)
 {
     struct ghost_set *set = set_of(g, id);
     g->evictions[from_main]++;
     uint32_t small_now = stamp_now(g, false), main_now = stamp_now(g, true), oldest = 0;
+#pragma GCC unroll 1
     for (uint32_t i = 0; i < WAYS; i++) {
         uint32_t cell = set->cells[i];
         uint32_t small_age = (small_now - cell) & CELL_STAMP;
@@ -113,6 +115,7 @@ bool ghost_take(struct ghost *g, uint64_t id, struct ghost_hit *hit)
 {
     struct ghost_set *set = set_of(g, id);
     uint32_t fingerprint = fingerprint_of(id), found = 0;
+#pragma GCC unroll 1
     for (uint32_t i = 0; i < WAYS; i++) {
         uint32_t way = (i + 1) * ((set->cells[i] & CELL_FINGERPRINT) == fingerprint);
         found = way > found ? way : found;
