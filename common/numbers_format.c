@@ -3,27 +3,31 @@
 #include <stdio.h>
 #include "check.h"
 
+static size_t digit_count(uint64_t value)
+{
+    /* A double holds each of these powers exactly. */
+    static const uint64_t least[] = {0,    1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,
+                                     1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19};
+    unsigned bits = 64 - (unsigned)__builtin_clzll(value | 1);
+    size_t estimate = bits * 1233 / 4096; /* bits * log10(2) */
+    return estimate + (value >= least[estimate]);
+}
+
 size_t format_u64(char *buf, uint64_t value)
 {
     static const char pairs[] = "00010203040506070809101112131415161718192021222324"
                                 "25262728293031323334353637383940414243444546474849"
                                 "50515253545556575859606162636465666768697071727374"
                                 "75767778798081828384858687888990919293949596979899";
-    char digits[20];
-    size_t at = sizeof(digits);
-    while (value >= 100) {
+    size_t len = digit_count(value);
+    for (char *at = buf + len; value >= 100; value /= 100) {
         at -= 2;
-        memcpy(digits + at, pairs + value % 100 * 2, 2);
-        value /= 100;
+        memcpy(at, pairs + value % 100 * 2, 2);
     }
-    if (value >= 10) {
-        at -= 2;
-        memcpy(digits + at, pairs + value * 2, 2);
-    } else {
-        digits[--at] = (char)('0' + value);
-    }
-    size_t len = sizeof(digits) - at;
-    memcpy(buf, digits + at, len);
+    /* One or two digits are left; a branch on that would often be mispredicted. */
+    bool two = value >= 10;
+    buf[0] = pairs[value * 2];
+    buf[two] = pairs[value * 2 + 1];
     return len;
 }
 

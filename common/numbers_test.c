@@ -1,5 +1,6 @@
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <stdint.h>
 #include <setjmp.h>
 #include <cmocka.h>
@@ -66,6 +67,22 @@ static void test_unsigned(void **state)
     assert_false(parse_u64(slice_str("18446744073709551616"), &out));
     assert_false(parse_u64(slice_str("-1"), &out));
     assert_false(parse_u64(slice_str("00"), &out));
+}
+
+/* Around each power of two and of ten, where the number of digits is estimated or changes. */
+static void test_digit_counts(void **state)
+{
+    for (unsigned base = 2; base <= 10; base += 8) {
+        uint64_t power = 1;
+        do {
+            for (uint64_t value = power - 1; value <= power + 1; value++) {
+                char got[NUMBER_TEXT_SIZE] = {0}, expected[NUMBER_TEXT_SIZE];
+                int len = snprintf(expected, sizeof(expected), "%llu", (unsigned long long)value);
+                assert_int_equal(format_u64(got, value), len);
+                assert_string_equal(got, expected);
+            }
+        } while (!__builtin_mul_overflow(power, base, &power));
+    }
 }
 
 static void test_doubles_in(void **state)
@@ -282,6 +299,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_integers),
         cmocka_unit_test(test_unsigned),
+        cmocka_unit_test(test_digit_counts),
         cmocka_unit_test(test_doubles_in),
         cmocka_unit_test(test_doubles_out),
         cmocka_unit_test(test_long_doubles_out),
