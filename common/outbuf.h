@@ -16,6 +16,7 @@
 #include <stdint.h>
 #include <string.h>
 #include "check.h"
+#include "hot.h"
 #include "slice.h"
 
 /* Private to outbuf.c and the fast paths below. Copied bytes follow the header of the block; a
@@ -86,7 +87,7 @@ static inline size_t outbuf_tail_room(const struct outbuf *out)
  * return NULL if the queue has failed. */
 uint8_t *outbuf_reserve(struct outbuf *out, size_t want, size_t *got);
 
-static inline uint8_t *outbuf_reserve_exact(struct outbuf *out, size_t want)
+static hot_inline uint8_t *outbuf_reserve_exact(struct outbuf *out, size_t want)
 {
     if (likely_false(!out->tail || outbuf_tail_room(out) < want))
         return outbuf_grow(out, want);

@@ -30,6 +30,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "command.h"
+#include "hot.h"
 
 /* Tests define smaller limits to make small commands take the time-sliced path. */
 #ifndef WORK_ELEMENTS_MAX
@@ -126,7 +127,7 @@ void call_leave_many(struct call *c);
 
 /* Locks the call's keys (at most KS_LOCK_MANY_MAX) until call_leave(). Returns false, with no lock
  * held, if a claim conflicts: the handler must undo its preparations and return. */
-static inline bool call_enter(struct call *c)
+static hot_inline bool call_enter(struct call *c)
 {
     if (likely_false(c->held))
         return true;
@@ -228,5 +229,6 @@ void call_reply_flush(struct call *c);
 
 struct lent;
 /* Returns a handle to the request buffer, so that value can be stored without a copy. This requires
- * that value fills most of the buffer. Returns NULL if the value must be copied. */
+ * that value fills most of the buffer. Returns NULL if the value must be copied, or if a copy
+ * wastes less memory (free_pages.h). */
 struct lent *call_lend(const struct call *c, struct slice value);

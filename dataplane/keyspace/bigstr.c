@@ -1,6 +1,7 @@
 #include "bigstr_tree.h"
 #include <stdlib.h>
 #include "check.h"
+#include "hot.h"
 #include "ks_memory.h"
 
 /* In elements of an aggregate. A slab holds two chunks, so every second one frees a slab too. */
@@ -90,7 +91,7 @@ bool bigstr_put_some(struct bigstr *b, uint32_t *budget)
     return true;
 }
 
-void bigstr_put(struct bigstr *b)
+hot_noinline void bigstr_put(struct bigstr *b)
 {
     for (uint32_t budget = UINT32_MAX; !bigstr_put_some(b, &budget); budget = UINT32_MAX) {
     }
@@ -376,7 +377,7 @@ bool bigstr_write_own(struct bigstr *b, size_t offset, struct slice data)
     return bigstr_write_lent(b, offset, data, NULL);
 }
 
-struct bigstr *bigstr_new(struct slice value)
+hot_noinline struct bigstr *bigstr_new(struct slice value)
 {
     const struct bigstr empty = {.mem_bytes = ks_mem_usable(sizeof(empty))};
     struct bigstr *b = bigstr_write(&empty, 0, value);

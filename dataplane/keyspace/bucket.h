@@ -16,6 +16,7 @@
 #include <stdatomic.h>
 #include "check.h"
 #include "entry_layout.h"
+#include "hot.h"
 #include "word_match.h"
 
 #define BUCKET_WORDS 7
@@ -161,6 +162,30 @@ static inline struct entry *bucket_find(struct place *place, uint64_t hash, stru
             return NULL;
         b = word_chain(word);
     }
+}
+
+/* [locked] As bucket_find(). Nothing changes meanwhile, so the marks also prove a key's absence. */
+static hot_inline struct entry *bucket_find_locked(struct place *place, uint64_t hash,
+                                                   struct slice name)
+{
+    uint64_t mark = hash_mark(hash, place->depth);
+    place->at = place->head;
+    do {
+        for (unsigned found = bucket_marked(place->at, mark); found; found &= found - 1) {
+            place->index = (unsigned)__builtin_ctz(found);
+            struct entry *e = word_entry(bucket_word(place->at, place->index));
+            if (likely_true(entry_has_key(e, name)))
+                return e;
+        }
+    } while ((place->at = bucket_next(place->at)));
+    return NULL;
+}
+
+/* [locked] Returns a bit for each unused word. The only other word without a mark is a chain. */
+static inline unsigned bucket_unused(const struct bucket *b)
+{
+    unsigned chain = (unsigned)word_is_chain(bucket_word(b, BUCKET_LAST)) << BUCKET_LAST;
+    return bucket_marked(b, 0) & ~chain;
 }
 
 /* The lock's holder. */

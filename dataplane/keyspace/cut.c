@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "cut_set.h"
 #include "embedded.h"
+#include "hot.h"
 #include "ks_internal.h"
 
 #define SLOT_PASSED UINT64_MAX /* no bucket begins there */
@@ -192,7 +193,7 @@ bool cut_settled(struct ks *ks, const struct key *key)
     return !slot_of(ks, cut_of(ks), key);
 }
 
-bool cut_change(struct ks *ks, const struct key *key, struct entry *goes)
+hot_noinline bool cut_change(struct ks *ks, const struct key *key, struct entry *goes)
 {
     struct keeping k = {.ks = ks, .cut = cut_of(ks), .bytes_max = CUT_KEEP_BYTES_MAX};
     struct cut_slot *s = slot_of(ks, k.cut, key);

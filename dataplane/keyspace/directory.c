@@ -1,4 +1,5 @@
 #include "directory.h"
+#include "hot.h"
 #include "ks_internal.h"
 
 /* Load at which a full bucket makes its segment grow. */
@@ -128,13 +129,12 @@ static bool segment_split(struct ks *ks, uint16_t slot, uint64_t hash, struct bu
 static bool chain_full(const struct bucket *b)
 {
     for (; b; b = bucket_next(b))
-        for (unsigned i = 0; i < BUCKET_WORDS; i++)
-            if (bucket_word(b, i) == 0)
-                return false;
+        if (bucket_unused(b))
+            return false;
     return true;
 }
 
-static bool index_grow(struct ks *ks, uint16_t slot, uint64_t hash)
+static hot_noinline bool index_grow(struct ks *ks, uint16_t slot, uint64_t hash)
 {
     struct keyspace *k = ks->shared;
     uint64_t root = slot_root(k, slot);
@@ -189,11 +189,10 @@ void index_insert(struct ks *ks, uint16_t slot, uint64_t hash, struct entry *e)
     uint64_t word = word_make(e, hash, depth);
     struct bucket *last = head;
     for (struct bucket *b = head; b; last = b, b = bucket_next(b)) {
-        for (unsigned i = 0; i < BUCKET_WORDS; i++) {
-            if (bucket_word(b, i) == 0) {
-                bucket_store(head, b, i, word);
-                return;
-            }
+        unsigned unused = bucket_unused(b);
+        if (unused) {
+            bucket_store(head, b, (unsigned)__builtin_ctz(unused), word);
+            return;
         }
     }
     struct bucket *added = stock_take(&ks->p->stock, 0);

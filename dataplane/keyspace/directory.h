@@ -16,6 +16,7 @@
  * happens before the last, so both say the same. */
 #pragma once
 #include "bucket.h"
+#include "hot.h"
 #include "segment.h"
 
 #define DIRECTORY_BITS_MAX 22
@@ -88,7 +89,7 @@ static inline struct bucket *segment_bucket(uint64_t root, uint64_t hash)
 }
 
 /* The chain where hash belongs; root is not 0. */
-static inline struct bucket *index_locate(uint64_t root, uint64_t hash, unsigned *depth)
+static hot_inline struct bucket *index_locate(uint64_t root, uint64_t hash, unsigned *depth)
 {
     unsigned d = root_directory_bits(root);
     if (d == 0) {
@@ -101,7 +102,7 @@ static inline struct bucket *index_locate(uint64_t root, uint64_t hash, unsigned
     return segment_pointer(word) + (hash << local >> (64 - SEGMENT_BITS_MAX));
 }
 
-/* Any reader. NULL: absent; place->head is NULL then when the index is empty. */
+/* [locked] NULL: absent; place->head is NULL then when the index is empty. */
 static inline struct entry *index_find(uint64_t root, uint64_t hash, struct slice name,
                                        struct place *place)
 {
@@ -109,7 +110,7 @@ static inline struct entry *index_find(uint64_t root, uint64_t hash, struct slic
     if (root == 0)
         return NULL;
     place->head = index_locate(root, hash, &place->depth);
-    return bucket_find(place, hash, name);
+    return bucket_find_locked(place, hash, name);
 }
 
 /* ---- the lock's holder ---- */

@@ -1,4 +1,5 @@
 #include "directory.h"
+#include "hot.h"
 #include "ks_internal.h"
 
 /* Load below which two segments become one. */
@@ -21,7 +22,7 @@ static void chain_unlink_empty(struct ks *ks, const struct place *place)
                 sizeof(struct bucket));
 }
 
-static void index_end(struct ks *ks, uint16_t slot)
+static hot_noinline void index_end(struct ks *ks, uint16_t slot)
 {
     struct keyspace *k = ks->shared;
     uint64_t root = slot_root(k, slot);
@@ -39,7 +40,7 @@ static void index_end(struct ks *ks, uint16_t slot)
     directory_retire(ks, root_directory(root), bits);
 }
 
-static void segment_halve(struct ks *ks, uint16_t slot, uint64_t root)
+static hot_noinline void segment_halve(struct ks *ks, uint16_t slot, uint64_t root)
 {
     struct stock *stock = &ks->p->stock;
     unsigned bits = root_segment_bits(root) - 1;
@@ -87,7 +88,7 @@ static void directory_shrink(struct ks *ks, uint16_t slot)
     directory_retire(ks, old, bits);
 }
 
-static void segments_merge(struct ks *ks, uint16_t slot, uint64_t hash)
+static hot_noinline void segments_merge(struct ks *ks, uint16_t slot, uint64_t hash)
 {
     struct stock *stock = &ks->p->stock;
     uint64_t root = slot_root(ks->shared, slot);

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "config.h"
 #include "embedded.h"
+#include "hot.h"
 #include "ks_memory.h"
 
 #define KEY_LEN_MAX ((size_t)UINT32_MAX >> 1)
@@ -69,7 +70,8 @@ struct entry *entry_new_short(struct slice key, struct slice value, enum obj_enc
                               uint32_t clock)
 {
     CHECK_DEBUG(entry_is_short(key, value));
-    struct entry *e = ks_mem_alloc(entry_short_size(key, value));
+    size_t size = entry_short_size(key, value);
+    struct entry *e = ks_mem_alloc_small(size, ks_mem_class(size));
     if (e)
         entry_short_fill(e, key, value, enc, clock);
     return e;
@@ -165,7 +167,7 @@ size_t entry_mem_bytes(const struct entry *e)
     return ks_mem_usable(entry_alloc_bytes(e));
 }
 
-struct entry_parts entry_split_any(const struct entry *e)
+hot_noinline struct entry_parts entry_split_any(const struct entry *e)
 {
     struct entry_parts parts = {.head = entry_head(e)};
     const uint8_t *at = entry_varint(e->rest, &parts.key_len);
@@ -211,6 +213,8 @@ struct slice entry_key(const struct entry *e)
 
 int64_t entry_expiry_ms(const struct entry *e)
 {
+    if (!entry_has_expiry(e))
+        return EXPIRY_NONE;
     struct entry_parts parts = entry_split(e);
     int64_t expiry_ms = EXPIRY_NONE;
     if (parts.expiry)

@@ -51,7 +51,8 @@ static inline unsigned head_enc(uint32_t head)
 
 static inline bool head_is_inline(uint32_t head)
 {
-    return head_type(head) == OBJ_STRING && head_enc(head) != ENC_STORED_BIG;
+    _Static_assert(OBJ_STRING == 0 && (ENC_INT | ENC_EMBSTR | ENC_RAW) < 4, "one mask tests both");
+    return !(head & (HEAD_TYPE_MASK | 12u << HEAD_ENC_SHIFT));
 }
 
 static inline bool head_has_times(uint32_t head)

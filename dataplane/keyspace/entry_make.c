@@ -1,5 +1,6 @@
 #include "bigstr.h"
 #include "embedded.h"
+#include "hot.h"
 #include "ks_internal.h"
 #include "plain.h"
 #include "reserve.h"
@@ -55,8 +56,8 @@ static struct entry *string_make(struct ks *ks, const struct key *key, struct sl
     return e;
 }
 
-struct entry *ks_entry_string_small(struct ks *ks, const struct key *key, struct slice value,
-                                    int64_t expiry_ms)
+hot_flatten struct entry *ks_entry_string_small(struct ks *ks, const struct key *key,
+                                                struct slice value, int64_t expiry_ms)
 {
     CHECK_DEBUG(value.len <= ENTRY_EMBED_MAX);
     return string_make_small(ks, key, value, expiry_ms, string_encoding(value));

@@ -1,3 +1,4 @@
+#include "hot.h"
 #include "ks_internal.h"
 
 static int64_t share_sum(const struct keyspace *k, size_t offset)
@@ -67,8 +68,12 @@ uint64_t ks_expiring_count(const struct keyspace *k)
 
 uint64_t ks_used_bytes(const struct keyspace *k)
 {
-    int64_t sum = share_sum(k, offsetof(struct ks_share, used_bytes)) +
-                  share_sum(k, offsetof(struct ks_share, account_bytes));
+    int64_t sum = 0;
+    uint32_t n = atomic_load_explicit(&k->lcores, memory_order_acquire);
+#pragma GCC unroll 1 /* every write to a full cache comes here, and there are few lcores */
+    for (const struct ks_share *share = k->shares; share < k->shares + n; share++)
+        sum += atomic_load_explicit(&share->used_bytes, memory_order_relaxed) +
+               atomic_load_explicit(&share->account_bytes, memory_order_relaxed);
     return sum_without(sum, &k->stale_bytes);
 }
 
@@ -150,7 +155,7 @@ static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale
         retire_index(ks, root, epoch);
 }
 
-void flush_sync(struct ks *ks, uint16_t slot, uint32_t epoch)
+hot_noinline void flush_sync(struct ks *ks, uint16_t slot, uint32_t epoch)
 {
     struct keyspace *k = ks->shared;
     struct slot_read *read = &k->reads[slot];

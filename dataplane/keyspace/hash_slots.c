@@ -1,4 +1,5 @@
 #include "hash_slots.h"
+#include "hot.h"
 #include "ks_internal.h"
 
 /* The counters of one keyspace slot are adjacent, and its lock protects them. */
@@ -12,7 +13,7 @@ static _Atomic(uint32_t) *counters_of(const struct keyspace *k, uint16_t slot)
     return &k->hash_slot_counts[(size_t)(slot - SLOTS) * counters_per_slot(k)];
 }
 
-void hash_slot_count_add(struct keyspace *k, const struct key *key, int delta)
+hot_noinline void hash_slot_count_add(struct keyspace *k, const struct key *key, int delta)
 {
     _Atomic(uint32_t) *count = &counters_of(k, key->slot)[key_slot(key->name) >> k->range_bits];
     uint32_t value = atomic_load_explicit(count, memory_order_relaxed) + (uint32_t)delta;

@@ -4,6 +4,7 @@
 #include "clock.h"
 #include "directory.h"
 #include "entry_clock.h"
+#include "hot.h"
 #include "keyspace.h"
 #include "ks_memory.h"
 #include "metrics.h"
@@ -268,7 +269,7 @@ static inline bool bitmap_has(_Atomic(uint64_t) *map, uint16_t slot)
     return atomic_load_explicit(&map[slot / 64], memory_order_relaxed) >> (slot % 64) & 1;
 }
 
-static inline void bitmap_set(_Atomic(uint64_t) *map, uint16_t slot)
+static hot_inline void bitmap_set(_Atomic(uint64_t) *map, uint16_t slot)
 {
     if (!bitmap_has(map, slot))
         atomic_fetch_or_explicit(&map[slot / 64], UINT64_C(1) << (slot % 64), memory_order_relaxed);
@@ -540,7 +541,7 @@ static inline void section_sync(struct ks *ks, uint16_t slot, uint32_t epoch)
 }
 
 /* [locked] The slot's index, after a FLUSHALL that the section itself did. */
-static inline uint64_t section_root(struct ks *ks, uint16_t slot)
+static hot_inline uint64_t section_root(struct ks *ks, uint16_t slot)
 {
     section_sync(ks, slot, ks->p->flush_seen);
     return slot_root(ks->shared, slot);

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include "check.h"
+#include "hot.h"
 
 #define HUGE_PAGE ((size_t)2 << 20)
 
@@ -72,7 +73,7 @@ struct ks_mem_shelf {
 extern _Thread_local struct ks_mem_shelf *ks_mem_shelves;
 
 /* ks_mem_alloc() of 1 to KS_MEM_SMALL_MAX bytes, which are of that class. */
-static inline void *ks_mem_alloc_small(size_t size, unsigned class)
+static hot_inline void *ks_mem_alloc_small(size_t size, unsigned class)
 {
     struct ks_mem_shelf *s = ks_mem_shelves ? &ks_mem_shelves[class] : NULL;
     uint32_t count = s ? s->count : 0;

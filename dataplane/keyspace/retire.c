@@ -48,7 +48,7 @@ bool retire_init(struct retire *retire)
     return recycle_init(&retire->recycle);
 }
 
-bool retire_refill(struct retire *retire)
+hot_noinline bool retire_refill(struct retire *retire)
 {
     while (retire->spare_count < RETIRE_SPARE_KEPT) {
         struct retire_batch *batch = reserve_malloc(sizeof(*batch));

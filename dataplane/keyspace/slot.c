@@ -1,4 +1,5 @@
 #include "slot.h"
+#include "hot.h"
 #include "ks_internal.h"
 #include "one_lcore.h"
 
@@ -105,7 +106,7 @@ static inline void section_lock(const struct ks_private *p, uint16_t slot)
         slot_lock_wait(&p->k->writes[slot].lock);
 }
 
-bool ks_lock(struct ks *ks, uint16_t slot)
+hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
 {
     struct ks_private *p = ks->p;
     if (p->many) {
@@ -144,13 +145,13 @@ static void version_settle(struct ks *ks, uint16_t slot)
         atomic_store_explicit(version, value + 1, memory_order_release);
 }
 
-void section_begin_claimed(struct ks *ks, uint16_t slot)
+hot_noinline void section_begin_claimed(struct ks *ks, uint16_t slot)
 {
     CHECK(ks->p->claim);
     ks_lock(ks, slot);
 }
 
-void ks_unlock(struct ks *ks, uint16_t slot)
+hot_inline void ks_unlock(struct ks *ks, uint16_t slot)
 {
     struct ks_private *p = ks->p;
     if (p->many) {
@@ -280,7 +281,7 @@ void ks_unlock_many(struct ks *ks)
     p->many = false;
 }
 
-void section_many_changes(struct ks *ks)
+hot_noinline void section_many_changes(struct ks *ks)
 {
     ks->p->many_changed = true;
     many_each(ks, many_tx_step);

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 #include "cpu.h"
+#include "hot.h"
 #include "metrics.h"
 
 #define SPINS 200
@@ -17,7 +18,7 @@ static bool slot_lock_seen_free(_Atomic(uint32_t) *lock)
     return atomic_load_explicit(lock, memory_order_relaxed) == LOCK_FREE && slot_try_lock(lock);
 }
 
-void slot_lock_wait(_Atomic(uint32_t) *lock)
+hot_noinline void slot_lock_wait(_Atomic(uint32_t) *lock)
 {
     for (unsigned i = 0; i < SPINS; i++) {
         cpu_relax();
@@ -37,7 +38,7 @@ void slot_lock_wait(_Atomic(uint32_t) *lock)
         (void)syscall(SYS_futex, lock, FUTEX_WAIT_PRIVATE, LOCK_WAITED_FOR, &most, NULL, 0);
 }
 
-void slot_lock_wake(_Atomic(uint32_t) *lock)
+hot_noinline void slot_lock_wake(_Atomic(uint32_t) *lock)
 {
     (void)syscall(SYS_futex, lock, FUTEX_WAKE_PRIVATE, 1, NULL, NULL, 0);
 }

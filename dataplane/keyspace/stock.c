@@ -1,4 +1,5 @@
 #include "stock.h"
+#include "hot.h"
 #include "ks_memory.h"
 
 #define BUCKETS_KEPT 16u  /* chains of one split, and a few inserts */
@@ -41,7 +42,7 @@ static bool stock_fill(struct stock *stock, unsigned bits, uint32_t kept)
     return true;
 }
 
-bool stock_refill(struct stock *stock)
+hot_noinline bool stock_refill(struct stock *stock)
 {
     if (likely_true(!stock->low))
         return true;
@@ -59,7 +60,7 @@ bool stock_refill(struct stock *stock)
     return stock->count[0] > stock->promised;
 }
 
-struct bucket *stock_take(struct stock *stock, unsigned bits)
+hot_noinline struct bucket *stock_take(struct stock *stock, unsigned bits)
 {
     /* Growing must not use up the buckets that are promised to entries. */
     uint32_t reserved = bits == 0 ? stock->promised : 0;

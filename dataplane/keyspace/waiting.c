@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include "claim.h"
+#include "hot.h"
 #include "ks_internal.h"
 #include "reserve.h"
 
@@ -273,7 +274,7 @@ struct ks_wait *ks_wait_first(struct ks *ks, const struct key *key, enum obj_typ
     return q ? q->first : NULL;
 }
 
-void wait_tell(struct ks *ks, const struct key *key, enum obj_type type)
+hot_noinline void wait_tell(struct ks *ks, const struct key *key, enum obj_type type)
 {
     if (ks->on_ready && queue_find(table_of(ks->shared, key->slot), key, type))
         ks->on_ready(ks->hook_arg, key, type);

@@ -23,7 +23,8 @@ static inline const struct found *found_again(const struct ks_private *p, const 
     return same ? f : NULL;
 }
 
-static struct entry *section_find(struct ks *ks, const struct key *key, struct place *place)
+static hot_flatten struct entry *section_find(struct ks *ks, const struct key *key,
+                                              struct place *place)
 {
     struct ks_private *p = ks->p;
     const struct found *f = found_again(p, key);
@@ -67,7 +68,8 @@ static void entry_recycle(struct ks *ks, struct entry *e)
     retire_replaced(ks, &ks->p->retire, e, size);
 }
 
-bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason)
+hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, struct place *place,
+                                         enum drop_reason reason)
 {
     struct entry *e = word_entry(bucket_word(place->at, place->index));
     if (reason == DROP_EXPIRED || reason == DROP_EVICTED) {
@@ -109,7 +111,7 @@ bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum 
     return true;
 }
 
-struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags)
+hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags)
 {
     bool begun = section_begin(ks, key->slot);
     struct place place;
@@ -162,8 +164,8 @@ static size_t value_shared_bytes(const struct entry *old, const struct entry *e)
 }
 
 /* SORT STORE puts a list where somebody waits for one, whatever stood there. */
-static void wait_put(struct ks *ks, const struct key *key, const struct entry *old,
-                     const struct entry *e)
+static hot_noinline void wait_put(struct ks *ks, const struct key *key, const struct entry *old,
+                                  const struct entry *e)
 {
     if (old && entry_type(old) == entry_type(e))
         return;
@@ -202,7 +204,8 @@ static inline void entry_clock_store(struct ks *ks, const struct key *key, struc
 
 enum put_kind { PUT_NEW, PUT_SAME_VALUE, PUT_BACK };
 
-static hot_noinline void put(struct ks *ks, const struct key *key, struct entry *e, enum put_kind kind)
+static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, struct entry *e,
+                                         enum put_kind kind)
 {
     bool same_value = kind == PUT_SAME_VALUE;
     struct ks_private *p = ks->p;

@@ -9,13 +9,14 @@ struct set_word {
 
 #define SET_CONDITIONS (SET_NX | SET_XX | SET_MATCHES)
 
+/* The most frequent options come first. */
 static const struct set_word set_words[] = {
+    {"ex", SET_EX, SET_KEEPTTL | (SET_TIMES & ~SET_EX)},
+    {"px", SET_PX, SET_KEEPTTL | (SET_TIMES & ~SET_PX)},
     {"nx", SET_NX, SET_CONDITIONS & ~SET_NX},
     {"xx", SET_XX, SET_CONDITIONS & ~SET_XX},
     {"get", SET_GET, 0},
     {"keepttl", SET_KEEPTTL, SET_TIMES},
-    {"ex", SET_EX, SET_KEEPTTL | (SET_TIMES & ~SET_EX)},
-    {"px", SET_PX, SET_KEEPTTL | (SET_TIMES & ~SET_PX)},
     {"exat", SET_EXAT, SET_KEEPTTL | (SET_TIMES & ~SET_EXAT)},
     {"pxat", SET_PXAT, SET_KEEPTTL | (SET_TIMES & ~SET_PXAT)},
     {"ifeq", SET_IFEQ, SET_CONDITIONS},

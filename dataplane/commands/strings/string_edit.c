@@ -128,12 +128,11 @@ static struct entry *counter_build(struct call *c, const struct entry *old, void
     int64_t value = 0;
     if (!string_check_type(c, old))
         return NULL;
-    if (old && entry_big(old)) {
+    struct slice stored;
+    if (old && !(entry_string_inside(old, &stored) && parse_i64(stored, &value))) {
         reply_error(c->reply, REPLY_NOT_INTEGER);
         return NULL;
     }
-    if (old && !string_parse_i64(c, entry_string(old), &value))
-        return NULL;
     if (__builtin_add_overflow(value, counter->by, &counter->value)) {
         reply_error(c->reply, "ERR increment or decrement would overflow");
         return NULL;

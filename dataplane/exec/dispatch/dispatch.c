@@ -218,7 +218,7 @@ static inline __attribute__((always_inline)) void command_call(struct call *c)
         w->tsc = clock_tsc();
     size_t replied_before = c->reply->out->len;
     c->reply->failed = false;
-    if (likely_true(c->command->flags & CMD_LOCK_NONE))
+    if (likely_true(c->command->flags & (CMD_LOCK_NONE | CMD_LOCK_SELF)))
         call_handle(c);
     else
         command_run(c);
