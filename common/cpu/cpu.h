@@ -28,6 +28,14 @@ static inline void cpu_prefetch_to_write(const void *line)
 #endif
 }
 
+/* Prefetches into the second-level cache only. On AMD's CPUs, this delivers many of the lines whose
+ * ordinary prefetch has no effect, but it cannot replace that (docs/performance/results.md, "Memory
+ * latency"). */
+static inline void cpu_prefetch_l2(const void *line)
+{
+    __builtin_prefetch(line, 0, 2);
+}
+
 /* Reads the TSC, or arm64's virtual counter, which may tick as slowly as 25 MHz. The read is not
  * ordered with other instructions. */
 static inline uint64_t cpu_counter(void)

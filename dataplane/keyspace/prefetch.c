@@ -134,10 +134,13 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
     __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
     if (likely_true(lookup->use == LOOKUP_READ))
         return;
-    if (lookup->use == LOOKUP_WRITE)
-        cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
-    else if (!ks->p->alone)
-        __builtin_prefetch(&ks->shared->writes[lookup->key.slot]);
+    const struct slot_write *write = &ks->shared->writes[lookup->key.slot];
+    if (lookup->use == LOOKUP_WRITE) {
+        cpu_prefetch_to_write(write);
+        cpu_prefetch_l2(write);
+    } else if (!ks->p->alone) {
+        __builtin_prefetch(write);
+    }
 }
 
 /* After a TLB miss, a prefetch starts with a page table walk, and later instructions cannot retire
@@ -163,6 +166,8 @@ static inline void buckets_fetch(const struct keyspace *k, struct ks_lookup *fir
     }
     for (uint32_t i = 0; i < count; i++)
         __builtin_prefetch(lines[i]);
+    for (uint32_t i = 0; i < count; i++)
+        cpu_prefetch_l2(lines[i]);
 }
 
 static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *first, uint32_t count,
@@ -181,6 +186,10 @@ static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *fir
     }
     for (uint32_t i = 0; i < count; i++)
         entry_fetch(lines[i]);
+    for (uint32_t i = 0; i < count; i++) {
+        cpu_prefetch_l2(lines[i]);
+        cpu_prefetch_l2((const char *)lines[i] + KS_VALUE_PREFETCHED - 1);
+    }
 }
 
 hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count,
@@ -229,6 +238,17 @@ hot_noinline void ks_prefetch_value(const struct entry *e)
     __builtin_prefetch(parts.value + bytes - 1);
 }
 
+hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup)
+{
+    if (lookup->use == LOOKUP_WRITE) {
+        cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
+        if (lookup->seen)
+            __builtin_prefetch(lookup->seen);
+    } else if (lookup->seen) {
+        ks_prefetch_value(lookup->seen);
+    }
+}
+
 uint32_t ks_clock_now(struct ks *ks)
 {
     return clock_counts_accesses() ? KS_CLOCK_COUNTS : clock_lru(ks_now(ks));
@@ -262,8 +282,8 @@ prefetched_value_slow(struct ks *ks, const struct ks_lookup *lookup, uint32_t cl
 /* The common case needs no call: a plain entry with a key of 8 to 16 bytes and a short value, whose
  * LRU clock is current. */
 /* With several callers, LTO would not inline it by itself, which costs a GET 14 instructions. */
-inline __attribute__((always_inline)) struct slice
-ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup, uint32_t clock)
+hot_inline struct slice ks_prefetched_value(struct ks *ks, const struct ks_lookup *lookup,
+                                            uint32_t clock)
 {
     const struct entry *e = lookup->seen;
     struct slice name = lookup->key.name;

@@ -45,6 +45,9 @@ bool ks_get_prefetched(struct ks *ks, const struct ks_lookup *lookups, unsigned 
 #define KS_VALUE_PREFETCHED 48
 #define KS_VALUES_AHEAD 2
 void ks_prefetch_value(const struct entry *e);
+/* [read] For the command KS_VALUES_AHEAD places after the current one: prefetches the value that it
+ * reads, or the lock and the entry that it writes, in case the CPU has dropped their prefetch. */
+void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup);
 
 /* Returns the value of lookup->seen if that entry is an unexpired inline string with the right key.
  * Otherwise data is NULL, which means unknown. A successful call is equivalent to ks_get() without

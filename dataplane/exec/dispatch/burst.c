@@ -327,7 +327,7 @@ uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t
     uint32_t gets = 0;
     do
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
-    while (++gets < count && next->session == s && next->is_get);
+    while (++gets < count && next->session == s && next->is_get && next->first.seen);
     if (likely_true(hint->database == s->database))
         return ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
     hint->first.seen = NULL; /* a SELECT has run since the prefetch */

@@ -173,7 +173,7 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
 {
     struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
-    if (!hint->is_get)
+    if (!hint->is_get || !hint->first.seen)
         return 0;
     if (likely_false(!b->fresh))
         /* Refresh a whole run only after GETs and SETs. After another command, more commands of
