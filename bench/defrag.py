@@ -1,5 +1,6 @@
-"""The client of defrag.sh. Usage: defrag.py MAXMEMORY_MB WAIT_S NAME,idle|busy,HOST,PORT..."""
+"""The client of defrag.sh. Usage: defrag.py MAXMEMORY_MB WAIT_S LARGEST_KB NAME,idle|busy|large,HOST,PORT..."""
 import os
+import random
 import sys
 import time
 
@@ -11,6 +12,7 @@ SIZES = (500, 1200, 3000, 7000)
 HOT_EVERY = 12
 STEPS = 4  # per size, of at least one second each, which is the resolution of the LRU clock
 BATCH_BYTES = 128 << 10
+LARGE_BYTES_MIN = 16 << 10
 GOAL = 1.25
 
 
@@ -22,6 +24,7 @@ class Server:
         self.start_bytes = self.resident_bytes()
         self.written = 0
         self.hot: list[bytes] = []
+        self.rng = random.Random(1)
         self.peak = 0.0
         self.reached_s: float | None = None
 
@@ -54,6 +57,15 @@ class Server:
         for first in range(0, len(self.hot), 500):
             self.client.call("TOUCH", *self.hot[first:first + 500])
 
+    def write_large(self, largest_bytes: int, total_bytes: int) -> None:
+        """Writes new keys with log-uniform sizes."""
+        while total_bytes > 0:
+            size = int(LARGE_BYTES_MIN * (largest_bytes / LARGE_BYTES_MIN) ** self.rng.random())
+            if isinstance(reply := self.client.call("SET", b"key:%08d" % self.written, b"v" * size), Error):
+                sys.exit(f"{self.name} rejected a write: {reply!r}")
+            self.written += 1
+            total_bytes -= size
+
 
 def finish_second(begun: float) -> None:
     time.sleep(max(0.0, begun + 1 - time.monotonic()))
@@ -69,13 +81,15 @@ def shift(servers: list[Server], maxmemory_mb: int) -> None:
             finish_second(begun)
 
 
-def settle(servers: list[Server], maxmemory_mb: int, wait_s: int) -> None:
-    """Busy servers get a tenth of maxmemory in new values per second."""
+def settle(servers: list[Server], maxmemory_mb: int, wait_s: int, largest_bytes: int) -> None:
+    """Busy servers get a tenth of maxmemory in new values per second, and those with large values all of it."""
     start = time.monotonic()
     while (begun := time.monotonic()) < start + wait_s:
         for server in servers:
             if server.load == "busy":
                 server.write(SIZES[-1], maxmemory_mb * MB // 10, False)
+            elif server.load == "large":
+                server.write_large(largest_bytes, maxmemory_mb * MB)
             if server.growth_mb() > GOAL * maxmemory_mb:
                 server.reached_s = None
             elif server.reached_s is None:
@@ -97,10 +111,10 @@ def report(servers: list[Server], maxmemory_mb: int) -> None:
 
 
 def main() -> None:
-    maxmemory_mb, wait_s = int(sys.argv[1]), int(sys.argv[2])
-    servers = [Server(spec) for spec in sys.argv[3:]]
+    maxmemory_mb, wait_s, largest_kb = map(int, sys.argv[1:4])
+    servers = [Server(spec) for spec in sys.argv[4:]]
     shift(servers, maxmemory_mb)
-    settle(servers, maxmemory_mb, wait_s)
+    settle(servers, maxmemory_mb, wait_s, largest_kb << 10)
     report(servers, maxmemory_mb)
 
 

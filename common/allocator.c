@@ -30,7 +30,7 @@ static void stats_ask(struct allocator_stats *out);
 static struct {
     _Atomic(uint64_t) due_us;
     _Atomic(size_t) allocated, active, slab_free, resident, process_resident, system_total;
-    _Atomic(size_t) data, peak, startup, muzzy;
+    _Atomic(size_t) data, peak, startup, dirty, muzzy;
 } sampled;
 
 static size_t of(const _Atomic(size_t) *value)
@@ -60,6 +60,7 @@ void allocator_stats_sample(uint64_t now_us, size_t data)
     set(&sampled.active, now.active);
     set(&sampled.slab_free, now.slab_free);
     set(&sampled.resident, now.resident);
+    set(&sampled.dirty, now.dirty);
     set(&sampled.muzzy, now.muzzy);
     set(&sampled.process_resident, now.process_resident);
     set(&sampled.system_total, now.system_total);
@@ -76,6 +77,7 @@ void allocator_stats_read(struct allocator_stats *out, size_t data)
         .active = of(&sampled.active),
         .slab_free = of(&sampled.slab_free),
         .resident = of(&sampled.resident),
+        .dirty = of(&sampled.dirty),
         .muzzy = of(&sampled.muzzy),
         .process_resident = of(&sampled.process_resident),
         .system_total = of(&sampled.system_total),
@@ -139,6 +141,7 @@ static void stats_ask(struct allocator_stats *out)
     out->allocated = stat_of("stats.allocated");
     out->active = stat_of("stats.active");
     out->resident = stat_of("stats.resident");
+    out->dirty = stat_of(ALL_ARENAS ".pdirty") * stat_of("arenas.page");
     out->muzzy = stat_of(ALL_ARENAS ".pmuzzy") * stat_of("arenas.page");
     size_t needed = out->allocated + large_padding();
     out->slab_free = out->active > needed ? out->active - needed : 0;

@@ -14,6 +14,7 @@ struct allocator_stats {
     size_t active;           /* of pages with any allocation */
     size_t slab_free;        /* of active: free blocks in slabs, which moves can reduce */
     size_t resident;         /* of physical pages held */
+    size_t dirty;            /* of resident: free pages that have not been purged */
     size_t muzzy;            /* of pages given back lazily, which the kernel may still count */
     size_t process_resident; /* of the whole process, as the kernel counts */
     size_t system_total;     /* of the machine */

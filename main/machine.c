@@ -10,6 +10,7 @@
 #include "config_lease.h"
 #include "control.h"
 #include "defrag_status.h"
+#include "free_pages.h"
 #include "hash_slots.h"
 #include "huge_pages.h"
 #include "keyspace.h"
@@ -417,13 +418,14 @@ void machine_destroy(struct machine *m)
     eal_stop(&m->eal);
 }
 
-/* These calls can take milliseconds and read nothing that is protected by QSBR. If the thread
- * stayed online, the lcores could not reuse the entries that they replace meanwhile. */
 static void memory_watch(struct machine *m, uint64_t now_us)
 {
+    bool purge = free_pages_watch(ks_used_bytes(m->keyspace));
+    /* These calls can take milliseconds and read nothing that is protected by QSBR. If the thread
+     * stayed online, the lcores could not reuse the entries that they replace meanwhile. */
     qsbr_offline();
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
-    defrag_status_watch(now_us);
+    defrag_status_watch(now_us, purge);
     huge_pages_watch(m->keyspace);
     qsbr_online();
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "claim.h"
 #include "exec_worker.h"
+#include "free_pages.h"
 #include "prefetch.h"
 #include "session.h"
 #include "work.h"
@@ -131,5 +132,6 @@ void call_reply_flush(struct call *c)
 
 struct lent *call_lend(const struct call *c, struct slice value)
 {
-    return c->work && !c->nested ? work_lend(c->work, value) : NULL;
+    bool lends = c->work && !c->nested && !free_pages_wants_copy(value.len);
+    return lends ? work_lend(c->work, value) : NULL;
 }

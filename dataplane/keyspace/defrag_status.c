@@ -31,7 +31,7 @@ uint64_t defrag_status_current_ms(void)
                                        : 0;
 }
 
-void defrag_status_watch(uint64_t now_us)
+void defrag_status_watch(uint64_t now_us, bool purge)
 {
     static uint64_t watched_ms, purge_until_us;
     uint64_t now_ms = now_us / 1000, elapsed_ms = watched_ms ? now_ms - watched_ms : 0;
@@ -40,9 +40,9 @@ void defrag_status_watch(uint64_t now_us)
     uint64_t before_ms = atomic_load_explicit(&current_ms, memory_order_relaxed);
     atomic_store_explicit(&current_ms, running ? before_ms + elapsed_ms : 0, memory_order_relaxed);
     watched_ms = now_ms;
-    if (running) {
+    if (running)
         metric_add(defrag_time_ms, elapsed_ms);
+    if (running || purge)
         purge_until_us = now_us + PURGE_SOON_US;
-    }
     ks_mem_purge_soon(now_us < purge_until_us);
 }

@@ -1,6 +1,7 @@
 """activedefrag returns the memory of sparse slabs to the kernel, changes no data, and then stops. A full cache of
-large strings whose sizes shift stays within 1.25 times maxmemory."""
+large strings whose sizes shift, or are mixed, stays within 1.25 times maxmemory."""
 import os
+import random
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -89,3 +90,30 @@ for size in (20000, 33000, 60000, 100000):
 assert call("EXISTS", *hot) > len(hot) * 0.9, "the hot keys must stay, or they pin no pages"
 wait_for("the growth is at most 1.25 times maxmemory", lambda: resident_after_purge() - before <= LIMIT * 1.25)
 print(f"growth with large strings: {(resident_bytes() - before) / LIMIT:.2f} times maxmemory")
+
+rng, values = random.Random(1), {}
+NOISE = rng.randbytes(2 * MB)
+
+
+def growth_after_mixed_writes():
+    """Replaces the whole cache twice, which touches every hole again, and checks the values."""
+    written = 0
+    while written < 2 * MIXED_LIMIT:
+        key, start, size = f"mixed:{len(values)}", rng.randrange(MB), int(2 ** rng.uniform(16, 20))
+        values[key] = slice(start, start + size)
+        call("SET", key, NOISE[values[key]])
+        written += size
+    growth = (resident_bytes() - before) / MIXED_LIMIT
+    kept = call("KEYS", "mixed:*")
+    assert len(kept) > 100
+    assert all(call("GET", key) == NOISE[values[key.decode()]] for key in kept[:100])
+    print(f"growth with mixed sizes: {growth:.2f} times maxmemory")
+    return growth
+
+
+MIXED_LIMIT = 120 * MB
+call("FLUSHALL", "SYNC")
+call("CONFIG", "SET", "maxmemory", MIXED_LIMIT, "maxmemory-policy", "allkeys-random")
+growth_after_mixed_writes()
+wait_for("the growth under writes is at most 1.25 times maxmemory",
+         lambda: all(growth_after_mixed_writes() <= 1.25 for _ in range(3)))

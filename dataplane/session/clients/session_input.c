@@ -3,6 +3,7 @@
 #include "check.h"
 #include "client_memory.h"
 #include "copy_uncached.h"
+#include "free_pages.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
@@ -138,7 +139,8 @@ static void query_append(struct session *s, struct slice piece)
     uint8_t *to = s->input->query + s->input->query_len;
     /* The parser skips the bytes of an argument, and this buffer may become the stored value. */
     if (likely_false(piece.len >= UNCACHED_PIECE_MIN && s->input->query_size > QUERY_MOVE_MAX &&
-                     resp_parser_bulk_end(&s->input->parser) >= len)) {
+                     resp_parser_bulk_end(&s->input->parser) >= len &&
+                     !free_pages_wants_copy(s->input->query_size))) {
         copy_uncached(to, piece.data, piece.len);
         copy_uncached_fence();
     } else {
