@@ -215,8 +215,8 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     ks_lock(ks, candidate->slot);
     struct entry *e = candidate_find(ks, candidate, policy, &place);
     bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
-    bool evicted = e && (!ranks_by_use ||
-                         entry_score(ks, e, entry_clock(e), policy, ks_now(ks)) >= candidate->score);
+    bool evicted = e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy, ks_now(ks)) >=
+                                              candidate->score);
     if (evicted) {
         struct key key = key_of_entry(e, candidate->slot);
         evicted = entry_evict(ks, &key, &place);
