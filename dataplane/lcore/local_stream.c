@@ -14,6 +14,9 @@
 
 #define EVENTS_MAX 128
 #define VECTORS_MAX 64
+/* A write exceeds its limit by this much to finish the queue. Otherwise the CRLF after a value of
+ * 256 KB would wait for a write to every other client. */
+#define TAIL_MAX_BYTES 4096
 /* Shorter input is copied to a buffer of its own size, so that a waiting client holds little. */
 #define COPY_MAX_BYTES 8192
 /* The polling interval is the time since the last read or write, divided by this. */
@@ -206,7 +209,7 @@ static ssize_t queue_send(int fd, const struct outbuf *out)
 {
     const int flags = MSG_DONTWAIT | MSG_NOSIGNAL;
     const uint8_t *whole = outbuf_whole(out);
-    size_t len = out->len < LOCAL_BYTES_MAX ? out->len : LOCAL_BYTES_MAX;
+    size_t len = out->len <= LOCAL_BYTES_MAX + TAIL_MAX_BYTES ? out->len : LOCAL_BYTES_MAX;
     if (whole != NULL)
         return send(fd, whole, len, flags);
     struct iovec vectors[VECTORS_MAX];

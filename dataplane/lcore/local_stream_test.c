@@ -489,6 +489,21 @@ static void test_the_lcore_stops_with_a_closed_stream(void **state)
     assert_false(c->released);
 }
 
+static void test_a_short_tail_is_written_with_the_reply(void **state)
+{
+    static const uint8_t value[LOCAL_BYTES_MAX];
+    const int buffer_bytes = 2 * LOCAL_BYTES_MAX;
+    struct client *c = client_new();
+    assert_int_equal(
+        setsockopt(c->socket.fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof(buffer_bytes)), 0);
+    struct outbuf *out = &session_of(c)->stream->out;
+    outbuf_append_ref(out, value, sizeof(value), NULL, NULL);
+    outbuf_append(out, "\r\n", 2);
+    session_flush(session_of(c));
+    assert_true(local_streams_send(&f.set));
+    assert_int_equal(out->len, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -502,6 +517,7 @@ int main(void)
         TEST(test_silent_clients_are_polled_rarely),
         TEST(test_an_iteration_is_bounded_and_fair),
         TEST(test_replies_leave_only_in_the_send_stage),
+        TEST(test_a_short_tail_is_written_with_the_reply),
         TEST(test_unread_replies_stay_in_the_queue),
         TEST(test_closing_sends_the_rest),
         TEST(test_the_linger_time_counts_from_the_last_write),
