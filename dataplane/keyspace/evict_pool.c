@@ -145,6 +145,10 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
     }
     for (unsigned i = 0; i < n; i++)
         __builtin_prefetch(chains[i]);
+    for (unsigned i = 0; i < n; i++) { /* the last word is an entry, or the chain's next bucket */
+        const void *last = chains[i] ? word_entry(bucket_word(chains[i], BUCKET_LAST)) : NULL;
+        __builtin_prefetch(last ? last : pool);
+    }
     pool->batch_next = pool->batch_count = 0;
     for (unsigned i = 0; i < n; i++)
         chain_sample(pool, chains[i], picks[i]);
@@ -253,6 +257,18 @@ static enum evict_result slot_search(struct ks *ks, struct evict_pool *pool)
     return EVICT_AGAIN;
 }
 
+/* The next victim is the best remaining candidate or one of the next samples. */
+static void victim_prefetch(const struct keyspace *k, const struct evict_pool *pool)
+{
+    if (pool->best_count > 0) {
+        const struct sample *best = &pool->best[pool->best_count - 1];
+        __builtin_prefetch(&k->writes[best->slot], 1);
+        __builtin_prefetch(word_entry(best->entry));
+    }
+    if (pool->batch_next + BUCKET_LAST < pool->batch_count)
+        __builtin_prefetch(&k->writes[pool->batch[pool->batch_next + BUCKET_LAST].slot], 1);
+}
+
 enum evict_result evict_pool_step(struct ks *ks, int policy)
 {
     struct evict_pool *pool = ks->p->evict_pool;
@@ -267,5 +283,6 @@ enum evict_result evict_pool_step(struct ks *ks, int policy)
         return slot_search(ks, pool);
     while (pool->best_count > 0 && !candidate_evict(ks, &pool->best[--pool->best_count], policy)) {
     }
+    victim_prefetch(ks->shared, pool);
     return EVICT_AGAIN;
 }

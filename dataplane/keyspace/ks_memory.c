@@ -475,8 +475,13 @@ void *ks_mem_alloc(size_t size)
     if (likely_true(ks_mem_shelves && size - 1 < KS_MEM_SMALL_MAX)) {
         struct ks_mem_step step = ks_mem_steps[(size + 7) / 8];
         struct ks_mem_shelf *s = &ks_mem_shelves[step.class];
-        return likely_true(s->count > KS_MEM_SHELF_AHEAD) ? ks_mem_alloc_small(size, step.class)
-                                                          : shelf_take_last(s, step.usable);
+        if (likely_false(s->count <= KS_MEM_SHELF_AHEAD))
+            return shelf_take_last(s, step.usable);
+        /* ks_mem_alloc_small() prefetches only the two ends of this block. */
+        const char *later = s->pieces[s->count - 1 - KS_MEM_SHELF_AHEAD];
+        for (size_t at = CACHE_LINE; at < size; at += CACHE_LINE)
+            __builtin_prefetch(later + at, 1);
+        return ks_mem_alloc_small(size, step.class);
     }
     return malloc_is_ours ? malloc(size) : mallocx(size, 0);
 }

@@ -261,6 +261,8 @@ bool queues_take(struct ks *ks, enum record_route queue, uint64_t *record)
         queues_flush(ks);
     }
     *record = in->records[in->next++];
+    if (in->next < in->count) /* the CPU drops many of the batch's prefetches */
+        __builtin_prefetch(&ks->shared->writes[record_slot(in->records[in->next])], 1);
     l->small_excess -= queue == ROUTE_SMALL;
     return true;
 }

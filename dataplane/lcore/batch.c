@@ -145,7 +145,7 @@ static inline __attribute__((always_inline)) uint32_t batch_execute_items(struct
         i += served;
         if (likely_false(served == 0)) {
             if (i + KS_VALUES_AHEAD < b->item_count)
-                ks_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD].hint.first);
+                command_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD].hint);
             executed += batch_execute_one(l, b, item, gated);
             b->other = s;
             i++;

@@ -220,6 +220,10 @@ static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint
     while (likely_true(!w->write_limits && burst_has_view(b, next)) &&
            burst_replaces(b, next, logs)) {
         last = next;
+        if (done + KS_REPLACES_AHEAD < count) {
+            const void *ahead = (const char *)next + KS_REPLACES_AHEAD * stride;
+            ks_prefetch_again(w->ks, &((const struct command_hint *)ahead)->first);
+        }
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
         if (++done == count || next->session != s || !next->again)
             break;

@@ -128,10 +128,6 @@ static inline bool is_repeatable(const struct command_hint *hint, const struct n
            cmd == before[hint->argc == 2].command;
 }
 
-/* Scripts may work on any type. */
-#define ACL_AGGREGATES \
-    (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_SCRIPTING)
-
 static bool may_have_objects(const struct command_hint *hint)
 {
     return hint->command && hint->command->acl & ACL_AGGREGATES;

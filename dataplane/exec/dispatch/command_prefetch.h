@@ -34,6 +34,18 @@ static inline bool command_hint_has_key(const struct command_hint *hint)
     return hint->first.use != LOOKUP_NONE;
 }
 
+/* The categories of commands that work on aggregates. Scripts may work on any type. */
+#define ACL_AGGREGATES \
+    (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_SCRIPTING)
+
 /* Prefetches for count hints (at least one) that are stride bytes apart and belong to one lcore.
  * The objects and first elements of aggregates are prefetched too. */
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride);
+
+/* As ks_prefetch_again(), and includes the object of an aggregate. */
+static inline void command_prefetch_again(const struct ks *ks, const struct command_hint *hint)
+{
+    ks_prefetch_again(ks, &hint->first);
+    if (hint->first.seen && hint->command->acl & ACL_AGGREGATES)
+        ks_prefetch_object(hint->first.seen);
+}
