@@ -6,8 +6,8 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <unistd.h>
-#include "get_fast.h"
 #include "numbers.h"
+#include "prefetch.h"
 
 #define THREADS_MAX 6
 #define ROUNDS 20000
@@ -196,14 +196,17 @@ static void pair_reader_many(struct racer *racer, struct ks *ks, struct rng *rng
     }
 }
 
-/* As GET reads: at a glance, where that is enough. */
+/* Reads as GET does: on the fast path if possible. */
 static uint64_t number_read(struct ks *ks, const struct key *key)
 {
-    struct ks_get_fast glance = ks_get_fast(ks, key);
+    struct ks_lookup lookup = {.key = *key};
+    struct slice text = {0};
     uint64_t value = 0;
-    if (!glance.value.data)
-        return number_of(ks_get_slow(ks, key, glance));
-    CHECK(parse_u64(glance.value, &value));
+    if (ks_lookup_refresh(ks, &lookup, 1, 0) == 1)
+        text = ks_prefetched_value(ks, &lookup, ks_clock_now(ks));
+    if (!text.data)
+        return number_of(ks_get(ks, key, 0));
+    CHECK(parse_u64(text, &value));
     CHECK(value != NEVER_SEEN);
     return value;
 }

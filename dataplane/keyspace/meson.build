@@ -17,7 +17,7 @@ keyspace_dep = declare_dependency(
 
 if cmocka.found()
   ks_test_lib = static_library('ks_test', 'testing/ks_test.c', dependencies: [keyspace_dep, cmocka])
-  foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'free_pages', 'get_fast', 'hash_slots', 'huge_pages', 'prefetch', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'retire', 's3fifo', 's3fifo_race', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
+  foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'free_pages', 'prefetched_value', 'hash_slots', 'huge_pages', 'prefetch', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'retire', 's3fifo', 's3fifo_race', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
     test('keyspace/' + name,
       executable(name + '_test', name + '_test.c', link_with: ks_test_lib,
         dependencies: [keyspace_dep, cmocka]),

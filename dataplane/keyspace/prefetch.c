@@ -1,7 +1,6 @@
 #include "prefetch.h"
 #include "cpu.h"
 #include "embedded.h"
-#include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
 
@@ -96,27 +95,6 @@ void ks_prefetch_elements(const struct entry *e)
     const char *elements = first_word(object);
     __builtin_prefetch(elements);
     __builtin_prefetch(elements + CACHE_LINE);
-}
-
-struct ks_get_fast ks_get_fast(struct ks *ks, const struct key *key)
-{
-    struct ks_get_fast fast = {0};
-    if (likely_false(ks->p->many || ks->p->held != NO_SLOT))
-        return fast;
-    changes_show(ks);
-    uint8_t at;
-    struct entry *e = lookup_once(ks->shared->reads, ks_epoch(ks->shared), key, &at);
-    if (likely_false(!e))
-        return fast;
-    if (likely_true(entry_is_plain(e) && entry_plain_has_key(e, key->name, &fast.value))) {
-        fast.entry = e;
-        metric_inc(keyspace_hits);
-        entry_touch(ks, e);
-        return fast;
-    }
-    fast.value = slice_from(NULL, 0);
-    fast.entry = entry_has_key(e, key->name) ? e : NULL;
-    return fast;
 }
 
 /* ---- batched lookups ---- */

@@ -1,6 +1,5 @@
 #include <stdlib.h>
 #include "config.h"
-#include "get_fast.h"
 #include "hot.h"
 #include "ks_internal.h"
 #include "prefetch.h"
@@ -174,22 +173,12 @@ int64_t ks_time_ms(struct ks *ks)
     return ks_now(ks);
 }
 
-static const struct entry *read_alone(struct ks *ks, const struct key *key, struct entry *e,
-                                      unsigned flags)
+hot_flatten const struct entry *ks_get(struct ks *ks, const struct key *key, unsigned flags)
 {
+    struct entry *e = read_entry(ks, key);
     if (e && likely_false(ks_expired(ks, e)) && none_held(ks))
         e = read_behind_holder(ks, key);
     return read_finish(ks, key, e, flags);
-}
-
-const struct entry *ks_get(struct ks *ks, const struct key *key, unsigned flags)
-{
-    return read_alone(ks, key, read_entry(ks, key), flags);
-}
-
-const struct entry *ks_get_slow(struct ks *ks, const struct key *key, struct ks_get_fast glance)
-{
-    return read_alone(ks, key, glance.entry ? glance.entry : read_entry(ks, key), 0);
 }
 
 static bool versions_reserve(struct ks_private *p, unsigned n)

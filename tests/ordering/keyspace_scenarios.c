@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include "claim.h"
 #include "config.h"
-#include "get_fast.h"
 #include "ks_internal.h"
 #include "model.h"
+#include "prefetch.h"
 #include "qsbr.h"
 #include "replace.h"
 
@@ -63,9 +63,11 @@ static int get(struct ks *ks, const struct key *key)
 /* The slow path that follows a failure is the same as get(). */
 static int get_fast(struct ks *ks, const struct key *key)
 {
-    struct ks_get_fast fast = ks_get_fast(ks, key);
-    model_assume(fast.value.data != NULL);
-    return fast.value.data[0];
+    struct ks_lookup lookup = {.key = *key};
+    model_assume(ks_lookup_refresh(ks, &lookup, 1, 0) == 1);
+    struct slice value = ks_prefetched_value(ks, &lookup, ks_clock_now(ks));
+    model_assume(value.data != NULL);
+    return value.data[0];
 }
 
 static void get_both(struct ks *ks)

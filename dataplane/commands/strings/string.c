@@ -1,7 +1,6 @@
 /* Strings as a whole: the GET and SET families. What edits a string in part stands in
  * string_edit.c. */
 #include "families.h"
-#include "get_fast.h"
 #include "hot.h"
 #include "keyhash.h"
 #include "notify.h"
@@ -26,20 +25,14 @@ static void reply_old(struct call *c, const struct entry *old)
         reply_null(c->reply);
 }
 
-static hot_noinline void get_closely(struct call *c, struct ks_get_fast glance)
+void cmd_get(struct call *c)
 {
-    const struct entry *e = ks_get_slow(c->ks, &c->keys[0], glance);
-    if (string_check_type(c, e) && !old_is_long(c, e))
+    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
+    struct slice value;
+    if (e && likely_true(entry_string_inside(e, &value)))
+        reply_bulk(c->reply, value);
+    else if (string_check_type(c, e) && !old_is_long(c, e))
         reply_old(c, e);
-}
-
-hot_flatten void cmd_get(struct call *c)
-{
-    struct ks_get_fast glance = ks_get_fast(c->ks, &c->keys[0]);
-    if (likely_true(glance.value.data != NULL))
-        reply_bulk(c->reply, glance.value);
-    else
-        get_closely(c, glance);
 }
 
 void cmd_strlen(struct call *c)

@@ -1,9 +1,8 @@
-/* ks_get_fast() followed by ks_get_slow() is equivalent to ks_get(). */
+/* ks_prefetched_value() returns the same value as ks_get(), or none. */
 #include <signal.h>
 #include <sys/mman.h>
 #include <unistd.h>
 #include "bigstr.h"
-#include "get_fast.h"
 #include "ks_internal.h"
 #include "ks_test.h"
 #include "prefetch.h"
@@ -30,22 +29,17 @@ static struct slice value_of_burst(struct ks *ks, const struct key *key)
     return value;
 }
 
-/* Looks the key up and checks that all read paths agree. Returns true if the fast step sufficed. */
+/* Looks the key up and checks that both read paths agree. Returns true if the fast path sufficed. */
 static bool lookup(struct ks *ks, const struct key *key, const struct entry **e)
 {
     uint64_t hits = metric_sum(METRIC_keyspace_hits), misses = metric_sum(METRIC_keyspace_misses);
-    struct ks_get_fast fast = ks_get_fast(ks, key);
-    *e = fast.value.data ? fast.entry : ks_get_slow(ks, key, fast);
+    struct slice seen = value_of_burst(ks, key);
+    *e = ks_get(ks, key, 0);
     assert_int_equal(metric_sum(METRIC_keyspace_hits), hits + (*e != NULL));
     assert_int_equal(metric_sum(METRIC_keyspace_misses), misses + (*e == NULL));
-    assert_ptr_equal(*e, ks_get(ks, key, 0));
-    struct slice seen = value_of_burst(ks, key);
-    assert_true(seen.data || !fast.value.data);
     if (seen.data)
         assert_true(*e && slice_equal(seen, entry_string(*e)));
-    if (fast.value.data)
-        assert_true(slice_equal(fast.value, entry_string(*e)));
-    return fast.value.data;
+    return seen.data;
 }
 
 static void values_of_any_length_are_found(void **state)
@@ -61,10 +55,8 @@ static void values_of_any_length_are_found(void **state)
                 put(ks, &key, lengths[v], expires ? ks->now_ms + 1000 : EXPIRY_NONE);
                 bool took_fast_path = lookup(ks, &key, &e);
                 assert_int_equal(entry_string_len(e), lengths[v]);
-                bool is_short = lengths[k] < 128 && lengths[v] <= ENTRY_EMBED_MAX;
-                assert_int_equal(took_fast_path, is_short && !expires);
-                if (is_short)
-                    assert_non_null(value_of_burst(ks, &key).data);
+                assert_int_equal(took_fast_path,
+                                 lengths[v] <= ENTRY_EMBED_MAX && (lengths[k] < 128 || expires));
             }
         }
     }
@@ -119,7 +111,7 @@ static void a_change_of_several_keys_is_not_seen_in_part(void **state)
     ks_lock_many(f->ks, &key.slot, 1, false);
     struct entry *next = ks_entry_string(f->ks, &key, slice_str("next"), EXPIRY_NONE);
     ks_put(f->ks, &key, next);
-    assert_null(ks_get_fast(other, &key).entry);
+    assert_null(ks_prefetch_entry(other, &key));
     assert_false(lookup(f->ks, &key, &e)); /* the lock holder uses the locked path */
     assert_ptr_equal(e, next);
     ks_unlock_many(f->ks);
@@ -165,10 +157,10 @@ static void a_change_that_comes_between_is_not_seen_in_part(void **state)
     struct sigaction handle = {.sa_handler = change_between}, before;
     assert_int_equal(sigaction(SIGSEGV, &handle, &before), 0);
     assert_int_equal(mprotect(between.page, between.size, PROT_NONE), 0);
-    struct ks_get_fast fast = ks_get_fast(reader, &between.key);
+    struct slice value = value_of_burst(reader, &between.key);
     assert_int_equal(sigaction(SIGSEGV, &before, NULL), 0);
     assert_true(ks_holds_many(f->ks));
-    assert_null(fast.value.data);
+    assert_null(value.data);
     ks_unlock_many(f->ks);
     const struct entry *e;
     assert_true(lookup(reader, &between.key, &e));
