@@ -24,6 +24,7 @@
 struct series {
     struct histogram ns;
     uint64_t over_limit, faults;
+    uint64_t blocked_over_limit; /* of over_limit: the thread slept, for example on a lock */
 };
 
 /* The slices of one kind of work, and a spin loop after each. */
@@ -63,6 +64,7 @@ static uint64_t stopwatch_stop(const struct stopwatch *w, struct series *s)
     if (ns >= IDLE_NS && now.ru_nivcsw == w->usage.ru_nivcsw) {
         histogram_add(&s->ns, ns);
         s->over_limit += ns > LIMIT_NS;
+        s->blocked_over_limit += ns > LIMIT_NS && now.ru_nvcsw != w->usage.ru_nvcsw;
         s->faults += (uint64_t)(now.ru_minflt - w->usage.ru_minflt);
     }
     return ns;
@@ -81,12 +83,12 @@ static void slice_end(const struct stopwatch *slice, struct timing *t)
 static void timing_print(const char *work, const char *data, struct timing *t)
 {
     const struct histogram *ns = &t->work.ns;
-    printf("%-8s %-22s %8llu %6.0f %6.0f %6.0f %7.0f %6llu %6llu %11.0f %6llu\n", work, data,
+    printf("%-8s %-22s %8llu %6.0f %6.0f %6.0f %7.0f %6llu %7llu %6llu %11.0f %6llu\n", work, data,
            (unsigned long long)ns->count, (double)histogram_percentile(ns, 50) / 1e3,
            (double)histogram_percentile(ns, 99) / 1e3, (double)histogram_percentile(ns, 99.9) / 1e3,
            (double)ns->max / 1e3, (unsigned long long)t->work.over_limit,
-           (unsigned long long)t->work.faults, (double)t->control.ns.max / 1e3,
-           (unsigned long long)t->control.over_limit);
+           (unsigned long long)t->work.blocked_over_limit, (unsigned long long)t->work.faults,
+           (double)t->control.ns.max / 1e3, (unsigned long long)t->control.over_limit);
     fflush(stdout);
     memset(t, 0, sizeof(*t));
 }
@@ -215,8 +217,8 @@ int main(int argc, char **argv)
     ks_mem_attach(0);
     client = test_connect(node, 0);
     ks = test_worker(node, 0)->ks;
-    printf("%-31s %8s %6s %6s %6s %7s %6s %6s %11s %6s\n", "microseconds", "slices", "p50", "p99",
-           "p99.9", "max", ">100", "faults", "control max", ">100");
+    printf("%-31s %8s %6s %6s %6s %7s %6s %7s %6s %11s %6s\n", "microseconds", "slices", "p50",
+           "p99", "p99.9", "max", ">100", "blocked", "faults", "control max", ">100");
     for (unsigned i = 0; i < count_of(all_data); i++)
         data_time(&all_data[i], (unsigned)keys);
     return EXIT_SUCCESS;

@@ -408,7 +408,7 @@ size_t ks_mem_usage(struct ks *ks, const struct entry *e, uint32_t samples);
 enum ks_reclaimed {
     KS_RECLAIM_DONE,  /* nothing is retired */
     KS_RECLAIM_WAITS, /* for readers, or for a batch to fill or age: no reason to stay awake */
-    KS_RECLAIM_MORE,  /* the budget was used up */
+    KS_RECLAIM_MORE,  /* the budget, or the time for destructors, was used up */
 };
 enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget);
 /* Behind that and the lcore's quiescent state: if no other lcore is in the way, the next writes get

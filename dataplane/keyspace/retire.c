@@ -25,6 +25,7 @@
 #define SPARE_MOST 16
 #define ELEMENT_BYTES_MIN 8 /* of an aggregate that is freed element by element */
 #define CATCH_UP_MAX 16384
+#define CALLS_US_MAX 40
 
 struct retired_item {
     uint64_t pointer;
@@ -270,8 +271,20 @@ static void item_free(struct ks *ks, enum retire_kind kind, const struct retired
     }
 }
 
+/* Returns true if a run may start another destructor. The first one sets *until_tsc. A count does
+ * not bound their time: defragmentation frees whole slabs, and each may wait for the arena's lock
+ * while jemalloc's background thread purges. */
+static bool call_is_in_time(uint64_t *until_tsc)
+{
+    uint64_t now = clock_tsc();
+    if (*until_tsc == 0)
+        *until_tsc = now + CALLS_US_MAX * clock_tsc_hz() / 1000000;
+    return now <= *until_tsc;
+}
+
 /* Frees what the head of the FIFO holds; true when it is empty. */
-static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t *budget)
+static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t *budget,
+                            uint64_t *until_tsc)
 {
     struct retire *retire = &ks->p->retire;
     while (*budget > 0) {
@@ -286,6 +299,8 @@ static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t 
         }
         if (batch->done == batch->count)
             return true;
+        if (likely_false(batch->kinds[batch->done] == RETIRE_CALL) && !call_is_in_time(until_tsc))
+            return false;
         item_free(ks, batch->kinds[batch->done], &batch->items[batch->done]);
         batch->done++;
         --*budget;
@@ -326,6 +341,7 @@ static void batches_hand_over(struct ks *ks, bool idle)
 enum ks_reclaimed retire_run(struct ks *ks, bool idle, uint32_t budget)
 {
     struct retire *retire = &ks->p->retire;
+    uint64_t until_tsc = budget == UINT32_MAX ? UINT64_MAX : 0;
     if (budget > 0 && budget < UINT32_MAX - retire->due)
         budget += retire->due;
     retire->due = 0;
@@ -335,7 +351,7 @@ enum ks_reclaimed retire_run(struct ks *ks, bool idle, uint32_t budget)
         struct retire_batch *batch = retire->first;
         if (!batch->grace || !qsbr_grace_passed(batch->grace))
             return KS_RECLAIM_WAITS;
-        if (budget == 0 || !batch_free_some(ks, batch, &budget))
+        if (budget == 0 || !batch_free_some(ks, batch, &budget, &until_tsc))
             return KS_RECLAIM_MORE;
         batch_finish(ks);
     }

@@ -81,6 +81,26 @@ static void test_partial_batches_wait_until_idle(void **state)
     assert_int_equal(destroyed, 1);
 }
 
+static void destroy_slowly(void *memory)
+{
+    nanosleep(&(struct timespec){.tv_nsec = 200000}, NULL);
+    destroy(memory);
+}
+
+static void test_a_destructor_that_blocks_ends_the_slice(void **state)
+{
+    struct ks *ks = ks_of(state);
+    destroyed = 0;
+    for (unsigned i = 0; i < 10; i++)
+        ks_retire(ks, malloc(10), destroy_slowly);
+    for (bool more = true; more; qsbr_quiescent()) {
+        int before = destroyed;
+        more = ks_reclaim(ks, true, 1000) != KS_RECLAIM_DONE;
+        assert_in_range(destroyed - before, 0, 1);
+    }
+    assert_int_equal(destroyed, 10);
+}
+
 static void test_large_objects_go_in_pieces(void **state)
 {
     struct ks *ks = ks_of(state);
@@ -309,6 +329,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cap_and_a_giant, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_flush_is_freed_in_pieces, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_flushes_are_freed_as_fast_as_data_is_created, ks_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(test_a_destructor_that_blocks_ends_the_slice, ks_setup,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(test_flush_within_exec, ks_setup, ks_teardown),
     };
