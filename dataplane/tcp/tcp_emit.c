@@ -131,7 +131,8 @@ static bool payload_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
         uint32_t piece = left;
         if (zero_copy)
             piece = (uint32_t)RTE_MIN((size_t)left, outbuf_peek(&c->stream.out, cursor).len);
-        bool external = zero_copy && piece >= TCP_ZERO_COPY_BYTES_MIN;
+        bool external = zero_copy && piece >= (RTE_MBUF_HAS_EXTBUF(at) ? TCP_ZERO_COPY_TAIL_MIN
+                                                                       : TCP_ZERO_COPY_BYTES_MIN);
         if (external || rte_pktmbuf_tailroom(at) == 0) {
             at->next = mbuf_take(t);
             if (!at->next)

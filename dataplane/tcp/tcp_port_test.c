@@ -4,6 +4,7 @@
 #include <rte_mempool.h>
 #include "metrics.h"
 #include "tcp_orphan.h"
+#include "tcp_zero_copy.h"
 
 #define MSS 1460u
 
@@ -303,6 +304,35 @@ static void test_a_zero_copy_frame_outlives_its_value_and_the_engine(void **stat
     test_net_fini(&T.net);
 }
 
+static void value_keep(void *value)
+{
+}
+
+/* A full frame of the shortest runs has the most external segments. */
+static void test_short_runs_after_an_external_segment_are_not_copied(void **state)
+{
+    enum {
+        TAILS = (TCP_TSO_BYTES_MAX / MSS * MSS - TCP_ZERO_COPY_BYTES_MIN) / TCP_ZERO_COPY_TAIL_MIN
+    };
+    static uint8_t value[TCP_ZERO_COPY_BYTES_MIN + TAILS * TCP_ZERO_COPY_TAIL_MIN],
+        got[sizeof(value)];
+    tcp_test_start(PORT_SLOW | PORT_TX_TSO | PORT_TX_MULTI_SEG | PORT_TX_EXTBUF);
+    OPEN();
+    tcp_test_conn()->cc.cwnd_bytes = 1u << 20;
+    tcp_test_pattern(value, 1, sizeof(value));
+    for (size_t at = 0, len = TCP_ZERO_COPY_BYTES_MIN; at < sizeof(value);
+         at += len, len = TCP_ZERO_COPY_TAIL_MIN)
+        outbuf_append_ref(&T.user.stream->out, value + at, len, value_keep, value);
+    T.user.stream->ops->kick(T.user.stream);
+    ROUND();
+    struct rte_mbuf *frame = test_port_take(&T.net.port);
+    assert_int_equal(frame->nb_segs, 2 + TAILS);
+    for (const struct rte_mbuf *seg = frame->next; seg != NULL; seg = seg->next)
+        assert_true(RTE_MBUF_HAS_EXTBUF(seg));
+    assert_memory_equal(rte_pktmbuf_read(frame, 54, sizeof(got), got), value, sizeof(value));
+    rte_pktmbuf_free(frame);
+}
+
 static void test_no_large_frames_without_chains(void **state)
 {
     tcp_test_start(PORT_TX_TSO);
@@ -509,6 +539,7 @@ int main(void)
         TCP_TEST(test_only_the_lost_part_of_a_large_frame_is_resent),
         TCP_TEST(test_large_segments_stay_within_the_receive_limits),
         TCP_TEST(test_a_zero_copy_frame_outlives_its_value_and_the_engine),
+        TCP_TEST(test_short_runs_after_an_external_segment_are_not_copied),
         TCP_TEST(test_no_large_frames_without_chains),
         TCP_TEST(test_jumbo_frames),
         TCP_TEST(test_jumbo_frames_without_chains_fit_one_mbuf),

@@ -1,9 +1,10 @@
 #include "tcp_zero_copy.h"
 #include <stdlib.h>
 #include <string.h>
+#include "cpu.h"
 #include "tcp_engine.h"
 
-#define SEGMENTS_MAX (TCP_TSO_BYTES_MAX / TCP_ZERO_COPY_BYTES_MIN)
+#define SEGMENTS_MAX (TCP_TSO_BYTES_MAX / TCP_ZERO_COPY_TAIL_MIN)
 
 struct tcp_zero_copy {
     struct rte_mbuf_ext_shared_info shared; /* counts the engine and each external segment */
@@ -39,12 +40,24 @@ bool tcp_zero_copy_begin(struct tcp *t)
     return !frame_exists(z);
 }
 
+/* The CPU's own prefetcher stops at each page boundary, where the port's copy would then wait. */
+static void pages_prefetch(const char *bytes, size_t len)
+{
+    enum { PAGE_BYTES = 4096, START_BYTES = 4 * RTE_CACHE_LINE_SIZE };
+    for (size_t line = 0; line < START_BYTES; line += RTE_CACHE_LINE_SIZE) {
+        for (size_t at = 0; at + line < len;
+             at += PAGE_BYTES - ((uintptr_t)bytes + at) % PAGE_BYTES)
+            cpu_prefetch_l2(bytes + at + line);
+    }
+}
+
 void tcp_zero_copy_attach(struct tcp *t, struct rte_mbuf *seg, const struct outbuf *out,
                           struct outbuf_cursor *cursor, uint32_t len)
 {
     struct tcp_zero_copy *z = t->zero_copy;
     void *bytes = (void *)(uintptr_t)outbuf_peek(out, cursor).data;
     CHECK(z->count < SEGMENTS_MAX);
+    pages_prefetch(bytes, len);
     z->segments[z->count++] = seg;
     rte_mbuf_ext_refcnt_update(&z->shared, 1);
     rte_pktmbuf_attach_extbuf(seg, bytes, RTE_BAD_IOVA, (uint16_t)len, &z->shared);

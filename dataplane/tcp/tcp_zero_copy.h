@@ -18,6 +18,9 @@ struct tcp;
 
 /* Shorter runs of contiguous bytes are copied. */
 #define TCP_ZERO_COPY_BYTES_MIN 4096u
+/* The limit for a run that follows an external segment, such as the last chunk of a value. It needs
+ * a new mbuf in any case. */
+#define TCP_ZERO_COPY_TAIL_MIN 2048u
 
 /* Returns true if the next large frame may have external segments. In that case, call
  * tcp_zero_copy_end() once it has been passed to the netif. */
