@@ -101,6 +101,14 @@ static inline bool burst_has_view(const struct burst *b, const struct command_hi
     return !b->view || cluster_view_entry(b->view, hint->first.key.slot) == b->owner;
 }
 
+/* Returns the lookup of the command n places after hint. */
+static inline const struct ks_lookup *burst_lookup_after(const struct command_hint *hint,
+                                                         uint32_t n, size_t stride)
+{
+    const void *later = (const char *)hint + n * stride;
+    return &((const struct command_hint *)later)->first;
+}
+
 /* Called when the burst moves on to a client that has run no command since the prefetch. Its GETs
  * may use the prefetched entries and so miss writes that other clients have made since. This is
  * linearizable: the GETs arrived before those writes were acknowledged. */
@@ -134,10 +142,8 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
         struct slice value = ks_prefetched_value(ks, &hint->first, clock);
         if (likely_false(!value.data))
             break;
-        if (likely_false(value.len > KS_VALUE_PREFETCHED) && done + KS_VALUES_AHEAD < count) {
-            const void *ahead = (const char *)hint + KS_VALUES_AHEAD * stride;
-            ks_prefetch_value(((const struct command_hint *)ahead)->first.seen);
-        }
+        if (likely_false(value.len > KS_VALUE_PREFETCHED) && done + KS_VALUES_AHEAD < count)
+            ks_prefetch_value(burst_lookup_after(hint, KS_VALUES_AHEAD, stride)->seen);
         last = hint;
         hint = (const struct command_hint *)(const void *)((const char *)hint + stride);
         more = ++done < count && hint->session == s && hint->is_get && hint->first.seen &&
@@ -175,10 +181,13 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
     struct burst *b = &s->worker->exec->burst;
     if (!hint->is_get || !hint->first.seen)
         return 0;
-    if (likely_false(!b->fresh))
+    if (likely_false(!b->fresh)) {
+        if (KS_VALUES_AHEAD < count)
+            ks_prefetch_again(s->worker->ks, burst_lookup_after(hint, KS_VALUES_AHEAD, stride));
         /* Refresh a whole run only after GETs and SETs. After another command, more commands of
          * other kinds are likely to follow. */
         count = burst_refresh_lookups(hint, b->reader == s || b->writer == s ? count : 1, stride);
+    }
     if (likely_false(!hint->first.seen || (b->reader != s && !burst_allows_gets(b, hint)) ||
                      !burst_has_view(b, hint)))
         return 0;
@@ -220,10 +229,8 @@ static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint
     while (likely_true(!w->write_limits && burst_has_view(b, next)) &&
            burst_replaces(b, next, logs)) {
         last = next;
-        if (done + KS_REPLACES_AHEAD < count) {
-            const void *ahead = (const char *)next + KS_REPLACES_AHEAD * stride;
-            ks_prefetch_again(w->ks, &((const struct command_hint *)ahead)->first);
-        }
+        if (done + KS_REPLACES_AHEAD < count)
+            ks_prefetch_again(w->ks, burst_lookup_after(next, KS_REPLACES_AHEAD, stride));
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
         if (++done == count || next->session != s || !next->again)
             break;
