@@ -29,7 +29,7 @@ static struct slice value_of_burst(struct ks *ks, const struct key *key)
     return value;
 }
 
-/* Looks the key up and checks that both read paths agree. Returns true if the fast path sufficed. */
+/* Looks the key up and checks that both read paths agree. Returns true on the fast path. */
 static bool lookup(struct ks *ks, const struct key *key, const struct entry **e)
 {
     uint64_t hits = metric_sum(METRIC_keyspace_hits), misses = metric_sum(METRIC_keyspace_misses);
