@@ -132,7 +132,7 @@ static inline void buckets_fetch(const struct keyspace *k, struct ks_lookup *fir
     const struct slot_read *reads = k->reads;
     const void *lines[GROUP];
     for (uint32_t i = 0; i < count; i++) {
-        struct ks_lookup *lookup = lookup_at(first, i, stride);
+        const struct ks_lookup *lookup = lookup_at(first, i, stride);
         uint64_t root =
             lookup->use != LOOKUP_NONE
                 ? atomic_load_explicit(&reads[lookup->key.slot].root, memory_order_acquire)
@@ -141,7 +141,6 @@ static inline void buckets_fetch(const struct keyspace *k, struct ks_lookup *fir
         lines[i] = lookup; /* already cached, so its prefetch is free */
         if (likely_true(root != 0))
             lines[i] = index_locate(root, lookup->key.hash, &depth);
-        lookup->bucket = lines[i];
     }
     for (uint32_t i = 0; i < count; i++)
         __builtin_prefetch(lines[i]);
@@ -221,7 +220,6 @@ hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *l
 {
     if (lookup->use == LOOKUP_WRITE) {
         cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
-        __builtin_prefetch(lookup->bucket);
         __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
         if (lookup->seen)
             __builtin_prefetch(lookup->seen);

@@ -22,7 +22,6 @@ struct ks_lookup {
     /* The key's probable entry (the name was not compared), or NULL. It was in the index at an
      * instant when no multi-key write was in progress in the slot. */
     const struct entry *seen;
-    const void *bucket; /* the head of its chain; only used for prefetching */
 };
 
 /* [read] Performs count lookups that are stride bytes apart. Entries are read in array order, so no
@@ -47,8 +46,8 @@ bool ks_get_prefetched(struct ks *ks, const struct ks_lookup *lookups, unsigned 
 #define KS_VALUES_AHEAD 2
 void ks_prefetch_value(const struct entry *e);
 /* [read] For the command KS_VALUES_AHEAD places after the current one: prefetches the value that it
- * reads, or the slot, bucket and entry that it writes, in case the CPU has dropped their prefetch.
- * The SET fast path takes less time per command, so it looks further ahead. */
+ * reads, or the slot and the entry that it writes, in case the CPU has dropped their prefetch. The
+ * SET fast path takes less time per command, so it looks further ahead. */
 #define KS_REPLACES_AHEAD 6
 void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup);
 
