@@ -9,7 +9,7 @@
 #include <unistd.h>
 #include "log_output.h"
 #include "log_ring.h"
-#include "log_syslog.h"
+#include "system_log.h"
 #include "metrics.h"
 
 /* Lines per log_pump(): keeps it well under a millisecond. */
@@ -224,7 +224,7 @@ entry_format(struct log_entry *entry, enum log_level level, const char *format, 
 /* A line that the system logger does not accept is not retried, so that it cannot delay the file. */
 static void syslog_write(const struct log_record *record)
 {
-    if (!log_syslog_is_open() || log_syslog_send(record))
+    if (!system_log_is_open() || system_log_send(record))
         return;
     int error = errno;
     metric_inc(syslog_lines_dropped);
@@ -313,7 +313,7 @@ void log_close(void)
     log_state.poll_first = true;
     log_state.fd = STDOUT_FILENO;
     log_state.path[0] = '\0';
-    log_syslog_close();
+    system_log_close();
 }
 
 void log_line(enum log_level level, const char *format, ...)
@@ -367,8 +367,8 @@ static void raw_line_write(const char *text, size_t len)
                     slice_from(text, len < LOG_TEXT_SIZE ? len : LOG_TEXT_SIZE - 1));
     if (log_is_structured())
         raw_write(line, record_print(&record, line));
-    if (log_syslog_is_open())
-        (void)log_syslog_send(&record);
+    if (system_log_is_open())
+        (void)system_log_send(&record);
 }
 
 void log_raw(const char *text, size_t len)

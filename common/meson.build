@@ -16,8 +16,8 @@ endif
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'glob.c', 'ip_addr.c', 'keyhash.c',
-  'log.c', 'log_format.c', 'log_ring.c', 'log_syslog.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
-  'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'text.c', 'version.c', 'words.c',
+  'log.c', 'log_format.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
+  'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c', 'bus/sync_acks.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
   'config/networks.c', 'config/networks_parse.c', 'config/config_lease.c', 'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',

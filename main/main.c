@@ -28,7 +28,7 @@
 #include "lockout.h"
 #include "log.h"
 #include "log_output.h"
-#include "log_syslog.h"
+#include "system_log.h"
 #include "machine.h"
 #include "machine_addresses.h"
 #include "machine_autoconf.h"
@@ -80,7 +80,7 @@ static int fail_placed(const struct config_trace *trace, const char *text)
     snprintf(whole, sizeof(whole), "%s%s", config_trace_place(trace, text, place), text);
     /* Once the log is open, it is told too. */
     if (config_get() != NULL &&
-        (config_get()->logfile[0] != '\0' || log_is_structured() || log_syslog_is_open()))
+        (config_get()->logfile[0] != '\0' || log_is_structured() || system_log_is_open()))
         log_warning("%s", whole);
     return fail(whole);
 }

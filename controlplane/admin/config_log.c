@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 #include "log_output.h"
-#include "log_syslog.h"
+#include "system_log.h"
 
 static bool uses_syslog(const struct config *config)
 {
@@ -17,7 +17,7 @@ bool config_log_check(const struct config *config, char *warning, size_t size)
         snprintf(warning, size,
                  "syslog-enabled must be yes or no, not '%.64s'. The system log is not used",
                  config->syslog_enabled);
-    else if (uses_syslog(config) && log_syslog_facility(config->syslog_facility) < 0)
+    else if (uses_syslog(config) && system_log_facility(config->syslog_facility) < 0)
         snprintf(warning, size,
                  "syslog-facility must be user, daemon or local0 to local7, not '%.64s'. Using "
                  "local0",
@@ -30,10 +30,10 @@ bool config_log_check(const struct config *config, char *warning, size_t size)
 static void syslog_start(const struct config *config)
 {
     char warning[CONFIG_ERROR_SIZE];
-    int facility = log_syslog_facility(config->syslog_facility);
+    int facility = system_log_facility(config->syslog_facility);
     if (facility < 0)
-        facility = log_syslog_facility("local0");
-    if (uses_syslog(config) && !log_syslog_open(config->syslog_ident, facility))
+        facility = system_log_facility("local0");
+    if (uses_syslog(config) && !system_log_open(config->syslog_ident, facility))
         log_warning("Cannot create a socket for the system log: %s", strerror(errno));
     if (!config_log_check(config, warning, sizeof(warning)))
         log_warning("%s", warning);

@@ -9,10 +9,10 @@
 #define LOG_SYSLOG_PATH "/dev/log"
 
 /* Returns the facility for a value of syslog-facility, or -1 if there is none. */
-int log_syslog_facility(const char *name);
+int system_log_facility(const char *name);
 /* Returns false and sets errno if the socket cannot be created. */
-bool log_syslog_open(const char *ident, int facility);
-void log_syslog_close(void);
-bool log_syslog_is_open(void);
+bool system_log_open(const char *ident, int facility);
+void system_log_close(void);
+bool system_log_is_open(void);
 /* Returns false and sets errno if the logger has not accepted the message. */
-bool log_syslog_send(const struct log_record *record);
+bool system_log_send(const struct log_record *record);

@@ -1,4 +1,4 @@
-#include "log_syslog.h"
+#include "system_log.h"
 #include <stdio.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -12,7 +12,7 @@ static struct {
     char ident[LOG_IDENT_MAX + 1];
 } logger = {.fd = -1};
 
-int log_syslog_facility(const char *name)
+int system_log_facility(const char *name)
 {
     static const struct {
         const char *name;
@@ -28,28 +28,28 @@ int log_syslog_facility(const char *name)
     return -1;
 }
 
-bool log_syslog_open(const char *ident, int facility)
+bool system_log_open(const char *ident, int facility)
 {
-    log_syslog_close();
+    system_log_close();
     snprintf(logger.ident, sizeof(logger.ident), "%s", ident);
     logger.facility = facility;
     logger.fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     return logger.fd >= 0;
 }
 
-void log_syslog_close(void)
+void system_log_close(void)
 {
     if (logger.fd >= 0)
         close(logger.fd);
     logger.fd = -1;
 }
 
-bool log_syslog_is_open(void)
+bool system_log_is_open(void)
 {
     return logger.fd >= 0;
 }
 
-bool log_syslog_send(const struct log_record *record)
+bool system_log_send(const struct log_record *record)
 {
     static const int severities[] = {LOG_DEBUG, LOG_INFO, LOG_NOTICE, LOG_WARNING};
     static const struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = LOG_SYSLOG_PATH};
