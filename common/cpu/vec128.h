@@ -7,7 +7,8 @@
 #include <stdint.h>
 
 #ifdef __x86_64__
-#include <immintrin.h>
+#include <tmmintrin.h> /* <immintrin.h> takes ten times as long to parse */
+#include <wmmintrin.h>
 
 typedef __m128i vec128;
 

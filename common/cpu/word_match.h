@@ -7,18 +7,20 @@
 
 #if defined(__AVX2__)
 #define WORD_MATCH 1
-#include <immintrin.h>
 
-/* Returns a mask in which bit i - 1 is set if word i matches. Word 0 is left out. */
+/* Returns a mask in which bit i - 1 is set if word i matches. Word 0 is left out.
+ *
+ * This uses the compiler's vector extensions, because <immintrin.h> takes longer to parse than most
+ * of the files that include this one take to compile. */
 static inline unsigned word_match_last_seven(const void *line, uint64_t top)
 {
-    __m256i wanted = _mm256_set1_epi64x((long long)top);
-    __m256i front = _mm256_loadu_si256((const __m256i *)line);
-    __m256i back = _mm256_loadu_si256((const __m256i *)line + 1);
-    front = _mm256_cmpeq_epi64(_mm256_srli_epi64(front, 48), wanted);
-    back = _mm256_cmpeq_epi64(_mm256_srli_epi64(back, 48), wanted);
-    return (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(front)) >> 1 |
-           (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(back)) << 3;
+    typedef uint64_t words __attribute__((vector_size(32), aligned(1), may_alias));
+    typedef double signs __attribute__((vector_size(32)));
+    const words *half = line;
+    signs front = (signs)(half[0] >> 48 == top);
+    signs back = (signs)(half[1] >> 48 == top);
+    return (unsigned)__builtin_ia32_movmskpd256(front) >> 1 |
+           (unsigned)__builtin_ia32_movmskpd256(back) << 3;
 }
 
 #elif defined(__aarch64__)
