@@ -254,11 +254,16 @@ static void on_taken(struct repl_shell *s, struct replica_seat *seat)
     step(s, &event);
 }
 
+static bool has_place(const struct repl_shell *s, const struct replica_seat *seat)
+{
+    return seat->place < REPL_REPLICAS_MAX && s->seats[seat->place] == seat;
+}
+
 static void on_gone(struct repl_shell *s, struct replica_seat *seat)
 {
     if (s->takeover == seat)
         s->takeover = NULL;
-    if (seat->place < REPL_REPLICAS_MAX && s->seats[seat->place] == seat) {
+    if (has_place(s, seat)) {
         struct repl_replica *r = &s->host.shared->replicas[seat->place];
         const struct repl_replica_info *card =
             atomic_exchange_explicit(&r->card, NULL, memory_order_acq_rel);
@@ -273,8 +278,10 @@ static void on_gone(struct repl_shell *s, struct replica_seat *seat)
 
 void repl_shell_seat(struct repl_shell *s, struct replica_seat *seat, struct seat_mail *mail)
 {
-    if (s->stopped)
-        return; /* the lcores end, and with them their seats */
+    /* During shutdown, repl_primary_free() frees the seats that have a place. The others, whose
+     * request was refused or came too late, are released as usual. */
+    if (s->stopped && (mail != &seat->gone || has_place(s, seat)))
+        return;
     if (mail == &seat->ask)
         repl_primary_ask(s, seat);
     else if (mail == &seat->taken)

@@ -566,6 +566,23 @@ static void test_restart_without_the_append_only_file(void **state)
     assert_int_equal(refusals, 1);
 }
 
+/* repl_shell_free() frees only the seats that have a place, so the lcore must get the others back.
+ */
+static void test_seats_without_a_place_are_released_during_shutdown(void **state)
+{
+    tell(0, &seats[0]->ask);
+    seats[1]->takeover = true;
+    tell(1, &seats[1]->ask);
+    assert_int_equal(seats[1]->place, REPL_PLACE_NONE);
+    repl_shell_stop(shell);
+    tell(2, &seats[2]->ask);
+    tell(0, &seats[0]->gone);
+    assert_int_equal(released, 0);
+    tell(1, &seats[1]->gone);
+    tell(2, &seats[2]->gone);
+    assert_int_equal(released, 2);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -579,6 +596,7 @@ int main(void)
                                        TEST(test_forced_failover_waits_for_writes),
                                        TEST(test_failover_words_in_any_order),
                                        TEST(test_primary_does_not_take_over),
+                                       TEST(test_seats_without_a_place_are_released_during_shutdown),
                                        TEST(test_marker),
                                        TEST(test_restart_without_data),
                                        TEST(test_restart_with_a_file),
