@@ -119,6 +119,15 @@ void addresses_disconnect_removed(struct lcore *l)
     post(l, disconnect_removed);
 }
 
+/* Runs on the control thread, after the conflicts that the probes found. However late that is, the
+ * lcores therefore drop the claimed addresses before they use the others. */
+static void probes_conclude(struct mail *mail, void *control)
+{
+    struct lcore *l = container_from(mail, struct lcore, probes_done);
+    for (unsigned i = 0; i < l->config.node->lcore_count; i++)
+        post(l->peers[i], use_all);
+}
+
 void addresses_cron(struct lcore *l)
 {
     if (l->link_up)
@@ -128,8 +137,8 @@ void addresses_cron(struct lcore *l)
     if (l->net->floating.count == 0 || !l->link_up)
         return;
     floating_tick(l->net);
-    if (!floating_probe_done(l->net))
+    if (l->probes_done.run != NULL || !floating_probe_done(l->net))
         return;
-    for (unsigned i = 0; i < l->config.node->lcore_count; i++)
-        post(l->peers[i], use_all);
+    l->probes_done.run = probes_conclude;
+    mail_post(l->config.node->control, &l->probes_done);
 }

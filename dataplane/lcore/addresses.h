@@ -20,6 +20,6 @@ void addresses_follow(struct lcore *l);
  * Mail posted earlier runs first, so a client that removed its own address can still get its
  * reply. */
 void addresses_disconnect_removed(struct lcore *l);
-/* Called by the lcore's cron: sends due probes and announcements, and activates the addresses when
- * probing has finished. */
+/* Called by the lcore's cron: sends due probes and announcements, and has the control thread
+ * activate the addresses when probing has finished. */
 void addresses_cron(struct lcore *l);

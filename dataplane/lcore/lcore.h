@@ -72,7 +72,8 @@ struct lcore {
     uint64_t stage_tsc;     /* end of the last stage of this round */
     bool link_up;           /* as last seen */
     bool addresses_moved;   /* and connections to them do not know yet */
-    uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
+    struct mail probes_done; /* posted once, when the floating IPs have been probed */
+    uint32_t left_told;      /* of config.left, each LEFT_TIMES times */
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
 
     _Alignas(CACHE_LINE) _Atomic(bool) stop; /* w: control */

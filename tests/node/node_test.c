@@ -10,6 +10,7 @@
 #include <cmocka.h>
 #include <pthread.h>
 #include <rte_mbuf.h>
+#include "addresses.h"
 #include "barrier.h"
 #include "batch.h"
 #include "claim.h"
@@ -316,6 +317,27 @@ static void test_a_silent_client_is_reset_more_than_once(void **state)
     peer_close(p);
 }
 
+/* The control thread removes the addresses that another host has claimed, so it must have its turn
+ * before any probed address is used. */
+static void test_probed_addresses_wait_for_the_control_thread(void **state)
+{
+    struct worker *w = node_worker(*state, 0);
+    struct lcore *l = container_from(w, struct lcore, worker);
+    struct ip_addr floating;
+    assert_true(ip_addr_parse("10.77.0.100", &floating, NULL));
+    floating_probe(l->net, &floating, 1, true);
+    l->link_up = true;
+    for (unsigned i = 0; i < 4 * FLOATING_PROBES; i++) {
+        l->net->now_us += FLOATING_PROBE_WAIT_US;
+        addresses_cron(l);
+        (void)mailbox_run(&w->mailbox, w, UINT32_MAX);
+    }
+    assert_false(floating_holds(l->net, &floating));
+    assert_int_equal(mailbox_run(w->node->control, NULL, UINT32_MAX), 1);
+    (void)mailbox_run(&w->mailbox, w, UINT32_MAX);
+    assert_true(floating_holds(l->net, &floating));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -338,6 +360,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_command_outlives_its_lcore, node_setup_one,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_a_silent_client_is_reset_more_than_once,
+                                        node_setup_one, node_teardown),
+        cmocka_unit_test_setup_teardown(test_probed_addresses_wait_for_the_control_thread,
                                         node_setup_one, node_teardown),
         cmocka_unit_test(test_configuration_behind_a_wait),
         /* Two lcores behind one queue that steers nothing: half of the flows go over the ring. */
