@@ -72,9 +72,9 @@ struct lcore {
     uint64_t stage_tsc;     /* end of the last stage of this round */
     bool link_up;           /* as last seen */
     bool addresses_moved;   /* and connections to them do not know yet */
-    struct mail probes_done; /* posted once, when the floating IPs have been probed */
-    uint32_t left_told;      /* of config.left, each LEFT_TIMES times */
+    uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
+    struct mail probes_done; /* posted once, when the floating IPs have been probed */
 
     _Alignas(CACHE_LINE) _Atomic(bool) stop; /* w: control */
     _Atomic(bool) stopped;                   /* w: lcore: left its loop, mail is read no more */
