@@ -31,7 +31,9 @@ bool parse_u64(struct slice s, uint64_t *out)
 
 bool parse_i64(struct slice s, int64_t *out)
 {
-    bool negative = s.len > 0 && s.data[0] == '-';
+    if (s.len == 0)
+        return false;
+    bool negative = s.data[0] == '-';
     uint64_t value;
     if (!parse_u64(slice_from(s.data + negative, s.len - negative), &value))
         return false;

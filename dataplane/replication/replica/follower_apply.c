@@ -241,12 +241,12 @@ static bool parse_one(struct follower *f, struct burst *b)
     static const struct resp_limits limits = {.bulk_max_bytes = RDB_STRING_MAX,
                                               .inline_max_bytes = RESP_INLINE_MAX,
                                               .authenticated = true};
-    struct slice rest = slice_from(f->bytes + b->parsed, f->len - b->parsed);
     struct slice *room = &b->slices[b->slice_count];
     struct resp_command cmd;
-    f->whole = rest.len > 0;
+    f->whole = f->len > b->parsed;
     if (!f->whole || b->count == BURST_COMMANDS || b->slice_count > BURST_SLICES - 16)
         return false;
+    struct slice rest = slice_from(f->bytes + b->parsed, f->len - b->parsed);
     if (likely_false(is_astray(f, rest))) {
         if (b->count == 0)
             place_lost(f, "expected '*'");
