@@ -58,17 +58,25 @@ elif cc.get_id() == 'clang'
   add_project_arguments('-Wno-string-conversion', language: 'c')
 endif
 
-# The node and the load generator are linked with LTO (GET takes 6 % less there), the tests are not: objects
-# carry both forms, which costs half a minute of compiling where LTO everywhere costs two of linking.
+# The optimised build links the node and the benchmarks with LTO (ADR 6). If it has tests, its objects also contain
+# machine code, so that the tests link without LTO. scripts/quickstart and scripts/test do not use LTO at all.
+lto = get_option('lto') and cc.get_id() == 'gcc' and get_option('buildtype') == 'release' and not sanitize
+with_tests = not get_option('tests').disabled()
 lto_link_args = []
 test_args = []
-if get_option('lto') and cc.get_id() == 'gcc' and get_option('buildtype') == 'release' and not sanitize
-  add_project_arguments('-flto=auto', '-ffat-lto-objects', language: 'c')
+if lto
+  add_project_arguments('-flto=auto', with_tests ? '-ffat-lto-objects' : [], language: 'c')
   # For clearing and copying structures GCC likes `rep stos` and `rep movs`, which take 12 ns to begin.
   string_args = ['-mstore-max=256', '-mmove-max=256', '-mmemset-strategy=vector_loop:512:noalign,libcall:-1:noalign',
                  '-mmemcpy-strategy=vector_loop:512:noalign,libcall:-1:noalign']
   lto_link_args = ['-flto=auto', '-O3'] + cc.get_supported_arguments(string_args)
-  test_args = ['-fno-lto']
+  test_args = with_tests ? ['-fno-lto'] : []
+endif
+
+# Lets tests lower the limits of time slices at run time (dataplane/exec/handler.h).
+tiny_slices = with_tests and not lto
+if tiny_slices
+  add_project_arguments('-DSW_TINY_SLICES=1', language: 'c')
 endif
 
 if cc.get_id() == 'clang'
@@ -86,8 +94,11 @@ test_helpers = declare_dependency(include_directories: include_directories(
   'controlplane/replication/shell/testing', 'dataplane/bus/testing', 'dataplane/commands/keys/testing',
   'dataplane/keyspace/testing', 'dataplane/net/testing', 'dataplane/persistence/testing', 'dataplane/tcp/testing',
   'dataplane/types/testing', 'drivers/testing'))
-# There are some two hundred tests, with DPDK in many; programs that tests run need this, too.
+# Several hundred programs are linked, many of them with DPDK.
 quick_linker = cc.has_link_argument('-fuse-ld=mold') ? ['-fuse-ld=mold'] : []
+if not lto
+  add_project_link_arguments(quick_linker, language: 'c')
+endif
 test_program = declare_dependency(compile_args: test_args, link_args: test_args + quick_linker,
   dependencies: test_helpers)
 if cmocka.found()
@@ -104,8 +115,15 @@ foreach flag : run_command(find_program('pkg-config'), '--cflags-only-I', 'libdp
   dpdk_flags += '-isystem' + flag.substring(2)
 endforeach
 dpdk_headers = declare_dependency(compile_args: dpdk_flags)
+dpdk_pch = meson.current_source_dir() / 'common/cpu/intrinsics.h'
 
-fuzzers = [] # with -Dfuzz=true, the modules add their libFuzzer programs
+# With -Dfuzz=true, all code gives coverage feedback, and the modules add their libFuzzer programs.
+fuzzers = []
+if get_option('fuzz')
+  add_project_arguments('-fsanitize=fuzzer-no-link,address,undefined', '-fno-sanitize-recover=undefined', language: 'c')
+  add_project_link_arguments('-fsanitize=address,undefined', language: 'c')
+  libfuzzer = declare_dependency(link_args: '-fsanitize=fuzzer', dependencies: test_helpers)
+endif
 
 subdir('common')
 subdir('dataplane')

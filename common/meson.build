@@ -113,29 +113,11 @@ test('common/networks_seeds',
   executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_helpers]),
   args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
 
-# The sources are compiled into each fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzz_sources = {
-    'bus/bus': ['bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/testing/test_bus.c'],
-    'numbers': ['numbers_parse.c', 'numbers_format.c'],
-    'glob': ['glob.c'],
-    'config/config': ['config/config.c', 'config/config_floating.c', 'config/notify_class.c', 'config/config_parse.c', 'config/config_print.c',
-                      'config/config_lease.c', 'config/config_special.c', 'config/config_table.c', 'beside.c', 'name_lookup.c',
-                      'numbers_parse.c', 'qsbr.c', 'retired.c'],
-    'config/networks': ['config/networks.c', 'config/networks_parse.c', 'ip_addr.c'],
-    'users/rules': ['users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
-                    'users/rules_print.c', 'users/rules_set.c', 'glob.c', 'text.c', 'words.c'],
-    'users/users_file': ['users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c',
-                         'users/rules_commands.c', 'users/rules_print.c', 'users/rules_set.c', 'users/users.c', 'users/users_change.c',
-                         'users/users_file.c', 'glob.c', 'qsbr.c', 'retired.c', 'text.c', 'words.c'],
-  }
-  foreach name, sources : fuzz_sources
-    fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c', 'check.c', 'reserve.c', 'slice.c', sources,
-      c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_common, link_with: common_lib,
-      dependencies: [urcu, threads, crypto, jemalloc, test_helpers])
+  foreach name : ['bus/bus', 'numbers', 'glob', 'config/config', 'config/networks', 'users/rules', 'users/users_file']
+    fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c',
+      link_with: common_test_lib, dependencies: [common_dep, libfuzzer])
   endforeach
-  fuzzers += executable('tls_fuzz', tls_fuzz_sources, 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c', 'testing/test_stream.c', 'tls/tls_bio.c',
-    'tls/tls_handshake.c', 'tls/tls_records.c', 'tls/tls_seal.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, dependencies: [common_dep, test_helpers])
+  fuzzers += executable('tls_fuzz', tls_fuzz_sources,
+    link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, libfuzzer])
 endif

@@ -18,7 +18,7 @@ drivers_lib = static_library('drivers', dpdk_workarounds,
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
   'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c',
-  include_directories: inc_drivers,
+  include_directories: inc_drivers, c_pch: dpdk_pch,
   dependencies: [common_dep, dpdk_headers])
 
 # DPDK for executables, as a list of archives: Debian's own static list names libraries that it does not have. The
@@ -127,9 +127,5 @@ if cmocka.found()
 endif
 
 if get_option('fuzz')
-  drivers_fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  fuzzers += executable('spec_fuzz', 'testing/spec_fuzz.c', 'fault_spec.c', 'port_spec.c',
-    files('../common/check.c', '../common/doctor/doctor_arguments.c', '../common/doctor/doctor_drivers.c', '../common/slice.c'),
-    c_args: drivers_fuzz_args, link_args: drivers_fuzz_args,
-    include_directories: [inc_drivers, inc_common])
+  fuzzers += executable('spec_fuzz', 'testing/spec_fuzz.c', dependencies: [drivers_dep, libfuzzer])
 endif

@@ -17,11 +17,6 @@ if cmocka.found()
   endforeach
 endif
 
-# The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('config_file_fuzz', 'testing/config_file_fuzz.c', 'config_file.c', 'config_line.c',
-    'config_rewrite.c', 'config_trace.c', 'file_replace.c', 'redis_directives.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_admin,
-    dependencies: common_dep)
+  fuzzers += executable('config_file_fuzz', 'testing/config_file_fuzz.c', dependencies: [admin_dep, libfuzzer])
 endif

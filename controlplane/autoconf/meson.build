@@ -13,21 +13,15 @@ if cmocka.found()
   endforeach
 endif
 
-# Each fuzzer has its parser and its state machine compiled in, so that their branches guide it.
-foreach name, fuzzer : {
-  'dhcp': {'sources': ['dhcp_client.c', 'dhcp_message.c'], 'seeds': ['ack', 'nak', 'overload', 'routes']},
-  'router_advert': {'sources': ['router_advert.c', 'router_list.c'], 'seeds': ['mtu', 'routers']},
-}
+foreach name, seed_names : {'dhcp': ['ack', 'nak', 'overload', 'routes'], 'router_advert': ['mtu', 'routers']}
   seeds = []
-  foreach seed : fuzzer['seeds']
+  foreach seed : seed_names
     seeds += files('testing' / name + '_fuzz_seeds' / seed)
   endforeach
   test('autoconf/' + name + '_seeds',
     executable(name + '_replay', fuzz_replay, 'testing' / name + '_fuzz.c', dependencies: [autoconf_dep, test_program]),
     args: seeds, suite: 'unit')
   if get_option('fuzz')
-    fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-    fuzzers += executable(name + '_fuzz', 'testing' / name + '_fuzz.c', fuzzer['sources'],
-      c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_autoconf, dependencies: common_dep)
+    fuzzers += executable(name + '_fuzz', 'testing' / name + '_fuzz.c', dependencies: [autoconf_dep, libfuzzer])
   endif
 endforeach

@@ -53,25 +53,10 @@ if cmocka.found()
     suite: 'interop', timeout: 300)
 endif
 
-# The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('nodes_conf_fuzz', 'testing/nodes_conf_fuzz.c', 'nodes_conf_parse.c', 'nodes_conf_print.c',
-    'handover_record.c', 'sync_record.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
-    dependencies: common_dep)
-  fuzzers += executable('sync_message_fuzz', 'testing/sync_message_fuzz.c', 'sync_message.c', 'sync_record.c',
-    'handover_record.c', 'nodes_conf_print.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
-    dependencies: common_dep)
+  foreach name : ['nodes_conf', 'sync_message', 'handover_record', 'cluster']
+    fuzzers += executable(name + '_fuzz', 'testing' / name + '_fuzz.c', dependencies: [cluster_dep, libfuzzer])
+  endforeach
   fuzzers += executable('incarnation_file_fuzz', 'testing/incarnation_file_fuzz.c', 'shell/incarnation_file.c',
-    'handover_record.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: [inc_cluster, include_directories('shell')],
-    dependencies: common_dep)
-  fuzzers += executable('handover_record_fuzz', 'testing/handover_record_fuzz.c', 'handover_record.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
-    dependencies: common_dep)
-  fuzzers += executable('cluster_fuzz', 'testing/cluster_fuzz.c', cluster_sources,
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster,
-    dependencies: common_dep)
+    include_directories: 'shell', dependencies: [cluster_dep, libfuzzer])
 endif

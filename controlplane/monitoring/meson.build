@@ -21,9 +21,7 @@ test('monitoring/http_request_seeds',
   executable('http_request_replay', fuzz_replay, 'testing/http_request_fuzz.c', dependencies: [monitoring_dep, test_program]),
   args: files(http_seeds / 'absolute', http_seeds / 'post', http_seeds / 'scrape'), suite: 'unit')
 
-# The source is compiled into the fuzzer, so that its branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('http_request_fuzz', 'testing/http_request_fuzz.c', 'http_request.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_monitoring, dependencies: common_dep)
+  fuzzers += executable('http_request_fuzz', 'testing/http_request_fuzz.c',
+    dependencies: [monitoring_dep, libfuzzer])
 endif

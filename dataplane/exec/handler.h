@@ -32,20 +32,26 @@
 #include "command.h"
 #include "hot.h"
 
-/* Tests define smaller limits to make small commands take the time-sliced path. */
-#ifndef WORK_ELEMENTS_MAX
+/* A test build can switch to tiny limits, so that small commands take the time-sliced path. The
+ * switch is set before the first lcore starts. */
+#ifdef SW_TINY_SLICES
+extern bool work_tiny_slices;
+#define WORK_LIMIT(usual, tiny) (work_tiny_slices ? (tiny) : (usual))
+#else
+#define WORK_LIMIT(usual, tiny) (usual)
+#endif
+
 /* The most elements, arguments, and arguments of a single-key write (which cost more) that a
  * command handles without time slicing. Each limit is about 50 µs of work. */
-#define WORK_ELEMENTS_MAX 512
-#define WORK_ARGS_MAX 512
-#define WORK_CHANGES_MAX 128
+#define WORK_ELEMENTS_MAX WORK_LIMIT(512, 2)
+#define WORK_ARGS_MAX WORK_LIMIT(512, 2)
+#define WORK_CHANGES_MAX WORK_LIMIT(128, 2)
 /* With more arguments, a multi-key command claims the whole keyspace without hashing its keys
  * first. */
-#define WORK_WHOLE_ARGS 1024
+#define WORK_WHOLE_ARGS WORK_LIMIT(1024, 4)
 /* Elements per time slice. An element costs between 30 ns (a cached read) and 1 µs (an insertion
  * into a large sorted set), so the time budget may end a slice earlier. */
-#define WORK_SLICE 256
-#endif
+#define WORK_SLICE WORK_LIMIT(256, 1)
 /* The most argument bytes that a command handles without time slicing. */
 #define WORK_BYTES_MAX (64 * 1024)
 /* Bytes that cost as much as one element. */

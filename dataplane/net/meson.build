@@ -7,7 +7,7 @@ net_sources = files(
   'net_checksum.c', 'net_output.c', 'netif.c', 'reassembly.c', 'route.c', 'trunk.c')
 net_sources += files('conflict.c', 'icmp_error.c', 'ip4_options.c', 'udp.c')
 net_lib = static_library('net', net_sources,
-  include_directories: inc_net,
+  include_directories: inc_net, c_pch: dpdk_pch,
   dependencies: [common_dep, dpdk_headers])
 
 net_dep = declare_dependency(
@@ -44,10 +44,6 @@ if cmocka.found()
 endif
 
 if get_option('fuzz')
-  # The code under test is compiled once more, with coverage feedback.
-  fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  fuzzers += executable('net_fuzz', 'testing/net_fuzz.c', 'testing/test_frame.c', 'testing/test_port.c', net_sources,
-    c_args: fuzz_args, link_args: fuzz_args,
-    include_directories: inc_net,
-    dependencies: [common_dep, dpdk_headers, dependency('libdpdk')])
+  fuzzers += executable('net_fuzz', 'testing/net_fuzz.c', 'testing/test_frame.c', 'testing/test_port.c',
+    dependencies: [net_dep, dependency('libdpdk'), libfuzzer])
 endif

@@ -37,7 +37,6 @@ endforeach
 node_tests += {'persistence/load': files('load_test.c')}
 
 if get_option('fuzz')
-  fuzzers += executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c', 'rdb_file.c', 'rdb_load.c',
-    include_directories: inc_persistence, dependencies: repl_log_dep,
-    c_args: fuzz_args, link_args: fuzz_args, link_with: persistence_lib)
+  fuzzers += executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c',
+    dependencies: [persistence_dep, libfuzzer])
 endif

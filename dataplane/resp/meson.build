@@ -17,9 +17,6 @@ if cmocka.found()
   endforeach
 endif
 
-# The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('resp_parse_fuzz', 'testing/parse_fuzz.c', 'parse.c', '../../common/words.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, dependencies: common_dep)
+  fuzzers += executable('resp_parse_fuzz', 'testing/parse_fuzz.c', dependencies: [resp_dep, libfuzzer])
 endif

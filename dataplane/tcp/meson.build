@@ -10,7 +10,7 @@ tcp_sources = files(
   'tcp_pmtu.c', 'tcp_wheel.c', 'tcp_window.c', 'tcp_zero_copy.c')
 
 tcp_lib = static_library('tcp', tcp_sources,
-  include_directories: inc_tcp,
+  include_directories: inc_tcp, c_pch: dpdk_pch,
   dependencies: [net_dep, common_dep, dpdk_headers])
 
 tcp_dep = declare_dependency(
@@ -58,10 +58,6 @@ if cmocka.found()
 endif
 
 if get_option('fuzz')
-  # The engine is compiled once more, with coverage feedback.
-  fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  fuzzers += executable('tcp_fuzz', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c', tcp_sources,
-    c_args: fuzz_args, link_args: fuzz_args,
-    include_directories: inc_tcp,
-    dependencies: [net_test_dep, common_dep, dpdk_headers, cc.find_library('m')])
+  fuzzers += executable('tcp_fuzz', 'testing/tcp_fuzz.c', 'testing/tcp_fuzz_peer.c', 'testing/tcp_fuzz_user.c',
+    dependencies: [tcp_dep, net_test_dep, libfuzzer])
 endif

@@ -11,22 +11,6 @@ test_node_dep = declare_dependency(
 
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
-# The same node with tiny time slices, for tests/race: nearly every command takes a claim and yields after each element.
-tiny_slices_lib = static_library('tiny_slices', exec_sources, scripts_sources, scrub_sources, repl_replica_sources, import_sources, commands_sources, families_h,
-  c_args: ['-DWORK_ELEMENTS_MAX=2', '-DWORK_ARGS_MAX=2', '-DWORK_CHANGES_MAX=2', '-DWORK_WHOLE_ARGS=4', '-DWORK_SLICE=1'],
-  include_directories: [inc_exec, inc_scripts, inc_scrub, inc_repl_replica, inc_import, inc_commands],
-  dependencies: [repl_primary_dep, sandbox_dep],
-  build_by_default: false)
-test_node_tiny_slices_lib = static_library('test_node_tiny_slices', 'test_log.c', 'test_node.c', families_h,
-  include_directories: [inc_exec, inc_scripts, inc_scrub, inc_repl_replica, inc_import, inc_commands, inc_testing],
-  dependencies: [repl_primary_dep, sandbox_dep, test_helpers],
-  build_by_default: false)
-test_node_tiny_slices_dep = declare_dependency(
-  include_directories: [inc_exec, inc_repl_replica, inc_import, inc_commands, inc_testing],
-  sources: families_h,
-  link_with: [test_node_tiny_slices_lib, test_stream_lib, tiny_slices_lib],
-  dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
-
 node_test_options = {
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
@@ -52,15 +36,8 @@ if cmocka.found()
   endforeach
 endif
 
-# The code under test is compiled into the fuzzer, so that it gets coverage instrumentation.
 if get_option('fuzz')
-  session_fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('session_fuzz', 'session_fuzz.c', 'test_node.c', files('../../common/testing/test_stream.c'),
-    exec_sources, scripts_sources, scrub_sources, repl_replica_sources, import_sources, commands_sources, families_h, session_sources,
-    c_args: session_fuzz_flags, link_args: session_fuzz_flags,
-    include_directories: [inc_exec, inc_scripts, inc_scrub, inc_repl_replica, inc_import, inc_commands, inc_session],
-    dependencies: [repl_primary_dep, sandbox_dep, test_helpers])
-  fuzzers += executable('follower_fuzz', files('../replication/replica/testing/follower_fuzz.c', '../replication/replica/follower.c', '../replication/replica/follower_apply.c'),
-    c_args: session_fuzz_flags, link_args: session_fuzz_flags,
-    dependencies: test_node_dep)
+  fuzzers += executable('session_fuzz', 'session_fuzz.c', dependencies: [test_node_dep, libfuzzer])
+  fuzzers += executable('follower_fuzz', '../replication/replica/testing/follower_fuzz.c',
+    dependencies: [test_node_dep, libfuzzer])
 endif

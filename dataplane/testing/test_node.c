@@ -12,6 +12,7 @@
 #include "command.h"
 #include "follower.h"
 #include "gate.h"
+#include "handler.h"
 #include "job.h"
 #include "object_defrag.h"
 #include "object.h"
@@ -101,6 +102,13 @@ struct test_node *test_node_new(unsigned lcore_count)
         aligned_alloc(CACHE_LINE, (size + CACHE_LINE - 1) & ~(size_t)(CACHE_LINE - 1));
     CHECK(n);
     memset(n, 0, size);
+    if (getenv("SLOTWIRE_TINY_SLICES")) {
+#ifdef SW_TINY_SLICES
+        work_tiny_slices = true;
+#else
+        CHECK(!"SLOTWIRE_TINY_SLICES requires a build without LTO");
+#endif
+    }
     clock_init();
     commands_init();
     qsbr_register();

@@ -61,29 +61,8 @@ if cmocka.found()
   endif
 endif
 
-# The listed sources get coverage feedback; types_lib supplies whatever else they call.
 if get_option('fuzz')
-  fuzz_args = ['-fsanitize=fuzzer,address,undefined', '-fno-sanitize-recover=undefined']
-  fuzzers += executable('types_listpack_fuzz', 'testing/listpack_fuzz.c', 'dict.c', 'hash.c', 'hash_ttl.c', 'intset.c', 'listpack.c',
-    'listpack_pairs.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
-    include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
-    c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
-  fuzzers += executable('types_hll_fuzz', 'testing/hll_fuzz.c', 'hll.c',
-    include_directories: inc_types, dependencies: [common_dep, cc.find_library('m')],
-    c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
-  fuzzers += executable('types_objects_fuzz', 'testing/objects_fuzz.c', 'dict.c', 'hash.c', 'hash_ttl.c', 'intset.c', 'list.c', 'listpack.c',
-    'listpack_pairs.c', 'quicklist.c', 'set.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
-    include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
-    c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
-  fuzzers += executable('types_xstream_fuzz', 'testing/xstream_fuzz.c', 'listpack.c', 'ordered_map.c', 'undo_log.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c',
-    'xstream_node.c',
-    include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
-    c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
-  fuzzers += executable('types_rdb_value_fuzz', 'testing/rdb_value_fuzz.c', 'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'dict.c',
-    'hash.c', 'hash_ttl.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c', 'set.c',
-    'rdb_zset.c', 'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
-    'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c',
-    files('../../common/rdb/rdb_lzf.c', '../../common/rdb/rdb_read.c', '../../common/rdb/rdb_write.c'),
-    include_directories: inc_types, dependencies: [common_dep, keyspace_dep],
-    c_args: fuzz_args, link_args: fuzz_args, link_with: types_lib)
+  foreach name : ['hll', 'listpack', 'objects', 'rdb_value', 'xstream']
+    fuzzers += executable('types_' + name + '_fuzz', 'testing' / name + '_fuzz.c', dependencies: [types_dep, libfuzzer])
+  endforeach
 endif

@@ -18,9 +18,6 @@ test('cluster_tool/node_list_seeds',
   executable('node_list_replay', fuzz_replay, 'testing/node_list_fuzz.c', dependencies: [cluster_tool_dep, test_program]),
   args: files('testing/node_list_fuzz_seeds/three_nodes'), suite: 'unit')
 
-# The source is compiled into the fuzzer, so that its branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('node_list_fuzz', 'testing/node_list_fuzz.c', 'node_list.c',
-    c_args: fuzz_flags, link_args: fuzz_flags, include_directories: inc_cluster_tool, dependencies: common_dep)
+  fuzzers += executable('node_list_fuzz', 'testing/node_list_fuzz.c', dependencies: [cluster_tool_dep, libfuzzer])
 endif

@@ -14,8 +14,8 @@ test('race/bus_ends',
   executable('race_bus_ends_test', 'bus_ends_test.c', dependencies: [bus_peers_dep, admin_dep, cluster_dep, cmocka]),
   suite: ['race', 'race-tsan'], timeout: 120)
 
-test('race/replay',
-  executable('race_replay_test', 'replay_test.c', dependencies: [race_dep, cmocka]),
+replay_test = executable('race_replay_test', 'replay_test.c', dependencies: [race_dep, cmocka])
+test('race/replay', replay_test,
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
 
 test('race/series',
@@ -41,18 +41,14 @@ test('race/linear_defrag', linear_test, args: ['--operations', '3000'], env: ['S
 test('race/flush_defrag', flush_test, args: ['30'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
 
-# Claims and pieces in every command that can have them.
-race_tiny_slices_lib = static_library('race_tiny_slices', race_sources,
-  dependencies: [test_node_tiny_slices_dep, xxhash],
-  build_by_default: false)
-test('race/replay_tiny_slices',
-  executable('race_replay_tiny_slices_test', 'replay_test.c',
-    dependencies: [declare_dependency(link_with: race_tiny_slices_lib, dependencies: test_node_tiny_slices_dep), cmocka]),
-  args: ['300'],
-  suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
-linear_tiny_slices_test = executable('race_linear_tiny_slices_test', 'linear_test.c',
-  dependencies: declare_dependency(link_with: race_tiny_slices_lib, dependencies: [test_node_tiny_slices_dep, test_program]))
-test('race/linear_tiny_slices', linear_tiny_slices_test, args: ['--operations', '3000'], suite: 'race',
-  is_parallel: false, priority: -10, timeout: 900)
-test('race/linear_tiny_slices_short', linear_tiny_slices_test, args: ['--operations', '300'], suite: 'race-tsan',
-  is_parallel: false, priority: -10, timeout: 900)
+# Nearly every command takes a claim and yields after each element.
+if tiny_slices
+  foreach name, run : {
+    'replay_tiny_slices': [replay_test, ['300'], ['race', 'race-tsan']],
+    'linear_tiny_slices': [linear_test, ['--operations', '3000'], 'race'],
+    'linear_tiny_slices_short': [linear_test, ['--operations', '300'], 'race-tsan'],
+  }
+    test('race/' + name, run[0], args: run[1], env: ['SLOTWIRE_TINY_SLICES=1'], suite: run[2],
+      is_parallel: false, priority: -10, timeout: 900)
+  endforeach
+endif

@@ -18,9 +18,7 @@ test('export/link_seeds',
     dependencies: [export_dep, test_helpers, test_program]),
   args: files(export_seeds / 'auth', export_seeds / 'handover', export_seeds / 'refused'), suite: 'unit')
 
-# The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('export_link_fuzz', 'testing/export_link_fuzz.c', 'export_link.c', files('../../resp/parse.c'),
-    c_args: fuzz_flags, link_args: fuzz_flags, link_with: test_stream_lib, dependencies: [export_dep, test_helpers])
+  fuzzers += executable('export_link_fuzz', 'testing/export_link_fuzz.c',
+    link_with: test_stream_lib, dependencies: [export_dep, libfuzzer])
 endif

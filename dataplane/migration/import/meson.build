@@ -17,10 +17,7 @@ test('import/establish_seeds',
   executable('import_establish_replay', fuzz_replay, 'testing/import_establish_fuzz.c', dependencies: [import_dep, test_program]),
   args: files(import_seeds / 'aux', import_seeds / 'ranges', import_seeds / 'reordered'), suite: 'unit')
 
-# The sources are compiled into the fuzzer, so that their branches guide it.
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('import_establish_fuzz', 'testing/import_establish_fuzz.c', 'import_establish.c',
-    files('../../persistence/slot_moves.c'),
-    c_args: fuzz_flags, link_args: fuzz_flags, dependencies: import_dep)
+  fuzzers += executable('import_establish_fuzz', 'testing/import_establish_fuzz.c',
+    dependencies: [import_dep, libfuzzer])
 endif

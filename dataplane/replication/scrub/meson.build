@@ -26,6 +26,5 @@ test('scrub/wire_seeds',
     scrub_seeds / 'report_names', scrub_seeds / 'report_states'), suite: 'unit')
 
 if get_option('fuzz')
-  fuzz_flags = '-fsanitize=fuzzer,address,undefined'
-  fuzzers += executable('scrub_wire_fuzz', scrub_fuzz_sources, c_args: fuzz_flags, link_args: fuzz_flags, dependencies: common_dep)
+  fuzzers += executable('scrub_wire_fuzz', scrub_fuzz_sources, dependencies: [common_dep, libfuzzer])
 endif
