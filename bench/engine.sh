@@ -100,6 +100,7 @@ else
 fi
 binaries=("$binary")
 if [ -f "$other/build.ninja" ]; then
+  warn_if_unoptimised "$other"
   engine_build "$root" "$other"
   binaries+=("$binary")
 elif [ -n "$other" ]; then

@@ -15,7 +15,7 @@ executable('slotwire-ping-probe', 'ping_probe.c', dependencies: common_dep,
 executable('slotwire-tls-load', 'tls_load.c', dependencies: common_dep)
 executable('copy-bench', 'copy_bench.c', dependencies: common_dep)
 executable('view-bench', 'view_bench.c', link_args: lto_link_args, dependencies: common_dep)
-# Without LTO: most of the node is in them, and each would take as long to link as the node itself.
+# Most of the node is in these, so in the optimised build each takes about as long to link as the node.
 executable('rdb-load-bench', 'rdb_load_bench.c', dependencies: persistence_dep)
 executable('snapshot-bench', 'snapshot_bench.c', dependencies: test_node_dep)
 executable('log-bench', 'log_bench.c', dependencies: test_node_dep)

@@ -111,27 +111,20 @@ mirror() {
   echo "$from"
 }
 
-# suite_targets NAME...: what ninja must build for the suites and single tests of these names.
-suite_targets() {
-  python3 - "$build_dir" "$@" <<'T'
-import json, os, subprocess, sys
-build, suites = sys.argv[1], set(sys.argv[2:])
-read = lambda what: json.loads(subprocess.check_output(["meson", "introspect", build, what]))
-needed = {target for test in read("--tests") if suites & {test["name"], *(s.split(":")[-1] for s in test["suite"])} for target in test["depends"]}
-print(*(os.path.relpath(t["filename"][0], build) for t in read("--targets") if t["id"] in needed))
-T
-}
+# For the build that the quick start and the tests share: -O2 without LTO, and line numbers for stack traces.
+test_build=(-Dbuildtype=debugoptimized -Dc_args=-g1)
 
 # build_node [meson options]: configures once, and again when packages have come; builds what changed: everything,
-# build_targets, or what the tests of build_suites need. SLOTWIRE_MESON_OPTIONS adds options to meson setup.
+# build_targets, or what the tests selected by build_suites need (see test_select.py). SLOTWIRE_MESON_OPTIONS adds
+# options to meson setup.
 build_targets=() build_suites=()
 build_node() {
-  local again=() options
+  local again=() options selected
   read -ra options <<< "${SLOTWIRE_MESON_OPTIONS:-}"
   if [ -f "$build_dir/build.ninja" ]; then again=(--reconfigure); fi
   if [ ${#again[@]} = 0 ] || [ -n "$installed" ]; then
     local output
-    output=$(meson setup "${again[@]}" "$build_dir" "$root" "${options[@]}" "$@") || {
+    output=$(meson setup "${again[@]}" "$build_dir" "$root" "$@" "${options[@]}") || {
       grep ERROR <<< "$output" >&2 || true
       die "meson setup failed: see $build_dir/meson-logs/meson-log.txt"
     }
@@ -140,7 +133,8 @@ build_node() {
   [ ${#again[@]} != 0 ] || say "Building for the first time. To follow the progress: tail -f $log"
   if [ ${#build_suites[@]} != 0 ]; then
     ninja -C "$build_dir" build.ninja > "$log" 2>&1 || true # what meson knows of the tests may be old
-    read -ra build_targets <<< "$(suite_targets "${build_suites[@]}")"
+    selected=$("$root/scripts/test_select.py" targets "$build_dir" "${build_suites[@]}") || exit
+    read -ra build_targets <<< "${selected:-build.ninja}"
   fi
   # Since meson 1.7, "all" omits the programs that only tests need.
   local targets=("${build_targets[@]}")

@@ -24,7 +24,7 @@ for package in "${build_packages[@]}" "${run_packages[@]}"; do
 done
 dpkg --add-architecture arm64
 need_packages "${packages[@]}" "${test_packages[@]}"
-build_node --cross-file "$root/configs/arm64-cross.ini"
+build_node "${test_build[@]}" --cross-file "$root/configs/arm64-cross.ini"
 # with_arm64 has no network, so the npm packages of interop/clients are installed first.
 SLOTWIRE_BUILD=$build_dir bash -e "$root/tests/interop/packages.sh"
 
