@@ -86,7 +86,7 @@ class Client:
         return [self.read() for _ in commands]
 
     def _fill(self):
-        data = self.sock.recv(1 << 18)
+        data = self.sock.recv(1 << 16)  # for a larger buffer, malloc() would map new pages in every call
         if not data:
             raise Closed()
         self.buffer = self.buffer[self.at:] + data

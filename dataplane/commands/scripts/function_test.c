@@ -360,8 +360,9 @@ static void a_result_changes_while_it_is_replied(void **state)
     const char *reply = test_replies(client, &len);
     assert_memory_equal(reply, "*200000\r\n", 9);
     unsigned lines = 0;
-    for (const char *at = reply; (at = strstr(at, "\r\n")); at += 2)
-        lines++;
+    /* Under AddressSanitizer, strstr() would read the rest of the reply in each call. */
+    for (const char *at = reply; *at != '\0'; at++)
+        lines += at[0] == '\r' && at[1] == '\n';
     assert_int_equal(lines, 200001);
 }
 
