@@ -44,10 +44,12 @@ ugly_c new > new/format.c
 printf 'int defect(void);\nint defect(void)\n{\n    int a[2] = {0};\n    return a[2];\n}\n' > new/defect.c
 printf "#!/bin/sh\necho \$1\n" > new/shell
 printf 'import os\n' > tests/python.py
+printf 'static inline int inlined(void)\n{\n    int a[2] = {0};\n    return a[2];\n}\n' | tee new/alone.h > new/included.h
+printf '#include "included.h"\n' > new/includer.c
 git add new/format.c
 [ "$(id -u)" != 0 ] || chown -R nobody . # as after su in a user's checkout
 unset SUDO_UID
-expect 'one for each checker' 1 new/defect.c new/format.c new/shell new/types.py tests/python.py
+expect 'one for each checker' 1 new/alone.h new/defect.c new/format.c new/included.h new/shell new/types.py tests/python.py
 
 SLOTWIRE_CHECK_SINCE=0000000000000000000000000000000000000000
 printf 'if true; then\n' > old/broken.sh
