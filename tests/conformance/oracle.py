@@ -74,6 +74,17 @@ def without_fields(*names):
     return remove
 
 
+def with_sorted_consumer_fields(reply):
+    if isinstance(reply, Map):
+        pairs = [(key, with_sorted_consumer_fields(value)) for key, value in reply]
+        return Map(sorted(pairs) if any(key == b"seen-time" for key, _ in pairs) else pairs)
+    if not isinstance(reply, list):
+        return reply
+    if b"seen-time" in reply[::2]:
+        return [word for pair in sorted(zip(reply[::2], reply[1::2])) for word in pair]
+    return [with_sorted_consumer_fields(element) for element in reply]
+
+
 def any_collection_encoding(reply):
     return b"collection" if reply in (b"listpack", b"intset", b"quicklist", b"hashtable", b"skiplist") else reply
 
@@ -109,6 +120,8 @@ DIFFERENCES = [
     Difference(V7_2, "ZRANK and ZREVRANK take WITHSCORE", command=lambda w: w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
     Difference(V7_2, "consumers report their last successful read",
                reply=(rb"XINFO", without_fields(b"active-time", b"inactive"))),
+    Difference(V7_2, "that field changes the order of a consumer's fields in a Lua table",
+               reply=(rb"XINFO", with_sorted_consumer_fields)),
     Difference(V7_2, "a read or claim without a result creates its consumer", prepare=consumers_of),
     Difference(V7_2, "XSETID rejects an ID below the last deleted one", command=lambda w: w[0] == b"XSETID"),
     Difference(V7_2, "XREAD's error text", wording=(
