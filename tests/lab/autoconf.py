@@ -56,9 +56,7 @@ class Started(Node):
         run("ip link set %s master br0 up" % self.tap)
 
     def await_exit(self):
-        code = self.process.wait(PATIENCE_S)
-        if "ASAN_OPTIONS" not in os.environ:  # LeakSanitizer reports EAL's allocations
-            expect("exit status", code, 0)
+        expect("exit status", self.process.wait(PATIENCE_S), 0)
 
     def field(self, name):
         return info(self, "slotwire")[name]

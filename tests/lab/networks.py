@@ -279,7 +279,7 @@ def running_cluster_is_confined():
     for n in (11, 12):
         assert cli(n, "cluster", "saveconfig") == "OK"
         nodes[n].terminate()
-        assert nodes[n].wait(90) == 0 or "ASAN_OPTIONS" in os.environ  # LeakSanitizer reports EAL's allocations
+        assert nodes[n].wait(90) == 0
         start(n, *options(n), "--cluster-bus-network", "backend")
         until(f"node {n} rejoins confined", lambda: linked("10.1.0."))
     until("clients get the client address", lambda: cli("10.88.0.12", "get", "a").endswith(" 10.88.0.11:6379"))

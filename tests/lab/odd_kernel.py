@@ -53,9 +53,7 @@ class Node:
 
     def end(self):
         self.process.terminate()
-        code = self.process.wait(30)
-        if "ASAN_OPTIONS" not in os.environ:  # LeakSanitizer reports EAL's allocations
-            expect("the node's exit code", code, 0)
+        expect("the node's exit code", self.process.wait(30), 0)
 
     def has_logged(self, text):
         with open(self.log, encoding="utf-8") as log:

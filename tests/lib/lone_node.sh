@@ -39,8 +39,7 @@ node_stop() {
   kill "$node"
   wait "$node" || code=$?
   node=''
-  # A sanitizer has its own opinion of what EAL leaves behind.
-  [ $code = 0 ] || [ -n "${ASAN_OPTIONS:-}" ] || fail "the node ended with $code"
+  [ $code = 0 ] || fail "the node ended with $code"
   grep -q "bye bye" "$work/node.log" || fail "no orderly end in the log"
   rm "$work/node.log"
 }
