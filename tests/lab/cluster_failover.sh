@@ -6,6 +6,6 @@ here=$(cd "$(dirname "$0")" && pwd)
 # A node that stalls for half of its timeout stops serving and voting for a while.
 export SLOTWIRE_EXTRA="cluster-node-timeout 8000;repl-diskless-sync-delay 0"
 # A node abandons a failover if saving nodes.conf takes over 2.5 s, as it may on a busy disk.
-export LAB_IN_MEMORY=yes
+export SLOTWIRE_LAB_TMPFS=yes
 # The links of the bus stay open, so there is no baseline to return to.
 EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_failover.py" "$@"

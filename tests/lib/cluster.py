@@ -4,6 +4,7 @@ import signal
 import subprocess
 import sys
 import time
+import traceback
 
 from resp import Client, Closed, Error
 
@@ -21,6 +22,7 @@ def end_with(main):
     try:
         sys.exit(main())
     except Failed as e:
+        traceback.print_tb(e.__traceback__)
         sys.exit("FAIL: %s" % e)
 
 

@@ -3,6 +3,7 @@ import os
 import subprocess
 import tempfile
 import time
+import traceback
 
 from resp import Client, Closed
 
@@ -86,6 +87,7 @@ def wait_for(what, condition, seconds=30):
         if result:
             return result
         time.sleep(0.02)
+    traceback.print_stack()
     raise SystemExit("%s: not within %d s" % (what, seconds))
 
 
