@@ -10,10 +10,10 @@ sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: cluster_
 executable('cluster-sim-bench', '../../bench/cluster_sim_bench.c', link_with: sim_lib,
   dependencies: cluster_dep)
 
-# Two processes, since the machine may have two cores; the seeds are the same.
-test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', is_parallel: false, priority: -10, timeout: 900)
+test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
-test('sim/mutants', sim, args: ['--mutants'], suite: 'sim', timeout: 600)
+# The full tier omits the tests of the suite "long". This one checks the simulator rather than the node.
+test('sim/mutants', sim, args: ['--mutants'], suite: ['sim', 'long'], timeout: 600)
 test('sim/same', sim, args: ['--same'], suite: 'sim', timeout: 120)
 test('sim/migrations', sim, args: ['--migrations'], suite: 'sim', timeout: 600)
 test('sim/migrations_double_crash', sim, args: ['--migrations', '--seed', '1224'], suite: 'sim')

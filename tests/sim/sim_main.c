@@ -15,10 +15,12 @@
 
 #define SECONDS_USUAL 60
 #define SECONDS_LONG 600
-#define SEEDS_USUAL 2000
+#define SEEDS_USUAL 500
+#define SEEDS_LONG 2000
 #define MUTANT_SEEDS 300 /* the rarest is found after some hundred */
 #define SAME_SEEDS 6
-#define MIGRATION_SEEDS 150
+#define MIGRATION_SEEDS 50
+#define MIGRATION_SEEDS_LONG 1500
 #define SYNC_SEEDS 40
 #define SYNC_TIME_SEEDS 3
 #define JOBS_MAX 64
@@ -35,7 +37,8 @@ static const char usage_text[] =
     "sim --mutants [--mutant WORD]  each defect that is put in is found\n";
 
 struct arguments {
-    uint64_t seed, seeds, first, seconds;
+    uint64_t seed, first, seconds;
+    uint64_t seeds; /* 0: the default for the kind of run */
     unsigned jobs;
     unsigned mutant;
     const char *scenario;
@@ -228,9 +231,9 @@ static int migrations(const struct arguments *a)
                                       .seeds = a->one ? 1 : a->seeds,
                                       .unfenced = a->unfenced,
                                       .trace = a->trace};
-    bool usual = runs.seeds == SEEDS_USUAL;
+    bool usual = runs.seeds == 0;
     if (usual)
-        runs.seeds = MIGRATION_SEEDS * a->seconds / SECONDS_USUAL;
+        runs.seeds = a->seconds < SECONDS_LONG ? MIGRATION_SEEDS : MIGRATION_SEEDS_LONG;
     sim_migration_run(&runs);
     return !usual || unfenced_found(runs) ? 0 : 1;
 }
@@ -295,7 +298,7 @@ static int sync_runs(const struct arguments *a)
                                  .defect = a->defect,
                                  .without = a->without,
                                  .trace = a->trace};
-    if (runs.seeds == SEEDS_USUAL)
+    if (runs.seeds == 0)
         runs.seeds = (a->sync_times ? SYNC_TIME_SEEDS : SYNC_SEEDS) * a->seconds / SECONDS_USUAL;
     if (a->sync_times)
         return sim_sync_times(&runs) ? 0 : 1;
@@ -386,7 +389,7 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
 int main(int argc, char **argv)
 {
     const char *wants_long = getenv("SLOTWIRE_LONG");
-    struct arguments a = {.seeds = SEEDS_USUAL, .first = 1, .jobs = 1};
+    struct arguments a = {.first = 1, .jobs = 1};
     a.seconds = wants_long && *wants_long ? SECONDS_LONG : SECONDS_USUAL;
     for (int i = 1; i < argc; i++) {
         if (flag_take(&a, argv[i]))
@@ -411,5 +414,7 @@ int main(int argc, char **argv)
         return mutants(&a);
     if (a.same)
         return same(&a);
+    if (a.seeds == 0)
+        a.seeds = a.seconds < SECONDS_LONG ? SEEDS_USUAL : SEEDS_LONG;
     return a.one ? one(&a) : runs(&a);
 }
