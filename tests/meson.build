@@ -11,7 +11,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
 subdir('docs')
 subdir('node')
 subdir('sim')
-test('sim/model', files('model/check.py'), suite: 'sim', timeout: 1200)
+test('sim/model', files('model/check.py'), suite: ['sim', 'long'], timeout: 1200)
 
 lab_tests = {
   'admin': [files('lab/admin.sh')],
@@ -377,3 +377,5 @@ test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')
+
+test('symbols', files('symbols.py'), args: meson.project_build_root(), suite: 'unit', depends: slotwire, timeout: 120)
