@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the README's commands, scripts/quickstart and scripts/test, on fresh root file systems from debootstrap.
-# usage: tests/platforms.sh [PLATFORM...]    (as root; default: all)
+# usage: tests/platforms.sh [--build-only] [PLATFORM...]    (as root; default: all)
 # SLOTWIRE_PLATFORMS_DIR keeps the root file systems and their builds for the next run.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
@@ -8,16 +8,20 @@
 # Name: Debian suite, target architecture, native compiler (also its package), further options of meson setup.
 declare -A platforms=(
   [debian13]='trixie amd64 gcc'
+  [optimised]='trixie amd64 gcc -Dbuildtype=release -Dtests=disabled'
   [sid]='sid amd64 gcc'
   [clang]='bookworm amd64 clang'
   [arm64]='bookworm arm64 gcc'
 )
+# The platform "optimised" is part of the full tier. Its node is built like an installed one, with LTO, and it runs these
+# tests instead of the quick tier. They exercise fibers, Lua and the functions that are replaced at link time.
+optimised_tests=(symbols lab/pipelines lab/tls_clients conformance/resp3 conformance/scripts_resp2)
 
 # inside TREE COMMAND...: runs COMMAND in TREE's copy of the source, in mount and PID namespaces of its own, so
 # that no mount or process outlives it. It uses pivot_root, because the kernel refuses user namespaces after a chroot.
 inside() {
   local settings=(PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8) name status=0
-  for name in http_proxy https_proxy no_proxy SLOTWIRE_SEED; do
+  for name in http_proxy https_proxy no_proxy SLOTWIRE_SEED SLOTWIRE_LAB_TMPFS; do
     [ -z "${!name+set}" ] || settings+=("$name=${!name}")
   done
   # shellcheck disable=SC2016
@@ -36,7 +40,9 @@ inside() {
 tree_create() {
   [ ! -e "$1/bootstrapped" ] || return 0
   rm -rf --one-file-system "$1"
-  unshare --mount debootstrap --variant=minbase "$2" "$1" "$(mirror)" && touch "$1/bootstrapped"
+  # The tree is disposable, so dpkg need not wait for the disk.
+  install -D -m 644 <(echo force-unsafe-io) "$1/etc/dpkg/dpkg.cfg.d/unsafe-io" &&
+    unshare --mount debootstrap --variant=minbase "$2" "$1" "$(mirror)" && touch "$1/bootstrapped"
 }
 
 # tree_update TREE: copies the source, with its timestamps for an incremental build, and the host's network settings.
@@ -64,13 +70,18 @@ platform_test() {
     return
   fi
   # shellcheck disable=SC2016
-  "${run[@]}" bash -ec '
-    (. scripts/lib.sh && need_packages "$CC")
-    scripts/quickstart
-    scripts/quickstart --stop
-    scripts/test' < /dev/null
+  "${run[@]}" bash -ec '. scripts/lib.sh
+    need_packages "$CC" "${build_packages[@]}" "${run_packages[@]}" openssl
+    build_targets=(main/slotwire)
+    [ -z "$0" ] || build_node "${test_build[@]}"' "$build_only" < /dev/null || return 1
+  [ -z "$build_only" ] || return 0
+  local tests=(scripts/test)
+  [ "$1" != optimised ] || tests=(meson test -C build --no-rebuild --print-errorlogs -t 3 "${optimised_tests[@]}")
+  "${run[@]}" bash -ec 'scripts/quickstart; scripts/quickstart --stop; "$@"' - "${tests[@]}" < /dev/null
 }
 
+build_only=
+[ "${1:-}" != --build-only ] || { build_only=yes; shift; }
 names=("$@")
 [ $# != 0 ] || mapfile -t names < <(printf '%s\n' "${!platforms[@]}" | sort)
 for name in "${names[@]}"; do

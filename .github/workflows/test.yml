@@ -33,6 +33,6 @@ jobs:
           fetch-depth: 0 # scripts/check compares the tree with its baseline commit
           persist-credentials: false
 
-      # Runs scripts/test and scripts/test --full, which install their own dependencies.
+      # Runs the quick tier and the rest of the full tier, which install their own dependencies.
       - name: Run the quick and full tiers
         run: .ci/run

@@ -232,8 +232,8 @@ KINDS, STORIES = ("stock", "ours"), {"commanded": commanded, "restarted": restar
 
 
 def main():
-    """Arguments: whose primaries, and which stories; none: all, or ours if it is only done again under a sanitizer."""
-    kinds = [k for k in KINDS if k in sys.argv] or (KINDS[1:] if os.environ.get("SLOTWIRE_AGAIN") else KINDS)
+    """Arguments: whose primaries, and which stories; none: all."""
+    kinds = [k for k in KINDS if k in sys.argv] or KINDS
     stories = [s for name, s in STORIES.items() if name in sys.argv] or STORIES.values()
     ours = [Ours(i) for i in (1, 2, 3)]
     for kind in kinds:

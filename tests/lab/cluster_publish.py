@@ -16,7 +16,7 @@ from resp import Client, Closed, encode  # noqa: E402
 from stock import info  # noqa: E402
 
 TIMEOUT_MS = 15000
-BURST = [b"%07d" % n + 93 * b"x" for n in range(5000 if os.environ.get("SLOTWIRE_AGAIN") else 20000)]
+BURST = [b"%07d" % n + 93 * b"x" for n in range(20000)]
 LONG = [b"%07d" % n + (12 << 20) * b"y" for n in range(2)]
 
 

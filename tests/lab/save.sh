@@ -5,7 +5,6 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if [ -z "${SAVE_INSIDE:-}" ]; then
   rounds=10
-  [ -z "${SLOTWIRE_AGAIN:-}" ] || rounds=3
   [ -z "${SLOTWIRE_LONG:-}" ] || rounds=200
   export SLOTWIRE_EXTRA="lcores 2" SAVE_INSIDE=$rounds
   exec "$here/../lib/with_lab" 1 standalone "$0"
