@@ -232,9 +232,8 @@ groups:
     rules:
       - alert: SlotwirePacketLoss
         expr: |
-          rate(slotwire_tcp_retransmitted_segments_total[5m])
+          (rate(slotwire_tcp_retransmitted_segments_total[5m]) - rate(slotwire_tcp_retransmits_needless_total[5m]) > 1)
             / rate(slotwire_tcp_segments_out_total[5m]) > 0.01
-          and rate(slotwire_tcp_retransmitted_segments_total[5m]) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
