@@ -89,6 +89,9 @@ static void test_nothing_is_forgotten(void **state)
     struct racer racers[RACERS];
     struct ks_due_walk walk = {0};
     unsigned noted = 0, found = 0;
+    /* Otherwise the walks spend nearly all their time on slots that no thread uses. */
+    const uint32_t slots = f->k->slots;
+    f->k->slots = 64;
     qsbr_offline();
     for (unsigned i = 0; i < RACERS; i++) {
         racers[i] = (struct racer){.k = f->k, .index = i + 1};
@@ -100,6 +103,7 @@ static void test_nothing_is_forgotten(void **state)
         found += racers[i].found;
     }
     qsbr_online();
+    f->k->slots = slots;
     assert_int_equal(noted, RACERS * RACE_ROUNDS);
     assert_int_equal(found + race_walk(f->ks, &walk), noted);
     assert_false(ks_may_have_times(f->k));
