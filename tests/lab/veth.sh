@@ -3,6 +3,9 @@
 # it leaves checksums and segmentation to devices that are not there.
 set -euo pipefail
 . "$(dirname "$0")/../lib/lone_node.sh"
+# The UMEM that DPDK's af_xdp driver creates is not deleted when the port is closed.
+echo leak:xsk_umem__create > "$work/leaks"
+export LSAN_OPTIONS=suppressions=$work/leaks
 netns=test-veth-$$
 namespaces=("$netns")
 ip netns add "$netns"
