@@ -221,8 +221,8 @@ static __attribute__((noinline)) uint16_t slot_of_tag(struct slice key)
 {
     if (key.len == 0)
         return 0;
-    size_t tag = byte_find(key, 0, '{') + 1;
-    size_t close = tag < key.len ? byte_find(key, tag, '}') : key.len;
+    size_t open = byte_find(key, 0, '{'), tag = open + 1;
+    size_t close = open < key.len - 1 ? byte_find(key, tag, '}') : key.len;
     if (close < key.len && close != tag)
         return crc16(key.data + tag, close - tag) % SLOTS;
     return crc16(key.data, key.len) % SLOTS;
