@@ -7,6 +7,10 @@
 #include "session.h"
 #include "work.h"
 
+#ifdef SW_TINY_SLICES
+bool work_tiny_slices;
+#endif
+
 bool call_may_enter(struct call *c)
 {
     bool written[KS_LOCK_MANY_MAX];

@@ -32,10 +32,6 @@
 /* Slots opened or closed for a multi-key write per time slice. */
 #define SLOTS_PER_SLICE 64
 
-#ifdef SW_TINY_SLICES
-bool work_tiny_slices;
-#endif
-
 struct work {
     struct job job;
     struct mail mail; /* announces the grant; posted by the lcore that granted the claim */
