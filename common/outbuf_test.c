@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include "outbuf.h"
 #include "rng.h"
+#include "test_size.h"
 
 static int released;
 
@@ -360,7 +361,7 @@ static void test_what_took_two_blocks_fits_into_the_one_that_stays(void **state)
 
 static void test_random_operations_equal_the_model(void **state)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++)
+    for (uint64_t seed = 1; seed <= test_size(5, 20); seed++)
         run_model(seed);
 }
 

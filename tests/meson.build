@@ -11,7 +11,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
 subdir('docs')
 subdir('node')
 subdir('sim')
-test('sim/model', files('model/check.py'), suite: ['sim', 'long'], timeout: 1200)
+test('sim/model', files('model/check.py'), suite: 'sim', timeout: 1200)
 
 lab_tests = {
   'admin': [files('lab/admin.sh')],
@@ -185,9 +185,9 @@ foreach config : ['standalone', 'lcores']
     timeout: 600, depends: slotwire, priority: 10)
 endforeach
 
-test('conformance/resp2', files('conformance/run.sh'), args: ['200000', '2'], suite: 'conformance', env: tests_env,
+test('conformance/resp2', files('conformance/run.sh'), args: ['40000', '2'], suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
-test('conformance/resp3', files('conformance/run.sh'), args: ['100000', '3'], suite: 'conformance', env: tests_env,
+test('conformance/resp3', files('conformance/run.sh'), args: ['40000', '3'], suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
 # A seed that has found something, beside the random ones: the lag of a group behind what was deleted long ago.
 test('conformance/resp3_again', files('conformance/run.sh'), args: ['65000', '3', '213023896'], suite: 'conformance',
@@ -204,7 +204,7 @@ foreach config : ['standalone', 'lcores']
 endforeach
 test('conformance/dump_restore', files('conformance/dump_restore.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire, priority: 10)
-test('conformance/effects', find_program('conformance/effects.py'), args: [log_tool, '--commands', '20000'],
+test('conformance/effects', find_program('conformance/effects.py'), args: log_tool,
   suite: 'conformance', timeout: 600, depends: log_tool, priority: 10)
 test('conformance/streams', files('conformance/streams.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
@@ -228,7 +228,7 @@ test('conformance/debug_replies', files('conformance/debug_replies.sh'), suite: 
   timeout: 120, depends: slotwire)
 test('conformance/counters', files('conformance/counters.sh'), suite: 'conformance', env: tests_env,
   timeout: 120, depends: slotwire)
-test('conformance/users', files('conformance/users.sh'), args: '400', suite: 'conformance', env: tests_env,
+test('conformance/users', files('conformance/users.sh'), args: '150', suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
 foreach name : ['sessions', 'valkey_clients']
   test('conformance/' + name, files('conformance/' + name + '.sh'), suite: 'conformance', env: tests_env,
@@ -243,7 +243,7 @@ test('conformance/functions', files('conformance/functions.sh'), suite: 'conform
 test('conformance/script_states', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
   files('conformance/script_states.py')], suite: 'conformance', env: tests_env, timeout: 300, depends: slotwire)
 foreach protocol : ['2', '3']
-  test('conformance/scripts_resp' + protocol, files('conformance/scripts.sh'), args: ['25000', protocol],
+  test('conformance/scripts_resp' + protocol, files('conformance/scripts.sh'), args: ['7000', protocol],
     suite: 'conformance', env: tests_env, timeout: 600, depends: slotwire)
 endforeach
 test('conformance/lua_libraries_eval', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
@@ -257,13 +257,13 @@ test('conformance/sort_cluster', files('conformance/sort_cluster.sh'), suite: 'c
   timeout: 600, depends: slotwire)
 # The node at redis-compatibility 7.4, against Redis 7.4.
 at_7_4 = {
-  'resp2': [files('conformance/run.sh'), '40000', '2'],
-  'resp3': [files('conformance/run.sh'), '40000', '3'],
-  'scripts_resp2': [files('conformance/scripts.sh'), '10000', '2'],
-  'scripts_resp3': [files('conformance/scripts.sh'), '10000', '3'],
+  'resp2': [files('conformance/run.sh'), '12000', '2'],
+  'resp3': [files('conformance/run.sh'), '12000', '3'],
+  'scripts_resp2': [files('conformance/scripts.sh'), '2500', '2'],
+  'scripts_resp3': [files('conformance/scripts.sh'), '2500', '3'],
   'blocking': [files('conformance/blocking.sh'), '3'],
   'events': [files('conformance/events.sh')],
-  'users': [files('conformance/users.sh'), '100'],
+  'users': [files('conformance/users.sh'), '50'],
   'command_table': [files('conformance/command_table.sh')],
   'debug_replies': [files('conformance/debug_replies.sh')],
   'doubles': [files('conformance/doubles.sh')],

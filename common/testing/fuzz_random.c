@@ -4,13 +4,14 @@
 #include <stdlib.h>
 #include "check.h"
 #include "rng.h"
+#include "test_size.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int main(int argc, char **argv)
 {
     CHECK(argc > 1);
-    uint64_t rounds = strtoull(argv[1], NULL, 10) * (getenv("SLOTWIRE_LONG") ? 50 : 1);
+    uint64_t rounds = strtoull(argv[1], NULL, 10) * test_size(1, 50);
     uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 10) : 1;
     for (uint64_t seed = first; seed < first + rounds; seed++) {
         struct rng rng;

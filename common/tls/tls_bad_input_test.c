@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "metrics.h"
+#include "test_size.h"
 #include "test_tls.h"
 #include "tls_helpers.h"
 #include "tls_private.h"
@@ -457,7 +458,7 @@ static void test_damage_never_passes(void **state)
     unsigned ended = 0, passed = 0;
     for (size_t i = 0; i < sizeof(sent); i++)
         sent[i] = (uint8_t)(i * i >> 3);
-    for (uint64_t seed = 1; seed <= 400; seed++) {
+    for (uint64_t seed = 1; seed <= test_size(120, 400); seed++) {
         struct test_tls t;
         int version = seed % 2 ? TLS1_2_VERSION : TLS1_3_VERSION;
         test_tls_begin(&t, seed, seed % 4 < 2,
@@ -481,8 +482,8 @@ static void test_damage_never_passes(void **state)
         passed += t.got.len > 0;
         test_tls_end(&t);
     }
-    assert_true(ended > 50);
-    assert_true(passed > 50);
+    assert_true(ended > test_size(15, 50));
+    assert_true(passed > test_size(15, 50));
 }
 
 int main(void)

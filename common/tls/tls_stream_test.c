@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "metrics.h"
+#include "test_size.h"
 #include "test_tls.h"
 
 /* server: the stream under test is the server. */
@@ -69,7 +70,7 @@ static void talk(uint64_t seed)
 
 static void test_bytes_arrive_as_they_were(void **state)
 {
-    for (uint64_t seed = 1; seed <= 60; seed++)
+    for (uint64_t seed = 1; seed <= test_size(12, 60); seed++)
         talk(seed);
 }
 
@@ -179,7 +180,7 @@ static void test_unread_bytes_wait_below(void **state)
 
 static void test_close_sends_data_and_close_notify(void **state)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 1; seed <= test_size(8, 20); seed++) {
         struct test_tls t;
         size_t len = seed % 4 == 0 ? 0 : seed * seed * 1000;
         uint8_t *bytes = random_bytes(seed, len);
@@ -238,7 +239,7 @@ static void test_fin_without_close_notify_is_eof(void **state)
 /* At any step of the handshake, including while a helper owns the stream. */
 static void test_it_may_end_at_any_time(void **state)
 {
-    for (uint64_t seed = 0; seed < 400; seed++) {
+    for (uint64_t seed = 0; seed < test_size(160, 400); seed++) {
         struct test_tls t;
         begin(&t, seed, seed & 1, 0);
         for (uint64_t i = 0; i < seed / 8 % 20; i++)

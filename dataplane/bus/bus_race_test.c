@@ -11,8 +11,9 @@
 #include "bus_peers.h"
 #include "check.h"
 #include "rng.h"
+#include "test_size.h"
 
-#define ROUNDS 6000
+#define ROUNDS test_size(1200, 6000)
 #define HELD_MAX 400
 #define LINKS_MAX 4096
 #define SENDS_MAX 200

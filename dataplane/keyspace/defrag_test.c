@@ -5,6 +5,7 @@
 #include "bigstr.h"
 #include "claim.h"
 #include "ks_test.h"
+#include "test_size.h"
 
 #define SLOT 5
 #define KEYS 2000
@@ -143,7 +144,7 @@ static void a_reply_keeps_its_version_of_a_large_string(void **state)
 /* ---- a reader and a writer on other lcores ---- */
 
 #define RACE_KEYS 64
-#define RACE_WRITES 40000
+#define RACE_WRITES test_size(8000, 40000)
 #define RACE_PASSES 20
 #define FILLER_KEYS 500
 

@@ -8,9 +8,10 @@
 #include <unistd.h>
 #include "numbers.h"
 #include "prefetch.h"
+#include "test_size.h"
 
 #define THREADS_MAX 6
-#define ROUNDS 20000
+#define ROUNDS test_size(4000, 20000)
 #define NEVER_SEEN 999999999999
 
 struct race {

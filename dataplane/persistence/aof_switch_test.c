@@ -2,6 +2,7 @@
  * model runs until it is stable: the AOF must then be complete if appendonly is yes, and off
  * otherwise. */
 #include "aof_switch.h"
+#include "test_size.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -9,7 +10,8 @@
 #include <string.h>
 #include <cmocka.h>
 
-#define DEPTH 8
+#define DEPTH_MAX 8
+#define DEPTH test_size(7, DEPTH_MAX)
 #define TICK_US 100000
 #define NO_LOG 0
 
@@ -46,7 +48,7 @@ struct world {
     unsigned rewrites;
 };
 
-static enum event path[DEPTH];
+static enum event path[DEPTH_MAX];
 static unsigned path_len;
 static unsigned long states;
 

@@ -17,6 +17,7 @@
 #include "repl_log.h"
 #include "repl_record.h"
 #include "test_node.h"
+#include "test_size.h"
 
 #define DIR "appendonlydir/"
 #define MANIFEST DIR "appendonly.aof.manifest"
@@ -171,7 +172,7 @@ static void test_switched_at_any_moment(void **state)
 {
     static const int rounds[] = {0, 1, 2, 3, 5, 8, 13, 21, 34, 400};
     for (size_t i = 0; i < sizeof(rounds) / sizeof(rounds[0]); i++) {
-        for (size_t k = 0; k < 6; k++)
+        for (size_t k = i % test_size(3, 1); k < 6; k += test_size(3, 1))
             switch_thrice(rounds[i], rounds[k]);
     }
 }

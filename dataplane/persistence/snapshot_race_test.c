@@ -15,11 +15,12 @@
 #include "rdb_crc.h"
 #include "snapshot_private.h"
 #include "test_node.h"
+#include "test_size.h"
 
 #define LCORES 2
 #define CLIENTS 3
-#define NAMES 40     /* keys of each type */
-#define SNAPSHOTS 12 /* by the first lcore */
+#define NAMES 40                   /* keys of each type */
+#define SNAPSHOTS test_size(3, 12) /* by the first lcore */
 #define RECORDS_MAX (16 * NAMES)
 
 /* One key as the file has it: expiry, type, key, value. */

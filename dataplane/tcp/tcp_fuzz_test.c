@@ -4,15 +4,14 @@
 #include <stdlib.h>
 #include "rng.h"
 #include "tcp_fuzz.h"
+#include "test_size.h"
 
 static void test_random_sequences(void **state)
 {
     static uint8_t bytes[4000];
     const char *from = getenv("TCP_FUZZ_SEED"), *rounds = getenv("TCP_FUZZ_ROUNDS");
     uint64_t seed = from ? strtoull(from, NULL, 10) : 1;
-    uint64_t end = seed + (rounds                    ? strtoull(rounds, NULL, 10)
-                           : getenv("SLOTWIRE_LONG") ? 100000
-                                                     : 1500);
+    uint64_t end = seed + (rounds ? strtoull(rounds, NULL, 10) : test_size(1500, 100000));
     for (; seed < end; seed++) {
         struct rng rng;
         rng_seed(&rng, seed);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "tcp_sim.h"
+#include "test_size.h"
 
 static struct sim_result run(struct sim_config c)
 {
@@ -87,16 +88,10 @@ static void test_late_segments_delay_answers_by_no_more_than_themselves(void **s
     }
 }
 
-/* SLOTWIRE_LONG=1: more of everything. */
-static bool is_long(void)
-{
-    return getenv("SLOTWIRE_LONG") != NULL;
-}
-
 static void test_row52_more_bytes_than_sequence_numbers(void **state)
 {
     run((struct sim_config){.seed = 52,
-                            .bytes = {is_long() ? 9ull << 29 : 48 << 20, 1000},
+                            .bytes = {(uint64_t)test_size(48, 4608) << 20, 1000},
                             .caps = PORT_TX_MULTI_SEG | PORT_TX_TSO,
                             .validate_rarely = true,
                             .link = {.loss = 0.0001, .delay_us = 100}});
@@ -126,19 +121,19 @@ static struct sim_result under_all_faults(enum tcp_cc cc, uint32_t caps, uint64_
 
 static void test_many_bytes_under_all_faults_together(void **state)
 {
-    struct sim_result r = under_all_faults(TCP_CC_CUBIC, 0, is_long() ? 2048 : 256);
+    struct sim_result r = under_all_faults(TCP_CC_CUBIC, 0, test_size(32, 2048));
     assert_true(r.marked > 0);
 }
 
 static void test_many_bytes_with_bbr_under_all_faults_together(void **state)
 {
-    under_all_faults(TCP_CC_BBR, 0, is_long() ? 2048 : 256);
+    under_all_faults(TCP_CC_BBR, 0, test_size(32, 2048));
 }
 
 /* The link loses, repeats and delays them as a whole. */
 static void test_large_frames_under_all_faults_together(void **state)
 {
-    under_all_faults(TCP_CC_CUBIC, PORT_TX_MULTI_SEG | PORT_TX_TSO, is_long() ? 256 : 32);
+    under_all_faults(TCP_CC_CUBIC, PORT_TX_MULTI_SEG | PORT_TX_TSO, test_size(16, 256));
 }
 
 /* A queue that marks before it overflows loses nothing. */
@@ -184,7 +179,7 @@ static void test_random_links_and_options(void **state)
     struct rng rng;
     const char *from = getenv("TCP_SIM_SEED"), *rounds = getenv("TCP_SIM_ROUNDS");
     uint64_t seed = from ? strtoull(from, NULL, 10) : 1;
-    uint64_t end = seed + (rounds ? strtoull(rounds, NULL, 10) : is_long() ? 3000 : 60);
+    uint64_t end = seed + (rounds ? strtoull(rounds, NULL, 10) : test_size(60, 3000));
     for (; seed < end; seed++) {
         rng_seed(&rng, seed);
         struct sim_config c = {.seed = seed,

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "rng.h"
+#include "test_size.h"
 
 static struct slice bytes_of(const struct hll *h)
 {
@@ -58,7 +59,7 @@ static void test_model(void **state)
     static uint8_t model[HLL_REGISTERS];
     struct rng rng;
     rng_seed(&rng, 4);
-    for (int round = 0; round < 40; round++) {
+    for (int round = 0; round < (int)test_size(12, 40); round++) {
         static const size_t limits[] = {3000, 0, 200, 16000, SIZE_MAX};
         size_t max = limits[rng_below(&rng, 5)];
         uint32_t index = 0, near = 1 + (uint32_t)rng_below(&rng, 60);
@@ -111,7 +112,7 @@ static void test_garbage(void **state)
     static uint8_t registers[HLL_REGISTERS];
     struct rng rng;
     rng_seed(&rng, 5);
-    for (int round = 0; round < 3000; round++) {
+    for (int round = 0; round < (int)test_size(700, 3000); round++) {
         hll_init(&h);
         for (uint64_t i = rng_below(&rng, 300); i > 0; i--)
             hll_raise(&h,

@@ -13,6 +13,7 @@
 #include "rdb_old_forms.h"
 #include "set.h"
 #include "test_rdb.h"
+#include "test_size.h"
 #include "test_values.h"
 
 /* ---- what a list, set or hash holds ---- */
@@ -159,7 +160,7 @@ static void test_random_aggregates(void **state)
     static struct test_value a, b;
     struct rng rng;
     rng_seed(&rng, 11);
-    for (unsigned round = 0; round < 60; round++) {
+    for (unsigned round = 0; round < test_size(20, 60); round++) {
         struct list *l = list_new();
         struct set *s = set_new(), *numbers = set_new();
         struct hash *h = hash_new();

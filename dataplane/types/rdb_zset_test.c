@@ -6,6 +6,7 @@
 #include "rdb_format.h"
 #include "rdb_old_forms.h"
 #include "test_rdb.h"
+#include "test_size.h"
 #include "test_values.h"
 
 static struct zset *zset_of(const struct slice *pairs, size_t n, bool table)
@@ -93,7 +94,7 @@ static void random_sets_come_back(void **state)
     static struct test_value member;
     struct rng rng;
     rng_seed(&rng, 80);
-    for (unsigned round = 0; round < 40; round++) {
+    for (unsigned round = 0; round < test_size(12, 40); round++) {
         struct zset *z = zset_new();
         size_t count = 1 + rng_below(&rng, round % 3 ? 20 : 400);
         for (size_t i = 0; i < count; i++) {

@@ -3,6 +3,6 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 factor=1
-[ -z "${SLOTWIRE_LONG:-}" ] || factor=20
+[ -z "${SLOTWIRE_LONG:-}" ] || factor=100
 WITH_REDIS=7400 exec "$here/../lib/with_lab" 1 standalone \
-  python3 "$here/dump_restore.py" 10.77.0.1 7400 --values $((3000 * factor)) --damages $((20000 * factor))
+  python3 "$here/dump_restore.py" 10.77.0.1 7400 --values $((600 * factor)) --damages $((4000 * factor))

@@ -23,6 +23,7 @@ from corrected import with_sound_range
 from generate import Generator
 from generate_scripts import script_of, timeless
 from seed import default_seed
+from size import test_size
 from stock import makes_minus_0
 
 # Random, of one side alone, or not of the data.
@@ -286,7 +287,7 @@ def file_steps(name):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tool")
-    parser.add_argument("--commands", type=int, default=20000)
+    parser.add_argument("--commands", type=int, default=test_size(6000, 20000))
     parser.add_argument("--seed", type=int, default=default_seed())
     parser.add_argument("--file")
     options = parser.parse_args()

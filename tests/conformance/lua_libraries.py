@@ -18,6 +18,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import generate_lua
 import oracle
 from seed import default_seed
+from size import test_size
 
 # Runs ARGV[1] and returns its results as text, including the order of table entries unless that depends on addresses.
 SCRIPT = r"""
@@ -135,7 +136,7 @@ def compare(ours, theirs, texts):
 def main():
     arguments = argparse.ArgumentParser()
     arguments.add_argument("ours")
-    arguments.add_argument("--cases", type=int, default=20000)
+    arguments.add_argument("--cases", type=int, default=test_size(6000, 20000))
     arguments.add_argument("--seed", type=int, default=default_seed())
     arguments.add_argument("--only")
     a = arguments.parse_args()

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Byte-exact each way, with every fault of nic-fault at once in both directions: 256 MiB. And with fewer
+# Byte-exact each way, with every fault of nic-fault at once in both directions. And with fewer
 # faults: none; 1 and 5 % loss with reordering and duplication.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-megabytes=${SLOTWIRE_BYTES_MB:-256}
+megabytes=${SLOTWIRE_BYTES_MB:-32}
+[ -z "${SLOTWIRE_LONG:-}" ] || megabytes=256
 
 # moves FAULTS MEGABYTES [damaged]
 moves() {

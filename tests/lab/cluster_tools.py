@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Failed, Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, form,  # noqa: E402
                      key_slot, on_owners, slot_owners, slot_tags, stock_nodes, tool, tool_ok, within)
 from resp import Client, Error  # noqa: E402
+from size import test_size  # noqa: E402
 
 TAGS = slot_tags()
 TTL_MS = 10000000
@@ -141,8 +142,8 @@ def tools_alone(nodes):
         expect("its timeout", node.call("CONFIG", "GET", "cluster-node-timeout"), [b"cluster-node-timeout", b"11000"])
     tool_ok("set-timeout", nodes[0], 10000)
     settled(nodes, keys, "info, call, set-timeout")
-    reshard(nodes[0], nodes[1], 60, nodes, keys, "reshard from one to another")
-    tool_ok("reshard", nodes[0], "--cluster-from", "all", "--cluster-to", nodes[2].id(), "--cluster-slots", 90,
+    reshard(nodes[0], nodes[1], test_size(20, 60), nodes, keys, "reshard from one to another")
+    tool_ok("reshard", nodes[0], "--cluster-from", "all", "--cluster-to", nodes[2].id(), "--cluster-slots", test_size(30, 90),
             "--cluster-yes")
     settled(nodes, keys, "reshard from all to one")
     tool_ok("rebalance", nodes[0], "--cluster-threshold", 1, timeout=200)
@@ -162,7 +163,7 @@ def tools_mixed(ours, stock, keys):
     for source, target, what in ((ours[1], stock[0], "ours to stock"), (stock[0], ours[2], "stock to ours"),
                                  (ours[2], stock[0], "ours to stock again"), (stock[0], stock[1], "stock to stock"),
                                  (ours[0], ours[1], "ours to ours")):
-        reshard(source, target, 40, nodes, keys, what)
+        reshard(source, target, test_size(15, 40), nodes, keys, what)
     small = stock + [ours[3]]
     # As a new primary it gets the functions of the node that it is added to, and must have none of its own.
     library = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"

@@ -18,6 +18,7 @@ ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib"), os.path.join(ROOT, "conformance")]
 import random_load  # noqa: E402
 from resp import Client, Error  # noqa: E402
+from size import test_size  # noqa: E402
 from stock import Stock, info, wait_for  # noqa: E402
 
 NODE, SECOND = ("10.77.0.1", 6379), ("10.77.0.2", 6379)
@@ -513,7 +514,7 @@ STORIES = [synchronise, cut, chain, relay, turmoil, modes, settings, emptied, mi
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("stories", nargs="*")
-    parser.add_argument("--seconds", type=float, default=3)
+    parser.add_argument("--seconds", type=float, default=test_size(1, 3))
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args()
     for story in [*STORIES, boot]:

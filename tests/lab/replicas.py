@@ -20,6 +20,7 @@ sys.path[:0] = [os.path.join(ROOT, "lib"), os.path.join(ROOT, "conformance")]
 import random_load  # noqa: E402
 from resp import Client, Closed, Error, encode  # noqa: E402
 from seed import default_seed  # noqa: E402
+from size import test_size  # noqa: E402
 from stock import Stock, info, wait_for  # noqa: E402
 
 NODE = ("10.77.0.1", 6379)
@@ -594,7 +595,7 @@ STORIES = (follow, cut, damaged, chain, handover, scripts, slow, pressed, waitin
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("stories", nargs="*", default=[s.__name__ for s in STORIES])
-    parser.add_argument("--seconds", type=float, default=5)
+    parser.add_argument("--seconds", type=float, default=test_size(1.5, 5))
     parser.add_argument("--plain", action="store_true", help="only commands that mean the same wherever they run")
     parser.add_argument("--seed", type=int, default=default_seed())
     args = parser.parse_args()

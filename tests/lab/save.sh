@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if [ -z "${SAVE_INSIDE:-}" ]; then
-  rounds=10
+  rounds=3
   [ -z "${SLOTWIRE_LONG:-}" ] || rounds=200
   export SLOTWIRE_EXTRA="lcores 2" SAVE_INSIDE=$rounds
   exec "$here/../lib/with_lab" 1 standalone "$0"

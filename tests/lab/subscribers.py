@@ -10,10 +10,11 @@ import time
 
 sys.path.insert(0, __file__.rsplit("/", 2)[0] + "/lib")
 from resp import Client  # noqa: E402
+from size import test_size  # noqa: E402
 from stock import wait_for  # noqa: E402
 
-TIMES = 600
-TIMES_ELSEWHERE = 200  # each takes several hops between busy processes
+TIMES = test_size(128, 600)
+TIMES_ELSEWHERE = test_size(64, 200)  # each takes several hops between busy processes
 CONNECTIONS = 8  # per side, so that some are on different lcores
 
 

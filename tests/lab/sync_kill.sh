@@ -3,6 +3,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-kills=10
+kills=6
 [ -z "${SLOTWIRE_LONG:-}" ] || kills=200
 exec "$here/../lib/with_lab" 2 standalone python3 "$here/sync_kill.py" --kills $kills "$@"

@@ -16,9 +16,11 @@ import tls  # noqa: E402
 from cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect,  # noqa: E402
                      on_owners, slot_owners, tool_ok, within)
 from resp import Client, Error  # noqa: E402
+from size import test_size  # noqa: E402
 from stock import info  # noqa: E402
 
 TLS_PORT = 7000
+MOVED_SLOTS = test_size(20, 200)
 KEYS = [b"key:%d" % i for i in range(3000)]
 started = time.monotonic()
 
@@ -75,9 +77,9 @@ def clients_find_their_ports(nodes):
 def reshard(source, target, nodes):
     count = slot_owners(nodes[0], nodes).count(target)
     tool_ok("reshard", tls_name(source), "--cluster-from", source.id(), "--cluster-to", target.id(), "--cluster-slots",
-            200, "--cluster-yes", *tls.cli())
-    within(20, "the slots are there", lambda: all(slot_owners(n, nodes).count(target) == count + 200 for n in nodes))
-    verify(nodes, "200 slots from %r to %r" % (source, target))
+            MOVED_SLOTS, "--cluster-yes", *tls.cli())
+    within(20, "the slots are there", lambda: all(slot_owners(n, nodes).count(target) == count + MOVED_SLOTS for n in nodes))
+    verify(nodes, "%d slots from %r to %r" % (MOVED_SLOTS, source, target))
 
 
 def set_node_timeout(nodes, milliseconds):

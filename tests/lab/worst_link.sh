@@ -7,7 +7,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/lone_node.sh"
 relay_binary=$1
 . "$here/../lib/bad_link.sh"
-megabytes=${SLOTWIRE_BYTES_MB:-32}
+megabytes=${SLOTWIRE_BYTES_MB:-12}
 [ -z "${SLOTWIRE_LONG:-}" ] || megabytes=256
 for control in cubic bbr newreno; do
   echo "$control"

@@ -13,9 +13,10 @@
 #include "check.h"
 #include "config.h"
 #include "rng.h"
+#include "test_size.h"
 
 #define LCORES 2
-#define ROUNDS 4000
+#define ROUNDS test_size(1000, 4000)
 #define LINKS_MAX 4096
 #define FRAME_BYTES 5000
 

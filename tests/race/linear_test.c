@@ -5,14 +5,15 @@
  * times as many
  *
  * The seed repeats what the clients ask and when they are hit; what the scheduler makes of it is
- * its own. SLOTWIRE_LONG=1: ten times more. */
+ * its own. SLOTWIRE_LONG=1: 40 times more. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "games.h"
 #include "rounds.h"
+#include "test_size.h"
 
-#define OPERATIONS 200000
+#define OPERATIONS 50000
 #define GAME_SHARE 4
 #define FAULT_OPERATIONS 200000 /* at most, to find one fault */
 
@@ -64,10 +65,10 @@ static bool run_fault(const struct options *o, enum fault fault)
 
 static bool options_parse(int argc, char **argv, struct options *o)
 {
-    const char *many = getenv("SLOTWIRE_LONG"), *seed = getenv("SLOTWIRE_SEED");
+    const char *seed = getenv("SLOTWIRE_SEED");
     random_secret(&o->seed, sizeof(o->seed));
     o->seed = seed && *seed ? strtoull(seed, NULL, 10) : o->seed % 1000000000;
-    o->operations = many && *many ? 10 * OPERATIONS : OPERATIONS;
+    o->operations = OPERATIONS;
     o->scenario = -1;
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
@@ -79,6 +80,7 @@ static bool options_parse(int argc, char **argv, struct options *o)
         else
             return false;
     }
+    o->operations *= test_size(1, 40);
     return argc % 2 == 1;
 }
 

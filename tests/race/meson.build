@@ -32,11 +32,11 @@ test('race/flush_short', flush_test, args: ['60'], suite: 'race-tsan', is_parall
 
 linear_test = executable('race_linear_test', 'linear_test.c', dependencies: [race_dep, test_program])
 test('race/linear', linear_test, suite: 'race', is_parallel: false, priority: -10, timeout: 900)
-test('race/linear_short', linear_test, args: ['--operations', '9000'], suite: 'race-tsan',
+test('race/linear_short', linear_test, args: ['--operations', '2500'], suite: 'race-tsan',
   is_parallel: false, priority: -10, timeout: 900)
 
 # Active defragmentation moves every block meanwhile.
-test('race/linear_defrag', linear_test, args: ['--operations', '3000'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
+test('race/linear_defrag', linear_test, args: ['--operations', '1000'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 900)
 test('race/flush_defrag', flush_test, args: ['30'], env: ['SLOTWIRE_DEFRAG_FORCE=1'],
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)

@@ -15,11 +15,12 @@
 #include "snapshot.h"
 #include "test_load.h"
 #include "test_log.h"
+#include "test_size.h"
 
 #define LCORES 3
 #define BURST 8
 
-static unsigned bursts = 1500; /* of each lcore; argv[1] */
+static unsigned bursts; /* of each lcore; argv[1] */
 
 /* Taken by the first lcore on the way. */
 struct picture {
@@ -238,8 +239,7 @@ static void test_replayed(void **state)
 
 int main(int argc, char **argv)
 {
-    if (argc > 1)
-        bursts = (unsigned)atoi(argv[1]);
+    bursts = argc > 1 ? (unsigned)atoi(argv[1]) : test_size(600, 1500);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replayed),
     };

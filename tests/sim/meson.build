@@ -5,15 +5,14 @@ sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_data.c', 's
   'sim_migration.c', 'sim_transfer.c',
   'sim_gate.c', 'sim_stream.c', 'sim_sync.c', 'sim_sync_check.c', 'sim_sync_fault.c', 'sim_sync_times.c',
   'stock_election.c', 'stock_frame.c', 'stock_node.c', 'stock_packet.c',
-  dependencies: cluster_dep)
-sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: cluster_dep)
+  dependencies: [cluster_dep, test_helpers])
+sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_helpers])
 executable('cluster-sim-bench', '../../bench/cluster_sim_bench.c', link_with: sim_lib,
   dependencies: cluster_dep)
 
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
-# The full tier omits the tests of the suite "long". This one checks the simulator rather than the node.
-test('sim/mutants', sim, args: ['--mutants'], suite: ['sim', 'long'], timeout: 600)
+test('sim/mutants', sim, args: ['--mutants'], suite: 'sim', timeout: 600)
 test('sim/same', sim, args: ['--same'], suite: 'sim', timeout: 120)
 test('sim/migrations', sim, args: ['--migrations'], suite: 'sim', timeout: 600)
 test('sim/migrations_double_crash', sim, args: ['--migrations', '--seed', '1224'], suite: 'sim')

@@ -12,10 +12,11 @@
 #include "sim_random.h"
 #include "sim_scenario.h"
 #include "sim_sync.h"
+#include "test_size.h"
 
 #define SECONDS_USUAL 60
 #define SECONDS_LONG 600
-#define SEEDS_USUAL 500
+#define SEEDS_USUAL 300
 #define SEEDS_LONG 2000
 #define MUTANT_SEEDS 300 /* the rarest is found after some hundred */
 #define SAME_SEEDS 6
@@ -388,9 +389,8 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
 
 int main(int argc, char **argv)
 {
-    const char *wants_long = getenv("SLOTWIRE_LONG");
     struct arguments a = {.first = 1, .jobs = 1};
-    a.seconds = wants_long && *wants_long ? SECONDS_LONG : SECONDS_USUAL;
+    a.seconds = test_size(SECONDS_USUAL, SECONDS_LONG);
     for (int i = 1; i < argc; i++) {
         if (flag_take(&a, argv[i]))
             continue;

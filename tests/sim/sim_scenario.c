@@ -9,6 +9,7 @@
 #include "sim_data.h"
 #include "sim_fault.h"
 #include "sim_probe.h"
+#include "test_size.h"
 
 #define SEEDS 8
 #define START_US (3 * SECOND)
@@ -326,7 +327,7 @@ static void run_broken_links(struct sim *sim)
  * moment, and nobody is given up. All seeds together see an hour of it. */
 static void run_hour(struct sim *sim)
 {
-    const uint64_t end_us = sim->now_us + 3600 * SECOND / SEEDS;
+    const uint64_t end_us = sim->now_us + test_size(360, 3600) * SECOND / SEEDS;
     sim->loss_per_mille = 10;
     while (sim->now_us < end_us) {
         struct sim_node *node = &sim->nodes[rng_below(&sim->rng, sim->count)];
@@ -409,7 +410,7 @@ static const struct scenario scenarios[] = {
     {"no-heir", "one without a replica dies and is back", 5, 3, 0, 5000, run_no_heir},
     {"broken-links", "links break, and nobody dies", 6, 3, 0, 2000, run_broken_links},
     {"full-links", "links are full of messages", 6, 3, 0, 1000, run_full_links},
-    {"hour", "an hour of 1 % loss and stalls of 200 ms", 6, 3, 0, 500, run_hour},
+    {"hour", "1 % loss and stalls of 200 ms; with --long for an hour", 6, 3, 0, 500, run_hour},
 };
 
 static void scenario_run(const struct scenario *s, uint64_t seed, bool trace)

@@ -15,9 +15,10 @@
 #include "qsbr.h"
 #include "rng.h"
 #include "test_node.h"
+#include "test_size.h"
 
 #define LCORES 3
-#define ROUNDS 1000
+#define ROUNDS ((int)test_size(300, 1000))
 #define DONE "$4\r\nDONE\r\n"
 #define ELEMENT "*2\r\n$1\r\nq\r\n$1\r\nx\r\n"
 

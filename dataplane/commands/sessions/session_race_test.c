@@ -15,9 +15,10 @@
 #include "qsbr.h"
 #include "rng.h"
 #include "test_node.h"
+#include "test_size.h"
 
 #define LCORES 3
-#define ROUNDS 8000
+#define ROUNDS ((int)test_size(2000, 8000))
 #define CLIENTS 4
 
 struct racer {

@@ -16,9 +16,10 @@
 #include "qsbr.h"
 #include "string_value.h"
 #include "table.h"
+#include "test_size.h"
 
 #define LCORES 3
-#define ROUNDS 2000
+#define ROUNDS ((int)test_size(500, 2000))
 #define APPEND_BYTES 7
 #define FIELD_BIT "160000" /* in a string of several chunks */
 #define BITS_FIRST 200000

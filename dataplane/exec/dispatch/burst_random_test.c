@@ -13,11 +13,12 @@
 #include "stats.h"
 #include "test_log.h"
 #include "test_node.h"
+#include "test_size.h"
 #include "text.h"
 #include "users_change.h"
 
 #define CLIENTS 5
-#define BURSTS 3000
+#define BURSTS test_size(1000, 3000)
 #define TOGETHER 24
 #define WORDS 5
 /* 128 bytes: the shortest value whose length takes two bytes in an entry. */

@@ -9,9 +9,10 @@
 #include "gate.h"
 #include "test_log.h"
 #include "test_race.h"
+#include "test_size.h"
 
 #define LCORES 3
-#define WRITES 3000 /* per writer */
+#define WRITES test_size(600, 3000) /* per writer */
 #define INCARNATION 7
 
 static struct cluster_shared shared;

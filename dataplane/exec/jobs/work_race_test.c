@@ -13,9 +13,10 @@
 #include "claim.h"
 #include "rng.h"
 #include "test_race.h"
+#include "test_size.h"
 
 #define LCORES 3
-#define ROUNDS 60
+#define ROUNDS ((int)test_size(20, 60))
 #define SIZE 1300 /* elements: long, whatever is done with them */
 #define KEYS 300  /* more than a claim names */
 
@@ -176,11 +177,16 @@ static void sort_game(struct racer *r, struct rng *rng)
 static void disturb(struct racer *r, struct rng *rng)
 {
     static const char *const words[] = {
-        "HGETALL h\r\n",           "LREM l 0 none\r\n",
-        "SUNIONSTORE e s t\r\n",   "SCAN 0 COUNT 500\r\n",
-        "DEBUG DIGEST\r\n",        "LRANGE l 0 -1\r\nSMEMBERS s\r\n",
-        "COPY h g REPLACE\r\n",    "WATCH h l\r\nMULTI\r\nHKEYS h\r\nEXEC\r\n",
-        "SET volatile 1 PX 1\r\n", "RENAME e s2\r\n",
+        "HGETALL h\r\n",
+        "LREM l 0 none\r\n",
+        "SUNIONSTORE e s t\r\n",
+        "SCAN 0 COUNT 500\r\n",
+        "DEBUG DIGEST\r\n",
+        "LRANGE l 0 -1\r\nSMEMBERS s\r\n",
+        "COPY h g REPLACE\r\n",
+        "WATCH h l\r\nMULTI\r\nHKEYS h\r\nEXEC\r\n",
+        "SET volatile 1 PX 1\r\n",
+        "RENAME e s2\r\n",
         "MULTI\r\nSWAPDB 0 1\r\nSWAPDB 1 0\r\nEXEC\r\n",
     };
     const char *text = words[rng_below(rng, sizeof(words) / sizeof(words[0]))];
