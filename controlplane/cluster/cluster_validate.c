@@ -21,17 +21,28 @@ static void node_validate(const struct cluster *c, const struct cluster_node *n)
         CHECK(cluster_node_find(c, n->reports[i].by->id) == n->reports[i].by);
 }
 
+/* Returns the number of slots from this one on that are known to have the same owner. Skipping
+ * whole blocks matters, because the tests validate a cluster after every few steps. */
+static unsigned slots_alike(const struct cluster *c, unsigned slot)
+{
+    enum { BLOCK = 128 };
+    const uint16_t *owners = &c->slots[slot];
+    bool whole = slot % BLOCK == 0 && memcmp(owners, owners + 1, (BLOCK - 1) * sizeof(*owners)) == 0;
+    return whole ? BLOCK : 1;
+}
+
 static void slots_validate(const struct cluster *c)
 {
     uint32_t counts[CLUSTER_NODES_MAX + 2] = {0}, assigned = 0, moving = 0;
-    for (unsigned slot = 0; slot < SLOTS; slot++) {
+    for (unsigned slot = 0, alike; slot < SLOTS; slot += alike) {
+        alike = slots_alike(c, slot);
         if (c->slots[slot]) {
             CHECK(c->slots[slot] < c->handle_size && c->handles[c->slots[slot]]);
-            counts[c->slots[slot]]++;
-            assigned++;
+            counts[c->slots[slot]] += alike;
+            assigned += alike;
         }
-        if (c->moving_count == 0)
-            continue;
+    }
+    for (unsigned slot = 0; slot < SLOTS && c->moving_count > 0; slot++) {
         if (cluster_slot_migrating(c, slot)) {
             CHECK(cluster_slot_node(c, slot) == c->self);
             moving++;

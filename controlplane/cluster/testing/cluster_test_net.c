@@ -8,7 +8,7 @@
 #define RETRY_US (20 * MS) /* of a held-up link */
 #define SETTLE_US 100
 #define PAUSE_US 1000
-#define CONNECT_US (5 * MS) /* of a replica in a synchronous shard */
+#define CONNECT_US (5 * MS)         /* of a replica in a synchronous shard */
 #define START_US (1000 * 1000 * MS) /* so that 0 is never a time */
 #define WALL_OFFSET_MS 1700000000000ull
 #define COMMAND_LIMIT_MS 10000
@@ -30,7 +30,8 @@ static void send_check(const struct box *box, const struct bus_message *m)
     if (m->header.replica_of)
         return;
     CHECK(m->header.config_epoch <= self->config_epoch);
-    for (unsigned i = 0; i < BUS_SLOTS_SIZE && !self->primary[0]; i++) {
+    bool as_stored = self->slots && memcmp(m->header.slots, self->slots, BUS_SLOTS_SIZE) == 0;
+    for (unsigned i = 0; i < BUS_SLOTS_SIZE && !self->primary[0] && !as_stored; i++) {
         unsigned may = self->slots ? self->slots[i] : 0;
         may |= settling ? box->disk.slots_before[i] : 0;
         CHECK((m->header.slots[i] & ~may) == 0);
