@@ -1,4 +1,5 @@
 """A cluster in the laboratory, for tests: stock nodes beside ours, redis-cli --cluster, and a map of the slots."""
+import binascii
 import os
 import signal
 import subprocess
@@ -45,29 +46,13 @@ def within(seconds, what, done):
         time.sleep(0.05)
 
 
-def _crc16_table():
-    table = []
-    for byte in range(256):
-        crc = byte << 8
-        for _ in range(8):
-            crc = (crc << 1 ^ 0x1021) & 0xFFFF if crc & 0x8000 else crc << 1
-        table.append(crc)
-    return table
-
-
-CRC16 = _crc16_table()
-
-
 def key_slot(key):
     """The slot of a key (bytes), by its hash tag when it has one."""
     begin = key.find(b"{")
     end = key.find(b"}", begin + 1) if begin >= 0 else -1
     if end > begin + 1:
         key = key[begin + 1:end]
-    crc = 0
-    for byte in key:
-        crc = (crc << 8 & 0xFF00) ^ CRC16[crc >> 8 ^ byte]
-    return crc % SLOTS
+    return binascii.crc_hqx(key, 0) % SLOTS
 
 
 def slot_tags():

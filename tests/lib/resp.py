@@ -116,6 +116,10 @@ class Client:
         return data
 
     def _bulk(self, n):
+        end = self.at + n
+        if self.buffer.startswith(b"\r\n", end):  # the usual case: it has arrived
+            data, self.at = self.buffer[self.at:end], end + 2
+            return data
         data = self._exactly(n + 2)
         if data[-2:] != b"\r\n":
             raise ValueError("bulk without its line end")
