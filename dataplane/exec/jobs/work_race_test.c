@@ -177,16 +177,11 @@ static void sort_game(struct racer *r, struct rng *rng)
 static void disturb(struct racer *r, struct rng *rng)
 {
     static const char *const words[] = {
-        "HGETALL h\r\n",
-        "LREM l 0 none\r\n",
-        "SUNIONSTORE e s t\r\n",
-        "SCAN 0 COUNT 500\r\n",
-        "DEBUG DIGEST\r\n",
-        "LRANGE l 0 -1\r\nSMEMBERS s\r\n",
-        "COPY h g REPLACE\r\n",
-        "WATCH h l\r\nMULTI\r\nHKEYS h\r\nEXEC\r\n",
-        "SET volatile 1 PX 1\r\n",
-        "RENAME e s2\r\n",
+        "HGETALL h\r\n",           "LREM l 0 none\r\n",
+        "SUNIONSTORE e s t\r\n",   "SCAN 0 COUNT 500\r\n",
+        "DEBUG DIGEST\r\n",        "LRANGE l 0 -1\r\nSMEMBERS s\r\n",
+        "COPY h g REPLACE\r\n",    "WATCH h l\r\nMULTI\r\nHKEYS h\r\nEXEC\r\n",
+        "SET volatile 1 PX 1\r\n", "RENAME e s2\r\n",
         "MULTI\r\nSWAPDB 0 1\r\nSWAPDB 1 0\r\nEXEC\r\n",
     };
     const char *text = words[rng_below(rng, sizeof(words) / sizeof(words[0]))];
