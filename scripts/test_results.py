@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Dict, List
 
 CAUSE = re.compile(r"^(?:FAIL:|\S*Error\b|\[  ERROR|\S*SUMMARY:|node \d+:? ).*", re.M)
+CRASH = re.compile(r"check failed|crashed by signal|SUMMARY: |runtime error:")  # in a node's log
 # The first line of a sanitizer's report or of a Python traceback.
 STACK = re.compile(r"Sanitizer:|runtime error:|^Traceback ")
 LABS = re.compile(r"^labs: (.*)\n", re.M)  # printed by the wrapper in scripts/test
@@ -49,14 +50,15 @@ def report(test: Dict[str, Any], name: str, build: str, build_name: str, run: Pa
     stdout, stderr = test.get("stdout", ""), test.get("stderr", "")
     seed = os.environ.get("SLOTWIRE_SEED")
     title = f"{name} ({build_name}): {test['result']} after {test['duration']:.0f} s"
-    if seed:
-        repeat = [f"  repeat: SLOTWIRE_SEED={seed} meson test -C {build} -v {name}"]
-    else:
-        repeat = ["  " + line for line in re.findall(r"^.*\bseed\b.*", stdout + "\n" + stderr, re.M | re.I)[-2:]]
-    append(run / "failures", [f"== {title} ==", *node_logs(stderr), f"--- output of {name}", *excerpt(stdout),
+    output, logs = stdout + "\n" + stderr, node_logs(stderr)
+    append(run / "failures", [f"== {title} ==", *logs, f"--- output of {name}", *excerpt(stdout),
                               *excerpt(LABS.sub("", stderr))])
-    causes = CAUSE.findall(stdout + "\n" + stderr)[-2:]
-    append(run / "causes", [f"failed: {title}", *("  " + line for line in causes), *repeat])
+    summary = [line for line in logs if CRASH.search(line)][:2] + CAUSE.findall(output)[-2:]
+    if not seed:
+        summary += re.findall(r"^.*\bseed\b.*", output, re.M | re.I)[-2:]
+    settings = "".join(f"{key}={os.environ[key]} " for key in ("SLOTWIRE_LONG", "SLOTWIRE_SEED") if os.environ.get(key))
+    summary.append(f"repeat: {settings}meson test -C {build} -v {name}")
+    append(run / "causes", [f"failed: {title}", *("  " + line for line in summary)])
 
 
 def main(build: str, build_name: str, run: str) -> None:
