@@ -4,8 +4,8 @@
 usage: test_select.py names|targets BUILD_DIRECTORY SELECTOR...
 
 A selector is a suite, a test's name or a shell pattern of names. A suite or name with a leading "-" is omitted. The
-selector "programs" adds the programs that no test needs, such as benchmarks. A selector that matches nothing is an
-error, because a renamed test would otherwise silently leave its tier."""
+selector "programs" adds the programs that no test needs, such as benchmarks. Unless it omits, a selector that matches
+nothing is an error, because a renamed test would otherwise silently leave its tier."""
 import json
 import os
 import sys
