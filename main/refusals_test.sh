@@ -116,7 +116,7 @@ refused "must be tap:NAME" --nic foo: --ip 10.77.0.1/24
 refused "not a valid host address" --nic tap:sw0 --ip 10.77.0.0/24
 refused "not a valid host address" --nic tap:sw0 --ip 127.0.0.1/8
 refused "is not an address" --nic tap:sw0 --ip 10.77.0.1
-refused "nic pci:0000:ff:1f.7: unknown DPDK driver argument foo" --nic pci:0000:ff:1f.7,foo=1 --ip 10.77.0.1/24
+refused "nic pci:0000:ff:1f.7: unknown DPDK driver argument no_such_key" --nic pci:0000:ff:1f.7,no_such_key=1 --ip 10.77.0.1/24
 refused "must be a rate" "${whole[@]}" --nic-fault loss=200%
 refused "not a unicast MAC" "${whole[@]}" --mac ff:ff:ff:ff:ff:ff
 refused "tls-cert-file is not set" "${whole[@]}" --tls-cluster yes
