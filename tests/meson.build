@@ -84,9 +84,13 @@ lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_
   'dead_process', 'floating', 'follower', 'responder', 'peers', 'save', 'sentinel', 'sync_kill']
 # What one node shows of its port: a virtual machine has one that the node can take.
 lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links']
+# These run first. The broadcasts of other tests pile up in front of qemu's idle multi-queue NICs, and after such a
+# backlog, qemu 7.2 with software RSS stops reading one of the host's queues.
+lab_first = ['nics', 'pci_links']
 foreach name, command : lab_tests
+  priority = name in lab_long ? 10 : 0
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,
-    timeout: 600, depends: slotwire, priority: name in lab_long ? 10 : 0)
+    timeout: 600, depends: slotwire, priority: name in lab_first ? 30 : priority)
 endforeach
 
 # A replica of Redis 8 and of Valkey 9.
