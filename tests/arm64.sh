@@ -14,6 +14,7 @@ excluded=(
   lab/out_of_memory_copies # a data limit that spares qemu itself
   lab/vlan                 # slotwire-guard
   main/doctor              # a second user in the user namespace
+  lab/admin                # the same
   missing_packages         # native libraries
 )
 
