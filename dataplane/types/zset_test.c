@@ -8,7 +8,6 @@
 #include "check.h"
 #include "keyhash.h"
 #include "listpack.h"
-#include "test_size.h"
 #include "zset.h"
 
 static const struct type_limits limits = {.zset_listpack_entries = 8,
@@ -412,16 +411,15 @@ static void a_large_set_knows_its_ranks(void **state)
 }
 
 /* If a rank were found by walking the members, this would take 10^11 steps and meet the timeout. */
-static void ranks_in_a_large_set_are_quick(void **state)
+static void ranks_of_a_million_are_quick(void **state)
 {
     struct zset *z = zset_new();
-    const unsigned count = test_size(200000, 1000000);
     char text[24];
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < 1000000; i++) {
         snprintf(text, sizeof(text), "member %u", i);
         assert_int_equal(add(z, text, 0, i), ZSET_ADDED);
     }
-    for (unsigned i = 0; i < count; i += 5) {
+    for (unsigned i = 0; i < 1000000; i += 5) {
         uint64_t rank;
         snprintf(text, sizeof(text), "member %u", i);
         assert_true(zset_rank(z, slice_str(text), &rank));
@@ -505,7 +503,7 @@ int main(void)
         cmocka_unit_test(members_are_found_by_range),
         cmocka_unit_test(unequal_scores_in_a_listpack_are_walked),
         cmocka_unit_test(a_large_set_knows_its_ranks),
-        cmocka_unit_test(ranks_in_a_large_set_are_quick),
+        cmocka_unit_test(ranks_of_a_million_are_quick),
         cmocka_unit_test(freeing_goes_in_pieces),
         cmocka_unit_test(everyone_is_met_and_drawn),
     };

@@ -134,7 +134,7 @@ static void garbage_is_collected_in_time(void **state)
     steps_max = UINT64_MAX;
     const char *result = run(L, "local kept = {} for i = 1, 100000 do kept[i] = {i} end\n"
                                 "local s = ('x'):rep(1000000)\n"
-                                "for i = 1, 100 do s = s:upper() s = s:lower() end\n"
+                                "for i = 1, 300 do s = s:upper() s = s:lower() end\n"
                                 "return 'done'");
     steps_max = STEPS_MAX;
     assert_string_equal(result, "done");
