@@ -3,8 +3,9 @@
 # faults: none; 1 and 5 % loss with reordering and duplication.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-megabytes=${SLOTWIRE_BYTES_MB:-32}
+megabytes=32
 [ -z "${SLOTWIRE_LONG:-}" ] || megabytes=256
+megabytes=${SLOTWIRE_BYTES_MB:-$megabytes}
 
 # moves FAULTS MEGABYTES [damaged]
 moves() {
