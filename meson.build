@@ -19,7 +19,7 @@ if dpdk.version().version_compare('<22.11') or dpdk.version().version_compare('>
   warning(unsupported)
 endif
 
-# Each compiler release adds warnings, so they are errors only with the compilers that CI runs, or with -Dstrict=true.
+# Each compiler release adds warnings, so they are errors only with the compilers of Debian 12, or with -Dstrict=true.
 compiler_release = cc.get_id() + ' ' + cc.version().split('.')[0]
 if compiler_release not in ['gcc 12', 'clang 14'] and not get_option('strict')
   add_project_arguments('-Wno-error', language: 'c')

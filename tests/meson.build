@@ -85,7 +85,7 @@ lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_
 # What one node shows of its port: a virtual machine has one that the node can take.
 lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links']
 # These run first. The broadcasts of other tests pile up in front of qemu's idle multi-queue NICs, and after such a
-# backlog, qemu 7.2 with software RSS stops reading one of the host's queues.
+# backlog, qemu 7.2 with software RSS appears to stop reading one of the host's queues.
 lab_first = ['nics', 'pci_links']
 foreach name, command : lab_tests
   priority = name in lab_long ? 10 : 0
