@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
+#include "file_line.h"
 #include "reserve.h"
 #include "rules_private.h"
 #include "text.h"
@@ -32,7 +33,7 @@ complain(struct reading *r, const char *format, ...)
 
 static bool is_blank(uint8_t c)
 {
-    return c == ' ' || c == '\t' || c == '\r';
+    return c == ' ' || c == '\t';
 }
 
 /* Removes and returns the first word of line; empty at the end of the line. */
@@ -136,19 +137,21 @@ bool users_file_read(struct slice text, const char *place, bool open_channels,
     struct reading r = {.place = place, .open_channels = open_channels, .err = err};
     *file = (struct users_file){0};
     err[0] = '\0';
+    if (text.len >= 4 && memchr(text.data, '\0', 4)) {
+        r.line++;
+        complain(&r, "the line contains a zero byte: is the file in UTF-16?");
+        return false;
+    }
     while (text.len > 0) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end ? (size_t)(end - text.data) : text.len;
+        struct slice line = file_line_take(&text);
         uint32_t count;
-        struct slice *words = words_of(slice_from(text.data, len), &count);
+        struct slice *words = words_of(line, &count);
         r.line++;
         if (count >= 2 && slice_equal(words[0], slice_str("user")))
             user_read(&r, file, words + 1, count - 1);
         else if (count > 0 && words[0].data[0] != '#')
             complain(&r, "the line must start with 'user' followed by the username.");
         free(words);
-        len += end != NULL;
-        text = slice_from(text.data + len, text.len - len);
     }
     return reading_end(&r, file);
 }

@@ -90,8 +90,8 @@ static void test_a_file_is_read(void **state)
     const char *path = file_with("a.conf", "\xef\xbb\xbf# a comment\r\n"
                                            "\r\n"
                                            "  PORT 7000\r\n"
-                                           "\t# another\n"
-                                           "maxmemory 100mb\n"
+                                           "\t# another\r"
+                                           "maxmemory 100mb\r"
                                            "requirepass \"a b\\x01\"\n"
                                            "bind 127.0.0.1 -::1\n"
                                            "client-output-buffer-limit normal 1 2 3\n"
@@ -201,6 +201,12 @@ static void test_the_same_port_twice_is_fine(void **state)
     struct config *config = config_new();
     assert_true(config_file_load(config, file_with("a.conf", "port 1\nport 1\n"), NULL, err));
     config_free(config);
+}
+
+static void test_each_kind_of_line_end_counts_once(void **state)
+{
+    expect_refused(file_with("a.conf", "# 1\r\r\n\n\rport\r"), "5\n>>> 'port",
+                   "wrong number of arguments");
 }
 
 static void test_zero_bytes(void **state)
@@ -367,6 +373,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_included_files_take_their_place, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_bad_lines_are_named, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_the_same_port_twice_is_fine, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_each_kind_of_line_end_counts_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_zero_bytes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_long_lines_and_files, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_files_that_are_not_there, set_up, tear_down),

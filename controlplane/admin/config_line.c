@@ -2,12 +2,13 @@
 #include "config_file.h"
 #include <stdlib.h>
 #include "check.h"
+#include "file_line.h"
 #include "reserve.h"
 #include "words.h"
 
 static bool is_around(uint8_t c)
 {
-    return c == ' ' || c == '\t' || c == '\r' || c == '\n';
+    return c == ' ' || c == '\t';
 }
 
 static struct slice trim(struct slice s)
@@ -21,23 +22,9 @@ static struct slice trim(struct slice s)
     return s;
 }
 
-/* What some editors put before the first line. */
-static struct slice mark_skip(struct slice line)
-{
-    static const char mark[] = "\xef\xbb\xbf";
-    size_t len = sizeof(mark) - 1;
-    if (line.len < len || memcmp(line.data, mark, len) != 0)
-        return line;
-    return slice_from(line.data + len, line.len - len);
-}
-
 struct slice config_line_take(struct slice *text)
 {
-    const uint8_t *end = text->len > 0 ? memchr(text->data, '\n', text->len) : NULL;
-    struct slice line = slice_from(text->data, end ? (size_t)(end - text->data) : text->len);
-    size_t taken = line.len + (end ? 1 : 0);
-    *text = slice_from(taken > 0 ? text->data + taken : text->data, text->len - taken);
-    return trim(mark_skip(line));
+    return trim(file_line_take(text));
 }
 
 int config_line_split(struct slice line, struct slice **words)

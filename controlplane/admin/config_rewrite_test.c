@@ -104,6 +104,7 @@ static void test_what_is_true_already_stays(void **state)
                      "# mine\r\n\r\n  PORT   7000 \n\nmaxmemory 100mb\n# end\n");
     expect_rewritten("timeout 1\ntimeout 2\n", "timeout 2", "timeout 1\ntimeout 2\n");
     expect_rewritten("timeout 0\n", "", "timeout 0\n");
+    expect_rewritten("# mine\rtimeout 1\r", "timeout 1", "# mine\r\ntimeout 1\r\n");
 }
 
 static void test_changes_take_their_place(void **state)

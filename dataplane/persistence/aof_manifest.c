@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "file_line.h"
 #include "numbers.h"
 #include "reserve.h"
 
@@ -89,16 +90,15 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
     while (text.len > 0 && !why) {
         char line[LINE_SIZE];
         struct aof_file file;
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end ? (size_t)(end - text.data) : text.len;
+        struct slice taken = file_line_take(&text);
+        bool truncated = taken.data + taken.len == text.data;
         number++;
-        if (!end || len >= sizeof(line) || memchr(text.data, '\0', len)) {
+        if (truncated || taken.len >= sizeof(line) || memchr(taken.data, '\0', taken.len)) {
             why = "invalid manifest line";
             break;
         }
-        memcpy(line, text.data, len);
-        line[len] = '\0';
-        text = slice_from(end + 1, text.len - len - 1);
+        memcpy(line, taken.data, taken.len);
+        line[taken.len] = '\0';
         if (strncmp(line, DETACHED, strlen(DETACHED)) == 0)
             m->detached = strtoull(line + strlen(DETACHED), NULL, 16);
         if (line[0] == '#')

@@ -54,6 +54,15 @@ static void test_pairs_of_newer_versions_are_passed_over(void **state)
     aof_manifest_free(&m);
 }
 
+static void test_an_edited_manifest_may_have_any_line_ends(void **state)
+{
+    char error[AOF_ERROR_SIZE];
+    struct aof_manifest m;
+    assert_true(parse(&m, "\xef\xbb\xbf#\rfile a seq 1 type b\r\nfile b seq 1 type i\r", error));
+    assert_int_equal(m.count, 2);
+    aof_manifest_free(&m);
+}
+
 static void test_a_base_comes_first(void **state)
 {
     struct aof_manifest m = {0};
@@ -122,6 +131,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_files_are_listed_as_they_stand),
         cmocka_unit_test(test_pairs_of_newer_versions_are_passed_over),
+        cmocka_unit_test(test_an_edited_manifest_may_have_any_line_ends),
         cmocka_unit_test(test_a_base_comes_first),
         cmocka_unit_test(test_what_is_wrong_is_told),
         cmocka_unit_test(test_adding_survives_a_failed_allocation),

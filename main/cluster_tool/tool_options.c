@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "file_line.h"
 #include "numbers.h"
 #include "tool_terminal.h"
 
@@ -237,7 +238,9 @@ static bool password_file_read(struct tool_options *o)
     fclose(file);
     if (!has_line)
         return TOOL_FAIL("Cannot read a password from %s", o->password_file);
-    o->password_read[strcspn(o->password_read, "\r\n")] = '\0';
+    struct slice text = slice_str(o->password_read), line = file_line_take(&text);
+    memmove(o->password_read, line.data, line.len);
+    o->password_read[line.len] = '\0';
     o->password = o->password_read;
     return true;
 }

@@ -398,7 +398,7 @@ def with_valkey(directory):
             node.call("ACL", "SETUSER", "mover", "on", ">a secret", *PERMISSIONS)
         password = os.path.join(directory, "password")
         with open(password, "w", encoding="utf-8") as file:
-            file.write("a secret\n")
+            file.write("\ufeffa secret\r\n")
         certificate = ["--cert", files + "/client.crt", "--key", files + "/client.key", "--user", "mover"]
         seed, secure = ours.host + ":7000", ["--cacert", files + "/ca.crt", *certificate]
         tool("rebalance", seed, *secure, "--pass", "wrong", code=1, shows="WRONGPASS")
