@@ -19,16 +19,26 @@ static void numbers_read(const char *directory, const char *name, long long *fir
     fclose(file);
 }
 
+static void memory_lower(const char *directory, const char *name, bool throttles,
+                         struct cgroup_limits *limits)
+{
+    long long bytes = 0, ignored;
+    numbers_read(directory, name, &bytes, &ignored);
+    if (bytes <= 0 || bytes >= MEMORY_UNLIMITED || (uint64_t)bytes >= limits->memory_bytes)
+        return;
+    limits->memory_bytes = (uint64_t)bytes;
+    limits->memory_throttles = throttles;
+}
+
 static void limits_lower(const char *directory, struct cgroup_limits *limits)
 {
-    long long memory = 0, quota = 0, period = 0, ignored;
-    numbers_read(directory, "memory.max", &memory, &ignored);
-    numbers_read(directory, "memory.limit_in_bytes", &memory, &ignored);
+    long long quota = 0, period = 0, ignored;
+    memory_lower(directory, "memory.max", false, limits);
+    memory_lower(directory, "memory.limit_in_bytes", false, limits);
+    memory_lower(directory, "memory.high", true, limits);
     numbers_read(directory, "cpu.max", &quota, &period);
     numbers_read(directory, "cpu.cfs_quota_us", &quota, &ignored);
     numbers_read(directory, "cpu.cfs_period_us", &period, &ignored);
-    if (memory > 0 && memory < MEMORY_UNLIMITED && (uint64_t)memory < limits->memory_bytes)
-        limits->memory_bytes = (uint64_t)memory;
     if (quota > 0 && period > 0 && (uint64_t)quota * 1000 / (uint64_t)period < limits->milli_cpus)
         limits->milli_cpus = (uint64_t)quota * 1000 / (uint64_t)period;
 }
@@ -56,7 +66,7 @@ static void hierarchy_read(const char *root, char *line, struct cgroup_limits *l
 
 struct cgroup_limits cgroup_limits_read(const char *root)
 {
-    struct cgroup_limits limits = {UINT64_MAX, UINT64_MAX};
+    struct cgroup_limits limits = {.memory_bytes = UINT64_MAX, .milli_cpus = UINT64_MAX};
     char line[PATH_MAX];
     snprintf(line, sizeof(line), "%s/proc/self/cgroup", root);
     FILE *file = fopen(line, "re");

@@ -65,17 +65,19 @@ void resources_check_maxmemory(uint64_t maxmemory_bytes)
         return;
     checked_bytes = maxmemory_bytes;
     uint64_t machine_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
-    uint64_t cgroup_bytes = cgroup_limits_read("").memory_bytes;
-    bool limited = cgroup_bytes < machine_bytes;
-    uint64_t bytes = limited ? cgroup_bytes : machine_bytes;
+    struct cgroup_limits cgroup = cgroup_limits_read("");
+    bool limited = cgroup.memory_bytes < machine_bytes;
+    bool throttles = limited && cgroup.memory_throttles;
+    uint64_t bytes = limited ? cgroup.memory_bytes : machine_bytes;
+    const char *limit = throttles ? "the cgroup's memory.high" : "the cgroup's memory.max";
     /* Client, replication and packet buffers are not counted in maxmemory. */
     bool fits = maxmemory_bytes == 0 ? !limited : maxmemory_bytes <= bytes / 10 * 9;
     if (!fits)
         log_warning("WARNING: maxmemory (%" PRIu64 " MB%s) does not fit %s (%" PRIu64 " MB), so "
-                    "the kernel may kill the node: set maxmemory to about %" PRIu64 "mb",
+                    "the kernel may %s the node: set maxmemory to about %" PRIu64 "mb",
                     maxmemory_bytes >> 20, maxmemory_bytes == 0 ? ", no limit" : "",
-                    limited ? "the cgroup's memory.max" : "the machine's memory", bytes >> 20,
-                    (bytes >> 20) * 2 / 3);
+                    limited ? limit : "the machine's memory", bytes >> 20,
+                    throttles ? "throttle" : "kill", (bytes >> 20) * 2 / 3);
 }
 
 void resources_print_capabilities(const char *nic, uint16_t mtu)

@@ -81,6 +81,12 @@ static void test_cgroup_v2(void **state)
     put("sys/fs/cgroup/a/b/memory.max", "3000\\n");
     put("sys/fs/cgroup/cpu.max", "25000 50000\\n");
     expect_limits(2000, 500);
+    put("sys/fs/cgroup/a/memory.high", "2500\\n");
+    expect_limits(2000, 500);
+    assert_false(cgroup_limits_read(root).memory_throttles);
+    put("sys/fs/cgroup/a/b/memory.high", "1000\\n");
+    expect_limits(1000, 500);
+    assert_true(cgroup_limits_read(root).memory_throttles);
     put("proc/self/cgroup", "0::/\\n"); /* a container with a cgroup namespace */
     expect_limits(UINT64_MAX, 500);
 }
