@@ -74,10 +74,11 @@ static bool well_formed(const struct wire_arp *a)
 
 /* The sender's pair is news; a reply sent to us alone answers a request. Replies and announcements
  * go to the other lcores too: any of them may have asked, or have an entry that is now wrong. */
-static void sender_heard(struct netif *n, const struct wire_arp *a, bool answer)
+static void sender_heard(struct netif *n, const struct wire_arp *a, bool answer, bool claims)
 {
     struct ip_addr sender = ip_addr_from4(a->sender);
-    if (floating_claimed(n, &sender, a->sender_mac) || !route_on_link(n, &sender))
+    bool ours = claims ? floating_claimed(n, &sender, a->sender_mac) : floating_holds(n, &sender);
+    if (ours || !route_on_link(n, &sender))
         return;
     neigh_heard(n, &sender, a->sender_mac, answer);
     if (n->neighbour_learned != NULL && (answer || a->target == a->sender) &&
@@ -93,6 +94,14 @@ static bool wants_answer(const struct netif *n, const struct wire_arp *a)
            (netif_is_own(n, &target) || floating_answers(n, &target));
 }
 
+/* Returns true if the packet shows that its source has the sender's address. */
+static bool is_claim(struct netif *n, const struct wire_eth *eth, const struct wire_arp *a)
+{
+    struct ip_addr sender = ip_addr_from4(a->sender);
+    return a->op != wire16(ARP_REPLY) || (eth->dst[0] & 1) != 0 ||
+           !proxy_arp_hold(n, &sender, a->sender_mac);
+}
+
 void arp_input(struct netif *n, struct rte_mbuf *m)
 {
     m = net_buf_pull(n, m, ARP_FRAME_LEN);
@@ -102,14 +111,16 @@ void arp_input(struct netif *n, struct rte_mbuf *m)
     const struct wire_arp *a = rte_pktmbuf_mtod_offset(m, const struct wire_arp *, WIRE_ETH_LEN);
     struct ip_addr target = ip_addr_from4(m->pkt_len < ARP_FRAME_LEN ? 0 : a->target);
     uint32_t ours = route_source_on_link(n, &target).w[3]; /* in the frame's network */
-    if (m->pkt_len < ARP_FRAME_LEN || !well_formed(a) || a->sender == ours) {
+    bool valid = m->pkt_len >= ARP_FRAME_LEN && well_formed(a);
+    bool claims = valid && is_claim(n, eth, a);
+    if (!valid || a->sender == ours) {
         /* A short or odd one, or somebody claims our address. */
         n->stats->rx_arp_bad++;
     } else if (ours != 0) {
         bool to_us_alone =
             a->op == wire16(ARP_REPLY) && a->target == ours && (eth->dst[0] & 1) == 0;
         if (a->sender != 0)
-            sender_heard(n, a, to_us_alone);
+            sender_heard(n, a, to_us_alone, claims);
         if (wants_answer(n, a)) {
             struct arp_send s = {.op = ARP_REPLY,
                                  .frame_dst = a->sender_mac,
@@ -119,7 +130,7 @@ void arp_input(struct netif *n, struct rte_mbuf *m)
             send(n, &s);
         }
     }
-    if (m->pkt_len >= ARP_FRAME_LEN && well_formed(a)) {
+    if (claims) {
         struct ip_addr sender = ip_addr_from4(a->sender);
         conflict_claimed(n, &sender, a->sender_mac);
     }

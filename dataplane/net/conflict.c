@@ -61,7 +61,7 @@ static void probe6_put(const struct netif *n, struct probe6 *p, const struct ip_
     icmp6_checksum_put(icmp, s.l4_len, &unspecified, &group);
 }
 
-static void probe(struct netif *n, const struct ip_addr *a)
+void conflict_probe(struct netif *n, const struct ip_addr *a)
 {
     bool is4 = ip_addr_is4(a);
     /* The answer to an IPv6 probe is multicast, and would draw a floating IP's clients away. */
@@ -153,7 +153,7 @@ static void defend(struct netif *n, struct conflict *c, bool twin)
         return;
     c->next_defence_us = n->now_us + CONFLICT_QUIET_US;
     if (twin)
-        probe(n, &c->addr);
+        conflict_probe(n, &c->addr);
     else if (ip_addr_is4(&c->addr))
         arp_announce(n, c->addr.w[3]);
     else
@@ -229,12 +229,13 @@ static void probe_fixed(struct netif *n)
     struct ip_addr list[NETIF_ADDRESSES_MAX];
     unsigned count = netif_addresses(n, list);
     for (unsigned i = 0; i < count; i++)
-        probe(n, &list[i]);
+        conflict_probe(n, &list[i]);
 }
 
 void conflict_tick(struct netif *n)
 {
     struct conflicts *all = n->conflicts;
+    proxy_arp_tick(n);
     if (!ip_addr_equal(&all->settled_ip4, &n->config.ip4))
         all->settled_ip4 = (struct ip_addr){0};
     if (all->starting) {
@@ -251,7 +252,7 @@ void conflict_tick(struct netif *n)
         struct conflict *c = &all->entry[i];
         enum step step = is_held(n, &c->addr) ? probes_step(&c->probes, n->now_us) : STEP_DONE;
         if (step == STEP_PROBE)
-            probe(n, &c->addr);
+            conflict_probe(n, &c->addr);
         else if (step == STEP_DONE)
             entry_remove(n, c);
     }

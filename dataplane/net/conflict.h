@@ -3,7 +3,8 @@
  * Unlike in the RFCs, the node uses an address while it probes for it, and keeps it in a conflict:
  * a restart must not wait, and only the operator knows which host is wrong. The fixed addresses are
  * probed whenever the link comes up. After that, detection is passive: any ARP or neighbour
- * discovery packet in which another host uses an address is a claim.
+ * discovery packet in which another host uses an address is a claim, except the answers of a proxy
+ * (proxy_arp.h; RFC 4861, 7.2.8).
  *
  * A claim to a fixed address is a conflict. The node defends the address with an announcement,
  * unless the other host had it first. A floating IP has two holders while it moves, so it is never
@@ -21,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "ip_addr.h"
+#include "proxy_arp.h"
 
 struct netif;
 struct rte_mbuf;
@@ -59,10 +61,13 @@ struct conflicts {
     uint8_t nonce[CONFLICT_NONCE_LEN]; /* all zero before the first conflict_begin() */
     uint32_t count;
     struct conflict entry[CONFLICT_ADDRESSES_MAX];
+    struct proxy_arp proxy;
 };
 
 /* Schedules the probes for all fixed addresses. */
 void conflict_begin(struct netif *n);
+/* Sends one probe for address a. */
+void conflict_probe(struct netif *n, const struct ip_addr *a);
 /* Sends the probes that are due and ends conflicts. Call about once per second or more often while
  * the link is up. */
 void conflict_tick(struct netif *n);

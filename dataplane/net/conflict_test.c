@@ -8,7 +8,7 @@
 #define TICK_US 100000
 
 static struct test_net other;
-static bool connected, reflecting;
+static bool connected, reflecting, proxying;
 static unsigned reports, ends, frames; /* of `net` */
 static uint8_t reported_mac[6];
 
@@ -16,6 +16,28 @@ static void report(const struct netif *n, const struct conflict *c, bool ended)
 {
     ++*(ended ? &ends : &reports);
     memcpy(reported_mac, c->mac, 6);
+}
+
+/* Answers any ARP request or neighbour solicitation of `net`, as a proxy does. */
+static void proxy_answer(const uint8_t *frame)
+{
+    static const uint8_t mac[6] = {0x12, 0x34, 0x56, 0x78, 0x9a, 0xbc};
+    if (frame[13] == 0x06 && frame[21] == 1) {
+        struct test_arp a = {.op = 2, .sender = test_ip("0.0.0.0"), .target = test_ip("0.0.0.0")};
+        memcpy(a.sender_mac, mac, 6);
+        memcpy(a.sender.b + 12, frame + 38, 4);
+        memcpy(a.target.b + 12, frame + 28, 4);
+        test_net_input(&net, test_frame_arp(&net.port, &a));
+    } else if (frame[13] == 0xdd && frame[54] == 135) {
+        struct test_ip_header h = {.src = test_ip("fe80::99"), .dst = test_ip("ff02::1")};
+        uint8_t body[28] = {0x80, [20] = 2, [21] = 1};
+        h.ttl = 255;
+        memcpy(h.src_mac, mac, 6);
+        memcpy(h.dst_mac, (uint8_t[6]){0x33, 0x33, 0, 0, 0, 1}, 6);
+        memcpy(body + 4, frame + 62, 16);
+        memcpy(body + 22, mac, 6);
+        test_net_input(&net, test_frame_icmp(&net.port, &h, 136, 0, body, sizeof body));
+    }
 }
 
 /* Moves the frames that `from` has sent to `to`. Returns their number. */
@@ -30,6 +52,10 @@ static unsigned forward(struct test_net *from, struct test_net *to)
         rte_pktmbuf_free(m);
         if (connected)
             test_net_input(to, test_frame_raw(&to->port, bytes, len));
+        if (proxying && from == &net) {
+            proxy_answer(bytes);
+            netif_flush(net.nif);
+        }
         if (reflecting) {
             test_net_input(from, test_frame_raw(&from->port, bytes, len));
             bytes[11] ^= 0x80; /* as a bond that rewrites the source address */
@@ -74,7 +100,7 @@ static int set_up(void **state)
     test_net_init(&other, 0, 1, NULL, NULL);
     net.nif->conflicts->report = report;
     reports = ends = frames = 0;
-    connected = reflecting = false;
+    connected = reflecting = proxying = false;
     return 0;
 }
 
@@ -270,6 +296,47 @@ static void a_floating_ip_may_move_but_not_stay_on_both(void **state)
     assert_int_equal(CONFLICTS(net), 0);
 }
 
+static void a_proxy_is_no_conflict(void **state)
+{
+    struct ip_addr floating[] = {test_ip("10.77.0.9"), test_ip("fd77::9")};
+    proxying = true;
+    floating_probe(net.nif, floating, 2, true);
+    netif_announce(net.nif);
+    run(1);
+    assert_true(floating_probe_done(net.nif));
+    assert_true(floating_use(net.nif, NULL));
+    run(30);
+    net.nif->config.prefix4 = 32;
+    conflict_begin(net.nif);
+    run(5);
+    assert_int_equal(reports, 0);
+    assert_int_equal(net.nif->stats->rx_floating_claims, 0);
+}
+
+static void a_proxy_does_not_hide_a_conflict(void **state)
+{
+    proxying = true;
+    other_start("10.77.0.1", "fd77::1", test_mac_peer);
+    conflict_begin(net.nif);
+    run(1);
+    assert_int_equal(CONFLICTS(net), 2);
+    assert_memory_equal(reported_mac, test_mac_peer, 6);
+}
+
+static void a_floating_ip_is_not_used_while_a_reply_is_held(void **state)
+{
+    struct ip_addr floating = test_ip("10.77.0.9");
+    struct test_arp a = {.op = 2, .sender = floating, .target = test_ip("10.77.0.1")};
+    memcpy(a.sender_mac, test_mac_peer, 6);
+    floating_probe(net.nif, &floating, 1, true);
+    run(1);
+    test_net_input(&net, test_frame_arp(&net.port, &a));
+    assert_false(floating_probe_done(net.nif));
+    run(1);
+    assert_int_equal(net.nif->stats->rx_floating_claims, 1);
+    assert_true(floating_probe_done(net.nif));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -285,6 +352,9 @@ int main(void)
         CONFLICT_TEST(a_twin_with_the_same_mac_is_a_conflict),
         CONFLICT_TEST(a_guard_is_no_conflict),
         CONFLICT_TEST(a_floating_ip_may_move_but_not_stay_on_both),
+        CONFLICT_TEST(a_proxy_is_no_conflict),
+        CONFLICT_TEST(a_proxy_does_not_hide_a_conflict),
+        CONFLICT_TEST(a_floating_ip_is_not_used_while_a_reply_is_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,7 @@
 #include "check.h"
 #include "net_input.h"
 #include "net_output.h"
+#include "proxy_arp.h"
 
 #define SECOND_US 1000000
 
@@ -20,6 +21,11 @@ static bool is_used(const struct floating *f, const struct ip_addr *a)
     return known != NULL && !known->probing;
 }
 
+bool floating_lists(const struct netif *n, const struct ip_addr *a)
+{
+    return find(&n->floating, a) != NULL;
+}
+
 bool floating_holds(const struct netif *n, const struct ip_addr *a)
 {
     return is_used(&n->floating, a);
@@ -32,7 +38,7 @@ bool floating_answers(const struct netif *n, const struct ip_addr *a)
 
 bool floating_claimed(struct netif *n, const struct ip_addr *a, const uint8_t mac[6])
 {
-    if (find(&n->floating, a) == NULL)
+    if (!floating_lists(n, a))
         return false;
     if (memcmp(mac, n->config.mac, 6) == 0) /* the node's own packet, reflected */
         return true;
@@ -84,7 +90,8 @@ bool floating_probe_done(const struct netif *n)
     bool any = false;
     for (uint32_t i = 0; i < f->count; i++) {
         const struct floating_address *a = &f->address[i];
-        if (a->probing && (a->sent < FLOATING_PROBES || n->now_us < a->due_us))
+        if (a->probing && (a->sent < FLOATING_PROBES || n->now_us < a->due_us ||
+                           proxy_arp_is_pending(n, &a->addr)))
             return false;
         any |= a->probing;
     }

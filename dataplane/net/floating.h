@@ -53,6 +53,8 @@ bool floating_probe_done(const struct netif *n);
  * Returns true if an address was not in use before. */
 bool floating_use(struct netif *n, const struct ip_addr *a);
 
+/* Returns true if a is in the list, whether it is in use or being probed. */
+bool floating_lists(const struct netif *n, const struct ip_addr *a);
 /* Returns true if a is a floating IP that is in use on this node. */
 bool floating_holds(const struct netif *n, const struct ip_addr *a);
 /* Returns true if ARP requests and neighbour solicitations for a are answered. */

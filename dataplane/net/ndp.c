@@ -149,12 +149,16 @@ static bool advertisement(struct netif *n, const struct ip_packet *p, const uint
     if (target.b[0] == 0xff || (p->group && solicited) || ip_addr_is4(&target) ||
         !find_mac(nd + ND_LEN_MIN, p->l4_len - ND_LEN_MIN, OPTION_TARGET_MAC, &mac))
         return false;
+    /* RFC 4861, 7.2.8: a proxy answers from its own address and does not override. */
+    bool proxied = mac != NULL && !(w->icmp.rest & wire32(FLAG_OVERRIDE)) &&
+                   !ip_addr_equal(&p->l4.src, &target);
     if (mac == NULL) /* an answer to a unicast solicitation may leave it out */
         mac = frame_src;
-    conflict_claimed(n, &target, mac);
+    if (!proxied)
+        conflict_claimed(n, &target, mac);
     if (netif_is_own(n, &target) || netif_is_own(n, &p->l4.src))
         return false;
-    if (floating_claimed(n, &target, mac))
+    if (proxied ? floating_holds(n, &target) : floating_claimed(n, &target, mac))
         return true;
     const struct neighbour *e = neigh_find(n->neighbours, &target);
     bool differs = e != NULL && neigh_has_mac(e) && memcmp(e->mac, mac, 6) != 0;

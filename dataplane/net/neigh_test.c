@@ -228,7 +228,7 @@ static void own_address_is_not_given_away(void **state)
     arp_in(1, mac_other, "10.77.0.1", "10.77.0.1", true);
     arp_in(2, mac_other, "10.77.0.1", "10.77.0.1", false);
     assert_int_equal(net.nif->stats->rx_arp_bad, 3);
-    assert_int_equal(net.port.sent_count, 1); /* the defence */
+    assert_int_equal(net.port.sent_count, 2); /* the defence, and the probe for a decoy */
     test_port_drop_sent(&net.port);
     assert_null(entry("10.77.0.1"));
 }

@@ -7,6 +7,7 @@
 #include "config.h"
 #include "net_output.h"
 #include "net_wire.h"
+#include "proxy_arp.h"
 #include "testing/test_netif.h"
 #include "trunk.h"
 
@@ -263,8 +264,14 @@ static void a_duplicate_address_is_detected_in_its_vlan(void **state)
     struct test_arp answer = {.op = 2, .sender = test_ip("10.1.0.1"), .target = test_ip("0.0.0.0")};
     memcpy(answer.sender_mac, test_mac_peer, 6);
     arrives(test_frame_arp(&net.port, &answer), CLIENTS);
+    net.nif->now_us += PROXY_ARP_WAIT_US;
+    proxy_arp_tick(net.nif);
     assert_int_equal(net.nif->stats->address_conflicts, 0);
     arrives(test_frame_arp(&net.port, &answer), BACKEND);
+    assert_sent(BACKEND); /* the probe for a decoy */
+    net.nif->now_us += PROXY_ARP_WAIT_US;
+    proxy_arp_tick(net.nif);
+    netif_flush(net.nif);
     assert_int_equal(net.nif->stats->address_conflicts, 1);
     assert_sent(BACKEND); /* the defence */
 }
