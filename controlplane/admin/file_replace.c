@@ -48,5 +48,12 @@ bool file_replace(const char *path, const char *data, size_t len)
         unlink(temporary);
     close(fd);
     errno = why;
-    return done && dir_sync_of(path);
+    if (!done || dir_sync_of(path))
+        return done;
+    why = errno;
+    log_warning("%s was replaced, but its directory cannot be synced: %s. A power failure may "
+                "restore the previous file",
+                path, strerror(why));
+    errno = why;
+    return false;
 }

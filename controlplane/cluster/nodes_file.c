@@ -108,7 +108,7 @@ static bool open_folder(struct nodes_file *f, const char *path, char *err)
     char folder[PATH_MAX];
     if (!split_path(f, path, folder))
         return fail(f, err, "invalid file name");
-    f->folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    f->folder_fd = dir_open(AT_FDCWD, folder);
     return f->folder_fd >= 0 || fail(f, err, "can't open the directory");
 }
 

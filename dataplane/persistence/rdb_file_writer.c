@@ -62,7 +62,7 @@ static void file_open(struct rdb_writer_thread *t)
     const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
     if (t->ops && (t->place_fd = t->ops->open(t->arg, t->name, t->error)) < 0)
         return;
-    t->folder_fd = openat(t->place_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    t->folder_fd = dir_open(t->place_fd, ".");
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
     if (t->fd < 0)
