@@ -25,6 +25,11 @@ static bool place_online(struct repl_replica *r)
            atomic_load_explicit(&r->state, memory_order_acquire) == REPL_REPLICA_ONLINE;
 }
 
+bool repl_replica_has(struct repl_replica *r, uint64_t offset)
+{
+    return place_online(r) && atomic_load(&r->loaded) && atomic_load(&r->ack_offset) >= offset;
+}
+
 unsigned repl_replicas_count(struct repl_shared *shared)
 {
     unsigned count = 0;
@@ -44,10 +49,8 @@ unsigned repl_replicas_online(struct repl_shared *shared)
 unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < places(shared); i++) {
-        struct repl_replica *r = &shared->replicas[i];
-        count += place_online(r) && atomic_load(&r->acked) && atomic_load(&r->ack_offset) >= offset;
-    }
+    for (unsigned i = 0; i < places(shared); i++)
+        count += repl_replica_has(&shared->replicas[i], offset);
     return count;
 }
 
@@ -67,7 +70,7 @@ unsigned repl_replicas_behind(struct repl_shared *shared, uint64_t offset)
     unsigned count = 0;
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
-        count += place_online(r) && atomic_load(&r->ack_offset) < offset;
+        count += place_online(r) && !repl_replica_has(r, offset);
     }
     return count;
 }
@@ -78,8 +81,8 @@ unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_
     for (unsigned i = 0; i < places(shared); i++) {
         struct repl_replica *r = &shared->replicas[i];
         uint64_t heard_us = atomic_load_explicit(&r->ack_us, memory_order_relaxed);
-        count +=
-            place_online(r) && (now_us <= heard_us || (now_us - heard_us) / 1000000 <= max_lag_s);
+        count += repl_replica_has(r, 0) &&
+                 (now_us <= heard_us || (now_us - heard_us) / 1000000 <= max_lag_s);
     }
     return count;
 }

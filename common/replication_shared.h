@@ -77,7 +77,7 @@ struct repl_replica_info {
 struct repl_replica {
     _Atomic(const struct repl_replica_info *) card; /* w: control; NULL: the place is free */
     _Atomic(uint32_t) state;                /* enum repl_replica_state; w: the link's lcore */
-    _Atomic(bool) acked;                    /* at least once, so its data is loaded; the same */
+    _Atomic(bool) loaded;                   /* it has continued or acknowledged; the same */
     _Atomic(uint64_t) ack_offset;           /* w: the link's lcore */
     _Atomic(uint64_t) disk_offset;          /* its append-only file has so much; the same */
     _Atomic(uint64_t) ack_us;               /* monotonic; w: the link's lcore */
@@ -131,6 +131,8 @@ static inline bool repl_is_replica(struct repl_shared *shared)
  * Control thread. */
 const struct repl_view *repl_view_publish(struct repl_shared *shared, const struct repl_view *view);
 
+/* Returns true if the replica is online, has loaded its data and has acknowledged offset. */
+bool repl_replica_has(struct repl_replica *r, uint64_t offset);
 /* All places in use; the online ones, which may still be loading; and of these, how many have
  * acknowledged offset. */
 unsigned repl_replicas_count(struct repl_shared *shared);
@@ -139,7 +141,7 @@ unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset);
 unsigned repl_replicas_stored(struct repl_shared *shared, uint64_t offset); /* … on their disks */
 unsigned repl_replicas_behind(struct repl_shared *shared,
                               uint64_t offset); /* the other online ones */
-/* Online ones that were heard within max_lag_s. */
+/* Online ones that have loaded their data and were heard within max_lag_s. */
 unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_t max_lag_s);
 
 /* How old the data of a replica may be; 0: we are none. */

@@ -8,7 +8,7 @@ static void place_set(struct repl_replica *r, const struct repl_replica_info *ca
                       enum repl_replica_state state, uint64_t offset, uint64_t heard_s)
 {
     atomic_store(&r->state, state);
-    atomic_store(&r->acked, true);
+    atomic_store(&r->loaded, true);
     atomic_store(&r->ack_offset, offset);
     atomic_store(&r->ack_us, heard_s * 1000000);
     atomic_store(&r->card, card);
@@ -34,6 +34,23 @@ static void test_counts(void **state)
     free(shared);
 }
 
+/* Writes from before the first replica are at offset 0, which is also a new replica's offset. */
+static void test_a_loading_replica_confirms_nothing(void **state)
+{
+    static const struct repl_replica_info card = {.host = "10.0.0.2", .port = 6379};
+    struct repl_shared *shared = calloc(1, sizeof(*shared));
+    atomic_store(&shared->places, 1);
+    place_set(&shared->replicas[0], &card, REPL_REPLICA_ONLINE, 0, 0);
+    for (unsigned loaded = 0; loaded < 2; loaded++) {
+        atomic_store(&shared->replicas[0].loaded, loaded);
+        assert_int_equal(repl_replicas_acked(shared, 0), loaded);
+        assert_int_equal(repl_replicas_stored(shared, 0), 0);
+        assert_int_equal(repl_replicas_good(shared, 0, 10), loaded);
+        assert_int_equal(repl_replicas_behind(shared, 0), !loaded);
+    }
+    free(shared);
+}
+
 static void test_view(void **state)
 {
     static const struct repl_view view = {.version = 1, .role = REPL_ROLE_REPLICA};
@@ -48,6 +65,10 @@ static void test_view(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_counts), cmocka_unit_test(test_view)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_counts),
+        cmocka_unit_test(test_a_loading_replica_confirms_nothing),
+        cmocka_unit_test(test_view),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -186,7 +186,7 @@ static void place_take(struct repl_shell *s, struct replica_seat *seat)
     *card = seat->card;
     s->seats[seat->place] = seat;
     atomic_store_explicit(&r->state, REPL_REPLICA_WAITING, memory_order_relaxed);
-    atomic_store_explicit(&r->acked, false, memory_order_relaxed);
+    atomic_store_explicit(&r->loaded, false, memory_order_relaxed);
     atomic_store_explicit(&r->ack_offset, 0, memory_order_relaxed);
     atomic_store_explicit(&r->disk_offset, 0, memory_order_relaxed);
     atomic_store_explicit(&r->ack_us, clock_now_us(), memory_order_relaxed);

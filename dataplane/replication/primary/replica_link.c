@@ -306,6 +306,7 @@ static void answer_continue(struct replica_link *link)
     int len = link->psync2 ? snprintf(text, sizeof(text), "+CONTINUE %s\r\n", link->seat->replid)
                            : snprintf(text, sizeof(text), "+CONTINUE\r\n");
     link_say(link, text, (size_t)len);
+    atomic_store(&replica_place(link)->loaded, true);
     phase_enter(link, REPLICA_PHASE_ONLINE);
 }
 
@@ -464,7 +465,7 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     bool more = offset_grows(&place->ack_offset, offset < end ? offset : end);
     more |= offset_grows(&place->disk_offset, stored < end ? stored : end);
     /* Writes from before the log began are at offset 0, which the first acknowledgement confirms. */
-    more |= !atomic_exchange(&place->acked, true);
+    more |= !atomic_exchange(&place->loaded, true);
     if (!more)
         return;
     for (uint64_t lcores = atomic_load(&node->repl.waiting_lcores); lcores; lcores &= lcores - 1)

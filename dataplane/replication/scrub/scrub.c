@@ -115,7 +115,7 @@ static unsigned members_find(struct node *node, struct scrub_member *members, bo
         if (!card)
             continue;
         bool ready = atomic_load_explicit(&r->state, memory_order_acquire) == REPL_REPLICA_ONLINE &&
-                     atomic_load_explicit(&r->acked, memory_order_relaxed);
+                     atomic_load_explicit(&r->loaded, memory_order_relaxed);
         struct scrub_member *m = &members[count++];
         m->place = i;
         m->client_id = card->client_id;
