@@ -90,7 +90,12 @@ unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_
 uint64_t repl_lag_ms(struct repl_shared *shared, uint64_t now_us)
 {
     uint64_t fresh_us = atomic_load_explicit(&shared->incoming.fresh_us, memory_order_relaxed);
-    return repl_is_replica(shared) && now_us > fresh_us ? (now_us - fresh_us) / 1000 : 0;
+    const struct repl_view *view = repl_view_get(shared);
+    if (view == NULL || view->role != REPL_ROLE_REPLICA)
+        return 0;
+    if (!view->copied || fresh_us == 0)
+        return REPL_LAG_UNKNOWN;
+    return now_us > fresh_us ? (now_us - fresh_us) / 1000 : 0;
 }
 
 const char *repl_link_state_name(enum repl_link_state state)

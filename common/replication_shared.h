@@ -144,7 +144,9 @@ unsigned repl_replicas_behind(struct repl_shared *shared,
 /* Online ones that have loaded their data and were heard within max_lag_s. */
 unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_t max_lag_s);
 
-/* How old the data of a replica may be; 0: we are none. */
+#define REPL_LAG_UNKNOWN UINT64_MAX
+/* Returns how old the data of a replica may be, or REPL_LAG_UNKNOWN while it is no copy of the
+ * current primary's. Returns 0 on a primary. */
 uint64_t repl_lag_ms(struct repl_shared *shared, uint64_t now_us);
 
 /* The words of ROLE and INFO. */

@@ -63,12 +63,27 @@ static void test_view(void **state)
     free(shared);
 }
 
+static void test_lag_is_unknown_before_the_resync(void **state)
+{
+    struct repl_view view = {.role = REPL_ROLE_REPLICA, .copied = true};
+    struct repl_shared *shared = calloc(1, sizeof(*shared));
+    assert_int_equal(repl_lag_ms(shared, 9000), 0);
+    (void)repl_view_publish(shared, &view);
+    assert_int_equal(repl_lag_ms(shared, 9000), REPL_LAG_UNKNOWN);
+    atomic_store(&shared->incoming.fresh_us, 2000);
+    assert_int_equal(repl_lag_ms(shared, 9000), 7);
+    view.copied = false; /* the time is that of the previous primary */
+    assert_int_equal(repl_lag_ms(shared, 9000), REPL_LAG_UNKNOWN);
+    free(shared);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_counts),
         cmocka_unit_test(test_a_loading_replica_confirms_nothing),
         cmocka_unit_test(test_view),
+        cmocka_unit_test(test_lag_is_unknown_before_the_resync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

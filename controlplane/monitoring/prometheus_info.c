@@ -195,9 +195,10 @@ static void field_convert(struct converter *c, const struct field *f)
     int before = (int)strcspn(rule->name, "*");
     snprintf(stem, sizeof(stem), "%.*s%.*s%s", before, rule->name, (int)wild.len,
              (const char *)wild.data, rule->name + before + (rule->name[before] == '*'));
+    if (!slice_equal_word(f->value, "-1")) /* which means "none" in any unit */
+        number /= rule->divisor == CYCLES ? (double)c->tsc_hz : rule->divisor;
     if (metric_select(c, f, stem, rule->kind) && sample_is_new(c, slice_str("")))
-        prometheus_sample(c->page, "",
-                          number / (rule->divisor == CYCLES ? (double)c->tsc_hz : rule->divisor));
+        prometheus_sample(c->page, "", number);
 }
 
 /* ---- rows ---- */

@@ -49,6 +49,7 @@ static void test_rows_are_grouped_by_metric(void **state)
 static void test_units(void **state)
 {
     expect_samples("replica_lag_ms:1500\r\n", "replica_lag_seconds 1.5\n");
+    expect_samples("replica_lag_ms:-1\r\n", "replica_lag_seconds -1\n");
     expect_samples("defrag_time_ms:250\r\n", "defrag_time_seconds_total 0.25\n");
     expect_samples("used_memory_peak_perc:50.00%\r\n", "used_memory_peak_ratio 0.5\n");
     expect_samples("instantaneous_input_kbps:2.00\r\n",

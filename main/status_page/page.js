@@ -160,7 +160,8 @@ function nodeRow({name, note, role, state: [style, state], lag = "", myself}) {
     element("td", {class: style}, state), element("td", {}, lag));
 }
 
-const ownLag = m => m.value("master_link_up") ? "lag ≤ " + seconds(m.value("replica_lag_seconds")) : "";
+const ownLag = m => m.value("master_link_up") && m.value("replica_lag_seconds") >= 0
+  ? "lag ≤ " + seconds(m.value("replica_lag_seconds")) : "";
 const ownState = m => m.value("master_link_up") === 0 ? ["warn", "no link"]
   : m.all("check_ok").every(check => check.value) ? ["good", "online"] : ["bad", "not ready"];
 

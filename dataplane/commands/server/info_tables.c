@@ -124,8 +124,9 @@ static void metric_lines(const struct worker *w, struct text *t, bool has_stats)
     struct node *node = w->node;
     text_printf(t, "lcores:%u\r\ntsc_hz:%llu\r\n", node->lcore_count,
                 (unsigned long long)clock_tsc_hz());
-    text_printf(t, "replica_lag_ms:%llu\r\nsync_other_history:%llu\r\nsync_behind_backlog:%llu\r\n",
-                (unsigned long long)repl_lag_ms(&node->repl, w->now_us),
+    uint64_t lag_ms = repl_lag_ms(&node->repl, w->now_us);
+    text_printf(t, "replica_lag_ms:%lld\r\nsync_other_history:%llu\r\nsync_behind_backlog:%llu\r\n",
+                lag_ms == REPL_LAG_UNKNOWN ? -1 : (long long)lag_ms,
                 (unsigned long long)atomic_load_explicit(&node->repl.sync_other_history,
                                                          memory_order_relaxed),
                 (unsigned long long)atomic_load_explicit(&node->repl.sync_behind_backlog,

@@ -267,15 +267,18 @@ static void test_pipelined_gets_on_a_replica(void **state)
 /* What was written there a second ago may be missing here. */
 static void test_old_copies_are_not_read(void **state)
 {
-    static const struct repl_view replica = {.role = REPL_ROLE_REPLICA,
-                                             .link = REPL_LINK_CONNECTED};
+    static const struct repl_view replica = {
+        .role = REPL_ROLE_REPLICA, .link = REPL_LINK_CONNECTED, .copied = true};
+    static const struct repl_view repointed = {.role = REPL_ROLE_REPLICA};
     struct fixture *f = *state;
     struct repl_shared *repl = &test_node_shared(f->node)->repl;
     f->view->primary = false;
     f->view->self_primary = OTHER;
-    assert_null(repl_view_publish(repl, &replica));
+    assert_null(repl_view_publish(repl, &repointed));
     atomic_store(&repl->incoming.fresh_us, test_worker(f->node, 0)->now_us);
     test_node_config(f->node, "replica-max-lag-ms", "1000");
+    TEST_SAYS(f->client, "READONLY\r\nGET b\r\n", "+OK\r\n-MOVED 3300 10.0.0.2:6379\r\n");
+    (void)repl_view_publish(repl, &replica);
     test_node_advance(f->node, 1000);
     TEST_SAYS(f->client, "READONLY\r\nGET b\r\n", "+OK\r\n$-1\r\n");
     test_node_advance(f->node, 1);
