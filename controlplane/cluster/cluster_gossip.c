@@ -78,7 +78,8 @@ static void gossip_address(struct cluster *c, struct cluster_node *n,
         cluster_link_close(c, n->link);
     address_take(n, entry);
     c->counts.address_alarms++;
-    cluster_alarm(c, "Address of node %s updated from gossip, now %s:%u", n->id, n->ip, n->port);
+    cluster_log(c, LOG_LEVEL_WARNING, "Address of node %s updated from gossip, now %s:%u", n->id,
+                n->ip, n->port);
     cluster_persist_soon(c);
     c->view_want = CLUSTER_WANT_NOW;
 }

@@ -120,6 +120,28 @@ static void other_port_learn(struct cluster *c, struct cluster_node *n, uint16_t
     c->view_want = CLUSTER_WANT_NOW;
 }
 
+static uint64_t address_hash(const struct cluster_node *n)
+{
+    return key_hash(slice_str(n->ip)) ^ ((uint64_t)n->port << 16 | n->cport);
+}
+
+/* A node may move, and an operator may undo that. Only two processes with the same ID make the
+ * address alternate. */
+static void move_report(struct cluster *c, struct cluster_node *n, uint64_t former_address)
+{
+    bool recent = c->now_us - n->moved_us <= 2 * cluster_timeout_us(c);
+    n->returns = recent && address_hash(n) == n->former_address ? n->returns + 1 : 0;
+    n->former_address = former_address;
+    n->moved_us = c->now_us;
+    cluster_log(c, LOG_LEVEL_WARNING, "Address updated for node %s, now %s:%u", n->id, n->ip,
+                n->port);
+    if (n->returns >= 2)
+        cluster_alarm(c,
+                      "The address of node %s keeps alternating: look for a second node with a "
+                      "copy of its cluster-config-file",
+                      n->id);
+}
+
 void cluster_address_follow(struct cluster *c, struct cluster_node *n,
                             const struct cluster_link *link, const struct bus_message *m)
 {
@@ -135,6 +157,7 @@ void cluster_address_follow(struct cluster *c, struct cluster_node *n,
         address_refuse(c, n, ip);
         return;
     }
+    uint64_t former_address = address_hash(n);
     memcpy(n->ip, ip, sizeof(ip));
     n->port = h->port;
     n->pport = h->pport;
@@ -144,7 +167,7 @@ void cluster_address_follow(struct cluster *c, struct cluster_node *n,
     if (n->link)
         cluster_link_close(c, n->link);
     c->counts.address_alarms++;
-    cluster_alarm(c, "Address updated for node %s, now %s:%u", n->id, n->ip, n->port);
+    move_report(c, n, former_address);
     cluster_persist_soon(c);
     c->view_want = CLUSTER_WANT_NOW;
     c->health_want = true;

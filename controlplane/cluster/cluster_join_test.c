@@ -235,7 +235,14 @@ static void moved_node_is_followed(void **state)
         assert_true(peer.linked);
         assert_int_equal(peer.flags, BUS_NODE_MASTER);
     }
-    assert_true(test_net_alarms(net) >= 3);
+    assert_int_equal(test_net_alarms(net), 0);
+    /* The other nodes see the same if two processes have the ID. */
+    for (unsigned move = 0; move < 3; move++) {
+        assert_int_equal(test_net_alarms(net), 0);
+        test_net_move(net, 3, move == 1 ? "10.0.0.44" : "10.0.0.45");
+        test_net_run(net, 500);
+    }
+    assert_int_equal(test_net_alarms(net), 3);
     test_net_free(net);
 }
 

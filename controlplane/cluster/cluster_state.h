@@ -71,6 +71,10 @@ struct cluster_node {
     struct open_slots_peer open;
     struct sync_peer sync;
     struct bus_announced *announced; /* NULL: nothing; see node_announced() */
+    /* The last change of its address: when, a hash of the address before it, and how many
+     * consecutive changes have returned to the previous address. */
+    uint64_t moved_us, former_address;
+    uint32_t returns;
 };
 
 struct cluster_image {
