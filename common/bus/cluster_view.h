@@ -77,9 +77,11 @@ struct cluster_view {
     struct cluster_view_node *nodes;
     struct cluster_view_move *moves;
     char shard_id[BUS_NAME_SIZE + 1];
-    /* A bitmap of the slots whose import this shard has committed. Their keys must survive a
+    /* A bitmap of the slots whose import this shard may have committed. Their keys must survive a
      * promotion or a restart, even if slots[] still shows another owner. */
     uint8_t incoming[BUS_SLOTS_SIZE];
+    /* Those of them for which this node has no commit, although another node of the shard may. */
+    uint8_t undecided[BUS_SLOTS_SIZE];
     struct sync_policy sync;
 };
 

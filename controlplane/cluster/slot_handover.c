@@ -488,6 +488,8 @@ void handover_view(const struct cluster *c, struct cluster_view *view)
     for (const struct handover *h = c->handovers.list; h; h = h->next) {
         SLOTS_EACH(slot, h->record.slots)
         {
+            if (h->record.state == HANDOVER_PREPARED)
+                bus_slot_set(view->undecided, slot, true);
             if (h->record.state == HANDOVER_PREPARED || h->record.state == HANDOVER_COMMITTED)
                 bus_slot_set(view->incoming, slot, true);
             else if (h->record.state == HANDOVER_FENCED && !h->served &&

@@ -133,7 +133,7 @@ void handover_answered(struct cluster *c, struct cluster_node *sender, const str
                        const char *name);
 /* Returns true if this replica must stand for election although its primary has no slots. */
 bool handover_needs_primary(const struct cluster *c);
-/* Hides fenced slots, and fills in view->incoming. */
+/* Hides fenced slots, and fills in view->incoming and view->undecided. */
 void handover_view(const struct cluster *c, struct cluster_view *view);
 void handover_advance(struct cluster *c);
 

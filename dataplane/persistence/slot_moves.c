@@ -253,13 +253,19 @@ static struct slot_move **find(struct slot_moves *m, struct slice name)
     return at;
 }
 
-static bool list_overlaps(const struct slot_move *move, const struct hash_slot_set *slots)
+static bool move_overlaps(const struct slot_move *move, const struct hash_slot_set *slots)
 {
     uint64_t common = 0;
-    for (; move; move = move->next)
-        for (size_t i = 0; i < count_of(slots->words); i++)
-            common |= move->slots.words[i] & slots->words[i];
+    for (size_t i = 0; i < count_of(slots->words); i++)
+        common |= move->slots.words[i] & slots->words[i];
     return common != 0;
+}
+
+static bool list_overlaps(const struct slot_move *move, const struct hash_slot_set *slots)
+{
+    while (move && !move_overlaps(move, slots))
+        move = move->next;
+    return move != NULL;
 }
 
 bool slot_moves_reserve(struct slot_moves *m, struct slice name, const struct hash_slot_set *slots)
@@ -275,12 +281,12 @@ bool slot_moves_reserve(struct slot_moves *m, struct slice name, const struct ha
     return added;
 }
 
-bool slot_moves_adopt(struct slot_moves *m, char *name, size_t name_size,
-                      struct hash_slot_set *slots)
+bool slot_moves_adopt(struct slot_moves *m, const struct hash_slot_set *except, char *name,
+                      size_t name_size, struct hash_slot_set *slots)
 {
     pthread_mutex_lock(&m->lock);
     struct slot_move *move = m->list;
-    while (move && (move->of_redis || move->owned))
+    while (move && (move->of_redis || move->owned || move_overlaps(move, except)))
         move = move->next;
     if (move) {
         /* The name came from outside. Shortening it lets the owner find it as a C string. */

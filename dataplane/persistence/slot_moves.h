@@ -93,10 +93,10 @@ bool slot_moves_task(struct slot_moves *m, struct slice task);
 /* Starts an import that this node owns. Returns false while another migration has its name or one
  * of its slots. */
 bool slot_moves_reserve(struct slot_moves *m, struct slice name, const struct hash_slot_set *slots);
-/* Takes ownership of an import that has no owner, and copies its name and slots. Returns false if
- * there is none. */
-bool slot_moves_adopt(struct slot_moves *m, char *name, size_t name_size,
-                      struct hash_slot_set *slots);
+/* Takes ownership of an import that has no owner and none of the slots in except, and copies its
+ * name and slots. Returns false if there is none. */
+bool slot_moves_adopt(struct slot_moves *m, const struct hash_slot_set *except, char *name,
+                      size_t name_size, struct hash_slot_set *slots);
 /* Gives up the ownership. */
 void slot_moves_release(struct slot_moves *m, struct slice name);
 /* Returns false if the import has been flushed, or if its dataset has been replaced. */

@@ -343,16 +343,32 @@ void imports_init(void)
 
 /* ---- imports without a link ---- */
 
-/* Removes the slots whose keys must stay, and returns their number. The view may still show this
- * node as a replica. */
+/* The view may still show this node as a replica. */
+static bool slot_is_owned(const struct cluster_view *view, unsigned slot)
+{
+    unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
+    return owner == CLUSTER_VIEW_SELF ||
+           (owner != CLUSTER_VIEW_NONE && owner == view->self_primary);
+}
+
+/* An import of these slots stays open until the handover is decided. FINISH would make the keys
+ * visible on a replica that has no handover record, which would keep them if it were promoted. */
+static struct hash_slot_set slots_undecided(const struct cluster_view *view)
+{
+    struct hash_slot_set slots = {0};
+    for (unsigned slot = 0; (slot = bus_slot_next(view->undecided, slot, true)) < SLOTS; slot++)
+        if (!slot_is_owned(view, slot))
+            hash_slot_set_add(&slots, slot, slot);
+    return slots;
+}
+
+/* Removes the slots whose keys must stay, and returns their number. */
 static unsigned slots_keep(struct hash_slot_set *slots, const struct cluster_view *view)
 {
     unsigned kept = 0;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
-        unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
-        bool owned = owner == CLUSTER_VIEW_SELF ||
-                     (owner != CLUSTER_VIEW_NONE && owner == view->self_primary);
-        if (hash_slot_set_has(slots, slot) && (owned || bus_slot_get(view->incoming, slot))) {
+        if (hash_slot_set_has(slots, slot) &&
+            (slot_is_owned(view, slot) || bus_slot_get(view->incoming, slot))) {
             slots->words[slot / 64] &= ~(UINT64_C(1) << (slot % 64));
             kept++;
         }
@@ -360,12 +376,13 @@ static unsigned slots_keep(struct hash_slot_set *slots, const struct cluster_vie
     return kept;
 }
 
-static void adopt(struct worker *w, const char *name, const struct hash_slot_set *slots)
+static void adopt(struct worker *w, const struct cluster_view *view, const char *name,
+                  const struct hash_slot_set *slots)
 {
     struct import *job = import_new(w, 0);
     snprintf(job->name, sizeof(job->name), "%s", name);
     job->slots = *slots;
-    job->succeeded = slots_keep(&job->slots, cluster_view_get(w->node->cluster)) > 0;
+    job->succeeded = slots_keep(&job->slots, view) > 0;
     job->reserved = job->announced = true;
     job->phase = PHASE_DISCARDING;
     if (!job->succeeded) {
@@ -386,8 +403,10 @@ void imports_adopt(struct worker *w)
     if (!slot_moves_any(import_moves(w)) || load_state_get(&node->load) != LOAD_NONE ||
         import_node_follows(w) || !node->cluster || !cluster_view_get(node->cluster))
         return;
-    while (slot_moves_adopt(import_moves(w), name, sizeof(name), &slots))
-        adopt(w, name, &slots);
+    const struct cluster_view *view = cluster_view_get(node->cluster);
+    const struct hash_slot_set undecided = slots_undecided(view);
+    while (slot_moves_adopt(import_moves(w), &undecided, name, sizeof(name), &slots))
+        adopt(w, view, name, &slots);
 }
 
 void imports_cron(struct worker *w)

@@ -16,7 +16,8 @@ void imports_init(void);
 /* Handles CLUSTER SYNCSLOTS from a client of a cluster node that is not an import link. */
 void import_command(struct call *c);
 /* Ends the imports that a former primary or an earlier process left unfinished. Their keys are
- * deleted unless this node owns the slots or is about to. Does nothing on a replica. */
+ * deleted unless this node owns the slots or is about to. An import whose handover is undecided
+ * stays open. Does nothing on a replica. */
 void imports_adopt(struct worker *w);
 /* Several times per second, on every lcore: acknowledgements, timeouts and imports_adopt(). */
 void imports_cron(struct worker *w);

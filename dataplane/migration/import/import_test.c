@@ -434,6 +434,24 @@ static void a_promoted_node_keeps_a_committed_import(void **state)
     assert_string_equal(test_log_take(stream), SS "FINISH STATE SUCCESS NAME " NAME "\n");
 }
 
+/* A replica without the handover record may be promoted next, so it must not receive FINISH. */
+static void a_promoted_node_leaves_an_undecided_import_open(void **state)
+{
+    demote();
+    bus_slot_set(view->incoming, SLOT_B, true);
+    bus_slot_set(view->undecided, SLOT_B, true);
+    role_set(false);
+    cron(100);
+    assert_string_equal(test_log_take(stream), "");
+    assert_int_equal(stored_keys(), 1);
+    SAYS("DBSIZE", ":0\r\n");
+    bus_slot_set(view->incoming, SLOT_B, false);
+    bus_slot_set(view->undecided, SLOT_B, false);
+    cron(100);
+    assert_non_null(
+        strstr(test_log_take(stream), "DEL {b}1\n" SS "FINISH STATE FAILED NAME " NAME));
+}
+
 /* Time stands still in the last rounds of mail, so no deletion can finish. */
 static void shutdown_leaves_no_mail_behind(void **state)
 {
@@ -475,6 +493,7 @@ int main(void)
         TEST(the_link_acknowledges_and_times_out),
         TEST(a_promoted_node_deletes_an_unfinished_import),
         TEST(a_promoted_node_keeps_a_committed_import),
+        TEST(a_promoted_node_leaves_an_undecided_import_open),
         TEST(shutdown_leaves_no_mail_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
