@@ -176,7 +176,7 @@ static void answer(struct cluster_shell *s, struct cluster_action *a)
     request->text = a->reply.text;
     request->text_len = a->reply.len;
     a->reply.text = NULL;
-    admin_request_answer(request);
+    role_reply_send(s, request);
 }
 
 static void follow(struct cluster_shell *s, const struct cluster_action *a)
@@ -417,7 +417,9 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
                                             .argc = request->word_count,
                                             .resp3 = request->resp3,
                                             .family = request->family}};
+    role_reply_begin(s);
     cluster_shell_step(s, &event);
+    role_reply_end(s, event.admin.id);
     return ADMIN_LATER;
 }
 
@@ -513,6 +515,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     atomic_store_explicit(&s->host.shared->links_bytes, bus_port_queued_all(s->port),
                           memory_order_relaxed);
     owed_settle(s);
+    role_reply_round(s);
     migration_shell_round(s);
     collect(s);
     if (s->replication != NULL) {
@@ -660,6 +663,7 @@ void cluster_shell_stop(struct cluster_shell *s)
     cluster_view_ack_stop(s->seen);
     if (s->writer != NULL)
         nodes_writer_stop(s->writer);
+    role_reply_stop(s);
     struct admin_request *request;
     while ((request = s->waiting) != NULL) {
         s->waiting = request->next;

@@ -7,6 +7,7 @@
 #include "cluster_shell.h"
 #include "cluster_step_down.h"
 #include "migration_shell.h"
+#include "role_reply.h"
 #include "sync_shell.h"
 
 struct cluster_shell {
@@ -22,6 +23,7 @@ struct cluster_shell {
     struct cluster_view_ack *seen;
     struct retired *retired, **retired_end; /* oldest first */
     struct admin_request *waiting;          /* requests that the state has not answered */
+    struct role_reply role_reply;
     struct cluster_messages messages;
     struct bus_frame *frame; /* of this step */
     uint64_t request_id;

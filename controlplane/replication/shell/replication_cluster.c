@@ -55,6 +55,11 @@ void repl_shell_begin_as_replica(struct repl_shell *s)
     s->following.follows = s->following.restored = true;
 }
 
+bool repl_shell_is_replica(const struct repl_shell *s)
+{
+    return s->view.role == REPL_ROLE_REPLICA;
+}
+
 struct links *repl_shell_links(const struct repl_shell *s)
 {
     return s->following.links;

@@ -18,6 +18,8 @@ void repl_shell_resume(struct repl_shell *s, const char *ip, uint16_t port);
 void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg);
 /* Before the lcores run: nodes.conf says that we are a replica. The order to follow comes later. */
 void repl_shell_begin_as_replica(struct repl_shell *s);
+/* Returns true while ROLE reports a replica. */
+bool repl_shell_is_replica(const struct repl_shell *s);
 struct cluster_replication repl_shell_standing(const struct repl_shell *s);
 /* The control thread's TCP connections; borrowed. */
 struct links *repl_shell_links(const struct repl_shell *s);
