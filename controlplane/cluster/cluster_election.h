@@ -68,6 +68,7 @@ struct election {
 
     enum manual_state manual;
     uint64_t manual_end_us, manual_offset;
+    bool manual_asked; /* MFSTART was due; it waits until the reserved epoch is saved */
 
     enum pause_state pause;
     const struct cluster_node *pause_replica;

@@ -27,9 +27,21 @@ static void mfstart_send(struct cluster *c)
     cluster_frame_put(frame);
 }
 
+/* The election needs its epoch on the disk. Saving that first keeps a slow disk of this node from
+ * prolonging the primary's write pause. */
+static void pause_request(struct cluster *c)
+{
+    struct election *e = &c->election;
+    if (e->manual != MANUAL_STOPPING || e->manual_asked || e->reserved_ticket > c->ticket_durable)
+        return;
+    e->manual_asked = true;
+    mfstart_send(c);
+}
+
 static void manual_begin(struct cluster *c, enum manual_state state)
 {
     c->election.manual = state;
+    c->election.manual_asked = false;
     c->election.manual_end_us = c->now_us + MANUAL_US;
     election_epoch_reserve(c);
 }
@@ -111,7 +123,7 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     } else {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover user request accepted.");
         manual_begin(c, MANUAL_STOPPING);
-        mfstart_send(c);
+        pause_request(c);
     }
     cluster_admin_ok(c, admin);
 }
@@ -135,6 +147,7 @@ void manual_on_header(struct cluster *c, const struct cluster_node *sender,
 void manual_catch_up(struct cluster *c)
 {
     struct election *e = &c->election;
+    pause_request(c);
     if (e->manual != MANUAL_CATCHING || !c->replication.synced ||
         c->replication.offset != e->manual_offset)
         return;
@@ -145,7 +158,8 @@ void manual_catch_up(struct cluster *c)
 
 void manual_on_linked(struct cluster *c, const struct cluster_node *node)
 {
-    if (c->election.manual == MANUAL_STOPPING && node == c->self->primary)
+    const struct election *e = &c->election;
+    if (e->manual == MANUAL_STOPPING && e->manual_asked && node == c->self->primary)
         mfstart_send(c);
 }
 
@@ -253,7 +267,7 @@ void manual_on_settled(struct cluster *c)
 static void timeout_cause_log(struct cluster *c)
 {
     const struct election *e = &c->election;
-    if (e->manual == MANUAL_STOPPING)
+    if (e->manual == MANUAL_STOPPING && e->manual_asked)
         cluster_log(
             c, LOG_LEVEL_WARNING,
             "Manual failover failed: the primary did not confirm that it has paused writes");

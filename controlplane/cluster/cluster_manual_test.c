@@ -70,24 +70,24 @@ static void the_primary_stops_and_the_replica_takes_over(void **state)
     failover(3, "", "+OK\r\n");
     test_net_run(net, 3000);
     assert_true(trace_is(trace, NULL,
-                         "[   0] 3 > 0: mfstart\n"
                          "[   0] 3 reserves +1\n"
-                         "[   0] 0 pauses\n"
-                         "[   1] 0 shows paused\n"
-                         "[   2] 3 > 0 1 2 4 5: auth-req +1 force\n"
-                         "[   2] 0 persists vote +1\n"
-                         "[   2] 1 persists vote +1\n"
-                         "[   2] 2 persists vote +1\n"
-                         "[   4] 0 > 3: auth-ack +1\n"
-                         "[   4] 1 > 3: auth-ack +1\n"
-                         "[   4] 2 > 3: auth-ack +1\n"
-                         "[   4] 3 wins\n"
-                         "[   4] 3 follows nobody\n"
-                         "[   4] 3 persists vote +1\n"
-                         "[   6] 3 shows master +1\n"
-                         "[   7] 0 unpauses\n"
-                         "[   9] 0 follows 3\n"
-                         "[   9] 0 shows replica of 3\n"));
+                         "[   2] 3 > 0: mfstart\n"
+                         "[   2] 0 pauses\n"
+                         "[   3] 0 shows paused\n"
+                         "[   3] 3 > 0 1 2 4 5: auth-req +1 force\n"
+                         "[   3] 0 persists vote +1\n"
+                         "[   3] 1 persists vote +1\n"
+                         "[   3] 2 persists vote +1\n"
+                         "[   5] 0 > 3: auth-ack +1\n"
+                         "[   5] 1 > 3: auth-ack +1\n"
+                         "[   5] 2 > 3: auth-ack +1\n"
+                         "[   6] 3 wins\n"
+                         "[   6] 3 follows nobody\n"
+                         "[   6] 3 persists vote +1\n"
+                         "[   8] 3 shows master +1\n"
+                         "[   8] 0 unpauses\n"
+                         "[  10] 0 follows 3\n"
+                         "[  10] 0 shows replica of 3\n"));
     assert_int_equal(owner(), 3);
     assert_true(test_net_all_ok(net));
     /* And back. */
@@ -117,6 +117,18 @@ static void the_replica_catches_up_first(void **state)
     assert_int_equal(started(3), 1);
 }
 
+static void writes_continue_while_the_replica_saves_its_epoch(void **state)
+{
+    (void)state;
+    test_net_disk(net, 3, 900, true);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 800);
+    assert_true(trace_is(trace, NULL, "[   0] 3 reserves +1\n"));
+    test_net_disk(net, 3, 2, true);
+    test_net_run(net, 2000);
+    assert_int_equal(owner(), 3);
+}
+
 static void both_give_up_after_5_s(void **state)
 {
     (void)state;
@@ -127,13 +139,13 @@ static void both_give_up_after_5_s(void **state)
     failover(3, "", "+OK\r\n");
     test_net_run(net, 8000);
     assert_true(trace_is(trace, NULL,
-                         "[   0] 3 > 0: mfstart\n"
                          "[   0] 3 reserves +1\n"
-                         "[   0] 0 pauses\n"
-                         "[   1] 0 shows paused\n"
+                         "[   2] 3 > 0: mfstart\n"
+                         "[   2] 0 pauses\n"
+                         "[   3] 0 shows paused\n"
                          "[5000] 3 times out\n"
-                         "[5000] 0 times out\n"
-                         "[5000] 0 unpauses\n"));
+                         "[5002] 0 times out\n"
+                         "[5002] 0 unpauses\n"));
     /* The next one is as the first. */
     test_net_replica_stop(net, 3, false);
     test_net_run(net, 300);
@@ -429,6 +441,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(the_primary_stops_and_the_replica_takes_over, begin, end),
         cmocka_unit_test_setup_teardown(the_replica_catches_up_first, begin, end),
+        cmocka_unit_test_setup_teardown(writes_continue_while_the_replica_saves_its_epoch, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(both_give_up_after_5_s, begin, end),
         cmocka_unit_test_setup_teardown(an_election_that_is_not_decided, begin, end),
         cmocka_unit_test_setup_teardown(a_lost_mfstart_is_sent_again, begin, end),
