@@ -24,6 +24,7 @@
 #define CATCH_UP_US 1000       /* while our primary's writes stand still for us */
 #define CATCH_UP_END_US 300000 /* after its last word of that */
 #define STOP_WAIT_US 200000    /* for the disk, at the end */
+#define SLOW_SAVE_US 200000    /* from here on, a save of nodes.conf is logged */
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 #define DELIVER_AGAIN_US 20    /* those that lcores are not ready for */
@@ -227,6 +228,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
     case CLUSTER_ACTION_PERSIST:
         nodes_writer_save(s->writer, a->persist.ticket, a->persist.text, a->persist.len, now_us);
         a->persist.text = NULL;
+        s->save_us = now_us;
         return;
     case CLUSTER_ACTION_VIEW:
         publish_view(s, a);
@@ -399,8 +401,13 @@ static const struct bus_port_user bus_user = {on_up, on_failed, on_down, on_fram
 static void on_saved(void *arg, uint64_t ticket, bool ok, const char *error)
 {
     struct cluster_shell *s = arg;
+    uint64_t took_us = clock_now_us() - s->save_us;
     if (!ok)
         log_warning("Cannot save the cluster state: %s", error);
+    else if (took_us >= SLOW_SAVE_US)
+        log_warning("Saving cluster-config-file took %llu ms: the disk is slow or busy, which "
+                    "delays failovers and slot migrations",
+                    (unsigned long long)(took_us / 1000));
     struct cluster_event event = {.kind = CLUSTER_EVENT_PERSISTED,
                                   .persisted = {.ticket = ticket, .ok = ok}};
     cluster_shell_step(s, &event);

@@ -19,6 +19,7 @@ struct cluster_shell {
     uint64_t config_version; /* settings are of this one */
     struct nodes_file *file;
     struct nodes_writer *writer;
+    uint64_t save_us; /* when the last save began */
     struct bus_port *port;
     struct cluster_view_ack *seen;
     struct retired *retired, **retired_end; /* oldest first */

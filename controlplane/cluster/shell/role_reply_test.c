@@ -1,8 +1,10 @@
 /* The cluster shell on top of the replication shell: when a command that changes the role is
- * answered. The cluster has no lcores, so its views settle immediately and its links fail. */
+ * answered, and how a slow save is logged. The cluster has no lcores, so its views settle
+ * immediately and its links fail. */
 #include "replica_bench.h"
 #include <poll.h>
 #include <stdio.h>
+#include <unistd.h>
 #include "cluster_shell_private.h"
 #include "cluster_view.h"
 #include "nodes_writer.h"
@@ -13,6 +15,14 @@ static struct cluster_shared shared;
 static struct cluster_shell *shell;
 static struct mailbox client;
 static bool replica_at_reply;
+
+static _Atomic(int) fsync_ms;
+
+/* Overrides libc's fsync(). */
+int fsync(int fd)
+{
+    return poll(NULL, 0, fsync_ms);
+}
 
 static struct data_files host_files(void *arg)
 {
@@ -133,12 +143,27 @@ static void a_promotion_in_exec_is_answered_before_its_barrier(void **state)
     role_changes();
 }
 
+static void a_slow_save_is_logged(void **state)
+{
+    FILE *log = fopen(test_path(&folder, "log"), "w");
+    int out = dup(STDOUT_FILENO);
+    assert_true(log != NULL && out >= 0 && dup2(fileno(log), STDOUT_FILENO) >= 0);
+    fsync_ms = 110;
+    replicate();
+    fsync_ms = 0;
+    assert_true(dup2(out, STDOUT_FILENO) >= 0 && close(out) == 0 && fclose(log) == 0);
+    char *text = test_file_read(test_path(&folder, "log"));
+    assert_non_null(strstr(text, "Saving cluster-config-file took "));
+    free(text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_promotion_is_answered_after_its_barrier),
         cmocka_unit_test_setup_teardown(a_promotion_in_exec_is_answered_before_its_barrier, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(a_slow_save_is_logged, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
