@@ -63,6 +63,11 @@ bool ks_crowded(struct ks *ks)
     return ks->now_ms - p->stall_since_ms <= RETIRED_STALL_MS;
 }
 
+bool ks_retired_is_stuck(struct ks *ks)
+{
+    return likely_false(ks->crowded) && !ks_crowded(ks) && retired_over(ks, RETIRED_ALL);
+}
+
 bool dropped_room_comes(struct ks *ks)
 {
     struct ks_private *p = ks->p;

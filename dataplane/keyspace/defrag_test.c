@@ -170,8 +170,8 @@ static void race_write(struct ks *ks, unsigned i)
     uint8_t byte = (uint8_t)(i * 37 / 3);
     struct key key = test_key_in(SLOT, "k%u", i % RACE_KEYS);
     struct slice bytes = slice_from(memset(value, byte, race_len(byte)), race_len(byte));
-    struct entry *e = ks_entry_string(ks, &key, bytes, EXPIRY_NONE);
-    if (e) { /* NULL at the limit of retired memory, while a thread is descheduled */
+    struct entry *e = ks_crowded(ks) ? NULL : ks_entry_string(ks, &key, bytes, EXPIRY_NONE);
+    if (e) { /* NULL near the limit of retired memory, while a thread is descheduled */
         ks_lock(ks, SLOT);
         ks_put(ks, &key, e);
         ks_unlock(ks, SLOT);

@@ -5,18 +5,9 @@
 #include "plain.h"
 #include "reserve.h"
 
-static bool entry_permitted(struct ks *ks)
-{
-    if (likely_false(retired_full(ks))) {
-        metric_inc(retire_limit_hits);
-        return false;
-    }
-    return stock_promise(&ks->p->stock);
-}
-
 static struct entry *entry_make(struct ks *ks, struct entry_spec *spec)
 {
-    if (!entry_permitted(ks))
+    if (!stock_promise(&ks->p->stock))
         return NULL;
     spec->clock = entry_clock_new(ks_now(ks));
     struct entry *e = entry_new(spec);
@@ -29,7 +20,7 @@ static struct entry *string_make_small(struct ks *ks, const struct key *key, str
                                        int64_t expiry_ms, enum obj_encoding enc)
 {
     if (likely_true(expiry_ms == EXPIRY_NONE && entry_is_short(key->name, value))) {
-        if (!entry_permitted(ks))
+        if (!stock_promise(&ks->p->stock))
             return NULL;
         struct entry *e = entry_new_short(key->name, value, enc, entry_clock_new(ks_now(ks)));
         if (likely_false(!e))
@@ -118,7 +109,7 @@ static struct entry_spec embedding_spec(const struct key *key, const struct embe
 struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const struct embedding *value,
                                 int64_t expiry_ms)
 {
-    if (!entry_permitted(ks))
+    if (!stock_promise(&ks->p->stock))
         return NULL;
     struct entry_spec spec = embedding_spec(key, value, expiry_ms);
     spec.clock = entry_clock_new(ks_now(ks));
@@ -130,8 +121,6 @@ struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const stru
 
 void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *value)
 {
-    if (retired_full(ks))
-        return NULL;
     bool begun = section_begin(ks, key->slot);
     struct place place;
     struct entry *old = index_find(section_root(ks, key->slot), key->hash, key->name, &place);
@@ -185,7 +174,7 @@ static struct entry *entry_after(struct ks *ks, const struct entry *e, uint32_t 
 
 struct entry *entry_with_expiry(struct ks *ks, const struct entry *e, int64_t expiry_ms)
 {
-    if (!entry_permitted(ks))
+    if (!stock_promise(&ks->p->stock))
         return NULL;
     return entry_after(ks, e, entry_head(e), expiry_ms, entry_value(e));
 }

@@ -191,8 +191,8 @@ bool ks_holds_many(const struct ks *ks);
  * place, then call ks_changed(). */
 struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags);
 
-/* New entries, not yet in the index: at most one allocation for small ones. NULL: over the limit of
- * retired memory or out of memory (the caller replies -OOM). expiry_ms or EXPIRY_NONE. */
+/* New entries, not yet in the index: at most one allocation for small ones. NULL: out of memory
+ * (the caller replies -OOM). expiry_ms or EXPIRY_NONE. */
 struct entry *ks_entry_string(struct ks *ks, const struct key *key, struct slice value,
                               int64_t expiry_ms);
 /* The same for a value that is known to be of at most ENTRY_EMBED_MAX bytes. */
@@ -388,9 +388,12 @@ uint64_t ks_retired_bytes(const struct keyspace *k);
 void ks_account(struct ks *ks, int64_t delta);
 /* Before a command that writes, when maxmemory is set or ks->crowded: true: memory that waits for
  * readers is near its bound; try again in the next round of the loop. Not for ever: when
- * none of it is freed for RETIRED_STALL_MS, commands go on and meet the bound itself (-OOM). */
+ * none of it is freed for RETIRED_STALL_MS, commands go on until ks_retired_is_stuck(). */
 #define RETIRED_STALL_MS 5000
 bool ks_crowded(struct ks *ks);
+/* Returns true if retired memory has reached its bound, and none has been freed for
+ * RETIRED_STALL_MS. No further write may start then. One that has started is never stopped. */
+bool ks_retired_is_stuck(struct ks *ks);
 /* Before a command that may grow the data by some bytes: evicts by policy, with what is left of the
  * round's bounded number of steps (ks_evict()). Outside any lock. */
 enum ks_room {

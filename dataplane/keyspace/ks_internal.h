@@ -440,11 +440,6 @@ bool retired_over(const struct ks *ks, enum retired_share share);
 /* What this lcore may have retired before retired_over(RETIRED_ALL) is worth a call; as the bound
  * was at the end of the last round. */
 int64_t retired_quota(const struct ks *ks);
-static inline bool retired_full(const struct ks *ks)
-{
-    int64_t mine = atomic_load_explicit(&ks->p->share->retired_bytes, memory_order_relaxed);
-    return likely_false(mine > ks->p->retired_quota) && retired_over(ks, RETIRED_ALL);
-}
 /* Over maxmemory: FLUSHDB has made room that is being freed. Nobody is refused, and nothing else
  * evicted, before that; not for ever, as in ks_crowded(). */
 bool dropped_room_comes(struct ks *ks);

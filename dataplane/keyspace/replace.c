@@ -10,7 +10,7 @@ bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
     uint64_t max = (uint64_t)config_get()->maxmemory_bytes;
     uint32_t hooks = ks_tells(k);
     if (ks->crowded || cut_lives(k) || hooks >= TELL_KEYS || clock_counts_accesses() ||
-        retired_full(ks) || (max > 0 && ks_used_bytes(k) > max))
+        (max > 0 && ks_used_bytes(k) > max))
         return false;
     r->notifies = hooks & TELL_CHANGES;
     r->clock = clock_lru(ks_now(ks));

@@ -157,6 +157,7 @@ static void value_detach(struct ks *ks, struct entry *e, bool counted)
         retire->value = entry_object(e);
         retire->value_left = ks->shared->ops[head_type(head)]->count(
             retire->value, (enum obj_encoding)head_enc(head));
+        retire->value_bytes = entry_value_bytes(e) > 0 ? (size_t)entry_value_bytes(e) : 0;
         if (!counted && retire->value_left > LAZY_ELEMENTS)
             metric_inc(objects_freed_lazily);
         if (is_embedded(retire->value))
@@ -165,7 +166,22 @@ static void value_detach(struct ks *ks, struct entry *e, bool counted)
     entry_free(e);
 }
 
-static bool value_free_some(struct ks *ks, uint32_t *budget)
+/* Takes the share of so many freed elements out of the retired bytes. Otherwise writers would wait
+ * until the last element of a huge aggregate is freed. */
+static void elements_account(struct ks *ks, struct retire_batch *batch, size_t freed)
+{
+    struct retire *retire = &ks->p->retire;
+    if (freed >= retire->value_left)
+        return;
+    size_t bytes = retire->value_bytes / retire->value_left * freed;
+    retire->value_bytes -= bytes;
+    if (bytes > batch->bytes) /* flushed values are not counted */
+        bytes = batch->bytes;
+    batch->bytes -= bytes;
+    share_add(&ks->p->share->retired_bytes, -(int64_t)bytes);
+}
+
+static bool value_free_some(struct ks *ks, struct retire_batch *batch, uint32_t *budget)
 {
     struct retire *retire = &ks->p->retire;
     unsigned type = head_type(retire->value_head);
@@ -177,6 +193,7 @@ static bool value_free_some(struct ks *ks, uint32_t *budget)
             retire->value, (enum obj_encoding)head_enc(retire->value_head), *budget);
         uint32_t freed =
             gone && retire->value_left < *budget ? (uint32_t)retire->value_left : *budget;
+        elements_account(ks, batch, freed);
         retire->value_left -= freed;
         *budget -= freed;
     }
@@ -289,7 +306,7 @@ static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t 
     struct retire *retire = &ks->p->retire;
     while (*budget > 0) {
         if (retire->value) {
-            if (!value_free_some(ks, budget))
+            if (!value_free_some(ks, batch, budget))
                 return false;
             continue;
         }
@@ -410,6 +427,8 @@ enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget)
             retired = KS_RECLAIM_MORE;
     }
     ks->crowded = retired_over(ks, RETIRED_HALF);
+    if (!ks->crowded) /* without maxmemory, nothing else would end a past stall */
+        ks->p->stall_since_ms = 0;
     ks->p->retired_quota = retired_quota(ks);
     return flushing ? KS_RECLAIM_MORE : retired;
 }

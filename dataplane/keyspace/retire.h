@@ -38,6 +38,7 @@ struct retire {
     uint32_t due;                  /* elements that came since the last retire_run(), about */
     void *value;                   /* being freed in pieces: a detached value … */
     size_t value_left;             /* … elements of an aggregate … */
+    size_t value_bytes;            /* … their share of the retired bytes … */
     uint32_t value_head;           /* … type and encoding of its entry */
     uint64_t walk_root, walk_next; /* … or an index … */
     uint32_t walk_epoch;           /* … its epoch … */

@@ -153,12 +153,11 @@ static void test_cap(void **state)
     metrics_reset();
     holder_begin(&h);
     struct key key = test_key("k");
-    struct entry *e;
     unsigned stored = 0;
-    while ((e = ks_entry_string(ks, &key, slice_str("a value of some length"), EXPIRY_NONE))) {
-        ks_lock(ks, key.slot);
-        ks_put(ks, &key, e);
-        ks_unlock(ks, key.slot);
+    while (!ks_retired_is_stuck(ks)) {
+        if (ks_crowded(ks))
+            ks->now_ms += RETIRED_STALL_MS + 1;
+        test_set(ks, key, "a value of some length", EXPIRY_NONE);
         ks_reclaim(ks, false, 100);
         qsbr_quiescent();
         stored++;
@@ -166,12 +165,20 @@ static void test_cap(void **state)
     }
     assert_true(stored > 100);
     assert_true(ks_retired_bytes(ks->shared) <= 100000 + 100);
-    assert_true(metric_sum(METRIC_retire_limit_hits) > 0);
     assert_true(ks_used_bytes(ks->shared) < 1000); /* retired counts as freed */
     holder_end(&h);
     test_drain(ks);
     assert_int_equal(ks_retired_bytes(ks->shared), 0);
-    test_set(ks, key, "again", EXPIRY_NONE);
+    assert_false(ks_retired_is_stuck(ks));
+
+    /* The earlier stall does not count for the next value that exceeds the bound. */
+    static const uint8_t large[200000] = {1};
+    ks_lock(ks, key.slot);
+    ks_put(ks, &key, ks_entry_string(ks, &key, slice_from(large, sizeof(large)), EXPIRY_NONE));
+    assert_true(ks_delete(ks, &key));
+    ks_unlock(ks, key.slot);
+    assert_true(ks_crowded(ks));
+    test_drain(ks);
 }
 
 #define SQUEEZE_KEYS 200000

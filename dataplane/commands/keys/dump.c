@@ -187,7 +187,8 @@ static bool restore_decode(struct call *c, struct rdb_decoder *d, struct rdb_rea
                            uint64_t *cost)
 {
     enum rdb_result result;
-    uint64_t max = call_is_applied(c) ? 0 : c->worker->config->maxmemory_bytes;
+    /* maxmemory must not stop a script or transaction half-way. */
+    uint64_t max = call_is_applied(c) || call_is_nested(c) ? 0 : c->worker->config->maxmemory_bytes;
     do {
         in->budget = DUMP_STEP_BUDGET;
         result = rdb_decoder_step(d, in);

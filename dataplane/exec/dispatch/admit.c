@@ -380,6 +380,16 @@ static hot_noinline enum admit_result refuse_oom(struct call *c)
     return refuse_write(c, REPLY_OOM);
 }
 
+/* The bound on retired memory applies only at admission, so that it cannot stop a script, a
+ * transaction or a command half-way. */
+static bool retired_memory_refuses(const struct call *c)
+{
+    bool stuck = ks_retired_is_stuck(c->ks);
+    if (stuck)
+        metric_inc(retire_limit_hits);
+    return stuck;
+}
+
 static enum admit_result check_memory(struct call *c)
 {
     uint32_t flags = effective_flags(c);
@@ -394,8 +404,12 @@ static enum admit_result check_memory(struct call *c)
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
         return refuse_write(c, REPLY_MISCONF_AOF);
-    if (flags & CMD_WRITE && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
+    bool may_write = flags & CMD_WRITE || (may_grow && flags & CMD_MAY_REPLICATE);
+    if ((flags & CMD_WRITE && limits & (WRITES_HELD | WRITES_BEHIND)) ||
+        (may_write && ks_crowded(c->ks)))
         return hold(c);
+    if (likely_false(c->ks->crowded) && flags & CMD_WRITE && retired_memory_refuses(c))
+        return refuse_oom(c);
     if (likely_false(limits & WRITES_SLOTS_PAUSED) && flags & (CMD_WRITE | CMD_MAY_REPLICATE) &&
         slot_pause_holds(c))
         return hold(c);
@@ -465,6 +479,8 @@ const char *admit_within(const struct call *c, bool allows_oom)
     const char *refusal = c->worker->node->cluster ? gate_write_refusal(c->worker) : NULL;
     if (refusal)
         return refusal;
+    if (retired_memory_refuses(c))
+        return REPLY_OOM;
     return flags & CMD_DENYOOM && !allows_oom && admit_is_oom(c) ? REPLY_OOM : NULL;
 }
 
@@ -590,7 +606,7 @@ static enum admit_result admit_primary(struct call *c)
     if (session_imports(s) && !import_hooks->admit(c))
         return ADMIT_DONE;
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
-                (c->ks->crowded && ks_crowded(c->ks));
+                (c->ks->crowded && (ks_crowded(c->ks) || ks_retired_is_stuck(c->ks)));
     if (likely_false(held) && effective_flags(c) & CMD_WRITE)
         return hold(c);
     TRY(check_publish(c));

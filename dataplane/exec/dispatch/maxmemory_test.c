@@ -322,6 +322,73 @@ static void scripts_are_refused_if_no_key_can_be_evicted(void **state)
     }
 }
 
+/* ---- retired memory ---- */
+
+#define OVERWRITE_30_MB                          \
+    "EVAL \"local v = string.rep('v', 1000000) " \
+    "for i = 1, 30 do redis.call('SET', 'k', v) end return 1\" 0\r\n"
+#define SHORT_SCRIPT "EVAL \"return redis.call('SET', 'a', 1)\" 0\r\n"
+
+static const char *reply_after_rounds(struct test_client *c, const char *request)
+{
+    const char *reply = "";
+    test_stream_push(c->stream, request, strlen(request));
+    for (unsigned i = 0; i < 2000 && reply[0] == '\0'; i++) {
+        rounds(1);
+        reply = test_replies(c, NULL);
+    }
+    return reply;
+}
+
+static void retired_memory_holds_a_script_but_never_stops_one(void **state)
+{
+    struct reader reader;
+    test_node_config(node, "maxmemory", "4mb");
+    reader_begin(&reader);
+    assert_string_equal(reply_after_rounds(writers[0], OVERWRITE_30_MB), ":1\r\n");
+    assert_string_equal(reply_after_rounds(writers[0], SHORT_SCRIPT), "");
+    reader_end(&reader);
+    all_go_on();
+    assert_string_equal(test_replies(writers[0], NULL), "+OK\r\n");
+    assert_int_equal(metric_sum(METRIC_retire_limit_hits), 0);
+}
+
+static void a_stalled_reader_refuses_writes_at_the_bound(void **state)
+{
+    struct reader reader;
+    test_node_config(node, "maxmemory", "4mb");
+    reader_begin(&reader);
+    assert_string_equal(reply_after_rounds(writers[0], OVERWRITE_30_MB), ":1\r\n");
+    assert_string_equal(reply_after_rounds(writers[0], "SET a 1\r\n"), "");
+    test_node_advance(node, RETIRED_STALL_MS + 1);
+    assert_memory_equal(reply_after_rounds(writers[0], ""), "-OOM", 4);
+    assert_memory_equal(reply_after_rounds(writers[0], SHORT_SCRIPT), "-OOM", 4);
+    assert_int_equal(metric_sum(METRIC_retire_limit_hits), 2);
+    reader_end(&reader);
+}
+
+static void a_large_hash_leaves_the_retired_bytes_gradually(void **state)
+{
+    const struct keyspace *keyspace = test_worker(node, 0)->ks->shared;
+    TEST_SAYS(writers[0], "EVAL \"for i = 1, 20000 do redis.call('HSET', 'h', i, i) end\" 0\r\n",
+              "$-1\r\n");
+    uint64_t bytes = ks_used_bytes(keyspace);
+    test_stream_push(writers[0]->stream, "DEL h\r\n", 7);
+    do
+        rounds(1);
+    while (ks_retired_bytes(keyspace) > bytes / 2);
+    assert_in_range(ks_retired_bytes(keyspace), bytes / 4, bytes / 2);
+}
+
+static void maxmemory_does_not_stop_a_restore_in_a_script(void **state)
+{
+    test_node_config(node, "maxmemory", "10000");
+    TEST_SAYS(writers[0],
+              "EVAL \"redis.call('SET', 'a', string.rep('v', 100000)) "
+              "return redis.call('RESTORE', 'b', 0, redis.call('DUMP', 'a'))\" 0\r\n",
+              "+OK\r\n");
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -336,6 +403,10 @@ int main(void)
         WITH_NODE(scripts_in_transactions_evict),
         WITH_NODE(functions_evict),
         WITH_NODE(scripts_are_refused_if_no_key_can_be_evicted),
+        WITH_NODE(retired_memory_holds_a_script_but_never_stops_one),
+        WITH_NODE(a_stalled_reader_refuses_writes_at_the_bound),
+        WITH_NODE(a_large_hash_leaves_the_retired_bytes_gradually),
+        WITH_NODE(maxmemory_does_not_stop_a_restore_in_a_script),
     };
     return cmocka_run_group_tests_name("maxmemory", tests, NULL, NULL);
 }
