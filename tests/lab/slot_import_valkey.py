@@ -185,6 +185,7 @@ def with_redis_replicas():
         complete(migration)
         for replica in replicas:
             within(30, "the replica has the keys", lambda r=replica: keys_of(r, MOVED) == moved)
+            expect("failed commands on Redis", info(replica, "stats")["unexpected_error_replies"], "0")
         expect("full resyncs", info(target, "stats")["sync_full"], "2")
 
 

@@ -82,7 +82,7 @@ static bool is_admitted(const char *replconf)
     char text[128];
     unsigned before = asked;
     replica = test_connect(node, 0);
-    snprintf(text, sizeof(text), "REPLCONF %s\r\nPSYNC ? -1\r\n", replconf);
+    snprintf(text, sizeof(text), "REPLCONF capa psync2 %s\r\nPSYNC ? -1\r\n", replconf);
     test_stream_push(replica->stream, text, strlen(text));
     run();
     return asked > before;
@@ -149,7 +149,7 @@ static void test_the_log_remembers_fields_that_expired(void **state)
     assert_string_equal(seat->id, REPLID);
 
     replica = test_connect(node, 0);
-    snprintf(text, sizeof(text), "PSYNC " REPLID " %llu\r\n",
+    snprintf(text, sizeof(text), "REPLCONF capa psync2\r\nPSYNC " REPLID " %llu\r\n",
              (unsigned long long)repl_log_end(log_of()) + 1);
     ask(text);
     assert_string_equal(seat->id, REPLID); /* it supports the rest of the log */

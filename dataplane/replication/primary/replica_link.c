@@ -21,6 +21,7 @@
 #define NEWLINE_US 1000000
 #define VALKEY_WITH_FIELD_TTL 9 /* major version; also the first with its own RDB format */
 #define VALKEY_WITH_CLUSTER_DATABASES 9
+#define VALKEY_WITH_SYNCSLOTS 9
 
 /* An RDB file without keys; its checksum is left out. */
 static const char empty_payload[] = "REDIS0010\xff\0\0\0\0\0\0\0";
@@ -140,6 +141,33 @@ static bool send_from(struct replica_link *link, struct chain_reader *r, uint64_
     return true;
 }
 
+/* Queues the next part of the log, with a PING in place of each CLUSTER SYNCSLOTS that the replica
+ * has not announced. Returns true if it has made progress. */
+static bool log_send(struct replica_link *link)
+{
+    const struct node *node = link->session->worker->node;
+    struct syncslots_mask *mask = &link->mask;
+    struct chain_reader *log = &link->seat->log;
+    struct stream *stream = link->session->stream;
+    /* The chain shows a merge's bytes before the log's end does. A replica must not get them yet,
+     * because its lag and its acknowledgements are measured against that end. */
+    uint64_t end = repl_log_end(node->repl_log);
+    if (likely_true(!atomic_load_explicit(&node->replicas->has_syncslots, memory_order_relaxed)) ||
+        link->version >= VALKEY_WITH_SYNCSLOTS) {
+        mask->clean_end = end;
+        return send_from(link, log, end);
+    }
+    if (log->offset >= mask->clean_end && log->offset < end && stream) {
+        size_t masked = syncslots_mask_advance(mask, log, end, &stream->out);
+        metric_add(net_repl_output_bytes, masked);
+        if (masked > 0) {
+            stream->ops->kick(stream);
+            return true;
+        }
+    }
+    return log->offset < mask->clean_end && send_from(link, log, mask->clean_end);
+}
+
 /* Everything was queued. A payload by way of a file has a length, so the stream may follow at once.
  */
 static void payload_end(struct replica_link *link)
@@ -183,9 +211,17 @@ static bool payload_run(struct replica_link *link)
     return sent;
 }
 
+/* Returns true for a backup or migration tool. Every server that can load our snapshots sends
+ * PSYNC and announces at least psync2. A tool has no data to lose and cannot be elected, so it is
+ * never refused for a feature that it may lack. */
+static bool is_tool(const struct replica_link *link)
+{
+    return link->payload_only || !link->psync || !link->psync2;
+}
+
 static bool supports_field_ttl(const struct replica_link *link)
 {
-    if (link->field_ttl)
+    if (link->field_ttl || is_tool(link))
         return true;
     /* Extended streams count as such fields in the keyspace, but Valkey and Redis 7.4 would discard
      * every transaction that contains one of their commands. */
@@ -206,10 +242,10 @@ static bool meets_times(const struct replica_link *link)
 }
 
 /* Before any byte that it would not understand: such a field is there before its record is in the
- * log. One that wants a file has others to read it. */
+ * log. */
 static bool cut_ignorant(struct replica_link *link)
 {
-    if (likely_true(supports_field_ttl(link) || link->payload_only || !meets_times(link)))
+    if (likely_true(supports_field_ttl(link) || !meets_times(link)))
         return false;
     if (ks_has_had_extended_streams()) {
         link_cut(link, "streams have used XADD IDMP, XCFGSET or XNACK since the node started, "
@@ -229,7 +265,7 @@ static bool cut_ignorant(struct replica_link *link)
 static bool cut_single_database(struct replica_link *link)
 {
     const struct worker *w = link->session->worker;
-    if (!w->node->cluster || w->config->cluster_databases == 1 || link->payload_only ||
+    if (!w->node->cluster || w->config->cluster_databases == 1 || is_tool(link) ||
         link->version >= VALKEY_WITH_CLUSTER_DATABASES)
         return false;
     link_cut(link, "cluster-databases is above 1, which needs a replica that runs slotwire or "
@@ -269,10 +305,8 @@ bool replica_links_run(struct worker *w)
             continue;
         if (link->sync.incarnation != 0)
             sync_follow_tenure(link);
-        /* The chain shows a merge's bytes before the log's end does. A replica must not get them
-         * yet, because its lag and its acknowledgements are measured against that end. */
         if (link->phase == REPLICA_PHASE_ONLINE)
-            sent |= send_from(link, &link->seat->log, repl_log_end(w->node->repl_log));
+            sent |= log_send(link);
         else if (link->phase == REPLICA_PHASE_PAYLOAD && (link->complete || !link->seat->file))
             sent |= payload_run(link);
     }
@@ -428,6 +462,7 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     /* slotwire announces a Valkey version too, but needs the format that holds extended streams. */
     seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL && !link->field_ttl;
     seat->takeover = link->takeover;
+    link->mask = (struct syncslots_mask){.passes_conf = link->field_ttl};
     link->seat = seat;
     link->phase = REPLICA_PHASE_ASKED;
     link->progress_us = s->worker->now_us;

@@ -9,7 +9,7 @@
  * One that does not know fields of hashes that expire (Redis 7.0) could not load the payload, nor
  * do what the stream says: while there may be such fields it is cut, and later it gets all data
  * rather than a part of the log that has some. The handshake of Redis 7.4, which supports them,
- * equals that of 7.0, so it needs repl-assume-field-ttl.
+ * equals that of 7.0, so it needs repl-assume-field-ttl. Tools are exempt.
  *
  * Owner: the lcore of the session. Bounds: REPLICA_LINKS_MAX per lcore. REPLICA_WINDOW bytes in
  * the send queue wait to be sent, and with those that are under way there are REPLICA_QUEUE_MAX, or
@@ -24,6 +24,7 @@
 #include "replica_mail.h"
 #include "session.h"
 #include "sync_acks.h"
+#include "syncslots_mask.h"
 
 #define REPLICA_LINKS_MAX 256
 #define REPLICA_WINDOW (2u << 20)
@@ -57,6 +58,7 @@ struct replica_link {
     struct replica_seat *seat; /* NULL: none */
     bool complete;             /* seat->payload_end is known */
     struct outbuf keyless;     /* then, with no_keys: what it gets instead */
+    struct syncslots_mask mask;
     char mark[REPL_ID_SIZE + 1];
     uint64_t newline_due_us;
     uint64_t progress_us;    /* when the peer took bytes, or had none to take */

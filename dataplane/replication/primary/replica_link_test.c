@@ -2,7 +2,9 @@
 #include "functions.h"
 #include "metrics.h"
 #include "one_replica.h"
+#include "parse.h"
 #include "replica_snapshot.h"
+#include "replicas_worker.h"
 
 #define SELECT "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
 #define SET_A "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n"
@@ -91,6 +93,94 @@ static void test_payload_of_functions(void **state)
     assert_true(test_is_closed(replica));
 }
 
+static void reconnect(void)
+{
+    test_stream_reset(replica->stream);
+    run();
+    replica = test_connect(node, 0);
+}
+
+/* The handshakes of "redis-cli --cluster backup" and of RedisShake. */
+static void test_tools_get_a_snapshot_with_any_feature(void **state)
+{
+    static const char *const requests[] = {"SYNC\r\n",
+                                           "REPLCONF listening-port 0\r\nPSYNC ? -1\r\n"};
+    TEST_SEND(client, "HSET h f v\r\nHEXPIRE h 100 FIELDS 1 f\r\nXADD s IDMP p i * f v\r\n");
+    for (size_t i = 0; i < count_of(requests); i++, reconnect()) {
+        ask(requests[i]);
+        assert_int_equal(asked, i + 1);
+        seat->file = true;
+        answer(REPLICA_FULL, repl_log_end(log_of()));
+        payload_complete(payload_new());
+        assert_non_null(strstr(test_replies(replica, NULL), "$9\r\nREDIS0010"));
+        assert_false(test_is_closed(replica));
+    }
+}
+
+static void syncslots_log(const char *word, size_t len)
+{
+    static const char text[70000];
+    const struct slice argv[] = {slice_str("CLUSTER"), slice_str("SYNCSLOTS"), slice_str(word),
+                                 slice_from(text, len)};
+    atomic_store(&test_node_shared(node)->replicas->has_syncslots, true);
+    repl_record(test_worker(node, 0), 0, argv, count_of(argv));
+    TEST_SAYS(client, "SET a 1\r\n", OK);
+}
+
+/* Returns the number of commands with that name. The replica must have got whole commands, and as
+ * many bytes as the log has. */
+static unsigned received_count(uint64_t from, const char *name)
+{
+    static const struct resp_limits limits = {
+        .bulk_max_bytes = INT32_MAX, .inline_max_bytes = RESP_INLINE_MAX, .authenticated = true};
+    struct resp_parser parser;
+    struct resp_command command;
+    struct slice argv[8];
+    size_t len;
+    unsigned count = 0;
+    const char *got = test_replies(replica, &len);
+    size_t at = (size_t)(strchr(strstr(got, "+CONTINUE"), '\n') + 1 - got);
+    assert_int_equal(len - at, repl_log_end(log_of()) - from);
+    resp_parser_init(&parser);
+    for (; at < len; at += command.consumed) {
+        assert_int_equal(got[at], '*');
+        assert_int_equal(
+            resp_parse(&parser, slice_from(got + at, len - at), &limits, argv, 8, &command),
+            RESP_COMMAND);
+        count += slice_equal_word(command.argv[0], name);
+    }
+    resp_parser_free(&parser);
+    return count;
+}
+
+static void test_syncslots_reaches_only_replicas_that_know_it(void **state)
+{
+    enum { LENGTHS = 120 }; /* includes those that a single PING cannot have */
+    static const struct {
+        const char *handshake;
+        unsigned records;
+    } replicas[] = {{"", 0},
+                    {"REPLCONF capa psync2 capa rdb-channel-repl\r\n", 1},
+                    {"REPLCONF capa psync2 version 8.1.0\r\n", 0},
+                    {"REPLCONF capa psync2 version 9.0.0\r\n", LENGTHS + 2}};
+    uint64_t from = repl_log_end(log_of());
+    ask("PSYNC " REPLID " 1\r\n");
+    answer(REPLICA_CONTINUE, from);
+    TEST_SAYS(client, "SET a \"*2\\r\\n$7\\r\\nCLUSTER\\r\\n$9\\r\\nSYNCSLOTS\\r\\n\"\r\n", OK);
+    for (size_t len = 0; len < LENGTHS; len++)
+        syncslots_log("FINISH", len);
+    syncslots_log("ESTABLISH", 70000);
+    syncslots_log("CONF", 1);
+    assert_int_equal(received_count(from, "set"), LENGTHS + 3);
+    for (size_t i = 0; i < count_of(replicas); i++) {
+        reconnect();
+        ask(replicas[i].handshake);
+        ask("PSYNC " REPLID " 1\r\n");
+        answer(REPLICA_CONTINUE, from);
+        assert_int_equal(received_count(from, "cluster"), replicas[i].records);
+    }
+}
+
 /* The replica is disconnected, because the lost part of the log can never be sent. */
 static void test_log_reset_disconnects(void **state)
 {
@@ -130,6 +220,8 @@ int main(void)
         TEST(test_payload_only),
         TEST(test_payload_without_keys),
         TEST(test_payload_of_functions),
+        TEST(test_tools_get_a_snapshot_with_any_feature),
+        TEST(test_syncslots_reaches_only_replicas_that_know_it),
         TEST(test_log_reset_disconnects),
         TEST(test_the_log_stays_on_for_a_replica),
     };

@@ -32,6 +32,9 @@ struct replicas_node {
     _Atomic(uint64_t) lcores;  /* a bit per lcore with links */
     _Atomic(uint32_t) spools;  /* running threads of replica_spool.h */
     _Atomic(bool) spools_stop; /* asks those threads to exit */
+    /* The log may have CLUSTER SYNCSLOTS. Set before such a record is added, so a thread that has
+     * acquired the log's end sees it; relaxed. Never cleared. */
+    _Atomic(bool) has_syncslots;
     /* A bit per lcore that holds replies until an acknowledgement (exec/gate/gate.h); seq_cst. */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) gate_lcores;
 };

@@ -7,6 +7,7 @@
 #include "log.h"
 #include "numbers.h"
 #include "persistence_worker.h"
+#include "replicas_worker.h"
 #include "reserve.h"
 #include "slot_drop.h"
 
@@ -44,6 +45,7 @@ enum inspected follower_moves_inspect(struct follower *f, const struct follower_
     struct node *node = f->worker->node;
     struct slot_moves *moves = &node->persistence->moves;
     bool noted = true;
+    atomic_store_explicit(&node->replicas->has_syncslots, true, memory_order_relaxed);
     if (!node->cluster || c->hint.argc < 3)
         return INSPECTED_DONE;
     if (slice_equal_word(c->hint.argv[2], "establish"))
@@ -62,7 +64,7 @@ enum inspected follower_moves_inspect(struct follower *f, const struct follower_
 
 /* Tells the shard's other replicas that the migration has ended. They would otherwise hide its
  * slots forever. */
-static void failure_propagate(struct repl_log *log, const struct slot_move *move)
+static void failure_propagate(struct node *node, const struct slot_move *move)
 {
     static const char redis[] =
         "*5\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$4\r\nCONF\r\n$8\r\nASM-TASK\r\n";
@@ -72,7 +74,8 @@ static void failure_propagate(struct repl_log *log, const struct slot_move *move
     len += move->len;
     command[len++] = '\r';
     command[len++] = '\n';
-    repl_log_append(log, slice_from(command, len), REPL_SAME_DATABASE);
+    atomic_store_explicit(&node->replicas->has_syncslots, true, memory_order_relaxed);
+    repl_log_append(node->repl_log, slice_from(command, len), REPL_SAME_DATABASE);
     free(command);
 }
 
@@ -100,7 +103,7 @@ void follower_abort_moves(struct worker *w)
     const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
     for (const struct slot_move *move = list; move && view; move = move->next) {
         if (move->state != SLOT_MOVE_UNTRIMMED && repl_log_on(node->repl_log))
-            failure_propagate(node->repl_log, move);
+            failure_propagate(node, move);
         unsigned count = unserved_drop(w, view, &move->slots);
         if (count > 0)
             log_notice("The former primary left an atomic slot migration unfinished: deleting the "
