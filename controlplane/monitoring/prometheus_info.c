@@ -35,7 +35,6 @@ static const struct row_rule {
 struct converter {
     struct prometheus_page *page;
     uint64_t tsc_hz;
-    bool has_other_errors;
     const char *row_label; /* of the current line; NULL for a plain field */
     struct text samples;   /* of the current line: an array of struct sample */
 };
@@ -242,29 +241,12 @@ static void row_convert(struct converter *c, struct field *f, const struct row_r
     }
 }
 
-/* A script chooses its error codes, which may contain ':' or equal INFO's own "other". */
-static bool error_line_split(struct converter *c, struct slice line, struct slice *name,
-                             struct slice *value)
-{
-    const uint8_t *colon = memrchr(line.data, ':', line.len);
-    if (colon == NULL)
-        return false;
-    *name = slice_from(line.data, (size_t)(colon - line.data));
-    *value = slice_from(colon + 1, line.len - name->len - 1);
-    bool is_other = slice_equal(*name, slice_str("errorstat_other"));
-    bool repeats = is_other && c->has_other_errors;
-    c->has_other_errors |= is_other;
-    return !repeats;
-}
-
 static void line_convert(struct converter *c, struct slice line)
 {
     struct slice value = line, name = take_until(&value, ':');
     struct field f;
     struct row_rule rule;
     if (name.len == 0 || name.len == line.len || name.data[0] == '#')
-        return;
-    if (starts_with(line, "errorstat_") && !error_line_split(c, line, &name, &value))
         return;
     c->samples.len = 0;
     if (row_identify(name, value, &f, &rule)) {

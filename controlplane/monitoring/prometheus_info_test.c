@@ -75,16 +75,14 @@ static void test_no_duplicate_samples(void **state)
 {
     expect_samples("total_commands_processed:5\r\ncommands_processed:5\r\nused_memory_human:1K\r\n",
                    "commands_processed_total 5\n");
-    expect_samples("errorstat_other:count=1\r\nerrorstat_other:count=2\r\n",
-                   "errors_total{code=\"other\"} 1\n");
 }
 
 static void test_texts(void **state)
 {
     expect_samples("redis_git_sha1:00000000\r\n",
                    "redis_git_sha1_info{redis_git_sha1=\"00000000\"} 1\n");
-    expect_samples("errorstat_\"\\:%\xff\t:count=2\r\n",
-                   "errors_total{code=\"\\\"\\\\:%25%FF%09\"} 2\n");
+    expect_samples("errorstat_\"\\%\xff\t:count=2\r\n",
+                   "errors_total{code=\"\\\"\\\\%25%FF%09\"} 2\n");
     expect_samples("listener1:bind=/a,b=c\r\n",
                    "listener_bind_info{listener=\"1\",bind=\"/a,b=c\"} 1\n");
     expect_samples("no separator\r\n:\r\nerrorstat_\r\n", "");

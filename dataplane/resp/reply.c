@@ -123,13 +123,17 @@ static void error_count(struct error_counts *errors, const char *text)
         len = 3;
     }
     counter_inc(&errors->total);
-    if (len == 0 || len >= ERROR_CODE_SIZE) {
+    char code[ERROR_CODE_SIZE];
+    if (len == 0 || len >= ERROR_CODE_SIZE || (len == 5 && memcmp(text, "other", 5) == 0)) {
         counter_inc(&errors->other);
         return;
     }
+    /* A script chooses the code, which becomes a part of a field name in INFO. */
+    for (size_t i = 0; i < len; i++)
+        code[i] = text[i] == ':' || text[i] == '#' || (uint8_t)text[i] < ' ' ? '_' : text[i];
     uint32_t used = atomic_load_explicit(&errors->used, memory_order_relaxed);
     for (uint32_t i = 0; i < used; i++) {
-        if (memcmp(errors->rows[i].code, text, len) == 0 && errors->rows[i].code[len] == '\0') {
+        if (memcmp(errors->rows[i].code, code, len) == 0 && errors->rows[i].code[len] == '\0') {
             counter_inc(&errors->rows[i].count);
             return;
         }
@@ -138,7 +142,7 @@ static void error_count(struct error_counts *errors, const char *text)
         counter_inc(&errors->other);
         return;
     }
-    memcpy(errors->rows[used].code, text, len);
+    memcpy(errors->rows[used].code, code, len);
     errors->rows[used].code[len] = '\0';
     atomic_store_explicit(&errors->rows[used].count, 1, memory_order_relaxed);
     atomic_store_explicit(&errors->used, used + 1, memory_order_release);

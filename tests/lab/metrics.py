@@ -123,7 +123,7 @@ def labels_and_secrets():
     m = Metrics(ONE.host)
     expect("escaped labels",
            [m.value("availability_zone_info", availability_zone='a"b\\c}%C3%A9'),
-            m.value("errors_total", code='Q"\\:x=1,'), m.value("errors_total", code="%FF%FE"), m.value("link_up")],
+            m.value("errors_total", code='Q"\\_x=1,'), m.value("errors_total", code="%FF%FE"), m.value("link_up")],
            [1, 1, 1, 1])
     expect("secrets", re.findall(".*secret.*", m.text), [])
 

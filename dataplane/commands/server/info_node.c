@@ -124,12 +124,12 @@ void info_server(const struct worker *w, struct text *t)
     text_printf(t,
                 "hz:%lld\r\n"
                 "configured_hz:%lld\r\n"
-                "lru_clock:%lld\r\n"
-                "executable:%s\r\n"
-                "config_file:%s\r\n"
-                "io_threads_active:0\r\n",
+                "lru_clock:%lld\r\n",
                 (long long)w->config->hz, (long long)w->config->hz,
-                (long long)(w->now_ms / 1000 & 0xffffff), node->executable, node->config_file);
+                (long long)(w->now_ms / 1000 & 0xffffff));
+    text_line(t, "executable:", node->executable);
+    text_line(t, "config_file:", node->config_file);
+    text_printf(t, "io_threads_active:0\r\n");
     uint64_t until_us = atomic_load_explicit(&node->repl.last_until_us, memory_order_relaxed);
     if (until_us > 0)
         text_printf(t, "shutdown_in_milliseconds:%lld\r\n",

@@ -58,6 +58,22 @@ static unsigned lines(const char *text)
     return count;
 }
 
+static void user_text_cannot_break_the_format(void **state)
+{
+    TEST_SEND(client, "EVAL \"return redis.error_reply('LIMIT: too many')\" 0\r\n"
+                      "EVAL \"return redis.error_reply('LIMIT# too many')\" 0\r\n"
+                      "EVAL \"return redis.error_reply('A\\\\fB too many')\" 0\r\n"
+                      "EVAL \"return redis.error_reply('other code')\" 0\r\n"
+                      "EVAL \"return redis.error_reply('A_CODE_THAT_IS_TOO_LONG_X code')\" 0\r\n");
+    (void)test_replies(client, NULL);
+    assert_non_null(strstr(errorstats(), "# Errorstats\r\nerrorstat_A_B:count=1\r\n"
+                                         "errorstat_LIMIT_:count=2\r\n"
+                                         "errorstat_other:count=2\r\n\r\n"));
+    strcpy(test_node_shared(node)->config_file, "/a\r\nrole:slave");
+    TEST_SEND(client, "INFO server\r\n");
+    assert_non_null(strstr(test_replies(client, NULL), "config_file:/a\r\nio_threads_active:"));
+}
+
 static void codes_of_all_lcores_are_added_up(void **state)
 {
     assert_null(strstr(errorstats(), "errorstat_"));
@@ -141,9 +157,8 @@ int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        WITH_NODE(codes_of_all_lcores_are_added_up),
-        WITH_NODE(more_codes_are_counted_together),
-        WITH_NODE(they_are_written_in_pieces),
+        WITH_NODE(codes_of_all_lcores_are_added_up), WITH_NODE(user_text_cannot_break_the_format),
+        WITH_NODE(more_codes_are_counted_together),  WITH_NODE(they_are_written_in_pieces),
         WITH_NODE(memory_of_clients_is_told),
     };
     return cmocka_run_group_tests_name("stats", tests, NULL, NULL);
