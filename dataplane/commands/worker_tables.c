@@ -29,7 +29,7 @@ static bool shared_tables_new(struct worker *w)
     imports_init();
     node->channels = channels_new(node->lcore_count);
     node->repl_log = repl_log_new(w->ks->shared);
-    node->scripts = script_store_new();
+    node->scripts = script_store_new(node->lcore_count);
     return node->channels && node->repl_log && node->scripts && persistence_node_new(node) &&
            replicas_node_new(node) && scrub_node_new(node) && exec_node_new(node);
 }

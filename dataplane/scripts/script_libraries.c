@@ -483,7 +483,7 @@ void script_libraries_inspect(struct function_library *first, bool brief)
     struct worker *w = &inspector->worker;
     struct call call = {.worker = w};
     w->node = &inspector->node;
-    w->node->scripts = script_store_new();
+    w->node->scripts = script_store_new(1);
     w->scripts = script_state_new();
     if (w->scripts && w->node->scripts) {
         inspector->libraries.brief = brief;

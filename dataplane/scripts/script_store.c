@@ -23,14 +23,19 @@ struct script_store {
     _Atomic(uint64_t) generation, evictions, count, bytes; /* written under the lock */
     _Atomic(uint64_t) vm_bytes;
     struct eviction_queue queue;
+    uint64_t queue_bytes_max;
     char evicted[EVICTIONS_KEPT][SCRIPT_SHA_LEN]; /* a ring, by the eviction's number */
 };
 
-struct script_store *script_store_new(void)
+struct script_store *script_store_new(unsigned lcores)
 {
     struct script_store *store = calloc(1, sizeof(*store));
-    if (store)
-        pthread_mutex_init(&store->lock, NULL);
+    if (!store)
+        return NULL;
+    pthread_mutex_init(&store->lock, NULL);
+    store->queue_bytes_max = lcores * SCRIPT_EVAL_LCORE_BYTES;
+    if (store->queue_bytes_max < SCRIPT_EVAL_BYTES_MAX)
+        store->queue_bytes_max = SCRIPT_EVAL_BYTES_MAX;
     return store;
 }
 
@@ -161,7 +166,7 @@ static void queue_push(struct eviction_queue *q, struct script *script)
     *(q->newest ? &q->newest->newer : &q->oldest) = script;
     q->newest = script;
     q->count++;
-    q->bytes += script_bytes(script);
+    q->bytes += script_bytes(script) + script->copy_bytes;
 }
 
 static void queue_remove(struct eviction_queue *q, struct script *script)
@@ -169,7 +174,7 @@ static void queue_remove(struct eviction_queue *q, struct script *script)
     *(script->older ? &script->older->newer : &q->oldest) = script->newer;
     *(script->newer ? &script->newer->older : &q->newest) = script->older;
     q->count--;
-    q->bytes -= script_bytes(script);
+    q->bytes -= script_bytes(script) + script->copy_bytes;
 }
 
 static void evict(struct script_store *store, struct script *script)
@@ -190,7 +195,7 @@ static struct script *evict_for(struct script_store *store, uint64_t bytes)
     struct script *evicted = NULL;
     uint64_t chances = q->count; /* bounded: other lcores may keep calling every script */
     while (q->oldest &&
-           (q->count >= SCRIPT_EVAL_COUNT_MAX || q->bytes + bytes > SCRIPT_EVAL_BYTES_MAX)) {
+           (q->count >= SCRIPT_EVAL_COUNT_MAX || q->bytes + bytes > store->queue_bytes_max)) {
         struct script *script = q->oldest;
         queue_remove(q, script);
         if (chances > 0 && atomic_exchange_explicit(&script->called, false, memory_order_relaxed)) {
@@ -203,6 +208,14 @@ static struct script *evict_for(struct script_store *store, uint64_t bytes)
         evicted = script;
     }
     return evicted;
+}
+
+static void list_release(struct script *list)
+{
+    for (struct script *next; list; list = next) {
+        next = list->older;
+        script_release(list);
+    }
 }
 
 static void pin_stored(struct script_store *store, struct script *script)
@@ -229,12 +242,26 @@ struct script *script_add(struct script_store *store, struct script *script, boo
     if (stored)
         script_hold(stored);
     pthread_mutex_unlock(&store->lock);
-    for (struct script *next; evicted; evicted = next) {
-        next = evicted->older;
-        script_release(evicted);
-    }
+    list_release(evicted);
     script_release(script);
     return stored;
+}
+
+void script_count_copy(struct script_store *store, struct script *script, unsigned lcore,
+                       uint64_t bytes)
+{
+    const uint64_t bit = UINT64_C(1) << lcore;
+    struct script *evicted = NULL;
+    pthread_mutex_lock(&store->lock);
+    if (!script->pinned && !(script->copy_lcores & bit) && find(store, script->sha) == script) {
+        queue_remove(&store->queue, script);
+        script->copy_lcores |= bit;
+        script->copy_bytes += bytes;
+        evicted = evict_for(store, script_bytes(script) + script->copy_bytes);
+        queue_push(&store->queue, script);
+    }
+    pthread_mutex_unlock(&store->lock);
+    list_release(evicted);
 }
 
 bool script_pin(struct script_store *store, const char *sha)

@@ -4,8 +4,9 @@
  * Any thread; a mutex is held for a few hundred nanoseconds. SCRIPT FLUSH starts a new generation,
  * and lcores check the generation before they use a compiled script.
  *
- * Scripts that only EVAL has cached are evicted beyond SCRIPT_EVAL_COUNT_MAX or
- * SCRIPT_EVAL_BYTES_MAX: the oldest first, with a second chance for those that were called again.
+ * Scripts that only EVAL has cached are evicted beyond SCRIPT_EVAL_COUNT_MAX, or when their texts
+ * and compiled copies exceed SCRIPT_EVAL_BYTES_MAX: the oldest first, with a second chance for
+ * those that were called again.
  * Pinned scripts stay. Evictions are numbered, and each lcore applies them to its compiled scripts
  * before its next lookup. A run that can yield holds its own reference. */
 #pragma once
@@ -18,6 +19,8 @@
 #define SCRIPT_SHA_LEN 40
 #define SCRIPT_EVAL_COUNT_MAX 10000
 #define SCRIPT_EVAL_BYTES_MAX ((uint64_t)16 << 20) /* the newest script stays, however large */
+/* With many lcores, the bound is this much for each, because each has its own compiled copies. */
+#define SCRIPT_EVAL_LCORE_BYTES ((uint64_t)4 << 20)
 
 enum script_flags {
     SCRIPT_NO_WRITES = 1 << 0,
@@ -33,6 +36,8 @@ struct script {
     struct chain_node node;
     struct script *older, *newer; /* eviction queue; under the store's lock, as is pinned */
     bool pinned;
+    uint64_t copy_lcores;    /* a bit for each lcore that has compiled it; under the lock too */
+    uint64_t copy_bytes;     /* of all those copies */
     _Atomic(bool) called;    /* since it last entered that queue */
     _Atomic(uint32_t) users; /* reference count: the store, compiled copies, runs */
     char sha[SCRIPT_SHA_LEN + 1];
@@ -62,7 +67,7 @@ static inline void script_touch(struct script *script)
 
 struct call;
 struct script_store;
-struct script_store *script_store_new(void);
+struct script_store *script_store_new(unsigned lcores);
 void script_store_free(struct script_store *store);
 
 /* Finds a script by its 40-digit hexadecimal digest, in any case. Returns a reference that the
@@ -76,6 +81,9 @@ struct script *script_new(struct slice text, const char sha[SCRIPT_SHA_LEN + 1],
 struct script *script_add(struct script_store *store, struct script *script, bool pin);
 /* Exempts the script with that digest from eviction. Returns false if the store has none. */
 bool script_pin(struct script_store *store, const char *sha);
+/* Counts an lcore's compiled copy towards the cache's bound, which may evict other scripts. */
+void script_count_copy(struct script_store *store, struct script *script, unsigned lcore,
+                       uint64_t bytes);
 /* Take and drop a reference. Dropping the last one frees the script. */
 void script_hold(struct script *script);
 void script_release(struct script *script);

@@ -6,6 +6,7 @@
 #include "sandbox.h"
 #include "script_header.h"
 #include "script_libraries.h"
+#include "script_pace.h"
 #include "script_run.h"
 
 struct script_state *call_script_state(struct call *c)
@@ -34,11 +35,25 @@ bool call_libraries_follow(struct call *c)
 
 struct chunk {
     const struct script *script;
-    int function;
+    int function;   /* its registry reference */
+    uint64_t bytes; /* an estimate of the Lua memory that it occupies */
 };
 
 /* Largest script for sandbox_optimize_globals(), which cannot yield: about 10 us. */
 #define OPTIMIZE_BYTES_MAX 8192
+
+/* Lua does not report the size of a function, but its dump has the same parts. Each part also has
+ * about this much overhead in memory. */
+#define DUMP_PART_BYTES 16
+/* The collector lets the heap grow to this multiple of its live objects. */
+#define HEAP_GROWTH 2
+
+static int dump_measure(lua_State *L, const void *part, size_t len, void *chunk)
+{
+    ((struct chunk *)chunk)->bytes += HEAP_GROWTH * (len + DUMP_PART_BYTES);
+    script_pace(L, 1);
+    return 0;
+}
 
 /* The body starts with the newline that ends "#!lua …", which preserves line numbers. */
 static int load_chunk(lua_State *L)
@@ -50,6 +65,7 @@ static int load_chunk(lua_State *L)
         return lua_error(L);
     if (script->len <= OPTIMIZE_BYTES_MAX)
         sandbox_optimize_globals(L);
+    lua_dump(L, dump_measure, chunk);
     chunk->function = registry_add(L);
     return 0;
 }
@@ -62,19 +78,16 @@ static const char *error_text(lua_State *L)
     return lua_tostring(L, -1);
 }
 
-/* Compiles the script and stores its registry reference in *function. It uses its own Lua thread,
- * because it may yield to other scripts and compilations. Returns false after replying with an
- * error. */
-static bool compile(struct call *c, struct script_state *state, const struct script *script,
-                    int *function)
+/* Compiles chunk->script and sets the other fields. It uses its own Lua thread, because it may
+ * yield to other scripts and compilations. Returns false after replying with an error. */
+static bool compile(struct call *c, struct script_state *state, struct chunk *chunk)
 {
-    struct chunk chunk = {.script = script};
     struct script_run run = {.call = c, .state = state, .may_move = call_is_time_sliced(c)};
     if (!script_run_begin(&run)) {
         reply_error(c->reply, REPLY_OOM);
         return false;
     }
-    bool good = lua_cpcall(run.thread, load_chunk, &chunk) == 0;
+    bool good = lua_cpcall(run.thread, load_chunk, chunk) == 0;
     script_running_remove(c->worker->node, &run.running);
     /* A kill that came too late to stop the compiler must still prevent the run. */
     bool killed = script_running_is_killed(&run.running);
@@ -85,24 +98,24 @@ static bool compile(struct call *c, struct script_state *state, const struct scr
                      error_text(run.thread));
     script_run_end(&run);
     if (good && killed)
-        registry_remove(state->L, chunk.function);
-    *function = chunk.function;
+        registry_remove(state->L, chunk->function);
     return good && !killed;
 }
 
 /* Adds the function to the lcore's compiled scripts. Fetch stored from the store after compiling,
  * so that the lcore cannot have missed its eviction. If stored is NULL, replies with the error
  * missing. Takes over the references to stored and the function. */
-static struct compiled_script *keep(struct call *c, struct script *stored, int function,
-                                    const char *missing)
+static struct compiled_script *keep(struct call *c, struct script *stored,
+                                    const struct chunk *chunk, const char *missing)
 {
     struct script_state *state = c->worker->scripts;
     if (!stored) {
-        registry_remove(state->L, function);
+        registry_remove(state->L, chunk->function);
         reply_error(c->reply, missing);
         return NULL;
     }
-    struct compiled_script *compiled = script_compiled_add(state, stored, function);
+    script_count_copy(c->worker->node->scripts, stored, c->worker->id, chunk->bytes);
+    struct compiled_script *compiled = script_compiled_add(state, stored, chunk->function);
     if (!compiled)
         reply_error(c->reply, REPLY_OOM);
     return compiled;
@@ -125,13 +138,13 @@ struct compiled_script *call_script_by_sha(struct call *c, struct slice sha)
         reply_error(c->reply, SCRIPT_UNKNOWN);
         return NULL;
     }
-    int function;
+    struct chunk chunk = {.script = script};
     script_touch(script);
-    bool good = compile(c, state, script, &function);
+    bool good = compile(c, state, &chunk);
     script_release(script);
     if (!good)
         return NULL;
-    return keep(c, script_find(c->worker->node->scripts, sha), function, SCRIPT_UNKNOWN);
+    return keep(c, script_find(c->worker->node->scripts, sha), &chunk, SCRIPT_UNKNOWN);
 }
 
 static void pace_digest(void *c)
@@ -168,9 +181,9 @@ struct compiled_script *call_script_by_text(struct call *c, struct slice text, b
         reply_error(c->reply, REPLY_OOM);
         return NULL;
     }
-    int function;
-    if (compile(c, state, script, &function))
-        return keep(c, script_add(store, script, pin), function, REPLY_OOM);
+    struct chunk chunk = {.script = script};
+    if (compile(c, state, &chunk))
+        return keep(c, script_add(store, script, pin), &chunk, REPLY_OOM);
     script_release(script);
     return NULL;
 }

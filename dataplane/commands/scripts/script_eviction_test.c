@@ -87,6 +87,22 @@ static void test_bytes_are_bounded_on_all_lcores(void **state)
     }
 }
 
+/* Unlike a comment, a string constant is also in each lcore's compiled copy. */
+static void test_compiled_copies_count(void **state)
+{
+    static char text[LARGE + 64];
+    const struct worker *first = test_worker(node, 0), *second = test_worker(node, 1);
+    for (unsigned i = 0; i < 2 * LARGE_OVERFLOW; i++) {
+        int len = sprintf(text, "*3\r\n$4\r\nEVAL\r\n$%d\r\nreturn '%0*u'==1\r\n$1\r\n0\r\n", LARGE,
+                          LARGE - 12, i / 2);
+        test_send(i % 2 ? other : client, text, (size_t)len);
+        assert_string_equal(test_replies(i % 2 ? other : client, NULL), "$-1\r\n");
+    }
+    assert_in_range(info_field("used_memory_scripts_eval:") + first->scripts->used_bytes +
+                        second->scripts->used_bytes,
+                    SCRIPT_EVAL_BYTES_MAX / 2, SCRIPT_EVAL_BYTES_MAX * 5 / 4);
+}
+
 static void test_loaded_scripts_stay(void **state)
 {
     TEST_SEND(client, "SCRIPT LOAD \"return 1\"\r\nEVAL \"return 1\" 0\r\n"
@@ -159,6 +175,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_count_is_bounded),
         TEST(test_bytes_are_bounded_on_all_lcores),
+        TEST(test_compiled_copies_count),
         TEST(test_loaded_scripts_stay),
         TEST(test_a_script_in_use_stays),
         TEST(test_a_queued_script_survives_its_eviction),
