@@ -172,6 +172,15 @@ def without_consumers(ours, theirs):
     return kept[1:-1] if kept[:1] == [[b"MULTI"]] and len(kept) <= 3 else kept
 
 
+def without_history(ours, theirs):
+    """Redis does not propagate the delivery counts and times that a read of a consumer's history changes."""
+    def is_reread(c):
+        return c[0] == b"XCLAIM" and not any(t[0] == b"XCLAIM" and (t[1], t[5]) == (c[1], c[5]) for t in theirs)
+
+    kept = [c for c in ours if not is_reread(c)]
+    return kept[1:-1] if kept[:1] == [[b"MULTI"]] and len(kept) <= 3 else kept
+
+
 def with_only_pxat(command):
     """Returns a SET with PXAT as Redis 7.0 propagates it: in upper case, and without its other options."""
     options = [word.upper() for word in command[3:]]
@@ -219,7 +228,7 @@ class Comparison:
     def compare(self, commands):
         ours, theirs, broken = self.run(commands)
         if "XREADGROUP" in repr(commands).upper():
-            ours, theirs = without_progress(without_consumers(ours, theirs)), without_progress(theirs)
+            ours, theirs = without_progress(without_consumers(without_history(ours, theirs), theirs)), without_progress(theirs)
         if oracle.differs("effects:PXAT"):
             theirs = [with_only_pxat(command) for command in theirs]
         if broken or any(same(with_member_ranges(kept, theirs), theirs) for kept in (ours, without_growth(ours, theirs))):

@@ -72,7 +72,7 @@ def foreign_payloads(node, servers):
 
 
 def all_equal(what, node, replicas, twin=None):
-    """Some effects, such as the delivery counts of history reads, reach no replica. twin is the reference for them."""
+    """twin is the reference for effects that reach no replica."""
     for name, replica in replicas.items():
         expect_equal("%s, %s" % (what, name), node, replica, twin)
 

@@ -63,9 +63,6 @@ class ForwardedWrites(DocumentedWrites):
 
     def stream_id(self):
         chosen = super().stream_id()
-        # Reading a pending entry again raises its delivery count, which is not propagated, as in Redis.
-        if self.name == "xreadgroup" and chosen != ">":
-            return "%d-0" % (STREAM_MS + 1)
         # Valkey refuses a last ID below the last deleted one. The other commands name only IDs below these.
         if self.name == "xsetid" and self.to_valkey:
             return "%d-%d" % (STREAM_MS, self.rng.randrange(12, 100))

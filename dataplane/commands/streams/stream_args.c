@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include "compat.h"
+#include "gate.h"
 #include "notify.h"
 #include "propagate.h"
 
@@ -328,6 +329,10 @@ struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a
 {
     struct xstream_consumer *consumer = xstream_consumer_find(g, name);
     if (consumer) {
+        /* With synchronous replication, an active consumer must not look idle after a failover.
+         * One record per second is enough for that. */
+        if (gate_holds(c->worker) && consumer->seen_ms / 1000 != c->ks->now_ms / 1000)
+            stream_says_seen(c, a->key, g, consumer);
         consumer->seen_ms = c->ks->now_ms;
         return consumer;
     }

@@ -104,6 +104,9 @@ void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at);
 /* An entry is pending as nack says: XCLAIM. */
 void stream_says_pending(struct call *c, const struct key *key, const struct xstream_group *g,
                          struct xstream_id id, const struct xstream_nack *nack);
+/* Propagates that the consumer has just been seen. */
+void stream_says_seen(struct call *c, const struct key *key, const struct xstream_group *g,
+                      const struct xstream_consumer *consumer);
 /* XGROUP SETID and CREATECONSUMER. */
 void stream_says_last_id(struct call *c, const struct key *key, const struct xstream_group *g);
 void stream_says_consumer(struct call *c, const struct key *key, const struct xstream_group *g,

@@ -203,7 +203,7 @@ static bool parse_claim(struct call *c, struct claim_args *a)
             return false;
     }
     /* A time that cannot be is now: the client's clock may be another. */
-    if (a->delivered_ms < 0 || a->delivered_ms > c->ks->now_ms)
+    if (a->delivered_ms < 0 || (a->delivered_ms > c->ks->now_ms && !call_is_applied(c)))
         a->delivered_ms = c->ks->now_ms;
     return true;
 }

@@ -260,9 +260,11 @@ static uint64_t reply_new(struct call *c, const struct read_args *r, const struc
 }
 
 /* What is pending for the consumer: those of whose entry only the id is left, too. */
-static void reply_history(struct call *c, const struct read_args *r, const struct xstream *s,
+static void reply_history(struct call *c, const struct read_args *r, const struct aggregate *a,
                           struct xstream_consumer *consumer, struct xstream_id after)
 {
+    const struct xstream *s = a->object;
+    const struct xstream_group *g = xstream_group_find(s, r->group);
     struct stream_range range = range_after(r, after);
     struct reply_deferred entries;
     uint64_t count = 0;
@@ -274,6 +276,7 @@ static void reply_history(struct call *c, const struct read_args *r, const struc
         if (reply_stream_one(c, s, id)) {
             nack->delivered_ms = c->ks->now_ms;
             xstream_nack_count(nack);
+            stream_says_pending(c, a->key, g, id, nack);
         } else {
             reply_array(c->reply, 2);
             reply_stream_id(c->reply, id);
@@ -312,7 +315,9 @@ static bool reply_part(struct call *c, struct read_args *r, uint32_t i,
     else if (from->is_new)
         changed |= reply_new(c, r, from, a, consumer) > 0;
     else
-        reply_history(c, r, s, consumer, from->after);
+        reply_history(c, r, a, consumer, from->after);
+    if (!known && from->is_new && !r->no_ack && consumer->pending.count == 0)
+        stream_says_consumer(c, a->key, xstream_group_find(s, r->group), consumer);
     aggregate_close(c, a, changed);
     return true;
 }

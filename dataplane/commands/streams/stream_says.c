@@ -69,3 +69,11 @@ void stream_says_consumer(struct call *c, const struct key *key, const struct xs
     call_says(c, SAY("XGROUP"), SAY("CREATECONSUMER"), key->name, slice_from(g->name, g->name_len),
               slice_from(consumer->name, consumer->name_len));
 }
+
+/* No entry has the ID 0-0, so this claims nothing. */
+void stream_says_seen(struct call *c, const struct key *key, const struct xstream_group *g,
+                      const struct xstream_consumer *consumer)
+{
+    call_says(c, SAY("XCLAIM"), key->name, slice_from(g->name, g->name_len),
+              slice_from(consumer->name, consumer->name_len), SAY("0"), SAY("0-0"), SAY("JUSTID"));
+}

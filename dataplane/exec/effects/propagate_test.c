@@ -443,6 +443,29 @@ static void test_consumers_that_got_nothing(void **state)
     LOGS(f->c, "XREADGROUP GROUP g you NOACK STREAMS x 0\r\n", "XGROUP CREATECONSUMER x g you\n");
 }
 
+static void test_history_reads(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SEND(f->c, "XGROUP CREATE x g $ MKSTREAM\r\nXADD x 1 a 1\r\nXADD x 2 a 1\r\n"
+                    "XREADGROUP GROUP g me STREAMS x >\r\nXDEL x 2\r\n");
+    test_log_take(f->log);
+    LOGS(f->c, "XREADGROUP GROUP g me STREAMS x 0\r\n",
+         "XCLAIM x g me 0 1-0 TIME 1700000000000 RETRYCOUNT 2 FORCE JUSTID LASTID 2-0\n");
+}
+
+/* The entry that wakes the reader is deleted before it is served. */
+static void test_consumer_of_an_empty_delivery(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SEND(f->c, "XGROUP CREATE x g $ MKSTREAM\r\n");
+    TEST_SEND(f->d, "XREADGROUP GROUP g me BLOCK 0 STREAMS x >\r\n");
+    TEST_SEND(f->c, "MULTI\r\nXADD x 1 a 1\r\nXDEL x 1\r\nEXEC\r\n");
+    test_replies(f->c, NULL);
+    TEST_SEND(f->c, "XINFO CONSUMERS x g\r\n");
+    assert_non_null(strstr(test_replies(f->c, NULL), "me"));
+    assert_non_null(strstr(test_log_take(f->log), "XGROUP CREATECONSUMER x g me\n"));
+}
+
 static void test_times_are_absolute(void **state)
 {
     struct fixture *f = *state;
@@ -721,6 +744,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_blocked, setup, teardown),
         cmocka_unit_test_setup_teardown(test_waited, setup, teardown),
         cmocka_unit_test_setup_teardown(test_consumers_that_got_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_history_reads, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_consumer_of_an_empty_delivery, setup, teardown),
         cmocka_unit_test_setup_teardown(test_times_are_absolute, setup, teardown),
         cmocka_unit_test_setup_teardown(test_drawn, setup, teardown),
         cmocka_unit_test_setup_teardown(test_in_pieces, setup, teardown),

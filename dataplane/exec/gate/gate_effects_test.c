@@ -227,6 +227,21 @@ static void test_blocked_subscriber_gets_messages(void **state)
     REPLIES(subscriber, ">3\r\n$7\r\nmessage\r\n$2\r\nch\r\n" ONE);
 }
 
+/* ---- consumer groups ---- */
+
+static void test_reads_of_a_group_wait_for_their_effects(void **state)
+{
+    expect_committed("XADD x 1 f v\r\nXGROUP CREATE x g 0\r\n"
+                     "XREADGROUP GROUP g c STREAMS x >\r\n");
+    expect_held(other, "XREADGROUP GROUP g c STREAMS x 0\r\n",
+                "*1\r\n*2\r\n$1\r\nx\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
+    test_log_take(written);
+    test_node_advance(node, 1000);
+    expect_held(other, "XREADGROUP GROUP g c STREAMS x >\r\n", "*-1\r\n");
+    assert_string_equal(test_log_take(written), "XCLAIM x g c 0 0-0 JUSTID\n");
+    TEST_SAYS(other, "XREADGROUP GROUP g c STREAMS x >\r\n", "*-1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -241,6 +256,7 @@ int main(void)
         GATED_TEST(test_new_tenure_drops_messages),
         GATED_TEST(test_invalidation_stays_behind_the_reply),
         GATED_TEST(test_blocked_subscriber_gets_messages),
+        GATED_TEST(test_reads_of_a_group_wait_for_their_effects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
