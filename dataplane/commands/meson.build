@@ -39,7 +39,7 @@ command_rooms = {
     'server/restore_confirm.c', 'server/save_cmd.c', 'server/scrub_cmd.c',
     'server/server.c', 'server/server_worker.c', 'server/slot_stats_cmd.c', 'server/slowlog_cmd.c'),
   'scripts': files('scripts/eval.c', 'scripts/fcall.c', 'scripts/function.c', 'scripts/function_load.c', 'scripts/script_admit.c',
-    'scripts/script_cache.c', 'scripts/script_header.c'),
+    'scripts/script_cache.c', 'scripts/script_header.c', 'scripts/script_log.c'),
   'sessions': files('sessions/acl.c', 'sessions/client.c', 'sessions/client_filter.c', 'sessions/client_list.c', 'sessions/client_unblock.c', 'sessions/connection.c',
     'sessions/pubsub.c', 'sessions/maint_notifications.c', 'sessions/tracking.c', 'sessions/tracking_slots.c', 'sessions/transactions.c'),
 }

@@ -6,6 +6,7 @@
 #include "functions.h"
 #include "families.h"
 #include "script_libraries.h"
+#include "script_log.h"
 #include "transaction_run.h"
 #include "eval.h"
 
@@ -74,4 +75,5 @@ void commands_init(void)
 {
     command_table_set(commands, count_of(commands));
     functions_inspect = script_libraries_inspect;
+    saved_script_hooks = &script_log_hooks;
 }

@@ -13,6 +13,7 @@
 #include "rdb_save.h"
 #include "repl_feed.h"
 #include "replicas_worker.h"
+#include "script_log.h"
 #include "script_state.h"
 #include "scrub.h"
 #include "scrub_task.h"
@@ -56,9 +57,10 @@ bool worker_tables_new(struct worker *w)
     w->tracking = tracking_new(w);
     w->errors = error_counts_new();
     w->monitors = monitors_new();
-    return w->errors && w->monitors && repl_feed_init(w) && persistence_worker_new(w) &&
-           replicas_worker_new(w) && exec_worker_new(w) && keys_worker_new(w) &&
-           server_worker_new(w);
+    w->script_log = worker_part_new(sizeof(*w->script_log));
+    return w->errors && w->monitors && w->script_log && repl_feed_init(w) &&
+           persistence_worker_new(w) && replicas_worker_new(w) && exec_worker_new(w) &&
+           keys_worker_new(w) && server_worker_new(w);
 }
 
 void worker_tables_free(struct worker *w)
@@ -67,6 +69,7 @@ void worker_tables_free(struct worker *w)
         return; /* never made */
     if (w->replicas)
         scrub_tasks_finish(w);
+    script_log_stop(w);
     jobs_finish(w);
     follower_free(w);
     imports_free(w);
@@ -83,6 +86,7 @@ void worker_tables_free(struct worker *w)
     replicas_worker_free(w);
     persistence_worker_free(w);
     repl_feed_fini(w);
+    free(w->script_log);
     free(w->errors);
     shared_tables_free(w->node);
 }

@@ -22,6 +22,7 @@
 #include "qsbr.h"
 #include "reclaim_budget.h"
 #include "repl_feed.h"
+#include "script_log.h"
 #include "aof_rewrite.h"
 #include "rdb_save.h"
 #include "replica_link.h"
@@ -351,6 +352,7 @@ bool lcore_round(struct lcore *l)
     work |= lcore_cron(l);
     work |= lcore_expire(l);
     work |= ks_evict(l->worker.ks);
+    work |= script_log_run(&l->worker);
     work |= repl_feed_run(&l->worker);
     work |= replica_links_run(&l->worker);
     if (likely_false(replica_waits_any(&l->worker)))
@@ -451,6 +453,7 @@ static void lcore_wind_down(struct lcore *l)
               l->local.count > 0));
     lcore_reset_rest(l);
     scrub_tasks_finish(&l->worker);
+    script_log_stop(&l->worker);
 }
 
 int lcore_run(void *arg)

@@ -180,6 +180,7 @@ static void load_end(struct load *l)
 {
     l->result.info = l->load.info;
     l->load.info.functions = NULL;
+    l->load.info.scripts = NULL;
     l->load.info.moves = NULL;
     rdb_load_fini(&l->load);
     progress_end(l);
@@ -246,6 +247,7 @@ struct load_result *load_result(struct load *l)
 void load_free(struct load *l)
 {
     function_libraries_free(l->result.info.functions);
+    saved_scripts_free(l->result.info.scripts);
     slot_move_list_free(l->result.info.moves);
     keyspace_free(l->result.data);
     free(l);

@@ -77,6 +77,7 @@ void rdb_load_fini(struct rdb_load *l)
         rdb_decoder_fini(&l->decoder);
     rdb_file_fini(&l->file);
     function_libraries_free(l->info.functions);
+    saved_scripts_free(l->info.scripts);
     slot_move_list_free(l->info.moves);
 }
 
@@ -311,6 +312,8 @@ static enum rdb_result item_read(struct rdb_load *l)
         return result;
     switch (l->file.item) {
     case RDB_ITEM_AUX:
+        if (slice_equal(l->file.name, slice_str(SAVED_SCRIPT_AUX)))
+            return saved_scripts_add(&l->info.scripts, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
         aux_take(l);
         return aux_move_take(l);
     case RDB_ITEM_FUNCTION:

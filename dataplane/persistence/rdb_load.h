@@ -15,6 +15,7 @@
 #include "object.h"
 #include "rdb_file.h"
 #include "rdb_value.h"
+#include "saved_scripts.h"
 #include "slot_moves.h"
 
 #define RDB_LOAD_ERROR_SIZE 320
@@ -68,6 +69,7 @@ struct rdb_load_info {
     uint64_t keys, expired;    /* stored or found good; left out */
     uint64_t empty;            /* aggregates without elements, which old versions wrote; left out */
     struct function_library *functions; /* in their order */
+    struct saved_script *scripts;
     struct slot_move *moves; /* with options.followed: the primary's atomic slot migrations */
 };
 
@@ -96,5 +98,5 @@ void rdb_load_init(struct rdb_load *l, const struct rdb_load_options *options);
  * of the next piece; after RDB_LOAD_DONE, what stands behind the file. last: nothing more comes.
  * After RDB_LOAD_FAILED error has the form "at byte 812: checksum mismatch: ...". */
 enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool last);
-/* Frees all but the keyspace; info.functions and info.moves too, unless the caller took them. */
+/* Frees all but the keyspace; the lists in info too, unless the caller took them. */
 void rdb_load_fini(struct rdb_load *l);

@@ -65,6 +65,13 @@ static void select_write(struct rdb_writer *w, unsigned database)
     rdb_write_length(w, database);
 }
 
+static void script_write(void *arg, struct slice text)
+{
+    rdb_write_byte(arg, RDB_AUX);
+    rdb_write_string(arg, slice_str(SAVED_SCRIPT_AUX));
+    text_write(arg, text);
+}
+
 static void import_write(void *arg, const struct slot_move *move)
 {
     char *text = slot_move_aux(move);
@@ -110,6 +117,7 @@ void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_en
     }
     aux_number(&w, "aof-base", 0);
     slot_moves_each_import(moves, valkey ? import_write_for_valkey : import_write, &w);
+    (void)saved_script_hooks->each(s->worker->node, script_write, &w);
     for (const struct function_library *f = s->worker->node->persistence->functions; f;
          f = f->next) {
         rdb_write_byte(&w, RDB_FUNCTION);

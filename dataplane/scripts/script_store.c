@@ -11,7 +11,9 @@
 /* Evictions that the store remembers. An lcore applies this many in about 100 us. */
 #define EVICTIONS_KEPT 256
 
-/* The scripts that are not pinned. */
+enum { CHANGE_FLUSH = 1, CHANGE_LOADS = 2 };
+
+/* The scripts of one kind. */
 struct eviction_queue {
     struct script *oldest, *newest;
     uint64_t count, bytes;
@@ -22,8 +24,11 @@ struct script_store {
     struct chain_table table;
     _Atomic(uint64_t) generation, evictions, count, bytes; /* written under the lock */
     _Atomic(uint64_t) vm_bytes;
-    struct eviction_queue queue;
-    uint64_t queue_bytes_max;
+    struct eviction_queue queues[SCRIPT_KINDS];
+    uint64_t queue_bytes_max; /* of SCRIPT_CACHED */
+    bool flush_unlogged;
+    bool logging;             /* a change has been taken, and may not be in the log yet */
+    _Atomic(uint8_t) changes; /* a summary of the above, for readers without the lock */
     char evicted[EVICTIONS_KEPT][SCRIPT_SHA_LEN]; /* a ring, by the eviction's number */
 };
 
@@ -37,6 +42,16 @@ struct script_store *script_store_new(unsigned lcores)
     if (store->queue_bytes_max < SCRIPT_EVAL_BYTES_MAX)
         store->queue_bytes_max = SCRIPT_EVAL_BYTES_MAX;
     return store;
+}
+
+/* The release orders a change's ticket before the summary that no longer shows the change. */
+static void unlock_changed(struct script_store *store)
+{
+    uint8_t changes = store->flush_unlogged || store->logging ? CHANGE_FLUSH : 0;
+    if (store->queues[SCRIPT_PINNED].count > 0)
+        changes |= CHANGE_LOADS;
+    atomic_store_explicit(&store->changes, changes, memory_order_release);
+    pthread_mutex_unlock(&store->lock);
 }
 
 void script_hold(struct script *script)
@@ -191,7 +206,7 @@ static void evict(struct script_store *store, struct script *script)
  * to release outside the lock. */
 static struct script *evict_for(struct script_store *store, uint64_t bytes)
 {
-    struct eviction_queue *q = &store->queue;
+    struct eviction_queue *q = &store->queues[SCRIPT_CACHED];
     struct script *evicted = NULL;
     uint64_t chances = q->count; /* bounded: other lcores may keep calling every script */
     while (q->oldest &&
@@ -210,22 +225,26 @@ static struct script *evict_for(struct script_store *store, uint64_t bytes)
     return evicted;
 }
 
-static void list_release(struct script *list)
+static void list_release(struct script *list, struct call *c)
 {
     for (struct script *next; list; list = next) {
         next = list->older;
         script_release(list);
+        if (c)
+            call_pace(c, 4);
     }
 }
 
-static void pin_stored(struct script_store *store, struct script *script)
+static void kind_raise(struct script_store *store, struct script *script, enum script_kind kind)
 {
-    if (!script->pinned)
-        queue_remove(&store->queue, script);
-    script->pinned = true;
+    if (script->kind >= kind)
+        return;
+    queue_remove(&store->queues[script->kind], script);
+    script->kind = kind;
+    queue_push(&store->queues[kind], script);
 }
 
-struct script *script_add(struct script_store *store, struct script *script, bool pin)
+struct script *script_add(struct script_store *store, struct script *script, enum script_kind kind)
 {
     struct script *evicted = NULL;
     pthread_mutex_lock(&store->lock);
@@ -234,15 +253,15 @@ struct script *script_add(struct script_store *store, struct script *script, boo
         stored = script;
         script_hold(stored); /* for the store */
         size_add(store, 1, (int64_t)script_bytes(stored));
-        evicted = pin ? NULL : evict_for(store, script_bytes(stored));
-        queue_push(&store->queue, stored);
+        evicted = kind == SCRIPT_CACHED ? evict_for(store, script_bytes(stored)) : NULL;
+        queue_push(&store->queues[SCRIPT_CACHED], stored);
     }
-    if (stored && pin)
-        pin_stored(store, stored);
-    if (stored)
+    if (stored) {
+        kind_raise(store, stored, kind);
         script_hold(stored);
-    pthread_mutex_unlock(&store->lock);
-    list_release(evicted);
+    }
+    unlock_changed(store);
+    list_release(evicted, NULL);
     script_release(script);
     return stored;
 }
@@ -253,15 +272,16 @@ void script_count_copy(struct script_store *store, struct script *script, unsign
     const uint64_t bit = UINT64_C(1) << lcore;
     struct script *evicted = NULL;
     pthread_mutex_lock(&store->lock);
-    if (!script->pinned && !(script->copy_lcores & bit) && find(store, script->sha) == script) {
-        queue_remove(&store->queue, script);
+    if (script->kind == SCRIPT_CACHED && !(script->copy_lcores & bit) &&
+        find(store, script->sha) == script) {
+        queue_remove(&store->queues[SCRIPT_CACHED], script);
         script->copy_lcores |= bit;
         script->copy_bytes += bytes;
         evicted = evict_for(store, script_bytes(script) + script->copy_bytes);
-        queue_push(&store->queue, script);
+        queue_push(&store->queues[SCRIPT_CACHED], script);
     }
     pthread_mutex_unlock(&store->lock);
-    list_release(evicted);
+    list_release(evicted, NULL);
 }
 
 bool script_pin(struct script_store *store, const char *sha)
@@ -269,8 +289,8 @@ bool script_pin(struct script_store *store, const char *sha)
     pthread_mutex_lock(&store->lock);
     struct script *script = find(store, sha);
     if (script)
-        pin_stored(store, script);
-    pthread_mutex_unlock(&store->lock);
+        kind_raise(store, script, SCRIPT_PINNED);
+    unlock_changed(store);
     return script != NULL;
 }
 
@@ -289,22 +309,91 @@ bool script_store_evicted(struct script_store *store, uint64_t number, char sha[
     return known;
 }
 
-void script_store_flush(struct script_store *store, struct call *c)
+static void flush_and_unlock(struct script_store *store, struct call *c)
 {
-    pthread_mutex_lock(&store->lock);
     struct chain_table old = store->table;
     store->table = (struct chain_table){0};
-    store->queue = (struct eviction_queue){0};
+    memset(store->queues, 0, sizeof(store->queues));
     atomic_store_explicit(&store->count, 0, memory_order_relaxed);
     atomic_store_explicit(&store->bytes, 0, memory_order_relaxed);
     atomic_fetch_add_explicit(&store->generation, 1, memory_order_release);
-    pthread_mutex_unlock(&store->lock);
+    unlock_changed(store);
     uint32_t at = UINT32_MAX;
     for (struct chain_node *n; (n = chain_table_take(&old, &at));) {
         script_release(container_from(n, struct script, node));
         if (c)
             call_pace(c, 4);
     }
+}
+
+void script_store_flush(struct script_store *store, struct call *c)
+{
+    pthread_mutex_lock(&store->lock);
+    flush_and_unlock(store, c);
+}
+
+void script_store_flush_logged(struct script_store *store, struct call *c, bool always)
+{
+    pthread_mutex_lock(&store->lock);
+    store->flush_unlogged |= always || store->queues[SCRIPT_REPLICATED].count > 0;
+    flush_and_unlock(store, c);
+}
+
+void script_store_drop(struct script_store *store, struct call *c, enum script_kind first,
+                       enum script_kind last)
+{
+    struct script *dropped = NULL;
+    pthread_mutex_lock(&store->lock);
+    uint64_t count = 0;
+    for (unsigned kind = first; kind <= last; kind++)
+        count += store->queues[kind].count;
+    if (count > 0 && count == store->table.count) { /* takes constant time under the lock */
+        flush_and_unlock(store, c);
+        return;
+    }
+    for (unsigned kind = first; kind <= last; kind++) {
+        for (struct script *script; (script = store->queues[kind].oldest); dropped = script) {
+            queue_remove(&store->queues[kind], script);
+            chain_table_remove(&store->table, &script->node);
+            size_add(store, -1, -(int64_t)script_bytes(script));
+            script->older = dropped;
+        }
+    }
+    if (dropped)
+        atomic_fetch_add_explicit(&store->generation, 1, memory_order_release);
+    unlock_changed(store);
+    list_release(dropped, c);
+}
+
+bool script_store_has_change(const struct script_store *store, bool loads)
+{
+    return atomic_load_explicit(&store->changes, memory_order_acquire) &
+           (loads ? CHANGE_FLUSH | CHANGE_LOADS : CHANGE_FLUSH);
+}
+
+bool script_store_take_change(struct script_store *store, bool loads, struct script **script)
+{
+    pthread_mutex_lock(&store->lock);
+    *script = loads && !store->flush_unlogged ? store->queues[SCRIPT_PINNED].oldest : NULL;
+    if (*script) {
+        kind_raise(store, *script, SCRIPT_REPLICATED);
+        script_hold(*script);
+    }
+    bool taken = store->logging = store->flush_unlogged || *script;
+    store->flush_unlogged = false;
+    unlock_changed(store);
+    return taken;
+}
+
+bool script_store_each_replicated(struct script_store *store,
+                                  void (*each)(void *arg, struct slice text), void *arg)
+{
+    pthread_mutex_lock(&store->lock);
+    for (const struct script *s = store->queues[SCRIPT_REPLICATED].oldest; s; s = s->newer)
+        each(arg, slice_from(s->text, s->len));
+    bool logged = !store->flush_unlogged;
+    pthread_mutex_unlock(&store->lock);
+    return logged;
 }
 
 uint64_t script_store_generation(const struct script_store *store)

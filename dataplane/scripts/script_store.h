@@ -7,7 +7,7 @@
  * Scripts that only EVAL has cached are evicted beyond SCRIPT_EVAL_COUNT_MAX, or when their texts
  * and compiled copies exceed SCRIPT_EVAL_BYTES_MAX: the oldest first, with a second chance for
  * those that were called again.
- * Pinned scripts stay. Evictions are numbered, and each lcore applies them to its compiled scripts
+ * Other scripts stay. Evictions are numbered, and each lcore applies them to its compiled scripts
  * before its next lookup. A run that can yield holds its own reference. */
 #pragma once
 #include <stdatomic.h>
@@ -32,14 +32,22 @@ enum script_flags {
     SCRIPT_FUNCTION = 1 << 6, /* a library function; text is its name */
 };
 
+/* How a script is kept. It only ever moves down this list. */
+enum script_kind {
+    SCRIPT_CACHED,     /* may be evicted */
+    SCRIPT_PINNED,     /* stays until SCRIPT FLUSH */
+    SCRIPT_REPLICATED, /* also belongs to the data set: it is in the log and in snapshots */
+    SCRIPT_KINDS,
+};
+
 struct script {
     struct chain_node node;
-    struct script *older, *newer; /* eviction queue; under the store's lock, as is pinned */
-    bool pinned;
-    uint64_t copy_lcores;    /* a bit for each lcore that has compiled it; under the lock too */
-    uint64_t copy_bytes;     /* of all those copies */
-    _Atomic(bool) called;    /* since it last entered that queue */
-    _Atomic(uint32_t) users; /* reference count: the store, compiled copies, runs */
+    struct script *older, *newer; /* the queue of its kind; under the store's lock */
+    enum script_kind kind;        /* under the lock too */
+    uint64_t copy_lcores;         /* a bit for each lcore that has compiled it; the same */
+    uint64_t copy_bytes;          /* of all those copies */
+    _Atomic(bool) called;         /* since it last entered that queue */
+    _Atomic(uint32_t) users;      /* reference count: the store, compiled copies, runs */
     char sha[SCRIPT_SHA_LEN + 1];
     uint32_t flags; /* enum script_flags */
     /* clean: a run has finished and accessed only declared keys. reaches: a run has accessed an
@@ -78,7 +86,7 @@ struct script *script_new(struct slice text, const char sha[SCRIPT_SHA_LEN + 1],
                           uint32_t body_at);
 /* Adds a script from script_new() and takes over the caller's reference. Returns a reference to the
  * stored script with that digest, which may be an earlier one, or NULL if out of memory. */
-struct script *script_add(struct script_store *store, struct script *script, bool pin);
+struct script *script_add(struct script_store *store, struct script *script, enum script_kind kind);
 /* Exempts the script with that digest from eviction. Returns false if the store has none. */
 bool script_pin(struct script_store *store, const char *sha);
 /* Counts an lcore's compiled copy towards the cache's bound, which may evict other scripts. */
@@ -87,15 +95,33 @@ void script_count_copy(struct script_store *store, struct script *script, unsign
 /* Take and drop a reference. Dropping the last one frees the script. */
 void script_hold(struct script *script);
 void script_release(struct script *script);
-/* Implements SCRIPT FLUSH. Yields while freeing if the call is time-sliced. c is NULL at
- * shutdown. */
+/* Removes all scripts. Yields while freeing if the call is time-sliced; c may be NULL. */
 void script_store_flush(struct script_store *store, struct call *c);
+/* The same for the scripts of the kinds from first to last. */
+void script_store_drop(struct script_store *store, struct call *c, enum script_kind first,
+                       enum script_kind last);
 uint64_t script_store_generation(const struct script_store *store);
 /* The number of scripts evicted so far. */
 uint64_t script_store_evictions(const struct script_store *store);
 /* Copies the digest of the eviction with that number, counted from 0. Returns false if the store no
  * longer remembers it. */
 bool script_store_evicted(struct script_store *store, uint64_t number, char sha[SCRIPT_SHA_LEN]);
+
+/* ---- changes for the replication log (commands/scripts/script_log.h) ---- */
+
+/* Like script_store_flush(). The flush becomes a change if `always` is set or it removes a
+ * replicated script. */
+void script_store_flush_logged(struct script_store *store, struct call *c, bool always);
+/* Returns true until each flush, and with `loads` each pinned script, is in the log. No lock. */
+bool script_store_has_change(const struct script_store *store, bool loads);
+/* Takes the oldest change. *script is NULL for a flush, or a reference to a script that is
+ * replicated from now on. Log the change and call this again; it returns false if none is left.
+ * Callers must exclude each other. */
+bool script_store_take_change(struct script_store *store, bool loads, struct script **script);
+/* Calls each() for the replicated scripts, under the lock. Returns false if the log has other
+ * scripts, because a flush has not been taken yet. */
+bool script_store_each_replicated(struct script_store *store,
+                                  void (*each)(void *arg, struct slice text), void *arg);
 
 struct script_store_size {
     uint64_t count, bytes;

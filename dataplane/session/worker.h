@@ -136,6 +136,7 @@ struct worker {
     struct exec_worker *exec;               /* exec/exec_worker.h */
     struct keys_worker *keys;               /* commands/keys/keys_worker.h */
     struct server_worker *server;           /* commands/server/server_worker.h */
+    struct script_log *script_log;          /* commands/scripts/script_log.h */
     struct script_state *scripts;           /* scripts/script_state.h; NULL: none has run */
     struct follower *follower;              /* replication/replica/follower.h; NULL: no link to a primary */
     /* On each lcore, when databases have come to lie elsewhere, before its clients go on: those who

@@ -20,6 +20,7 @@
 #include "qsbr.h"
 #include "repl_feed.h"
 #include "rdb_save.h"
+#include "script_log.h"
 #include "slot_stats.h"
 #include "snapshot.h"
 #include "replica_link.h"
@@ -270,6 +271,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     for (unsigned i = 0; l->defrag.ops && i < DEFRAG_STEPS; i++)
         if (!ks_defrag_step(w->ks, &l->defrag))
             l->defrag = forced_pass;
+    busy |= script_log_run(w);
     busy |= repl_feed_run(w);
     busy |= snapshot_run(w, 0);
     rdb_save_cron(w);

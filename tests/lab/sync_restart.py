@@ -157,6 +157,8 @@ def primary_loses_writes(damage):
     """The replica is stopped meanwhile, so the primary is back before a failover."""
     primary, replica = await_shard()
     value = write(primary)
+    sha = answer(primary, "SCRIPT", "LOAD", b"return '%s'" % value)
+    expect("SCRIPT FLUSH on the replica", replica.call("SCRIPT", "FLUSH"), b"OK")
     freeze(primary, replica)
     primary.kill()
     damage(primary)
@@ -166,6 +168,8 @@ def primary_loses_writes(damage):
     replica.resume()
     expect("the roles", await_shard(), (replica, primary))
     expect("the value on the successor", answer(replica, "GET", KEY), value)
+    expect("the script on the successor, and after a full resync",
+           [node.call("EVALSHA", sha, 0) for node in (replica, primary)], [value, value])
     expect("the inherited mode", replica.call("CONFIG", "GET", "sync-replication")[1], b"yes")
 
 
@@ -227,6 +231,7 @@ def crash_with_aof():
         await_info(node, "sync_replication_survives_crash:1")
     primary, replica = await_shard()
     value = write(primary)
+    sha = answer(primary, "SCRIPT", "LOAD", b"return '%s'" % value)
     crash_both()
     replica.start()
     running = [node for node in NODES if node is not primary]
@@ -237,6 +242,7 @@ def crash_with_aof():
     within(PATIENCE_S, "the cluster is up", lambda: all(node.info().get("cluster_state") == "ok" for node in running))
     set_timeout(running, timeout_ms)
     expect("the value from the AOF", answer(replica, "GET", KEY), value)
+    expect("the script from the AOF", answer(replica, "EVALSHA", sha, 0), value)
     primary.start()
 
 

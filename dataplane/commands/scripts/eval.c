@@ -9,6 +9,7 @@
 #include "script_admit.h"
 #include "script_cache.h"
 #include "script_libraries.h"
+#include "script_log.h"
 #include "script_run.h"
 
 /* ---- claims ---- */
@@ -136,11 +137,20 @@ void cmd_evalsha_ro(struct call *c)
 
 void cmd_script_load(struct call *c)
 {
+    if (call_is_applied(c)) {
+        const char *error = script_log_apply(c->worker->node, c->argv[2]);
+        if (error)
+            reply_error(c->reply, error);
+        else
+            reply_ok(c->reply); /* a primary receives no replies */
+        return;
+    }
     if (call_is_long(c, c->argv[2].len / BYTES_PER_ELEMENT))
         return;
     const struct compiled_script *script = call_script_by_text(c, c->argv[2], true);
     if (script)
         reply_bulk(c->reply, slice_str(script->script->sha));
+    script_log_await(c->worker);
 }
 
 void cmd_script_exists(struct call *c)
@@ -152,11 +162,13 @@ void cmd_script_exists(struct call *c)
         if (script)
             script_release(script);
     }
+    script_log_await(c->worker);
 }
 
 void cmd_script_show(struct call *c)
 {
     struct script *script = script_find(c->worker->node->scripts, c->argv[2]);
+    script_log_await(c->worker);
     if (!script) {
         reply_error(c->reply, "NOSCRIPT No matching script.");
         return;
@@ -172,9 +184,17 @@ void cmd_script_flush(struct call *c)
         reply_error(c->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
     }
-    if (call_is_long(c, script_store_size(c->worker->node->scripts).count))
+    struct worker *w = c->worker;
+    struct script_store *store = w->node->scripts;
+    if (call_is_long(c, script_store_size(store).count))
         return;
-    script_store_flush(c->worker->node->scripts, c);
+    if (call_is_applied(c))
+        script_store_flush(store, c);
+    else if (atomic_load_explicit(&w->node->follows, memory_order_relaxed))
+        script_store_drop(store, c, SCRIPT_CACHED, SCRIPT_PINNED); /* keeps the primary's */
+    else
+        script_store_flush_logged(store, c, gate_holds(w));
+    script_log_await(w);
     reply_ok(c->reply);
 }
 

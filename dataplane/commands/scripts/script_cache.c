@@ -183,7 +183,8 @@ struct compiled_script *call_script_by_text(struct call *c, struct slice text, b
     }
     struct chunk chunk = {.script = script};
     if (compile(c, state, &chunk))
-        return keep(c, script_add(store, script, pin), &chunk, REPLY_OOM);
+        return keep(c, script_add(store, script, pin ? SCRIPT_PINNED : SCRIPT_CACHED), &chunk,
+                    REPLY_OOM);
     script_release(script);
     return NULL;
 }

@@ -157,7 +157,7 @@ static void test_a_running_script_survives_its_eviction(void **state)
     /* Add a script as large as the whole byte limit, as another lcore could. */
     struct slice text = slice_from(calloc(1, SCRIPT_EVAL_BYTES_MAX), SCRIPT_EVAL_BYTES_MAX);
     script_digest(text, sha);
-    script_release(script_add(w->node->scripts, script_new(text, sha, 0, 0), false));
+    script_release(script_add(w->node->scripts, script_new(text, sha, 0, 0), SCRIPT_CACHED));
     free((void *)text.data);
     script_state_follow(w->scripts, w->node->scripts);
     assert_int_equal(compiled_on(0), 0);

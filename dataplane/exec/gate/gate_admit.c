@@ -34,18 +34,25 @@ const char *gate_write_refusal(const struct worker *w)
 
 /* ---- what a command reveals ---- */
 
-/* Function libraries are replicated data. The script cache is not. */
 static bool shows_functions(const struct command *command)
 {
     return strcmp(command->full_name, "function|list") == 0 ||
            strcmp(command->full_name, "function|dump") == 0;
 }
 
+/* Their changes enter the log only after the command (commands/scripts/script_log.h). */
+static bool shows_scripts(const struct command *command)
+{
+    return strncmp(command->full_name, "script|", 7) == 0 && strcmp(command->name, "kill") != 0 &&
+           strcmp(command->name, "help") != 0;
+}
+
 /* Never returns SCOPE_SLOT, which depends on the arguments. */
 static enum reply_scope scope_of(const struct command *command)
 {
     bool has_keys = command->keys[0].begin != 0;
-    if (command->flags & CMD_READONLY && !has_keys)
+    if (!has_keys &&
+        (command->flags & CMD_READONLY || (command->acl & ACL_SCRIPTING && shows_scripts(command))))
         return SCOPE_UNPLACED;
     if (command->flags & (CMD_READONLY | CMD_WRITE | CMD_EXEC) ||
         (command->acl & ACL_SCRIPTING && (has_keys || shows_functions(command))))

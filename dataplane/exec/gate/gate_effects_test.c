@@ -231,15 +231,67 @@ static void test_blocked_subscriber_gets_messages(void **state)
 
 static void test_reads_of_a_group_wait_for_their_effects(void **state)
 {
+    static const char nothing[] = "*1\r\n*2\r\n$1\r\nx\r\n*0\r\n";
     expect_committed("XADD x 1 f v\r\nXGROUP CREATE x g 0\r\n"
                      "XREADGROUP GROUP g c STREAMS x >\r\n");
     expect_held(other, "XREADGROUP GROUP g c STREAMS x 0\r\n",
                 "*1\r\n*2\r\n$1\r\nx\r\n*1\r\n*2\r\n$3\r\n1-0\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
     test_log_take(written);
     test_node_advance(node, 1000);
-    expect_held(other, "XREADGROUP GROUP g c STREAMS x >\r\n", "*-1\r\n");
+    expect_held(other, "XREADGROUP GROUP g c STREAMS x 1\r\n", nothing);
     assert_string_equal(test_log_take(written), "XCLAIM x g c 0 0-0 JUSTID\n");
-    TEST_SAYS(other, "XREADGROUP GROUP g c STREAMS x >\r\n", "*-1\r\n");
+    TEST_SAYS(other, "XREADGROUP GROUP g c STREAMS x 1\r\n", nothing);
+}
+
+/* ---- the script cache ---- */
+
+#define SHA "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
+#define LOAD "SCRIPT LOAD \"return 1\"\r\n"
+#define LOADED "$40\r\n" SHA "\r\n"
+
+static void test_script_load_and_flush(void **state)
+{
+    test_log_take(written);
+    expect_held(client, LOAD, LOADED);
+    assert_non_null(strstr(test_log_take(written), "SCRIPT LOAD return 1\n"));
+    TEST_SAYS(other, LOAD, LOADED);
+    TEST_SAYS(other, "MULTI\r\nSCRIPT FLUSH\r\n" LOAD, OK "+QUEUED\r\n+QUEUED\r\n");
+    assert_string_equal(test_log_take(written), "");
+    expect_held(other, "EXEC\r\n", "*2\r\n" OK LOADED);
+    assert_string_equal(test_log_take(written), "SCRIPT FLUSH\nSCRIPT LOAD return 1\n");
+    expect_held(client, "SCRIPT FLUSH\r\n", OK);
+}
+
+static void test_script_load_during_a_pause(void **state)
+{
+    struct test_client *asker = test_connect(node, 1);
+    TEST_SAYS(other, "CLIENT PAUSE 100000 WRITE\r\n", OK);
+    test_log_take(written);
+    TEST_SAYS(client, LOAD, "");
+    TEST_SAYS(asker, "SCRIPT EXISTS " SHA "\r\n", "");
+    commit();
+    REPLIES(client, "");
+    REPLIES(asker, "");
+    assert_string_equal(test_log_take(written), "");
+    TEST_SAYS(other, "CLIENT UNPAUSE\r\n", OK);
+    expect_held(client, "", LOADED);
+    REPLIES(asker, "*1\r\n:1\r\n");
+}
+
+static void test_scripts_and_the_mode(void **state)
+{
+    policy->holds = false;
+    run();
+    test_log_take(written);
+    TEST_SAYS(client, "SCRIPT FLUSH\r\n" LOAD "EVAL \"return 2\" 0\r\n", OK LOADED ":2\r\n");
+    assert_string_equal(test_log_take(written), "");
+    policy->holds = true;
+    run();
+    assert_non_null(strstr(test_log_take(written), "SCRIPT LOAD return 1\n"));
+    policy->holds = false;
+    run();
+    TEST_SAYS(client, "SCRIPT FLUSH\r\n", OK);
+    assert_string_equal(test_log_take(written), "SCRIPT FLUSH\n");
 }
 
 int main(void)
@@ -257,6 +309,9 @@ int main(void)
         GATED_TEST(test_invalidation_stays_behind_the_reply),
         GATED_TEST(test_blocked_subscriber_gets_messages),
         GATED_TEST(test_reads_of_a_group_wait_for_their_effects),
+        GATED_TEST(test_script_load_and_flush),
+        GATED_TEST(test_script_load_during_a_pause),
+        GATED_TEST(test_scripts_and_the_mode),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -206,17 +206,10 @@ static void test_order(void **state)
 
 static void test_commands_without_data_do_not_wait(void **state)
 {
-    static const char *const requests[] = {"PING\r\n",
-                                           "INFO\r\n",
-                                           "CONFIG GET port\r\n",
-                                           "CLUSTER KEYSLOT a\r\n",
-                                           "ROLE\r\n",
-                                           "CLIENT LIST\r\n",
-                                           "SCRIPT LOAD return\r\n",
-                                           "AUTH x\r\n",
-                                           "TIME\r\n",
-                                           "FUNCTION KILL\r\n",
-                                           "WAIT 0 0\r\n"};
+    static const char *const requests[] = {
+        "PING\r\n", "INFO\r\n",          "CONFIG GET port\r\n", "CLUSTER KEYSLOT a\r\n",
+        "ROLE\r\n", "CLIENT LIST\r\n",   "SCRIPT KILL\r\n",     "AUTH x\r\n",
+        "TIME\r\n", "FUNCTION KILL\r\n", "WAIT 0 0\r\n"};
     TEST_SAYS(client, "SET a 1\r\n", "");
     lease_set(0);
     for (size_t i = 0; i < count_of(requests); i++) {

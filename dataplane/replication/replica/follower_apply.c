@@ -1,4 +1,5 @@
 #include <stdlib.h>
+#include <string.h>
 #include "check.h"
 #include "cluster_view.h"
 #include "command.h"
@@ -95,12 +96,17 @@ static bool may_differ(const struct follower *f)
     return f->link->file || !f->worker->config->replica_read_only;
 }
 
+static bool changes_data(const struct command *command)
+{
+    return follower_writes(command) || strcmp(command->name, "script") == 0;
+}
+
 /* The primary has executed what it sends. False: it has failed here, and the link ends. */
 static bool has_succeeded(struct follower *f, const struct command *command)
 {
     const struct reply *reply = &f->session->reply;
     bool failed = command->flags & CMD_EXEC ? reply->failed | reply->failed_within
-                                            : reply->failed && follower_writes(command);
+                                            : reply->failed && changes_data(command);
     if (likely_true(!failed))
         return true;
     metric_inc(primary_commands_refused);
