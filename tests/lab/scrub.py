@@ -205,20 +205,54 @@ def find_and_repair(primary, first, second):
     within(PATIENCE_S, "the escaped name in the log", lambda: rb"key 'odd\x0d\x0a\x00\xff' in database 0" in primary.lab("log"))
 
 
+def long_names(primary, first, second):
+    """The names are in a small and in a large slot. A report of the last one is larger than a short command."""
+    names = [LONG_NAME, b"{tag}" + LONG_NAME, b"{tag}" + b"m" * 300000]
+    run_all(primary, [["SET", name, "v"] for name in names])
+    await_replicas(primary, 2)
+    rows = [(0, name[:256], difference, [command]) for name in names for difference, command in (
+        ("value", ["SET", name, "w"]), ("extra", ["SET", name + b"x", "v"]))]
+    findings = sorted(inflict(first, rows) + inflict(second, [(0, names[0][:256], "missing", [["DEL", names[0]]])]))
+    now = scrub(primary, "REPAIR")
+    expect("long names", (now["result"], now["findings"], now["keys-omitted"]), (b"repaired", findings, 0))
+    for replica in first, second:
+        expect("their values", replica.call("MGET", *names, *(name + b"x" for name in names)), [b"v"] * 3 + [None] * 3)
+    run_all(primary, [["DEL", *names]])
+
+
+def stream_state(primary, replica):
+    """These streams would disconnect a Valkey replica, so they are not in DAMAGE."""
+    def deliver(key, time_ms, count):
+        return ["XCLAIM", key, "g", "c", 0, "1-1", "TIME", time_ms, "RETRYCOUNT", count, "FORCE"]
+
+    keys = ["count", "time", "record", "settings"]
+    run_all(primary, [command for key in keys for command in (
+        ["XADD", key, "1-1", "f", "v"], ["XGROUP", "CREATE", key, "g", 0], deliver(key, 5, 1), ["XCFGSET", key, "IDMP-DURATION", 86400],
+        ["XADD", key, "IDMP", "p", "i", "*", "f", "v"])])
+    await_replicas(primary, 2)
+    last = primary.call("XREVRANGE", "record", "+", "-", "COUNT", 1)[0][0]
+    commands = deliver("count", 5, 2), deliver("time", 6, 1), ["XIDMPRECORD", "record", "p", "j", last], ["XCFGSET", "settings", "IDMP-MAXSIZE", 7]
+    findings = inflict(replica, [(0, key.encode(), "value", [command]) for key, command in zip(keys, commands)])
+    now = scrub(primary, "REPAIR")
+    expect("the state of streams", (now["result"], now["findings"]), (b"repaired", sorted(findings)))
+
+
 def extra_keys_only(primary, first, second):
     """In a large slot only the count shows an extra key. A name that cannot be listed shows in its slot's digest."""
-    run_all(primary, [["SET", LONG_NAME, "v"]])
+    name = b"{long}" + b"n" * 2**20
+    run_all(primary, [["SET", name, "v"], ["CONFIG", "SET", "proto-max-bulk-len", 2**20]])
     await_replicas(primary, 2)
     findings = inflict(first, [DAMAGE[6]])
-    damage(second, [["SET", LONG_NAME, "w"]])
+    damage(second, [["SET", name, "w"]])
     now = scrub(primary, "REPAIR")
+    run_all(primary, [["CONFIG", "SET", "proto-max-bulk-len", 2**29]])
     expect("findings", (now["findings"], now["keys-omitted"], verdicts(now)),
            (findings, 1, {first.host: ("repaired", ""), second.host: ("diverged", "")}))
     run_all(second, [["CONFIG", "SET", "replica-read-only", "no"]])
     now = scrub(primary)
     expect("a skipped replica keeps its alarm", (verdicts(now)[second.host], alarm(primary)), (("skipped", "writable"), 1))
     run_all(second, [["CONFIG", "SET", "replica-read-only", "yes"]])
-    run_all(primary, [["DEL", LONG_NAME], ["CONFIG", "SET", "scrub-interval", 1]])
+    run_all(primary, [["DEL", name], ["CONFIG", "SET", "scrub-interval", 1]])
     within(PATIENCE_S, "a scheduled round ends the alarm", lambda: alarm(primary) == 0)
     run_all(primary, [["CONFIG", "SET", "scrub-interval", 0]])
     primary.call("SCRUB", "CANCEL")
@@ -422,6 +456,8 @@ def standalone():
     refusals(primary, first)
     follow(second, primary)
     find_and_repair(primary, first, second)
+    long_names(primary, first, second)
+    stream_state(primary, second)
     extra_keys_only(primary, first, second)
     restart_from_aof(primary, first)
     interruptions(primary, first, second)
@@ -454,6 +490,8 @@ def synchronous(primary, replica):
         return info(primary, "stats")["sync_full"], info(primary, "everything")["sync_replicas_removed"]
 
     before = events()
+    run_all(primary, [["SCRIPT", "LOAD", "return 1"]])
+    run_all(replica, [["SCRIPT", "LOAD", "return 2"]])  # the replica's own, which is no difference
     with churn(primary, ["{tag}"]):
         now = scrub(primary)
         expect("findings with synchronous replication", (now["result"], now["findings"]), (b"diverged", findings))

@@ -5,6 +5,7 @@
 #include <string.h>
 #include "follower_private.h"
 #include "replicas_worker.h"
+#include "reserve.h"
 #include "scrub_read.h"
 
 /* The primary has limited the step by its own data. These leave room for other encodings, and for
@@ -32,16 +33,22 @@ static uint64_t token_of(const struct worker *w)
     return (key_hash(slice_str(w->node->run_id)) + 2 * f->session->id) | 1;
 }
 
-static void report_send(struct follower *f, const struct scrub_report *report)
+static void report_send(struct follower *f, struct scrub_report *report)
 {
-    uint8_t bytes[SCRUB_MESSAGE_MAX_BYTES];
+    size_t names = scrub_names_bytes(report->names, report->name_count);
+    uint8_t *bytes = malloc(SCRUB_OVERHEAD_BYTES + names);
     char head[80];
+    if (!bytes) {
+        report->outcome = SCRUB_NO_MEMORY;
+        report->name_count = 0;
+        bytes = must_malloc(SCRUB_OVERHEAD_BYTES);
+    }
     size_t len = scrub_report_encode(report, bytes);
     int head_len =
         snprintf(head, sizeof(head),
                  "*5\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n$5\r\nSCRUB\r\n$%zu\r\n", len);
     outbuf_append(&f->tcp->out, head, (size_t)head_len);
-    outbuf_append(&f->tcp->out, bytes, len);
+    outbuf_append_ref(&f->tcp->out, bytes, len, free, bytes);
     outbuf_append(&f->tcp->out, "\r\n", 2);
     f->tcp->ops->kick(f->tcp);
 }
@@ -50,7 +57,7 @@ static void report_send(struct follower *f, const struct scrub_report *report)
 
 static void slots_read(struct answer *a)
 {
-    const struct scrub_hasher h = scrub_hasher_of(&a->task, a->mark.seed);
+    const struct scrub_hasher h = scrub_hasher_of(&a->task, &a->mark);
     struct scrub_sum sum = {.cost_max = COST_MAX};
     for (uint32_t i = 0; i < a->view.parts && a->report.outcome == SCRUB_ANSWERED; i++) {
         if (!scrub_read_sum(&h, &a->view, i, &sum))
@@ -68,11 +75,11 @@ static void answer_read(struct answer *a)
     else if (a->mark.question == SCRUB_ASK_COUNT)
         scrub_read_count(&a->task, &a->view, &a->report);
     else if (a->mark.question == SCRUB_ASK_LIST)
-        scrub_read_list(&a->task, &a->view, &a->listing, &a->report);
+        scrub_read_list(&a->task, &a->view, &a->mark, &a->listing, &a->report);
     else if (a->mark.question == SCRUB_ASK_KEYS)
         scrub_read_keys(&a->task, &a->view, &a->mark, &a->report);
     else
-        scrub_read_functions(&a->task, a->mark.seed, &a->report);
+        scrub_read_functions(&a->task, &a->mark, &a->report);
 }
 
 static void answer_run(struct scrub_task *t)
@@ -82,11 +89,11 @@ static void answer_run(struct scrub_task *t)
         continue;
     if (!t->stopped)
         answer_read(a);
+    if (!t->stopped) { /* under the claim, which keeps a list's names valid */
+        a->report.rest_us = scrub_rest_us(t);
+        report_send(t->worker->follower, &a->report);
+    }
     scrub_claim_end(t);
-    if (t->stopped)
-        return;
-    a->report.rest_us = scrub_rest_us(t);
-    report_send(t->worker->follower, &a->report);
 }
 
 /* A later mark means that the primary no longer waits for this answer. */
@@ -127,8 +134,12 @@ static enum scrub_outcome answer_start(struct worker *w, struct slice bytes,
         .worker = w, .run = answer_run, .is_wanted = answer_is_wanted, .free = answer_free};
     a->token = token_of(w);
     a->view = view;
-    a->report = (struct scrub_report){
-        .sequence = mark->sequence, .token = a->token, .cursor = mark->cursor};
+    a->report = (struct scrub_report){.extended = mark->extended,
+                                      .sequence = mark->sequence,
+                                      .token = a->token,
+                                      .cursor = mark->cursor};
+    if (mark->question == SCRUB_ASK_FUNCTIONS)
+        (void)scrub_read_scripts(w->node, mark->seed, &a->report);
     memcpy(a->bytes, bytes.data, bytes.len);
     (void)scrub_mark_decode(slice_from(a->bytes, bytes.len), &a->mark);
     struct claim *claim = answer_claim(a);
@@ -162,8 +173,12 @@ static void mark_accept(struct follower *f, struct slice bytes, const struct scr
     if (w->config->replica_read_only)
         outcome = hello ? SCRUB_ANSWERED : answer_start(w, bytes, mark);
     if (hello || outcome != SCRUB_ANSWERED)
-        report_send(f, &(struct scrub_report){
-                           .sequence = mark->sequence, .token = token_of(w), .outcome = outcome});
+        report_send(f, &(struct scrub_report){.extended = mark->extended,
+                                              .sequence = mark->sequence,
+                                              .token = token_of(w),
+                                              .outcome = outcome,
+                                              .digest = (uint64_t)w->now_ms,
+                                              .keys = SCRUB_VERSION_EXTENDED});
 }
 
 enum inspected follower_scrub_inspect(struct follower *f, const struct follower_command *c)

@@ -79,7 +79,8 @@ const char *scrub_result_name(enum scrub_result result)
 
 const char *scrub_difference_name(enum scrub_difference difference)
 {
-    static const char *const names[] = {"missing", "extra", "type", "value", "ttl", "functions"};
+    static const char *const names[] = {"missing", "extra",     "type",   "value",
+                                        "ttl",     "functions", "scripts"};
     return names[difference];
 }
 
@@ -196,7 +197,7 @@ void scrub_report_received(struct worker *w, unsigned place, struct slice report
 {
     struct scrub_node *s = w->node->replicas->scrub;
     uint64_t number = running(s);
-    if (number == 0 || report.len > SCRUB_MESSAGE_MAX_BYTES)
+    if (number == 0)
         return;
     struct scrub_received *r = malloc(sizeof(*r) + report.len);
     if (r && round_lock(w->node, number)) {
@@ -274,6 +275,8 @@ void scrub_show_finding(struct node *node, uint64_t number, const struct scrub_f
     spin_unlock(&s->lock);
     if (shown && finding->difference == SCRUB_LIBRARIES)
         log_warning("Scrub: the function libraries differ on replica %s", address);
+    else if (shown && finding->difference == SCRUB_SCRIPTS)
+        log_warning("Scrub: the replicated scripts differ on replica %s", address);
     else if (shown)
         log_warning("Scrub: key '%s' in database %u differs on replica %s (%s). Primary: %s. "
                     "Replica: %s",

@@ -8,6 +8,7 @@
 #include "list.h"
 #include "set.h"
 #include "xstream.h"
+#include "xstream_idmp.h"
 #include "zset.h"
 
 #define BYTES_PER_COST 512
@@ -195,6 +196,36 @@ static void add_group(struct chain *c, const struct xstream_group *g)
         add_id(c, xstream_key_id(ordered_row(at)->key));
         if (nack->consumer)
             add_bytes(c, slice_from(nack->consumer->name, nack->consumer->name_len));
+        if (c->hasher->extended) {
+            add_number(c, (uint64_t)nack->delivered_ms);
+            add_number(c, nack->deliveries);
+        }
+    }
+}
+
+static bool record_outlives(const struct xstream_idmp *t, const struct idmp_record *r,
+                            int64_t time_ms)
+{
+    return r->id.ms > INT64_MAX / 2 || (int64_t)r->id.ms + 1000 * (int64_t)t->duration_s > time_ms;
+}
+
+/* A snapshot drops an unused state with the default settings, so that equals none. */
+static void add_idmp(struct chain *c, const struct xstream_idmp *t)
+{
+    add_number(c, t ? t->duration_s : IDMP_SETTING_DEFAULT);
+    add_number(c, t ? t->maxsize : IDMP_SETTING_DEFAULT);
+    if (!t)
+        return;
+    for (struct ordered_pos at = ordered_map_first(&t->producers); at.leaf && !c->abandoned;
+         at = ordered_next(at)) {
+        const struct idmp_producer *p = ordered_row(at)->value;
+        for (const struct idmp_record *r = p->oldest; r && spend(c, 1); r = r->newer) {
+            if (!record_outlives(t, r, c->hasher->horizon_ms))
+                continue;
+            add_bytes(c, slice_from(p->name, p->name_len));
+            add_bytes(c, slice_from(r->iid, r->iid_len));
+            add_id(c, r->id);
+        }
     }
 }
 
@@ -227,6 +258,8 @@ static void add_stream(struct chain *c, const struct xstream *s)
     for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf && !c->abandoned;
          at = ordered_next(at))
         add_group(c, ordered_row(at)->value);
+    if (c->hasher->extended)
+        add_idmp(c, s->idmp);
 }
 
 /* ---- keys ---- */

@@ -1,8 +1,7 @@
 /* Seeded 64-bit digests of a value's content, which do not depend on its encoding.
  *
  * Unlike DEBUG DIGEST, they include the expiry times of hash fields and the consumer groups of
- * streams, and use XXH3. They omit what is not replicated exactly: the times of consumers, the
- * delivery times and counts of pending entries, and the records of idempotent producers.
+ * streams, and use XXH3. They omit the access times and statistics that each node keeps for itself.
  *
  * Owner: an lcore that has a claim on the key. No clock is read, so expired parts count. */
 #pragma once
@@ -15,6 +14,10 @@ struct scrub_hasher {
      * its result is meaningless. */
     bool (*pace)(void *arg, uint32_t cost);
     void *arg;
+    /* Adds the delivery times and counts of pending entries, and the state of XADD IDMP. Each node
+     * expires those records by its own clock, so only the ones that outlive horizon_ms count. */
+    bool extended;
+    int64_t horizon_ms;
 };
 
 /* Returns the work of a digest, in units of about 100 ns. Takes constant time. */

@@ -1,6 +1,6 @@
 #include "scrub_read.h"
-#include <string.h>
 #include "functions.h"
+#include "saved_scripts.h"
 #include "slot_walk.h"
 
 /* A list ends with the bucket in which it reaches one of these limits. */
@@ -117,6 +117,7 @@ struct lister {
     const struct scrub_view *view;
     struct scrub_listing *to;
     struct scrub_report *report;
+    size_t name_max, bytes_max;
     size_t bytes;
     uint32_t visits;
 };
@@ -134,23 +135,25 @@ static bool list_add(void *arg, const struct entry *e, uint64_t hash)
     l->visits++;
     if (!view_has(l->view, e))
         return list_has_room(l);
-    if (name.len > SCRUB_NAME_MAX_BYTES || l->bytes + name.len > SCRUB_NAMES_MAX_BYTES ||
+    if (name.len > l->name_max || l->bytes + name.len > l->bytes_max ||
         report->name_count == SCRUB_NAMES_MAX) {
         l->to->omitted++;
         return list_has_room(l);
     }
-    memcpy(l->to->bytes + l->bytes, name.data, name.len);
     l->to->costs[report->name_count] = scrub_entry_cost(e);
-    report->names[report->name_count++] = slice_from(l->to->bytes + l->bytes, name.len);
+    report->names[report->name_count++] = name;
     l->bytes += name.len;
     return list_has_room(l);
 }
 
-void scrub_read_list(struct scrub_task *t, const struct scrub_view *v, struct scrub_listing *to,
+void scrub_read_list(struct scrub_task *t, const struct scrub_view *v,
+                     const struct scrub_mark *mark, struct scrub_listing *to,
                      struct scrub_report *report)
 {
     struct scrub_cursor *cursor = &report->cursor;
-    struct lister l = {v, to, report, 0, 0};
+    struct lister l = {v, to, report, SCRUB_NAME_MAX_BYTES, SCRUB_NAMES_MAX_BYTES, 0, 0};
+    if (mark->extended)
+        l.name_max = l.bytes_max = mark->list_bytes_max;
     to->omitted = 0;
     if (cursor->part >= v->parts)
         return;
@@ -170,7 +173,7 @@ void scrub_read_list(struct scrub_task *t, const struct scrub_view *v, struct sc
 void scrub_read_keys(struct scrub_task *t, const struct scrub_view *v,
                      const struct scrub_mark *mark, struct scrub_report *report)
 {
-    const struct scrub_hasher h = scrub_hasher_of(t, mark->seed);
+    const struct scrub_hasher h = scrub_hasher_of(t, mark);
     report->state_count = mark->name_count;
     for (uint32_t i = 0; i < mark->name_count && scrub_pace(t, 2); i++) {
         const struct key key = key_in(v->in, mark->names[i]);
@@ -178,19 +181,38 @@ void scrub_read_keys(struct scrub_task *t, const struct scrub_view *v,
     }
 }
 
-void scrub_read_functions(struct scrub_task *t, uint64_t seed, struct scrub_report *report)
+void scrub_read_functions(struct scrub_task *t, const struct scrub_mark *mark,
+                          struct scrub_report *report)
 {
-    const struct scrub_hasher h = scrub_hasher_of(t, seed);
+    const struct scrub_hasher h = scrub_hasher_of(t, mark);
     struct functions_used used;
     if (!functions_use(t->worker->node->persistence, &used)) {
         report->outcome = SCRUB_NO_MEMORY;
         return;
     }
-    report->state_count = 1;
+    report->state_count = mark->extended ? 2 : 1;
     report->states[0] = (struct scrub_key_state){.exists = true, .expiry_ms = EXPIRY_NONE};
     for (uint32_t i = 0; i < used.count; i++) {
         const struct function_library *library = used.libraries[i];
         report->states[0].digest += scrub_bytes_digest(&h, slice_from(library->code, library->len));
     }
     functions_unuse(&used);
+}
+
+static bool pace_nothing(void *arg, uint32_t cost)
+{
+    return true;
+}
+
+static void script_sum(void *hasher, struct slice text)
+{
+    const struct scrub_hasher *h = hasher;
+    ((struct scrub_key_state *)h->arg)->digest += scrub_bytes_digest(h, text);
+}
+
+bool scrub_read_scripts(struct node *node, uint64_t seed, struct scrub_report *report)
+{
+    struct scrub_hasher h = {.seed = seed, .pace = pace_nothing, .arg = &report->states[1]};
+    report->states[1] = (struct scrub_key_state){.exists = true, .expiry_ms = EXPIRY_NONE};
+    return saved_script_hooks->each(node, script_sum, &h);
 }

@@ -16,11 +16,10 @@ struct scrub_view {
     bool filters;   /* the parts also store keys outside the scope */
 };
 
-/* Storage for the names of a list. */
+/* What a list has besides its names. */
 struct scrub_listing {
     uint32_t omitted;
     uint32_t costs[SCRUB_NAMES_MAX];
-    uint8_t bytes[SCRUB_NAMES_MAX_BYTES];
 };
 
 struct scrub_view scrub_view_of(const struct ks *ks, struct scrub_scope scope);
@@ -42,11 +41,17 @@ bool scrub_read_sum(const struct scrub_hasher *h, const struct scrub_view *v, ui
 /* Sets report->keys, or SCRUB_TOO_LARGE if the view filters. */
 void scrub_read_count(struct scrub_task *t, const struct scrub_view *v,
                       struct scrub_report *report);
-/* Lists some names of the part at report->cursor, and advances the cursor. */
-void scrub_read_list(struct scrub_task *t, const struct scrub_view *v, struct scrub_listing *to,
+/* Lists some names of the part at report->cursor, and advances the cursor. The names are valid
+ * until the claim ends, and within the limits of that mark's version. */
+void scrub_read_list(struct scrub_task *t, const struct scrub_view *v,
+                     const struct scrub_mark *mark, struct scrub_listing *to,
                      struct scrub_report *report);
 /* Sets the states of the mark's keys. */
 void scrub_read_keys(struct scrub_task *t, const struct scrub_view *v,
                      const struct scrub_mark *mark, struct scrub_report *report);
-/* Sets one state for the function libraries. Any scrub claim keeps them unchanged. */
-void scrub_read_functions(struct scrub_task *t, uint64_t seed, struct scrub_report *report);
+/* Sets the first state, for the function libraries. Any scrub claim keeps them unchanged. */
+void scrub_read_functions(struct scrub_task *t, const struct scrub_mark *mark,
+                          struct scrub_report *report);
+/* Sets the second state, for the replicated scripts. No claim keeps them unchanged, so call it at
+ * the mark's place in the log; it does not yield. Returns false if a flush is not logged yet. */
+bool scrub_read_scripts(struct node *node, uint64_t seed, struct scrub_report *report);

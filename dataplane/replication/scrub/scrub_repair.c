@@ -3,6 +3,7 @@
 #include "dump_payload.h"
 #include "functions.h"
 #include "propagate.h"
+#include "saved_scripts.h"
 
 #define COPY_BYTES ((size_t)64 << 10)
 #define STEP_COST 256 /* so that every step checks the clock */
@@ -96,5 +97,19 @@ bool scrub_repair_functions(struct scrub_task *t)
     record_begin(t, 0);
     repl_command(t->worker, argv, count_of(argv));
     free((void *)payload.data);
+    return record_end(t);
+}
+
+static void script_load_log(void *worker, struct slice text)
+{
+    repl_command(worker, (struct slice[]){SAY("SCRIPT"), SAY("LOAD"), text}, 3);
+}
+
+bool scrub_repair_scripts(struct scrub_task *t)
+{
+    record_begin(t, 0);
+    repl_pace(t->worker, NULL, NULL); /* the scripts are read under a mutex */
+    repl_command(t->worker, (struct slice[]){SAY("SCRIPT"), SAY("FLUSH")}, 2);
+    (void)saved_script_hooks->each(t->worker->node, script_load_log, t->worker);
     return record_end(t);
 }

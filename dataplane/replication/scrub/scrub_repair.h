@@ -10,3 +10,5 @@
 bool scrub_repair_key(struct scrub_task *t, uint16_t database, const struct key *key);
 /* Logs FUNCTION RESTORE with the policy FLUSH. */
 bool scrub_repair_functions(struct scrub_task *t);
+/* Logs SCRIPT FLUSH, followed by SCRIPT LOAD for each replicated script. */
+bool scrub_repair_scripts(struct scrub_task *t);

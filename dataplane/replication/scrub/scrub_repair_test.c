@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <string.h>
 #include <cmocka.h>
+#include "script_log.h"
 #include "scrub_read.h"
 #include "scrub_repair.h"
 #include "test_log.h"
@@ -41,7 +42,7 @@ void *__wrap_realloc(void *memory, size_t size)
 
 struct repair {
     struct scrub_task task; /* first */
-    const char *key;        /* NULL for the function libraries */
+    const char *key;        /* NULL for the function libraries, "" for the scripts */
     unsigned failing;       /* the number of the allocation that fails */
     bool failed, logged;
 };
@@ -55,7 +56,10 @@ static void repair_run(struct scrub_task *t)
     scrub_claim_request(t, scrub_keys_claim(&view, &name, 1));
     scrub_claim_open(t);
     countdown = r->failing;
-    r->logged = r->key ? scrub_repair_key(t, 0, &key) : scrub_repair_functions(t);
+    if (name.len > 0)
+        r->logged = scrub_repair_key(t, 0, &key);
+    else
+        r->logged = r->key ? scrub_repair_scripts(t) : scrub_repair_functions(t);
     r->failed = countdown == 0;
     countdown = 0;
     scrub_claim_end(t);
@@ -106,6 +110,13 @@ static void a_repair_without_memory_leaves_no_gap(void **state)
     fail_each(node, log, "h", "RESTORE h 0 ");
     fail_each(node, log, "absent", "UNLINK absent\n");
     fail_each(node, log, NULL, "FUNCTION RESTORE ");
+
+    static struct scrub_report before, after;
+    assert_true(scrub_read_scripts(test_node_shared(node), 1, &before));
+    assert_null(script_log_apply(test_node_shared(node), slice_str("return 1")));
+    assert_true(scrub_read_scripts(test_node_shared(node), 1, &after));
+    assert_int_not_equal(before.states[1].digest, after.states[1].digest);
+    fail_each(node, log, "", "MULTI\nSCRIPT FLUSH\nSCRIPT LOAD return 1\nEXEC\n");
     test_log_free(log);
     test_node_free(node);
 }

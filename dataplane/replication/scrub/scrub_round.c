@@ -43,12 +43,9 @@ bool scrub_tally_diverged(const struct scrub_tally *tally, bool repair)
 
 static void list_keep(struct scrub_round *r, const struct scrub_report *report)
 {
-    uint8_t *to = r->name_bytes;
     for (uint32_t i = 0; i < report->name_count; i++) {
-        memcpy(to, report->names[i].data, report->names[i].len);
-        r->names[i] = slice_from(to, report->names[i].len);
+        r->names[i] = report->names[i];
         r->costs[i] = 1;
-        to += report->names[i].len;
     }
     r->name_count = report->name_count;
     r->more = report->more;
@@ -108,7 +105,7 @@ static void states_compare(struct scrub_round *r, unsigned replica,
         if (!differs)
             continue;
         if (functions)
-            f.difference = SCRUB_LIBRARIES;
+            f.difference = i == 0 ? SCRUB_LIBRARIES : SCRUB_SCRIPTS;
         else
             p->must_list = true; /* a missing key can balance an extra one in the count */
         p->tally.differences++;
@@ -308,7 +305,9 @@ static void step_choose(struct scrub_round *r)
         s->kind = SCRUB_STEP_FUNCTIONS;
         break;
     case SCRUB_STEP_FUNCTIONS:
-        if (may_repair && any_differs(r, 0))
+        s->libraries = any_differs(r, 0);
+        s->scripts = any_differs(r, 1);
+        if (may_repair && (s->libraries || s->scripts))
             s->kind = SCRUB_STEP_REPAIR_FUNCTIONS;
         else
             slots_pass(r, 0);

@@ -7,7 +7,8 @@
  * Each comparison is of one step, and so of one replication offset. Whatever happens to the data
  * between steps can therefore hide a difference until the next round, but never invent one.
  *
- * Owner: one thread. The size is fixed, and nothing is allocated. */
+ * Owner: one thread. The size is fixed, and nothing is allocated. The names of a list, from either
+ * side, must therefore stay valid until the next list is delivered. */
 #pragma once
 #include "scrub_wire.h"
 
@@ -39,6 +40,7 @@ struct scrub_step {
     struct scrub_cursor cursor;
     const struct slice *names;
     uint32_t name_count;
+    bool libraries, scripts; /* what SCRUB_STEP_REPAIR_FUNCTIONS repairs */
 };
 
 /* The primary's result of a step. */
@@ -68,6 +70,7 @@ enum scrub_difference {
     SCRUB_VALUE,
     SCRUB_TTL,
     SCRUB_LIBRARIES,
+    SCRUB_SCRIPTS,
 };
 
 struct scrub_finding {
@@ -80,7 +83,7 @@ struct scrub_finding {
 
 struct scrub_tally {
     enum scrub_skip skip;
-    uint64_t differences; /* keys, and 1 for the function libraries */
+    uint64_t differences; /* keys, and 1 each for the function libraries and the scripts */
     uint64_t repaired;    /* differences that a later comparison no longer showed */
     uint64_t slots;       /* whose digest differed */
     uint64_t slots_left;  /* and was not found equal after the repair */
@@ -116,7 +119,6 @@ struct scrub_round {
     struct slice names[SCRUB_NAMES_MAX];
     uint32_t costs[SCRUB_NAMES_MAX];
     struct slice damaged[SCRUB_NAMES_MAX];
-    uint8_t name_bytes[SCRUB_NAMES_MAX_BYTES];
 };
 
 void scrub_round_begin(struct scrub_round *r);

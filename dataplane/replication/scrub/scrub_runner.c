@@ -12,7 +12,8 @@
 #define SLOT_COST_MAX (8 * SCRUB_STEP_COST)
 #define TIMEOUT_MIN_S 60
 #define REST_MAX_US 60000000
-#define PING_HEAD_SIZE 32
+#define PING_HEAD_SIZE 48
+#define CLOCK_AHEAD_MAX_MS (INT64_C(1) << 40)
 
 struct runner {
     struct scrub_task task; /* first */
@@ -31,7 +32,10 @@ struct runner {
     struct scrub_report report;
     struct scrub_listing listing;
     struct scrub_round round;
-    uint8_t message[PING_HEAD_SIZE + SCRUB_MESSAGE_MAX_BYTES + 2];
+    uint8_t *names;         /* the bytes of the last list */
+    bool has_old_replica;   /* which lacks extended messages */
+    int64_t hello_ms;       /* our wall clock at the first mark */
+    int64_t clock_ahead_ms; /* the most by which a replica's may be ahead */
 };
 
 static void fail(struct runner *r, const char *reason)
@@ -126,6 +130,44 @@ static bool claim_get(struct runner *r)
 
 /* ---- steps ---- */
 
+static int64_t report_timeout_s(const struct worker *w)
+{
+    return w->config->repl_timeout_s > TIMEOUT_MIN_S ? w->config->repl_timeout_s : TIMEOUT_MIN_S;
+}
+
+/* Sets the fields of the mark that the primary's own answer needs too. */
+static void mark_prepare(struct runner *r)
+{
+    const struct worker *w = r->task.worker;
+    struct scrub_mark *m = &r->mark;
+    m->extended = r->round.step.kind != SCRUB_STEP_HELLO && !r->has_old_replica;
+    if (r->round.step.kind == SCRUB_STEP_HELLO)
+        r->hello_ms = w->now_ms;
+    /* No replica's clock passes it before its report is due. */
+    m->horizon_ms = w->now_ms + 1000 * report_timeout_s(w) + r->clock_ahead_ms;
+    /* A report arrives as a client's command. */
+    uint64_t max = UINT32_MAX;
+    if (max > (uint64_t)w->config->proto_max_bulk_len)
+        max = (uint64_t)w->config->proto_max_bulk_len;
+    if (max > (uint64_t)w->config->client_query_buffer_limit_bytes / 2)
+        max = (uint64_t)w->config->client_query_buffer_limit_bytes / 2;
+    m->list_bytes_max = (uint32_t)(max - SCRUB_OVERHEAD_BYTES);
+}
+
+/* Copies a list's names out of the keyspace or a received report. Returns false if out of memory.
+ */
+static bool names_keep(struct runner *r, struct scrub_report *list)
+{
+    uint8_t *to = malloc(scrub_names_bytes(list->names, list->name_count) + 1);
+    if (!to)
+        return false;
+    free(r->names);
+    r->names = to;
+    for (uint32_t i = 0; i < list->name_count; to += list->names[i++].len)
+        list->names[i].data = memcpy(to, list->names[i].data, list->names[i].len);
+    return true;
+}
+
 static void mark_log(struct runner *r, enum scrub_question question)
 {
     const struct scrub_step *step = &r->round.step;
@@ -145,12 +187,19 @@ static void mark_log(struct runner *r, enum scrub_question question)
         m->names[i] = step->names[i];
 
     char head[PING_HEAD_SIZE];
-    uint8_t *body = r->message + PING_HEAD_SIZE;
+    uint8_t *message = malloc(PING_HEAD_SIZE + SCRUB_OVERHEAD_BYTES +
+                              scrub_names_bytes(m->names, m->name_count) + 2);
+    if (!message) {
+        fail(r, "out of memory");
+        return;
+    }
+    uint8_t *body = message + PING_HEAD_SIZE;
     size_t len = scrub_mark_encode(m, body);
     size_t head_len = (size_t)snprintf(head, sizeof(head), "*2\r\n$4\r\nPING\r\n$%zu\r\n", len);
     memcpy(body - head_len, head, head_len);
     memcpy(body + len, "\r\n", 2);
     repl_log_append(log, slice_from(body - head_len, head_len + len + 2), REPL_SAME_DATABASE);
+    free(message);
     r->ticket = repl_log_taken(log);
     r->mark_end = UINT64_MAX;
 }
@@ -159,7 +208,7 @@ static void mark_log(struct runner *r, enum scrub_question question)
  * Returns false if a pause has begun meanwhile. */
 static bool slots_step(struct runner *r)
 {
-    const struct scrub_hasher h = scrub_hasher_of(&r->task, r->mark.seed);
+    const struct scrub_hasher h = scrub_hasher_of(&r->task, &r->mark);
     struct scrub_sum done = {.cost_max = SLOT_COST_MAX}, sum = done;
     uint16_t count = 0;
     while (count < r->view.parts && done.cost < SCRUB_STEP_COST &&
@@ -176,14 +225,16 @@ static bool slots_step(struct runner *r)
         r->local.report.outcome = SCRUB_TOO_LARGE;
     else
         mark_log(r, SCRUB_ASK_SLOTS);
-    return true;
+    return !r->task.stopped;
 }
 
 static void list_step(struct runner *r)
 {
     struct scrub_local *local = &r->local;
     local->report.cursor = r->round.step.cursor;
-    scrub_read_list(&r->task, &r->view, &r->listing, &local->report);
+    scrub_read_list(&r->task, &r->view, &r->mark, &r->listing, &local->report);
+    if (!names_keep(r, &local->report))
+        local->report.outcome = SCRUB_NO_MEMORY;
     local->omitted = r->listing.omitted;
     memcpy(local->costs, r->listing.costs, sizeof(local->costs));
 }
@@ -207,13 +258,16 @@ static bool step_perform(struct runner *r)
     struct scrub_report *own = &r->local.report;
     memset(own, 0, offsetof(struct scrub_report, states));
     r->local.database = r->view.scope.database;
+    mark_prepare(r);
     switch (r->round.step.kind) {
     case SCRUB_STEP_HELLO:
         mark_log(r, SCRUB_ASK_HELLO);
         break;
     case SCRUB_STEP_FUNCTIONS:
+        if (!scrub_read_scripts(t->worker->node, r->mark.seed, own))
+            return false;
         mark_log(r, SCRUB_ASK_FUNCTIONS);
-        scrub_read_functions(t, r->mark.seed, own);
+        scrub_read_functions(t, &r->mark, own);
         break;
     case SCRUB_STEP_SLOTS:
         return slots_step(r);
@@ -232,7 +286,9 @@ static bool step_perform(struct runner *r)
         list_step(r);
         break;
     case SCRUB_STEP_REPAIR_FUNCTIONS:
-        own->outcome = scrub_repair_functions(t) ? SCRUB_ANSWERED : SCRUB_NO_MEMORY;
+        if ((r->round.step.libraries && !scrub_repair_functions(t)) ||
+            (r->round.step.scripts && !scrub_repair_scripts(t)))
+            own->outcome = SCRUB_NO_MEMORY;
         break;
     default:
         names_step(r);
@@ -252,6 +308,16 @@ static void rest_extend(struct runner *r, uint32_t rest_us)
         r->rest_until_us = until_us;
 }
 
+static void hello_note(struct runner *r, unsigned replica, const struct scrub_report *report)
+{
+    int64_t ahead_ms = (int64_t)(report->digest - (uint64_t)r->hello_ms);
+    r->links[replica].token = report->token;
+    r->has_old_replica |=
+        report->outcome == SCRUB_ANSWERED && report->keys < SCRUB_VERSION_EXTENDED;
+    if (ahead_ms > r->clock_ahead_ms)
+        r->clock_ahead_ms = ahead_ms < CLOCK_AHEAD_MAX_MS ? ahead_ms : CLOCK_AHEAD_MAX_MS;
+}
+
 static void report_deliver(struct runner *r, unsigned replica, const struct scrub_received *bytes)
 {
     struct scrub_report *report = &r->report;
@@ -262,11 +328,16 @@ static void report_deliver(struct runner *r, unsigned replica, const struct scru
     if (report->sequence != r->mark.sequence)
         return; /* of a cancelled round */
     if (r->round.step.kind == SCRUB_STEP_HELLO)
-        r->links[replica].token = report->token;
+        hello_note(r, replica, report);
     if (report->token != r->links[replica].token)
         return;
     rest_extend(r, report->rest_us);
-    scrub_round_report(&r->round, replica, report);
+    if (report->extended != r->mark.extended)
+        scrub_round_skip(&r->round, replica, SCRUB_SKIP_BAD_REPORT);
+    else if (r->round.step.kind == SCRUB_STEP_LIST_REPLICA && !names_keep(r, report))
+        fail(r, "out of memory");
+    else
+        scrub_round_report(&r->round, replica, report);
 }
 
 /* A replica answers the first mark before it acknowledges it, on the same connection. So the
@@ -291,9 +362,7 @@ static void replica_poll(struct runner *r, unsigned replica, bool late)
 static bool reports_await(struct runner *r)
 {
     const struct worker *w = r->task.worker;
-    int64_t timeout_s = w->config->repl_timeout_s;
-    uint64_t until_us =
-        w->now_us + (uint64_t)(timeout_s > TIMEOUT_MIN_S ? timeout_s : TIMEOUT_MIN_S) * 1000000;
+    uint64_t until_us = w->now_us + (uint64_t)report_timeout_s(w) * 1000000;
     bool awaits;
     do {
         awaits = false;
@@ -348,6 +417,7 @@ static void on_finding(void *arg, const struct scrub_finding *finding)
 
 static void runner_free(struct scrub_task *t)
 {
+    free(((struct runner *)t)->names);
     free(t);
 }
 

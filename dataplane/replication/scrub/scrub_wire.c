@@ -2,8 +2,8 @@
 #include <string.h>
 #include "keyhash.h"
 
-#define MARK_MAGIC "scrub-mark-1 "
-#define REPORT_MAGIC "scrub-report-1 "
+#define MARK_MAGIC "scrub-mark-"
+#define REPORT_MAGIC "scrub-report-"
 
 /* ---- encoding ---- */
 
@@ -20,19 +20,33 @@ static void put_bytes(uint8_t **to, struct slice bytes)
     *to += bytes.len;
 }
 
-static void put_names(uint8_t **to, const struct slice *names, uint32_t count)
+static void put_magic(uint8_t **to, const char *magic, bool extended)
+{
+    put_bytes(to, slice_str(magic));
+    put_bytes(to, slice_str(extended ? "2 " : "1 "));
+}
+
+static void put_names(uint8_t **to, const struct slice *names, uint32_t count, bool extended)
 {
     put(to, count, 2);
     for (uint32_t i = 0; i < count; i++) {
-        put(to, names[i].len, 2);
+        put(to, names[i].len, extended ? 4 : 2);
         put_bytes(to, names[i]);
     }
+}
+
+size_t scrub_names_bytes(const struct slice *names, uint32_t count)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += names[i].len;
+    return bytes;
 }
 
 size_t scrub_mark_encode(const struct scrub_mark *mark, uint8_t *to)
 {
     uint8_t *at = to;
-    put_bytes(&at, slice_str(MARK_MAGIC));
+    put_magic(&at, MARK_MAGIC, mark->extended);
     put(&at, mark->question, 1);
     put(&at, mark->sequence, 8);
     put(&at, mark->seed, 8);
@@ -42,17 +56,21 @@ size_t scrub_mark_encode(const struct scrub_mark *mark, uint8_t *to)
     put(&at, mark->scope.count, 2);
     put(&at, mark->cursor.part, 4);
     put(&at, mark->cursor.hash, 8);
+    if (mark->extended) {
+        put(&at, (uint64_t)mark->horizon_ms, 8);
+        put(&at, mark->list_bytes_max, 4);
+    }
     put(&at, mark->token_count, 2);
     for (uint32_t i = 0; i < mark->token_count; i++)
         put(&at, mark->tokens[i], 8);
-    put_names(&at, mark->names, mark->name_count);
+    put_names(&at, mark->names, mark->name_count, mark->extended);
     return (size_t)(at - to);
 }
 
 size_t scrub_report_encode(const struct scrub_report *report, uint8_t *to)
 {
     uint8_t *at = to;
-    put_bytes(&at, slice_str(REPORT_MAGIC));
+    put_magic(&at, REPORT_MAGIC, report->extended);
     put(&at, report->sequence, 8);
     put(&at, report->token, 8);
     put(&at, report->outcome, 1);
@@ -69,7 +87,7 @@ size_t scrub_report_encode(const struct scrub_report *report, uint8_t *to)
         put(&at, (uint64_t)report->states[i].expiry_ms, 8);
         put(&at, report->states[i].digest, 8);
     }
-    put_names(&at, report->names, report->name_count);
+    put_names(&at, report->names, report->name_count, report->extended);
     return (size_t)(at - to);
 }
 
@@ -107,21 +125,22 @@ static uint32_t get_at_most(struct reader *r, unsigned len, uint32_t max)
     return r->failed ? 0 : (uint32_t)value;
 }
 
-static uint32_t get_names(struct reader *r, struct slice *names)
+static uint32_t get_names(struct reader *r, struct slice *names, bool extended)
 {
     uint32_t count = get_at_most(r, 2, SCRUB_NAMES_MAX);
-    size_t total = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        names[i] = get_bytes(r, get_at_most(r, 2, SCRUB_NAME_MAX_BYTES));
-        total += names[i].len;
-    }
-    r->failed |= total > SCRUB_NAMES_MAX_BYTES;
+    for (uint32_t i = 0; i < count; i++)
+        names[i] = get_bytes(r, extended ? get(r, 4) : get_at_most(r, 2, SCRUB_NAME_MAX_BYTES));
+    r->failed |= !extended && scrub_names_bytes(names, count) > SCRUB_NAMES_MAX_BYTES;
     return count;
 }
 
-static bool get_magic(struct reader *r, const char *magic)
+static bool get_magic(struct reader *r, const char *magic, bool *extended)
 {
-    return slice_equal(get_bytes(r, strlen(magic)), slice_str(magic));
+    if (!slice_equal(get_bytes(r, strlen(magic)), slice_str(magic)))
+        return false;
+    struct slice version = get_bytes(r, 2);
+    *extended = slice_equal(version, slice_str("2 "));
+    return *extended || slice_equal(version, slice_str("1 "));
 }
 
 static bool scope_is_valid(const struct scrub_scope *s)
@@ -132,7 +151,7 @@ static bool scope_is_valid(const struct scrub_scope *s)
 bool scrub_mark_decode(struct slice bytes, struct scrub_mark *mark)
 {
     struct reader r = {bytes, false};
-    if (!get_magic(&r, MARK_MAGIC))
+    if (!get_magic(&r, MARK_MAGIC, &mark->extended))
         return false;
     mark->question = get_at_most(&r, 1, SCRUB_QUESTIONS - 1);
     mark->sequence = get(&r, 8);
@@ -143,17 +162,19 @@ bool scrub_mark_decode(struct slice bytes, struct scrub_mark *mark)
     mark->scope.count = (uint16_t)get(&r, 2);
     mark->cursor.part = (uint32_t)get(&r, 4);
     mark->cursor.hash = get(&r, 8);
+    mark->horizon_ms = mark->extended ? (int64_t)get(&r, 8) : 0;
+    mark->list_bytes_max = mark->extended ? (uint32_t)get(&r, 4) : 0;
     mark->token_count = get_at_most(&r, 2, SCRUB_REPLICAS_MAX);
     for (uint32_t i = 0; i < mark->token_count; i++)
         mark->tokens[i] = get(&r, 8);
-    mark->name_count = get_names(&r, mark->names);
+    mark->name_count = get_names(&r, mark->names, mark->extended);
     return !r.failed && r.rest.len == 0 && scope_is_valid(&mark->scope);
 }
 
 bool scrub_report_decode(struct slice bytes, struct scrub_report *report)
 {
     struct reader r = {bytes, false};
-    if (!get_magic(&r, REPORT_MAGIC))
+    if (!get_magic(&r, REPORT_MAGIC, &report->extended))
         return false;
     report->sequence = get(&r, 8);
     report->token = get(&r, 8);
@@ -171,6 +192,6 @@ bool scrub_report_decode(struct slice bytes, struct scrub_report *report)
         report->states[i].expiry_ms = (int64_t)get(&r, 8);
         report->states[i].digest = get(&r, 8);
     }
-    report->name_count = get_names(&r, report->names);
+    report->name_count = get_names(&r, report->names, report->extended);
     return !r.failed && r.rest.len == 0 && (report->state_count == 0 || report->name_count == 0);
 }
