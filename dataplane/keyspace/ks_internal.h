@@ -419,7 +419,7 @@ void chain_tidy(struct ks *ks, const struct bucket *b, uint16_t slot);
 
 /* ---- write.c ---- */
 /* Why an entry goes. */
-enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED };
+enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED, DROP_EVICTED_SHIELDED };
 /* [locked] Unlinks the entry at place; tells the hook and the watchers; retires. False: it has
  * expired or is to be evicted, but somebody works under a claim of it. */
 bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason);

@@ -72,11 +72,14 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
                                          enum drop_reason reason)
 {
     struct entry *e = word_entry(bucket_word(place->at, place->index));
+    bool ignores_shield = reason == DROP_EVICTED_SHIELDED;
+    if (likely_false(ignores_shield))
+        reason = DROP_EVICTED;
     if (reason == DROP_EXPIRED || reason == DROP_EVICTED) {
         if (likely_false(!ks_claim_allows(ks, key, true)))
             return false;
         if (likely_false(atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0) &&
-            ks_is_shielded(ks->shared, key))
+            !ignores_shield && ks_is_shielded(ks->shared, key))
             return false;
         if (ks->on_delete)
             ks->on_delete(ks->hook_arg, key,

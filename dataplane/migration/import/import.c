@@ -42,6 +42,7 @@ static void import_free(struct import *job)
     while (*at != job)
         at = &(*at)->next;
     *at = job->next;
+    free(job->evicted);
     free(job);
 }
 

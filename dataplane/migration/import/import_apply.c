@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include "aof.h"
 #include "aof_rewrite.h"
-#include "eviction_policy.h"
 #include "hash_slots.h"
 #include "import_private.h"
 #include "numbers.h"
@@ -12,11 +11,6 @@
 
 #define ACK_US 1000000
 #define MESSAGES_MAX 64
-/* An import fails if eviction has not made room for one command in this time. */
-#define STARVED_MAX_US 5000000
-/* While memory is full, has_most_keys() is checked whenever this part of maxmemory has arrived. */
-#define SHARE_CHECK_PART 64
-#define COMMAND_BYTES 64
 
 /* ---- results ---- */
 
@@ -223,74 +217,6 @@ static size_t argument_bytes(const struct call *c)
     return bytes;
 }
 
-static bool has_most_keys(const struct import *job)
-{
-    const struct keyspace *k = job->worker->ks->shared;
-    uint64_t keys = 0;
-    for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (hash_slot_set_has(&job->slots, slot))
-            keys += ks_hash_slot_total(k, (uint16_t)slot);
-    return keys > ks_count(k) / 2;
-}
-
-/* Imported keys cannot be evicted. Without these limits, an import that does not fit would evict
- * all of the node's own keys before it fails. Call it only while memory is full. */
-static bool may_evict(struct import *job, uint64_t max)
-{
-    if (job->stored_bytes + (int64_t)job->running_bytes > (int64_t)(max / 2))
-        return false;
-    job->unchecked_bytes -= (int64_t)job->running_bytes + COMMAND_BYTES;
-    if (job->unchecked_bytes >= 0)
-        return true;
-    job->unchecked_bytes = (int64_t)(max / SHARE_CHECK_PART);
-    return !has_most_keys(job);
-}
-
-static enum ks_room room_make(struct import *job, const struct call *c)
-{
-    struct worker *w = job->worker;
-    uint64_t max = (uint64_t)w->config->maxmemory_bytes, step = max / SHARE_CHECK_PART;
-    size_t bytes = job->running_bytes;
-    /* Background eviction may keep a full node just under its limit. It would also make room for a
-     * large value after this command, however many keys that takes. */
-    if (ks_used_bytes(c->ks->shared) + bytes <= max - step) {
-        job->starved_us = 0;
-        return KS_ROOM_FREE;
-    }
-    if (w->config->maxmemory_policy != POLICY_NOEVICTION && !may_evict(job, max))
-        return KS_ROOM_NONE;
-    enum ks_room room = ks_make_room(c->ks, bytes);
-    if (room != KS_ROOM_LATER)
-        job->starved_us = 0;
-    else if (job->starved_us == 0)
-        job->starved_us = w->now_us;
-    else if (w->now_us - job->starved_us > STARVED_MAX_US)
-        return KS_ROOM_NONE;
-    return room;
-}
-
-/* Returns false if the command is postponed or the import has failed. */
-static bool has_memory(struct import *job, const struct call *c)
-{
-    const struct worker *w = job->worker;
-    if (w->write_limits & WRITES_NO_MEMORY) {
-        import_break(job, "The target is out of memory: the kernel refuses to provide more");
-        return false;
-    }
-    enum ks_room room = w->config->maxmemory_bytes ? room_make(job, c) : KS_ROOM_FREE;
-    if (room == KS_ROOM_LATER)
-        session_hold(c->session);
-    else if (room == KS_ROOM_NONE)
-        import_break(job,
-                     "The target is out of memory: the slots do not fit into its maxmemory of "
-                     "%llu bytes%s",
-                     (unsigned long long)w->config->maxmemory_bytes,
-                     w->config->maxmemory_policy == POLICY_NOEVICTION
-                         ? ""
-                         : ", even with eviction. It may have evicted some of its own keys");
-    return room == KS_ROOM_FREE;
-}
-
 bool import_admit(struct call *c)
 {
     const struct command *command = c->command;
@@ -310,7 +236,7 @@ bool import_admit(struct call *c)
         return false;
     }
     job->running_bytes = argument_bytes(c);
-    if (!keys_are_imported(job, c) || (command->flags & CMD_DENYOOM && !has_memory(job, c)))
+    if (!keys_are_imported(job, c) || !import_memory_admit(job, c))
         return false;
     if (repl_is_on(c->worker) && repl_feed_holds(c->worker)) {
         session_hold(c->session);

@@ -44,11 +44,15 @@ struct import {
     uint64_t log_ticket, log_offset;
     uint64_t heard_us;
     uint64_t ack_sent_us, ack_reported_us; /* 0: the source has not sent its first ACK */
-    uint64_t starved_us;                   /* since when eviction makes no room; 0: it does */
+    int64_t stored_bytes;                  /* that the link's commands have added to the keyspace */
+    int64_t used_before;                   /* ks_own_used_bytes() before the running command */
+    size_t running_bytes;                  /* of the arguments of the last write */
+
+    /* ---- import_memory.c ---- */
+    uint64_t starved_us;     /* since when eviction makes no room; 0: it does */
     int64_t unchecked_bytes; /* that may still arrive before the share of keys is checked */
-    int64_t stored_bytes;    /* that the link's commands have added to the keyspace */
-    int64_t used_before;     /* ks_own_used_bytes() before the running command */
-    size_t running_bytes;    /* of the arguments of the last write */
+    bool has_key_share;      /* at that check */
+    uint64_t *evicted;       /* a bit for the hash of each evicted key; NULL: there is none */
 };
 
 static inline struct slot_moves *import_moves(const struct worker *w)
@@ -82,6 +86,12 @@ void import_executed(struct call *c);
 bool import_is_sound(struct import *job);
 /* Sends acknowledgements, and applies repl-timeout. */
 void import_link_cron(struct import *job);
+
+/* ---- import_memory.c ---- */
+
+/* Applies maxmemory to a write of job->running_bytes. Returns false if the command is postponed or
+ * skipped, or the import has failed. */
+bool import_memory_admit(struct import *job, const struct call *c);
 
 /* ---- import_marker.c ---- */
 

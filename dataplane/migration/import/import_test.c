@@ -291,7 +291,7 @@ static void fill(struct test_client *c, const char *tag, unsigned keys)
 {
     char text[1200];
     for (unsigned i = 0; i < keys && !test_is_closed(c); i++)
-        test_send(c, text, (size_t)sprintf(text, "SET %s%u x%01000u\r\n", tag, i, i));
+        test_send(c, text, (size_t)sprintf(text, "SET %s%u x%01000u EX 1000\r\n", tag, i, i));
     (void)test_replies(c, NULL);
 }
 
@@ -304,11 +304,11 @@ static void an_import_must_fit_into_maxmemory(void **state)
     expect_failure("out of memory", 700);
 
     /* Eviction makes room, but only at the expense of the node's own keys, and not of all. */
-    test_node_config(node, "maxmemory-policy", "allkeys-random");
+    test_node_config(node, "maxmemory-policy", "volatile-random");
     link_open();
     fill(source, "{b}", 3000);
     uint64_t own = ks_slot_count(test_worker(node, 0)->ks->shared, SLOT_A);
-    assert_in_range(own, 300, 699);
+    assert_in_range(own, 150, 699);
     expect_failure("out of memory", own);
     fill(client, "{a}", 1000);
     link_open();
@@ -333,7 +333,7 @@ static void large_send(const char *command, size_t len)
 static void one_large_key_does_not_evict_most_keys(void **state)
 {
     test_node_config(node, "maxmemory", "1mb");
-    test_node_config(node, "maxmemory-policy", "allkeys-lru");
+    test_node_config(node, "maxmemory-policy", "volatile-lru");
     fill(client, "{a}", 700);
     link_open();
     large_send("SET", 1500000);
@@ -346,7 +346,7 @@ static void one_large_key_does_not_evict_most_keys(void **state)
         for (unsigned part = 0; part < 50 && !test_is_closed(source); part++)
             large_send(commands[i], 32768);
         uint64_t own = ks_slot_count(test_worker(node, 0)->ks->shared, SLOT_A);
-        assert_in_range(own, 350, 699);
+        assert_in_range(own, 175, 699);
         expect_failure("eviction", own);
     }
 
@@ -357,6 +357,44 @@ static void one_large_key_does_not_evict_most_keys(void **state)
         large_send("SET", 32768);
     succeed();
     SAYS("STRLEN {b}1", ":32768\r\n");
+}
+
+static uint32_t keys_in(uint16_t slot)
+{
+    return ks_slot_count(test_worker(node, 0)->ks->shared, slot);
+}
+
+static void a_full_cache_takes_more_than_half_its_size(void **state)
+{
+    test_node_config(node, "maxmemory", "1mb");
+    test_node_config(node, "maxmemory-policy", "volatile-lru");
+    fill(client, "{a}", 1000);
+    link_open();
+    fill(source, "{b}", 550);
+    succeed();
+    assert_int_equal(keys_in(SLOT_B), 550);
+}
+
+static void an_allkeys_policy_evicts_what_does_not_fit(void **state)
+{
+    test_node_config(node, "maxmemory", "1mb");
+    test_node_config(node, "maxmemory-policy", "allkeys-lru");
+    fill(client, "{a}", 1000);
+    link_open();
+    SENDS("SADD {b}set 1\r\nSADD {b}union 2\r\nRPUSH {b}list 1");
+    (void)test_log_take(stream);
+    /* The list outgrows the share, and none of its later elements may bring it back. */
+    for (unsigned part = 0; part < 50; part++)
+        large_send("RPUSH", 32768);
+    assert_non_null(strstr(test_log_take(stream), "DEL {b}1\n"));
+    SENDS("RPUSH {b}1 x\r\nSORT {b}1 STORE {b}union\r\nSADD {b}union 3\r\nRPUSH {b}list 2");
+    assert_int_equal(keys_in(SLOT_B), 2);
+    fill(source, "{b}x", 2000);
+    assert_in_range(keys_in(SLOT_A), 150, 300);
+    assert_in_range(keys_in(SLOT_B), 650, 800);
+    assert_true(ks_used_bytes(test_worker(node, 0)->ks->shared) < (1 << 20) + 4096);
+    succeed();
+    SAYS("EXISTS {b}1 {b}union", ":0\r\n");
 }
 
 static void a_flush_breaks_the_import(void **state)
@@ -489,6 +527,8 @@ int main(void)
         TEST(stale_keys_are_deleted_first),
         TEST(an_import_must_fit_into_maxmemory),
         TEST(one_large_key_does_not_evict_most_keys),
+        TEST(a_full_cache_takes_more_than_half_its_size),
+        TEST(an_allkeys_policy_evicts_what_does_not_fit),
         TEST(a_flush_breaks_the_import),
         TEST(the_link_acknowledges_and_times_out),
         TEST(a_promoted_node_deletes_an_unfinished_import),
