@@ -371,6 +371,42 @@ static void test_valkey_lacks_a_command(void **state)
     expect_failure("The stream '{a}' uses XADD IDMP");
 }
 
+/* The log has the effects of these writes as commands that Valkey knows. */
+static void test_valkey_gets_no_words_of_redis_8(void **state)
+{
+    static const char *const writes[][2] = {
+        {"BITOP DIFF {a}d {a}1 {a}2", "DIFF"},
+        {"BITOP ANDOR {a}d {a}1 {a}2", "ANDOR"},
+        {"BITOP ONE {a}d {a}1 {a}2", "ONE"},
+        {"SET {a}1 v IFNE w", "IFNE"},
+        {"SET {a}1 w IFDNE 0000000000000000", "IFDNE"},
+        {"DELEX {a}1 IFEQ w", "DELEX"},
+        {"INCREX {a}n BYINT 2 UBOUND 5 EX 100", "INCREX"},
+        {"ZUNIONSTORE {a}u 1 {a}z AGGREGATE COUNT", "AGGREGATE"},
+        {"XADD {a}x KEEPREF 3 f v", "KEEPREF"},
+        {"XADD {a}x ACKED MAXLEN 9 4 f v", "ACKED"},
+        {"XREADGROUP GROUP g d CLAIM 0 STREAMS {a}x >", "\nCLAIM"},
+        {"XACKDEL {a}x g IDS 1 1", "XACKDEL"},
+        {"XDELEX {a}x IDS 1 2", "XDELEX"},
+        {"XTRIM {a}x MAXLEN 1 DELREF", "DELREF"},
+    };
+    static char sent[65536];
+    f.job->extended = false;
+    call("MSET {a}1 abc {a}2 xy\r\nZADD {a}z 1 m\r\nXADD {a}x 1 f v\r\nXADD {a}x 2 f v\r\n"
+         "XGROUP CREATE {a}x g 0\r\nXREADGROUP GROUP g c STREAMS {a}x >");
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    steps(20);
+    outbuf_drop(&f.wire, f.wire.len);
+    for (size_t i = 0; i < count_of(writes); i++) {
+        assert_int_not_equal(call(writes[i][0])[0], '-');
+        steps(20);
+        size_t len = outbuf_take(&f.wire, (uint8_t *)sent, sizeof(sent));
+        assert_true(len > 0);
+        assert_null(memmem(sent, len, writes[i][1], strlen(writes[i][1])));
+    }
+}
+
 static void test_flush(void **state)
 {
     snapshot_start();
@@ -644,6 +680,7 @@ int main(void)
         TEST(test_idempotent_producer),
         TEST(test_valkey_lacks_a_stream_feature),
         TEST(test_valkey_lacks_a_command),
+        TEST(test_valkey_gets_no_words_of_redis_8),
         TEST(test_flush),
         TEST(test_slow_target_holds_writers),
         TEST(test_values_above_the_limit),
