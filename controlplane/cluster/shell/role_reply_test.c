@@ -151,7 +151,9 @@ static void a_slow_save_is_logged(void **state)
     fsync_ms = 110;
     replicate();
     fsync_ms = 0;
-    assert_true(dup2(out, STDOUT_FILENO) >= 0 && close(out) == 0 && fclose(log) == 0);
+    assert_true(dup2(out, STDOUT_FILENO) >= 0);
+    close(out);
+    fclose(log);
     char *text = test_file_read(test_path(&folder, "log"));
     assert_non_null(strstr(text, "Saving cluster-config-file took "));
     free(text);
