@@ -8,6 +8,7 @@
 #include "log.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
+#include "scrub.h"
 #include "slot_drop.h"
 #include "subscribe.h"
 
@@ -93,6 +94,11 @@ static void vouch(void *arg, bool vouched)
     aof_vouch(&((const struct cluster_seat *)arg)->machine->node, vouched);
 }
 
+static bool diverged(void *arg, const char *ip, unsigned port)
+{
+    return scrub_is_diverged(&((const struct cluster_seat *)arg)->machine->node, ip, port);
+}
+
 struct cluster_host cluster_host_make(struct cluster_seat *seat)
 {
     seat->machine->node.cluster = &seat->shared;
@@ -109,6 +115,7 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
                                  .refuse = refuse,
                                  .files = files,
                                  .aof_vouch = vouch,
+                                 .diverged = diverged,
                                  .deliver = deliver};
 }
 

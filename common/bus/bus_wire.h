@@ -86,6 +86,8 @@ enum bus_message_flags {
     BUS_MFLAG_HANDOVER = 1 << 7,
     /* Ours, in every header: the sender knows the messages of synchronous replication. */
     BUS_MFLAG_SYNC = 1 << 6,
+    /* Ours, in every header: the sender votes in concurrent elections (cluster_vote.c). */
+    BUS_MFLAG_CONCURRENT = 1 << 5,
 };
 
 /* PING, PONG, MEET: count of these, then the extensions. */

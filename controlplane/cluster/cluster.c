@@ -264,7 +264,9 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
     while (node_votes(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
         bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
         works &= !cluster_sync_on(c) || sync_is_member(c, n);
-        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && (!best || n->offset > best->offset))
+        int damage = best ? diverged_is(c, best) - diverged_is(c, n) : 1;
+        bool better = damage != 0 ? damage > 0 : n->offset > best->offset;
+        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && better)
             best = n;
     }
     if (best)

@@ -103,6 +103,8 @@ struct cluster_env {
     uint64_t (*links_overrun)(void *ctx);
     /* Returns true while the node is loading its data, or has lost it. NULL: false. */
     bool (*loading)(void *ctx);
+    /* Returns true if a scrub has found other data on the replica at this address. NULL: false. */
+    bool (*diverged)(void *ctx, const char *ip, unsigned port);
     /* Reads the counters of an export that has not been closed. May be NULL. */
     void (*migration_progress)(void *ctx, uint64_t id, struct migration_progress *progress);
     /* Returns the end of the replication log. It covers every write whose reply has been sent under

@@ -115,6 +115,7 @@ static void reset(struct cluster *c, bool hard)
     if (!hard)
         return;
     c->current_epoch = c->last_vote_epoch = 0;
+    election_votes_forget(c);
     self->config_epoch = 0;
     cluster_id_random(c, id);
     cluster_log(c, LOG_LEVEL_NOTICE, "Node hard reset, now I'm %s", id);

@@ -36,7 +36,7 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->flags = (uint16_t)(self->flags & ~(BUS_NODE_MASTER | BUS_NODE_SLAVE));
     h->flags |= shown->primary ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
     h->flags |= BUS_NODE_EXT_SUPPORTED; /* CLUSTER_DIALECT_VALKEY */
-    h->mflags = (uint8_t)(mflags | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC |
+    h->mflags = (uint8_t)(mflags | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC | BUS_MFLAG_CONCURRENT |
                           (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
@@ -82,6 +82,13 @@ struct cluster_frame *cluster_build_plain(struct cluster *c, unsigned type, unsi
     struct bus_writer w;
     struct cluster_frame *frame = frame_begin(c, &w, BUS_SIZE_PLAIN, type, mflags);
     return frame_end(frame, &w);
+}
+
+struct cluster_frame *cluster_build_vote(struct cluster *c, uint64_t epoch)
+{
+    struct cluster_frame *frame = cluster_build_plain(c, BUS_AUTH_ACK, 0);
+    bus_store64(frame->bytes + BUS_AT_CURRENT_EPOCH, epoch);
+    return frame;
 }
 
 struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster_node *failed)

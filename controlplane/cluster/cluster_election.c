@@ -3,18 +3,21 @@
  *
  * When: at once if every sibling that works has told its offset since the primary went down and
  * none has a better claim; see start_time(). What stock nodes do by chance (500 to 1000 ms of
- * delay), is done here by order: greater offsets first, then smaller ids; and of several failed
- * primaries the one with the smallest id first, for a voter has one vote in each epoch. */
+ * delay), is done here by order: greater offsets first, then smaller ids. A voter has one vote in
+ * each epoch, so several failed shards use distinct epochs (cluster_concurrent.c). If they need the
+ * votes of Redis or Valkey nodes, they take turns instead, in the order of their primaries' ids. */
 #include <string.h>
 #include "cluster_state.h"
 
 #define OFFSETS_WAIT_US (500 * MS)
 #define RANK_US SECOND          /* per sibling with a greater offset */
 #define TIE_US (100 * MS)       /* per sibling with the same offset and a smaller id */
-#define SHARD_US (100 * MS)     /* per other failed primary with a smaller id */
+#define TURN_US (700 * MS)      /* for the election of another shard, whose turn it is */
+#define SHARD_US (300 * MS)     /* per other failed primary with a smaller id */
 #define SHARD_LOOK_US (10 * MS) /* whether those ahead have done */
 #define SIBLING_ASKS_US SECOND  /* a sibling that asked first has so much time to win */
 #define REPEAT_US (200 * MS)
+#define OVERTAKEN_US SECOND /* for the vote of a node that has moved on to a later epoch */
 #define TIMEOUT_SHORTEST_US (2 * SECOND)
 #define TIMEOUTS 2 /* node timeouts to get the votes in */
 #define RETRY_SPREAD_US (500 * MS)
@@ -24,16 +27,19 @@
 void election_epoch_reserve(struct cluster *c)
 {
     struct election *e = &c->election;
-    if (e->reserved_epoch > c->current_epoch)
+    uint64_t margin, epoch = election_epoch_choose(c, &margin);
+    if (e->reserved_epoch >= epoch)
         return;
-    e->reserved_epoch = c->current_epoch + 1;
+    e->reserved_epoch = epoch + margin;
     e->reserved_ticket = cluster_persist_now(c);
 }
 
 static bool epoch_is_durable(const struct cluster *c)
 {
     const struct election *e = &c->election;
-    return e->reserved_epoch > c->current_epoch && e->reserved_ticket <= c->ticket_durable;
+    uint64_t margin;
+    return e->reserved_epoch >= election_epoch_choose(c, &margin) &&
+           e->reserved_ticket <= c->ticket_durable;
 }
 
 uint64_t election_saved_epoch(const struct cluster *c)
@@ -120,13 +126,16 @@ static struct rank rank_of(struct cluster *c)
         if (n->primary == primary && n != c->self && n->died_us == 0 &&
             !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
             (!cluster_sync_on(c) || sync_is_member(c, n))) {
-            rank.ahead += n->offset > c->replication.offset;
-            rank.ties += n->offset == c->replication.offset && smaller;
+            int damage = diverged_is(c, c->self) - diverged_is(c, n);
+            rank.ahead += damage != 0 ? damage > 0 : n->offset > c->replication.offset;
+            rank.ties += damage == 0 && n->offset == c->replication.offset && smaller;
         }
         rank.shards += node_votes(n) && node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) &&
                        n->election.working_replicas > 0 &&
                        memcmp(n->id, primary->id, BUS_NAME_SIZE) < 0;
     }
+    if (rank.shards > 0 && election_is_concurrent(c))
+        rank.shards = 0;
     return rank;
 }
 
@@ -141,8 +150,11 @@ static uint64_t start_time(struct cluster *c, struct rank *rank)
         e->ready_us = c->now_us;
     }
     *rank = rank_of(c);
-    uint64_t start_us =
-        e->ready_us + rank->ahead * RANK_US + rank->ties * TIE_US + rank->shards * SHARD_US;
+    if (e->turn_us < e->ready_us || rank->shards < e->shards_ahead)
+        e->turn_us = c->now_us > e->ready_us ? c->now_us : e->ready_us;
+    e->shards_ahead = rank->shards;
+    uint64_t start_us = e->turn_us + rank->ahead * RANK_US + rank->ties * TIE_US +
+                        (rank->shards > 0 ? TURN_US + rank->shards * SHARD_US : 0);
     if (e->sibling_us != 0 && start_us < e->sibling_us + SIBLING_ASKS_US)
         start_us = e->sibling_us + SIBLING_ASKS_US;
     return start_us;
@@ -164,7 +176,7 @@ void election_abandon(struct cluster *c)
     e->request = NULL;
     e->state = ELECTION_IDLE;
     e->forced = e->rival = false;
-    e->ready_us = e->sibling_us = e->start_us = 0;
+    e->ready_us = e->sibling_us = e->start_us = e->turn_us = 0;
 }
 
 /* Our own PING to the primary is unanswered: we may tell that it is FAIL. Otherwise it may have
@@ -225,7 +237,9 @@ static void election_begin(struct cluster *c, bool forced)
     e->state = ELECTION_ASKING;
     e->forced = forced;
     e->rival = false;
-    e->epoch = ++c->current_epoch;
+    uint64_t margin;
+    e->epoch = c->current_epoch = election_epoch_choose(c, &margin);
+    e->claim_offset = cluster_offset_told(c);
     e->claim_epoch = c->self->primary->config_epoch;
     e->asked_us = c->now_us;
     e->request = cluster_build_plain(c, BUS_AUTH_REQUEST, forced ? BUS_MFLAG_FORCEACK : 0);
@@ -239,20 +253,24 @@ static void election_begin(struct cluster *c, bool forced)
 /* What can still come in this election. */
 struct votes {
     uint32_t given, owed, hopeless; /* hopeless: the voter has gone on to a later epoch */
+    uint32_t renewable;             /* of those given: they would be given again */
 };
 
 static struct votes votes_count(const struct cluster *c)
 {
-    struct votes votes = {0, 0, 0};
+    struct votes votes = {0, 0, 0, 0};
+    bool overdue = c->now_us - c->election.asked_us >= OVERTAKEN_US;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         if (!node_votes(n) || n == c->self)
             continue;
+        votes.renewable += !c->election.forced && !owes_vote(c, n) && election_votes_again(n);
         if (!owes_vote(c, n))
             votes.given++;
         else if (!can_ask(c, n) || node_has(n, BUS_NODE_FAIL))
             continue;
-        else if (n->election.epoch > c->election.epoch)
+        else if (n->election.epoch > c->election.epoch &&
+                 (!n->election.concurrent || c->election.forced || overdue))
             votes.hopeless++;
         else
             votes.owed++;
@@ -265,17 +283,19 @@ uint32_t election_votes_received(const struct cluster *c)
     return votes_count(c).given;
 }
 
-/* Somebody was elected in this epoch, or in a later one. */
+/* Returns true if a node has this epoch, or has a later one that ends this election. */
 static bool epoch_is_taken(const struct cluster *c)
 {
+    bool overlaps = !c->election.forced && election_is_concurrent(c);
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i]->config_epoch >= c->election.epoch)
+        if (c->nodes[i]->config_epoch == c->election.epoch ||
+            (c->nodes[i]->config_epoch > c->election.epoch && !overlaps))
             return true;
     return false;
 }
 
-/* This election cannot be won any more, but another one could, by those who have not voted in it:
- * the others would refuse us for two node timeouts. */
+/* This election cannot be won any more, but another one could. A Redis voter refuses a second vote
+ * for two node timeouts. */
 static bool another_is_better(const struct cluster *c)
 {
     const struct election *e = &c->election;
@@ -283,7 +303,7 @@ static bool another_is_better(const struct cluster *c)
     uint32_t quorum = cluster_quorum(c);
     bool lost = e->rival || epoch_is_taken(c) || votes.given + votes.owed < quorum ||
                 e->claim_epoch != c->self->primary->config_epoch;
-    return lost && votes.owed + votes.hopeless >= quorum;
+    return lost && votes.owed + votes.hopeless + votes.renewable >= quorum;
 }
 
 static void election_win(struct cluster *c)
@@ -296,6 +316,7 @@ static void election_win(struct cluster *c)
     /* As a primary it could vote for another in the epoch that is its own. */
     if (c->last_vote_epoch < epoch)
         c->last_vote_epoch = epoch;
+    election_votes_forget(c);
     cluster_self_win(c, epoch);
 }
 
@@ -428,6 +449,7 @@ void election_advance(struct cluster *c)
 void election_init(struct cluster *c)
 {
     c->election.reserved_epoch = c->current_epoch;
+    election_votes_forget(c);
 }
 
 void election_fini(struct cluster *c)
@@ -435,8 +457,7 @@ void election_fini(struct cluster *c)
     struct election *e = &c->election;
     if (e->request)
         cluster_frame_put(e->request);
-    if (e->vote.frame)
-        cluster_frame_put(e->vote.frame);
+    election_votes_forget(c);
     memset(e, 0, sizeof(*e));
 }
 
@@ -445,6 +466,7 @@ void election_tick(struct cluster *c)
     manual_tick(c);
     election_advance(c);
     migration_tick(c);
+    diverged_tick(c);
 }
 
 uint64_t election_next_us(const struct cluster *c)
@@ -462,6 +484,7 @@ void election_on_header(struct cluster *c, struct cluster_node *sender, const st
 {
     const struct election *e = &c->election;
     sender->election.epoch = m->header.current_epoch;
+    sender->election.concurrent = m->header.mflags & BUS_MFLAG_CONCURRENT;
     manual_on_header(c, sender, &m->header);
     if (e->state == ELECTION_WAITING && e->ready_us == 0 && sender->primary == c->self->primary)
         election_advance(c);
@@ -477,12 +500,40 @@ void election_on_auth_ack(struct cluster *c, struct cluster_node *sender,
     election_advance(c);
 }
 
+/* Two replicas of one primary would split the votes, and each voter would then refuse the other
+ * one for two node timeouts. The one with the worse rank therefore withdraws. */
+static void sibling_settle(struct cluster *c, const struct cluster_node *sibling,
+                           const struct bus_header *h)
+{
+    struct election *e = &c->election;
+    bool ahead = e->claim_offset > h->offset ||
+                 (e->claim_offset == h->offset && strcmp(c->self->id, sibling->id) < 0);
+    if (diverged_is(c, c->self) != diverged_is(c, sibling))
+        ahead = diverged_is(c, sibling);
+    if (ahead) {
+        if (can_ask(c, sibling))
+            ask(c, sibling, NULL); /* it may have missed the request */
+        return;
+    }
+    cluster_log(c, LOG_LEVEL_NOTICE, "Withdrawing from the failover election in favour of %s",
+                sibling->id);
+    election_withdraw(c, e->epoch);
+    election_again(c, 0);
+    e->sibling_us = c->now_us;
+}
+
 void election_rival_note(struct cluster *c, const struct cluster_node *sender,
                          const struct bus_header *h)
 {
     struct election *e = &c->election;
-    if (e->state == ELECTION_ASKING && h->current_epoch == e->epoch)
+    bool concurrent = e->state == ELECTION_ASKING && !e->forced && election_is_concurrent(c);
+    if (e->state == ELECTION_ASKING && h->current_epoch == e->epoch) {
         e->rival = true;
+        e->repeat_us = concurrent ? c->now_us : e->repeat_us;
+    }
+    if (concurrent && sender->primary == c->self->primary && sender->election.concurrent &&
+        !(h->mflags & BUS_MFLAG_FORCEACK) && (!cluster_sync_on(c) || sync_is_member(c, sender)))
+        sibling_settle(c, sender, h);
     if (e->state == ELECTION_WAITING && sender->primary == c->self->primary &&
         h->offset >= c->replication.offset)
         e->sibling_us = c->now_us;
@@ -559,9 +610,7 @@ void election_reset(struct cluster *c)
 {
     struct election *e = &c->election;
     election_on_role(c);
-    if (e->vote.frame)
-        cluster_frame_put(e->vote.frame);
-    memset(&e->vote, 0, sizeof(e->vote));
+    election_votes_forget(c);
     e->reserved_epoch = e->reserved_ticket = 0;
 }
 
@@ -576,5 +625,6 @@ void election_validate(const struct cluster *c)
     CHECK(!asking || bus_load64(e->request->bytes + BUS_AT_CURRENT_EPOCH) == e->epoch);
     CHECK(!e->forced || (asking && e->manual == MANUAL_READY));
     CHECK(!c->paused_shown || e->pause == PAUSE_STOPPED);
-    CHECK(!e->vote.frame || e->vote.epoch <= c->last_vote_epoch);
+    for (unsigned i = 0; i < ELECTION_VOTES_KEPT; i++)
+        CHECK(!e->votes[i].frame || e->votes[i].epoch <= c->last_vote_epoch);
 }

@@ -37,7 +37,14 @@ enum pause_state {
     PAUSE_ENDING,   /* we are a primary no more: UNPAUSE when every lcore knows it */
 };
 
-/* The last vote that this node gave since it started. */
+/* The module message (slot_handover.h) by which a candidate gives back its votes. Its payload is
+ * the election's epoch. */
+#define ELECTION_WITHDRAW 24
+/* The module message by which a primary names one of its replicas as diverged, to all of them. */
+#define ELECTION_DIVERGED 25
+#define ELECTION_VOTES_KEPT 64
+
+/* A vote that this node has given since it started. */
 struct election_vote {
     char candidate[BUS_NAME_SIZE + 1];
     uint64_t epoch, ticket;
@@ -53,18 +60,23 @@ struct election {
     uint64_t ready_us;    /* siblings' offsets are known, or no longer waited for; 0: not yet */
     uint64_t sibling_us;  /* a sibling that is not behind us asked for votes; 0: none */
     uint64_t start_us;    /* WAITING: by rank, as of the last look */
+    uint32_t shards_ahead; /* WAITING: other failed primaries that are to be replaced first */
+    uint64_t turn_us;      /* when that number last fell, or this attempt began */
     const char *obstacle; /* why we do not stand, as it was logged last; NULL: we do */
     bool forced;          /* ASKING: by command; the primary need not be FAIL */
     bool rival;           /* ASKING: another node asked in the same epoch */
     uint64_t epoch;       /* ASKING: of this election */
     uint64_t claim_epoch; /* the config epoch that the request shows */
+    uint64_t claim_offset; /* and the offset */
     uint64_t asked_us, repeat_us;
     struct cluster_frame *request;
     /* nodes.conf has this as currentEpoch while it is the greater one: once its ticket is durable,
      * an election in an epoch up to it need not wait for the disk. */
     uint64_t reserved_epoch, reserved_ticket;
 
-    struct election_vote vote;
+    struct election_vote votes[ELECTION_VOTES_KEPT]; /* a ring */
+    uint32_t vote_next;
+    uint64_t vote_floor; /* this node may have voted in any epoch up to this one */
 
     enum manual_state manual;
     uint64_t manual_end_us, manual_offset;
@@ -76,14 +88,18 @@ struct election {
     uint64_t pause_begin_us, pause_end_us, pause_ping_us;
     uint64_t pause_version; /* ENDING: the view that shows our new role */
 
-    uint64_t migration_due_us;
+    uint64_t migration_due_us, diverged_due_us;
 };
 
 /* What is kept of each other node. */
 struct election_node {
     uint64_t voted_us;         /* of a failed primary: when we last voted for one of its replicas */
+    uint64_t voted_epoch;      /* of that vote */
+    char voted_for[BUS_NAME_SIZE + 1];
+    bool concurrent;           /* its headers have BUS_MFLAG_CONCURRENT */
     uint64_t acked_epoch;      /* its last vote for us */
     uint64_t epoch;            /* currentEpoch of its last header */
+    uint64_t diverged_us;      /* when this shard's primary last named it as diverged; 0: never */
     uint64_t orphaned_us;      /* a primary with slots, all of whose replicas are gone, since */
     uint32_t working_replicas; /* not FAIL; as of the last replicas_count() */
     /* The last denial of a vote to this node that was logged at notice level. */
@@ -137,6 +153,10 @@ void election_validate(const struct cluster *c);
 bool election_may_be_succeeded(const struct cluster *c);
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m);
+void election_on_module(struct cluster *c, const struct cluster_node *sender,
+                        const struct bus_message *m);
+/* Frees the votes. From now on this node votes only in epochs after c->last_vote_epoch. */
+void election_votes_forget(struct cluster *c);
 
 /* ---- cluster_manual.c ---- */
 
@@ -155,6 +175,16 @@ void election_advance(struct cluster *c);
 void election_abandon(struct cluster *c);
 /* The next epoch goes to the disk, so that it is there when it is needed. */
 void election_epoch_reserve(struct cluster *c);
+/* cluster_concurrent.c. Returns true if the working voters that vote in concurrent elections are a
+ * majority. Otherwise the shards must take turns. */
+bool election_is_concurrent(const struct cluster *c);
+/* Returns the epoch for this replica's next election, which no other failed shard is likely to
+ * use. *margin: by how much those shards may raise the current epoch meanwhile. */
+uint64_t election_epoch_choose(const struct cluster *c, uint64_t *margin);
+/* Returns true if the voter would vote for the same candidate again in a later epoch. */
+bool election_votes_again(const struct cluster_node *voter);
+/* Tells the voters that this candidate has given up the election in this epoch. */
+void election_withdraw(struct cluster *c, uint64_t epoch);
 /* The frame asks for votes in the epoch of our own election, or for our primary's place. */
 void election_rival_note(struct cluster *c, const struct cluster_node *sender,
                          const struct bus_header *h);
@@ -176,6 +206,13 @@ void manual_on_gone(struct cluster *c, const struct cluster_node *node);
 void manual_on_auth_request(struct cluster *c, const struct cluster_node *sender);
 void manual_on_role(struct cluster *c);
 void manual_on_settled(struct cluster *c);
+
+/* cluster_diverged.c */
+void diverged_tick(struct cluster *c);
+void diverged_message_take(struct cluster *c, const struct cluster_node *sender,
+                           const struct bus_message *m);
+/* Returns true if the replica n of this shard had diverged when its primary was last heard. */
+bool diverged_is(const struct cluster *c, const struct cluster_node *n);
 
 /* cluster_migration.c */
 void migration_tick(struct cluster *c);

@@ -22,7 +22,7 @@ static void a_primary_dies(void **state)
     assert_int_equal(counts(3, false), 1);
 }
 
-/* A voter has one vote per epoch: the second election follows the first instead of meeting it. */
+/* A voter has one vote per epoch: the elections overlap, in distinct epochs. */
 static void two_die_at_once(void **state)
 {
     (void)state;
@@ -35,19 +35,17 @@ static void two_die_at_once(void **state)
     test_net_run(net, 3000);
     assert_true(trace_is(trace, "ab",
                          "[   0] a reserves +1\n"
-                         "[   0] b reserves +1\n"
-                         "[   2] a > 2 3 4 7 8 9 b: fail A, auth-req +1\n"
-                         "[   5] a wins\n"
-                         "[   5] a follows nobody\n"
-                         "[   5] a persists vote +1\n"
-                         "[   7] a shows master +1\n"
-                         "[  13] b > 2 3 4 7 8 9 a: fail B, auth-req +2\n"
-                         "[  13] a persists vote +2\n"
-                         "[  15] a > b: auth-ack +2\n"
-                         "[  15] b wins\n"
-                         "[  15] b follows nobody\n"
-                         "[  15] b persists vote +2\n"
-                         "[  17] b shows master +2\n"));
+                         "[   3] b reserves +8\n"
+                         "[   9] b > 2 3 4 7 8 9 a: fail B, auth-req +3\n"
+                         "[  12] a > 2 3 4 7 8 9 b: fail A, auth-req +7\n"
+                         "[  12] b wins\n"
+                         "[  12] b follows nobody\n"
+                         "[  12] b persists vote +3\n"
+                         "[  14] a wins\n"
+                         "[  14] a follows nobody\n"
+                         "[  14] a persists vote +7\n"
+                         "[  14] b shows master +3\n"
+                         "[  16] a shows master +7\n"));
     assert_true(test_net_all_ok(net));
 }
 
@@ -101,6 +99,21 @@ static void a_tie_goes_to_the_smaller_id(void **state)
                          "[   9] b follows a\n"
                          "[   9] b shows replica of a\n"));
     assert_int_equal(counts(3, false) + counts(6, false), 1);
+}
+
+static void a_diverged_replica_ranks_last_until_it_is_repaired(void **state)
+{
+    for (unsigned repaired = 0; repaired < 2; repaired++, end(state)) {
+        begin(3, 7);
+        unsigned first = smaller(3, 6);
+        test_net_diverged(net, first, true);
+        test_net_run(net, 500);
+        test_net_diverged(net, first, !repaired);
+        test_net_run(net, 2000);
+        test_net_crash(net, 0);
+        test_net_run(net, 4000);
+        assert_int_equal(owner_of(0, 3), repaired ? first : 9 - first);
+    }
 }
 
 /* The disk of the first is slow: its epoch is not durable, so it does not ask. */
@@ -314,6 +327,7 @@ int main(void)
         cmocka_unit_test_teardown(a_primary_dies, end),
         cmocka_unit_test_teardown(two_die_at_once, end),
         cmocka_unit_test_teardown(seven_of_fifteen_die_at_once, end),
+        cmocka_unit_test_teardown(a_diverged_replica_ranks_last_until_it_is_repaired, end),
         cmocka_unit_test_teardown(a_tie_goes_to_the_smaller_id, end),
         cmocka_unit_test_teardown(the_second_of_a_tie_waits_100_ms, end),
         cmocka_unit_test_teardown(the_replica_with_more_data_wins, end),

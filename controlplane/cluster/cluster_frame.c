@@ -189,6 +189,8 @@ static void type_take(struct cluster *c, struct cluster_node *sender,
         break;
     case BUS_MODULE:
         handover_message_take(c, sender, m);
+        election_on_module(c, sender, m);
+        diverged_message_take(c, sender, m);
         open_slots_message_take(c, sender, m);
         sync_message_take(c, sender, m);
         break;

@@ -478,8 +478,10 @@ uint64_t cluster_link_taken_us(const struct cluster *c, const struct cluster_lin
 uint64_t cluster_link_heard_us(const struct cluster *c, const struct cluster_link *link);
 
 /* ---- cluster_build.c: frames out; each returns one reference ---- */
-/* AUTH_REQUEST, AUTH_ACK, MFSTART. */
+/* AUTH_REQUEST, MFSTART. */
 struct cluster_frame *cluster_build_plain(struct cluster *c, unsigned type, unsigned mflags);
+/* AUTH_ACK. Its header shows the election's epoch as the current one. */
+struct cluster_frame *cluster_build_vote(struct cluster *c, uint64_t epoch);
 struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster_node *failed);
 struct cluster_frame *cluster_build_update(struct cluster *c, const struct cluster_node *about);
 struct cluster_frame *cluster_build_module(struct cluster *c, uint64_t id, uint8_t type,

@@ -81,8 +81,8 @@ static void a_late_vote_does_not_count(void **state)
     assert_int_equal(cluster_config_epoch(test_net_node(net, 3)), trace_epoch(trace) + 2);
 }
 
-/* Asked in both votes of the epoch; the loser asks in the next one, of those that are left. */
-static void two_ask_in_the_same_epoch(void **state)
+/* The first request of a is lost, and b wins meanwhile. That does not end the election of a. */
+static void an_overtaken_election_is_still_won(void **state)
 {
     (void)state;
     begin(5, 10);
@@ -95,14 +95,42 @@ static void two_ask_in_the_same_epoch(void **state)
     test_net_crash(net, 1);
     test_net_run(net, 990);
     loss.until_ms = test_net_now_ms(net) + 150; /* nobody hears a ask, so b does not know */
-    /* b wins in the epoch that a has asked in, a with its second round in the next one. */
     test_net_run(net, 140);
     assert_int_equal(counts(11 - first, true), 1);
     assert_int_equal(counts(first, false), 1);
     test_net_run(net, 600);
     assert_int_equal(counts(first, true), 1);
-    assert_int_equal(cluster_config_epoch(test_net_node(net, first)), trace_epoch(trace) + 2);
+    assert_int_equal(counts(first, false), 1);
+    assert_int_not_equal(cluster_config_epoch(test_net_node(net, first)),
+                         cluster_config_epoch(test_net_node(net, 11 - first)));
     assert_true(test_net_all_ok(net));
+}
+
+static uint32_t askers;
+
+/* Until both replicas of node 0 have asked, neither hears the other, and each reaches one voter. */
+static bool votes_split(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    (void)ctx;
+    if (m->header.type != BUS_AUTH_REQUEST || askers == (1 << 3 | 1 << 6))
+        return true;
+    if (to != (from == 3 ? 1u : 2u))
+        return false;
+    askers |= 1u << from;
+    return true;
+}
+
+/* Without a withdrawal, each voter would refuse the other replica for two node timeouts. */
+static void a_vote_split_between_siblings_is_settled(void **state)
+{
+    (void)state;
+    begin(3, 7);
+    test_net_watch(net, votes_split, NULL);
+    test_net_crash(net, 0);
+    test_net_run(net, 2000);
+    assert_int_equal(askers, 1 << 3 | 1 << 6);
+    assert_int_equal(counts(3, true) + counts(6, true), 1);
+    assert_int_equal(owner_of(0, 3), smaller(3, 6));
 }
 
 /* The primary took a new epoch and died before its replica heard: the voters' refusal tells it. */
@@ -434,7 +462,8 @@ int main(void)
         cmocka_unit_test_teardown(a_lost_ack_is_asked_for_again, end),
         cmocka_unit_test_teardown(a_lost_request_is_sent_again, end),
         cmocka_unit_test_teardown(a_late_vote_does_not_count, end),
-        cmocka_unit_test_teardown(two_ask_in_the_same_epoch, end),
+        cmocka_unit_test_teardown(a_vote_split_between_siblings_is_settled, end),
+        cmocka_unit_test_teardown(an_overtaken_election_is_still_won, end),
         cmocka_unit_test_teardown(an_epoch_that_the_candidate_never_heard, end),
         cmocka_unit_test_teardown(a_partition_and_its_end, end),
         cmocka_unit_test_teardown(the_primary_in_the_minority_follows, end),

@@ -2,9 +2,15 @@
  * whose primary is FAIL and whose claims are not older than what is known. Redis 7.0's rules and
  * their order, but for four that are stricter: no vote where it could not be told at once; none by
  * a primary that may have lost its slots unheard, since its successor votes too; none to a replica
- * that shows another primary than we know; none to one without data while a sibling has some. */
+ * that shows another primary than we know; none to one without data while a sibling has some.
+ *
+ * Two rules are more lenient, so that the elections of several failed shards can overlap. A replica
+ * of a failed primary may get a vote in an epoch below the current one, if this node has not voted
+ * in that epoch. And the pause after a vote bars only the candidate's siblings, until it withdraws.
+ */
 #include <string.h>
 #include "cluster_state.h"
+#include "numbers.h"
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
 #define START_US (2 * SECOND)
@@ -38,15 +44,40 @@ static const struct cluster_node *newer_owner(const struct cluster *c, const str
     return NULL;
 }
 
+/* Returns the index of this node's vote in the epoch, or ELECTION_VOTES_KEPT. */
+static unsigned vote_find(const struct cluster *c, uint64_t epoch)
+{
+    unsigned i = 0;
+    while (i < ELECTION_VOTES_KEPT &&
+           (!c->election.votes[i].frame || c->election.votes[i].epoch != epoch))
+        i++;
+    return i;
+}
+
+/* Returns true if an election in an epoch that has passed can still give its winner the slots. */
+static bool epoch_is_usable(const struct cluster *c, const struct cluster_node *primary,
+                            uint64_t epoch)
+{
+    if (!primary || !node_has(primary, BUS_NODE_FAIL) || epoch <= primary->config_epoch ||
+        epoch <= c->self->config_epoch)
+        return false;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i]->config_epoch == epoch)
+            return false;
+    return true;
+}
+
 /* Why not; NULL: it gets the vote. */
 static const char *vote_obstacle(const struct cluster *c, const struct cluster_node *sender,
                                  const struct bus_header *h)
 {
     const struct cluster_node *primary = sender->primary;
     bool forced = h->mflags & BUS_MFLAG_FORCEACK;
-    if (h->current_epoch < c->current_epoch)
+    if (h->current_epoch < c->current_epoch &&
+        (forced || !epoch_is_usable(c, primary, h->current_epoch)))
         return "the epoch of the request is older than this node's current epoch";
-    if (c->last_vote_epoch >= c->current_epoch)
+    if (h->current_epoch <= c->election.vote_floor ||
+        vote_find(c, h->current_epoch) < ELECTION_VOTES_KEPT)
         return "already voted in this epoch";
     if (election_may_be_succeeded(c))
         return "this node has just started, stalled or been in a minority, and may itself have "
@@ -58,6 +89,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (!node_has(primary, BUS_NODE_FAIL) && !forced)
         return "its master is up";
     if (!forced && primary->election.voted_us != 0 &&
+        strcmp(primary->election.voted_for, sender->id) != 0 &&
         c->now_us - primary->election.voted_us < VOTE_PAUSE * cluster_timeout_us(c))
         return "already voted for a replica of the same master within two node timeouts";
     bool member;
@@ -70,29 +102,51 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     return NULL;
 }
 
-static void vote_send(struct cluster *c, const struct cluster_node *candidate)
+static void vote_send(struct cluster *c, struct election_vote *vote,
+                      const struct cluster_node *candidate)
 {
-    struct election_vote *vote = &c->election.vote;
     vote->link = candidate->link->id;
     cluster_send_durable(c, vote->link, vote->frame, vote->ticket);
 }
 
-static void vote_give(struct cluster *c, struct cluster_node *sender)
+static void vote_drop(struct election *e, struct election_vote *vote)
 {
-    struct election_vote *vote = &c->election.vote;
-    c->last_vote_epoch = c->current_epoch;
-    if (node_has(sender->primary, BUS_NODE_FAIL))
-        sender->primary->election.voted_us = c->now_us;
+    if (!vote->frame)
+        return;
+    if (vote->epoch > e->vote_floor)
+        e->vote_floor = vote->epoch;
+    cluster_frame_put(vote->frame);
+    vote->frame = NULL;
+}
+
+void election_votes_forget(struct cluster *c)
+{
+    for (unsigned i = 0; i < ELECTION_VOTES_KEPT; i++)
+        vote_drop(&c->election, &c->election.votes[i]);
+    c->election.vote_floor = c->last_vote_epoch;
+}
+
+static void vote_give(struct cluster *c, struct cluster_node *sender, uint64_t epoch)
+{
+    struct election *e = &c->election;
+    struct election_vote *vote = &e->votes[e->vote_next++ % ELECTION_VOTES_KEPT];
+    struct election_node *shard = &sender->primary->election;
+    if (epoch > c->last_vote_epoch)
+        c->last_vote_epoch = epoch;
+    if (node_has(sender->primary, BUS_NODE_FAIL)) {
+        shard->voted_us = c->now_us;
+        shard->voted_epoch = epoch > shard->voted_epoch ? epoch : shard->voted_epoch;
+        memcpy(shard->voted_for, sender->id, sizeof(shard->voted_for));
+    }
     sender->primary->sync.voted_us = c->now_us;
     sender->sync.voted_us = 0; /* that vote ended an earlier time as primary */
     c->counts.votes_given++;
-    if (vote->frame)
-        cluster_frame_put(vote->frame);
-    vote->frame = cluster_build_plain(c, BUS_AUTH_ACK, 0);
-    vote->epoch = c->current_epoch;
+    vote_drop(e, vote);
+    vote->frame = cluster_build_vote(c, epoch);
+    vote->epoch = epoch;
     vote->ticket = cluster_persist_now(c);
     memcpy(vote->candidate, sender->id, sizeof(vote->candidate));
-    vote_send(c, sender);
+    vote_send(c, vote, sender);
     cluster_log(c, LOG_LEVEL_WARNING, "Failover auth granted to %s for epoch %llu", sender->id,
                 (unsigned long long)vote->epoch);
 }
@@ -101,14 +155,14 @@ static void vote_give(struct cluster *c, struct cluster_node *sender)
 static bool vote_repeat(struct cluster *c, const struct cluster_node *sender,
                         const struct bus_header *h)
 {
-    const struct election_vote *vote = &c->election.vote;
-    if (!vote->frame || vote->epoch != h->current_epoch ||
-        memcmp(vote->candidate, sender->id, BUS_NAME_SIZE) != 0)
+    unsigned at = vote_find(c, h->current_epoch);
+    if (at == ELECTION_VOTES_KEPT || strcmp(c->election.votes[at].candidate, sender->id) != 0)
         return false;
+    struct election_vote *vote = &c->election.votes[at];
     bool held =
         vote->ticket > c->ticket_durable && vote->link == sender->link->id && c->held_count > 0;
     if (!held)
-        vote_send(c, sender);
+        vote_send(c, vote, sender);
     return true;
 }
 
@@ -145,7 +199,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     if (!obstacle) {
         const struct cluster_node *owner = newer_owner(c, h);
         if (!owner) {
-            vote_give(c, sender);
+            vote_give(c, sender, h->current_epoch);
             return;
         }
         obstacle = "it claims slots whose owner has a newer config epoch";
@@ -157,4 +211,16 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
         }
     }
     denial_log(c, sender, h->current_epoch, obstacle);
+}
+
+void election_on_module(struct cluster *c, const struct cluster_node *sender,
+                        const struct bus_message *m)
+{
+    uint64_t epoch;
+    if (m->light || m->module.id != HANDOVER_MODULE_ID || m->module.type != ELECTION_WITHDRAW ||
+        !sender->primary || !parse_u64(m->module.payload, &epoch))
+        return;
+    struct election_node *shard = &sender->primary->election;
+    if (strcmp(shard->voted_for, sender->id) == 0 && shard->voted_epoch <= epoch)
+        shard->voted_us = 0;
 }

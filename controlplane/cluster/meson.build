@@ -2,8 +2,8 @@ inc_cluster = include_directories('.')
 
 cluster_sources = files(
   'cluster.c', 'cluster_actions.c', 'cluster_admin.c', 'cluster_admin_nodes.c',
-  'cluster_admin_slots.c', 'cluster_build.c', 'cluster_claim.c', 'cluster_config.c', 'cluster_death.c',
-  'cluster_election.c', 'cluster_epoch.c', 'cluster_failure.c', 'cluster_forget.c',
+  'cluster_admin_slots.c', 'cluster_build.c', 'cluster_claim.c', 'cluster_concurrent.c', 'cluster_config.c', 'cluster_death.c',
+  'cluster_diverged.c', 'cluster_election.c', 'cluster_epoch.c', 'cluster_failure.c', 'cluster_forget.c',
   'cluster_frame.c', 'cluster_gossip.c', 'cluster_handshake.c', 'cluster_health.c',
   'cluster_links.c', 'cluster_manual.c', 'cluster_map.c', 'cluster_migration.c', 'cluster_nodes.c',
   'cluster_ping.c', 'cluster_print.c', 'cluster_probe.c',

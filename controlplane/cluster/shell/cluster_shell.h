@@ -38,6 +38,8 @@ struct cluster_host {
     struct data_files (*files)(void *arg);
     /* While vouched is set, no reply leaves a node whose AOF is no longer whole. */
     void (*aof_vouch)(void *arg, bool vouched);
+    /* As in struct cluster_env. May be NULL. */
+    bool (*diverged)(void *arg, const char *ip, unsigned port);
     /* A message of another node, for the clients of this one: as in cluster_messages.h. Copied. */
     bool (*deliver)(void *arg, const struct cluster_publish *message, uint64_t *asked_us);
 };

@@ -43,6 +43,12 @@ static bool env_loading(void *ctx)
     return s->loading || s->handover.yield.on;
 }
 
+static bool env_diverged(void *ctx, const char *ip, unsigned port)
+{
+    const struct cluster_shell *s = ctx;
+    return s->host.diverged != NULL && s->host.diverged(s->host.arg, ip, port);
+}
+
 /* NULL with *ok: there is no file yet. */
 static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, bool *ok,
                                     char err[CLUSTER_SHELL_ERROR_SIZE])
@@ -81,6 +87,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
                                     .link_moved = env_moved,
                                     .links_overrun = env_overrun,
                                     .loading = env_loading,
+                                    .diverged = env_diverged,
                                     .log_end = sync_shell_log_end,
                                     .sync_acknowledged = sync_shell_acknowledged,
                                     .migration_progress = migration_shell_progress};

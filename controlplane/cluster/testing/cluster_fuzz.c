@@ -249,7 +249,8 @@ static void frame(struct world *w)
     struct bus_header h = {.type = (uint16_t)type,
                            .port = 6379,
                            .cport = 16379,
-                           .mflags = bits & (7 | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC),
+                           .mflags = bits & (7 | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC |
+                                             BUS_MFLAG_CONCURRENT),
                            .current_epoch = take(&w->in),
                            .config_epoch = take(&w->in),
                            .offset = take(&w->in),

@@ -61,8 +61,8 @@ struct box {
     struct cluster_config config;
     uint64_t life, tick_at_us, paused_until_us, offset, contact_us;
     bool writes_paused, replica_stopped, unsynced, loading, stuck;
-    uint64_t incarnation;
-    bool wants_resync;
+    uint64_t incarnation, progress, loaded_progress;
+    bool wants_resync, files_touched, diverged;
     cluster_link_id inbound_next;
     struct disk disk;
     struct cluster_view *view;

@@ -427,6 +427,15 @@ static uint64_t key_count(void *ctx)
     return count;
 }
 
+static bool diverged(void *ctx, const char *ip, unsigned port)
+{
+    const struct test_net *net = ((struct box *)ctx)->net;
+    for (unsigned i = 0; i < net->count; i++)
+        if (strcmp(net->boxes[i].config.ip, ip) == 0 && net->boxes[i].config.port == port)
+            return net->boxes[i].diverged;
+    return false;
+}
+
 static uint64_t log_end(void *ctx)
 {
     return ((struct box *)ctx)->offset;
@@ -454,6 +463,7 @@ static void box_start(struct test_net *net, unsigned i)
     const struct cluster_env env = {.ctx = box,
                                     .slot_key_count = slot_key_count,
                                     .key_count = key_count,
+                                    .diverged = diverged,
                                     .log_end = log_end,
                                     .sync_acknowledged = sync_acknowledged};
     CHECK(!box->c);
@@ -689,6 +699,11 @@ void test_net_loading(struct test_net *net, unsigned i, bool loading)
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck)
 {
     net->boxes[i].stuck = stuck;
+}
+
+void test_net_diverged(struct test_net *net, unsigned i, bool is)
+{
+    net->boxes[i].diverged = is;
 }
 
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants)

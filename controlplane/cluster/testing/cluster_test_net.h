@@ -65,6 +65,7 @@ void test_net_replica_stop(struct test_net *net, unsigned i, bool stopped);
 void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced);
 void test_net_loading(struct test_net *net, unsigned i, bool loading);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
+void test_net_diverged(struct test_net *net, unsigned i, bool is);
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
 /* Gives the node a new incarnation. It keeps the old one over a restart otherwise. */
 void test_net_data_lost(struct test_net *net, unsigned i);

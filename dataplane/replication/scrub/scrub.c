@@ -316,6 +316,19 @@ static void alarm_update(struct scrub_node *s)
     s->diverged_count = count;
 }
 
+bool scrub_is_diverged(const struct node *node, const char *host, unsigned port)
+{
+    struct scrub_node *s = node->replicas->scrub;
+    char address[SCRUB_ADDRESS_SIZE];
+    bool found = false;
+    snprintf(address, sizeof(address), "%s:%u", host, port);
+    spin_lock(&s->lock);
+    for (unsigned i = 0; i < s->diverged_count; i++)
+        found |= strcmp(s->diverged[i], address) == 0;
+    spin_unlock(&s->lock);
+    return found;
+}
+
 static enum scrub_result verdict(const struct scrub_status *status)
 {
     enum scrub_result result = SCRUB_RESULT_CLEAN;

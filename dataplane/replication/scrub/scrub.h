@@ -57,6 +57,8 @@ const char *scrub_start(struct worker *w, bool repair);
 /* Returns false if no round is running. */
 bool scrub_cancel(struct worker *w);
 void scrub_status_get(const struct worker *w, struct scrub_status *status);
+/* Any thread. Returns true if the replica with this address counts as diverged. */
+bool scrub_is_diverged(const struct node *node, const char *host, unsigned port);
 /* Appends the fields of INFO. */
 void scrub_info(const struct worker *w, struct text *t);
 /* Called by every lcore's cron. Applies scrub-interval. */
