@@ -173,6 +173,10 @@ struct cluster_replication {
      * leads nor joins an in-sync set. */
     uint64_t incarnation;
     bool wants_resync; /* a replica: asks to be removed from the in-sync set */
+    /* Positions in the AOF, which only grow within an incarnation and are below 2^63; 0: unknown.
+     * The first is on the disk now. The second was loaded with an incarnation of an earlier run. */
+    uint64_t progress, loaded_progress;
+    bool files_touched; /* another program has changed or replaced the files of that incarnation */
 };
 
 /* CLUSTER without that word: argv[0] is the subcommand. KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT and

@@ -140,7 +140,8 @@ void cluster_pending_settled(struct cluster *c)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < c->pending_count; i++) {
         struct cluster_pending *p = &c->pending[i];
-        if (p->version == 0 || p->version > c->view_settled || p->open_version != 0) {
+        if (p->version == 0 || p->version > c->view_settled || p->open_version != 0 ||
+            p->listed_until_us != 0) {
             c->pending[kept++] = *p;
             continue;
         }
@@ -292,7 +293,7 @@ static const struct admin_command {
     {"shards", 1, 1, admin_shards, false},
     {"slaves", 2, 2, admin_replicas, false},
     {"slots", 1, 1, admin_slots, false},
-    {"sync", 2, 2, admin_sync, false},
+    {"sync", 2, 3, admin_sync, false},
 };
 
 void cluster_admin_take(struct cluster *c, const struct cluster_admin *admin)

@@ -177,6 +177,12 @@ void admin_cancelslotmigrations(struct cluster *c, const struct cluster_admin *a
         admin_syntax_error(c, admin);
         return;
     }
+    if (force && cluster_sync_on(c) && handover_in_doubt(c)) {
+        cluster_admin_error(c, admin,
+                            "The target may have answered writes with synchronous replication. "
+                            "Bring its shard back, or run CLUSTER SYNC ACCEPT-LOSS on this node");
+        return;
+    }
     bool abandoned = force && handover_abandon(c), cancelled = false;
     for (struct slot_job *job = c->jobs.active; job; job = job->next_active) {
         if (job->importing || job->state >= JOB_CLOSING)

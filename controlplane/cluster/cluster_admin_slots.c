@@ -3,6 +3,20 @@
 #include "numbers.h"
 #include "sync_slots.h"
 
+#define SYNCHRONOUS                                                                               \
+    "belongs to a shard with synchronous replication: move it with CLUSTER MIGRATESLOTS, or set " \
+    "sync-replication no. If the shard is lost, use CLUSTER SYNC ACCEPT-LOSS"
+
+/* Returns false after an error reply. n: the next owner, or NULL. */
+static bool may_assign(struct cluster *c, const struct cluster_admin *admin, unsigned slot,
+                       const struct cluster_node *n)
+{
+    bool allowed = sync_ownership_allows(c, slot, n);
+    if (!allowed)
+        cluster_admin_error(c, admin, "Slot %u " SYNCHRONOUS, slot);
+    return allowed;
+}
+
 static bool slot_parse(struct cluster *c, const struct cluster_admin *admin, uint32_t arg,
                        unsigned *slot)
 {
@@ -44,9 +58,8 @@ static bool slots_parse(struct cluster *c, const struct cluster_admin *admin, bo
                 fault = "is already busy";
             else if (handover_pins(c, slot))
                 fault = "is being handed over by a slot migration";
-            else if (unassign && cluster_slot_node(c, slot) == c->self && cluster_sync_on(c))
-                fault = "belongs to a shard with synchronous replication: move it with CLUSTER "
-                        "MIGRATESLOTS, or set sync-replication no";
+            else if (!sync_ownership_allows(c, slot, unassign ? NULL : c->self))
+                fault = SYNCHRONOUS;
             else if (bus_slot_get(set, slot))
                 fault = "specified multiple times";
             if (fault) {
@@ -78,6 +91,7 @@ void admin_addslots(struct cluster *c, const struct cluster_admin *admin)
         return;
     slots_assign(c, set, c->self);
     cluster_admin_ok_settled(c, admin);
+    sync_ownership_hold_reply(c, admin);
 }
 
 void admin_delslots(struct cluster *c, const struct cluster_admin *admin)
@@ -95,6 +109,9 @@ void admin_flushslots(struct cluster *c, const struct cluster_admin *admin)
         cluster_admin_error(c, admin, "DB must be empty to perform CLUSTER FLUSHSLOTS.");
         return;
     }
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (cluster_slot_node(c, slot) == c->self && !may_assign(c, admin, slot, NULL))
+            return;
     cluster_slots_take_all(c, c->self, NULL);
     cluster_admin_ok_settled(c, admin);
 }
@@ -151,7 +168,7 @@ static bool setslot_importing(struct cluster *c, const struct cluster_admin *adm
         return false;
     }
     struct cluster_node *n = setslot_node(c, admin, "I don't know about");
-    if (!n || !may_move(c, admin, n))
+    if (!n || !may_move(c, admin, n) || (n != c->self && !may_assign(c, admin, slot, c->self)))
         return false;
     cluster_slot_set_importing(c, slot, n == c->self ? NULL : n);
     return true;
@@ -165,6 +182,8 @@ static bool setslot_assign(struct cluster *c, const struct cluster_admin *admin,
     const struct cluster_node *owner = cluster_slot_node(c, slot);
     bool ours = owner == self;
     if (owner && (ours || n == self) && !may_move(c, admin, ours ? n : owner))
+        return false;
+    if (n != owner && !may_assign(c, admin, slot, n))
         return false;
     if (ours && n != self && c->env.slot_key_count(c->env.ctx, slot) != 0) {
         cluster_admin_error(c, admin,
@@ -230,6 +249,8 @@ void admin_setslot(struct cluster *c, const struct cluster_admin *admin)
         admin_ok_ours(c, admin);
     else if (done)
         admin_ok_seen(c, admin); /* whose the slot is stays as it was */
-    if (done)
+    if (done) {
         open_slots_hold_reply(c, admin);
+        sync_ownership_hold_reply(c, admin);
+    }
 }

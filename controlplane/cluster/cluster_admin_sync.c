@@ -113,7 +113,8 @@ static void status_reply(struct cluster *c, const struct cluster_admin *admin)
 
 static void accept_loss(struct cluster *c, const struct cluster_admin *admin)
 {
-    const char *refusal = sync_accept_loss(c);
+    const char *refusal =
+        admin->argc == 3 ? sync_accept_loss_of(c, admin->argv[2]) : sync_accept_loss(c);
     if (refusal)
         cluster_admin_error(c, admin, "%s", refusal);
     else
@@ -122,7 +123,7 @@ static void accept_loss(struct cluster *c, const struct cluster_admin *admin)
 
 void admin_sync(struct cluster *c, const struct cluster_admin *admin)
 {
-    if (slice_equal_word(admin->argv[1], "status"))
+    if (slice_equal_word(admin->argv[1], "status") && admin->argc == 2)
         status_reply(c, admin);
     else if (slice_equal_word(admin->argv[1], "accept-loss"))
         accept_loss(c, admin);
@@ -136,6 +137,8 @@ void admin_sync(struct cluster *c, const struct cluster_admin *admin)
 static const struct sync_record *record_in_force(const struct cluster *c, const char *shard_id)
 {
     const struct sync_record *record = shard_id[0] ? cluster_sync_record(c, shard_id) : NULL;
+    if (sync_record_has_slots(record))
+        return record;
     for (uint32_t i = 0; record && record->on && i < c->node_count; i++)
         if (c->nodes[i]->slot_count > 0 && strcmp(c->nodes[i]->shard_id, shard_id) == 0)
             return record;
@@ -169,6 +172,14 @@ bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *ad
                                const struct cluster_node *n)
 {
     const struct sync_record *record = record_in_force(c, cluster_shard_of(n)->shard_id);
+    if (sync_ownership_needs_node(c, n)) {
+        cluster_admin_error(c, admin,
+                            "Node %s has the slots of a shard with synchronous replication. Fail "
+                            "over first, or if the shard is lost, run CLUSTER SYNC ACCEPT-LOSS %s "
+                            "on a new node",
+                            n->id, n->id);
+        return true;
+    }
     if (!record || !sync_record_member(record, n->id))
         return false;
     for (uint32_t i = 0; i < record->member_count; i++) {
@@ -177,9 +188,9 @@ bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *ad
             return false;
     }
     cluster_admin_error(c, admin,
-                        "Node %s may be the last member of its shard's in-sync set. Reassign the "
-                        "shard's slots first, or send CLUSTER SYNC ACCEPT-LOSS to another node of "
-                        "the shard",
-                        n->id);
+                        "Node %s may be the last member of its shard's in-sync set. Move the "
+                        "shard's slots first, or if the shard is lost, run CLUSTER SYNC "
+                        "ACCEPT-LOSS %s on a new node",
+                        n->id, n->id);
     return true;
 }

@@ -1,10 +1,10 @@
 /* Who owns a slot: the primary that claims it with the greatest config epoch. A primary's header
  * says its claims; most headers say exactly what the table has, which one comparison of hashes
  * finds out. A slot that its owner does not claim any more stays bound to it, so that the cluster
- * does not go down, but whoever claims it gets it, and UPDATE does not spread it. */
+ * does not go down, but whoever claims it gets it, and UPDATE does not spread it. The record of a
+ * shard with synchronous replication overrides the epochs (sync_ownership.h). */
 #include <string.h>
 #include "cluster_state.h"
-#include "sync_slots.h"
 
 struct claim {
     struct cluster_node *claimant, *our_primary; /* ourselves, or whom we follow */
@@ -12,6 +12,7 @@ struct claim {
     const uint8_t *slots;
     uint32_t claimed, owned, taken_from_us; /* counts; in the table then; from our shard */
     bool differs;                           /* from the table, also afterwards */
+    bool barred;                            /* in part, by the record of a synchronous shard */
 };
 
 static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
@@ -24,6 +25,10 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
         return;
     }
     claim->differs = true;
+    if (sync_ownership_bars(c, claim->claimant, claim->epoch, slot)) {
+        claim->barred = true;
+        return;
+    }
     /* Only CLUSTER SETSLOT ends an import. */
     if (cluster_slot_importing(c, slot) && !open_slots_source_claims(c, slot, claim->claimant))
         return;
@@ -32,15 +37,10 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
         return;
     if (owner && owner->config_epoch >= claim->epoch && !bus_slot_get(c->unclaimed, slot))
         return;
-    if (owner == c->self && sync_slots_defends(c, claim->claimant, slot))
-        return;
     bool reopens = owner == c->self && open_slots_reclaimed(c, slot, claim->claimant);
     if (owner && owner == claim->our_primary && !reopens)
         claim->taken_from_us++;
-    /* In a synchronous shard, the successor may yet need this node's keys. */
-    bool keeps_keys = owner == c->self && sync_self_is_member(c) &&
-                      memcmp(claim->claimant->shard_id, c->self->shard_id, BUS_NAME_SIZE) == 0;
-    if (owner == c->self && !keeps_keys)
+    if (owner == c->self && sync_ownership_may_delete(c, claim->claimant, slot))
         cluster_slot_lose(c, slot);
     cluster_slot_set(c, slot, claim->claimant);
     if (reopens) {
@@ -70,7 +70,7 @@ static void claim_consequences(struct cluster *c, const struct claim *claim)
         primary = handover_successor(c, ours);
         follow = true;
     }
-    if (follow) {
+    if (follow && !sync_ownership_postpones(c, primary)) {
         /* Failed over, or our primary was: its successor has the data that we would want. */
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Configuration change detected. Reconfiguring myself as a replica of %s",
@@ -88,7 +88,7 @@ void cluster_claim(struct cluster *c, struct cluster_node *claimant, uint64_t ep
         return;
     struct claim claim = {
         claimant, node_is_primary(c->self) ? c->self : c->self->primary, epoch, slots, 0, 0, 0,
-        false};
+        false, false};
     for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
         slot_claimed(c, &claim, slot);
     for (unsigned slot = 0; claimant->slot_count > claim.owned && slot < SLOTS; slot++) {
@@ -99,6 +99,8 @@ void cluster_claim(struct cluster *c, struct cluster_node *claimant, uint64_t ep
     }
     if (!claim.differs)
         claimant->claim_hash = hash;
+    if (claim.barred)
+        sync_ownership_object(c, claimant, slots);
     claim_consequences(c, &claim);
 }
 

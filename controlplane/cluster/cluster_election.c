@@ -72,6 +72,8 @@ static const char *obstacle(const struct cluster *c)
     if (c->config.replica_no_failover)
         return "replica-no-failover is set";
     /* A member has every answered write, however long it has been disconnected. */
+    if (sync_defers(c))
+        return "this replica's files may be copies, so it waits for the other in-sync members";
     if (cluster_sync_on(c))
         return sync_candidate_obstacle(c);
     if (!c->replication.synced)
@@ -555,7 +557,7 @@ void election_on_linked(struct cluster *c, struct cluster_node *node)
 {
     const struct election *e = &c->election;
     manual_on_linked(c, node);
-    node->sync.spread_generation = 0; /* it may have restarted before it saved our record */
+    sync_on_linked(c, node);
     if (e->state != ELECTION_ASKING || !can_ask(c, node) || !owes_vote(c, node))
         return;
     struct cluster_frame *fail =

@@ -56,7 +56,8 @@ void cluster_forgotten_hear(struct cluster *c, const struct cluster_node *sender
 {
     struct cluster_node *n = cluster_node_find(c, id);
     bool forgotten = cluster_forgotten_has(c, id);
-    bool ours = n == c->self || n == sender || n == c->self->primary;
+    bool ours = n == c->self || n == sender || n == c->self->primary ||
+                (n && sync_ownership_needs_node(c, n));
     if (ttl_s == 0 || (!forgotten && (!n || ours)))
         return;
     cluster_forgotten_add(c, id, ttl_s);

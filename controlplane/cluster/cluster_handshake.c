@@ -301,7 +301,8 @@ void cluster_extensions_take(struct cluster *c, struct cluster_node *sender,
             hostname = extension.text;
         } else if (extension.type == BUS_EXT_SHARD_ID) {
             cluster_node_set_shard_id(c, sender, extension.name);
-            if (c->self->primary == sender)
+            /* A shard does not abandon its slots because its primary has been reset. */
+            if (c->self->primary == sender && !sync_ownership_has_slots(c))
                 cluster_node_set_shard_id(c, c->self, extension.name);
         } else if (extension.type == BUS_EXT_FORGOTTEN) {
             cluster_forgotten_hear(c, sender, extension.name, extension.ttl_s);

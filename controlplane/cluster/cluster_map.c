@@ -198,6 +198,7 @@ struct cluster_view *cluster_map_build(struct cluster *c)
     view->self_primary = primary ? map.index[primary->handle] : CLUSTER_VIEW_NONE;
     memcpy(view->shard_id, c->self->shard_id, sizeof(view->shard_id));
     map_slots(c, &map);
+    sync_ownership_view(c, view);
     map_moves(c, &map);
     map_successions(c, &map);
     slot_jobs_view(c, view);

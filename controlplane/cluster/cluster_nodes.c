@@ -191,10 +191,12 @@ void cluster_node_set_shard_id(struct cluster *c, struct cluster_node *n, const 
     if (memcmp(n->shard_id, id, BUS_NAME_SIZE) == 0)
         return;
     memcpy(n->shard_id, id, BUS_NAME_SIZE);
-    if (n == c->self)
+    if (n == c->self) {
         cluster_self_changed(c);
-    else
+        sync_ownership_update(c);
+    } else {
         cluster_persist_soon(c);
+    }
 }
 
 const struct bus_announced cluster_nothing_announced;

@@ -183,9 +183,16 @@ void cluster_slots_delete_lost(struct cluster *c)
     if (c->lost_count == 0 || c->lost_version == 0 || c->view_settled < c->lost_version ||
         c->now_us < c->lost_until_us)
         return;
+    uint64_t keys = 0;
     for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (bus_slot_get(c->lost, slot) && node_is_primary(c->self))
+        if (bus_slot_get(c->lost, slot) && node_is_primary(c->self)) {
+            keys += c->env.slot_key_count(c->env.ctx, slot);
             cluster_emit(c, CLUSTER_ACTION_DELETE_SLOT)->slot = slot;
+        }
+    if (keys > 0)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Deleting %llu keys of %u slots that now belong to other nodes",
+                    (unsigned long long)keys, c->lost_count);
     memset(c->lost, 0, sizeof(c->lost));
     c->lost_count = 0;
     c->lost_version = 0;
@@ -199,7 +206,7 @@ void cluster_slots_loaded(struct cluster *c)
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         struct cluster_node *owner = cluster_slot_node(c, slot);
         if (owner == c->self || cluster_slot_importing(c, slot) || handover_covers(c, slot) ||
-            c->env.slot_key_count(c->env.ctx, slot) == 0)
+            sync_ownership_record(c, slot) || c->env.slot_key_count(c->env.ctx, slot) == 0)
             continue;
         if (!owner) {
             cluster_log(c, LOG_LEVEL_WARNING,

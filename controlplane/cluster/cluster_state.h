@@ -102,6 +102,7 @@ struct cluster_pending {
     uint64_t id, ticket, version; /* version 0: the ticket is not durable yet */
     /* The open slots that the replicas must have first, and until when; version 0: none. */
     uint64_t open_version, open_until_us;
+    uint64_t listed_until_us; /* the shard's record must list its slots first; 0: it need not */
     char *text;
     size_t len;
 };

@@ -35,7 +35,7 @@ static bool name_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
 }
 
 /* The ranges must ascend, which bounds the work. */
-static bool ranges_parse(struct slice rest, uint8_t *slots)
+bool slot_ranges_parse(struct slice rest, uint8_t *slots)
 {
     uint64_t next = 0, first, last;
     do {
@@ -43,8 +43,12 @@ static bool ranges_parse(struct slice rest, uint8_t *slots)
         if (!parse_u64(handover_field_take(&range, '-'), &first) || !parse_u64(range, &last) ||
             first < next || first > last || last >= BUS_SLOTS)
             return false;
-        for (next = first; next <= last; next++)
+        for (next = first; next <= last;) {
+            uint64_t bytes = next % 8 == 0 ? (last + 1 - next) / 8 : 0;
+            memset(slots + next / 8, 0xff, bytes);
             bus_slot_set(slots, (unsigned)next, true);
+            next += bytes > 0 ? bytes * 8 : 1;
+        }
     } while (rest.data);
     return true;
 }
@@ -61,7 +65,7 @@ bool handover_record_parse(struct slice text, struct handover_record *record)
     record->state = (enum handover_state)state;
     return name_parse(handover_field_take(&text, ':'), record->name) &&
            name_parse(handover_field_take(&text, ':'), record->peer_shard) &&
-           ranges_parse(text, record->slots);
+           slot_ranges_parse(text, record->slots);
 }
 
 static void append(struct nodes_text *out, const char *text, int len)

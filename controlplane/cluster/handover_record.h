@@ -33,6 +33,8 @@ bool handover_record_parse(struct slice text, struct handover_record *record);
 void handover_record_print(struct nodes_text *out, const struct handover_record *record);
 /* Appends the slots as ranges, such as "100-199,300-300". */
 void slot_ranges_print(struct nodes_text *out, const uint8_t *slots, char separator);
+/* Adds ascending ranges, separated by commas, to slots. Returns false if the text is invalid. */
+bool slot_ranges_parse(struct slice text, uint8_t *slots);
 
 /* Removes the first field from *rest and returns it. *rest has no data after the last field. */
 struct slice handover_field_take(struct slice *rest, char separator);

@@ -12,6 +12,7 @@ cluster_sources = files(
   'cluster_admin_sync.c',
   'handover_record.c', 'slot_export.c', 'slot_handover.c', 'slot_handover_bus.c', 'slot_import.c',
   'slot_jobs.c', 'open_slots.c', 'absent_replicas.c', 'sync_slots.c',
+  'sync_loss.c', 'sync_ownership.c', 'sync_restart.c',
   'sync.c', 'sync_bus.c', 'sync_election.c', 'sync_lease.c', 'sync_members.c', 'sync_propose.c',
   'sync_quorum.c', 'sync_registers.c', 'sync_spread.c', 'sync_status.c', 'sync_term.c', 'sync_witness.c',
   'nodes_conf_parse.c', 'nodes_conf_print.c', 'sync_message.c', 'sync_record.c', 'nodes_file.c', 'nodes_writer.c')
@@ -41,7 +42,7 @@ if cmocka.found()
   foreach name : ['cluster_join', 'cluster_death', 'cluster_failure', 'cluster_slots', 'cluster_admin',
                   'cluster_input', 'cluster_election', 'cluster_trouble', 'cluster_vote',
                   'cluster_manual', 'cluster_migration', 'cluster_ports', 'slot_jobs', 'cluster_probe',
-                  'slot_handover', 'sync_slots', 'open_slots', 'sync']
+                  'slot_handover', 'sync_slots', 'open_slots', 'sync', 'sync_operator']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),

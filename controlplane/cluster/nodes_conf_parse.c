@@ -491,6 +491,13 @@ static bool read_register(struct reader *r, struct slice value)
     return true;
 }
 
+static bool read_holdings(struct reader *r, struct slice value)
+{
+    uint32_t count = r->conf->register_count;
+    return (count > 0 && sync_holdings_parse(value, &r->conf->registers[count - 1].record)) ||
+           refuse(r, "invalid sync-holdings entry, or no sync-register entry before it");
+}
+
 static bool read_absent(struct reader *r, struct slice id)
 {
     char name[BUS_NAME_SIZE + 1];
@@ -517,6 +524,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_absent(r, value);
     if (word_is(name, "sync-register"))
         return read_register(r, value);
+    if (word_is(name, "sync-holdings"))
+        return read_holdings(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);

@@ -129,6 +129,10 @@ void nodes_conf_print_register(struct nodes_text *out, const struct sync_registe
 {
     nodes_text_add(out, "vars sync-register ");
     sync_register_print(out, stored);
+    if (stored->record.has_holdings) {
+        nodes_text_add(out, "\nvars sync-holdings ");
+        sync_holdings_print(out, &stored->record);
+    }
     nodes_text_add(out, "\n");
 }
 

@@ -251,8 +251,9 @@ static void doubt_alarm(struct cluster *c, struct slot_job *job)
     job->alarmed = true;
     cluster_alarm(c,
                   "Slot migration %.8s is in doubt: its slots are not served until the shard of "
-                  "node %s answers. If it never will, use CLUSTER CANCELSLOTMIGRATIONS FORCE",
-                  job->name, job->peer);
+                  "node %s answers. If it never will, use CLUSTER %s",
+                  job->name, job->peer,
+                  cluster_sync_on(c) ? "SYNC ACCEPT-LOSS" : "CANCELSLOTMIGRATIONS FORCE");
 }
 
 /* Clients get an error from now on, instead of waiting without a limit. */

@@ -209,7 +209,8 @@ static void fence_answered(struct cluster *c, struct handover *h, struct cluster
     }
     if (slots_owned(c, h->record.slots, c->self) > 0)
         fence_lift(c, h);
-    if (yielded > 0 && c->self->slot_count == 0 && c->config.allow_replica_migration)
+    if (yielded > 0 && c->self->slot_count == 0 && c->config.allow_replica_migration &&
+        !sync_ownership_postpones(c, target))
         cluster_self_follow(c, target);
 }
 
@@ -222,12 +223,12 @@ static bool loss_is_shown(const struct cluster *c, const struct handover *h)
 static void fenced_advance(struct cluster *c, struct handover *h)
 {
     if (slots_owned(c, h->record.slots, c->self) == 0) {
-        if (!loss_is_shown(c, h))
+        if (!loss_is_shown(c, h) || !sync_ownership_is_settled(c, &h->record))
             return;
         h->record.state = HANDOVER_RELEASED;
         handover_changed(c);
         slot_jobs_due(c, c->now_us);
-    } else if (handover_shard_gone(c, h->record.peer_shard)) {
+    } else if (!cluster_sync_on(c) && handover_shard_gone(c, h->record.peer_shard)) {
         fence_lift(c, h);
     } else if (!h->served || h->ask_us != 0) {
         ask(c, h);
@@ -263,6 +264,7 @@ static bool deletion_is_replicated(struct cluster *c, struct handover *h)
 static bool strays_delete(struct cluster *c, struct handover *h)
 {
     bool found = false, order = c->now_us >= h->delete_us;
+    uint64_t keys = 0;
     SLOTS_EACH(slot, h->record.slots)
     {
         if (!keys_are_stray(c, slot))
@@ -270,10 +272,15 @@ static bool strays_delete(struct cluster *c, struct handover *h)
         found = true;
         if (!order)
             break;
+        keys += c->env.slot_key_count(c->env.ctx, slot);
         cluster_slot_keep(c, slot);
         slot_jobs_order(c, MIGRATION_DELETE, 0)->slot = (uint16_t)slot;
         h->delete_us = c->now_us + DELETE_AGAIN_US;
     }
+    if (keys > 0)
+        cluster_log(c, LOG_LEVEL_NOTICE,
+                    "Slot migration %.8s: deleting %llu keys of slots that belong to another shard",
+                    h->record.name, (unsigned long long)keys);
     return found;
 }
 
@@ -359,8 +366,10 @@ static void committed_advance(struct cluster *c, struct handover *h, uint64_t st
     }
     /* A primary that takes no part has no fence, and never answers. */
     const struct cluster_node *source = handover_leader(c, h->record.peer_shard);
-    if (handover_shard_gone(c, h->record.peer_shard) ||
-        (source && source->handover.unable && source->config_epoch < c->self->config_epoch))
+    bool unanswered =
+        handover_shard_gone(c, h->record.peer_shard) ||
+        (source && source->handover.unable && source->config_epoch < c->self->config_epoch);
+    if (unanswered && sync_ownership_is_settled(c, &h->record))
         handover_remove(c, h);
     else
         ask(c, h);
@@ -457,9 +466,23 @@ void handover_answered(struct cluster *c, struct cluster_node *sender, const str
         /* A third node may still bind the slots to the source, at that epoch. */
         if (h->config_epoch >= c->self->config_epoch)
             contest(c, commit);
-        else if (!commit->contested)
+        else if (!commit->contested && sync_ownership_is_settled(c, &commit->record))
             handover_remove(c, commit);
     }
+}
+
+static bool is_in_doubt(const struct cluster *c, const struct handover *h)
+{
+    return h->record.state == HANDOVER_FENCED && !h->served &&
+           slots_owned(c, h->record.slots, c->self) > 0;
+}
+
+bool handover_in_doubt(const struct cluster *c)
+{
+    for (const struct handover *h = c->handovers.list; h; h = h->next)
+        if (is_in_doubt(c, h))
+            return node_is_primary(c->self);
+    return false;
 }
 
 bool handover_abandon(struct cluster *c)
@@ -467,9 +490,9 @@ bool handover_abandon(struct cluster *c)
     bool found = false;
     for (struct handover *h = c->handovers.list, *next; h && node_is_primary(c->self); h = next) {
         next = h->next;
-        bool doubt = h->record.state == HANDOVER_FENCED && !h->served &&
-                     slots_owned(c, h->record.slots, c->self) > 0;
-        if (!doubt && !(h->record.state == HANDOVER_COMMITTED && h->announced))
+        bool doubt = is_in_doubt(c, h);
+        if (!doubt && !(h->record.state == HANDOVER_COMMITTED && h->announced &&
+                        sync_ownership_is_settled(c, &h->record)))
             continue;
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Slot migration %.8s: giving up the handover on the operator's request",

@@ -109,6 +109,8 @@ struct handover *handover_overlap(const struct cluster *c, enum handover_state s
 /* The operator gives up waiting for the other shards: lifts the fences that are in doubt, and drops
  * the commits that have been claimed. Returns false if there are none. */
 bool handover_abandon(struct cluster *c);
+/* Returns true if this primary has a fence that is in doubt. */
+bool handover_in_doubt(const struct cluster *c);
 /* Returns true if some record has this name. */
 bool handover_named(const struct cluster *c, const char *name);
 /* Returns the record with the slot, other than a RELEASED one, or NULL. */

@@ -429,6 +429,7 @@ static void ask_take(struct cluster *c, const struct cluster_node *sender, const
     if ((commit && !commit->announced) || handover_find(c, HANDOVER_FENCED, name) ||
         c->shown.generation != c->generation || !handover_confirmed(c))
         return;
+    sync_record_tell(c, sender, c->self); /* a target waits for one that omits the slots */
     handover_send(c, sender, HANDOVER_ANSWER, slice_from(name, BUS_NAME_SIZE));
 }
 

@@ -19,6 +19,13 @@ static enum sync_refusal refusal_of(enum sync_state state)
     }
 }
 
+/* A node that has lost its nodes.conf takes the slots of the keys that it loads, and cannot tell
+ * whether its shard has continued without it. A complete small cluster is no such case. */
+static bool may_be_replaced(const struct cluster *c)
+{
+    return c->assigned_count < SLOTS || (c->node_count == 1 && c->env.key_count(c->env.ctx) > 0);
+}
+
 static void policy_update(struct cluster *c, enum sync_state state)
 {
     struct sync *s = &c->sync;
@@ -26,6 +33,8 @@ static void policy_update(struct cluster *c, enum sync_state state)
     memset(&policy, 0, sizeof(policy)); /* it is compared bytewise */
     policy.tenure = s->tenure;
     policy.refusal = refusal_of(state);
+    if (state == SYNC_STATE_FEW_VOTERS && may_be_replaced(c))
+        policy.refusal = SYNC_REFUSAL_NO_TERM;
     policy.holds = s->phase == SYNC_LEADING;
     for (uint32_t i = 0; policy.holds && i < s->lead.replica_count; i++)
         policy.replicas[policy.replica_count++] = s->lead.replicas[i].incarnation;
@@ -65,6 +74,7 @@ void sync_advance(struct cluster *c, bool timed)
         s->follow.promised_until_us = c->now_us + SYNC_LEASE_LONGEST_US;
     if (s->entry_count == 0 && !c->config.sync_replication && s->state == SYNC_STATE_OFF)
         return;
+    sync_restart_check(c);
     sync_outsider_advance(c);
     sync_term_advance(c);
     if (s->phase == SYNC_LEADING)
@@ -73,6 +83,7 @@ void sync_advance(struct cluster *c, bool timed)
         sync_lease_release(c);
     s->poked = false;
     sync_spread_advance(c);
+    sync_ownership_advance(c);
     enum sync_state state = sync_state_of(c);
     if (state != s->state) {
         s->state = state;
@@ -87,7 +98,7 @@ void sync_on_replication(struct cluster *c, const struct cluster_replication *re
     /* The incarnation that appears after a load may be one that the wait set has. */
     if (c->sync.incarnation == 0 && replication->incarnation != 0)
         c->sync.follow.unlisted = false;
-    c->sync.incarnation = replication->incarnation;
+    sync_restart_take(c, replication);
     c->sync.wants_resync = replication->wants_resync;
 }
 
@@ -96,6 +107,7 @@ void sync_on_role(struct cluster *c)
     struct sync_follow *f = &c->sync.follow;
     f->unlisted = false;
     f->heard_us = f->yield_us = f->replace_us = f->moved_us = 0;
+    c->sync.ownership.heir[0] = '\0';
     if (node_is_primary(c->self))
         return;
     c->self->sync.voted_us = 0;
@@ -110,6 +122,13 @@ void sync_reset(struct cluster *c, bool hard)
     c->sync.accept_loss_until_us = 0;
     if (hard)
         sync_free(c);
+    /* The node may join another cluster, whose slots these records must not bind. */
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        struct sync_record *record = &c->sync.entries[i]->stored.record;
+        record->has_holdings = false;
+        memset(record->slots, 0, sizeof(record->slots));
+    }
+    sync_ownership_update(c);
 }
 
 void sync_validate(const struct cluster *c)

@@ -9,6 +9,7 @@
 #pragma once
 #include "cluster.h"
 #include "sync_message.h"
+#include "sync_ownership.h"
 #include "sync_status.h"
 
 struct cluster_node;
@@ -26,13 +27,15 @@ enum sync_flag {
     SYNC_LEAVING = 1 << 5,     /* LEASE_ACK: the replica asks to be removed */
     SYNC_STANDING = 1 << 6,    /* LEASE_ACK: the replica runs for election */
     SYNC_LISTED = 1 << 7,      /* LEASE_ACK: the wait set had the replica */
+    SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
 };
 
 /* A register, and the save that includes its last change. */
 struct sync_entry {
     struct sync_register stored;
     uint64_t ticket;
-    uint64_t used_us; /* when a known node was last in the shard */
+    uint64_t used_us;     /* when a known node was last in the shard */
+    uint64_t orphaned_us; /* when another node last reported SYNC_ORPHANED; 0: never */
 };
 
 enum sync_phase {
@@ -56,6 +59,7 @@ struct sync_replica {
     uint64_t lease_until_us, answered_us;
     uint64_t standing_us; /* since when it runs for election; 0: it does not */
     uint64_t acknowledged;
+    uint64_t progress;      /* as in struct sync_member */
     uint64_t mark, mark_us; /* the end of the log at a time, which it has to reach; 0: not taken */
 };
 
@@ -75,7 +79,7 @@ struct sync_lead {
     uint64_t fence_version; /* no replica leaves the wait set before this view is settled */
     uint64_t drain_version; /* a manual failover: the view that stops reads; 0: none */
     uint64_t committed_us;  /* a manual failover: when the whole log was committed; 0: not yet */
-    uint64_t lease_send_us, reviewed_us, witnesses_due_us;
+    uint64_t lease_send_us, reviewed_us, witnesses_due_us, progress_due_us;
 };
 
 /* What a replica has promised its primary. */
@@ -89,6 +93,14 @@ struct sync_follow {
     uint64_t moved_us;   /* since when a former shard's record prevents a resync; 0: none does */
 };
 
+/* Whether the files that this process has loaded are as new as its incarnation implies. */
+struct sync_restart {
+    uint64_t progress, loaded_progress; /* as in struct cluster_replication */
+    bool reported;                      /* a record may have a progress of this process */
+    uint64_t revoked;                   /* an incarnation whose files have gone back in time */
+    uint64_t defers_until_us;           /* its files may be copies; 0: they are untouched */
+};
+
 struct sync {
     struct sync_entry **entries; /* ascending by shard ID */
     uint32_t entry_count;
@@ -96,6 +108,7 @@ struct sync {
     /* From the last REPLICATION event. Unlike c->replication, they outlive a change of role. */
     uint64_t incarnation;
     bool wants_resync;
+    struct sync_restart restart;
 
     enum sync_phase phase;
     char shard[BUS_NAME_SIZE + 1]; /* the phase belongs to this shard and this incarnation */
@@ -114,6 +127,7 @@ struct sync {
 
     struct sync_lead lead;
     struct sync_follow follow;
+    struct sync_ownership ownership;
 
     uint64_t spread_generation, spread_us, scan_us;
     uint64_t scanned_generation; /* of the slot table */
@@ -132,6 +146,8 @@ struct sync {
 struct sync_peer {
     bool able, unable;          /* its headers have, or lack, BUS_MFLAG_SYNC; neither before one */
     bool awaited;               /* a new primary expects it to join */
+    bool barred;                /* a record has contradicted its claim since the last change */
+    uint8_t greetings;          /* how often it has been sent the records of other shards */
     uint64_t round;             /* the last one that it has granted */
     uint64_t spread_generation; /* of our record, which it has acknowledged */
     uint64_t voted_us;      /* a primary: when this node last voted, even by force, to replace it */
@@ -162,9 +178,6 @@ bool sync_is_member(const struct cluster *c, const struct cluster_node *n);
 bool sync_self_is_member(const struct cluster *c);
 
 /* ---- sync_election.c: the link to failover ---- */
-/* CLUSTER SYNC ACCEPT-LOSS: this node leads its shard with the data that it has. A replica promotes
- * itself. Returns NULL, or the reason for a refusal. */
-const char *sync_accept_loss(struct cluster *c);
 /* Returns why this replica cannot be elected, or NULL. */
 const char *sync_candidate_obstacle(const struct cluster *c);
 /* Returns true if this replica needs no term, or has won one. */
@@ -180,6 +193,22 @@ bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64
                   const uint8_t *slots);
 /* Returns true if the set would fall below its minimum without this replica. */
 bool sync_needs_replica(const struct cluster *c);
+
+/* ---- sync_loss.c: CLUSTER SYNC ACCEPT-LOSS. Each returns NULL, or the reason for a refusal. ----
+ */
+/* This node leads its shard with the data that it has. A replica promotes itself. */
+const char *sync_accept_loss(struct cluster *c);
+/* This primary replaces a shard that has no working node. id names the shard or one of its nodes.
+ */
+const char *sync_accept_loss_of(struct cluster *c, struct slice id);
+
+/* ---- sync_restart.c ---- */
+/* Returns true while this member leaves the lead to the others, because its files may be copies. */
+bool sync_defers(const struct cluster *c);
+
+/* ---- sync_spread.c ---- */
+/* This node's link to n is up. */
+void sync_on_linked(struct cluster *c, struct cluster_node *n);
 
 /* ---- sync_registers.c ---- */
 void sync_load(struct cluster *c, const struct nodes_conf *saved);

@@ -97,6 +97,11 @@ void sync_message_take(struct cluster *c, struct cluster_node *sender,
     struct sync_entry *e;
     if (m.type != SYNC_STORE && m.record.term.number != 0 && (e = sync_entry_get(c, m.shard)))
         sync_entry_learn(c, e, &m.record);
+    /* Before the answer, so that the sender knows of a conflict when its round completes. */
+    if (m.type == SYNC_PREPARE || m.type == SYNC_STORE)
+        sync_ownership_dispute(c, sender, m.shard,
+                               m.type == SYNC_STORE ? m.record.slots : bus->header.slots);
+    sync_restart_check(c);
     dispatch(c, sender, &m);
     c->sync.poked |= sync_same_id(m.shard, c->self->shard_id);
 }

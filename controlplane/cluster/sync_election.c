@@ -7,7 +7,6 @@
 #define YIELD_VALID_US SECOND
 #define RANK_US (500 * MS) /* per member with a better claim */
 #define RETURN_TIMEOUTS 2  /* node timeouts for a former primary to remove a moved replica */
-#define ACCEPT_LOSS_US (30 * SECOND)
 
 const char *sync_candidate_obstacle(const struct cluster *c)
 {
@@ -34,8 +33,7 @@ bool sync_needs_replica(const struct cluster *c)
     return sync_self_is_member(c) && record->member_count - 1 <= record->minimum;
 }
 
-/* After a claim for all slots this node follows the claimant and is elected again. After a claim
- * for some of them, no replica would follow the claimant, and nothing would replace it. */
+/* A member that claims all slots has taken over, and is going to win a term. */
 bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                   const uint8_t *slots)
 {
@@ -45,7 +43,7 @@ bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64
     uint32_t contested = 0;
     for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
         contested += cluster_slot_node(c, slot) == c->self;
-    if (contested == 0 || contested == c->self->slot_count)
+    if (contested == 0 || (contested == c->self->slot_count && sync_is_member(c, claimant)))
         return false;
     c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
     cluster_self_changed(c);
@@ -62,7 +60,9 @@ static bool follows_outsider(const struct cluster *c)
     if (!primary || !node_is_primary(primary) ||
         (primary->slot_count == 0 && !handover_needs_primary(c)))
         return false;
-    return primary->sync.unable || (yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US);
+    bool reset = primary->shard_id[0] && !sync_same_id(primary->shard_id, c->self->shard_id);
+    return primary->sync.unable || reset ||
+           (yield_us != 0 && c->now_us - yield_us < YIELD_VALID_US);
 }
 
 static uint32_t members_ahead(const struct cluster *c, const struct sync_record *record)
@@ -74,7 +74,10 @@ static uint32_t members_ahead(const struct cluster *c, const struct sync_record 
             node_has(n, BUS_NODE_NOFAILOVER))
             continue;
         uint64_t ours = cluster_offset_told(c);
-        count += n->offset > ours || (n->offset == ours && strcmp(n->id, c->self->id) < 0);
+        if (diverged_is(c, n) != diverged_is(c, c->self))
+            count += diverged_is(c, c->self);
+        else
+            count += n->offset > ours || (n->offset == ours && strcmp(n->id, c->self->id) < 0);
     }
     return count;
 }
@@ -88,7 +91,7 @@ static void replacement_advance(struct cluster *c, const struct sync_record *rec
         return;
     }
     if (f->replace_us == 0)
-        f->replace_us = c->now_us + members_ahead(c, record) * RANK_US;
+        f->replace_us = c->now_us + (members_ahead(c, record) + sync_defers(c)) * RANK_US;
     sync_due(c, f->replace_us);
     if (c->now_us < f->replace_us)
         return;
@@ -104,7 +107,7 @@ static void return_advance(struct cluster *c)
 {
     struct sync_follow *f = &c->sync.follow;
     const struct sync_record *record =
-        c->sync.wants_resync && c->self->primary ? sync_membership_elsewhere(c) : NULL;
+        c->self->primary && !c->replication.link_up ? sync_membership_elsewhere(c) : NULL;
     if (!record || f->moved_us == 0)
         f->moved_us = record ? c->now_us : 0;
     if (!record || c->now_us - f->moved_us < RETURN_TIMEOUTS * cluster_timeout_us(c))
@@ -122,6 +125,22 @@ static void return_advance(struct cluster *c)
     }
 }
 
+/* A replaced primary may keep slots that its successor does not claim, so no claim demotes it. */
+static void leader_follow(struct cluster *c, const struct sync_record *record)
+{
+    const struct cluster_node *ours = c->self->primary ? c->self->primary : c->self;
+    struct cluster_node *leader = cluster_node_find(c, record->term.node);
+    if (!leader || leader == ours || leader == c->self || !node_votes(leader) ||
+        !sync_node_works(leader) || !sync_same_id(leader->shard_id, record->shard) ||
+        !node_votes(ours) || leader->config_epoch <= ours->config_epoch ||
+        c->sync.phase >= SYNC_WON || sync_accepts_loss(c))
+        return;
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Reconfiguring this node as a replica of %s, which leads the in-sync set",
+                leader->id);
+    cluster_self_follow(c, leader);
+}
+
 void sync_outsider_advance(struct cluster *c)
 {
     struct sync *s = &c->sync;
@@ -129,6 +148,7 @@ void sync_outsider_advance(struct cluster *c)
     const struct sync_record *record = sync_own_record(c);
     if (!record)
         return;
+    leader_follow(c, record);
     if (!node_is_primary(c->self)) {
         /* Its requests for votes would delay a sibling that is a member. */
         if (c->election.state == ELECTION_ASKING && !c->election.forced && !sync_self_is_member(c))
@@ -140,38 +160,4 @@ void sync_outsider_advance(struct cluster *c)
         sync_send_to_replicas(c, &m);
         s->yield_send_us = c->now_us + YIELD_INTERVAL_US;
     }
-}
-
-static const char *loss_obstacle(const struct cluster *c)
-{
-    const struct sync *s = &c->sync;
-    const struct sync_record *record = sync_own_record(c);
-    if (!record)
-        return "Synchronous replication is not enabled in this shard";
-    if (s->incarnation == 0)
-        return "This node is loading its data, or cannot be in an in-sync set";
-    if (s->follow.heard_us != 0 && c->now_us - s->follow.heard_us < SYNC_LEASE_LONGEST_US &&
-        !node_is_primary(c->self))
-        return "The shard's primary is in the in-sync set and has a term, so nothing is lost";
-    if (sync_self_is_member(c) && sync_witnesses_reachable(c, &record->witnesses) &&
-        sync_witnesses_reachable(c, &record->former))
-        return "This node is in the in-sync set and can reach the witnesses, so nothing is lost";
-    return NULL;
-}
-
-const char *sync_accept_loss(struct cluster *c)
-{
-    const char *obstacle = loss_obstacle(c);
-    if (obstacle)
-        return obstacle;
-    cluster_alarm(c, "CLUSTER SYNC ACCEPT-LOSS: this node takes over its shard with the data that "
-                     "it has. Acknowledged writes may be lost");
-    if (!node_is_primary(c->self)) {
-        c->current_epoch = cluster_epoch_max(c) + 1;
-        cluster_self_promote(c, c->current_epoch);
-    }
-    sync_term_end(c, 0);
-    c->sync.accept_loss_until_us = c->now_us + ACCEPT_LOSS_US;
-    c->sync.counts.losses_accepted++;
-    return NULL;
 }

@@ -66,6 +66,7 @@ static void promise_note(struct cluster *c, struct sync_replica *r, const struct
         r->lease_until_us = until_us;
     r->answered_us = c->now_us;
     r->standing_us = 0;
+    r->progress = m->version;
     r->informed |= m->flags & SYNC_LISTED && m->sequence >= r->admitted_us;
 }
 
@@ -210,6 +211,7 @@ void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struc
         answer.record = e->stored.record;
     } else if (e->stored.record.on) {
         answer.flags = promise_give(c, e, m);
+        answer.version = answer.flags & SYNC_ONLINE ? sync_progress_report(c) : 0;
     }
     sync_send(c, sender, &answer, s->follow.ticket);
 }

@@ -49,8 +49,14 @@ bool sync_message_parse(unsigned type, struct slice payload, struct sync_message
         return false;
     message->flags = (uint32_t)flags;
     struct slice record = word_take(&payload);
-    return is_absent(record) || (sync_record_parse(record, &message->record) &&
-                                 strcmp(message->shard, message->record.shard) == 0);
+    if (is_absent(record))
+        return true;
+    if (!sync_record_parse(record, &message->record) ||
+        strcmp(message->shard, message->record.shard) != 0)
+        return false;
+    struct slice holdings = word_take(&payload);
+    return !slice_equal(handover_field_take(&holdings, '='), slice_str("holdings")) ||
+           sync_holdings_parse(holdings, &message->record);
 }
 
 void sync_message_print(struct nodes_text *out, const struct sync_message *message)
@@ -69,4 +75,8 @@ void sync_message_print(struct nodes_text *out, const struct sync_message *messa
         nodes_text_add(out, "-");
     else
         sync_record_print(out, &message->record);
+    if (message->record.term.number != 0 && message->record.has_holdings) {
+        nodes_text_add(out, " holdings=");
+        sync_holdings_print(out, &message->record);
+    }
 }

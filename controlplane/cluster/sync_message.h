@@ -3,6 +3,7 @@
  * have the same payload, and a field that a type does not use is zero:
  *
  *   SHARD TERM PROMISED VERSION SEQUENCE INCARNATION LEASE_US FLAGS WAIT_SET RECORD
+ * [holdings=HOLDINGS]
  *
  * sync_record.h describes terms and records. The wait set is incarnations, separated by commas. An
  * empty wait set and a missing record are "-". Further words are ignored, for later versions.
@@ -31,7 +32,7 @@ struct sync_message {
     char shard[BUS_NAME_SIZE + 1];
     struct sync_term term;     /* of the request, repeated in its answer */
     struct sync_term promised; /* the highest that the sender has promised or seen */
-    uint64_t version;          /* STORED: of the record in the request */
+    uint64_t version;          /* STORED: of the record in the request; LEASE_ACK: the progress */
     uint64_t sequence;         /* of the request, repeated in its answer */
     uint64_t incarnation;
     uint64_t lease_us; /* at most UINT32_MAX */

@@ -132,12 +132,45 @@ void sync_spread_restart(struct cluster *c);
 void sync_spread_advance(struct cluster *c);
 void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
 
+/* Sends a record to a node whose slots may conflict with it. A node with a newer one returns that.
+ */
+void sync_record_show(struct cluster *c, const struct cluster_node *to,
+                      const struct sync_record *record);
+/* Asks the witnesses of the record and all voters for a newer one. */
+void sync_record_refresh(struct cluster *c, const struct sync_record *record);
+
+/* ---- sync_ownership.c ---- */
+void sync_ownership_advance(struct cluster *c);
+/* A term begins. lead.stored is the record that it was won on. */
+void sync_ownership_lead(struct cluster *c);
+/* Fills in the slots of the next record. */
+void sync_ownership_draft(struct cluster *c, struct sync_record *next);
+/* The witnesses have stored lead.proposal, which is about to replace lead.stored. */
+void sync_ownership_stored(struct cluster *c);
+/* Shows `to` the records of other shards than `shard` that list one of the slots. */
+void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, const char *shard,
+                            const uint8_t *slots);
+/* Returns true if this shard's record and another one list the same slot, outside a handover. */
+bool sync_ownership_is_contested(const struct cluster *c);
+
+/* ---- sync_restart.c ---- */
+void sync_restart_take(struct cluster *c, const struct cluster_replication *replication);
+/* Revokes this node's incarnation if its AOF is shorter than the shard's record says. */
+void sync_restart_check(struct cluster *c);
+/* The same if the record, which e has yet to learn, is of a term that this node has forgotten. */
+void sync_restart_check_term(struct cluster *c, const struct sync_entry *e,
+                             const struct sync_record *record);
+/* Returns this node's progress, for a record. */
+uint64_t sync_progress_report(struct cluster *c);
+
 /* ---- sync_election.c ---- */
 /* Makes a member replace a primary that is not one. */
 void sync_outsider_advance(struct cluster *c);
 
 /* ---- sync_status.c ---- */
 bool sync_shard_has_slots(const struct cluster *c, const char *shard);
+/* Returns true if some node of the shard is neither suspected nor without an address. */
+bool sync_shard_works(const struct cluster *c, const char *shard);
 /* A replica that has moved may still be needed by the shard that it has left. Returns the record of
  * that shard, or NULL. */
 const struct sync_record *sync_membership_elsewhere(const struct cluster *c);

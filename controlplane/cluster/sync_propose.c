@@ -10,6 +10,9 @@
 #define OPENING_LONGEST_US (800 * MS)
 #define WITNESSES_CHECK_US (200 * MS)
 #define JOINER_POLL_US (10 * MS)
+/* Between records that only update the members' progress. Each costs the witnesses a save. */
+#define PROGRESS_US SECOND
+#define PROGRESS_NODE_US (10 * MS)
 
 void sync_lead_begin(struct cluster *c)
 {
@@ -21,6 +24,7 @@ void sync_lead_begin(struct cluster *c)
     s->phase = SYNC_LEADING;
     s->poked = true;
     s->tenure++;
+    sync_ownership_lead(c);
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
         bool expected = s->new_witnesses ? n->primary == c->self
@@ -30,11 +34,13 @@ void sync_lead_begin(struct cluster *c)
     }
 }
 
-static void member_add(struct sync_record *record, const char *id, uint64_t incarnation)
+static void member_add(struct sync_record *record, const char *id, uint64_t incarnation,
+                       uint64_t progress)
 {
     struct sync_member *member = &record->members[record->member_count++];
     memcpy(member->id, id, sizeof(member->id));
     member->incarnation = incarnation;
+    member->progress = progress;
 }
 
 /* The first record of a term keeps both lists: the record that the term was won on may be stored by
@@ -74,10 +80,13 @@ static void record_draft(struct cluster *c, struct sync_record *next)
         next->minimum = c->config.min_sync_replicas;
     next->member_count = 0;
     memset(next->members, 0, sizeof(next->members));
-    member_add(next, c->self->id, s->incarnation);
-    for (uint32_t i = 0; i < lead->replica_count; i++)
-        if (lead->replicas[i].ready && !lead->replicas[i].leaving)
-            member_add(next, lead->replicas[i].id, lead->replicas[i].incarnation);
+    member_add(next, c->self->id, s->incarnation, sync_progress_report(c));
+    for (uint32_t i = 0; i < lead->replica_count; i++) {
+        const struct sync_replica *r = &lead->replicas[i];
+        if (r->ready && !r->leaving)
+            member_add(next, r->id, r->incarnation, r->progress);
+    }
+    sync_ownership_draft(c, next);
     witnesses_update(c, next);
 }
 
@@ -94,7 +103,18 @@ static bool records_differ(const struct sync_record *a, const struct sync_record
 {
     return a->member_count != b->member_count || members_missing(a, b) > 0 ||
            a->minimum != b->minimum || a->closing != b->closing ||
-           a->former.count != b->former.count;
+           a->former.count != b->former.count || memcmp(a->slots, b->slots, BUS_SLOTS_SIZE) != 0;
+}
+
+/* The draft has the members of the stored record. */
+static bool progress_is_due(const struct cluster *c, const struct sync_record *draft)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    for (uint32_t i = 0; c->now_us >= lead->progress_due_us && i < draft->member_count; i++)
+        if (draft->members[i].progress !=
+            sync_record_member(&lead->stored, draft->members[i].id)->progress)
+            return sync_witnesses_reachable(c, &draft->witnesses);
+    return false;
 }
 
 static void proposal_begin(struct cluster *c)
@@ -105,7 +125,8 @@ static void proposal_begin(struct cluster *c)
         c->now_us < lead->since_us + FIRST_RECORD_WAIT_US && sync_replicas_awaited(c, false))
         return;
     record_draft(c, &lead->proposal);
-    if (lead->established && !records_differ(&lead->proposal, &lead->stored))
+    if (lead->established && !records_differ(&lead->proposal, &lead->stored) &&
+        !progress_is_due(c, &lead->proposal))
         return;
     /* After a restart this node must know that it has switched the mode on. */
     if (!lead->established && s->new_witnesses) {
@@ -135,6 +156,7 @@ static void proposal_stored(struct cluster *c)
 {
     struct sync *s = &c->sync;
     struct sync_lead *lead = &s->lead;
+    bool news = !lead->established || records_differ(&lead->proposal, &lead->stored);
     if (lead->established) {
         s->counts.replicas_joined += members_missing(&lead->proposal, &lead->stored);
         s->counts.replicas_removed += members_missing(&lead->stored, &lead->proposal);
@@ -143,9 +165,14 @@ static void proposal_stored(struct cluster *c)
         s->counts.replicas_joined += lead->proposal.member_count - 1;
     }
     sync_entry_learn(c, sync_entry_find(c, s->shard), &lead->proposal);
+    if (news)
+        sync_ownership_stored(c);
     lead->stored = lead->proposal;
     lead->proposing = lead->overdue = false;
     lead->established = true;
+    lead->progress_due_us = c->now_us + PROGRESS_US + c->node_count * PROGRESS_NODE_US;
+    if (!news)
+        return;
     lead->lease_send_us = 0;
     s->first = false;
     s->accept_loss_until_us = 0;

@@ -37,6 +37,21 @@ bool sync_record_has(const struct sync_record *record, const char *id, uint64_t 
     return member && member->incarnation == incarnation;
 }
 
+bool sync_record_binds(const struct sync_record *record)
+{
+    return record && record->on && !record->closing && record->has_holdings;
+}
+
+bool sync_record_lists(const struct sync_record *record, unsigned slot)
+{
+    return sync_record_binds(record) && bus_slot_get(record->slots, slot);
+}
+
+bool sync_record_has_slots(const struct sync_record *record)
+{
+    return sync_record_binds(record) && bus_slot_next(record->slots, 0, true) < BUS_SLOTS;
+}
+
 bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id)
 {
     for (uint32_t i = 0; i < witnesses->count; i++)
@@ -134,6 +149,19 @@ bool sync_register_parse(struct slice text, struct sync_register *stored)
                           strcmp(stored->shard, stored->record.shard) == 0);
 }
 
+bool sync_holdings_parse(struct slice text, struct sync_record *record)
+{
+    struct slice ranges = handover_field_take(&text, ':');
+    if (record->term.number == 0 || record->has_holdings || !text.data ||
+        (!slice_equal(ranges, slice_str("-")) && !slot_ranges_parse(ranges, record->slots)))
+        return false;
+    for (uint32_t i = 0; i < record->member_count; i++)
+        if (!counter_parse(handover_field_take(&text, ','), &record->members[i].progress))
+            return false;
+    record->has_holdings = true;
+    return text.len == 0;
+}
+
 /* ---- printing ---- */
 
 void sync_term_print(struct nodes_text *out, const struct sync_term *term)
@@ -172,4 +200,12 @@ void sync_register_print(struct nodes_text *out, const struct sync_register *sto
         nodes_text_add(out, ":");
         sync_record_print(out, &stored->record);
     }
+}
+
+void sync_holdings_print(struct nodes_text *out, const struct sync_record *record)
+{
+    slot_ranges_print(out, record->slots, ',');
+    nodes_text_add(out, bus_slot_next(record->slots, 0, true) == BUS_SLOTS ? "-:" : ":");
+    for (uint32_t i = 0; i < record->member_count; i++)
+        nodes_text_add(out, "%s%" PRIu64, i > 0 ? "," : "", record->members[i].progress);
 }

@@ -5,6 +5,10 @@
  *   record    SHARD:TERM:VERSION:on|closing|off:MINIMUM:MEMBERS:WITNESSES:FORMER_WITNESSES
  *   members   NODE/INCARNATION,NODE/INCARNATION,...
  *   register  SHARD:PROMISED_TERM[:RECORD]
+ *   holdings  SLOT_RANGES:PROGRESS,PROGRESS,...      one number for each member; - for no slots
+ *
+ * The holdings are a separate word, which earlier versions ignore. A record that such a node has
+ * written or passed on lacks them.
  *
  * Pure functions. The text comes from outside the process, so parsing checks all of it. Parsing
  * zeroes what is unused. IDs are NUL-terminated; an ID argument needs only its BUS_NAME_SIZE
@@ -32,6 +36,7 @@ struct sync_term {
 struct sync_member {
     char id[BUS_NAME_SIZE + 1];
     uint64_t incarnation; /* not 0 */
+    uint64_t progress;    /* a position that its AOF has reached on the disk; 0: unknown */
 };
 
 /* Without duplicates, in any order. */
@@ -51,6 +56,8 @@ struct sync_record {
     struct sync_member members[SYNC_MEMBERS_MAX]; /* with the primary; each ID once */
     struct sync_witnesses witnesses;              /* not empty */
     struct sync_witnesses former;                 /* not empty only during a joint consensus */
+    bool has_holdings;
+    uint8_t slots[BUS_SLOTS_SIZE]; /* that belong to the shard (sync_ownership.h) */
 };
 
 /* What a node stores about one shard. */
@@ -68,6 +75,12 @@ int sync_record_compare(const struct sync_record *a, const struct sync_record *b
 const struct sync_member *sync_record_member(const struct sync_record *record, const char *id);
 /* Returns true if the node is a member with this incarnation. */
 bool sync_record_has(const struct sync_record *record, const char *id, uint64_t incarnation);
+/* Returns true if the record decides who owns its slots. The operator has ended the promise of a
+ * closing one. record may be NULL. */
+bool sync_record_binds(const struct sync_record *record);
+/* Return true if the record binds and lists this slot, or any slot. */
+bool sync_record_lists(const struct sync_record *record, unsigned slot);
+bool sync_record_has_slots(const struct sync_record *record);
 bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id);
 
 /* Each returns false if the text is invalid. */
@@ -75,8 +88,11 @@ bool sync_name_parse(struct slice text, char name[BUS_NAME_SIZE + 1]);
 bool sync_term_parse(struct slice text, struct sync_term *term);
 bool sync_record_parse(struct slice text, struct sync_record *record);
 bool sync_register_parse(struct slice text, struct sync_register *stored);
+/* Adds the holdings to a record that has none. */
+bool sync_holdings_parse(struct slice text, struct sync_record *record);
 
 /* Each appends the text, without a separator. */
 void sync_term_print(struct nodes_text *out, const struct sync_term *term);
 void sync_record_print(struct nodes_text *out, const struct sync_record *record);
 void sync_register_print(struct nodes_text *out, const struct sync_register *stored);
+void sync_holdings_print(struct nodes_text *out, const struct sync_record *record);

@@ -113,12 +113,18 @@ static void test_order(void **state)
 
 static void test_messages(void **state)
 {
-    static const char *const valid[] = {SHARD " 3/" A " - 0 0 0 0 0 - " RECORD, LEASE};
+    static const char *const valid[] = {SHARD " 3/" A " - 0 0 0 0 0 - " RECORD, LEASE,
+                                        SHARD " - - 0 0 0 0 0 - " RECORD " holdings=-:0,0",
+                                        SHARD " - - 0 0 0 0 0 - " RECORD
+                                              " holdings=3-40,47-47:5,0"};
     static const char *const invalid[] = {
         SHARD " - - 0 0 0 0 0 -",
         SHARD " - - 0 0 0 4294967296 0 - -",
         SHARD " - - 0 0 0 0 0 1,2,3,4,5,6,7,8 -",
         C " - - 0 0 0 0 0 - " RECORD,
+        SHARD " - - 0 0 0 0 0 - " RECORD " holdings=0-16384:0,0",
+        SHARD " - - 0 0 0 0 0 - " RECORD " holdings=-:0",
+        SHARD " - - 0 0 0 0 0 - " RECORD " holdings=-:0,0,0",
     };
     struct sync_message m;
     for (size_t i = 0; i < count_of(invalid); i++)
@@ -147,6 +153,7 @@ static void expect_refused(const char *file, const char *want)
 static void test_nodes_conf(void **state)
 {
     static const char file[] = NODE_LINE "vars sync-register " SHARD ":4/" B ":" RECORD "\n"
+                                         "vars sync-holdings 0-16383:9,8\n"
                                          "vars sync-register " C ":1/" B "\n" LAST_LINE;
     char err[NODES_CONF_ERROR_SIZE];
     struct nodes_text text = {0};
@@ -159,6 +166,8 @@ static void test_nodes_conf(void **state)
     expect_text(&text, file);
     nodes_conf_free(conf);
 
+    expect_refused(NODE_LINE "vars sync-holdings -:\n" LAST_LINE,
+                   "line 2: invalid sync-holdings entry, or no sync-register entry before it");
     expect_refused(NODE_LINE "vars sync-register " C ":-:" RECORD "\n" LAST_LINE,
                    "line 2: invalid sync-register entry");
     expect_refused(NODE_LINE "vars sync-register " C ":-\nvars sync-register " C ":-\n" LAST_LINE,

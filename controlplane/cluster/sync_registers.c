@@ -8,6 +8,8 @@
 
 /* A witness that forgets a register too early could let a stale candidate win. */
 #define UNUSED_LONGEST_US (3600 * SECOND)
+/* The last record of a dissolved shard refutes the older ones of a node that returns much later. */
+#define UNUSED_KEPT_MAX 64
 
 static uint32_t entry_place(const struct sync *s, const char *shard)
 {
@@ -63,10 +65,18 @@ static void entry_changed(struct cluster *c, struct sync_entry *e)
 
 void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync_record *record)
 {
-    if (record->term.number == 0 || sync_record_compare(record, &e->stored.record) <= 0)
+    struct sync_record *known = &e->stored.record;
+    int order = sync_record_compare(record, known);
+    bool completes = order == 0 && record->has_holdings && !known->has_holdings;
+    if (record->term.number == 0 || (order <= 0 && !completes))
         return;
-    e->stored.record = *record;
+    bool rebinds = sync_record_binds(record) != sync_record_binds(known) ||
+                   memcmp(record->slots, known->slots, BUS_SLOTS_SIZE) != 0;
+    sync_restart_check_term(c, e, record);
+    *known = *record;
     entry_changed(c, e);
+    if (rebinds)
+        sync_ownership_update(c);
 }
 
 void sync_entry_promise(struct cluster *c, struct sync_entry *e, const struct sync_term *term)
@@ -104,19 +114,23 @@ void sync_entries_collect(struct cluster *c)
         if (e)
             e->used_us = c->now_us;
     }
-    uint32_t kept = 0;
+    uint32_t kept = 0, unused = 0;
     for (uint32_t i = 0; i < s->entry_count; i++) {
         struct sync_entry *e = s->entries[i];
         if (e->used_us == 0 || !c->ok)
             e->used_us = c->now_us;
-        if (c->now_us - e->used_us < UNUSED_LONGEST_US) {
+        if (c->now_us - e->used_us < UNUSED_LONGEST_US ||
+            (!sync_record_has_slots(&e->stored.record) && ++unused <= UNUSED_KEPT_MAX)) {
             s->entries[kept++] = e;
             continue;
         }
         free(e);
         cluster_persist_soon(c);
     }
+    bool dropped = kept < s->entry_count;
     s->entry_count = kept;
+    if (dropped)
+        sync_ownership_update(c);
 }
 
 void sync_load(struct cluster *c, const struct nodes_conf *saved)
@@ -127,6 +141,7 @@ void sync_load(struct cluster *c, const struct nodes_conf *saved)
         e->stored = saved->registers[i];
     }
     c->sync.spread_generation = 1;
+    sync_ownership_update(c);
 }
 
 void sync_save(const struct cluster *c, struct nodes_text *text)

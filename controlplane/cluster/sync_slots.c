@@ -112,19 +112,3 @@ const char *sync_slots_by_key_obstacle(const struct cluster *c, const struct clu
            "replication, because a failover could lose answered writes. Use CLUSTER MIGRATESLOTS, "
            "or set sync-replication no";
 }
-
-/* The leader of another such shard is believed: two of them would outbid each other without end. */
-bool sync_slots_defends(struct cluster *c, const struct cluster_node *claimant, unsigned slot)
-{
-    if (cluster_sync_lease_us(c) <= c->now_us || handover_covers(c, slot) ||
-        cluster_slot_migrating(c, slot) || sync_same_id(claimant->shard_id, c->self->shard_id) ||
-        sync_slots_has_term(c, claimant))
-        return false;
-    c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
-    cluster_self_changed(c);
-    cluster_log(c, LOG_LEVEL_WARNING,
-                "Node %s claims slot %u, which this shard has not handed over. configEpoch set to "
-                "%llu",
-                claimant->id, slot, (unsigned long long)c->self->config_epoch);
-    return true;
-}

@@ -31,7 +31,3 @@ const char *sync_slots_state_obstacle(const struct cluster *c, bool importing);
 const char *sync_slots_target_obstacle(const struct cluster *c, const struct cluster_node *target);
 /* A key-by-key move between this node and peer, which may be NULL. */
 const char *sync_slots_by_key_obstacle(const struct cluster *c, const struct cluster_node *peer);
-
-/* Returns true if another shard's claim for a slot of this primary must be ignored, because no
- * handover has released the slot. Then takes a greater epoch. */
-bool sync_slots_defends(struct cluster *c, const struct cluster_node *claimant, unsigned slot);

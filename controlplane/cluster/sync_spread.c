@@ -7,13 +7,45 @@
 #define PASS_US SECOND
 #define SCAN_US SECOND
 #define QUERY_US (200 * MS)
+#define GREETINGS 5 /* a new node drops messages until it has completed its own handshake */
+
+static struct sync_message spread_of(const struct sync_record *record)
+{
+    struct sync_message m = {.type = SYNC_SPREAD, .record = *record};
+    memcpy(m.shard, record->shard, sizeof(m.shard));
+    return m;
+}
 
 static void record_send(struct cluster *c, const struct cluster_node *to,
                         const struct sync_record *record, uint64_t generation)
 {
-    struct sync_message m = {.type = SYNC_SPREAD, .sequence = generation, .record = *record};
-    memcpy(m.shard, record->shard, sizeof(m.shard));
+    struct sync_message m = spread_of(record);
+    m.sequence = generation;
     sync_send(c, to, &m, 0);
+}
+
+/* Only a voter in the majority can tell a lost shard from its own isolation. */
+static bool is_orphaned(const struct cluster *c, const struct sync_record *record)
+{
+    return node_votes(c->self) && !election_may_be_succeeded(c) &&
+           !sync_shard_works(c, record->shard);
+}
+
+void sync_record_show(struct cluster *c, const struct cluster_node *to,
+                      const struct sync_record *record)
+{
+    struct sync_message m = spread_of(record);
+    m.flags = is_orphaned(c, record) ? SYNC_ORPHANED : 0;
+    sync_send(c, to, &m, 0);
+}
+
+void sync_record_refresh(struct cluster *c, const struct sync_record *record)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && (node_votes(n) || sync_witnesses_has(&record->witnesses, n->id)))
+            record_send(c, n, record, 0);
+    }
 }
 
 void sync_record_tell(struct cluster *c, const struct cluster_node *to,
@@ -28,6 +60,8 @@ void sync_record_tell(struct cluster *c, const struct cluster_node *to,
 void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
 {
     const struct sync_record *known = cluster_sync_record(c, m->shard);
+    if (known && m->flags & SYNC_ORPHANED)
+        sync_entry_find(c, m->shard)->orphaned_us = c->now_us;
     if (known && sync_record_compare(known, &m->record) > 0)
         record_send(c, sender, known, 0);
     if (m->sequence != 0) {
@@ -85,6 +119,41 @@ static void strangers_tell(struct cluster *c)
     }
 }
 
+static bool is_spare(const struct cluster *c, const struct cluster_node *n)
+{
+    return n != c->self && node_is_primary(n) && n->slot_count == 0 && n->sync.able &&
+           sync_node_works(n);
+}
+
+/* A primary without slots may be given some, or replace a lost shard. It must know which slots are
+ * bound, even if the primaries of those shards are down or cannot reach it. */
+static void spares_greet(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        struct cluster_node *n = c->nodes[i];
+        if (!is_spare(c, n))
+            continue;
+        for (uint32_t j = 0; j < c->sync.entry_count; j++) {
+            const struct sync_record *record = &c->sync.entries[j]->stored.record;
+            if (record->on && sync_witnesses_has(&record->witnesses, c->self->id) &&
+                (sync_record_has_slots(record) || sync_shard_has_slots(c, record->shard)) &&
+                (n->sync.greetings < GREETINGS || is_orphaned(c, record)))
+                sync_record_show(c, n, record);
+        }
+        if (n->sync.greetings < GREETINGS)
+            n->sync.greetings++;
+    }
+}
+
+void sync_on_linked(struct cluster *c, struct cluster_node *n)
+{
+    /* It may have restarted before it saved the records. */
+    n->sync.spread_generation = 0;
+    n->sync.greetings = 0;
+    if (!node_votes(n) && !n->primary && c->sync.scan_us > c->now_us + SYNC_RESEND_US)
+        c->sync.scan_us = c->now_us + SYNC_RESEND_US;
+}
+
 static void witnesses_query(struct cluster *c, const struct sync_record *record,
                             const struct sync_witnesses *witnesses)
 {
@@ -120,5 +189,9 @@ void sync_spread_advance(struct cluster *c)
     if (!due)
         return;
     s->scan_us = c->now_us + SCAN_US;
+    spares_greet(c);
+    const struct sync_record *former = sync_membership_elsewhere(c);
+    if (former)
+        sync_record_refresh(c, former);
     sync_entries_collect(c);
 }

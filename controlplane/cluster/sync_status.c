@@ -40,13 +40,21 @@ bool sync_shard_has_slots(const struct cluster *c, const char *shard)
     return false;
 }
 
+bool sync_shard_works(const struct cluster *c, const char *shard)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (sync_same_id(c->nodes[i]->shard_id, shard) && sync_node_works(c->nodes[i]))
+            return true;
+    return false;
+}
+
 const struct sync_record *sync_membership_elsewhere(const struct cluster *c)
 {
     for (uint32_t i = 0; i < c->sync.entry_count; i++) {
         const struct sync_record *record = &c->sync.entries[i]->stored.record;
         if (record->on && sync_record_has(record, c->self->id, c->sync.incarnation) &&
             !sync_same_id(record->shard, c->self->shard_id) &&
-            sync_shard_has_slots(c, record->shard))
+            (sync_record_has_slots(record) || sync_shard_has_slots(c, record->shard)))
             return record;
     }
     return NULL;
@@ -78,8 +86,8 @@ enum sync_state sync_state_of(const struct cluster *c)
         return SYNC_STATE_NO_TERM;
     if (!cluster_sync_on(c))
         return s->few_voters ? SYNC_STATE_FEW_VOTERS : SYNC_STATE_NO_TERM;
-    return sync_self_is_member(c) || sync_accepts_loss(c) ? SYNC_STATE_NO_TERM
-                                                          : SYNC_STATE_NOT_MEMBER;
+    bool eligible = (sync_self_is_member(c) && !sync_defers(c)) || sync_accepts_loss(c);
+    return eligible ? SYNC_STATE_NO_TERM : SYNC_STATE_NOT_MEMBER;
 }
 
 static const char *no_term_reason(const struct cluster *c)
@@ -106,6 +114,9 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_NO_TERM:
         return no_term_reason(c);
     case SYNC_STATE_NOT_MEMBER:
+        if (sync_defers(c))
+            return "this primary's files may be copies, so it waits up to cluster-node-timeout for "
+                   "another member of the in-sync set to take over";
         return "this primary may lack acknowledged writes. Start a member of the in-sync set, or "
                "run CLUSTER SYNC ACCEPT-LOSS if none has its data";
     case SYNC_STATE_FEW_REPLICAS:
@@ -113,7 +124,12 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_OUT_OF_SYNC:
         return "this replica is not in the in-sync set and cannot be elected";
     default:
-        return "";
+        return sync_ownership_is_contested(c)
+                   ? "the record of another shard also lists slots of this one, so they are not "
+                     "served. If that lasts, run CLUSTER SYNC ACCEPT-LOSS on the primary that is "
+                     "to "
+                     "give them up"
+                   : "";
     }
 }
 

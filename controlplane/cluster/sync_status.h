@@ -56,5 +56,8 @@ bool cluster_sync_on(const struct cluster *c);
 /* Returns true if a replica may drop its data for a full resync. If not, the shell sets
  * cluster_replication.wants_resync, and the primary removes the replica from the set. */
 bool cluster_sync_may_drop(const struct cluster *c);
+/* Returns an incarnation of this node whose files have gone back in time, or 0. The shell must
+ * replace it. Until then, the state machine treats the node as if it had none. */
+uint64_t cluster_sync_revoked(const struct cluster *c);
 /* Returns the newest record of a shard that this node knows, or NULL. */
 const struct sync_record *cluster_sync_record(const struct cluster *c, const char *shard_id);

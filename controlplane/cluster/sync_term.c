@@ -69,7 +69,8 @@ static bool needs_term(const struct cluster *c, bool on)
 
 static bool is_eligible(const struct cluster *c, bool on)
 {
-    return c->sync.incarnation != 0 && (!on || sync_self_is_member(c) || sync_accepts_loss(c));
+    return c->sync.incarnation != 0 && (!on || sync_self_is_member(c) || sync_accepts_loss(c)) &&
+           !(node_is_primary(c->self) && sync_defers(c));
 }
 
 /* Earlier versions could leave two shards with one ID, and they would share a record. Returns true
@@ -106,7 +107,11 @@ static bool electorate_decide(struct cluster *c, const struct sync_record *recor
     /* The basis of the first record, which lists the new witnesses. */
     struct sync_record *basis = &s->lead.stored;
     memset(basis, 0, sizeof(*basis));
-    basis->minimum = record ? record->minimum : 0;
+    if (record) {
+        basis->minimum = record->minimum;
+        basis->has_holdings = record->has_holdings;
+        memcpy(basis->slots, record->slots, sizeof(basis->slots));
+    }
     sync_witnesses_choose(c, &basis->former, &basis->witnesses);
     return basis->witnesses.count > 0;
 }

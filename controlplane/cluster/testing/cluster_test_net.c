@@ -330,6 +330,9 @@ static void replication(struct test_net *net, const struct item *item)
                                                      .stuck = box->stuck,
                                                      .contact_us = box->contact_us,
                                                      .incarnation = box->incarnation,
+                                                     .progress = box->progress,
+                                                     .loaded_progress = box->loaded_progress,
+                                                     .files_touched = box->files_touched,
                                                      .wants_resync = box->wants_resync};
     if (box->config.sync_conflict)
         event.replication.incarnation = 0;
@@ -714,6 +717,16 @@ void test_net_wants_resync(struct test_net *net, unsigned i, bool wants)
 void test_net_data_lost(struct test_net *net, unsigned i)
 {
     net->boxes[i].incarnation += TEST_NET_NODES_MAX;
+}
+
+void test_net_files(struct test_net *net, unsigned i, uint64_t progress, bool touched)
+{
+    struct box *box = &net->boxes[i];
+    box->progress = progress;
+    if (!test_net_running(net, i)) {
+        box->loaded_progress = progress;
+        box->files_touched = touched;
+    }
 }
 
 uint64_t test_net_now_us(const struct test_net *net)

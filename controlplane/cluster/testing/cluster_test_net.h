@@ -69,6 +69,8 @@ void test_net_diverged(struct test_net *net, unsigned i, bool is);
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
 /* Gives the node a new incarnation. It keeps the old one over a restart otherwise. */
 void test_net_data_lost(struct test_net *net, unsigned i);
+/* Sets how far the node's AOF has come. A node that does not run is going to load that. */
+void test_net_files(struct test_net *net, unsigned i, uint64_t progress, bool touched);
 uint64_t test_net_now_us(const struct test_net *net); /* the clock of the events */
 void test_net_write(struct test_net *net, unsigned i, uint64_t bytes);
 uint64_t test_net_offset(const struct test_net *net, unsigned i);

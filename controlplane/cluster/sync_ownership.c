@@ -1,0 +1,383 @@
+#include "sync_ownership.h"
+#include <stdlib.h>
+#include "reserve.h"
+#include "sync_private.h"
+
+#define REFRESH_US (250 * MS)
+
+/* ---- the records ---- */
+
+void sync_ownership_update(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    memset(o->foreign, 0, sizeof(o->foreign));
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (!sync_record_binds(record) || sync_same_id(record->shard, c->self->shard_id))
+            continue;
+        for (size_t j = 0; j < BUS_SLOTS_SIZE; j++)
+            o->foreign[j] |= record->slots[j];
+    }
+    o->generation++;
+    c->view_want = CLUSTER_WANT_NOW;
+    /* The answer repeats a claim that may be valid now. */
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        if (c->nodes[i]->sync.barred)
+            cluster_ping(c, c->nodes[i], 0);
+        c->nodes[i]->sync.barred = false;
+    }
+}
+
+static bool is_foreign(const struct cluster *c, unsigned slot)
+{
+    return bus_slot_get(c->sync.ownership.foreign, slot);
+}
+
+const struct sync_record *sync_ownership_record(const struct cluster *c, unsigned slot)
+{
+    if (sync_record_lists(sync_own_record(c), slot))
+        return sync_own_record(c);
+    for (uint32_t i = 0; is_foreign(c, slot) && i < c->sync.entry_count; i++)
+        if (sync_record_lists(&c->sync.entries[i]->stored.record, slot))
+            return &c->sync.entries[i]->stored.record;
+    return NULL;
+}
+
+bool sync_ownership_has_slots(const struct cluster *c)
+{
+    return sync_record_has_slots(sync_own_record(c));
+}
+
+/* Returns true if n's record lists the slot, or may do so because it has no holdings. */
+static bool may_list(const struct cluster *c, const struct cluster_node *n, unsigned slot)
+{
+    const struct sync_record *record = cluster_sync_record(c, n->shard_id);
+    return record && record->on && (!record->has_holdings || bus_slot_get(record->slots, slot));
+}
+
+static bool is_leaving(const struct handover *h)
+{
+    return h->record.state == HANDOVER_FENCED || h->record.state == HANDOVER_RELEASED;
+}
+
+/* Collects the slots that this shard is handing over, and those that it has committed to take. */
+static void handovers_collect(const struct cluster *c, uint8_t *leaving, uint8_t *committed)
+{
+    memset(leaving, 0, BUS_SLOTS_SIZE);
+    memset(committed, 0, BUS_SLOTS_SIZE);
+    for (const struct handover *h = c->handovers.list; h; h = h->next) {
+        uint8_t *set = is_leaving(h) ? leaving : committed;
+        for (size_t i = 0; h->record.state != HANDOVER_PREPARED && i < BUS_SLOTS_SIZE; i++)
+            set[i] |= h->record.slots[i];
+    }
+}
+
+bool sync_ownership_is_contested(const struct cluster *c)
+{
+    const struct sync_record *own = sync_own_record(c);
+    if (!sync_record_binds(own) || slots_common(own->slots, c->sync.ownership.foreign) == SLOTS)
+        return false;
+    SLOTS_EACH(slot, own->slots)
+    {
+        if (is_foreign(c, slot) && !handover_covers(c, slot))
+            return true;
+    }
+    return false;
+}
+
+void sync_ownership_view(const struct cluster *c, struct cluster_view *view)
+{
+    const struct sync *s = &c->sync;
+    bool leads = s->phase == SYNC_LEADING && s->lead.established;
+    for (unsigned slot = 0; s->entry_count > 0 && slot < SLOTS; slot++) {
+        if (view->slots[slot] != CLUSTER_VIEW_SELF)
+            continue;
+        /* A key-by-key move that began before the mode is outside the promise. */
+        bool unlisted =
+            leads && !bus_slot_get(s->lead.stored.slots, slot) && !cluster_slot_migrating(c, slot);
+        if ((unlisted || is_foreign(c, slot)) && !handover_pins(c, slot))
+            view->slots[slot] = CLUSTER_VIEW_NONE;
+    }
+}
+
+/* ---- claims ---- */
+
+static bool is_handed_to(const struct cluster *c, const struct cluster_node *n, unsigned slot)
+{
+    for (const struct handover *h = c->handovers.list; h; h = h->next)
+        if (is_leaving(h) && bus_slot_get(h->record.slots, slot) &&
+            (sync_same_id(n->shard_id, h->record.peer_shard) ||
+             sync_record_lists(cluster_sync_record(c, n->shard_id), slot)))
+            return true;
+    return false;
+}
+
+bool sync_ownership_bars(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
+                         unsigned slot)
+{
+    if (c->sync.entry_count == 0)
+        return false;
+    if (sync_same_id(claimant->shard_id, c->self->shard_id))
+        return is_foreign(c, slot) && !may_list(c, claimant, slot) && !handover_covers(c, slot);
+    if (!sync_record_lists(sync_own_record(c), slot))
+        return is_foreign(c, slot) && !may_list(c, claimant, slot);
+    if (is_handed_to(c, claimant, slot))
+        return false;
+    /* Two shards that both list the slot would outbid each other without end. */
+    c->sync.ownership.outbid |= epoch > c->self->config_epoch && !is_foreign(c, slot);
+    return true;
+}
+
+void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, const char *shard,
+                            const uint8_t *slots)
+{
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (sync_record_binds(record) && !sync_same_id(record->shard, shard) &&
+            slots_common(record->slots, slots) < SLOTS)
+            sync_record_show(c, to, record);
+    }
+}
+
+void sync_ownership_object(struct cluster *c, struct cluster_node *claimant, const uint8_t *slots)
+{
+    claimant->sync.barred = true;
+    sync_ownership_dispute(c, claimant, claimant->shard_id, slots);
+    /* Either side may have an outdated record of the claimant's own shard. */
+    sync_record_tell(c, claimant, claimant);
+}
+
+bool sync_ownership_may_delete(const struct cluster *c, const struct cluster_node *claimant,
+                               unsigned slot)
+{
+    const struct sync_record *own = sync_own_record(c);
+    if (!own || own->closing)
+        return true;
+    /* The claimant may yet turn out to need this node's keys. */
+    if (sync_same_id(claimant->shard_id, c->self->shard_id))
+        return false;
+    return is_handed_to(c, claimant, slot) || cluster_slot_migrating(c, slot) ||
+           (own->has_holdings &&
+            sync_record_lists(cluster_sync_record(c, claimant->shard_id), slot));
+}
+
+bool sync_ownership_postpones(struct cluster *c, const struct cluster_node *primary)
+{
+    if (!sync_ownership_has_slots(c) || sync_same_id(primary->shard_id, c->self->shard_id))
+        return false;
+    memcpy(c->sync.ownership.heir, primary->id, sizeof(primary->id));
+    return true;
+}
+
+bool sync_ownership_is_settled(const struct cluster *c, const struct handover_record *handover)
+{
+    const struct sync_record *stored = sync_leads(c) ? &c->sync.lead.stored : NULL;
+    if (handover->state == HANDOVER_FENCED)
+        return !stored || slots_common(stored->slots, handover->slots) == SLOTS;
+    const struct sync_record *source = cluster_sync_record(c, handover->peer_shard);
+    SLOTS_EACH(slot, handover->slots)
+    {
+        bool unlisted = stored && !bus_slot_get(stored->slots, slot);
+        if (cluster_slot_node(c, slot) == c->self && (unlisted || sync_record_lists(source, slot)))
+            return false;
+    }
+    return true;
+}
+
+/* ---- the primary with the term ---- */
+
+/* Grows whenever the table, the open slots, the handovers or the records change within a term. */
+static uint64_t stamp_of(const struct cluster *c)
+{
+    return 1 + c->slots_generation + c->open.version + c->handovers.version +
+           c->sync.ownership.generation;
+}
+
+void sync_ownership_lead(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    memset(o->tentative, sync_accepts_loss(c) ? 0xff : 0, sizeof(o->tentative));
+    o->wanted_stamp = o->reclaim_stamp = 0;
+}
+
+static void wanted_update(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    const uint8_t *listed = c->sync.lead.stored.slots;
+    uint8_t ours[BUS_SLOTS_SIZE], leaving[BUS_SLOTS_SIZE], committed[BUS_SLOTS_SIZE];
+    if (o->wanted_stamp == stamp_of(c))
+        return;
+    o->wanted_stamp = stamp_of(c);
+    cluster_slots_of(c, c->self, ours);
+    handovers_collect(c, leaving, committed);
+    for (size_t i = 0; i < BUS_SLOTS_SIZE; i++) {
+        int dropped = (leaving[i] & ~ours[i]) | (o->tentative[i] & o->foreign[i]);
+        int added = ours[i] & ~leaving[i] & ~o->foreign[i];
+        o->wanted[i] =
+            (uint8_t)((listed[i] & (~dropped | committed[i])) | added | (ours[i] & committed[i]));
+    }
+    for (unsigned slot = 0; c->moving_count > 0 && slot < SLOTS; slot++)
+        if (cluster_slot_migrating(c, slot) && !bus_slot_get(listed, slot))
+            bus_slot_set(o->wanted, slot, false);
+}
+
+void sync_ownership_draft(struct cluster *c, struct sync_record *next)
+{
+    wanted_update(c);
+    next->has_holdings = true;
+    memcpy(next->slots, c->sync.ownership.wanted, sizeof(next->slots));
+}
+
+/* The witnesses have reported any other record that lists a new slot. If two shards add a slot
+ * concurrently, at least one of them therefore withdraws it without having served it. */
+void sync_ownership_stored(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    const struct sync_lead *lead = &c->sync.lead;
+    uint8_t leaving[BUS_SLOTS_SIZE], committed[BUS_SLOTS_SIZE];
+    handovers_collect(c, leaving, committed);
+    for (size_t i = 0; i < BUS_SLOTS_SIZE; i++) {
+        int fresh = (o->tentative[i] | ~lead->stored.slots[i]) & ~committed[i];
+        o->tentative[i] = (uint8_t)(lead->proposal.slots[i] & fresh & o->foreign[i]);
+    }
+    o->wanted_stamp = o->reclaim_stamp = 0;
+    c->view_want = CLUSTER_WANT_NOW;
+    if (c->handovers.list)
+        slot_jobs_due(c, c->now_us);
+}
+
+/* The lease shows that this node has no successor, whose epoch a new one could exceed. */
+static void reclaim(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    uint32_t taken = 0;
+    if (cluster_sync_lease_us(c) <= c->now_us || (o->reclaim_stamp == stamp_of(c) && !o->outbid))
+        return;
+    SLOTS_EACH(slot, c->sync.lead.stored.slots)
+    {
+        if (cluster_slot_node(c, slot) == c->self || is_foreign(c, slot) ||
+            handover_covers(c, slot))
+            continue;
+        cluster_slot_set(c, slot, c->self);
+        taken++;
+    }
+    o->reclaim_stamp = stamp_of(c);
+    if (taken == 0 && !o->outbid)
+        return;
+    o->outbid = false;
+    c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
+    cluster_self_changed(c);
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Reasserting the slots of this shard's record, which it has not handed over; %u "
+                "were not bound to this node. configEpoch set to %llu",
+                taken, (unsigned long long)c->self->config_epoch);
+}
+
+/* ---- commands ---- */
+
+bool sync_ownership_allows(const struct cluster *c, unsigned slot, const struct cluster_node *n)
+{
+    const struct cluster_node *owner = cluster_slot_node(c, slot);
+    if (!n && owner == c->self && cluster_sync_on(c) && !is_foreign(c, slot))
+        return false;
+    if (!sync_ownership_record(c, slot))
+        return true;
+    return n ? may_list(c, n, slot) : !owner || !may_list(c, owner, slot);
+}
+
+bool sync_ownership_needs_node(const struct cluster *c, const struct cluster_node *n)
+{
+    const struct sync_record *record = cluster_sync_record(c, n->shard_id);
+    return sync_record_binds(record) && slots_owned(c, record->slots, n) > 0;
+}
+
+void sync_ownership_hold_reply(struct cluster *c, const struct cluster_admin *admin)
+{
+    struct cluster_pending *p = c->pending_count ? &c->pending[c->pending_count - 1] : NULL;
+    const struct sync_record *own = sync_own_record(c);
+    if (p && p->id == admin->id && own && slots_owned(c, own->slots, c->self) < c->self->slot_count)
+        p->listed_until_us = c->now_us + cluster_timeout_us(c);
+}
+
+static bool all_are_listed(struct cluster *c)
+{
+    if (!sync_leads(c))
+        return !cluster_sync_on(c);
+    wanted_update(c);
+    return memcmp(c->sync.ownership.wanted, c->sync.lead.stored.slots, BUS_SLOTS_SIZE) == 0;
+}
+
+static void replies_release(struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->pending_count; i++) {
+        struct cluster_pending *p = &c->pending[i];
+        if (p->listed_until_us == 0)
+            continue;
+        bool listed = all_are_listed(c);
+        if (!listed && c->now_us < p->listed_until_us)
+            continue;
+        p->listed_until_us = 0;
+        if (p->version != 0)
+            p->version = c->view_version + (c->view_want == CLUSTER_WANT_NOW);
+        if (listed)
+            continue;
+        free(p->text);
+        p->text = must_strdup("-ERR The shard's witnesses have not stored its slots yet, so new "
+                              "ones are not served: see CLUSTER SYNC STATUS\r\n");
+        p->len = strlen(p->text);
+    }
+}
+
+/* ---- each step ---- */
+
+static void heir_follow(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    if (!o->heir[0] || sync_ownership_has_slots(c) ||
+        (c->sync.phase == SYNC_LEADING && sync_record_has_slots(&c->sync.lead.stored)))
+        return;
+    struct cluster_node *heir = cluster_node_find(c, o->heir);
+    const struct cluster_node *ours = c->self->primary ? c->self->primary : c->self;
+    o->heir[0] = '\0';
+    heir = heir && heir->primary ? heir->primary : heir;
+    if (!heir || heir == c->self || !node_votes(heir) || ours->slot_count > 0)
+        return;
+    cluster_log(c, LOG_LEVEL_WARNING,
+                "Configuration change detected. Reconfiguring myself as a replica of %s", heir->id);
+    cluster_self_follow(c, heir);
+    sync_term_end(c, 0);
+}
+
+/* The record of another shard that lists a slot of this node may be outdated. */
+static void rivals_refresh(struct cluster *c)
+{
+    struct sync_ownership *o = &c->sync.ownership;
+    if (c->now_us < o->refresh_us)
+        return;
+    o->refresh_us = c->now_us + REFRESH_US;
+    if (!node_votes(c->self) || slots_common(o->foreign, c->shown.slots) == SLOTS)
+        return;
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (sync_record_binds(record) && !sync_same_id(record->shard, c->self->shard_id) &&
+            slots_common(record->slots, c->shown.slots) < SLOTS)
+            sync_record_refresh(c, record);
+    }
+}
+
+void sync_ownership_advance(struct cluster *c)
+{
+    if (!node_is_primary(c->self))
+        c->sync.ownership.outbid = false;
+    if (c->sync.phase == SYNC_LEADING && c->sync.lead.established) {
+        reclaim(c);
+        wanted_update(c);
+        /* A frame has changed the table, and only other events lead to a proposal. */
+        if (!c->sync.lead.proposing &&
+            memcmp(c->sync.ownership.wanted, c->sync.lead.stored.slots, BUS_SLOTS_SIZE) != 0)
+            sync_due(c, c->now_us + 1);
+    }
+    replies_release(c);
+    heir_follow(c);
+    rivals_refresh(c);
+}
