@@ -86,12 +86,16 @@ static struct data_files files(void *arg)
     files.log_end = repl_log_end(node->repl_log);
     files.aof_written = atomic_load_explicit(&aof->written, memory_order_relaxed);
     files.aof_synced = aof_stored(node);
+    files.aof_position = atomic_load_explicit(&aof->position, memory_order_relaxed);
+    files.aof_loaded_position = atomic_load_explicit(&aof->loaded_position, memory_order_relaxed);
     return files;
 }
 
-static void vouch(void *arg, bool vouched)
+static void vouch(void *arg, bool vouched, int position_fd)
 {
-    aof_vouch(&((const struct cluster_seat *)arg)->machine->node, vouched);
+    const struct node *node = &((const struct cluster_seat *)arg)->machine->node;
+    atomic_store_explicit(&node->persistence->aof->position_fd, position_fd, memory_order_release);
+    aof_vouch(node, vouched);
 }
 
 static bool diverged(void *arg, const char *ip, unsigned port)

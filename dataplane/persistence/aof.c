@@ -244,6 +244,9 @@ bool aof_start(struct aof *a, struct node *node)
     atomic_store_explicit(&a->synced, end, memory_order_relaxed);
     atomic_store_explicit(&a->follows, repl_log_restarts(log), memory_order_relaxed);
     atomic_store_explicit(&a->whole, repl_log_restarts(log), memory_order_relaxed);
+    uint64_t position = aof_position_update(a);
+    atomic_store_explicit(&a->loaded_position, position ? position + a->torn_bytes : 0,
+                          memory_order_relaxed);
     a->turn.state = AOF_SWITCH_ON;
     return thread_start(a);
 }
@@ -279,6 +282,7 @@ struct aof *aof_new(void)
     a->fd = a->folder_fd = a->lock_fd = -1;
     outbuf_init(&a->tail);
     atomic_init(&a->cut_at, UINT64_MAX);
+    atomic_init(&a->position_fd, -1);
     atomic_init(&a->took_s, -1);
     atomic_init(&a->follows, UINT64_MAX); /* no log yet */
     atomic_init(&a->whole, UINT64_MAX);

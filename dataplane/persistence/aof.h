@@ -58,6 +58,7 @@ struct aof {
     bool disjoint;           /* the files do not go on with each other until there is a new base */
     bool unsynced;
     uint64_t synced_size; /* of the last increment */
+    uint64_t torn_bytes;  /* that aof_truncate() has removed */
     struct outbuf tail;   /* what stands behind that; nothing unless appendfsync is everysec */
     uint64_t synced_us, told_us;
     struct mailbox orders;
@@ -75,6 +76,14 @@ struct aof {
     _Atomic(uint64_t) base_size, base_seq;
     _Atomic(bool) failed;  /* the last write */
     _Atomic(bool) vouched; /* aof_vouch(); w: the control thread */
+    /* The last increment's number and size in one value that grows; 0: unknown. The first is on the
+     * disk. The second was there at aof_start(), including an incomplete last command, because a
+     * sync can end within one. w: who starts the thread, then the thread */
+    _Atomic(uint64_t) position, loaded_position;
+    /* While vouched, the thread writes position to the first 8 bytes of this file, in little-endian
+     * order, after each sync and before `synced`. -1: none. w: the control thread, which closes it
+     * only after aof_free() */
+    _Atomic(int) position_fd;
 
     /* ---- aof_rewrite.c ---- */
     _Atomic(bool) on;          /* w: in a barrier */
@@ -116,7 +125,7 @@ bool aof_open(struct aof *a, const struct config *config, char error[AOF_ERROR_S
 /* Nothing was ever written to the manifest's files from this one on. */
 bool aof_is_empty(const struct aof *a, size_t from);
 /* That file ends here: what stands behind is half a command. */
-bool aof_truncate(const struct aof *a, const char *name, uint64_t size);
+bool aof_truncate(struct aof *a, const char *name, uint64_t size);
 /* From here on what the log adds is written. In a write barrier. False: no thread, or no file. */
 bool aof_start(struct aof *a, struct node *node);
 

@@ -655,9 +655,12 @@ bool aof_incr_last(struct aof *a)
     return incr_open(a, m->files[m->count - 1].name, 0);
 }
 
-bool aof_truncate(const struct aof *a, const char *name, uint64_t size)
+bool aof_truncate(struct aof *a, const char *name, uint64_t size)
 {
+    struct stat stat;
     int fd = openat(a->folder_fd, name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0 && fstat(fd, &stat) == 0 && (uint64_t)stat.st_size > size)
+        a->torn_bytes = (uint64_t)stat.st_size - size;
     bool good = fd >= 0 && ftruncate(fd, (off_t)size) == 0 && fsync(fd) == 0;
     if (fd >= 0)
         close(fd);

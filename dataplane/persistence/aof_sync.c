@@ -2,6 +2,7 @@
  * then have dropped the unwritten pages or marked them clean. With appendfsync everysec, unsynced
  * bytes are therefore kept by reference until a sync succeeds, and written again after such a
  * failure. */
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -10,6 +11,7 @@
 #include "clock.h"
 
 #define CHUNK_BYTES 16384
+#define POSITION_SIZE_BITS 40
 
 static bool is_kept(struct aof *a)
 {
@@ -100,6 +102,24 @@ static bool sync_all(struct aof *a)
     return true;
 }
 
+uint64_t aof_position_update(struct aof *a)
+{
+    uint64_t seq = aof_manifest_seq(&a->manifest, AOF_INCR);
+    bool fits = seq >> (63 - POSITION_SIZE_BITS) == 0 && a->fd_size >> POSITION_SIZE_BITS == 0;
+    uint64_t position = fits ? seq << POSITION_SIZE_BITS | a->fd_size : 0;
+    atomic_store_explicit(&a->position, position, memory_order_relaxed);
+    return position;
+}
+
+/* The file needs no sync, and a failure no handling: an older position is still a lower bound. */
+static void position_write(struct aof *a)
+{
+    uint64_t bytes = htole64(aof_position_update(a));
+    int fd = atomic_load_explicit(&a->position_fd, memory_order_acquire);
+    if (fd >= 0 && atomic_load_explicit(&a->vouched, memory_order_relaxed))
+        (void)!pwrite(fd, &bytes, sizeof(bytes), 0);
+}
+
 void aof_sync_now(struct aof *a)
 {
     bool synced = !a->unsynced || sync_all(a);
@@ -107,6 +127,8 @@ void aof_sync_now(struct aof *a)
     a->unsynced = false;
     a->synced_size = a->fd_size;
     a->synced_us = clock_now_us();
+    if (synced && !a->disjoint)
+        position_write(a);
     if (synced)
         atomic_store_explicit(&a->synced, a->log.offset, memory_order_release);
 }

@@ -26,6 +26,8 @@ bool aof_append_text(struct aof *a, struct slice text);
 /* Syncs all appended data. A failure exits the process, except that a full disk is waited for with
  * appendfsync everysec until the sync succeeds or the AOF is turned off. */
 void aof_sync_now(struct aof *a);
+/* Sets and returns a->position. The last increment must be on the disk. */
+uint64_t aof_position_update(struct aof *a);
 
 /* ---- aof_notes.c ---- */
 /* Returns false if out of memory. */

@@ -3,7 +3,9 @@
 none is left. The shard has two nodes, whose files never say sync-replication yes. Two more primaries are witnesses."""
 import os
 import pathlib
+import shutil
 import signal
+import subprocess
 import sys
 import time
 
@@ -246,6 +248,43 @@ def crash_with_aof():
     primary.start()
 
 
+def data_dir(node):
+    return LAB / ("node-%d" % node.number)
+
+
+def await_durable_shard():
+    roles = await_shard()
+    for node in SHARD:
+        await_info(node, "sync_replication_survives_crash:1")
+    return roles
+
+
+def older_aof():
+    """The primary starts first, with an older copy of its AOF beside the unchanged file that vouches for it."""
+    primary, replica = await_durable_shard()
+    backup = LAB / "backup"
+    shutil.copytree(data_dir(primary) / "appendonlydir", backup, ignore=shutil.ignore_patterns("*.incarnation"))
+    value = write(primary)
+    crash_both()
+    shutil.copytree(backup, data_dir(primary) / "appendonlydir", dirs_exist_ok=True)
+    primary.start()
+    await_state(primary, "not-member")
+    expect("the primary is a member", status(primary)["member"], 0)
+    replica.start()
+    expect("the roles", await_shard(), (replica, primary))
+    expect("the value of the intact replica", answer(replica, "GET", KEY), value)
+
+
+def changed_owner():
+    primary, _ = await_durable_shard()
+    value = write(primary)
+    crash_both()
+    for node in SHARD:
+        subprocess.run(["chown", "-R", str(os.getuid()), data_dir(node)], check=True)
+        node.start()
+    expect("the value after chown", answer(await_shard()[0], "GET", KEY), value)
+
+
 def accept_loss():
     """With everysec a crash may lose writes, so the shard stops although both nodes have an AOF."""
     primary, replica = await_shard()
@@ -283,7 +322,7 @@ def switch_off():
 
 def main():
     for step in (switch_on, orderly_shutdown, crash_with_older_file, crash_without_data, restart_with_eviction,
-                 half_applied_transaction, crash_with_aof, accept_loss, switch_off):
+                 half_applied_transaction, crash_with_aof, older_aof, changed_owner, accept_loss, switch_off):
         start = time.monotonic()
         step()
         print("%4.1f s %s" % (time.monotonic() - start, step.__name__), flush=True)

@@ -36,8 +36,9 @@ struct cluster_host {
     /* Clients and replicas are told -LOADING, or served again. */
     void (*refuse)(void *arg, bool refuses);
     struct data_files (*files)(void *arg);
-    /* While vouched is set, no reply leaves a node whose AOF is no longer whole. */
-    void (*aof_vouch)(void *arg, bool vouched);
+    /* While vouched is set, no reply leaves a node whose AOF is no longer whole, and each sync
+     * of the AOF updates the position file (incarnation_file.h), unless position_fd is -1. */
+    void (*aof_vouch)(void *arg, bool vouched, int position_fd);
     /* As in struct cluster_env. May be NULL. */
     bool (*diverged)(void *arg, const char *ip, unsigned port);
     /* A message of another node, for the clients of this one: as in cluster_messages.h. Copied. */

@@ -21,12 +21,16 @@ static void rdb_subject(char subject[INCARNATION_SUBJECT_SIZE], const char *node
 }
 
 /* The path is absolute, because CONFIG SET can change the working directory. */
+static void path_make(char path[PATH_MAX], const char *dir, const char *name, const char *suffix)
+{
+    int len = snprintf(path, PATH_MAX, "%s/%s%s", name[0] == '/' ? "" : dir, name, suffix);
+    if (len < 0 || len >= PATH_MAX)
+        path[0] = '\0';
+}
+
 static void proof_init(struct incarnation_proof *proof, const char *dir, const char *name)
 {
-    int len = snprintf(proof->path, sizeof(proof->path), "%s/%s" INCARNATION_FILE_SUFFIX,
-                       name[0] == '/' ? "" : dir, name);
-    if (len < 0 || (size_t)len >= sizeof(proof->path))
-        proof->path[0] = '\0';
+    path_make(proof->path, dir, name, INCARNATION_FILE_SUFFIX);
     proof->may_exist = access(proof->path, F_OK) == 0;
 }
 
@@ -52,6 +56,24 @@ static bool proof_write(struct incarnation *inc, struct incarnation_proof *proof
     return written;
 }
 
+static void position_begin(struct incarnation *inc, uint64_t position)
+{
+    if (!position_file_write(inc->position_path, &inc->position_fd, inc->value, position) &&
+        !inc->write_failed)
+        log_warning("Cannot write %s: %s. A restart may not detect an AOF that is too old",
+                    inc->position_path, strerror(errno));
+}
+
+/* Returns true if the AOF was longer under this incarnation. */
+static bool aof_is_older(const struct incarnation *inc, uint64_t value, uint64_t loaded,
+                         bool *touched)
+{
+    if (loaded == 0 || position_file_read(inc->position_path, value, touched) <= loaded)
+        return false;
+    log_warning("The AOF has gone back in time: it is shorter than %s records", inc->position_path);
+    return true;
+}
+
 /* Returns true if this start will create an empty AOF, or replace the AOF with a backup. */
 static bool aof_is_replaced(const struct config *config, const char *aof_name)
 {
@@ -68,6 +90,8 @@ void incarnation_init(struct incarnation *inc, const struct config *config)
     snprintf(aof_name, sizeof(aof_name), "%s/%s", config->appenddirname, config->appendfilename);
     proof_init(&inc->aof, config->dir, aof_name);
     proof_init(&inc->rdb, config->dir, config->cluster_config_file);
+    path_make(inc->position_path, config->dir, config->cluster_config_file, POSITION_FILE_SUFFIX);
+    inc->position_fd = -1;
     if (inc->aof.may_exist && aof_is_replaced(config, aof_name) && !proof_remove(&inc->aof))
         inc->dir_changed = true;
 }
@@ -76,18 +100,25 @@ bool incarnation_resume(struct incarnation *inc, const struct incarnation_data *
 {
     char subject[INCARNATION_SUBJECT_SIZE];
     uint64_t value = 0;
+    bool touched = false;
     if (data->aof && !inc->dir_changed) {
         aof_subject(subject, data->node_id);
-        value = incarnation_file_read(inc->aof.path, subject);
+        value = incarnation_file_read(inc->aof.path, subject, &touched);
+        if (value != 0 && aof_is_older(inc, value, data->aof_loaded_position, &touched))
+            value = 0;
     } else if (!data->aof && data->offset >= 0) {
         rdb_subject(subject, data->node_id, data->replid, (uint64_t)data->offset);
-        value = incarnation_file_read(inc->rdb.path, subject);
+        value = incarnation_file_read(inc->rdb.path, subject, &touched);
     }
     bool stays_true = value != 0 && data->aof && data->aof_always;
     if (!(stays_true ? proof_remove(&inc->rdb) : incarnation_proofs_remove(inc)))
         return false;
     inc->value = value;
+    inc->loaded_position = value != 0 && data->aof ? data->aof_loaded_position : 0;
+    inc->touched = value != 0 && touched;
     inc->aof_proven = stays_true;
+    if (stays_true)
+        position_begin(inc, data->aof_position);
     return value != 0;
 }
 
@@ -101,7 +132,8 @@ bool incarnation_proofs_remove(struct incarnation *inc)
 
 bool incarnation_end(struct incarnation *inc)
 {
-    inc->value = 0;
+    inc->value = inc->loaded_position = 0;
+    inc->touched = false;
     return incarnation_proofs_remove(inc);
 }
 
@@ -132,6 +164,7 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
         inc->sync_goal = files->log_end + 1;
     } else if (files->aof_synced + 1 >= inc->sync_goal) {
         aof_subject(subject, node_id);
+        position_begin(inc, files->aof_position);
         inc->aof_proven = proof_write(inc, &inc->aof, subject);
     }
 }
@@ -143,6 +176,7 @@ void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, cons
         return;
     if (files->aof_whole && files->aof_written >= files->log_end && !inc->dir_changed) {
         aof_subject(inc->exit_subject, node_id);
+        position_begin(inc, files->aof_position);
         inc->exit_proof = &inc->aof;
     } else if (replid != NULL) {
         rdb_subject(inc->exit_subject, node_id, replid, files->log_end);
@@ -155,4 +189,7 @@ void incarnation_exit(struct incarnation *inc)
     if (inc->exit_proof != NULL)
         (void)proof_write(inc, inc->exit_proof, inc->exit_subject);
     inc->exit_proof = NULL;
+    if (inc->position_path[0] != '\0' && inc->position_fd >= 0)
+        close(inc->position_fd);
+    inc->position_fd = -1;
 }

@@ -7,7 +7,8 @@
  *    orderly shutdown with any appendfsync.
  *  - Beside nodes.conf, after an orderly shutdown without an AOF. It names the replication ID and
  *    the final offset, which the loaded RDB file must match.
- * A file is removed, durably, before the node does anything that would make it untrue.
+ * A file is removed, durably, before the node does anything that would make it untrue. A position
+ * file beside nodes.conf refutes the first kind if the AOF has been replaced by an older one.
  *
  * Owner: the control thread. */
 #pragma once
@@ -21,6 +22,7 @@ struct data_files {
     bool log_settled; /* log_end covers every change */
     bool aof_whole;   /* the AOF is on, and its files lead up to this log */
     uint64_t log_end, aof_written, aof_synced;
+    uint64_t aof_position, aof_loaded_position; /* as in struct aof */
 };
 
 struct incarnation_proof {
@@ -31,6 +33,11 @@ struct incarnation_proof {
 struct incarnation {
     uint64_t value; /* 0: none, because the data is being loaded or the node is not eligible */
     struct incarnation_proof aof, rdb;
+    char position_path[PATH_MAX];
+    int position_fd; /* -1: not open */
+    /* Of a value that an earlier run has left; otherwise 0. */
+    uint64_t loaded_position;
+    bool touched;
     bool aof_proven;    /* aof is on disk and names value */
     uint64_t sync_goal; /* the log's end when appendfsync was first seen as always, plus 1 */
     bool dir_changed;   /* the AOF may be elsewhere now, so nothing is proven any more */
@@ -44,6 +51,7 @@ struct incarnation {
 struct incarnation_data {
     const char *node_id;
     bool aof, aof_always;
+    uint64_t aof_position, aof_loaded_position; /* as in struct data_files */
     const char *replid; /* of the RDB file; "": none */
     int64_t offset;
 };
@@ -68,5 +76,6 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
  * does not describe the data. */
 void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, const char *replid,
                               const struct data_files *files);
-/* Writes that proof, if there is one. Call it after the AOF has been synced and closed. */
+/* Writes that proof, if there is one, and closes the position file. Call it after the AOF has been
+ * synced and closed. */
 void incarnation_exit(struct incarnation *inc);

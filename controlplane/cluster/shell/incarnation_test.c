@@ -23,7 +23,7 @@ static uint64_t first; /* the value of the first run */
 static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
 static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
 static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
-static const struct data_files synced = {true, true, 90, 90, 90};
+static const struct data_files synced = {true, true, 90, 90, 90, 500, 0};
 static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
 
 static int setup(void **state)
@@ -45,6 +45,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
+    incarnation_exit(&inc);
     assert_int_equal(chdir("/"), 0);
     test_folder_remove(&folder);
     return 0;
@@ -53,6 +54,7 @@ static int teardown(void **state)
 /* Starts as after a crash. Returns true if the node has its first incarnation. */
 static bool restart(const struct incarnation_data *data)
 {
+    incarnation_exit(&inc);
     incarnation_init(&inc, &config);
     bool resumed = incarnation_resume(&inc, data);
     assert_int_equal(inc.value, resumed ? first : 0);
@@ -98,7 +100,7 @@ static void test_incomplete_shutdown_proves_nothing(void **state)
 {
     shut_down("history", &(struct data_files){.log_end = 90});
     assert_false(restart(&rdb));
-    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89});
+    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89, 0, 0});
     assert_false(restart(&everysec));
 }
 
@@ -117,9 +119,11 @@ static void test_aof_proof_lasts_only_with_always(void **state)
 static void test_aof_proof_waits_for_earlier_writes(void **state)
 {
     for (unsigned i = 0; i < 3; i++)
-        incarnation_aof_follow(&inc, "node", true, &(struct data_files){true, true, 90, 90, 89});
+        incarnation_aof_follow(&inc, "node", true,
+                               &(struct data_files){true, true, 90, 90, 89, 0, 0});
     assert_false(inc.aof_proven);
-    incarnation_aof_follow(&inc, "node", true, &(struct data_files){true, true, 200, 200, 90});
+    incarnation_aof_follow(&inc, "node", true,
+                           &(struct data_files){true, true, 200, 200, 90, 0, 0});
     assert_true(restart(&always));
 }
 
@@ -148,19 +152,46 @@ static void test_replaced_aof(void **state)
     assert_false(restart(&always));
 }
 
-static void test_copies_are_rejected(void **state)
+static void test_older_aof_is_rejected(void **state)
 {
-    /* As by cp -a, which sets the modification time. */
+    struct incarnation_data loaded = always;
+    prove_aof();
+    /* The first start truncates an incomplete command. */
+    loaded.aof_loaded_position = synced.aof_position;
+    loaded.aof_position = synced.aof_position - 10;
+    assert_true(restart(&loaded));
+    assert_int_equal(inc.loaded_position, synced.aof_position);
+    loaded.aof_loaded_position = loaded.aof_position;
+    assert_true(restart(&loaded));
+    loaded.aof_loaded_position--;
+    assert_false(restart(&loaded));
+    assert_false(restart(&always));
+}
+
+/* As after chown, or cp -a over the file. The other members then get precedence. */
+static void test_touched_proof_is_valid(void **state)
+{
     const struct timespec times[2] = {{.tv_sec = 1000}, {.tv_sec = 1000}};
     prove_aof();
+    assert_true(restart(&always));
+    assert_false(inc.touched);
     assert_int_equal(utimensat(AT_FDCWD, AOF_PROOF, times, 0), 0);
-    assert_false(restart(&always));
+    assert_true(restart(&always));
+    assert_true(inc.touched);
+}
+
+static void test_copies_are_rejected(void **state)
+{
+    struct statx file;
+    bool touched = false;
     /* As by cp, long after the original was written. */
     static const char text[] = "7 1000 node aof\n";
     uint64_t created_s;
     assert_int_equal(incarnation_text_parse(slice_str(text), "node aof", &created_s), 7);
     test_file_write(AOF_PROOF, text, strlen(text));
-    assert_int_equal(incarnation_file_read(AOF_PROOF, "node aof"), 0);
+    assert_int_equal(statx(AT_FDCWD, AOF_PROOF, 0, STATX_BTIME, &file), 0);
+    uint64_t read = incarnation_file_read(AOF_PROOF, "node aof", &touched);
+    assert_true(file.stx_mask & STATX_BTIME ? read == 0 : touched);
     for (size_t len = 0; len < strlen(text); len++)
         assert_int_equal(incarnation_text_parse(slice_from(text, len), "node aof", &created_s), 0);
 }
@@ -177,6 +208,8 @@ int main(void)
         TEST(test_aof_proof_waits_for_earlier_writes),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
+        TEST(test_older_aof_is_rejected),
+        TEST(test_touched_proof_is_valid),
         TEST(test_copies_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -27,7 +27,11 @@ void sync_shell_settings(const struct cluster_shell *s, struct cluster_config *s
 
 void sync_shell_standing(const struct cluster_shell *s, struct cluster_replication *standing)
 {
-    standing->incarnation = s->sync.incarnation.value;
+    const struct incarnation *inc = &s->sync.incarnation;
+    standing->incarnation = inc->value;
+    standing->progress = inc->aof_proven ? s->host.files(s->host.arg).aof_position : 0;
+    standing->loaded_progress = inc->loaded_position;
+    standing->files_touched = inc->touched;
     standing->wants_resync = s->sync.resync_denied || s->sync.leaves_until_us != 0;
 }
 
@@ -69,6 +73,8 @@ static void incarnation_follow(struct cluster_shell *s)
         y->resync_requested = true;
         repl_shell_spoilt(s->replication);
     }
+    if (y->incarnation.value != 0 && y->incarnation.value == cluster_sync_revoked(s->cluster))
+        (void)incarnation_end(&y->incarnation);
     bool wanted = eligible && !y->may_differ && y->started && !s->loading;
     if (wanted && y->incarnation.value == 0)
         incarnation_begin(&y->incarnation);
@@ -84,7 +90,7 @@ static void proof_follow(struct cluster_shell *s)
     struct incarnation *inc = &s->sync.incarnation;
     incarnation_aof_follow(inc, cluster_self_id(s->cluster), wanted, &files);
     /* The goal is set one call before the proof is written, so that call sees any earlier gap. */
-    s->host.aof_vouch(s->host.arg, inc->aof_proven || inc->sync_goal != 0);
+    s->host.aof_vouch(s->host.arg, inc->aof_proven || inc->sync_goal != 0, inc->position_fd);
 }
 
 /* The previous link has ended, so none of its data is acknowledged under the next incarnation. This
@@ -139,9 +145,12 @@ void sync_shell_loading(struct cluster_shell *s)
 static void resume(struct cluster_shell *s, const char *replid, int64_t offset)
 {
     const struct config *config = config_get();
+    const struct data_files files = s->host.files(s->host.arg);
     const struct incarnation_data data = {.node_id = cluster_self_id(s->cluster),
                                           .aof = config->appendonly,
                                           .aof_always = aof_is_synchronous(config),
+                                          .aof_position = files.aof_position,
+                                          .aof_loaded_position = files.aof_loaded_position,
                                           .replid = replid,
                                           .offset = offset};
     bool resumed = incarnation_resume(&s->sync.incarnation, &data);
@@ -151,7 +160,8 @@ static void resume(struct cluster_shell *s, const char *replid, int64_t offset)
     if (conflict != NULL)
         log_warning("This node cannot be in its shard's in-sync set: %s", conflict);
     else if (resumed)
-        log_notice("The loaded data has all writes that this node has acknowledged");
+        log_notice(
+            "This node keeps its incarnation: its files show no loss of acknowledged writes");
     else
         log_notice("This node may have lost acknowledged writes, and must join the in-sync set "
                    "again: it had neither appendfsync always nor an orderly shutdown with a save, "
