@@ -123,6 +123,8 @@ struct sim_replica {
     uint64_t offset_base; /* differs between histories; wraps */
     struct sim_write *head, *sync_head;
     uint32_t primary_life; /* when the link began */
+    bool former_synced;    /* before the last promotion */
+    uint64_t former_contact_us;
 };
 
 struct sim_node {

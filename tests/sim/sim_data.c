@@ -135,6 +135,10 @@ static void link_lost(struct sim_node *node)
 void sim_data_follow(struct sim_node *node, const char *id)
 {
     struct sim_replica *r = &node->replica;
+    if (!id[0]) {
+        r->former_synced = r->synced;
+        r->former_contact_us = r->contact_us;
+    }
     if (node->sim->sync) {
         sim_stream_follow(node, id);
         return;
@@ -150,6 +154,15 @@ void sim_data_follow(struct sim_node *node, const char *id)
         r->synced = false;
     if (!id[0])
         memcpy(r->last, node->id, sizeof(r->last));
+}
+
+void sim_data_resume(struct sim_node *node, const char *id)
+{
+    struct sim_replica *r = &node->replica;
+    sim_data_follow(node, id);
+    r->synced = r->former_synced;
+    r->contact_us = r->former_contact_us;
+    memcpy(r->last, r->following, sizeof(r->last));
 }
 
 static void attach(struct sim_node *node, struct sim_node *primary)
@@ -283,6 +296,10 @@ void sim_data_delete(struct sim_node *node, unsigned slot)
 
 void sim_data_flush(struct sim_node *node)
 {
+    if (node->sim->sync) {
+        sim_stream_flush(node);
+        return;
+    }
     for (unsigned slot = 0; node->keys && slot < SLOTS; slot++)
         node->keys[slot] = 0;
     sim_data_head_set(node, NULL);
@@ -309,7 +326,7 @@ static bool is_unopposed(struct sim_node *node, unsigned slot)
     return !opposed || sim->now_us - node->opposed_us <= sim_check_minority_us(node);
 }
 
-static struct sim_write *write_append(struct sim_node *node, unsigned slot)
+struct sim_write *sim_data_append(struct sim_node *node, unsigned slot)
 {
     struct sim *sim = node->sim;
     struct sim_data *data = sim->data;
@@ -320,6 +337,8 @@ static struct sim_write *write_append(struct sim_node *node, unsigned slot)
                                 .slot = (uint16_t)slot,
                                 .node = (uint16_t)node->index,
                                 .at_us = sim->now_us};
+    if (write->parent)
+        memcpy(write->ranges, write->parent->ranges, sizeof(write->ranges));
     if (data->count == data->size) {
         data->size = data->size ? data->size * 2 : 256;
         data->writes = realloc(data->writes, data->size * sizeof(struct sim_write *));
@@ -344,14 +363,6 @@ static struct sim_write *write_append(struct sim_node *node, unsigned slot)
                                                         .what = SIM_APPLY});
     }
     return write;
-}
-
-void sim_data_append_keys(struct sim_node *node, unsigned slot, const struct sim_keys *keys,
-                          bool importing)
-{
-    struct sim_write *write = write_append(node, slot);
-    write->keys = keys;
-    write->importing = importing;
 }
 
 bool sim_data_has(const struct sim_node *node, const struct sim_write *write)
@@ -382,7 +393,7 @@ void sim_data_client(struct sim *sim)
         sim_check_write(node, slot);
         bool unopposed = is_unopposed(node, slot);
         node->keys[slot]++;
-        write_append(node, slot)->unopposed = unopposed;
+        sim_data_append(node, slot)->unopposed = unopposed;
     } else if (node && sim_node_awake(node) && sim_node_is_primary(node) && !sim_node_ok(node)) {
         sim_probe(sim, PROBE_MINORITY);
     }

@@ -156,7 +156,7 @@ static bool accepts(const struct sim_node *node, unsigned lcore, const struct sy
     if (write ? refusal != SYNC_REFUSAL_NONE : sync_refuses_reads(refusal))
         return false;
     if (value->is_range)
-        return sim_transfer_serves(node, lcore, write);
+        return sim_transfer_serves(node, value->range, lcore, write);
     return sim_shell_serves(node, lcore, value->slot) && !node->replica.following[0];
 }
 
@@ -170,11 +170,10 @@ static void command_run(struct sim_node *node, struct sync_value *value, bool wr
     if (s->held_count == SYNC_HELD_MAX) /* the client that has waited longest gives up */
         memmove(s->held, s->held + 1, --s->held_count * sizeof(*s->held));
     if (write && value->is_range) {
-        sim_transfer_write(node);
+        sim_transfer_write(node, value->range);
     } else if (write) {
-        const struct sim_write *head = node->replica.head;
         node->keys[value->slot] = 1;
-        sim_data_append_keys(node, value->slot, sim_transfer_keys(node), head && head->importing);
+        sim_data_append(node, value->slot);
     }
     bool clean = !write && !value->is_range && sim_chance(sim, 500);
     s->held[s->held_count++] = (struct sync_reply){.value = value,

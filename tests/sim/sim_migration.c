@@ -96,10 +96,10 @@ static void confirmations_take(struct run *r)
         const struct pending *p = &r->pending[i];
         if (!is_confirmed(r, p)) {
             r->pending[kept++] = *p;
-        } else if (includes(p->entry->keys, r->confirmed)) {
-            r->confirmed = p->entry->keys;
+        } else if (includes(p->entry->ranges[0].keys, r->confirmed)) {
+            r->confirmed = p->entry->ranges[0].keys;
             r->writer = p->node->index;
-        } else if (!includes(r->confirmed, p->entry->keys)) {
+        } else if (!includes(r->confirmed, p->entry->ranges[0].keys)) {
             sim_fail(r->sim, "(30) node %u has confirmed a write, but lacks an earlier one",
                      p->node->index);
         }
@@ -110,18 +110,18 @@ static void confirmations_take(struct run *r)
 static void client_visit(struct run *r, struct sim_node *node)
 {
     unsigned lcore = (unsigned)rng_below(&r->sim->rng, SIM_LCORES);
-    if (!sim_transfer_serves(node, lcore, false))
+    if (!sim_transfer_serves(node, 0, lcore, false))
         return;
-    if (!r->failed_over && !includes(sim_transfer_keys(node), r->acknowledged))
+    if (!r->failed_over && !includes(sim_transfer_keys(node, 0), r->acknowledged))
         sim_fail(r->sim, "(31) node %u serves the range without an acknowledged write",
                  node->index);
-    if (!sim_transfer_serves(node, lcore, true))
+    if (!sim_transfer_serves(node, 0, lcore, true))
         return;
     if (r->shard_of[r->writer] != r->shard_of[node->index] &&
-        !includes(sim_transfer_keys(node), r->confirmed))
+        !includes(sim_transfer_keys(node, 0), r->confirmed))
         sim_fail(r->sim, "(34) node %u accepts a write without the other shard's confirmed ones",
                  node->index);
-    r->acknowledged = sim_transfer_write(node);
+    r->acknowledged = sim_transfer_write(node, 0);
     if (r->pending_count == PENDING_MAX)
         memmove(r->pending, r->pending + 1, --r->pending_count * sizeof(*r->pending));
     r->pending[r->pending_count++] = (struct pending){node, node->replica.head};
@@ -280,11 +280,11 @@ static const char *leftover(const struct run *r, struct sim_node *node,
         return "a job is still active";
     if (node != primary && (!node->replica.up || !node->replica.synced))
         return "a replica is not in sync";
-    if (node->replica.head && node->replica.head->importing)
+    if (node->replica.head && node->replica.head->ranges[0].importing)
         return "keys are still hidden";
-    if (primary != owner && sim_transfer_keys(node))
+    if (primary != owner && sim_transfer_keys(node, 0))
         return "keys are left in another shard";
-    if ((node == owner) != sim_transfer_serves(node, 0, true))
+    if ((node == owner) != sim_transfer_serves(node, 0, 0, true))
         return "the owner does not serve the range, or another node does";
     return NULL;
 }
@@ -324,7 +324,7 @@ static bool quiet_await(struct run *r)
         if (fault && sim->now_us > end_us)
             sim_fail(sim, "(32) after the faults: %s (node %u)", fault, index);
     }
-    const struct sim_keys *keys = sim_transfer_keys(owner_of(r));
+    const struct sim_keys *keys = sim_transfer_keys(owner_of(r), 0);
     if (!includes(keys, r->confirmed))
         sim_fail(sim, "(30) the owner, node %u, lacks a confirmed write", owner_of(r)->index);
     r->acknowledged = keys;
@@ -427,7 +427,8 @@ static void seed_run(const struct sim_migration_runs *runs, uint64_t seed, struc
     sim_trace_watch(r.sim, replay);
     r.first = sim_shard_client_end(r.sim, 0);
     r.last = r.first + SIM_MOVED_SLOTS - 1;
-    r.sim->transfer = sim_transfer_new(r.first, r.last);
+    r.sim->transfer = sim_transfer_new();
+    sim_transfer_add(r.sim->transfer, r.first, r.last);
     shards_note(&r);
     bool settled = quiet_await(&r);
     for (unsigned i = 0; i < ROUNDS && settled; i++)

@@ -160,6 +160,54 @@ static void run_minority_of_nine(struct sim *sim)
     all_well(sim);
 }
 
+/* Kills `count` primaries while all messages take up to 150 ms, so answers take up to 300 ms.
+ * Returns the time until the last of their shards is served again. */
+static uint64_t outage_us(struct sim *sim, unsigned count)
+{
+    int old[SIM_FAULTY_MAX];
+    uint64_t start_us = sim->now_us;
+    for (unsigned i = 0; i < count; i++)
+        old[i] = server(sim, i, -1);
+    sim->jitter_us = 150 * MS;
+    for (unsigned i = 0; i < count; i++)
+        sim_node_crash(&sim->nodes[old[i]], SIM_END_DEAD);
+    for (unsigned i = 0; i < count; i++)
+        serves_again(sim, i, old[i], 60 * SECOND);
+    uint64_t us = sim->now_us - start_us;
+    all_well(sim);
+    return us;
+}
+
+/* A server or a rack with a third of the primaries fails. */
+static void run_rack(struct sim *sim)
+{
+    unsigned count = sim->options.primaries / 3;
+    uint64_t many_us = outage_us(sim, count), one_us = outage_us(sim, 1);
+    sim_text(sim, NULL, "OUTAGE: %llu ms for one primary, %llu ms for %u",
+             (unsigned long long)(one_us / MS), (unsigned long long)(many_us / MS), count);
+    if (many_us > 2 * one_us)
+        sim_fail(sim, "%u failovers take %llu ms, and a single one %llu ms", count,
+                 (unsigned long long)(many_us / MS), (unsigned long long)(one_us / MS));
+}
+
+/* The winner cannot save its promotion in time. It remains a replica with data, and wins later. */
+static void run_abandoned(struct sim *sim)
+{
+    struct sim_node *replica = &sim->nodes[sim->options.primaries];
+    crash(sim, SHARD);
+    for (unsigned i = 0; !sim_node_is_primary(replica) && i < 50000; i++) {
+        if (cluster_counts_get(replica->c)->elections_started > 0)
+            replica->disk.delay_us = SECOND;
+        sim_run(sim, 100);
+    }
+    sim_run(sim, 700 * MS);
+    if (cluster_counts_get(replica->c)->elections_won != 1 || sim_node_is_primary(replica))
+        sim_fail(sim, "the promotion was not abandoned");
+    replica->disk.delay_us = MS;
+    serves_again(sim, SHARD, SHARD, 10 * SECOND);
+    all_well(sim);
+}
+
 /* redis#10798: a replica restarts, then wins: the epoch in its file is not its own. */
 static void run_replica_epoch(struct sim *sim)
 {
@@ -390,6 +438,11 @@ static const struct scenario scenarios[] = {
      run_previous_offset},
     {"two-at-once", "two primaries of five die", 10, 5, 0, 1000, run_two_at_once},
     {"minority-of-nine", "four primaries of nine die", 18, 9, 0, 1000, run_minority_of_nine},
+    {"rack", "eight primaries of 24 die; answers are late", 32, 24, 0, 5000, run_rack},
+    {"rack-siblings", "three of nine, with two replicas each", 27, 9, 0, 5000, run_rack},
+    {"rack-few-stock", "the same, one stock voter", 18, 9, 0x100, 5000, run_rack},
+    {"rack-mixed", "the same by stock voters", 18, 9, 0x1e0, 5000, run_rack},
+    {"abandoned", "a promotion is not saved in time", 6, 3, 0, 1000, run_abandoned},
     {"replica-epoch", "a replica restarts, then wins", 6, 3, 0, 1000, run_replica_epoch},
     {"clock-back", "wall clocks go back", 6, 3, 0, 1000, run_clock_back},
     {"again", "who won once wins again", 6, 3, 0, 1000, run_again},
@@ -442,7 +495,8 @@ static bool scenario_holds(const struct scenario *s, uint64_t seed, bool trace)
     pid_t pid = fork();
     CHECK(pid >= 0);
     if (pid == 0) {
-        for (uint64_t i = seed ? seed : 1; i <= (seed ? seed : SEEDS); i++)
+        uint64_t last = s->run == run_rack ? test_size(1, SEEDS) : SEEDS;
+        for (uint64_t i = seed ? seed : 1; i <= (seed ? seed : last); i++)
             scenario_run(s, i, trace);
         fflush(stdout);
         _exit(0);

@@ -237,7 +237,7 @@ static void act(struct sim_node *node, struct cluster_action *action)
         do_reply(node, action);
         break;
     case CLUSTER_ACTION_REPLICATE:
-        sim_data_follow(node, action->replicate.id);
+        (action->replicate.resumes ? sim_data_resume : sim_data_follow)(node, action->replicate.id);
         sim_later(node->sim, node, SIM_REPLICATION, 0, 1);
         break;
     case CLUSTER_ACTION_REPLICATE_STOP:

@@ -390,6 +390,15 @@ void sync_stream_wipe(struct sim_node *node)
     data_drop(node);
 }
 
+void sim_stream_flush(struct sim_node *node)
+{
+    sync_of(node)->incarnation = id_new(node->sim);
+    replicas_drop(node);
+    data_drop(node);
+    sync_of(node)->history = id_new(node->sim);
+    sim_later(node->sim, node, SIM_REPLICATION, 0, CONTROL_NOW);
+}
+
 void sim_stream_stopped(struct sim_node *node, bool silent)
 {
     static const char *const words[] = {"whole", "whole, but unproven", "old", "lost"};

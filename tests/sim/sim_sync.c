@@ -172,10 +172,12 @@ struct sim *sync_world_new(const struct sim_options *options, bool range,
     struct sim *sim = sim_new_with(options, sync);
     for (unsigned i = 0; i < options->primaries; i++)
         sync->values[sync->value_count++] = (struct sync_value){.slot = sim_shard_first(sim, i)};
-    if (range) {
-        unsigned first = sim_shard_client_end(sim, 0);
-        sync->values[sync->value_count++] = (struct sync_value){.slot = first, .is_range = true};
-        sim->transfer = sim_transfer_new(first, first + SIM_MOVED_SLOTS - 1);
+    sim->transfer = range ? sim_transfer_new() : NULL;
+    for (unsigned i = 0; range && i < SIM_RANGES; i++) {
+        unsigned first = sim_shard_client_end(sim, i);
+        sync->values[sync->value_count++] =
+            (struct sync_value){.slot = first, .is_range = true, .range = i};
+        sim_transfer_add(sim->transfer, first, first + SIM_MOVED_SLOTS - 1);
     }
     return sim;
 }
@@ -297,6 +299,7 @@ static void seed_run(const struct sim_sync_runs *runs, uint64_t seed, struct syn
         else if (sim_chance(sim, 250))
             single_failure_run(sim);
         sync_faults_run(sim, runs->without, kind == KIND_SWITCH);
+        sync_operator_repair(sim);
         sync_world_recover(sim);
         totals->episodes++;
     }
@@ -325,7 +328,8 @@ void sim_sync_run(const struct sim_sync_runs *runs)
                 {"accepted losses", t.losses_accepted},
                 {"switches", t.switches},
                 {"replaced nodes", t.replacements},
-                {"migrations", t.migrations}};
+                {"migrations", t.migrations},
+                {"random commands", t.commands}};
     for (size_t i = 0; i < count_of(rows); i++)
         printf("%llu %s%s", (unsigned long long)rows[i].count, rows[i].name,
                i + 1 < count_of(rows) ? ", " : "\n");

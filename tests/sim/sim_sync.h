@@ -56,6 +56,8 @@ void sim_stream_started(struct sim_node *node);
 void sim_stream_stopped(struct sim_node *node, bool silent);
 /* An empty ID promotes the node. */
 void sim_stream_follow(struct sim_node *node, const char *id);
+/* CLUSTER RESET deletes the data. */
+void sim_stream_flush(struct sim_node *node);
 /* The node has appended to its log. */
 void sim_stream_logged(struct sim_node *node);
 void sim_stream_item(struct sim_node *node, const struct sim_item *item);

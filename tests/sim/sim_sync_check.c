@@ -222,7 +222,8 @@ static bool includes(const struct sync_value *value, const struct sim_write *sta
 {
     if (!value->is_range)
         return sync_log_has(state, part);
-    const struct sim_keys *keys = state ? state->keys : NULL, *wanted = part ? part->keys : NULL;
+    const struct sim_keys *keys = state ? state->ranges[value->range].keys : NULL;
+    const struct sim_keys *wanted = part ? part->ranges[value->range].keys : NULL;
     while (keys && wanted && keys->depth > wanted->depth)
         keys = keys->parent;
     return !wanted || keys == wanted;

@@ -271,11 +271,10 @@ static void fault_switch(struct episode *e)
     }
 }
 
-/* The range often moves to or from the shard without other slots, which adds or removes a voter. */
-static void fault_migrate(struct episode *e)
+/* A range often moves to or from the shard without other slots, which adds or removes a voter. */
+static void range_move(struct episode *e, unsigned first)
 {
     struct sim *sim = e->sim;
-    unsigned first = sim->sync->values[sim->sync->value_count - 1].slot;
     const struct sim_node *to =
         leader_of(sim_chance(sim, 400) ? &sim->nodes[sim->count - 1] : any(sim));
     const char *id = takes_commands(e->victim) ? sim_node_owner(e->victim, first) : NULL;
@@ -286,6 +285,29 @@ static void fault_migrate(struct episode *e)
                      first + SIM_MOVED_SLOTS - 1, to->id);
     e->victim = sim_chance(sim, 500) ? from : &sim->nodes[to->index];
     sim->sync->totals->migrations++;
+}
+
+static void fault_migrate(struct episode *e)
+{
+    const struct sim_sync *sync = e->sim->sync;
+    for (unsigned i = 0; i < sync->value_count; i++)
+        if (sync->values[i].is_range && sim_chance(e->sim, 750))
+            range_move(e, sync->values[i].slot);
+}
+
+/* A node that has never heard of the mode cannot refuse anything, and Redis nodes obey no record.
+ */
+static void fault_operator(struct episode *e)
+{
+    if (e->switches || e->sim->options.stock_mask)
+        return;
+    if (sim_chance(e->sim, 300))
+        fault_isolate(e);
+    for (uint64_t left = sim_random(e->sim, 1, 4); left > 0; left--) {
+        struct sim_node *node = sim_chance(e->sim, 700) ? e->victim : any(e->sim);
+        if (takes_commands(node))
+            sync_operator_act(node);
+    }
 }
 
 static bool all_met(struct sim *sim)
@@ -355,6 +377,7 @@ static const struct fault {
     {"replicate", 3, fault_replicate},
     {"switch", 3, fault_switch},
     {"usurp", 6, fault_usurp},
+    {"operator", 20, fault_operator},
 };
 
 static void fault_begin(struct episode *e)

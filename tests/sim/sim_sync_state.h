@@ -45,11 +45,12 @@ struct sync_progress {
     uint64_t tenure, incarnation, offset;
 };
 
-/* A value that clients read and write: the first slot of a shard, or the range that migrates. A
+/* A value that clients read and write: the first slot of a shard, or a range that migrates. A
  * state of it is an entry of a log. */
 struct sync_value {
     unsigned slot;
     bool is_range;
+    unsigned range;                   /* its number in sim_transfer.h */
     bool promised;                    /* the checks apply */
     bool awaited;                     /* they will from the first reply that is held */
     bool switched_off;                /* in this episode */
@@ -91,7 +92,7 @@ struct sync_node {
 struct sync_totals {
     uint64_t episodes, faults, writes, reads, replies_dropped, promotions;
     uint64_t full_resyncs, partial_resyncs, joint_records, losses_accepted, switches, migrations;
-    uint64_t replacements;
+    uint64_t replacements, commands;
 };
 
 struct sim_sync {
@@ -100,6 +101,7 @@ struct sim_sync {
     unsigned data_loss_per_mille; /* of crashes */
     uint64_t client_interval_us;
     uint64_t last_id;
+    uint64_t forgotten_until_us; /* after the last CLUSTER FORGET */
     /* Counts the steps of the protocol at all nodes, without leases. A fault can follow each. */
     uint64_t steps;
     struct sim_node *last_stepped;
@@ -157,6 +159,12 @@ void sync_faults_run(struct sim *sim, const char *without, bool switches);
 void sync_replica_replace(struct sim *sim);
 /* CONFIG SET sync-replication. */
 void sync_mode_set(struct sim_node *node, bool on);
+
+/* ---- sim_sync_operator.c ---- */
+/* Sends the node a random command that does not accept loss, or a sequence of them. */
+void sync_operator_act(struct sim_node *node);
+/* Reintroduces the nodes that CLUSTER FORGET or RESET have separated. All nodes must run. */
+void sync_operator_repair(struct sim *sim);
 
 /* ---- sim_stream.c ---- */
 /* Sends an acknowledgement if the replica's policy asks for one. */

@@ -46,24 +46,44 @@ struct end {
 
 struct connection {
     struct connection *next;
+    unsigned range;
     struct end ends[2];
 };
 
-struct sim_transfer {
+struct range {
     unsigned first, last;
+    uint32_t deleting; /* a bit for each node */
+};
+
+struct sim_transfer {
+    struct range ranges[SIM_RANGES];
+    unsigned range_count;
     struct connection *connections; /* newest first */
     struct sim_keys *keys;
     uint64_t steps, last_id;
-    uint32_t deleting, settling; /* a bit for each node */
+    uint32_t settling; /* a bit for each node */
 };
 
-struct sim_transfer *sim_transfer_new(unsigned first_slot, unsigned last_slot)
+struct sim_transfer *sim_transfer_new(void)
 {
     struct sim_transfer *t = calloc(1, sizeof(*t));
     CHECK(t);
-    t->first = first_slot;
-    t->last = last_slot;
     return t;
+}
+
+void sim_transfer_add(struct sim_transfer *t, unsigned first_slot, unsigned last_slot)
+{
+    CHECK(t->range_count < SIM_RANGES);
+    t->ranges[t->range_count++] = (struct range){.first = first_slot, .last = last_slot};
+}
+
+/* Returns the range with the slot, or range_count. */
+static unsigned range_of(const struct sim_transfer *t, unsigned slot)
+{
+    unsigned i = 0;
+    while (i < t->range_count && (slot < t->ranges[i].first || slot > t->ranges[i].last))
+        i++;
+    return i;
 }
 
 static void tasks_free(struct task **list)
@@ -99,29 +119,32 @@ uint64_t sim_transfer_steps(const struct sim *sim)
 
 /* ---- keys ---- */
 
-const struct sim_keys *sim_transfer_keys(const struct sim_node *node)
+const struct sim_keys *sim_transfer_keys(const struct sim_node *node, unsigned range)
 {
-    return node->replica.head ? node->replica.head->keys : NULL;
+    return node->replica.head ? node->replica.head->ranges[range].keys : NULL;
 }
 
-static bool is_importing(const struct sim_node *node)
+static bool is_importing(const struct sim_node *node, unsigned range)
 {
-    return node->replica.head && node->replica.head->importing;
+    return node->replica.head && node->replica.head->ranges[range].importing;
 }
 
 /* A replica changes its data only by its primary's stream. */
-static void keys_set(struct sim_node *node, const struct sim_keys *keys, bool importing)
+static void keys_set(struct sim_node *node, unsigned range, const struct sim_keys *keys,
+                     bool importing)
 {
     if (!node->replica.following[0])
-        sim_data_append_keys(node, node->sim->transfer->first, keys, importing);
+        sim_data_append(node, node->sim->transfer->ranges[range].first)->ranges[range] =
+            (struct sim_range){keys, importing};
 }
 
 uint64_t sim_transfer_key_count(const struct sim_node *node, unsigned slot, uint64_t count)
 {
     const struct sim_transfer *t = node->sim->transfer;
-    if (!t || slot != t->first)
+    unsigned range = t ? range_of(t, slot) : 0;
+    if (!t || range == t->range_count || slot != t->ranges[range].first)
         return count;
-    return sim_transfer_keys(node) && !is_importing(node);
+    return sim_transfer_keys(node, range) && !is_importing(node, range);
 }
 
 /* ---- tasks ---- */
@@ -203,7 +226,7 @@ static void source_obey(struct connection *c, const struct task *task)
         send_task(c, SOURCE, TASK_ESTABLISH, task->text)->fenced = task->fenced;
     } else if (task->order == MIGRATION_SNAPSHOT) {
         end->active = true;
-        send_task(c, SOURCE, TASK_KEYS, "")->keys = sim_transfer_keys(end->node);
+        send_task(c, SOURCE, TASK_KEYS, "")->keys = sim_transfer_keys(end->node, c->range);
         task_add(end, FROM_CONTROL, TASK_SNAPSHOT_END,
                  sim_random(end->node->sim, 0, SNAPSHOT_LONGEST_US));
     } else if (task->order == MIGRATION_PAUSE) {
@@ -243,8 +266,8 @@ static void target_obey(struct connection *c, const struct task *task)
     if (task->order == MIGRATION_ACCEPT) {
         end->active = true;
         end->heard_us = node->sim->now_us;
-        node->sim->transfer->deleting &= ~(1u << node->index);
-        keys_set(node, NULL, true);
+        node->sim->transfer->ranges[c->range].deleting &= ~(1u << node->index);
+        keys_set(node, c->range, NULL, true);
         send_task(c, TARGET, TASK_REPLY, "+OK");
         wake(node, SECOND);
     } else if (task->order == MIGRATION_REFUSE) {
@@ -254,7 +277,8 @@ static void target_obey(struct connection *c, const struct task *task)
         if (end->open)
             send_task(c, TARGET, TASK_WORD, task->text);
     } else {
-        keys_set(node, task->order == MIGRATION_SUCCEED ? sim_transfer_keys(node) : NULL, false);
+        bool keeps = task->order == MIGRATION_SUCCEED;
+        keys_set(node, c->range, keeps ? sim_transfer_keys(node, c->range) : NULL, false);
         end->active = false;
         end_close(c, TARGET);
         report_kind(end, MIGRATION_ENDED, "");
@@ -266,7 +290,7 @@ static void establish_report(struct connection *c, const struct task *task)
     struct end *end = &c->ends[TARGET];
     struct sim_transfer *t = end->node->sim->transfer;
     uint8_t slots[BUS_SLOTS_SIZE] = {0};
-    for (unsigned slot = t->first; slot <= t->last; slot++)
+    for (unsigned slot = t->ranges[c->range].first; slot <= t->ranges[c->range].last; slot++)
         bus_slot_set(slots, slot, true);
     end->id = ++t->last_id | MIGRATION_ID_IMPORT;
     report(end, (struct migration_event){.kind = MIGRATION_ESTABLISH,
@@ -289,7 +313,7 @@ static void target_run(struct connection *c, const struct task *task)
     if (task->kind == TASK_ESTABLISH)
         establish_report(c, task);
     else if (task->kind == TASK_KEYS)
-        keys_set(end->node, task->keys, true);
+        keys_set(end->node, c->range, task->keys, true);
     else if (task->kind == TASK_WORD)
         report_kind(end, MIGRATION_MESSAGE, task->text);
     else
@@ -324,16 +348,19 @@ static const struct cluster_view *newest_view(const struct sim_node *node)
     return (views->count > 0 ? views->items[views->count - 1] : node->lcores[0].view)->view;
 }
 
-/* An import that a promotion or a restart has interrupted. */
+/* Ends the imports that a promotion or a restart has interrupted. */
 static void import_settle(struct sim_node *node)
 {
+    const struct sim_transfer *t = node->sim->transfer;
     const struct cluster_view *view = newest_view(node);
-    unsigned slot = node->sim->transfer->first;
-    unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
-    bool keep = bus_slot_get(view->incoming, slot) || owner == CLUSTER_VIEW_SELF ||
-                (owner != CLUSTER_VIEW_NONE && owner == view->self_primary);
-    if (is_importing(node))
-        keys_set(node, keep ? sim_transfer_keys(node) : NULL, false);
+    for (unsigned i = 0; i < t->range_count; i++) {
+        unsigned slot = t->ranges[i].first;
+        unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
+        bool keep = bus_slot_get(view->incoming, slot) || owner == CLUSTER_VIEW_SELF ||
+                    (owner != CLUSTER_VIEW_NONE && owner == view->self_primary);
+        if (is_importing(node, i))
+            keys_set(node, i, keep ? sim_transfer_keys(node, i) : NULL, false);
+    }
 }
 
 static void lane_run(struct connection *c, enum side side, enum lane lane)
@@ -368,10 +395,12 @@ void sim_transfer_item(struct sim_node *node, const struct sim_item *item)
     }
     if (t->settling & bit)
         import_settle(node);
-    if (t->deleting & bit)
-        keys_set(node, NULL, is_importing(node));
     t->settling &= ~bit;
-    t->deleting &= ~bit;
+    for (unsigned i = 0; i < t->range_count; i++) {
+        if (t->ranges[i].deleting & bit)
+            keys_set(node, i, NULL, is_importing(node, i));
+        t->ranges[i].deleting &= ~bit;
+    }
     for (struct connection *c = t->connections; c; c = c->next) {
         enum side side = c->ends[SOURCE].node == node ? SOURCE : TARGET;
         if (c->ends[side].node != node || !is_alive(&c->ends[side]))
@@ -393,6 +422,8 @@ static void connection_open(struct sim_node *node, const struct migration_order 
     CHECK(c);
     c->ends[SOURCE] = (struct end){.node = node, .life = node->life, .id = order->id, .open = true};
     c->ends[TARGET] = (struct end){.node = target, .life = target->life, .open = target->running};
+    c->range = range_of(sim->transfer, bus_slot_next(order->slots, 0, true));
+    CHECK(c->range < sim->transfer->range_count);
     c->next = sim->transfer->connections;
     sim->transfer->connections = c;
 }
@@ -426,8 +457,10 @@ void sim_transfer_action(struct sim_node *node, const struct cluster_action *a)
                   bus_load16(a->send.frame->bytes + BUS_AT_TYPE) == BUS_MODULE;
     t->steps +=
         order || module || a->kind == CLUSTER_ACTION_PERSIST || a->kind == CLUSTER_ACTION_VIEW;
-    if (deletes || (a->kind == CLUSTER_ACTION_DELETE_SLOT && a->slot == t->first)) {
-        t->deleting |= 1u << node->index;
+    if (deletes || a->kind == CLUSTER_ACTION_DELETE_SLOT) {
+        unsigned range = range_of(t, deletes ? a->migration.slot : a->slot);
+        if (range < t->range_count)
+            t->ranges[range].deleting |= 1u << node->index;
         wake(node, sim_random(node->sim, 1, LCORE_LONGEST_US));
     } else if (order) {
         order_take(node, &a->migration);
@@ -452,7 +485,8 @@ void sim_transfer_stopped(struct sim_node *node, bool silent)
     struct sim_transfer *t = node->sim->transfer;
     if (!t)
         return;
-    t->deleting &= ~(1u << node->index);
+    for (unsigned i = 0; i < t->range_count; i++)
+        t->ranges[i].deleting &= ~(1u << node->index);
     for (struct connection *c = t->connections; c && !silent; c = c->next)
         for (enum side side = SOURCE; side <= TARGET; side++)
             if (c->ends[side].node == node && is_alive(&c->ends[side]))
@@ -471,30 +505,32 @@ void sim_transfer_break(struct sim *sim)
 
 /* ---- clients ---- */
 
-bool sim_transfer_serves(const struct sim_node *node, unsigned lcore, bool write)
+bool sim_transfer_serves(const struct sim_node *node, unsigned range, unsigned lcore, bool write)
 {
     const struct sim_transfer *t = node->sim->transfer;
-    if (!sim_shell_serves(node, lcore, t->first) ||
-        cluster_view_entry(node->lcores[lcore].view->view, t->first) & CLUSTER_VIEW_HELD)
+    unsigned slot = t->ranges[range].first;
+    if (!sim_shell_serves(node, lcore, slot) ||
+        cluster_view_entry(node->lcores[lcore].view->view, slot) & CLUSTER_VIEW_HELD)
         return false;
     for (const struct connection *c = t->connections; c && write; c = c->next)
-        if (c->ends[SOURCE].node == node && is_alive(&c->ends[SOURCE]) && c->ends[SOURCE].paused)
+        if (c->range == range && c->ends[SOURCE].node == node && is_alive(&c->ends[SOURCE]) &&
+            c->ends[SOURCE].paused)
             return false;
     return !node->replica.following[0];
 }
 
-const struct sim_keys *sim_transfer_write(struct sim_node *node)
+const struct sim_keys *sim_transfer_write(struct sim_node *node, unsigned range)
 {
     struct sim_transfer *t = node->sim->transfer;
-    const struct sim_keys *old = sim_transfer_keys(node);
+    const struct sim_keys *old = sim_transfer_keys(node, range);
     struct sim_keys *keys = malloc(sizeof(*keys));
     CHECK(keys);
     *keys = (struct sim_keys){.parent = old, .next = t->keys, .depth = old ? old->depth + 1 : 1};
     t->keys = keys;
-    keys_set(node, keys, is_importing(node));
+    keys_set(node, range, keys, is_importing(node, range));
     for (struct connection *c = t->connections; c; c = c->next) {
         const struct end *end = &c->ends[SOURCE];
-        if (end->node == node && is_alive(end) && end->active && end->open)
+        if (c->range == range && end->node == node && is_alive(end) && end->active && end->open)
             send_task(c, SOURCE, TASK_KEYS, "")->keys = keys;
     }
     return keys;
