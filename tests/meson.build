@@ -124,8 +124,10 @@ foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
-test('lab/nemesis_sync', files('lab/nemesis/run.py'), args: ['sync', '--directive', 'lcores 2'], suite: 'lab',
-  env: tests_env, timeout: 600, depends: slotwire, priority: 5)
+foreach mix : ['sync', 'operator']
+  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: [mix, '--directive', 'lcores 2'], suite: 'lab',
+    env: tests_env, timeout: 600, depends: slotwire, priority: 5)
+endforeach
 # This checks the test rather than the node, so the sanitizer run does not repeat it.
 if get_option('b_sanitize') == 'none'
   test('lab/nemesis_sync_control', files('lab/nemesis/run.py'), suite: 'lab', env: tests_env, timeout: 300,

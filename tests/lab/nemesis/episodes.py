@@ -4,9 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 from faults import FAULTS, Wipe
 from members import Members
+from operators import OPERATOR_FAULTS
 from reshard import end_imports
 from shards import eventually
 
+ALL_FAULTS = {**FAULTS, **OPERATOR_FAULTS}
 OVERLAP_MAX = 3  # no more than there are shards, so every fault finds a target
 STAGGER_SECONDS = 1.5
 
@@ -55,10 +57,10 @@ class Episode:
 
     def add(self, name):
         # A second wipe could delete a shard's last copy, or silence the majority that has to elect the replicas.
-        if name == "wipe" and any(isinstance(fault, Wipe) for fault in self.faults):
+        if issubclass(ALL_FAULTS[name], Wipe) and any(isinstance(fault, Wipe) for fault in self.faults):
             name = "kill" if self.shards.persistent else "pause"
         self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
-        self.faults.append(FAULTS[name](self))
+        self.faults.append(ALL_FAULTS[name](self))
 
     def __str__(self):
         return "\n".join("  at %.1f s: %s" % entry for entry in sorted(zip(self.delays, map(str, self.faults))))

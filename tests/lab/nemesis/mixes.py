@@ -44,7 +44,11 @@ MIXES = {
     # With synchronous replication, no answered write or read is undone. A killed node keeps its data.
     "sync": Mix(("kill", "wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 3,
                 ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES), varied=True),
-    # The same holds without persistence, where the replicas have the only other copies.
+    # Nor can an operator undo one, with any command that does not accept loss or with an old copy of a node's files.
+    "operator": Mix(("kill", "wipe", "pause", "partition", "depose", "atomic", "restore", "chown", "fix"), 3, 3,
+                    ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES),
+                    constant=("commands",), varied=True),
+    # The promise holds without persistence too, where the replicas have the only other copies.
     "sync_memory": Mix(("wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 2, ("sync-replication yes",),
                        tuple(ANOMALIES), varied=True, replicas=2),
 }

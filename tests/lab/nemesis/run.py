@@ -19,8 +19,7 @@ from atomic import no_hidden_keys  # noqa: E402
 from checker import ANOMALIES, check, describe, summary  # noqa: E402
 from clients import UNIFORM, VARIED, Workload  # noqa: E402
 from cluster import Failed, end_with  # noqa: E402
-from episodes import OVERLAP_MAX, Episode, fault_names  # noqa: E402
-from faults import FAULTS  # noqa: E402
+from episodes import ALL_FAULTS, OVERLAP_MAX, Episode, fault_names  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES  # noqa: E402
 from seed import default_seed  # noqa: E402
 from shards import SHARDS, UNAVAILABLE, Shards, call, eventually, expect_no_crash  # noqa: E402
@@ -37,7 +36,7 @@ def parse_options():
     parser.add_argument("--minutes", type=float, help="run episodes for this long, instead of a fixed number")
     parser.add_argument("--control", action="store_true",
                         help="turn sync-replication off; the run then fails unless the checker finds lost writes")
-    parser.add_argument("--faults", nargs="+", choices=FAULTS)
+    parser.add_argument("--faults", nargs="+", choices=ALL_FAULTS)
     parser.add_argument("--overlap", type=int, choices=range(1, OVERLAP_MAX + 1), help="faults in each episode")
     parser.add_argument("--forbid", nargs="*", choices=ANOMALIES, help="the anomalies that fail the run")
     parser.add_argument("--replicas", type=int, choices=(1, 2, 3), help="for each of the three primaries")
