@@ -168,18 +168,9 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
     return true;
 }
 
-bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
-                               const struct cluster_node *n)
+static bool may_be_last_member(const struct cluster *c, const struct cluster_node *n)
 {
     const struct sync_record *record = record_in_force(c, cluster_shard_of(n)->shard_id);
-    if (sync_ownership_needs_node(c, n)) {
-        cluster_admin_error(c, admin,
-                            "Node %s has the slots of a shard with synchronous replication. Fail "
-                            "over first, or if the shard is lost, run CLUSTER SYNC ACCEPT-LOSS %s "
-                            "on a new node",
-                            n->id, n->id);
-        return true;
-    }
     if (!record || !sync_record_member(record, n->id))
         return false;
     for (uint32_t i = 0; i < record->member_count; i++) {
@@ -187,10 +178,24 @@ bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *ad
         if (other != n && is_working_member(record, other))
             return false;
     }
-    cluster_admin_error(c, admin,
-                        "Node %s may be the last member of its shard's in-sync set. Move the "
-                        "shard's slots first, or if the shard is lost, run CLUSTER SYNC "
-                        "ACCEPT-LOSS %s on a new node",
-                        n->id, n->id);
+    return true;
+}
+
+bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
+                               const struct cluster_node *n)
+{
+    if (may_be_last_member(c, n))
+        cluster_admin_error(c, admin,
+                            "Node %s may be the last member of its shard's in-sync set. Move the "
+                            "shard's slots first, or if the shard is lost, run CLUSTER SYNC "
+                            "ACCEPT-LOSS %s on a new node",
+                            n->id, n->id);
+    else if (sync_ownership_needs_node(c, n))
+        cluster_admin_error(c, admin,
+                            "Node %s has the slots of a shard with synchronous replication. Fail "
+                            "over first",
+                            n->id);
+    else
+        return false;
     return true;
 }

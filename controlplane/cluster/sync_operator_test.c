@@ -208,7 +208,8 @@ static void commands_cannot_reassign_a_listed_slot(void **state)
     REFUSED(SPARE, why, "setslot 0 node %s", ids[SPARE]);
     REFUSED(1, why, "setslot 0 node %s", ids[2]);
     REFUSED(4, why, "delslots 0");
-    REFUSED(1, "has the slots", "forget %s", ids[0]);
+    REFUSED(1, "last member", "forget %s", ids[0]);
+    REFUSED(1, "Fail over first", "forget %s", ids[2]);
 }
 
 static void a_claim_of_a_new_node_deletes_nothing(void **state)
