@@ -29,7 +29,7 @@ static struct data_files host_files(void *arg)
     return (struct data_files){0};
 }
 
-static void host_vouch(void *arg, bool vouched)
+static void host_vouch(void *arg, bool vouched, int position_fd)
 {
 }
 
