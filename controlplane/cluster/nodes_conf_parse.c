@@ -574,6 +574,10 @@ static bool read_file(struct reader *r)
         return refuse(r, "the file is larger than %u bytes", NODES_CONF_SIZE_MAX);
     while (rest.len > 0 && take_until(&rest, '\n', &line)) {
         r->line++;
+        if (line.len > 0 && memchr(line.data, '\r', line.len))
+            return refuse(r, "the line ends with CR or CRLF; convert the file to LF line ends");
+        if (r->line == 1 && (starts_with(line, "\xef\xbb\xbf") || starts_with(line, "\xff\xfe")))
+            return refuse(r, "the file has a byte-order mark; save it as UTF-8 without one");
         if (!rest.data)
             return refuse(r, "the file ends in the middle of the line");
         if (!read_line(r, line))

@@ -189,6 +189,10 @@ static void test_nodes_refused(void **state)
 {
     expect_refused("", "line 0: the file ends without vars currentEpoch and lastVoteEpoch");
     expect_refused("\n", "line 1: the file ends without vars currentEpoch and lastVoteEpoch");
+    expect_refused(VARS "\r\n",
+                   "line 1: the line ends with CR or CRLF; convert the file to LF line ends");
+    expect_refused("\xef\xbb\xbf" VARS "\n",
+                   "line 1: the file has a byte-order mark; save it as UTF-8 without one");
     expect_refused(VARS "\n", "line 1: no node has the flag myself");
     expect_refused(LINE_B "\n" VARS "\n", "line 2: no node has the flag myself");
     expect_refused(LINE_A "\n",
