@@ -351,15 +351,20 @@ static const struct cluster_view *newest_view(const struct sim_node *node)
 /* Ends the imports that a promotion or a restart has interrupted. */
 static void import_settle(struct sim_node *node)
 {
-    const struct sim_transfer *t = node->sim->transfer;
+    struct sim_transfer *t = node->sim->transfer;
     const struct cluster_view *view = newest_view(node);
+    t->settling &= ~(1u << node->index);
     for (unsigned i = 0; i < t->range_count; i++) {
         unsigned slot = t->ranges[i].first;
         unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
         bool keep = bus_slot_get(view->incoming, slot) || owner == CLUSTER_VIEW_SELF ||
                     (owner != CLUSTER_VIEW_NONE && owner == view->self_primary);
-        if (is_importing(node, i))
+        if (is_importing(node, i) && bus_slot_get(view->undecided, slot)) {
+            t->settling |= 1u << node->index;
+            wake(node, RETRY_US);
+        } else if (is_importing(node, i)) {
             keys_set(node, i, keep ? sim_transfer_keys(node, i) : NULL, false);
+        }
     }
 }
 
@@ -395,7 +400,6 @@ void sim_transfer_item(struct sim_node *node, const struct sim_item *item)
     }
     if (t->settling & bit)
         import_settle(node);
-    t->settling &= ~bit;
     for (unsigned i = 0; i < t->range_count; i++) {
         if (t->ranges[i].deleting & bit)
             keys_set(node, i, NULL, is_importing(node, i));
