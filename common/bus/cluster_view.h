@@ -71,9 +71,9 @@ struct cluster_view {
     bool primary; /* our role */
     uint16_t self_primary; /* a replica: the index of its primary, or NONE; a primary: SELF */
     uint16_t replicas, replicas_failed; /* of this node: all, and those flagged FAIL */
-    uint32_t node_count;   /* nodes[1 … node_count - 1]; [CLUSTER_VIEW_SELF] is this node */
-    uint32_t move_count;   /* moves[], ascending by slot */
-    uint64_t successions;  /* the greatest of nodes[]; 0: not to be looked at yet */
+    uint32_t node_count;  /* nodes[1 … node_count - 1]; [CLUSTER_VIEW_SELF] is this node */
+    uint32_t move_count;  /* moves[], ascending by slot */
+    uint64_t successions; /* the greatest of nodes[]; 0: not to be looked at yet */
     struct cluster_view_node *nodes;
     struct cluster_view_move *moves;
     char shard_id[BUS_NAME_SIZE + 1];
@@ -114,7 +114,8 @@ struct cluster_shared {
      * w: the lcore that applies the stream; the control thread clears it. Relaxed, monotonic µs. */
     _Atomic(uint64_t) named_successor_us;
     /* Synchronous replication: no other node can become this shard's primary before this time.
-     * w: control (release), r: lcores (acquire, before the view); on the clock of lease_until_us. */
+     * w: control (release), r: lcores (acquire, before the view); on the clock of lease_until_us.
+     */
     _Atomic(uint64_t) sync_lease_until_us;
     struct sync_acks sync_acks; /* w: lcores, r: any */
     /* The INFO fields about the in-sync set, as text. Published like the view; NULL: none. */

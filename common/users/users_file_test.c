@@ -28,8 +28,8 @@ static void test_load(void **state)
     expect_users(first);
     assert_true(load("\xef\xbb\xbf# CR\ruser bob\ruser ann on +get (~b )\r", "", err));
     expect_users(first);
-    assert_false(users_file_read(slice_from("\xff\xfeu\0s\0", 6), "f", false,
-                                 &(struct users_file){0}, err));
+    assert_false(
+        users_file_read(slice_from("\xff\xfeu\0s\0", 6), "f", false, &(struct users_file){0}, err));
     assert_string_equal(err, "f:1: the line contains a zero byte: is the file in UTF-16?");
     assert_true(load(first, "", err));
     expect_users(first);

@@ -1,18 +1,18 @@
 /* The append-only file: the replication log's bytes (repl_log.h) on disk, behind a base that a
  * snapshot wrote. Its files are those of Redis 7.0 (aof_manifest.h), in appenddirname.
  *
- * Threads. At the start the control thread opens it and loads what it has (dataplane/loading/boot_aof.h); then a
- * thread of its own writes, syncs, and keeps the manifest. When CONFIG SET turns it on, that thread
- * opens it, too. Lcores send it orders as mail: where the log is cut for a new base, and that the
- * base is complete. Memory ordering: mail for those; synced is stored with release after
- * fdatasync() and loaded with acquire, as are follows, opened and runs behind what they announce;
- * the other numbers are relaxed.
+ * Threads. At the start the control thread opens it and loads what it has
+ * (dataplane/loading/boot_aof.h); then a thread of its own writes, syncs, and keeps the manifest.
+ * When CONFIG SET turns it on, that thread opens it, too. Lcores send it orders as mail: where the
+ * log is cut for a new base, and that the base is complete. Memory ordering: mail for those; synced
+ * is stored with release after fdatasync() and loaded with acquire, as are follows, opened and runs
+ * behind what they announce; the other numbers are relaxed.
  *
  * What cannot be written is tried again, and writes are refused meanwhile; so they are while more
  * than AOF_BEHIND_BYTES wait for the disk, but these come again by themselves. When a sync fails
  * nobody knows any more what the disk has: the process ends, and with appendfsync always also when
- * a write fails (docs/internals/cluster-rules.md, 21). Only a full disk, with everysec, is waited for: what
- * it may have lost is written again. */
+ * a write fails (docs/internals/cluster-rules.md, 21). Only a full disk, with everysec, is waited
+ * for: what it may have lost is written again. */
 #pragma once
 #include <pthread.h>
 #include <stdatomic.h>

@@ -52,7 +52,7 @@ struct incarnation_data {
     const char *node_id;
     bool aof, aof_always;
     uint64_t aof_position, aof_loaded_position; /* as in struct data_files */
-    const char *replid; /* of the RDB file; "": none */
+    const char *replid;                         /* of the RDB file; "": none */
     int64_t offset;
 };
 

@@ -499,7 +499,8 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     uint64_t end = repl_log_end(node->repl_log);
     bool more = offset_grows(&place->ack_offset, offset < end ? offset : end);
     more |= offset_grows(&place->disk_offset, stored < end ? stored : end);
-    /* Writes from before the log began are at offset 0, which the first acknowledgement confirms. */
+    /* Writes from before the log began are at offset 0, which the first acknowledgement confirms.
+     */
     more |= !atomic_exchange(&place->loaded, true);
     if (!more)
         return;
@@ -580,8 +581,8 @@ static void sync_progress_log(struct replica_link *link)
         log_notice("Sending the snapshot to replica %s:%u: %.1f%s MB in %llu s", seat->card.host,
                    seat->card.port, (double)seat->payload.offset / mb, total, elapsed_s);
     else
-        log_notice("Waiting for replica %s:%u to load the snapshot, after %llu s",
-                   seat->card.host, seat->card.port, elapsed_s);
+        log_notice("Waiting for replica %s:%u to load the snapshot, after %llu s", seat->card.host,
+                   seat->card.port, elapsed_s);
 }
 
 void replica_links_cron(struct worker *w)
