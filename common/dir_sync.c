@@ -9,7 +9,9 @@
 int dir_open(int at_fd, const char *path)
 {
     int fd = openat(at_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 && errno == EACCES ? openat(at_fd, path, O_PATH | O_DIRECTORY | O_CLOEXEC) : fd;
+    if (fd < 0 && errno == EACCES)
+        fd = openat(at_fd, path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    return fd;
 }
 
 bool dir_sync(int dir_fd)
