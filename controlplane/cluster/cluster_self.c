@@ -235,10 +235,24 @@ static void view_flush(struct cluster *c)
         c->lost_version = c->view_version;
 }
 
+/* Returns true if the settling image gives up a slot that a later change has durably regained. */
+static bool settling_is_undone(const struct cluster *c)
+{
+    if (c->settling.generation == c->durable.generation)
+        return false;
+    for (size_t i = 0; i < BUS_SLOTS_SIZE; i++)
+        if (c->shown.slots[i] & ~c->settling.slots[i] & c->durable.slots[i])
+            return true;
+    return false;
+}
+
 /* A change of ours that is durable is shown once the view that has it is settled, and told to all
  * unless it was a quiet one. */
 static void shown_flush(struct cluster *c)
 {
+    /* The lcores serve such a slot again, so no header may give it up. */
+    if (c->settling_version && settling_is_undone(c))
+        c->settling_version = 0;
     while (c->settling_version || c->durable.generation != c->shown.generation) {
         bool telling = c->told_generation > c->shown.generation;
         if (!c->settling_version) {
