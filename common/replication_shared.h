@@ -141,7 +141,7 @@ unsigned repl_replicas_acked(struct repl_shared *shared, uint64_t offset);
 unsigned repl_replicas_stored(struct repl_shared *shared, uint64_t offset); /* … on their disks */
 unsigned repl_replicas_behind(struct repl_shared *shared,
                               uint64_t offset); /* the other online ones */
-/* Online ones that have loaded their data and were heard within max_lag_s. */
+/* Online replicas that have loaded their data and have responded within max_lag_s. */
 unsigned repl_replicas_good(struct repl_shared *shared, uint64_t now_us, uint64_t max_lag_s);
 
 #define REPL_LAG_UNKNOWN UINT64_MAX

@@ -4,7 +4,7 @@
  *   INCARNATION CREATION_TIME SUBJECT
  *
  * The subject names the node and the data. A copy is rejected by its birth time, because the data
- * files beside it may be older too. A file that was overwritten in place cannot be told from one
+ * files beside it may be older too. A file that was overwritten in place looks the same as one
  * whose owner or times were changed; both are reported as touched.
  *
  * The position file has two little-endian 64-bit numbers: a position that the AOF has reached on

@@ -98,7 +98,7 @@ static enum xstream_result release_one(struct call *c, const struct release_requ
     }
     xstream_nack_release(a->object, g, nack, id);
     nack->deliveries = deliveries_after(r, nack->deliveries);
-    /* The count is explicit because FAIL stands for all three modes. */
+    /* The count is explicit because FAIL replaces all three modes. */
     call_says(c, SAY("XNACK"), a->key->name, slice_from(g->name, g->name_len), SAY("FAIL"),
               SAY("IDS"), SAY("1"), SAY_ID(id), SAY("RETRYCOUNT"),
               SAY_I64((int64_t)nack->deliveries), SAY("FORCE"));
