@@ -12,6 +12,7 @@
 #define WINDOW 0xffff
 #define WINDOW_SCALE 7
 #define ACK_BYTES 8000     /* a long reply is acknowledged after this many bytes */
+#define QUICK_ACKS 64      /* after a retransmission */
 #define REPLY_SAMPLE 0x1e0 /* replies are checked when these sequence number bits are 0 */
 #define FLAG_FIN 1
 #define FLAG_SYN 2
@@ -291,6 +292,18 @@ static enum engine_progress workload_segment_take(struct clients *c, uint32_t nu
     return clients_workload_take(c, number, m, len);
 }
 
+/* A retransmission timeout, as after a preemption, leaves the node with a congestion window of less
+ * than ACK_BYTES. It would then retransmit for ever. */
+static inline bool ack_is_needed(struct clients_connection *conn, uint32_t len, bool duplicate)
+{
+    if (len > 0 && duplicate)
+        conn->quick_acks = QUICK_ACKS;
+    if (len == 0 || conn->quick_acks == 0)
+        return conn->client.ack - conn->acked > ACK_BYTES;
+    conn->quick_acks--;
+    return true;
+}
+
 bool clients_take(struct clients *c, const struct rte_mbuf *m)
 {
     const struct wire_eth *eth = rte_pktmbuf_mtod(m, const struct wire_eth *);
@@ -308,6 +321,7 @@ bool clients_take(struct clients *c, const struct rte_mbuf *m)
     uint32_t len = wire16(ip->total_len) - IP4_BYTES - (tcp->offset >> 4) * 4u;
     if (likely_false(c->workload == NULL && !reply_good(c, conn, tcp, len)))
         return reply_wrong(tcp, len);
+    uint32_t expected = conn->client.ack;
     enum engine_progress progress = likely_false(c->workload != NULL)
                                         ? workload_segment_take(c, number, m, wire32(tcp->seq), len)
                                         : engine_client_take(&conn->client, wire32(tcp->seq), len);
@@ -321,7 +335,7 @@ bool clients_take(struct clients *c, const struct rte_mbuf *m)
             histogram_add(c->latency, c->now - c->timings[number].begun);
         stalled_clear(c, conn);
         ready_push(c, number);
-    } else if (likely_false(conn->client.ack - conn->acked > ACK_BYTES && !conn->ack_due)) {
+    } else if (ack_is_needed(conn, len, conn->client.ack == expected) && !conn->ack_due) {
         conn->ack_due = true;
         c->acks[c->ack_count++] = number;
     }

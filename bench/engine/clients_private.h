@@ -13,6 +13,7 @@ struct clients_connection {
     uint32_t acked;   /* the last client.ack that was sent to the node */
     uint32_t hash;
     bool ours, open, ack_due, out;
+    uint8_t quick_acks; /* segments that are still to be acknowledged one by one */
 };
 
 /* Per-connection state for latency measurement and stall detection. */

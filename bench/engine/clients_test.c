@@ -176,6 +176,23 @@ static void long_replies_come_whole(void **state)
     end();
 }
 
+/* A retransmission timeout leaves the node with a window of one segment. */
+static void long_replies_come_whole_after_a_timeout(void **state)
+{
+    begin(1400);
+    send_gets(1, CONNECTIONS);
+    t.lose_replies = CONNECTIONS;
+    send_gets(64, 64 * CONNECTIONS);
+    for (unsigned i = 0; i < 4; i++) {
+        t.net.nif->now_us += 5000000;
+        tcp_timers(t.tcp, 100);
+        exchange();
+    }
+    assert_true(clients_are_idle(t.clients));
+    assert_int_equal(clients_answered(t.clients), 65 * CONNECTIONS);
+    end();
+}
+
 static void lost_request_stalls_only_its_client(void **state)
 {
     begin(32);
@@ -260,6 +277,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_are_answered),
         cmocka_unit_test(long_replies_come_whole),
+        cmocka_unit_test(long_replies_come_whole_after_a_timeout),
         cmocka_unit_test(lost_request_stalls_only_its_client),
         cmocka_unit_test(late_answer_brings_a_client_back),
         cmocka_unit_test(retransmitted_reply_does_not_answer_the_next_request),

@@ -20,8 +20,8 @@ runs --limiter --cluster
 # The workloads verify every reply.
 for workload in sessions 'mget --cluster' 'cache-aside --log' ycsb-a; do
   # shellcheck disable=SC2086  # a name and its options
-  out=$(timeout 60 "$engine" --rounds 1 --requests 1000 --keys 2000 --workload $workload) || out=''
-  [[ $out = "engine ${workload%% *} 32 "* ]] || { echo "FAIL: --workload $workload"; failed=1; }
+  out=$(timeout 60 "$engine" --rounds 1 --requests 1000 --keys 2000 --workload $workload) || out="status $?"
+  [[ $out = "engine ${workload%% *} 32 "* ]] || { echo "FAIL: --workload $workload: $out"; failed=1; }
 done
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root/bench/engine" &&
