@@ -157,14 +157,18 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
                              const struct cluster_node *next_primary)
 {
     const struct sync_record *record = record_in_force(c, c->self->shard_id);
-    if (!record || node_is_primary(c->self) || !sync_self_is_member(c) ||
+    if (!record || node_is_primary(c->self) || !sync_may_be_member(c, record->shard) ||
         (next_primary && strcmp(next_primary->shard_id, record->shard) == 0) ||
-        (c->replication.link_up && is_working_member(record, c->self->primary)) ||
         c->env.key_count(c->env.ctx) == 0)
         return false;
+    /* The link to a primary that has lost power stays open. A moved replica keeps its data. */
+    if (c->replication.link_up && is_working_member(record, c->self->primary) &&
+        (next_primary || sync_primary_leads(c)))
+        return false;
     cluster_admin_error(c, admin,
-                        "This replica is in the in-sync set and has no link to its primary, so it "
-                        "may hold the last copy of acknowledged writes. Fail over to it first");
+                        "This replica is in the in-sync set and has no link to its primary or no "
+                        "lease from it, so it may hold the last copy of acknowledged writes. Fail "
+                        "over to it first");
     return true;
 }
 

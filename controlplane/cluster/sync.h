@@ -24,10 +24,18 @@ enum sync_flag {
     SYNC_ACCEPT_LOSS = 1 << 2, /* PREPARE: the candidate need not be a member */
     SYNC_ESTABLISHED = 1 << 3, /* LEASE: a record of this term is stored */
     SYNC_ONLINE = 1 << 4,      /* LEASE_ACK: the replica applies the sender's replication stream */
-    SYNC_LEAVING = 1 << 5,     /* LEASE_ACK: the replica asks to be removed */
+    SYNC_LEAVING = 1 << 5,     /* LEASE_ACK, SPREAD: the replica asks to be removed */
     SYNC_STANDING = 1 << 6,    /* LEASE_ACK: the replica runs for election */
     SYNC_LISTED = 1 << 7,      /* LEASE_ACK: the wait set had the replica */
     SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
+};
+
+/* Evidence that this node may be a member although the newest known record omits it: that record
+ * may be on a minority of the witnesses, or a later one may not have arrived. */
+struct sync_listing {
+    uint64_t incarnation;  /* that a record or a wait set had; 0: a LEASE has refuted that */
+    struct sync_term term; /* of the newest LEASE */
+    uint64_t sequence;
 };
 
 /* A register, and the save that includes its last change. */
@@ -36,6 +44,7 @@ struct sync_entry {
     uint64_t ticket;
     uint64_t used_us;     /* when a known node was last in the shard */
     uint64_t orphaned_us; /* when another node last reported SYNC_ORPHANED; 0: never */
+    struct sync_listing listing;
 };
 
 enum sync_phase {
@@ -91,6 +100,7 @@ struct sync_follow {
     uint64_t yield_us;   /* when the primary last reported that it is not a member */
     uint64_t replace_us; /* when to run for election in place of such a primary; 0: not planned */
     uint64_t moved_us;   /* since when a former shard's record prevents a resync; 0: none does */
+    uint64_t leave_us;   /* when to ask a former shard's primary for its wait set again */
 };
 
 /* Whether the files that this process has loaded are as new as its incarnation implies. */
@@ -176,6 +186,10 @@ bool sync_leads(const struct cluster *c);
 bool sync_is_member(const struct cluster *c, const struct cluster_node *n);
 /* Returns true if this node and its incarnation are in its shard's record, which is on. */
 bool sync_self_is_member(const struct cluster *c);
+/* Returns true if an election in that shard may find a record with this node's incarnation. */
+bool sync_may_be_member(const struct cluster *c, const char *shard);
+/* Returns true if this replica's primary has had a term within the last lease. */
+bool sync_primary_leads(const struct cluster *c);
 
 /* ---- sync_election.c: the link to failover ---- */
 /* Returns why this replica cannot be elected, or NULL. */

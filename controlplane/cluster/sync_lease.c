@@ -37,6 +37,27 @@ uint64_t cluster_sync_lease_us(const struct cluster *c)
     return until_us;
 }
 
+static struct sync_message lease_of(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    struct sync_message m = sync_message_of(c, SYNC_LEASE);
+    m.sequence = c->now_us;
+    m.lease_us = sync_lease_length_us(c);
+    m.flags = lead->established ? SYNC_ESTABLISHED : 0;
+    m.record = lead->stored;
+    for (uint32_t i = 0; i < lead->replica_count; i++)
+        m.wait_set[m.wait_count++] = lead->replicas[i].incarnation;
+    return m;
+}
+
+void sync_lease_show(struct cluster *c, const struct cluster_node *to)
+{
+    if (c->sync.phase != SYNC_LEADING || !c->sync.lead.established)
+        return;
+    struct sync_message m = lease_of(c);
+    sync_send(c, to, &m, 0);
+}
+
 void sync_lease_send(struct cluster *c)
 {
     struct sync_lead *lead = &c->sync.lead;
@@ -44,13 +65,7 @@ void sync_lease_send(struct cluster *c)
     if (c->self->replica_count == 0 || (!lead->established && c->sync.new_witnesses))
         return;
     if (c->now_us >= lead->lease_send_us) {
-        struct sync_message m = sync_message_of(c, SYNC_LEASE);
-        m.sequence = c->now_us;
-        m.lease_us = sync_lease_length_us(c);
-        m.flags = lead->established ? SYNC_ESTABLISHED : 0;
-        m.record = lead->stored;
-        for (uint32_t i = 0; i < lead->replica_count; i++)
-            m.wait_set[m.wait_count++] = lead->replicas[i].incarnation;
+        struct sync_message m = lease_of(c);
         sync_send_to_replicas(c, &m);
         bool hurries = !lead->open && c->now_us - lead->since_us < SECOND;
         lead->lease_send_us =
@@ -163,6 +178,24 @@ static bool wait_set_has(const struct sync_message *m, uint64_t incarnation)
     return false;
 }
 
+/* Takes a LEASE of any shard. Only a promise to this node's own primary can make it a member. */
+static void listing_update(struct cluster *c, const struct sync_message *m)
+{
+    struct sync_entry *e = sync_entry_find(c, m->shard);
+    if (!e || sync_term_compare(&m->term, sync_entry_term(e)) < 0)
+        return;
+    struct sync_listing *l = &e->listing;
+    int order = sync_term_compare(&m->term, &l->term);
+    if (order < 0 || (order == 0 && m->sequence < l->sequence))
+        return;
+    l->term = m->term;
+    l->sequence = m->sequence;
+    if (m->flags & SYNC_ESTABLISHED && !wait_set_has(m, l->incarnation))
+        l->incarnation = 0;
+    if (sync_same_id(m->shard, c->self->shard_id) && wait_set_has(m, c->sync.incarnation))
+        l->incarnation = c->sync.incarnation;
+}
+
 /* Returns the flags of the answer. */
 static uint32_t promise_give(struct cluster *c, struct sync_entry *e, const struct sync_message *m)
 {
@@ -198,6 +231,7 @@ void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struc
 {
     struct sync *s = &c->sync;
     struct sync_entry *e = followed_entry(c, sender, m);
+    listing_update(c, m);
     if (!e || m->lease_us > SYNC_LEASE_LONGEST_US ||
         (sync_term_compare(&m->term, &s->follow.term) == 0 && m->sequence < s->follow.sequence))
         return;

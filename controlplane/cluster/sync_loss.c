@@ -27,8 +27,7 @@ static const char *loss_obstacle(const struct cluster *c)
     if (sync_membership_elsewhere(c))
         return "This node is still in the in-sync set of its former shard, and has that shard's "
                "data";
-    if (s->follow.heard_us != 0 && c->now_us - s->follow.heard_us < SYNC_LEASE_LONGEST_US &&
-        !node_is_primary(c->self))
+    if (sync_primary_leads(c))
         return "The shard's primary is in the in-sync set and has a term, so nothing is lost";
     if (sync_leads(c) && (handover_in_doubt(c) || sync_ownership_is_contested(c)))
         return NULL;

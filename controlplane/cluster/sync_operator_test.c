@@ -241,6 +241,39 @@ static void a_reset_primary_is_replaced(void **state)
     AWAIT(5000, serves(3, 1));
 }
 
+static bool is_no_lease_of_0(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    (void)ctx, (void)to;
+    return from != 0 || m->header.type != BUS_MODULE || m->module.type != SYNC_LEASE;
+}
+
+static void a_moved_replica_keeps_its_data_until_its_primary_confirms(void **state)
+{
+    (void)state;
+    test_net_watch(net, is_no_lease_of_0, NULL);
+    OK(3, "replicate %s", ids[1]);
+    test_net_wants_resync(net, 3, true);
+    const struct sync_record *record = NULL;
+    AWAIT(1000, (record = cluster_sync_record(test_net_node(net, 3), status(0).record->shard)) &&
+                    record->member_count == 1);
+    for (unsigned ms = 0; ms < 1000; ms += 10, test_net_run(net, 10))
+        assert_false(status(3).may_drop_data);
+    test_net_watch(net, NULL, NULL);
+    AWAIT(800, status(3).may_drop_data);
+}
+
+static void reset_needs_a_primary_with_a_term(void **state)
+{
+    (void)state;
+    test_net_watch(net, is_no_lease_of_0, NULL);
+    test_net_run(net, 1100);
+    REFUSED(3, "last copy", "reset soft");
+    test_net_watch(net, NULL, NULL);
+    test_net_run(net, 5000);
+    assert_int_equal(status(3).state, SYNC_STATE_IN_SYNC);
+    OK(3, "reset soft");
+}
+
 /* Leaves slot 0 without an owner, and the mode on. */
 static void slot_free(void)
 {
@@ -383,6 +416,8 @@ int main(void)
         TEST(commands_cannot_reassign_a_listed_slot),
         cmocka_unit_test_teardown(a_claim_of_a_new_node_deletes_nothing, end),
         TEST(a_reset_primary_is_replaced),
+        TEST(a_moved_replica_keeps_its_data_until_its_primary_confirms),
+        TEST(reset_needs_a_primary_with_a_term),
         TEST(an_added_slot_survives_a_crash),
         TEST(two_shards_never_serve_an_added_slot),
         TEST(deleted_keys_are_logged_in_either_mode),

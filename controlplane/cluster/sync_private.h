@@ -117,6 +117,8 @@ void sync_lead_advance(struct cluster *c, bool review);
 uint64_t sync_lease_length_us(const struct cluster *c);
 uint64_t sync_lease_interval_us(const struct cluster *c);
 void sync_lease_send(struct cluster *c);
+/* Shows the wait set to a node that has left the shard. It does not answer. */
+void sync_lease_show(struct cluster *c, const struct cluster_node *to);
 /* Gives up the term for a replica's manual failover, once the held replies have been sent. */
 void sync_lease_hand_over(struct cluster *c);
 void sync_lease_release(struct cluster *c);

@@ -73,6 +73,9 @@ void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync
     bool rebinds = sync_record_binds(record) != sync_record_binds(known) ||
                    memcmp(record->slots, known->slots, BUS_SLOTS_SIZE) != 0;
     sync_restart_check_term(c, e, record);
+    const struct sync_member *self = sync_record_member(known, c->self->id);
+    if (self)
+        e->listing.incarnation = self->incarnation;
     *known = *record;
     entry_changed(c, e);
     if (rebinds)

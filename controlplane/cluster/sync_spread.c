@@ -64,6 +64,8 @@ void sync_spread_take(struct cluster *c, struct cluster_node *sender, const stru
         sync_entry_find(c, m->shard)->orphaned_us = c->now_us;
     if (known && sync_record_compare(known, &m->record) > 0)
         record_send(c, sender, known, 0);
+    if (m->flags & SYNC_LEAVING && sync_same_id(m->shard, c->self->shard_id))
+        sync_lease_show(c, sender);
     if (m->sequence != 0) {
         struct sync_message answer = sync_answer_to(m, SYNC_SPREAD_ACK);
         sync_send(c, sender, &answer, 0);
@@ -177,11 +179,28 @@ static void query_advance(struct cluster *c)
     witnesses_query(c, record, &record->former);
 }
 
+/* Only the primary of a former shard can prove that no record has this node any more. */
+static void leave_advance(struct cluster *c)
+{
+    struct sync_follow *f = &c->sync.follow;
+    if (c->now_us < f->leave_us)
+        return;
+    f->leave_us = c->now_us + QUERY_US;
+    const struct sync_record *record = sync_membership_elsewhere(c);
+    const struct cluster_node *leader = record ? cluster_node_find(c, record->term.node) : NULL;
+    if (!leader || leader == c->self)
+        return;
+    struct sync_message m = spread_of(record);
+    m.flags = SYNC_LEAVING;
+    sync_send(c, leader, &m, 0);
+}
+
 void sync_spread_advance(struct cluster *c)
 {
     struct sync *s = &c->sync;
     pass_advance(c);
     query_advance(c);
+    leave_advance(c);
     bool due = c->now_us >= s->scan_us;
     if (due || s->scanned_generation != c->slots_generation)
         strangers_tell(c);

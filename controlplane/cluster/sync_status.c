@@ -22,6 +22,24 @@ bool sync_self_is_member(const struct cluster *c)
     return record && sync_record_has(record, c->self->id, c->sync.incarnation);
 }
 
+/* A primary of an earlier version, whose records lack the holdings, would never refute a listing.
+ */
+bool sync_may_be_member(const struct cluster *c, const char *shard)
+{
+    const struct sync_entry *e = sync_entry_find(c, shard);
+    if (!e || !e->stored.record.on || c->sync.incarnation == 0)
+        return false;
+    return sync_record_has(&e->stored.record, c->self->id, c->sync.incarnation) ||
+           (e->stored.record.has_holdings && e->listing.incarnation == c->sync.incarnation);
+}
+
+bool sync_primary_leads(const struct cluster *c)
+{
+    uint64_t heard_us = c->sync.follow.heard_us;
+    return !node_is_primary(c->self) && heard_us != 0 &&
+           c->now_us - heard_us < SYNC_LEASE_LONGEST_US;
+}
+
 bool sync_is_member(const struct cluster *c, const struct cluster_node *n)
 {
     const struct sync_lead *lead = &c->sync.lead;
@@ -52,8 +70,8 @@ const struct sync_record *sync_membership_elsewhere(const struct cluster *c)
 {
     for (uint32_t i = 0; i < c->sync.entry_count; i++) {
         const struct sync_record *record = &c->sync.entries[i]->stored.record;
-        if (record->on && sync_record_has(record, c->self->id, c->sync.incarnation) &&
-            !sync_same_id(record->shard, c->self->shard_id) &&
+        if (record->on && !sync_same_id(record->shard, c->self->shard_id) &&
+            sync_may_be_member(c, record->shard) &&
             (sync_record_has_slots(record) || sync_shard_has_slots(c, record->shard)))
             return record;
     }
