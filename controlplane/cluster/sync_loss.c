@@ -57,6 +57,7 @@ const char *sync_accept_loss(struct cluster *c)
 
 /* ---- a lost shard ---- */
 
+/* A new node may know a lost one from gossip alone, which does not name its shard. */
 static const struct sync_entry *entry_named(const struct cluster *c, struct slice text)
 {
     char id[BUS_NAME_SIZE + 1];
@@ -64,7 +65,7 @@ static const struct sync_entry *entry_named(const struct cluster *c, struct slic
         return NULL;
     const struct cluster_node *n = cluster_node_find(c, id);
     const struct sync_entry *e = sync_entry_find(c, n ? n->shard_id : id);
-    for (uint32_t i = 0; !e && !n && i < c->sync.entry_count; i++) {
+    for (uint32_t i = 0; !e && i < c->sync.entry_count; i++) {
         const struct sync_record *record = &c->sync.entries[i]->stored.record;
         if (sync_record_member(record, id) &&
             (sync_record_has_slots(record) || !record->has_holdings))
