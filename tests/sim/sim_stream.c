@@ -96,6 +96,11 @@ static void status_tell(struct sim_node *node)
     struct cluster_event event = {
         .kind = CLUSTER_EVENT_REPLICATION,
         .replication = {.offset = r->offset, .incarnation = s->incarnation}};
+    if (node->sim->sync->progress && s->incarnation != 0) {
+        event.replication.progress = sync_progress_of(r->head);
+        if (s->incarnation == s->loaded_incarnation)
+            event.replication.loaded_progress = s->loaded_progress;
+    }
     if (r->following[0]) {
         event.replication.link_up = r->up;
         event.replication.synced = r->synced;
@@ -251,6 +256,8 @@ static void control_run(struct sim_node *node)
     struct sim *sim = node->sim;
     struct sync_node *s = sync_of(node);
     struct sync_link *link = &s->link;
+    if (!node->is_stock && s->incarnation != 0 && s->incarnation == cluster_sync_revoked(node->c))
+        s->incarnation = id_new(sim);
     bool reached = link->open && reaches(node, link->primary);
     if (reached && !sync_link_is_served(link, link->primary))
         link_close(node);
@@ -377,10 +384,14 @@ void sim_stream_started(struct sim_node *node)
     status_tell(node);
 }
 
-static enum sync_fate fate_choose(struct sim *sim)
+static enum sync_fate fate_choose(struct sim_node *node)
 {
+    struct sim *sim = node->sim;
     if (!sim_chance(sim, sim->sync->data_loss_per_mille))
         return FATE_WHOLE;
+    /* The promise excludes a copy that is as new as the recorded progress. */
+    if (sim->sync->progress && sync_recorded_progress(node) > 1 && sim_chance(sim, 500))
+        return FATE_RESTORED;
     return (enum sync_fate)sim_random(sim, FATE_UNPROVEN, FATE_EMPTY);
 }
 
@@ -401,10 +412,10 @@ void sim_stream_flush(struct sim_node *node)
 
 void sim_stream_stopped(struct sim_node *node, bool silent)
 {
-    static const char *const words[] = {"whole", "whole, but unproven", "old", "lost"};
+    static const char *const words[] = {"whole", "whole, but unproven", "old", "lost", "restored"};
     struct sim *sim = node->sim;
     struct sync_node *s = sync_of(node);
-    enum sync_fate fate = fate_choose(sim);
+    enum sync_fate fate = fate_choose(node);
     struct sim_write *head = node->replica.head;
     sim_text(sim, node, "its data is %s", words[fate]);
     for (unsigned i = 0; i < sim->count && !silent; i++)
@@ -417,13 +428,21 @@ void sim_stream_stopped(struct sim_node *node, bool silent)
     s->held_count = 0;
     s->lease_until_us = s->tenure = s->acknowledged_as = 0;
     memset(s->acks, 0, sizeof(s->acks));
-    if (fate != FATE_WHOLE && sim->sync->defect != SYNC_DEFECT_INCARNATION_KEPT)
+    if (fate == FATE_RESTORED) {
+        for (uint64_t end = sync_recorded_progress(node); sync_progress_of(head) >= end;)
+            head = head->parent;
+        s->restored_incarnation = s->incarnation;
+        sim->sync->totals->restores++;
+    } else if (fate != FATE_WHOLE && sim->sync->defect != SYNC_DEFECT_INCARNATION_KEPT) {
         s->incarnation = 0;
+    }
     for (uint64_t n = fate == FATE_OLD ? sim_random(sim, 1, SNAPSHOT_AGE_MAX) : 0; n && head; n--)
         head = head->parent;
     head_set(node, head);
     if (fate == FATE_EMPTY)
         data_drop(node);
+    s->loaded_incarnation = s->incarnation;
+    s->loaded_progress = sync_progress_of(node->replica.head);
     /* An AOF has no replication ID and no offset. An RDB file may be older than this history. */
     if (sim_chance(sim, 500) || (int64_t)node->replica.offset < 0)
         history_forget(node);

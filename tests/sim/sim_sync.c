@@ -289,12 +289,18 @@ static void seed_run(const struct sim_sync_runs *runs, uint64_t seed, struct syn
     sim->sync->defect = runs->defect;
     sim->sync->data_loss_per_mille = data_losses_per_mille[rng_below(&rng, 3)];
     sim->deaths_unheard_per_mille = 50;
+    sim->sync->progress = rng_below(&rng, 3) == 0 && !sync_omits(runs->without, "restore");
+    bool loses_shard = kind == KIND_PLAIN && rng_below(&rng, 4) == 0 &&
+                       runs->defect != SYNC_DEFECT_MODE_OFF && !sync_omits(runs->without, "lost");
     for (unsigned i = 0; i < sim->sync->value_count; i++)
         sim->sync->values[i].awaited = options.sync_replication;
     sync_world_recover(sim);
     for (unsigned i = 0; i < EPISODES; i++) {
         promises_renew(sim);
-        if (kind == KIND_PLAIN && sim_chance(sim, 200) && !sync_omits(runs->without, "replace"))
+        if (loses_shard && i == 1)
+            sync_shard_replace(sim);
+        else if (kind == KIND_PLAIN && sim_chance(sim, 200) &&
+                 !sync_omits(runs->without, "replace"))
             sync_replica_replace(sim);
         else if (sim_chance(sim, 250))
             single_failure_run(sim);
@@ -328,6 +334,8 @@ void sim_sync_run(const struct sim_sync_runs *runs)
                 {"accepted losses", t.losses_accepted},
                 {"switches", t.switches},
                 {"replaced nodes", t.replacements},
+                {"lost shards", t.lost_shards},
+                {"restored files", t.restores},
                 {"migrations", t.migrations},
                 {"random commands", t.commands}};
     for (size_t i = 0; i < count_of(rows); i++)

@@ -117,7 +117,26 @@ const struct sync_record *sync_newest_record(const struct sim *sim, const char *
 
 static bool is_member(const struct sync_record *record, const struct sim_node *node)
 {
-    return record->on && sync_record_has(record, node->id, sync_of(node)->incarnation);
+    const struct sync_node *s = sync_of(node);
+    if (!record->on || !sync_record_has(record, node->id, s->incarnation))
+        return false;
+    /* A node that this record proves to be restored must notice. Check (46) fails otherwise. */
+    return s->incarnation != s->restored_incarnation ||
+           sync_record_member(record, node->id)->progress <= sync_progress_of(node->replica.head);
+}
+
+uint64_t sync_recorded_progress(const struct sim_node *node)
+{
+    const struct sim_sync *sync = node->sim->sync;
+    uint64_t least = UINT64_MAX;
+    for (size_t i = 0; i < sync->record_count; i++) {
+        const struct sync_record *record = &sync->records[i];
+        uint64_t progress = sync_record_has(record, node->id, sync_of(node)->incarnation)
+                                ? sync_record_member(record, node->id)->progress
+                                : UINT64_MAX;
+        least = progress < least ? progress : least;
+    }
+    return least == UINT64_MAX ? 0 : least;
 }
 
 static bool is_electable(const struct sim_node *node, const char *shard)

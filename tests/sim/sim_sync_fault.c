@@ -3,7 +3,6 @@
  * took the step. */
 #include <string.h>
 #include "check.h"
-#include "sim_check.h"
 #include "sim_fault.h"
 #include "sim_sync_state.h"
 
@@ -308,44 +307,6 @@ static void fault_operator(struct episode *e)
         if (takes_commands(node))
             sync_operator_act(node);
     }
-}
-
-static bool all_met(struct sim *sim)
-{
-    for (unsigned i = 0; i < sim->count * sim->count; i++) {
-        unsigned flags = sim_node_flags(&sim->nodes[i / sim->count], &sim->nodes[i % sim->count]);
-        if (flags == 0 || flags & BUS_NODE_HANDSHAKE)
-            return false;
-    }
-    return true;
-}
-
-void sync_replica_replace(struct sim *sim)
-{
-    struct sim_node *node = sibling_of(any(sim), true);
-    const struct sim_node *primary = leader_of(node);
-    if (primary == node)
-        return;
-    sim_text(sim, node, "FAULT: replace");
-    sim_node_crash(node, SIM_END_SILENT);
-    for (unsigned i = 0; i < sim->count; i++)
-        if (i != node->index)
-            sim_node_command(&sim->nodes[i], "forget %s", node->id);
-    sync_stream_wipe(node);
-    sim_disk_free(&node->disk);
-    sim_check_replaced(node);
-    memset(node->id, 0, sizeof(node->id));
-    node->disk.delay_us = MS;
-    sim_run(sim, sim_random(sim, 200 * MS, SECOND));
-    if (!node->running) /* a restart of the last episode may have been due */
-        sim_node_start(node);
-    sim_run(sim, 100 * MS);
-    sim_node_command(node, "meet %s %u", primary->ip, primary->config.port);
-    if (!sim_until(sim, 30 * SECOND, all_met))
-        sim_fail(sim, "the new node %u has not met all others", node->index);
-    sim_run(sim, 300 * MS); /* nodes.conf gets a new node with a delay */
-    sim_node_command(node, "replicate %s", primary->id);
-    sim->sync->totals->replacements++;
 }
 
 /* ---- episodes ---- */

@@ -15,6 +15,7 @@ enum sync_fate {
     FATE_UNPROVEN, /* all data, without a proof */
     FATE_OLD,      /* an older snapshot */
     FATE_EMPTY,
+    FATE_RESTORED, /* an older copy of the AOF, with the proof that was valid for it */
 };
 
 /* A batch of the replication stream, or an acknowledgement. */
@@ -78,7 +79,9 @@ struct sync_node {
     uint64_t incarnation;
     uint64_t history, former_history; /* the replication IDs; 0: none */
     bool restored, follows_first, loading, wants_resync;
-    uint64_t started_us; /* until then it loads its files, and reports no incarnation */
+    uint64_t started_us;           /* until then it loads its files, and reports no incarnation */
+    uint64_t restored_incarnation; /* the last one with FATE_RESTORED */
+    uint64_t loaded_incarnation, loaded_progress; /* at the start of this process */
     struct sync_link link;
     /* The gate. */
     uint64_t lease_until_us; /* on the node's clock */
@@ -92,13 +95,14 @@ struct sync_node {
 struct sync_totals {
     uint64_t episodes, faults, writes, reads, replies_dropped, promotions;
     uint64_t full_resyncs, partial_resyncs, joint_records, losses_accepted, switches, migrations;
-    uint64_t replacements, commands;
+    uint64_t replacements, commands, restores, lost_shards;
 };
 
 struct sim_sync {
     enum sim_sync_defect defect;
     unsigned minimum;
     unsigned data_loss_per_mille; /* of crashes */
+    bool progress;                /* the nodes report the progress of an AOF */
     uint64_t client_interval_us;
     uint64_t last_id;
     uint64_t forgotten_until_us; /* after the last CLUSTER FORGET */
@@ -133,6 +137,11 @@ static inline bool sync_link_is_served(const struct sync_link *link, const struc
     return link->primary == primary && !link->dropped && link->primary_life == primary->life;
 }
 
+static inline uint64_t sync_progress_of(const struct sim_write *head)
+{
+    return head ? head->depth + 2 : 1;
+}
+
 static inline bool sync_is_starting(const struct sim_node *node)
 {
     return node->sim->now_us < sync_of(node)->started_us;
@@ -155,10 +164,14 @@ struct sim_node *sync_owner(struct sim *sim, const struct sync_value *value);
 /* ---- sim_sync_fault.c ---- */
 /* Runs one episode of faults and ends them. */
 void sync_faults_run(struct sim *sim, const char *without, bool switches);
-/* Removes a replica from a calm cluster for good, and adds a node with a new ID in its place. */
-void sync_replica_replace(struct sim *sim);
 /* CONFIG SET sync-replication. */
 void sync_mode_set(struct sim_node *node, bool on);
+
+/* ---- sim_sync_replace.c ---- */
+/* Removes a replica for good, and adds a node with a new ID in its place. */
+void sync_replica_replace(struct sim *sim);
+/* The same for all nodes of a shard. Its data is lost. */
+void sync_shard_replace(struct sim *sim);
 
 /* ---- sim_sync_operator.c ---- */
 /* Sends the node a random command that does not accept loss, or a sequence of them. */
@@ -189,6 +202,8 @@ void sync_check_electable(struct sim *sim);
 void sync_check_leases(struct sim *sim);
 /* The node is about to drop its data for a full resync. */
 void sync_check_drop(struct sim_node *node);
+/* Returns the least progress of the node in the records that could elect it, or 0 if none can. */
+uint64_t sync_recorded_progress(const struct sim_node *node);
 
 enum sync_survival {
     SURVIVAL_SURE,     /* the newest record has a member that kept its data, or is off */
