@@ -72,6 +72,9 @@ class Episode:
 
         with ThreadPoolExecutor(len(self.faults)) as pool:
             list(pool.map(inject, self.delays, self.faults))
+        # A reset node must have its new ID before a forgotten one is met.
+        for fault in sorted(self.faults, key=lambda fault: not isinstance(fault, Wipe)):
+            fault.rejoin()
         if not self.has_one_fault():
             eventually("imports end", lambda: end_imports(self.shards))
             for fault in self.faults:

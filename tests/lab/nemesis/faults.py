@@ -30,6 +30,9 @@ class Fault:
         self.episode, self.shards = episode, episode.shards
         self.seconds = episode.rng.choice(DURATIONS)
 
+    def rejoin(self):
+        """Brings back a node that the fault has removed from the cluster, when all faults of the episode are over."""
+
     def repair(self):
         """Does what an operator has to do after an episode in which other faults may have interfered."""
 

@@ -19,6 +19,7 @@ class Mix:
     directives: tuple  # in addition to DIRECTIVES
     forbid: tuple  # names in checker.ANOMALIES; the others are only reported
     constant: tuple = ()  # further faults, which every episode has
+    slow: tuple = ()  # further faults that take a minute, for runs with --minutes or SLOTWIRE_LONG
     varied: bool = False  # the clients of clients.VARIED, which send no WAIT
     replicas: int = 1  # for each primary
 
@@ -45,9 +46,9 @@ MIXES = {
     "sync": Mix(("kill", "wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 3,
                 ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES), varied=True),
     # Nor can an operator undo one, with any command that does not accept loss or with an old copy of a node's files.
-    "operator": Mix(("kill", "wipe", "pause", "partition", "depose", "atomic", "restore", "chown", "fix"), 3, 3,
+    "operator": Mix(("kill", "wipe", "pause", "partition", "depose", "atomic", "restore", "chown", "fix", "reset"), 3, 3,
                     ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES),
-                    constant=("commands",), varied=True),
+                    constant=("commands",), slow=("forget",), varied=True),
     # The promise holds without persistence too, where the replicas have the only other copies.
     "sync_memory": Mix(("wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 2, ("sync-replication yes",),
                        tuple(ANOMALIES), varied=True, replicas=2),

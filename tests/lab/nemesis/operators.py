@@ -10,10 +10,11 @@ from contextlib import suppress
 
 from atomic import TIMEOUT_SECONDS
 from faults import Fault, Kill, Wipe
-from shards import UNAVAILABLE, address, call, directory, eventually
+from shards import UNAVAILABLE, Refused, address, call, directory, eventually, require, view
 
 COMMANDS_SECONDS = 4  # spans most concurrent faults
 FIX_SECONDS = 5
+FORGOTTEN_SECONDS = 65
 # Each directive with a value that would break the promise, or that changes the timing.
 SETTINGS = (("maxmemory", "1gb", "maxmemory-policy", "allkeys-lru"), ("replica-read-only", "no"),
             ("cluster-replica-no-failover", "yes"), ("sync-replica-timeout", 100), ("min-sync-replicas", 2))
@@ -129,4 +130,80 @@ class Chown(Kill):
         subprocess.run(["find", directory(self.node), "-exec", "touch", "{}", "+"], check=True)
 
 
-OPERATOR_FAULTS = {kind.__name__.lower(): kind for kind in (Commands, Fix, Restore, Chown)}
+def reintroduce(shards):
+    """Makes each node know every other, and gives a primary to each node that has been reset."""
+    known = {node: view(node) for node in shards.nodes}
+    strangers = [(node, other) for node in shards.nodes for other in shards.nodes if other not in known[node]]
+    for node, other in strangers:
+        call(node, "CLUSTER", "MEET", address(other), 6379)
+    require(not strangers, "these nodes have not met: %s" % strangers)
+    for members in shards.members:
+        siblings = [shards.ids[node] for node in members]
+        for node in members:
+            # Random commands may have given it a few slots, and it then follows their owner.
+            primaries = [n for n in members if sum(last - first for first, last in known[node][n].slots) > 100]
+            if node not in primaries and known[node][node].primary_id not in siblings:
+                require(primaries, "node %d sees no primary of its shard" % node)
+                call(node, "CLUSTER", "REPLICATE", shards.ids[primaries[0]])
+
+
+class Reset(Wipe):
+    """CLUSTER RESET, which deletes a replica's data and must be refused if that may be the last copy. The node has no
+    protection by the schedule. After a hard reset, the others forget its former ID."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.mode = episode.rng.choice(["SOFT", "HARD"])
+        if episode.is_primary(self.node) and episode.rng.random() < 0.8:
+            free = [node for node in episode.roles[episode.shard_of(self.node)] if node in episode.free_nodes]
+            if free:
+                episode.free_nodes[episode.free_nodes.index(free[0])], self.node = self.node, free[0]
+
+    def __str__(self):
+        return "CLUSTER RESET %s on %s" % (self.mode, self.episode.name(self.node))
+
+    def inject(self):
+        try:
+            call(self.node, "CLUSTER", "RESET", self.mode)
+        except UNAVAILABLE as refusal:
+            print("  %s" % refusal, flush=True)
+
+    def rejoin(self):
+        former, self.shards.ids[self.node] = self.shards.ids[self.node], call(self.node, "CLUSTER", "MYID").decode()
+        for node in self.shards.nodes if former != self.shards.ids[self.node] else ():
+            eventually("node %d forgets the former ID" % node, lambda n=node: self.forget(n, former))
+        eventually("the reset node rejoins", lambda: reintroduce(self.shards))
+
+    @staticmethod
+    def forget(node, former):
+        if former.encode() in call(node, "CLUSTER", "NODES"):
+            call(node, "CLUSTER", "FORGET", former)
+
+
+class Forget(Fault):
+    """CLUSTER FORGET for a running node. The others pass it on for a minute, so the node can return only then."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.node, self.other = episode.rng.sample(episode.nodes(), 2)
+        self.returns_at = 0
+
+    def __str__(self):
+        return "%s forgets %s" % (self.episode.name(self.node), self.episode.name(self.other))
+
+    def inject(self):
+        try:
+            call(self.node, "CLUSTER", "FORGET", self.shards.ids[self.other])
+        except Refused as refusal:
+            print("  %s" % refusal, flush=True)
+            return
+        except UNAVAILABLE:
+            pass  # it may have taken effect
+        self.returns_at = time.monotonic() + FORGOTTEN_SECONDS
+
+    def rejoin(self):
+        time.sleep(max(0, self.returns_at - time.monotonic()))
+        eventually("the forgotten node rejoins", lambda: reintroduce(self.shards))
+
+
+OPERATOR_FAULTS = {kind.__name__.lower(): kind for kind in (Commands, Fix, Restore, Chown, Reset, Forget)}

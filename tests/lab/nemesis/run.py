@@ -43,8 +43,10 @@ def parse_options():
     parser.add_argument("--directive", action="append", default=[], help="one more line for every node, such as 'lcores 2'")
     parser.add_argument("--history", metavar="FILE", help="save the history for checker.py")
     parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
-    mix = MIXES[parser.parse_args().mix]
-    parser.set_defaults(faults=mix.faults, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas,
+    given = parser.parse_args()
+    mix = MIXES[given.mix]
+    slow = mix.slow if given.minutes or os.environ.get("SLOTWIRE_LONG") else ()
+    parser.set_defaults(faults=mix.faults + slow, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas,
                         episodes=mix.episodes * (LONG_FACTOR if os.environ.get("SLOTWIRE_LONG") else 1))
     return parser.parse_args()
 
