@@ -296,9 +296,11 @@ if is_variable('launcher')
     is_parallel: false)
   test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
-# It builds the previous release.
-test('package/rolling_upgrade', files('package/rolling_upgrade.sh'), suite: 'package', env: tests_env, timeout: 1800,
-  depends: slotwire)
+# Each builds an earlier release.
+foreach name, args : {'': ['b852728'], '_sync': ['9c19073', 'sync-replication yes;min-sync-replicas 0;appendfsync always']}
+  test('package/rolling_upgrade' + name, files('package/rolling_upgrade.sh'), args: args, suite: 'package', env: tests_env,
+    timeout: 1800, depends: slotwire)
+endforeach
 
 hiredis = dependency('hiredis', required: false)
 hiredis_cluster = []

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Upgrades a cluster of the previous release node by node under writes, and rolls it back. It builds that release from
-# the git history, unless SLOTWIRE_OLD_BINARY names its executable.
+# rolling_upgrade.sh RELEASE [DIRECTIVES]: upgrades a cluster of that commit node by node under writes, and rolls it back.
+# It builds the release from the git history, unless SLOTWIRE_OLD_BINARY names its executable.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../../scripts/lib.sh"
 
-release=b852728
+release=$1
 old=${SLOTWIRE_OLD_BINARY:-}
 if [ -z "$old" ]; then
   source_dir=$root/build-package/$release old=$root/build-package/$release/build/main/slotwire
@@ -20,5 +20,5 @@ if [ -z "$old" ]; then
   fi
 fi
 # The links of the bus stay open, so there is no baseline of connections to return to.
-SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000" EXPECT_NODE_DEAD=yes \
+SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" EXPECT_NODE_DEAD=yes \
   exec "$root/tests/lib/with_lab" 6 cluster python3 "$root/tests/package/rolling_upgrade.py" "$old" "$node_binary"
