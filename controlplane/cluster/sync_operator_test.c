@@ -97,15 +97,16 @@ static void event(unsigned node, uint64_t job, enum migration_event_kind kind, c
     const struct migration_event e = {
         .kind = kind, .id = job, .text = text, .offset = test_net_offset(net, node)};
     test_net_migration(net, node, &e);
-    test_net_run(net, 300);
+    test_net_run(net, 120);
 }
 
 /* Plays the data path until the source has granted the failover. */
-static void move_until_grant(unsigned source, unsigned target, unsigned slot)
+static void move_until_grant(unsigned source, unsigned target, unsigned first, unsigned last)
 {
     uint8_t slots[BUS_SLOTS_SIZE] = {0};
-    bus_slot_set(slots, slot, true);
-    OK(source, "migrateslots slotsrange %u %u node %s", slot, slot, ids[target]);
+    for (unsigned slot = first; slot <= last; slot++)
+        bus_slot_set(slots, slot, true);
+    OK(source, "migrateslots slotsrange %u %u node %s", first, last, ids[target]);
     event(source, export_id, MIGRATION_CONNECTED, "");
     const struct migration_event establish = {.kind = MIGRATION_ESTABLISH,
                                               .id = IMPORT,
@@ -125,7 +126,7 @@ static void move_until_grant(unsigned source, unsigned target, unsigned slot)
 
 static void move(unsigned source, unsigned target, unsigned slot)
 {
-    move_until_grant(source, target, slot);
+    move_until_grant(source, target, slot, slot);
     event(target, IMPORT, MIGRATION_MESSAGE, "FAILOVER-GRANTED");
     event(target, IMPORT, MIGRATION_ENDED, "");
     AWAIT(3000, serves(target, slot) && !test_net_node(net, target)->handovers.list &&
@@ -191,6 +192,21 @@ static void a_restarted_importer_regains_its_slots(void **state)
     test_net_restart(net, 0);
     AWAIT(10000, serves(0, 1) && serves(0, SLOT_OF_1) && status(3).state == SYNC_STATE_IN_SYNC);
     assert_int_equal(test_net_deleted(net), 0);
+}
+
+static void a_drained_shard_completes_its_import(void **state)
+{
+    (void)state;
+    struct cluster_config config = *test_net_config(net, 0);
+    config.allow_replica_migration = true;
+    test_net_configure(net, 0, &config);
+    move_until_grant(0, 2, 0, LAST_OF_0);
+    test_net_keys(net, 0, 1, 0);
+    move_until_grant(1, 0, SLOT_OF_1, SLOT_OF_1);
+    event(2, IMPORT, MIGRATION_MESSAGE, "FAILOVER-GRANTED");
+    test_net_run(net, 500);
+    event(0, IMPORT, MIGRATION_MESSAGE, "FAILOVER-GRANTED");
+    AWAIT(5000, serves(2, 0) && serves(0, SLOT_OF_1));
 }
 
 /* ---- commands ---- */
@@ -349,7 +365,7 @@ static void a_new_node_replaces_a_lost_shard(void **state)
 static void a_handover_in_doubt_ends_only_with_accept_loss(void **state)
 {
     (void)state;
-    move_until_grant(0, 1, 0);
+    move_until_grant(0, 1, 0, 0);
     test_net_crash(net, 1);
     test_net_crash(net, 4);
     test_net_run(net, 4000);
@@ -413,6 +429,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(takeover_does_not_bring_back_a_moved_slot),
         TEST(a_restarted_importer_regains_its_slots),
+        TEST(a_drained_shard_completes_its_import),
         TEST(commands_cannot_reassign_a_listed_slot),
         cmocka_unit_test_teardown(a_claim_of_a_new_node_deletes_nothing, end),
         TEST(a_reset_primary_is_replaced),

@@ -161,9 +161,19 @@ bool sync_ownership_may_delete(const struct cluster *c, const struct cluster_nod
             sync_record_lists(cluster_sync_record(c, claimant->shard_id), slot));
 }
 
+/* The source of an import in its handover needs this shard's answer to lift its fence. */
+static bool import_is_undecided(const struct cluster *c)
+{
+    for (const struct handover *h = c->handovers.list; h; h = h->next)
+        if (h->record.state == HANDOVER_PREPARED || h->record.state == HANDOVER_COMMITTED)
+            return true;
+    return false;
+}
+
 bool sync_ownership_postpones(struct cluster *c, const struct cluster_node *primary)
 {
-    if (!sync_ownership_has_slots(c) || sync_same_id(primary->shard_id, c->self->shard_id))
+    bool needed = sync_ownership_has_slots(c) || (cluster_sync_on(c) && import_is_undecided(c));
+    if (!needed || sync_same_id(primary->shard_id, c->self->shard_id))
         return false;
     memcpy(c->sync.ownership.heir, primary->id, sizeof(primary->id));
     return true;
@@ -333,7 +343,7 @@ static void replies_release(struct cluster *c)
 static void heir_follow(struct cluster *c)
 {
     struct sync_ownership *o = &c->sync.ownership;
-    if (!o->heir[0] || sync_ownership_has_slots(c) ||
+    if (!o->heir[0] || sync_ownership_has_slots(c) || import_is_undecided(c) ||
         (c->sync.phase == SYNC_LEADING && sync_record_has_slots(&c->sync.lead.stored)))
         return;
     struct cluster_node *heir = cluster_node_find(c, o->heir);
