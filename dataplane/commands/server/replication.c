@@ -34,8 +34,10 @@ static bool set_host(struct call *c, struct replica_link *link, struct slice val
 }
 
 /* Bits of what it can do; those that we do not know are its own matter. */
-static void set_capability(struct replica_link *link, struct slice value)
+static void set_capability(const struct call *c, struct replica_link *link, struct slice value)
 {
+    if (slice_equal_word(value, "psync2") && !link->psync2)
+        link->capa_singly = link->eof && c->argc == 3;
     link->eof |= slice_equal_word(value, "eof");
     link->psync2 |= slice_equal_word(value, "psync2");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
@@ -125,7 +127,7 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
     if (slice_equal_word(name, "getack"))
         return CONF_SILENT; /* from a primary, whose stream does not come this way */
     if (slice_equal_word(name, "capa"))
-        set_capability(link, value);
+        set_capability(c, link, value);
     else if (slice_equal_word(name, "version"))
         set_version(link, value);
     else if (!slice_equal_word(name, "set-cluster-node-id")) { /* only Valkey needs the ID */

@@ -212,11 +212,12 @@ static bool payload_run(struct replica_link *link)
 }
 
 /* Returns true for a backup or migration tool. Every server that can load our snapshots sends
- * PSYNC and announces at least psync2. A tool has no data to lose and cannot be elected, so it is
- * never refused for a feature that it may lack. */
+ * PSYNC, and announces psync2 together with its other capabilities; redis-replicator sends one
+ * REPLCONF for each. A tool has no data to lose and cannot be elected, so it is never refused for a
+ * feature that it may lack. */
 static bool is_tool(const struct replica_link *link)
 {
-    return link->payload_only || !link->psync || !link->psync2;
+    return link->payload_only || !link->psync || !link->psync2 || link->capa_singly;
 }
 
 static bool supports_field_ttl(const struct replica_link *link)

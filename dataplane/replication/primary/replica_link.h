@@ -48,6 +48,7 @@ struct replica_link {
     uint16_t port;
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
+    bool capa_singly;  /* psync2 came in a REPLCONF of its own, after eof */
     uint32_t version;  /* Valkey's major version (REPLCONF version); 0: not announced */
     bool no_keys;      /* rdb-filter-only: the payload is to be without them, … */
     bool functions;    /* … but with functions */

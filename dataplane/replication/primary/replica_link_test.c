@@ -100,11 +100,14 @@ static void reconnect(void)
     replica = test_connect(node, 0);
 }
 
-/* The handshakes of "redis-cli --cluster backup" and of RedisShake. */
+/* The handshakes of "redis-cli --cluster backup", RedisShake and redis-replicator. */
 static void test_tools_get_a_snapshot_with_any_feature(void **state)
 {
-    static const char *const requests[] = {"SYNC\r\n",
-                                           "REPLCONF listening-port 0\r\nPSYNC ? -1\r\n"};
+    static const char *const requests[] = {
+        "SYNC\r\n", "REPLCONF listening-port 0\r\nPSYNC ? -1\r\n",
+        "REPLCONF listening-port 0\r\nREPLCONF CAPA EOF\r\nPSYNC ? -1\r\n",
+        "PING\r\nREPLCONF listening-port 40000\r\nREPLCONF ip-address 10.0.0.9\r\n"
+        "REPLCONF capa eof\r\nREPLCONF capa psync2\r\nPSYNC ? -1\r\n"};
     TEST_SEND(client, "HSET h f v\r\nHEXPIRE h 100 FIELDS 1 f\r\nXADD s IDMP p i * f v\r\n");
     for (size_t i = 0; i < count_of(requests); i++, reconnect()) {
         ask(requests[i]);
