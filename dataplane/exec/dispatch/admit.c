@@ -322,11 +322,19 @@ static hot_noinline enum admit_result check_gate(struct call *c)
     }
 }
 
+/* A script without a shebang does not declare whether it writes, and cannot wait once it runs. So
+ * backpressure treats it as a write, also in a transaction. */
+static bool may_write(const struct call *c, uint32_t flags)
+{
+    return flags & CMD_WRITE ||
+           (flags & CMD_MAY_REPLICATE && (flags & CMD_EXEC || c->command->acl & ACL_SCRIPTING));
+}
+
 /* Records for replicas pile up behind those of an lcore that does not get the CPU. */
 static enum admit_result check_log(struct call *c)
 {
     bool holds = repl_feed_holds(c->worker);
-    return holds && effective_flags(c) & CMD_WRITE ? hold(c) : ADMIT_RUN;
+    return holds && may_write(c, effective_flags(c)) ? hold(c) : ADMIT_RUN;
 }
 
 /* It tells subscribers something; of scripts that is only known when others have done so lately. */
@@ -404,9 +412,7 @@ static enum admit_result check_memory(struct call *c)
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
         return refuse_write(c, REPLY_MISCONF_AOF);
-    bool may_write = flags & CMD_WRITE || (may_grow && flags & CMD_MAY_REPLICATE);
-    if ((flags & CMD_WRITE && limits & (WRITES_HELD | WRITES_BEHIND)) ||
-        (may_write && ks_crowded(c->ks)))
+    if (may_write(c, flags) && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
         return hold(c);
     if (likely_false(c->ks->crowded) && flags & CMD_WRITE && retired_memory_refuses(c))
         return refuse_oom(c);

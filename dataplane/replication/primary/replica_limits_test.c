@@ -102,6 +102,51 @@ static void test_writers_are_throttled_during_full_resync(void **state)
     byte_chain_free(chain);
 }
 
+/* A script without a shebang does not declare that it writes. */
+static void test_plain_scripts_are_throttled(void **state)
+{
+    static const char *const requests[] = {
+        "EVAL \"return redis.call('SET', 'a', 1)\" 0\r\n",
+        "MULTI\r\nEVAL \"return redis.call('SET', 'a', 1)\" 0\r\nEXEC\r\n"};
+    struct test_client *scripters[] = {test_connect(node, 1), test_connect(node, 1)};
+    test_node_config(node, "repl-backlog-size", "16kb");
+    test_node_config(node, "client-output-buffer-limit", "replica 100kb 0 0");
+    ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    struct byte_chain *chain = payload_new();
+    answer(REPLICA_FULL, repl_log_end(log_of()));
+    for (unsigned i = 0; i < 40; i++) {
+        writes(100);
+        test_node_advance(node, 1);
+        replica_links_cron(test_worker(node, 0));
+    }
+    assert_int_equal(writes(10), 0);
+    uint64_t end = repl_log_end(log_of());
+    for (size_t i = 0; i < count_of(requests); i++) {
+        test_stream_push(scripters[i]->stream, requests[i], strlen(requests[i]));
+        assert_int_equal(writes(10), 0);
+        assert_int_equal(repl_log_end(log_of()), end);
+    }
+    test_node_advance(node, 6000);
+    assert_true(writes(10) > 0);
+    for (size_t i = 0; i < count_of(requests); i++)
+        assert_non_null(strstr(test_replies(scripters[i], NULL), i == 0 ? OK : "*1\r\n" OK));
+    byte_chain_free(chain);
+}
+
+static void test_plain_scripts_wait_for_a_slow_snapshot(void **state)
+{
+    static const char script[] = "EVAL_RO \"return 1\" 0\r\n"
+                                 "EVAL \"return redis.call('SET', 'a', 1)\" 0\r\n";
+    test_worker(node, 1)->write_limits = WRITES_HELD;
+    test_stream_push(client->stream, script, sizeof(script) - 1);
+    for (unsigned i = 0; i < 10; i++)
+        test_lcore_run(node, 1);
+    assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    test_worker(node, 1)->write_limits = 0;
+    run();
+    assert_string_equal(test_replies(client, NULL), OK);
+}
+
 /* With a slow disk, the throttled writers have used up most of the limit when the snapshot file is
  * ready. Sending the file must not push the replica over the limit. */
 static void test_a_late_snapshot_fits_below_the_limit(void **state)
@@ -272,6 +317,8 @@ int main(void)
         TEST(test_a_merge_in_progress_is_no_lag),
         TEST(test_payload_in_flight_stays_below_the_limit),
         TEST(test_writers_are_throttled_during_full_resync),
+        TEST(test_plain_scripts_are_throttled),
+        TEST(test_plain_scripts_wait_for_a_slow_snapshot),
         TEST(test_a_late_snapshot_fits_below_the_limit),
         TEST(test_timeout),
         TEST(test_slow_is_not_stuck),
