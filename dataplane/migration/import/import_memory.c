@@ -1,5 +1,6 @@
-/* An import into a full node. It evicts the node's own keys until the imported ones have their
- * share. Beyond that, an allkeys policy evicts imported keys, and any other fails the import.
+/* An import into a full node. An allkeys policy evicts the node's own keys until the imported ones
+ * have their share, and imported keys beyond that. A volatile policy cannot evict an imported key,
+ * which may have no TTL by the end. It evicts own keys while there are any, and then fails.
  *
  * The source does not know which of its keys are evicted, and its next RPUSH would create a partial
  * value. So an evicted key stays evicted: a command that names one is skipped, and its other keys
@@ -23,12 +24,15 @@
 
 /* ---- the node's own keys ---- */
 
-/* Without these limits, an import that does not fit would evict all of the node's own keys. Call it
- * only while memory is full. */
+/* Returns true if the node may evict more of its own keys for the running command. Call it only
+ * while memory is full. */
 static bool is_within_share(struct import *job, uint64_t max)
 {
     const struct keyspace *k = job->worker->ks->shared;
-    if (job->stored_bytes + (int64_t)job->running_bytes > (int64_t)(max / 100 * SHARE_PERCENT))
+    int64_t bytes = job->stored_bytes + (int64_t)job->running_bytes;
+    if (eviction_is_volatile(job->worker->config->maxmemory_policy))
+        return bytes <= (int64_t)max;
+    if (bytes > (int64_t)(max / 100 * SHARE_PERCENT))
         return false;
     job->unchecked_bytes -= (int64_t)job->running_bytes + COMMAND_BYTES;
     if (job->unchecked_bytes < 0) {

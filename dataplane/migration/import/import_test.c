@@ -303,13 +303,11 @@ static void an_import_must_fit_into_maxmemory(void **state)
     fill(source, "{b}", 700);
     expect_failure("out of memory", 700);
 
-    /* Eviction makes room, but only at the expense of the node's own keys, and not of all. */
+    /* Eviction makes room, but only at the expense of the node's own keys. */
     test_node_config(node, "maxmemory-policy", "volatile-random");
     link_open();
     fill(source, "{b}", 3000);
-    uint64_t own = ks_slot_count(test_worker(node, 0)->ks->shared, SLOT_A);
-    assert_in_range(own, 150, 699);
-    expect_failure("out of memory", own);
+    expect_failure("out of memory", 0);
     fill(client, "{a}", 1000);
     link_open();
     fill(source, "{b}", 300);
@@ -340,6 +338,7 @@ static void one_large_key_does_not_evict_most_keys(void **state)
     expect_failure("eviction", 700);
 
     static const char *const commands[] = {"APPEND", "RPUSH"};
+    test_node_config(node, "maxmemory-policy", "allkeys-lru");
     for (size_t i = 0; i < count_of(commands); i++) {
         fill(client, "{a}", 700);
         link_open();
@@ -347,7 +346,8 @@ static void one_large_key_does_not_evict_most_keys(void **state)
             large_send(commands[i], 32768);
         uint64_t own = ks_slot_count(test_worker(node, 0)->ks->shared, SLOT_A);
         assert_in_range(own, 175, 699);
-        expect_failure("eviction", own);
+        SENDS("GET {b}1");
+        expect_failure("not allowed", own);
     }
 
     /* A value that is overwritten counts once. */
@@ -373,6 +373,27 @@ static void a_full_cache_takes_more_than_half_its_size(void **state)
     fill(source, "{b}", 550);
     succeed();
     assert_int_equal(keys_in(SLOT_B), 550);
+}
+
+static void a_volatile_policy_makes_all_the_room_it_can(void **state)
+{
+    static const char *const policies[] = {"volatile-lru", "volatile-lfu", "volatile-random",
+                                           "volatile-ttl", "volatile-s3fifo"};
+    test_node_config(node, "maxmemory", "1mb");
+    for (size_t i = 0; i < count_of(policies); i++) {
+        test_node_config(node, "maxmemory-policy", policies[i]);
+        fill(client, "{a}", 1000);
+        link_open();
+        fill(source, "{b}", 900);
+        assert_int_equal(keys_in(SLOT_B), 900);
+        assert_in_range(keys_in(SLOT_A), 50, 124);
+        if (i + 1 == count_of(policies))
+            break;
+        SENDS("GET {b}1"); /* ends the import, so that the next policy can start another */
+        expect_failure("not allowed", keys_in(SLOT_A));
+    }
+    succeed();
+    assert_int_equal(keys_in(SLOT_B), 900);
 }
 
 static void an_allkeys_policy_evicts_what_does_not_fit(void **state)
@@ -528,6 +549,7 @@ int main(void)
         TEST(an_import_must_fit_into_maxmemory),
         TEST(one_large_key_does_not_evict_most_keys),
         TEST(a_full_cache_takes_more_than_half_its_size),
+        TEST(a_volatile_policy_makes_all_the_room_it_can),
         TEST(an_allkeys_policy_evicts_what_does_not_fit),
         TEST(a_flush_breaks_the_import),
         TEST(the_link_acknowledges_and_times_out),
