@@ -17,7 +17,7 @@ import tls
 from cluster import (Failed, Ours, Stock, all_ok, await_link, check_clean, end_stock, end_with, expect, key_slot, slot_owners,
                      slot_tags, within)
 from contents import contents, pairs
-from documented_writes import FAR_S, STREAM_MS, DocumentedWrites
+from documented_writes import FAR_S, DocumentedWrites
 from resp import Client, Error, Push
 from seed import default_seed
 from slot_jobs import Attempts
@@ -52,21 +52,6 @@ class Tee:
 
     def call(self, *words):
         return self.pipeline([words])[0]
-
-
-class ForwardedWrites(DocumentedWrites):
-    """Avoids the stream IDs with which a correct migration would differ from the model, or fail."""
-
-    def __init__(self, client, rng, target, tags):
-        self.to_valkey = isinstance(target, Stock)
-        super().__init__(client, rng, NOT_REPEATABLE + NOT_IN_VALKEY * self.to_valkey, tags)
-
-    def stream_id(self):
-        chosen = super().stream_id()
-        # Valkey refuses a last ID below the last deleted one. The other commands name only IDs below these.
-        if self.name == "xsetid" and self.to_valkey:
-            return "%d-%d" % (STREAM_MS, self.rng.randrange(12, 100))
-        return chosen
 
 
 class Counter(threading.Thread):
@@ -177,7 +162,8 @@ def waiting_clients(source, tag):
 def migrate_under_writes(nodes, target, slots, rng):
     source, model = nodes
     tee = Tee(source, model)
-    writes = ForwardedWrites(tee, rng, target, [TAGS[slots[i]] for i in (1, len(slots) // 2, -1)])
+    writes = DocumentedWrites(tee, rng, NOT_REPEATABLE + NOT_IN_VALKEY * isinstance(target, Stock),
+                              [TAGS[slots[i]] for i in (1, len(slots) // 2, -1)])
     fill(tee, slots, writes)
     check_clients = waiting_clients(source, TAGS[slots[3]])
     counter = Counter(source, [slots[2], slots[-2], slots[-1]])
@@ -240,6 +226,24 @@ def expect_failure(source, target, slots, part):
                                                             for j in target.call("CLUSTER", "GETSLOTMIGRATIONS")))
 
 
+def lower_last_ids(source, valkey, replica, slot):
+    """Valkey rejects an XSETID below the last deleted ID, which level 7.0 accepts."""
+    keys = [TAGS[slot] + "small", TAGS[slot] + "large"]
+    for key, count in zip(keys, (3, 900)):
+        source.pipeline([["XADD", key, i + 1, "f", "%060d" % i] for i in range(count)])
+        expect("XSETID", source.pipeline([["XDEL", key, count], ["XSETID", key, count - 1]]), [1, b"OK"])
+    want = keys_in(source, [slot])
+    replica.call("READONLY")
+    within(60, "the Valkey replica has the last IDs", lambda: keys_in(replica, [slot]) == want)
+    begin = functools.partial(start, source, valkey, [slot])
+    begin()
+    Attempts(source, valkey, begin).await_state(b"success")
+    expect("the streams on Valkey", keys_in(valkey, [slot]), want)
+    expect("XADD", [valkey.call("XADD", key, count, "f", "v") for key, count in zip(keys, (3, 900))], [b"3-0", b"900-0"])
+    valkey.call("DEL", *keys)
+    within(60, "the source has deleted the keys", lambda: stored_keys(source) == 0)
+
+
 def valkey_cli(*words):
     done = subprocess.run(["valkey-9.1-cli", "--cluster", *map(str, words), "--cluster-use-atomic-slot-migration", "--cluster-yes"],
                           stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, check=False)
@@ -285,6 +289,7 @@ def run(valkey, replica, rng):
     source.call("CONFIG", "SET", "appendonly", "yes", "masteruser", "mover", "masterauth", "wrong")
     expect_failure(source, valkey, [0], b"WRONGPASS")
     source.call("CONFIG", "SET", "masterauth", "secret")
+    lower_last_ids(source, valkey, replica, 300)
     migrate_under_writes((source, model), valkey, range(300), rng)
     for node in (valkey, other):
         node.call("CONFIG", "SET", "masteruser", "mover", "masterauth", "secret")

@@ -1,7 +1,9 @@
 /* Commands on the entries of streams; XREAD stands in stream_read.c, groups in stream_group.c and
  * stream_pending.c, XINFO in stream_info.c. */
+#include <stdlib.h>
 #include "blocking.h"
 #include "compat.h"
+#include "dump_payload.h"
 #include "families.h"
 #include "notify.h"
 #include "propagate.h"
@@ -374,6 +376,38 @@ static const char *setid_conflict(struct call *c, const struct xstream *s,
     return NULL;
 }
 
+/* Returns the stream's DUMP payload, which the caller frees. Its data is NULL without memory. */
+static struct slice stream_payload(struct call *c, const struct entry *e)
+{
+    struct dump_payload p;
+    struct rdb_value value = rdb_value_of(e);
+    value.dialect = RDB_FOR_ALL;
+    dump_payload_begin(&p, &value, c->worker->config->rdb_compression);
+    while (!dump_payload_step(&p))
+        call_pace(c, work_cost(DUMP_STEP_BUDGET));
+    size_t len = p.out.len;
+    uint8_t *bytes = p.out.failed ? NULL : malloc(len);
+    for (size_t at = 0; bytes && at < len; call_pace(c, work_cost(DUMP_STEP_BUDGET)))
+        at += outbuf_take(&p.out, bytes + at,
+                          len - at < DUMP_STEP_BUDGET ? len - at : DUMP_STEP_BUDGET);
+    dump_payload_fini(&p);
+    return slice_from(bytes, len);
+}
+
+/* Closes the changed stream and propagates it as a RESTORE. Without memory for that, the command is
+ * propagated as it came. */
+static void stream_close_as_restore(struct call *c, struct aggregate *a)
+{
+    int64_t expiry_ms = entry_expiry_ms(a->entry); /* for RESTORE, 0 means no TTL */
+    expiry_ms = expiry_ms == EXPIRY_NONE ? 0 : expiry_ms + !expiry_ms;
+    struct slice payload = stream_payload(c, a->entry);
+    aggregate_close(c, a, true);
+    if (payload.data)
+        call_says(c, SAY("RESTORE"), c->argv[1], SAY_I64(expiry_ms), payload, SAY("REPLACE"),
+                  SAY("ABSTTL"));
+    free((void *)payload.data);
+}
+
 void cmd_xsetid(struct call *c)
 {
     struct aggregate a;
@@ -392,12 +426,19 @@ void cmd_xsetid(struct call *c)
         reply_error(c->reply, error);
         return;
     }
+    /* Valkey and Redis 7.2 reject this command, also as replicas and as migration targets. */
+    bool restores = repl_is_on(c->worker) && xstream_id_compare(args.id, s->max_deleted_id) < 0;
+    if (restores && call_is_long(c, work_cost(object_mem_bytes(OBJ_STREAM, s))))
+        return;
     s->last_id = args.id;
     if (args.entries_added != -1)
         s->entries_added = (uint64_t)args.entries_added;
     if (!xstream_id_is_zero(args.max_deleted_id))
         s->max_deleted_id = args.max_deleted_id;
-    aggregate_close(c, &a, true);
+    if (restores)
+        stream_close_as_restore(c, &a);
+    else
+        aggregate_close(c, &a, true);
     call_notify(c, NOTIFY_STREAM, "xsetid", &c->keys[0]);
     reply_ok(c->reply);
 }

@@ -192,10 +192,6 @@ void export_stream(struct export *x, struct slice name, const struct xstream *st
 {
     struct sender s = {.export = x, .name = name, .stream = stream};
     char last[ID_TEXT_SIZE], added[NUMBER_TEXT_SIZE];
-    if (!x->job->extended && xstream_is_extended(stream)) {
-        export_fail_extended(x, name);
-        return;
-    }
     ids_visit(&s, placeholder_add, entry_send);
     if (!s.created)
         EXPORT_COMMAND(x, WORD("XADD"), name, WORD("MAXLEN"), WORD("0"), WORD("0-1"), WORD(""),

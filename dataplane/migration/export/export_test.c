@@ -31,6 +31,7 @@ static struct fixture {
     size_t link_bytes; /* that the target reads in each step */
     uint64_t most_buffered;
     struct rng rng;
+    const char *target_compatibility; /* NULL: the default */
 } f;
 
 /* ---- the control thread and the target ---- */
@@ -187,6 +188,8 @@ static void become_target(void)
     job_end();
     test_node_free(f.node);
     node_open();
+    if (f.target_compatibility)
+        test_node_config(f.node, "redis-compatibility", f.target_compatibility);
     while (f.wire.len > 0) {
         test_send(f.client, bytes, outbuf_take(&f.wire, bytes, sizeof(bytes)));
         const char *replies = test_replies(f.client, NULL);
@@ -195,6 +198,8 @@ static void become_target(void)
             errors++;
     }
     assert_int_equal(errors, 1); /* SNAPSHOT-EOF, because this is no import link */
+    if (f.target_compatibility)  /* the replies are compared with the source's */
+        test_node_config(f.node, "redis-compatibility", "7.0");
     call("SELECT 0");
 }
 
@@ -334,6 +339,31 @@ static void test_emptied_stream(void **state)
     stream_fill();
     call("XDEL {a} 12\r\nXTRIM {a} MAXLEN 0");
     stream_expect_same();
+}
+
+/* Only level 7.0 accepts that last ID, so the target here rejects it as Valkey does. */
+static void last_id_lower(void)
+{
+    assert_string_equal(call("XDEL {a} 899 900\r\nPEXPIRE {a} 9000000\r\nXSETID {a} 898"),
+                        ":2\r\n:1\r\n+OK\r\n");
+    f.target_compatibility = "7.4";
+}
+
+static void test_last_id_below_a_deleted_one(void **state)
+{
+    stream_fill();
+    last_id_lower();
+    stream_expect_same();
+}
+
+static void test_last_id_lowered_after_the_snapshot(void **state)
+{
+    stream_fill();
+    snapshot_start();
+    await(EXPORT_SNAPSHOT_SENT, NULL);
+    last_id_lower();
+    pause_await(NULL);
+    expect_same(XINFO "\r\nPEXPIRETIME {a}");
 }
 
 static void test_idempotent_producer(void **state)
@@ -677,6 +707,8 @@ int main(void)
         TEST(test_stream_with_trimmed_entries),
         TEST(test_stream_with_deleted_entries),
         TEST(test_emptied_stream),
+        TEST(test_last_id_below_a_deleted_one),
+        TEST(test_last_id_lowered_after_the_snapshot),
         TEST(test_idempotent_producer),
         TEST(test_valkey_lacks_a_stream_feature),
         TEST(test_valkey_lacks_a_command),

@@ -2,7 +2,9 @@
  * keeps its encoding and costs the target little. A large value is a series of short commands, so
  * that neither node needs a copy of it. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include "dump_payload.h"
 #include "export_private.h"
 #include "hash.h"
 #include "list.h"
@@ -274,6 +276,46 @@ static void elements_send(struct export *x, const struct entry *e)
         field_ttls_send(x, entry_key(e), object);
 }
 
+/* No command can set a stream's last ID below its highest deleted ID on every target, so such a
+ * stream is one RESTORE whatever its size. The caller sends its TTL. */
+static void stream_restore_send(struct export *x, const struct entry *e)
+{
+    struct dump_payload p;
+    struct rdb_value value = rdb_value_of(e);
+    value.dialect = RDB_FOR_REDIS;
+    dump_payload_begin(&p, &value, false);
+    while (!x->failed && !dump_payload_step(&p))
+        export_pace(x);
+    uint8_t *part = malloc(STRING_PART_BYTES);
+    if (p.out.failed || !part)
+        export_fail(x, "Out of memory on the source");
+    if (!x->failed) {
+        PUT_TEXT(x->out, "*5\r\n$7\r\nRESTORE\r\n");
+        export_put_bulk_head(x->out, entry_key(e).len);
+        export_write(x, entry_key(e));
+        export_write(x, slice_str("\r\n$1\r\n0\r\n"));
+    }
+    if (!x->failed)
+        export_put_bulk_head(x->out, p.out.len);
+    while (!x->failed && p.out.len > 0)
+        export_write(x, slice_from(part, outbuf_take(&p.out, part, STRING_PART_BYTES)));
+    free(part);
+    export_write(x, slice_str("\r\n$7\r\nREPLACE\r\n"));
+    export_write_end(x);
+    dump_payload_fini(&p);
+}
+
+static void stream_send(struct export *x, const struct entry *e)
+{
+    const struct xstream *stream = entry_object(e);
+    if (!x->job->extended && xstream_is_extended(stream))
+        export_fail_extended(x, entry_key(e));
+    else if (xstream_id_compare(stream->last_id, stream->max_deleted_id) < 0)
+        stream_restore_send(x, e);
+    else
+        export_stream(x, entry_key(e), stream);
+}
+
 void export_value(struct export *x, const struct entry *e)
 {
     char text[NUMBER_TEXT_SIZE];
@@ -289,7 +331,7 @@ void export_value(struct export *x, const struct entry *e)
     if (type == OBJ_STRING)
         string_send(x, e);
     else if (type == OBJ_STREAM)
-        export_stream(x, entry_key(e), entry_object(e));
+        stream_send(x, e);
     else
         elements_send(x, e);
     if (entry_expiry_ms(e) != EXPIRY_NONE)
