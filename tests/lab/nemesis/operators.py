@@ -185,7 +185,9 @@ class Forget(Fault):
 
     def __init__(self, episode):
         super().__init__(episode)
-        self.node, self.other = episode.rng.sample(episode.nodes(), 2)
+        # Forgetting a primary is refused, unless it is replaced meanwhile. That keeps most episodes short.
+        self.other = episode.rng.choice(episode.roles)[-1 if episode.rng.random() < 0.2 else 0]
+        self.node = episode.rng.choice([node for node in episode.nodes() if node != self.other])
         self.returns_at = 0
 
     def __str__(self):
