@@ -1,7 +1,7 @@
 /* How long it takes to load an RDB file, as a node does it at start: prints keys, seconds, seconds
  * of CPU, of all threads, and how many milliseconds writers wait while it is put in its place.
  *
- * usage: rdb-load-bench FILE */
+ * usage: rdb-load-bench FILE [THREADS] */
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
@@ -10,7 +10,10 @@
 #include "check.h"
 #include "clock.h"
 #include "config.h"
+#include "hash_slots.h"
+#include "ks_memory.h"
 #include "load_thread.h"
+#include "metrics.h"
 #include "qsbr.h"
 
 static double cpu_s(void)
@@ -28,7 +31,7 @@ static void on_ended(void *arg, struct load *load)
 
 static double place_ms(struct keyspace *data)
 {
-    struct ks *ks = ks_new(keyspace_new(object_ops, 1), 0, 1);
+    struct ks *ks = ks_new(keyspace_new_configured(object_ops, config_get()), 0, 1);
     (void)ks_lock_many(ks, NULL, 0, true); /* that of a node has been used before */
     ks_flush_all(ks);
     ks_unlock_many(ks);
@@ -43,15 +46,19 @@ int main(int argc, char **argv)
 {
     struct mailbox mailbox;
     bool ended = false;
-    int fd = argc == 2 ? open(argv[1], O_RDONLY) : -1;
+    int fd = argc == 2 || argc == 3 ? open(argv[1], O_RDONLY) : -1;
     if (fd < 0) {
-        fprintf(stderr, "usage: rdb-load-bench FILE\n");
+        fprintf(stderr, "usage: rdb-load-bench FILE [THREADS]\n");
         return EXIT_FAILURE;
     }
     clock_init();
     config_publish(config_new());
     CHECK(mailbox_init(&mailbox));
+    ks_mem_init();
     struct load_options options = {.fd = fd, .mailbox = &mailbox, .ended = on_ended, .arg = &ended};
+    options.threads = argc == 3 ? (unsigned)atoi(argv[2]) % LCORES_MAX : 1;
+    for (unsigned i = 0; i < options.threads; i++)
+        ks_mem_attach(i); /* creates the arenas of that many lcores */
     uint64_t start_us = clock_now_us();
     double start_cpu_s = cpu_s();
     struct load *load = load_new(&options);

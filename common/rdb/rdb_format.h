@@ -69,6 +69,23 @@ static inline unsigned rdb_type_of(unsigned version, uint8_t byte)
 
 #define RDB_FUNCTION 245 /* opcode: the code of a function library follows */
 
+/* The other opcodes, which stand where a type byte could. */
+enum rdb_opcode {
+    RDB_OP_FIRST = 240,          /* those that are not listed here belong to newer versions */
+    RDB_OP_SLOT_MOVE = 243,      /* Valkey 9; in Redis 8.6 a module's metadata for a key */
+    RDB_OP_SLOT_INFO = 244,      /* Valkey 8 */
+    RDB_OP_FUNCTION_EARLY = 246, /* of a release candidate of Redis 7.0 */
+    RDB_OP_MODULE = 247,
+    RDB_OP_IDLE = 248,
+    RDB_OP_FREQUENCY = 249,
+    RDB_OP_AUX = 250,
+    RDB_OP_RESIZE = 251,
+    RDB_OP_EXPIRY_MS = 252,
+    RDB_OP_EXPIRY_S = 253,
+    RDB_OP_SELECT = 254,
+    RDB_OP_END = 255,
+};
+
 /* The container format of an RDB_LIST_QUICKLIST_2 node. */
 enum rdb_container { RDB_CONTAINER_PLAIN = 1, RDB_CONTAINER_PACKED = 2 };
 

@@ -30,6 +30,17 @@ static bool fill_one(struct ks *ks, const struct key *key, struct entry *e)
     return true;
 }
 
+static bool fill_locked(struct ks *ks, const struct key *key, struct entry *e)
+{
+    _Atomic(uint32_t) *lock = &ks->shared->writes[key->slot].lock;
+    if (ks->p->alone)
+        return fill_one(ks, key, e);
+    slot_lock(lock);
+    bool stored = fill_one(ks, key, e);
+    slot_unlock(lock);
+    return stored;
+}
+
 unsigned ks_fill(struct ks *ks, struct ks_database in, struct entry *const *entries, unsigned n)
 {
     struct ks_private *p = ks->p;
@@ -39,7 +50,7 @@ unsigned ks_fill(struct ks *ks, struct ks_database in, struct entry *const *entr
     for (bool unique = true; unique && done < n;) {
         unsigned burst = n - done < FILL_BURST ? n - done : FILL_BURST, i = 0;
         burst_prefetch(ks, in, keys, entries + done, burst);
-        while (i < burst && fill_one(ks, &keys[i], entries[done + i]))
+        while (i < burst && fill_locked(ks, &keys[i], entries[done + i]))
             i++;
         unique = i == burst;
         done += i;

@@ -282,8 +282,9 @@ void ks_flush_all(struct ks *ks);
 /* [locked] FLUSHDB, for each slot of the database: all its keys are gone. Their memory counts as
  * used until it is freed, in pieces. */
 void ks_flush_slot(struct ks *ks, uint16_t slot);
-/* Stores new entries in a keyspace that nobody else knows yet: without locks, hooks and watchers.
- * How many; fewer than n when the key of the next one is there already. */
+/* Stores new entries in a keyspace that only loaders know, without hooks and watchers. Several
+ * handles may do so concurrently. How many; fewer than n when the key of the next one is there
+ * already. */
 unsigned ks_fill(struct ks *ks, struct ks_database in, struct entry *const *entries, unsigned n);
 /* All of from, which no handle is left of, takes the place of all that is here: at one instant, and
  * some 0.7 ms long. from is empty then. Inside ks_lock_many(all), with no claim granted. Unless

@@ -125,6 +125,7 @@ static bool file_load(struct boot_load *b)
     b->size = (uint64_t)stat.st_size;
     struct load_options options = {.fd = b->fd,
                                    .size = b->size,
+                                   .threads = b->node->lcore_count,
                                    .keep_expired = b->base_fd >= 0, /* until the rest is there */
                                    .progress = &b->node->load,
                                    .mailbox = b->control,

@@ -1,6 +1,7 @@
 #include "load_thread.h"
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@
 #include "ks_memory.h"
 #include "log.h"
 #include "metrics.h"
+#include "one_lcore.h"
 #include "qsbr.h"
 #include "reserve.h"
 
@@ -23,19 +25,38 @@
 #define CROWDED_WAIT_US 1000
 #define DELAY_PIECE_US 10000
 
+/* The state of one thread. */
+struct loader {
+    struct load *load;
+    unsigned index;
+    pthread_t thread;
+    struct ks *ks;           /* NULL: check_only */
+    struct rdb_load decoder; /* of its spans */
+    uint64_t keys_reported;  /* of those, in load->span_keys */
+    struct rdb_spans spans;  /* in the buffer */
+    uint8_t buffer[LOAD_BUFFER_BYTES];
+};
+
 struct load {
     struct mail mail;
     struct load_options options;
     struct load_result result;
-    pthread_t thread;
+    struct keyspace *keyspace; /* NULL: check_only */
+    struct loader *loaders[LCORES_MAX];
+    unsigned threads;
     _Atomic(bool) cancelled;
-    /* The thread's. */
-    struct ks *ks; /* NULL: check_only */
+    /* Its holder reads the next buffer and finds the spans. It protects the remaining fields, and
+     * the result. */
+    pthread_mutex_t lock;
     struct rdb_load load;
-    uint64_t bytes, told_us;
-    size_t kept; /* at the buffer's begin: what the last step left */
-    uint8_t buffer[LOAD_BUFFER_BYTES];
+    bool ended;
+    uint64_t error_offset; /* of the first error in the file; UINT64_MAX: none */
+    uint64_t bytes, span_keys, began_us, told_us;
+    size_t kept; /* what the last step has left */
+    uint8_t kept_bytes[RDB_SPAN_RECORD_MAX];
 };
+
+_Static_assert(LOAD_BUFFER_BYTES >= 2 * RDB_SPAN_RECORD_MAX, "a read must make progress");
 
 /* ---- telling ---- */
 
@@ -61,11 +82,14 @@ static void progress_tell(struct load *l)
     if (now_us < l->told_us + TELL_US)
         return;
     l->told_us = now_us;
-    char share[16] = "";
-    if (size > 0)
-        snprintf(share, sizeof(share), ", %u %%", (unsigned)(100 * l->bytes / size));
-    log_notice("%s: %llu MB%s, %llu keys", l->ks ? "Loading" : "Validating the dataset",
-               (unsigned long long)(l->bytes >> 20), share, (unsigned long long)l->load.info.keys);
+    char share[48] = "";
+    if (size >= l->bytes && l->bytes > 0)
+        snprintf(
+            share, sizeof(share), ", %u %%, about %.0f s left", (unsigned)(100 * l->bytes / size),
+            (double)(now_us - l->began_us) / 1e6 * (double)(size - l->bytes) / (double)l->bytes);
+    log_notice("%s: %llu MB%s, %llu keys", l->keyspace ? "Loading" : "Validating the dataset",
+               (unsigned long long)(l->bytes >> 20), share,
+               (unsigned long long)(l->load.info.keys + l->span_keys));
 }
 
 static void progress_end(const struct load *l)
@@ -79,33 +103,47 @@ static void progress_end(const struct load *l)
 
 /* ---- loading ---- */
 
-/* At least one byte more in the buffer; 0: the end. */
-static ssize_t buffer_fill(struct load *l)
+/* [locked] Keeps the error that comes first in the file, whichever thread has found it first. */
+static void load_fail(struct load *l, uint64_t offset, const char *error)
 {
+    l->ended = true;
+    if (offset >= l->error_offset)
+        return;
+    l->error_offset = offset;
+    snprintf(l->result.error, sizeof(l->result.error), "%s", error);
+}
+
+/* [locked] Returns the number of new bytes after those that were kept, 0 at the end, or -1. */
+static ssize_t buffer_fill(struct load *l, uint8_t *buffer)
+{
+    char error[RDB_LOAD_ERROR_SIZE];
     ssize_t len;
+    memcpy(buffer, l->kept_bytes, l->kept);
     qsbr_offline();
     do {
-        len = read(l->options.fd, l->buffer + l->kept, LOAD_BUFFER_BYTES - l->kept);
+        len = read(l->options.fd, buffer + l->kept, LOAD_BUFFER_BYTES - l->kept);
     } while (len < 0 && errno == EINTR);
+    if (len < 0) {
+        snprintf(error, sizeof(error), "at byte %llu: read error: %s", (unsigned long long)l->bytes,
+                 strerror(errno));
+        load_fail(l, l->bytes, error);
+    }
     qsbr_online();
-    if (len < 0)
-        snprintf(l->result.error, sizeof(l->result.error), "at byte %llu: read error: %s",
-                 (unsigned long long)l->bytes, strerror(errno));
     return len;
 }
 
 /* What growing indexes leave behind; a reader somewhere that does not end holds it back. */
-static void reclaim(struct load *l)
+static void reclaim(struct loader *t)
 {
-    if (!l->ks)
+    if (!t->ks)
         return;
-    l->ks->now_ms = clock_wall_refresh_ms();
-    (void)ks_reclaim(l->ks, false, RECLAIM_BUDGET);
-    while (l->ks->crowded && !atomic_load_explicit(&l->cancelled, memory_order_relaxed)) {
+    t->ks->now_ms = clock_wall_refresh_ms();
+    (void)ks_reclaim(t->ks, false, RECLAIM_BUDGET);
+    while (t->ks->crowded && !atomic_load_explicit(&t->load->cancelled, memory_order_relaxed)) {
         qsbr_offline();
         usleep(CROWDED_WAIT_US);
         qsbr_online();
-        (void)ks_reclaim(l->ks, true, RECLAIM_BUDGET);
+        (void)ks_reclaim(t->ks, true, RECLAIM_BUDGET);
     }
 }
 
@@ -122,76 +160,176 @@ static void delay(const struct load *l, uint64_t keys)
     qsbr_online();
 }
 
-/* One buffer; false: that was the last, or one too many. */
-static bool load_some(struct load *l)
+/* [locked] Reads one buffer, and decodes what is not in a span. */
+static void buffer_take(struct loader *t)
 {
-    if (atomic_load_explicit(&l->cancelled, memory_order_relaxed)) {
-        snprintf(l->result.error, sizeof(l->result.error), "loading was cancelled");
-        return false;
-    }
-    ssize_t len = buffer_fill(l);
+    struct load *l = t->load;
+    ssize_t len = buffer_fill(l, t->buffer);
     if (len < 0)
-        return false;
+        return;
     l->bytes += (uint64_t)len;
     uint64_t keys = l->load.info.keys;
-    struct slice in = slice_from(l->buffer, l->kept + (size_t)len);
+    struct slice in = slice_from(t->buffer, l->kept + (size_t)len);
+    l->load.options.ks = t->ks;
+    l->load.spans = l->threads > 1 ? &t->spans : NULL;
     enum rdb_load_result result = rdb_load_step(&l->load, &in, len == 0);
     if (result == RDB_LOAD_FAILED)
-        memcpy(l->result.error, l->load.error, sizeof(l->result.error));
-    l->result.good = result == RDB_LOAD_DONE;
+        load_fail(l, l->load.error_offset, l->load.error);
+    l->ended = result != RDB_LOAD_MORE;
     l->result.behind = in.len;
     l->result.end = l->bytes - in.len;
     progress_tell(l);
     delay(l, l->load.info.keys - keys);
-    if (result != RDB_LOAD_MORE)
-        return false;
-    memmove(l->buffer, in.data, in.len);
+    if (l->ended)
+        return;
+    CHECK(in.len <= sizeof(l->kept_bytes));
+    memcpy(l->kept_bytes, in.data, in.len);
     l->kept = in.len;
-    reclaim(l);
+}
+
+/* Each thread decodes the buffer that it has read, which is still in its CPU's cache. */
+static void loader_run(struct loader *t)
+{
+    struct load *l = t->load;
+    bool good = true, more = true;
+    for (unsigned turn = t->index; more || !good; turn += l->threads) {
+        ks_mem_attach_bulk(turn);
+        qsbr_offline();
+        pthread_mutex_lock(&l->lock);
+        qsbr_online();
+        if (!good)
+            load_fail(l, t->decoder.error_offset, t->decoder.error);
+        if (!l->ended && atomic_load_explicit(&l->cancelled, memory_order_relaxed))
+            load_fail(l, l->bytes, "loading was cancelled");
+        l->span_keys += t->decoder.info.keys - t->keys_reported;
+        t->keys_reported = t->decoder.info.keys;
+        t->spans.count = 0;
+        if (!l->ended)
+            buffer_take(t);
+        more = !l->ended;
+        pthread_mutex_unlock(&l->lock);
+        good = rdb_load_spans(&t->decoder, &t->spans);
+        reclaim(t);
+    }
+}
+
+static void *helper_main(void *arg)
+{
+    struct loader *t = arg;
+    qsbr_register();
+    loader_run(t);
+    qsbr_unregister();
+    return NULL;
+}
+
+/* Returns false if memory is exhausted. */
+static bool loader_init(struct loader *t, struct rdb_load_options options)
+{
+    struct keyspace *k = t->load->keyspace;
+    if (k && !(t->ks = ks_new(k, t->index, (uint64_t)clock_now_us())))
+        return false;
+    if (k)
+        t->ks->now_ms = clock_wall_refresh_ms();
+    options.ks = t->ks;
+    rdb_load_init(&t->decoder, &options);
     return true;
+}
+
+static void loader_end(struct loader *t)
+{
+    struct rdb_load_info *info = &t->load->result.info;
+    info->keys += t->decoder.info.keys;
+    info->expired += t->decoder.info.expired;
+    info->empty += t->decoder.info.empty;
+    rdb_load_fini(&t->decoder);
+    ks_free(t->ks);
+}
+
+static struct loader *loader_new(struct load *l, unsigned index)
+{
+    struct loader *t = calloc(1, sizeof(*t));
+    if (t) {
+        t->load = l;
+        t->index = index;
+    }
+    return t;
+}
+
+/* The load continues with fewer threads if there is no memory or no thread. */
+static void helper_start(struct load *l, unsigned index)
+{
+    struct loader *t = loader_new(l, index);
+    bool ready = t && loader_init(t, l->loaders[0]->decoder.options);
+    if (ready && beside_start(&t->thread, helper_main, t)) {
+        l->loaders[index] = t;
+        return;
+    }
+    if (ready)
+        loader_end(t);
+    free(t);
+}
+
+/* key-load-delay is meant to make the load slow. */
+static unsigned threads_choose(const struct load *l, const struct config *config)
+{
+    cpu_set_t cpus;
+    unsigned threads = l->options.threads;
+    if (sched_getaffinity(0, sizeof(cpus), &cpus) == 0 && (unsigned)CPU_COUNT(&cpus) < threads)
+        threads = (unsigned)CPU_COUNT(&cpus);
+    return threads == 0 || config->key_load_delay_us > 0 ? 1 : threads;
 }
 
 static void load_begin(struct load *l)
 {
     const struct config *config = config_get();
-    int policy = config->maxmemory_policy;
+    struct loader *first = l->loaders[0];
     if (!l->options.check_only) {
-        struct keyspace *k;
-        MUST(k = keyspace_new_configured(object_ops, config));
+        MUST(l->keyspace = keyspace_new_configured(object_ops, config));
         if (l->options.place_of)
-            ks_lay_as(k, l->options.place_of);
-        MUST(l->ks = ks_new(k, 0, (uint64_t)clock_now_us()));
-        l->ks->now_ms = clock_wall_refresh_ms();
+            ks_lay_as(l->keyspace, l->options.place_of);
     }
-    struct rdb_load_options options = {
-        .ks = l->ks,
+    const struct rdb_load_options options = {
         .databases = ks_databases_wanted(config),
         .limits = type_limits_of(config),
         .keep_expired = l->options.keep_expired,
         .followed = l->options.followed,
-        .lfu = eviction_is_lfu(policy),
+        .lfu = eviction_is_lfu(config->maxmemory_policy),
     };
-    rdb_load_init(&l->load, &options);
-    l->told_us = clock_now_us();
+    MUST(loader_init(first, options));
+    rdb_load_init(&l->load, &first->decoder.options);
+    l->began_us = l->told_us = clock_now_us();
     progress_begin(l);
+    l->threads = threads_choose(l, config);
+    if (l->threads == 1 && first->ks)
+        ks_declare_alone(first->ks);
+    for (unsigned i = 1; i < l->threads; i++)
+        helper_start(l, i);
 }
 
 static void load_end(struct load *l)
 {
+    qsbr_offline();
+    for (unsigned i = 1; i < l->threads; i++)
+        if (l->loaders[i])
+            pthread_join(l->loaders[i]->thread, NULL);
+    qsbr_online();
+    l->result.good = l->error_offset == UINT64_MAX;
     l->result.info = l->load.info;
     l->load.info.functions = NULL;
     l->load.info.scripts = NULL;
     l->load.info.moves = NULL;
     rdb_load_fini(&l->load);
-    progress_end(l);
-    if (!l->ks)
-        return;
-    l->result.data = l->ks->shared;
-    ks_free(l->ks);
-    if (!l->result.good) {
-        keyspace_free(l->result.data);
-        l->result.data = NULL;
+    for (unsigned i = 0; i < l->threads; i++) {
+        if (l->loaders[i])
+            loader_end(l->loaders[i]);
+        if (i > 0)
+            free(l->loaders[i]);
     }
+    progress_end(l);
+    if (l->result.good)
+        l->result.data = l->keyspace;
+    else
+        keyspace_free(l->keyspace);
 }
 
 static void *thread_main(void *arg)
@@ -199,11 +337,7 @@ static void *thread_main(void *arg)
     struct load *l = arg;
     qsbr_register();
     load_begin(l);
-    unsigned turn = 0;
-    do {
-        ks_mem_attach_bulk(turn++);
-        qsbr_quiescent();
-    } while (load_some(l));
+    loader_run(l->loaders[0]);
     load_end(l);
     if (functions_inspect && l->result.good)
         functions_inspect(l->result.info.functions, false);
@@ -217,7 +351,7 @@ static void *thread_main(void *arg)
 static void on_ended(struct mail *mail, void *receiver)
 {
     struct load *l = container_from(mail, struct load, mail);
-    pthread_join(l->thread, NULL);
+    pthread_join(l->loaders[0]->thread, NULL);
     l->options.ended(l->options.arg, l);
 }
 
@@ -226,11 +360,15 @@ struct load *load_new(const struct load_options *options)
     struct load *l = calloc(1, sizeof(*l));
     if (!l)
         return NULL;
+    CHECK(options->threads <= LCORES_MAX);
     l->options = *options;
     l->mail.run = on_ended;
-    if (beside_start(&l->thread, thread_main, l))
+    l->error_offset = UINT64_MAX;
+    pthread_mutex_init(&l->lock, NULL);
+    l->loaders[0] = loader_new(l, 0);
+    if (l->loaders[0] && beside_start(&l->loaders[0]->thread, thread_main, l))
         return l;
-    free(l);
+    load_free(l);
     return NULL;
 }
 
@@ -250,5 +388,7 @@ void load_free(struct load *l)
     saved_scripts_free(l->result.info.scripts);
     slot_move_list_free(l->result.info.moves);
     keyspace_free(l->result.data);
+    pthread_mutex_destroy(&l->lock);
+    free(l->loaders[0]);
     free(l);
 }

@@ -1,4 +1,4 @@
-/* Loads RDB from a descriptor on a thread of its own: a file, or a pipe that somebody fills with
+/* Loads RDB from a descriptor on threads of its own: a file, or a pipe that somebody fills with
  * what a primary sends. Lcores go on undisturbed; the data set grows aside, and load_place.h puts
  * it in its place.
  *
@@ -8,8 +8,10 @@
  * Old data set and new one are both in memory for a while. Where that is too much, look at the file
  * first (check_only), then drop the old one, then load.
  *
- * Bound: a buffer of LOAD_BUFFER_BYTES beside the data itself; nothing is allocated ahead of what
- * has arrived. */
+ * The threads take turns to read a buffer, and decode their buffers concurrently (ADR 8).
+ *
+ * Bound: a buffer of LOAD_BUFFER_BYTES per thread beside the data itself; nothing is allocated
+ * ahead of what has arrived. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -22,8 +24,9 @@
 struct load;
 
 struct load_options {
-    int fd;        /* read from where it stands on; stays the caller's */
-    uint64_t size; /* that is to come; 0: unknown */
+    int fd;           /* read from where it stands on; stays the caller's */
+    uint64_t size;    /* that is to come; 0: unknown */
+    unsigned threads; /* at most; 0: one */
     bool check_only;
     /* Whose place the data set is to take: databases that were swapped lie as there. NULL: none
      * was. */

@@ -5,7 +5,7 @@ persistence_lib = static_library('persistence',
   'aof_sync.c', 'aof_unread.c',
   'function_header.c', 'functions.c', 'load_place.c',
   'load_thread.c', 'persistence_worker.c', 'rdb_file.c', 'rdb_file_writer.c', 'rdb_load.c', 'rdb_save.c', 'snapshot.c', 'snapshot_value.c',
-  'snapshot_walk.c', 'snapshot_write.c', 'slot_moves.c', 'saved_scripts.c',
+  'snapshot_walk.c', 'snapshot_write.c', 'slot_moves.c', 'saved_scripts.c', 'rdb_span.c',
   include_directories: inc_persistence,
   dependencies: repl_log_dep)
 
@@ -31,7 +31,7 @@ if cmocka.found()
     executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', 'function_header.c', dependencies: persistence_dep),
     args: rdb_files, suite: 'unit')
 endif
-foreach name : ['aof', 'save', 'snapshot_race']
+foreach name : ['aof', 'load_threads', 'save', 'snapshot_race']
   node_race_tests += {'persistence/' + name: files(name + '_test.c')}
 endforeach
 node_tests += {'persistence/load': files('load_test.c')}

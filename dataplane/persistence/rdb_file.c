@@ -7,23 +7,6 @@
 #define HEAD_BYTES 9
 #define CHECKSUM_BYTES 8
 
-enum opcode {
-    OP_FIRST = 240,     /* and all above; those left out here are of newer versions */
-    OP_SLOT_MOVE = 243, /* Valkey 9; in Redis 8.6 what modules keep beside a key */
-    OP_SLOT_INFO = 244, /* Valkey 8 */
-    OP_FUNCTION = RDB_FUNCTION,
-    OP_FUNCTION_EARLY = 246, /* of a release candidate of Redis 7.0 */
-    OP_MODULE = 247,
-    OP_IDLE = 248,
-    OP_FREQUENCY = 249,
-    OP_AUX = 250,
-    OP_RESIZE = 251,
-    OP_EXPIRY_MS = 252,
-    OP_EXPIRY_S = 253,
-    OP_SELECT = 254,
-    OP_END = 255,
-};
-
 static void attributes_reset(struct rdb_file *f)
 {
     f->expiry_ms = f->idle_s = f->frequency = -1;
@@ -158,7 +141,7 @@ static enum rdb_result read_frequency(struct rdb_file *f, struct rdb_reader *r)
 static enum rdb_result refuse_code(struct rdb_file *f, uint8_t code)
 {
     return wrong(f, RDB_UNSUPPORTED,
-                 code == OP_SLOT_MOVE
+                 code == RDB_OP_SLOT_MOVE
                      ? "the file contains module metadata for a key, and modules are not supported"
                      : "unknown RDB opcode, probably of a newer version");
 }
@@ -168,41 +151,41 @@ static enum rdb_result refuse_code(struct rdb_file *f, uint8_t code)
 static enum rdb_result read_code(struct rdb_file *f, struct rdb_reader *r, uint8_t code)
 {
     switch (code) {
-    case OP_SLOT_INFO:
+    case RDB_OP_SLOT_INFO:
         return skip_lengths(r, 3);
-    case OP_RESIZE:
+    case RDB_OP_RESIZE:
         return skip_lengths(r, 2);
-    case OP_SELECT:
+    case RDB_OP_SELECT:
         return rdb_read_length(r, &f->database);
-    case OP_EXPIRY_S:
+    case RDB_OP_EXPIRY_S:
         return read_expiry(f, r, 4);
-    case OP_EXPIRY_MS:
+    case RDB_OP_EXPIRY_MS:
         return read_expiry(f, r, 8);
-    case OP_IDLE:
+    case RDB_OP_IDLE:
         return read_idle(f, r);
-    case OP_FREQUENCY:
+    case RDB_OP_FREQUENCY:
         return read_frequency(f, r);
-    case OP_MODULE:
+    case RDB_OP_MODULE:
         return wrong(f, RDB_UNSUPPORTED,
                      "the file contains module data, and modules are not supported");
-    case OP_FUNCTION_EARLY:
+    case RDB_OP_FUNCTION_EARLY:
         return wrong(f, RDB_UNSUPPORTED,
                      "the file contains functions in a format older than Redis 7.0.0");
-    case OP_AUX:
+    case RDB_OP_AUX:
         f->begun = RDB_ITEM_AUX;
         return RDB_DONE;
-    case OP_FUNCTION:
+    case RDB_FUNCTION:
         f->begun = RDB_ITEM_FUNCTION;
         return RDB_DONE;
-    case OP_END:
+    case RDB_OP_END:
         f->begun = RDB_ITEM_END;
         return RDB_DONE;
     default:
-        if (code == OP_SLOT_MOVE && f->version >= RDB_VERSION_VALKEY) {
+        if (code == RDB_OP_SLOT_MOVE && f->version >= RDB_VERSION_VALKEY) {
             f->begun = RDB_ITEM_SLOTS;
             return RDB_DONE;
         }
-        if (code >= OP_FIRST)
+        if (code >= RDB_OP_FIRST)
             return refuse_code(f, code);
         f->begun = RDB_ITEM_KEY;
         f->type = rdb_type_of(f->version, code);
@@ -267,6 +250,13 @@ static enum rdb_result next(struct rdb_file *f, struct rdb_reader *r)
             r->in = before;
     }
     return result == RDB_DONE ? read_rest(f, r) : result;
+}
+
+bool rdb_file_is_between_records(const struct rdb_file *f)
+{
+    bool attributes = f->expiry_ms != -1 || f->idle_s != -1 || f->frequency != -1;
+    return f->version != 0 && f->begun == RDB_ITEM_NONE && f->ranges == 0 &&
+           (f->item == RDB_ITEM_KEY || !attributes);
 }
 
 enum rdb_result rdb_file_next(struct rdb_file *f, struct rdb_reader *r)

@@ -50,5 +50,7 @@ void rdb_file_enter(struct rdb_file *f, const struct rdb_reader *r);
 /* Keeps what it still needs of the window. False: no memory. */
 bool rdb_file_leave(struct rdb_file *f, const struct rdb_reader *r);
 
+/* Returns true if nothing of the next item has been read, not even a key's expiry time. */
+bool rdb_file_is_between_records(const struct rdb_file *f);
 /* The next item. r->budget must be enough for a window. */
 enum rdb_result rdb_file_next(struct rdb_file *f, struct rdb_reader *r);

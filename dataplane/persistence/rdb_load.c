@@ -4,6 +4,7 @@
 #include "bigstr.h"
 #include "numbers.h"
 #include "rdb_format.h"
+#include "rdb_span.h"
 
 struct function_library *function_library_new(struct slice code)
 {
@@ -337,6 +338,7 @@ static enum rdb_load_result fail(struct rdb_load *l, enum rdb_result result, con
                         : result == RDB_NO_MEMORY ? "out of memory"
                                                   : l->file.error;
     uint64_t at = l->offset + (uint64_t)(l->reader.in.data - in->data);
+    l->error_offset = at;
     l->no_memory = result == RDB_NO_MEMORY;
     snprintf(l->error, sizeof(l->error), "at byte %llu: %s", (unsigned long long)at, error);
     return RDB_LOAD_FAILED;
@@ -351,6 +353,57 @@ static void position_check(struct rdb_load *l)
         l->info.repl_offset = -1;
 }
 
+/* Passes over the next whole records. Returns false if the one after them should wait for more
+ * input. Otherwise this loader decodes that one itself. */
+static bool span_take(struct rdb_load *l, const struct slice *in, bool last)
+{
+    struct slice *rest = &l->reader.in;
+    if (l->decoding || l->spans->count == RDB_SPANS_MAX || !rdb_file_is_between_records(&l->file))
+        return true;
+    struct rdb_scan scan = rdb_span_scan(*rest, l->file.version, l->file.database);
+    if (scan.len > 0)
+        l->spans->list[l->spans->count++] =
+            (struct rdb_span){.bytes = slice_from(rest->data, scan.len),
+                              .offset = l->offset + (uint64_t)(rest->data - in->data),
+                              .database = l->file.database,
+                              .version = l->file.version,
+                              .positioned = l->info.repl_offset >= 0};
+    l->file.database = scan.database;
+    *rest = slice_from(rest->data + scan.len, rest->len - scan.len);
+    return !scan.incomplete || last || rest->len >= RDB_SPAN_RECORD_MAX;
+}
+
+static enum rdb_result span_read(struct rdb_load *l, const struct rdb_span *span)
+{
+    enum rdb_result result = RDB_DONE;
+    l->reader.in = span->bytes;
+    l->reader.budget = INT64_MAX;
+    l->offset = span->offset;
+    l->file.version = span->version;
+    l->file.database = span->database;
+    l->info.repl_offset = span->positioned ? 0 : -1;
+    rdb_file_enter(&l->file, &l->reader);
+    while (result == RDB_DONE && l->reader.in.len > 0) {
+        result = rdb_file_next(&l->file, &l->reader);
+        if (result == RDB_DONE)
+            result = l->file.item == RDB_ITEM_KEY ? key_read(l)
+                                                  : wrong(l, RDB_INVALID, "invalid RDB data");
+    }
+    return result == RDB_DONE && l->burst_len > 0 ? burst_store(l) : result;
+}
+
+bool rdb_load_spans(struct rdb_load *l, const struct rdb_spans *spans)
+{
+    for (unsigned i = 0; i < spans->count; i++) {
+        enum rdb_result result = span_read(l, &spans->list[i]);
+        if (result != RDB_DONE) {
+            fail(l, result, &spans->list[i].bytes);
+            return false;
+        }
+    }
+    return true;
+}
+
 enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool last)
 {
     enum rdb_result result = RDB_DONE;
@@ -358,7 +411,10 @@ enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool la
     l->reader.budget = INT64_MAX;
     rdb_file_enter(&l->file, &l->reader);
     while (result == RDB_DONE && l->file.item != RDB_ITEM_END)
-        result = item_read(l);
+        result = !l->spans || span_take(l, in, last) ? item_read(l) : RDB_MORE;
+    /* The next step may have another thread's handle, which cannot store these entries. */
+    if (result == RDB_MORE && l->spans && l->burst_len > 0 && burst_store(l) != RDB_DONE)
+        result = RDB_INVALID;
     if (!rdb_file_leave(&l->file, &l->reader))
         result = RDB_NO_MEMORY;
     if ((result != RDB_DONE && result != RDB_MORE) || (result == RDB_MORE && last))

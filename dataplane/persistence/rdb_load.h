@@ -1,11 +1,14 @@
 /* RDB into a keyspace, piece by piece as the bytes arrive.
  *
- * It fills a keyspace that nobody else knows yet, so it takes no locks and disturbs no lcore; a
+ * It fills a keyspace that no lcore knows yet, so it disturbs none of them; a
  * complete one takes the place of the node's with ks_replace_all(). Until then the old data is
  * untouched, whatever the bytes hold. Without a keyspace it only finds out whether they could be
  * loaded.
  *
- * Owner: one thread, that of the handle; load_thread.h has one for this. */
+ * With `spans`, a step only finds the runs of ordinary key records, and other loaders decode them
+ * concurrently into the same keyspace.
+ *
+ * Owner: one thread at a time, that of the handle; load_thread.h has threads for this. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -73,13 +76,32 @@ struct rdb_load_info {
     struct slot_move *moves; /* with options.followed: the primary's atomic slot migrations */
 };
 
+/* Whole key records in the input of a step. */
+struct rdb_span {
+    struct slice bytes;
+    uint64_t offset, database; /* of the first byte */
+    unsigned version;
+    bool positioned; /* the file has a replication offset */
+};
+
+#define RDB_SPANS_MAX 1024
+#define RDB_SPAN_RECORD_MAX ((size_t)128 << 10) /* a step waits for the rest of a shorter record \
+                                                 */
+
+struct rdb_spans {
+    unsigned count;
+    struct rdb_span list[RDB_SPANS_MAX];
+};
+
 enum rdb_load_result { RDB_LOAD_MORE, RDB_LOAD_DONE, RDB_LOAD_FAILED };
 
 struct rdb_load {
     struct rdb_load_options options;
     struct rdb_load_info info; /* complete after RDB_LOAD_DONE */
     char error[RDB_LOAD_ERROR_SIZE];
-    bool no_memory; /* the cause of RDB_LOAD_FAILED */
+    bool no_memory;          /* the cause of RDB_LOAD_FAILED */
+    uint64_t error_offset;   /* where it was found */
+    struct rdb_spans *spans; /* the caller's; steps append to it. NULL: they decode all keys */
     /* For rdb_load.c. */
     struct rdb_file file;
     struct rdb_reader reader;
@@ -94,9 +116,13 @@ struct rdb_load {
 };
 
 void rdb_load_init(struct rdb_load *l, const struct rdb_load_options *options);
-/* Takes from *in what it can use and leaves less than RDB_ATOM_MAX bytes, which come again in front
- * of the next piece; after RDB_LOAD_DONE, what stands behind the file. last: nothing more comes.
- * After RDB_LOAD_FAILED error has the form "at byte 812: checksum mismatch: ...". */
+/* Takes from *in what it can use and leaves less than RDB_ATOM_MAX bytes (with spans,
+ * RDB_SPAN_RECORD_MAX), which come again in front of the next piece; after RDB_LOAD_DONE, what
+ * stands behind the file. last: nothing more comes. After RDB_LOAD_FAILED error has the form
+ * "at byte 812: checksum mismatch: ...". */
 enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool last);
+/* Loads spans that another loader has found. l is used for nothing else, and has its own handle of
+ * the same keyspace. Returns false, with l->error, if they are invalid or memory is exhausted. */
+bool rdb_load_spans(struct rdb_load *l, const struct rdb_spans *spans);
 /* Frees all but the keyspace; the lists in info too, unless the caller took them. */
 void rdb_load_fini(struct rdb_load *l);

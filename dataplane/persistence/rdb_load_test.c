@@ -94,6 +94,7 @@ static void test_files_of_redis(void **state)
         assert_int_equal(test_load_bytes(&t, whole(b), steps[i % 4]), RDB_LOAD_DONE);
         assert_int_equal(t.used, len);
         assert_int_equal(t.load.info.keys, 20);
+        assert_true(t.spanned_keys >= (test_load_splits ? 18 : 0)); /* not the streams */
         assert_int_equal(ks_count(t.keyspace), 20);
         assert_int_equal(ks_expiring_count(t.keyspace), 1);
         assert_digest(t.ks, REDIS_DIGEST);
@@ -452,6 +453,8 @@ int main(int argc, char **argv)
     qsbr_register();
     config_publish(config_new());
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    test_load_splits = true;
+    failed += cmocka_run_group_tests_name("with spans", tests, NULL, NULL);
     qsbr_unregister();
     config_unpublish();
     return failed;

@@ -14,18 +14,6 @@
 #include "repl_log.h"
 #include "snapshot_private.h"
 
-/* Before keys and around them; what Redis 7.0 writes. */
-enum {
-    RDB_SLOT_IMPORT = 243, /* Valkey 9 */
-    RDB_IDLE = 248,
-    RDB_FREQUENCY = 249,
-    RDB_AUX = 250,
-    RDB_RESIZE = 251,
-    RDB_EXPIRY_MS = 252,
-    RDB_SELECT = 254,
-    RDB_END = 255,
-};
-
 static void append_le(struct outbuf *out, uint64_t value)
 {
     uint8_t bytes[8];
@@ -36,7 +24,7 @@ static void append_le(struct outbuf *out, uint64_t value)
 
 static void aux(struct rdb_writer *w, const char *name, const char *value)
 {
-    rdb_write_byte(w, RDB_AUX);
+    rdb_write_byte(w, RDB_OP_AUX);
     rdb_write_string(w, slice_str(name));
     rdb_write_string(w, slice_str(value));
 }
@@ -61,13 +49,13 @@ static void text_write(struct rdb_writer *w, struct slice text)
 
 static void select_write(struct rdb_writer *w, unsigned database)
 {
-    rdb_write_byte(w, RDB_SELECT);
+    rdb_write_byte(w, RDB_OP_SELECT);
     rdb_write_length(w, database);
 }
 
 static void script_write(void *arg, struct slice text)
 {
-    rdb_write_byte(arg, RDB_AUX);
+    rdb_write_byte(arg, RDB_OP_AUX);
     rdb_write_string(arg, slice_str(SAVED_SCRIPT_AUX));
     text_write(arg, text);
 }
@@ -75,7 +63,7 @@ static void script_write(void *arg, struct slice text)
 static void import_write(void *arg, const struct slot_move *move)
 {
     char *text = slot_move_aux(move);
-    rdb_write_byte(arg, RDB_AUX);
+    rdb_write_byte(arg, RDB_OP_AUX);
     rdb_write_string(arg, slice_str(SLOT_MOVE_AUX));
     text_write(arg, slice_str(text));
     free(text);
@@ -83,7 +71,7 @@ static void import_write(void *arg, const struct slot_move *move)
 
 static void import_write_for_valkey(void *arg, const struct slot_move *move)
 {
-    rdb_write_byte(arg, RDB_SLOT_IMPORT);
+    rdb_write_byte(arg, RDB_OP_SLOT_MOVE);
     text_write(arg, slice_from(move->text, move->len));
     rdb_write_length(arg, hash_slot_set_ranges(&move->slots));
     for (unsigned first = 0, last; hash_slot_set_next_range(&move->slots, &first, &last);
@@ -128,7 +116,7 @@ void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_en
         if (size.keys == 0)
             continue;
         select_write(&w, i);
-        rdb_write_byte(&w, RDB_RESIZE);
+        rdb_write_byte(&w, RDB_OP_RESIZE);
         rdb_write_length(&w, size.keys);
         rdb_write_length(&w, size.expiring);
     }
@@ -158,10 +146,10 @@ static void write_past(struct worker *w, struct rdb_writer *out, const struct en
 {
     int policy = w->config->maxmemory_policy;
     if (eviction_is_lru(policy)) {
-        rdb_write_byte(out, RDB_IDLE);
+        rdb_write_byte(out, RDB_OP_IDLE);
         rdb_write_length(out, entry_idle_s(e, w->now_ms));
     } else if (eviction_is_lfu(policy)) {
-        rdb_write_byte(out, RDB_FREQUENCY);
+        rdb_write_byte(out, RDB_OP_FREQUENCY);
         rdb_write_byte(out, entry_frequency(e, w->now_ms));
     }
 }
@@ -171,7 +159,7 @@ void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct e
 {
     struct slice key = entry_key(e);
     if (entry_expiry_ms(e) != EXPIRY_NONE) {
-        rdb_write_byte(out, RDB_EXPIRY_MS);
+        rdb_write_byte(out, RDB_OP_EXPIRY_MS);
         append_le(out->out, (uint64_t)entry_expiry_ms(e));
     }
     write_past(w, out, e);
@@ -249,7 +237,7 @@ bool snapshot_part_append(struct snapshot_part *p)
 
 bool snapshot_write_end(struct snapshot *s)
 {
-    uint8_t end[9] = {RDB_END};
+    uint8_t end[9] = {RDB_OP_END};
     if (!append_begin(s))
         return false;
     chain_add(s, slice_from(end, 1));

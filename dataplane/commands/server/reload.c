@@ -159,6 +159,7 @@ static void load_begin(struct reload *r)
     if (r->fd >= 0 && fstat(r->fd, &stat) == 0) {
         const struct load_options options = {.fd = r->fd,
                                              .size = (uint64_t)stat.st_size,
+                                             .threads = r->job.worker->node->lcore_count,
                                              .place_of = r->job.worker->ks->shared,
                                              .keep_expired = follows,
                                              .mailbox = &r->job.worker->mailbox,

@@ -16,21 +16,31 @@ static const struct rdb_load_options options = {.limits = {.hash_listpack_entrie
                                                            .zset_listpack_entries = 16,
                                                            .zset_listpack_value_bytes = 32}};
 
-static enum rdb_load_result load(struct slice file, size_t step, struct rdb_load_info *info)
+static enum rdb_load_result load(struct slice file, size_t step, bool splits,
+                                 struct rdb_load_info *info)
 {
-    struct rdb_load l;
+    static struct rdb_spans spans;
+    struct rdb_load l, other;
     enum rdb_load_result result = RDB_LOAD_MORE;
     size_t begin = 0, end = 0;
     rdb_load_init(&l, &options);
+    rdb_load_init(&other, &options);
+    l.spans = splits ? &spans : NULL;
     while (result == RDB_LOAD_MORE) {
         end = file.len - end > step ? end + step : file.len;
         struct slice in = slice_from(file.data + begin, end - begin);
         result = rdb_load_step(&l, &in, end == file.len);
-        CHECK(result != RDB_LOAD_MORE || in.len < RDB_ATOM_MAX);
+        CHECK(result != RDB_LOAD_MORE || in.len < (splits ? RDB_SPAN_RECORD_MAX : RDB_ATOM_MAX));
+        if (!rdb_load_spans(&other, &spans))
+            result = RDB_LOAD_FAILED;
+        spans.count = 0;
         begin = end - in.len;
     }
-    CHECK(result == RDB_LOAD_DONE || l.error[0] != '\0');
+    CHECK(result == RDB_LOAD_DONE || l.error[0] != '\0' || other.error[0] != '\0');
     *info = l.info;
+    info->keys += other.info.keys;
+    info->empty += other.info.empty;
+    rdb_load_fini(&other);
     info->functions = NULL;
     rdb_load_fini(&l);
     return result;
@@ -40,8 +50,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct rdb_load_info whole, cut;
     struct slice file = slice_from(data, size);
-    enum rdb_load_result result = load(file, size + 1, &whole);
-    CHECK(load(file, size % 61 + 1, &cut) == result);
+    enum rdb_load_result result = load(file, size + 1, false, &whole);
+    CHECK(load(file, size % 251 + 1, true, &cut) == result);
+    CHECK(result != RDB_LOAD_DONE || (whole.keys == cut.keys && whole.empty == cut.empty));
+    CHECK(load(file, size % 61 + 1, false, &cut) == result);
     CHECK(whole.keys == cut.keys && whole.empty == cut.empty);
     return 0;
 }

@@ -18,11 +18,15 @@ static const struct type_limits test_limits = {
     .zset_listpack_value_bytes = 64,
 };
 
+/* Makes test_load_bytes() pass the spans to a second loader, as the threads of a load do. */
+static bool test_load_splits;
+
 struct test_load {
     struct keyspace *keyspace;
     struct ks *ks;
     struct rdb_load load;
     size_t used; /* bytes up to the file's end */
+    uint64_t spanned_keys;
 };
 
 static inline void test_load_begin(struct test_load *t, bool replica)
@@ -35,10 +39,26 @@ static inline void test_load_begin(struct test_load *t, bool replica)
     rdb_load_init(&t->load, &options);
 }
 
+static inline bool test_load_spans(struct test_load *t, const struct rdb_spans *spans)
+{
+    struct rdb_load other;
+    rdb_load_init(&other, &t->load.options);
+    bool good = rdb_load_spans(&other, spans);
+    t->load.info.keys += other.info.keys;
+    t->load.info.expired += other.info.expired;
+    t->load.info.empty += other.info.empty;
+    t->spanned_keys += other.info.keys;
+    if (!good)
+        memcpy(t->load.error, other.error, sizeof(other.error));
+    rdb_load_fini(&other);
+    return good;
+}
+
 /* Pieces of step bytes, each in memory of its own, so that sanitizers see what is read beyond. */
 static inline enum rdb_load_result test_load_bytes(struct test_load *t, struct slice bytes,
                                                    size_t step)
 {
+    static struct rdb_spans spans;
     size_t begin = 0, end = 0;
     enum rdb_load_result result = RDB_LOAD_MORE;
     while (result == RDB_LOAD_MORE) {
@@ -47,8 +67,13 @@ static inline enum rdb_load_result test_load_bytes(struct test_load *t, struct s
         CHECK(window);
         memcpy(window, bytes.data + begin, end - begin);
         struct slice in = slice_from(window, end - begin);
+        spans.count = 0;
+        t->load.spans = test_load_splits ? &spans : NULL;
         result = rdb_load_step(&t->load, &in, end == bytes.len);
-        CHECK(result != RDB_LOAD_MORE || (in.len < RDB_ATOM_MAX && end < bytes.len));
+        size_t left_max = test_load_splits ? RDB_SPAN_RECORD_MAX : RDB_ATOM_MAX;
+        CHECK(result != RDB_LOAD_MORE || (in.len < left_max && end < bytes.len));
+        if (spans.count > 0 && !test_load_spans(t, &spans))
+            result = RDB_LOAD_FAILED;
         begin = end - in.len;
         free(window);
     }
