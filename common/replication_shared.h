@@ -89,6 +89,7 @@ struct repl_incoming {
     _Atomic(uint64_t) heard_us;    /* monotonic: the last byte */
     _Atomic(uint64_t) fresh_us;    /* what it had written then is here; 0: unknown; w: control */
     _Atomic(uint64_t) size, bytes; /* of the payload; size 0: not told */
+    _Atomic(bool) complete;        /* all of the payload has arrived */
 };
 
 /* One per node. All zero: a primary without replicas whose view is not published yet. */

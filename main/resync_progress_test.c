@@ -27,7 +27,7 @@ static void test_lines(void **state)
 {
     static const char *const expected[] = {
         "Receiving the snapshot of primary p:7: 10.0 MB in 5 s, now 2.0 MB/s",
-        ": 10.0 MB in 10 s, now 0.0 MB/s", ": 5.0 of 8.0 MB in 5 s, now 1.0 MB/s"};
+        ": 10.0 MB in 10 s, now 0.0 MB/s", ": 5.0 of 8.0 MB in 5 s, now 1.0 MB/s, about 3 s left"};
     struct repl_view view = {
         .role = REPL_ROLE_REPLICA, .link = REPL_LINK_SYNC, .primary_host = "p", .primary_port = 7};
     struct test_folder folder;
@@ -40,6 +40,9 @@ static void test_lines(void **state)
     atomic_store(&repl.incoming.bytes, 0);
     atomic_store(&repl.incoming.size, 8 << 20);
     run(6, 1);
+    atomic_store(&repl.incoming.complete, true);
+    run(10, 0);
+    atomic_store(&repl.incoming.complete, false);
     view.link = REPL_LINK_CONNECTED;
     run(10, 0);
     log_close();

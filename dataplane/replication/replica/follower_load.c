@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "check.h"
 #include "cluster_view.h"
@@ -50,6 +51,7 @@ void follower_load_begin(struct follower *f)
     f->load = must_calloc(1, sizeof(*f->load));
     f->load->from = f->load->to = f->load->file = -1;
     atomic_store_explicit(&f->worker->node->repl.incoming.bytes, 0, memory_order_relaxed);
+    atomic_store_explicit(&f->worker->node->repl.incoming.complete, false, memory_order_relaxed);
 }
 
 static void pipe_close(struct follower_load *l)
@@ -136,9 +138,12 @@ static void on_ended(void *arg, struct load *thread);
 static bool load_start(struct follower *f, int fd)
 {
     struct follower_load *l = f->load;
+    struct stat file;
     const struct load_options options = {
         .fd = fd,
-        .size = l->payload.size,
+        .size =
+            l->file >= 0 && fstat(l->file, &file) == 0 ? (uint64_t)file.st_size : l->payload.size,
+        .threads = f->worker->node->lcore_count,
         .check_only = l->stage == STAGE_CHECK,
         .place_of = f->worker->ks->shared,
         .keep_expired = true,
@@ -316,6 +321,7 @@ static void progress_tell(const struct follower *f, size_t got)
     uint64_t bytes = atomic_load_explicit(&in->bytes, memory_order_relaxed);
     atomic_store_explicit(&in->size, f->load->payload.size, memory_order_relaxed);
     atomic_store_explicit(&in->bytes, bytes + got, memory_order_relaxed);
+    atomic_store_explicit(&in->complete, f->load->payload.done, memory_order_relaxed);
 }
 
 /* Its disk or memory may be full just now, or ours: what we have stays a state of its data. */
