@@ -211,6 +211,18 @@ static bool is_due(const struct worker *w, const struct save_point *point, uint6
            (!failed || w->now_us - began_us > RETRY_US);
 }
 
+/* A large data set would otherwise be in a snapshot for most of the time. */
+static bool is_resting(const struct worker *w)
+{
+    const struct rdb_saves *s = saves_of(w);
+    uint64_t last_us = atomic_load_explicit(&s->last_us, memory_order_relaxed);
+    uint64_t began_us = atomic_load_explicit(&s->began_us, memory_order_relaxed);
+    uint64_t percent = (uint64_t)w->config->save_time_percent;
+    /* Otherwise the latest save has failed or was cancelled. */
+    return last_us > began_us && percent < 100 &&
+           w->now_us < began_us + (last_us - began_us) * 100 / percent;
+}
+
 static void limits_follow(struct worker *w)
 {
     bool refused = atomic_load_explicit(&saves_of(w)->failed, memory_order_acquire) &&
@@ -238,7 +250,7 @@ void rdb_save_cron(struct worker *w)
         return;
     }
     uint64_t changes = rdb_changes_unsaved(w->node);
-    while (save_point_next(&at, &point)) {
+    while (!is_resting(w) && save_point_next(&at, &point)) {
         if (!is_due(w, &point, changes))
             continue;
         log_notice("%lld changes in %lld seconds. Saving...", (long long)point.changes,

@@ -262,6 +262,25 @@ static void test_save_points(void **state)
     assert_int_equal(atomic_load(&saves()->count), 2);
 }
 
+static void test_long_saves_delay_the_next_save_point(void **state)
+{
+    test_node_config(node, "save-time-percent", "10");
+    SAYS("BGSAVE", "+Background saving started\r\n");
+    saved();
+    test_node_advance(node, 30000);
+    atomic_store(&saves()->last_us, atomic_load(&saves()->began_us) + 30000000);
+    test_node_config(node, "save", "60 1");
+    SAYS("SET a 1", OK);
+    test_node_advance(node, 260000);
+    test_node_run(node);
+    saved();
+    assert_int_equal(atomic_load(&saves()->count), 1);
+    test_node_advance(node, 20000);
+    test_node_run(node);
+    saved();
+    assert_int_equal(atomic_load(&saves()->count), 2);
+}
+
 #define MISCONF                                                                                    \
     "-MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to " \
     "disk. "
@@ -682,6 +701,7 @@ int main(void)
         TEST(test_functions_are_changes),
         TEST(test_save_answers_when_it_is_there),
         TEST(test_save_points),
+        TEST(test_long_saves_delay_the_next_save_point),
         TEST(test_debug_reload),
         TEST(test_writes_beside_a_reload),
         TEST(test_reload_behind_swapdb),
