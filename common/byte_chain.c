@@ -12,6 +12,7 @@
 struct chain_shared {
     _Atomic(uint64_t) alive; /* blocks of the chain, and the chain; the last frees it */
     _Atomic(uint64_t) read;  /* where the block begins that the first of the readers stands in */
+    _Atomic(uint64_t) full;  /* where the last block begins; w: writer, r: any; a hint */
 };
 
 struct chain_block {
@@ -92,6 +93,7 @@ struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
     if (c->shared != NULL) {
         atomic_init(&c->shared->alive, 1);
         atomic_init(&c->shared->read, offset);
+        atomic_init(&c->shared->full, offset);
         c->head = c->tail = block_new(c, offset);
     }
     if (c->head == NULL) {
@@ -177,6 +179,7 @@ hot_noinline static bool append_across_blocks(struct byte_chain *c, const void *
         }
     }
     atomic_store_explicit(&c->end, end + len, memory_order_release);
+    atomic_store_explicit(&c->shared->full, c->tail->offset, memory_order_relaxed);
     return true;
 }
 
@@ -255,6 +258,11 @@ void chain_reader_close(struct chain_reader *r)
 bool chain_reader_is_in(const struct chain_reader *r, const struct byte_chain *c)
 {
     return r->block->shared == c->shared;
+}
+
+uint64_t chain_reader_known_end(const struct chain_reader *r)
+{
+    return atomic_load_explicit(&r->block->shared->full, memory_order_relaxed);
 }
 
 /* Two that do so at once may leave the smaller offset; the next block makes it good. */

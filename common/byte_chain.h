@@ -52,6 +52,8 @@ void chain_reader_copy(struct chain_reader *r, const struct chain_reader *from);
 void chain_reader_close(struct chain_reader *r);
 /* It was opened in c, by whomever. */
 bool chain_reader_is_in(const struct chain_reader *r, const struct byte_chain *c);
+/* Returns the end of the reader's chain, less up to a block, even if the chain has been freed. */
+uint64_t chain_reader_known_end(const struct chain_reader *r);
 /* The next contiguous bytes, good until they are skipped; empty: at the end for now. */
 struct slice chain_reader_peek(struct chain_reader *r);
 /* At most as many as were peeked. */

@@ -143,6 +143,13 @@ groups:
           summary: "Primary {{ $labels.instance }} has lost a replica."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirereplicalost
 
+      - alert: SlotwireResyncThrottlesWrites
+        expr: increase(slotwire_repl_throttled_seconds_total[2m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Primary {{ $labels.instance }} throttles writes for a full resync."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireresyncthrottleswrites
+
       - alert: SlotwireFailover
         expr: |
           slotwire_role_info{role="master"}

@@ -255,11 +255,28 @@ def local_faults(alerts):
 
 # ---- faults of a primary and its replica ----
 
+def throttled_resync(alerts):
+    """The replica never reports that it has loaded the snapshot."""
+    def write():
+        slow.send("REPLCONF", "GETACK", "*")  # shows that it is alive
+        ok(PRIMARY, "SET", "throttled", b"x" * 50000)
+
+    names = "repl-spill-limit", "client-output-buffer-limit", "repl-backlog-size"
+    before = PRIMARY.call("CONFIG", "GET", *names)
+    ok(PRIMARY, "CONFIG", "SET", *itertools.chain(*zip(names, (0, "replica 4mb 0 0", "1mb"))))
+    with contextlib.closing(Client(PRIMARY.host)) as slow:
+        expect("REPLCONF", slow.call("REPLCONF", "capa", "eof", "capa", "psync2"), b"OK")
+        alerts.cause(PRIMARY, "ResyncThrottlesWrites", lambda: slow.send("PSYNC", "?", -1), write)
+    ok(PRIMARY, "CONFIG", "SET", *before)
+    PRIMARY.call("DEL", "throttled")
+
+
 def replication_faults(alerts):
     def restart_empty():
         PRIMARY.kill()
         starts.append(pool.submit(PRIMARY.start))  # returns only when the node serves clients
 
+    throttled_resync(alerts)
     alerts.cause(REPLICA, "BondDegraded", lambda: run("ip", "link", "set", "cable0", "down"))
     run("ip", "link", "set", "cable0", "up")
     await_replicas(PRIMARY, 1)

@@ -4,6 +4,7 @@
 #include "exec_worker.h"
 #include "info.h"
 #include "latency.h"
+#include "replicas_worker.h"
 #include "reserve.h"
 #include "stats.h"
 
@@ -130,6 +131,9 @@ static void metric_lines(const struct worker *w, struct text *t, bool has_stats)
                 (unsigned long long)atomic_load_explicit(&node->repl.sync_other_history,
                                                          memory_order_relaxed),
                 (unsigned long long)atomic_load_explicit(&node->repl.sync_behind_backlog,
+                                                         memory_order_relaxed));
+    text_printf(t, "repl_spilled_bytes:%llu\r\n",
+                (unsigned long long)atomic_load_explicit(&node->replicas->spilled_bytes,
                                                          memory_order_relaxed));
     for (int id = 0; id < METRIC_COUNT; id++) {
         if (!has_stats || !is_in_stats((enum metric_id)id))

@@ -2,7 +2,7 @@ inc_repl_primary = include_directories('.')
 
 repl_primary_lib = static_library('repl_primary',
   'payload.c', 'payload_store.c', 'replica_limits.c', 'replica_link.c', 'replica_snapshot.c', 'replica_spool.c', 'replicas_worker.c', 'role.c', 'shard_ack.c',
-  'syncslots_mask.c',
+  'spill.c', 'syncslots_mask.c', 'temp_file.c',
   include_directories: inc_repl_primary,
   dependencies: persistence_dep)
 
@@ -19,3 +19,4 @@ endif
 foreach name : ['replica_limits', 'replica_link']
   node_tests += {'primary/' + name: files(name + '_test.c')}
 endforeach
+node_race_tests += {'primary/spill': files('spill_test.c')}

@@ -1,9 +1,12 @@
 #include "replica_limits.h"
 #include "keyspace.h"
+#include "log.h"
+#include "metrics.h"
 #include "repl_feed.h"
 #include "repl_log.h"
 #include "replicas_worker.h"
 #include "snapshot.h"
+#include "spill.h"
 
 #define QUIET_US 5000000 /* longer than that writes do not wait for a replica */
 #define PACE_US 1000     /* between two looks */
@@ -11,11 +14,13 @@
 /* What a full synchronisation takes, per byte of data: a guess on the slow side. */
 #define SYNC_BYTES_PER_US 50
 #define SYNC_MIN_US 5000000
+#define SPILL_THRESHOLD_MAX ((uint64_t)32 << 20)
+#define SPILL_RETRY_US 1000000
 
 /* ---- what is kept for it ---- */
 
 /* Returns the bytes of the log that the replica has not been sent yet. */
-static uint64_t log_behind(const struct replica_link *link)
+static uint64_t log_unsent(const struct replica_link *link)
 {
     const struct replica_seat *seat = link->seat;
     if (link->phase == REPLICA_PHASE_ASKED || !seat->log.block) /* the control thread's so far */
@@ -23,6 +28,16 @@ static uint64_t log_behind(const struct replica_link *link)
     /* A restarted log may end before the reader's offset. */
     uint64_t end = repl_log_end(link->session->worker->node->repl_log);
     return end > seat->log.offset ? end - seat->log.offset : 0;
+}
+
+/* Returns those of them that are in memory. */
+static uint64_t log_behind(const struct replica_link *link)
+{
+    if (!link->log_spill)
+        return log_unsent(link);
+    uint64_t end = repl_log_end(link->session->worker->node->repl_log);
+    uint64_t offset = spill_source_offset(link->log_spill);
+    return end > offset ? end - offset : 0;
 }
 
 /* Returns the bytes that count against the replica's limits: the log and the send queue. */
@@ -79,6 +94,84 @@ static bool over_limit(struct replica_link *link)
     return w->now_us - link->limit_since_us > (uint64_t)limit->soft_s * 1000000;
 }
 
+/* ---- spilling ---- */
+
+static uint64_t spill_threshold(uint64_t bytes)
+{
+    return bytes > 0 && bytes < SPILL_THRESHOLD_MAX ? bytes : SPILL_THRESHOLD_MAX;
+}
+
+static uint64_t payload_threshold(const struct worker *w)
+{
+    return spill_threshold(w->config->snapshot_memory_limit_bytes / 2);
+}
+
+/* Returns true if the link reads a snapshot's own blocks, and not those of a disk-based resync. */
+static bool reads_snapshot(const struct replica_link *link)
+{
+    return link->phase == REPLICA_PHASE_PAYLOAD && !link->seat->file && link->seat->payload.block;
+}
+
+static bool payload_lags(const struct replica_link *link)
+{
+    const struct chain_reader *r = &link->seat->payload;
+    return chain_reader_known_end(r) > r->offset + payload_threshold(link->session->worker);
+}
+
+static struct spill *spill_try(struct replica_link *link, bool is_log, uint64_t threshold)
+{
+    struct worker *w = link->session->worker;
+    if (w->config->repl_spill_limit_bytes == 0 || w->now_us < link->spill_retry_us)
+        return NULL;
+    struct spill *s =
+        spill_start(w, is_log ? &link->seat->log : &link->seat->payload, is_log, threshold);
+    if (!s)
+        link->spill_retry_us = w->now_us + SPILL_RETRY_US;
+    return s;
+}
+
+bool replica_limits_has_log(const struct replica_link *link)
+{
+    struct repl_log *log = link->session->worker->node->repl_log;
+    return link->log_spill ? repl_log_epoch(log) == link->spill_log_epoch
+                           : repl_log_feeds(log, &link->seat->log);
+}
+
+void replica_limits_spill(struct replica_link *link)
+{
+    struct worker *w = link->session->worker;
+    /* Together with the send queue, it stays below the half at which throttling starts. */
+    uint64_t threshold = spill_threshold(hard_limit(w) / 8);
+    if (link->log_spill && spill_finish(link->log_spill, &link->seat->log))
+        link->log_spill = NULL;
+    if (link->payload_spill && spill_finish(link->payload_spill, &link->seat->payload))
+        link->payload_spill = NULL;
+    if (!link->log_spill && hard_limit(w) > 0 && log_unsent(link) > threshold) {
+        link->spill_log_epoch = repl_log_epoch(w->node->repl_log);
+        if (replica_limits_has_log(link))
+            link->log_spill = spill_try(link, true, threshold);
+    }
+    if (!link->payload_spill && reads_snapshot(link) && payload_lags(link))
+        link->payload_spill = spill_try(link, false, payload_threshold(w));
+}
+
+/* Returns why bytes stay in memory that should go to the disk. */
+static const char *spill_failure(const struct replica_link *link, const struct spill *s)
+{
+    if (link->session->worker->config->repl_spill_limit_bytes == 0)
+        return "repl-spill-limit is 0";
+    return s ? spill_obstacle(s) : "the spill thread cannot be started";
+}
+
+/* Returns why a tool's snapshot must be given up, because it holds the writers, or NULL. */
+static const char *backup_failure(const struct replica_link *link)
+{
+    if (!replica_link_is_tool(link) || !(link->session->worker->write_limits & WRITES_HELD) ||
+        !reads_snapshot(link) || link->complete || (!link->payload_spill && !payload_lags(link)))
+        return NULL;
+    return spill_failure(link, link->payload_spill);
+}
+
 /* ---- whether it is there ---- */
 
 /* Grows as the peer takes bytes, though the queue may be as long as before. */
@@ -124,7 +217,7 @@ static bool log_is_lost(const struct replica_link *link)
 {
     const struct replica_seat *seat = link->seat;
     return link->phase != REPLICA_PHASE_ASKED && !link->payload_only && seat->log.block &&
-           !repl_log_feeds(link->session->worker->node->repl_log, &seat->log);
+           !replica_limits_has_log(link);
 }
 
 /* Behind timed_out(). The snapshot that it reads cannot go on, so that writes are held on all
@@ -143,7 +236,9 @@ static bool holds_up(const struct replica_link *link)
     const struct repl_shared *repl = &w->node->repl;
     if (link->phase != REPLICA_PHASE_PAYLOAD || !link->seat->payload.block || link->complete)
         return false;
-    uint64_t own = link->seat->payload.offset, most = own;
+    uint64_t own =
+        link->payload_spill ? spill_source_offset(link->payload_spill) : link->seat->payload.offset;
+    uint64_t most = own;
     atomic_store_explicit(&replica_place(link)->payload_bytes, own, memory_order_relaxed);
     for (unsigned i = 0; i < atomic_load_explicit(&repl->places, memory_order_relaxed); i++) {
         uint64_t bytes =
@@ -155,6 +250,14 @@ static bool holds_up(const struct replica_link *link)
 
 const char *replica_limits_broken(struct replica_link *link)
 {
+    const char *backup = backup_failure(link);
+    if (backup) {
+        log_warning("A backup reads its snapshot too slowly for the write rate, and %s", backup);
+        return "its snapshot would block writes (snapshot-memory-limit, repl-spill-limit)";
+    }
+    if ((link->log_spill && spill_is_broken(link->log_spill)) ||
+        (link->payload_spill && spill_is_broken(link->payload_spill)))
+        return "its spill file cannot be read";
     if (over_limit(link))
         return "its output buffer exceeds client-output-buffer-limit replica";
     if (timed_out(link))
@@ -180,6 +283,18 @@ static uint64_t sync_left_us(const struct replica_link *link)
     return took > guess ? took : guess;
 }
 
+static void throttle_log(struct replica_link *link)
+{
+    if (link->throttles)
+        return;
+    link->throttles = true;
+    const char *why = spill_failure(link, link->log_spill);
+    log_warning("Throttling writes for the full resync of replica %s:%u: half of "
+                "client-output-buffer-limit replica is in use, and %s",
+                link->seat->card.host, link->seat->card.port,
+                why ? why : "the spill file is written too slowly");
+}
+
 /* Up to where the log may grow now; UINT64_MAX: there is no hurry. Of what is left below the limit
  * an equal share goes in each moment of the time that it may take: the limit is never reached. */
 static uint64_t log_may_end(struct replica_link *link, uint64_t since_us)
@@ -187,10 +302,13 @@ static uint64_t log_may_end(struct replica_link *link, uint64_t since_us)
     const struct worker *w = link->session->worker;
     uint64_t limit = hard_limit(w), behind = bytes_behind(link);
     uint64_t near = limit ? limit / 2 : w->config->client_output_limit[CLIENT_REPLICA].soft_bytes;
-    if (behind < near && link->phase == REPLICA_PHASE_ONLINE && (link->acked || !link->psync))
+    if (behind < near && !link->log_spill && link->phase == REPLICA_PHASE_ONLINE &&
+        (link->acked || !link->psync))
         link->catches_up = false;
-    if (behind < near || behind >= limit || w->now_us > alive_us(link) + QUIET_US)
+    if (behind < near || behind >= limit || w->now_us > alive_us(link) + QUIET_US ||
+        replica_link_is_tool(link))
         return UINT64_MAX;
+    throttle_log(link);
     uint64_t end = repl_log_end(w->node->repl_log);
     uint64_t more = (limit - behind) * since_us / sync_left_us(link);
     /* What was written beyond it is made good first. */
@@ -222,6 +340,8 @@ bool replica_limits_pace(struct worker *w)
         link->log_may_end = log_may_end(link, since_us);
         end = link->log_may_end < end ? link->log_may_end : end;
     }
+    if (end != UINT64_MAX)
+        metric_add(repl_throttled_us, since_us);
     pace_tell(w, end);
     return end != UINT64_MAX;
 }

@@ -73,13 +73,14 @@ static void test_payload_in_flight_stays_below_the_limit(void **state)
     byte_chain_free(chain);
 }
 
-/* Writes during a full resync are buffered for the replica and throttled to stay below the limit.
+/* Without a disk, the writes during a full resync are throttled to stay below the limit.
  * They are not throttled for a silent replica, which is disconnected at the limit. */
 static void test_writers_are_throttled_during_full_resync(void **state)
 {
     test_node_config(node, "repl-backlog-size", "16kb");
     test_node_config(node, "client-output-buffer-limit", "replica 100kb 20kb 1");
-    ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    test_node_config(node, "repl-spill-limit", "0");
+    ask("REPLCONF capa eof capa psync2\r\nPSYNC ? -1\r\n");
     uint64_t from = repl_log_end(log_of());
     struct byte_chain *chain = payload_new();
     answer(REPLICA_FULL, from);
@@ -111,7 +112,8 @@ static void test_plain_scripts_are_throttled(void **state)
     struct test_client *scripters[] = {test_connect(node, 1), test_connect(node, 1)};
     test_node_config(node, "repl-backlog-size", "16kb");
     test_node_config(node, "client-output-buffer-limit", "replica 100kb 0 0");
-    ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    test_node_config(node, "repl-spill-limit", "0");
+    ask("REPLCONF capa eof capa psync2\r\nPSYNC ? -1\r\n");
     struct byte_chain *chain = payload_new();
     answer(REPLICA_FULL, repl_log_end(log_of()));
     for (unsigned i = 0; i < 40; i++) {
@@ -154,7 +156,8 @@ static void test_a_late_snapshot_fits_below_the_limit(void **state)
     static const uint8_t bytes[1 << 20];
     test_node_config(node, "repl-backlog-size", "16kb");
     test_node_config(node, "client-output-buffer-limit", "replica 100kb 0 0");
-    ask("REPLCONF capa eof\r\nPSYNC ? -1\r\n");
+    test_node_config(node, "repl-spill-limit", "0");
+    ask("REPLCONF capa eof capa psync2\r\nPSYNC ? -1\r\n");
     uint64_t from = repl_log_end(log_of());
     struct byte_chain *chain = payload_new();
     answer(REPLICA_FULL, from);

@@ -14,6 +14,7 @@
 #include "repl_log.h"
 #include "replicas_worker.h"
 #include "reserve.h"
+#include "spill.h"
 #include "subscribe.h"
 #include "tracking.h"
 
@@ -173,6 +174,8 @@ static bool log_send(struct replica_link *link)
 static void payload_end(struct replica_link *link)
 {
     struct replica_seat *seat = link->seat;
+    spill_free(link->payload_spill);
+    link->payload_spill = NULL;
     chain_reader_close(&seat->payload);
     seat_mail_post_control(&seat->taken);
     if (!seat->file)
@@ -211,18 +214,9 @@ static bool payload_run(struct replica_link *link)
     return sent;
 }
 
-/* Returns true for a backup or migration tool. Every server that can load our snapshots sends
- * PSYNC, and announces psync2 together with its other capabilities; redis-replicator sends one
- * REPLCONF for each. A tool has no data to lose and cannot be elected, so it is never refused for a
- * feature that it may lack. */
-static bool is_tool(const struct replica_link *link)
-{
-    return link->payload_only || !link->psync || !link->psync2 || link->capa_singly;
-}
-
 static bool supports_field_ttl(const struct replica_link *link)
 {
-    if (link->field_ttl || is_tool(link))
+    if (link->field_ttl || replica_link_is_tool(link))
         return true;
     /* Extended streams count as such fields in the keyspace, but Valkey and Redis 7.4 would discard
      * every transaction that contains one of their commands. */
@@ -266,7 +260,7 @@ static bool cut_ignorant(struct replica_link *link)
 static bool cut_single_database(struct replica_link *link)
 {
     const struct worker *w = link->session->worker;
-    if (!w->node->cluster || w->config->cluster_databases == 1 || is_tool(link) ||
+    if (!w->node->cluster || w->config->cluster_databases == 1 || replica_link_is_tool(link) ||
         link->version >= VALKEY_WITH_CLUSTER_DATABASES)
         return false;
     link_cut(link, "cluster-databases is above 1, which needs a replica that runs slotwire or "
@@ -306,6 +300,8 @@ bool replica_links_run(struct worker *w)
             continue;
         if (link->sync.incarnation != 0)
             sync_follow_tenure(link);
+        if (likely_false(link->catches_up))
+            replica_limits_spill(link);
         if (link->phase == REPLICA_PHASE_ONLINE)
             sent |= log_send(link);
         else if (link->phase == REPLICA_PHASE_PAYLOAD && (link->complete || !link->seat->file))
@@ -518,7 +514,7 @@ void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t 
     /* After a gap or restart of the log, this replica's offsets belong to another history. */
     uint64_t epoch = repl_log_epoch(node->repl_log);
     bool checked = link->sync.incarnation != 0 && link->sync.log_epoch == epoch;
-    if (!checked && !repl_log_feeds(node->repl_log, &link->seat->log))
+    if (!checked && !replica_limits_has_log(link))
         return;
     uint64_t sent = link->seat->log.offset;
     link->sync = (struct sync_ack){incarnation, offset < sent ? offset : sent, epoch};
@@ -540,6 +536,8 @@ static void link_end(struct session *s)
     payload_leave(link);
     if (link->seat)
         seat_mail_post_control(&link->seat->gone);
+    spill_free(link->log_spill);
+    spill_free(link->payload_spill);
     outbuf_clear(&link->keyless);
     free(link);
 }

@@ -70,9 +70,22 @@ struct replica_link {
     uint64_t log_may_end;    /* writers wait beyond it; UINT64_MAX: they need not */
     bool acked;              /* its data is loaded */
     bool catches_up;         /* synchronises in full, or lacks much of what was written meanwhile */
+    bool throttles;          /* the log has said that writers wait for it */
+    struct spill *log_spill, *payload_spill; /* NULL: the seat's reader is in the source itself */
+    uint64_t spill_log_epoch;                /* when log_spill began */
+    uint64_t spill_retry_us;                 /* after one could not be started */
     struct sync_ack sync;    /* its last acknowledgement with SYNC; incarnation 0: none */
     uint64_t sync_tenure;    /* in which that was recorded */
 };
+
+/* Returns true for a backup or migration tool. Every server that can load our snapshots sends
+ * PSYNC, and announces psync2 together with its other capabilities; redis-replicator sends one
+ * REPLCONF for each. A tool has no data to lose and cannot be elected. So it is never refused for a
+ * feature that it may lack, and writers are not throttled for it. */
+static inline bool replica_link_is_tool(const struct replica_link *link)
+{
+    return link->payload_only || !link->psync || !link->psync2 || link->capa_singly;
+}
 
 /* The link of a session that has said REPLCONF, PSYNC or SYNC; NULL: none. */
 struct replica_link *replica_link_find(const struct session *s);

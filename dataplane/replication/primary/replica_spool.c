@@ -1,6 +1,5 @@
 #include "replica_spool.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +10,7 @@
 #include "replica_mail.h"
 #include "replicas_worker.h"
 #include "reserve.h"
+#include "temp_file.h"
 
 #define BLOCK_BYTES 65520
 #define AHEAD_BYTES (4u << 20) /* of the slowest replica */
@@ -33,31 +33,12 @@ static bool stopped(const struct replica_spool *s)
 
 /* ---- into the file ---- */
 
-static int file_open(void)
+static bool file_write(struct replica_spool *s, struct slice bytes)
 {
-    int fd = open(".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-    if (fd >= 0)
-        return fd;
-    char name[] = "slotwire-sync-XXXXXX"; /* file systems without O_TMPFILE */
-    fd = mkostemp(name, O_CLOEXEC);
-    if (fd >= 0)
-        unlink(name);
-    return fd;
-}
-
-static bool file_write(int fd, struct slice bytes)
-{
-    while (bytes.len > 0) {
-        ssize_t written = write(fd, bytes.data, bytes.len);
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written <= 0) {
-            log_warning("Cannot write the temporary file for a full resync: %s", strerror(errno));
-            return false;
-        }
-        bytes = slice_from(bytes.data + written, bytes.len - (size_t)written);
-    }
-    return true;
+    if (temp_file_write(s->fd, bytes, s->payload.offset))
+        return true;
+    log_warning("Cannot write the temporary file for a full resync: %s", strerror(errno));
+    return false;
 }
 
 /* Goes on reading when the disk is full, so that the snapshot can end. */
@@ -67,7 +48,7 @@ static bool snapshot_store(struct replica_spool *s)
     while (!stopped(s)) {
         struct slice piece = chain_reader_peek(&s->payload);
         if (piece.len > 0) {
-            good = good && file_write(s->fd, piece);
+            good = good && file_write(s, piece);
             chain_reader_skip(&s->payload, piece.len);
             continue;
         }
@@ -133,7 +114,7 @@ struct replica_spool *replica_spool_start(struct node *node, const struct chain_
     struct replica_spool *s = must_calloc(1, sizeof(*s));
     s->node = node;
     s->payload = *payload;
-    s->fd = file_open();
+    s->fd = temp_file_open();
     atomic_fetch_add_explicit(&node->replicas->spools, 1, memory_order_relaxed);
     if (beside_start(NULL, spool_main, s))
         return s;

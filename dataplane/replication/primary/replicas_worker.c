@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "replica_link.h"
 #include "replica_spool.h"
+#include "spill.h"
 
 bool replicas_node_new(struct node *node)
 {
@@ -27,5 +28,7 @@ bool replicas_worker_new(struct worker *w)
 
 void replicas_worker_free(struct worker *w)
 {
+    if (w->replicas)
+        spills_stop(w);
     free(w->replicas);
 }

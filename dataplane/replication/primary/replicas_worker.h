@@ -24,14 +24,17 @@ struct replicas_worker {
     struct replica_link *links; /* replica_link.h */
     uint32_t link_count;
     struct scrub_lcore scrub;
-    uint64_t paced_us; /* replica_limits.h */
+    uint64_t paced_us;         /* replica_limits.h */
+    _Atomic(uint32_t) spills;  /* running threads of spill.h */
+    _Atomic(bool) spills_stop; /* asks those threads to exit */
 };
 
 struct replicas_node {
-    struct scrub_node *scrub;  /* replication/scrub/scrub.h */
-    _Atomic(uint64_t) lcores;  /* a bit per lcore with links */
-    _Atomic(uint32_t) spools;  /* running threads of replica_spool.h */
-    _Atomic(bool) spools_stop; /* asks those threads to exit */
+    struct scrub_node *scrub;        /* replication/scrub/scrub.h */
+    _Atomic(uint64_t) lcores;        /* a bit per lcore with links */
+    _Atomic(uint32_t) spools;        /* running threads of replica_spool.h */
+    _Atomic(bool) spools_stop;       /* asks those threads to exit */
+    _Atomic(uint64_t) spilled_bytes; /* in the files of spill.h; any thread, relaxed */
     /* The log may have CLUSTER SYNCSLOTS. Set before such a record is added, so a thread that has
      * acquired the log's end sees it; relaxed. Never cleared. */
     _Atomic(bool) has_syncslots;

@@ -12,7 +12,8 @@ struct scanner {
     struct chain_reader reader;
     struct slice piece; /* what is left of the reader's block */
     uint64_t end;
-    bool failed; /* the bytes are not a whole command */
+    bool failed;  /* the bytes are not a whole command */
+    bool starved; /* or the reader does not have all of them yet (spill.h) */
 };
 
 /* Consumes len bytes, and copies them unless `to` is NULL. */
@@ -23,7 +24,7 @@ static void take(struct scanner *s, uint8_t *to, uint64_t len)
         if (s->piece.len == 0)
             s->piece = chain_reader_peek(&s->reader);
         size_t some = len < s->piece.len ? len : s->piece.len;
-        s->failed = some == 0; /* the log was restarted */
+        s->failed = s->starved = some == 0;
         if (to) {
             memcpy(to, s->piece.data, some);
             to += some;
@@ -114,10 +115,15 @@ size_t syncslots_mask_advance(struct syncslots_mask *m, struct chain_reader *log
     chain_reader_copy(&s.reader, log);
     m->clean_end = log->offset;
     for (unsigned i = 0; i < ARGS_PER_CALL && !hides && m->clean_end < end; i++) {
-        if (m->args_left > 0)
+        uint64_t args_left = m->args_left;
+        if (args_left > 0)
             (void)argument_take(&s, &m->args_left, NULL);
         else
             hides = command_take(&s, m);
+        if (s.starved) {
+            m->args_left = args_left;
+            break;
+        }
         if (s.failed) /* the next known start of a command is at the end */
             m->args_left = 0;
         if (!hides)

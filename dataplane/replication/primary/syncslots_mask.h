@@ -15,6 +15,6 @@ struct syncslots_mask {
 
 /* For a reader that has reached clean_end, and is before `end`, where a command ends. If a record
  * to hide comes next, moves the reader past it, appends its replacement to out, and returns its
- * length. Otherwise advances clean_end and returns 0. */
+ * length. Otherwise advances clean_end, over the bytes that the reader has, and returns 0. */
 size_t syncslots_mask_advance(struct syncslots_mask *m, struct chain_reader *log, uint64_t end,
                               struct outbuf *out);
