@@ -300,15 +300,16 @@ def slow(node, args):
 
 
 def pressed(node, args):
-    """More is written during a full synchronisation than may be kept for it: writers go slower, and it ends."""
+    """More is written during a full synchronisation than may be kept for it: writers go slower, or the
+    writes are spilled to disk, and it ends."""
     node.call("CONFIG", "SET", "client-output-buffer-limit", "replica 8mb 0 0")
     node.call("DEBUG", "POPULATE", 300000, "pressed", 100)
     full = counters(node)[0]
     writers = subprocess.Popen(["redis-benchmark", "-h", NODE[0], "-t", "set", "-d", "100", "-P", "16", "-r", "1000",
                                 "-n", "1000000000"], stdout=subprocess.DEVNULL)
     try:
-        for mode in ("yes", "no"):
-            node.call("CONFIG", "SET", "repl-diskless-sync", mode)
+        for mode, spill in ("yes", "0"), ("no", "0"), ("yes", "64gb"):
+            expect("CONFIG SET", node.call("CONFIG", "SET", "repl-diskless-sync", mode, "repl-spill-limit", spill), b"OK")
             # How much the writers manage during one synchronisation depends on the machine: repeat until it is enough.
             for _ in range(10):
                 before = int(info(node)["master_repl_offset"])
