@@ -17,7 +17,8 @@ struct chain_shared {
 
 struct chain_block {
     struct chain_shared *shared;
-    _Atomic(uint32_t) refs;             /* the last to let go frees */
+    _Atomic(uint32_t) refs;             /* the last to let go releases next, and one hold */
+    _Atomic(uint32_t) holds;            /* on the bytes alone; the last to let go frees */
     _Atomic(uint32_t) len;              /* w: writer (release), r: readers (acquire) */
     _Atomic(struct chain_block *) next; /* the same; holds a reference */
     uint64_t offset;                    /* of its first byte */
@@ -54,6 +55,7 @@ static struct chain_block *block_new(const struct byte_chain *c, uint64_t offset
     b->shared = c->shared;
     atomic_fetch_add_explicit(&b->shared->alive, 1, memory_order_relaxed);
     atomic_init(&b->refs, 1);
+    atomic_init(&b->holds, 1);
     atomic_init(&b->len, 0);
     atomic_init(&b->next, NULL);
     b->offset = offset;
@@ -72,13 +74,21 @@ static void block_get(struct chain_block *b)
     atomic_fetch_add_explicit(&b->refs, 1, memory_order_relaxed);
 }
 
+static void block_release(void *block)
+{
+    struct chain_block *b = block;
+    if (atomic_fetch_sub_explicit(&b->holds, 1, memory_order_acq_rel) != 1)
+        return;
+    alive_drop(b->shared);
+    free(b);
+}
+
 /* Acquire and release: what others did with the block comes before it is freed. */
 static void block_put(struct chain_block *b)
 {
     while (b != NULL && atomic_fetch_sub_explicit(&b->refs, 1, memory_order_acq_rel) == 1) {
         struct chain_block *next = atomic_load_explicit(&b->next, memory_order_relaxed);
-        alive_drop(b->shared);
-        free(b);
+        block_release(b);
         b = next;
     }
 }
@@ -294,11 +304,6 @@ void chain_reader_skip(struct chain_reader *r, size_t len)
     r->offset += len;
 }
 
-static void queued_release(void *block)
-{
-    block_put(block);
-}
-
 size_t chain_reader_queue(struct chain_reader *r, struct outbuf *out, size_t max)
 {
     size_t queued = 0;
@@ -308,8 +313,8 @@ size_t chain_reader_queue(struct chain_reader *r, struct outbuf *out, size_t max
             break;
         if (part.len > max - queued)
             part.len = max - queued;
-        block_get(r->block);
-        outbuf_append_ref(out, part.data, part.len, queued_release, r->block);
+        atomic_fetch_add_explicit(&r->block->holds, 1, memory_order_relaxed);
+        outbuf_append_ref(out, part.data, part.len, block_release, r->block);
         r->offset += part.len;
         queued += part.len;
     }

@@ -133,6 +133,22 @@ static void test_queued_bytes_outlive_chain_and_reader(void **state)
     outbuf_clear(&out);
 }
 
+static void test_queued_bytes_keep_only_their_block(void **state)
+{
+    struct chain_reader r;
+    struct outbuf out;
+    struct byte_chain *c = byte_chain_new(0, BLOCK);
+    outbuf_init(&out);
+    append(c, 4 * BLOCK);
+    assert_true(chain_reader_open(&r, c, 0));
+    assert_int_equal(chain_reader_queue(&r, &out, BLOCK), BLOCK);
+    chain_reader_close(&r);
+    byte_chain_trim(c, byte_chain_end(c));
+    assert_in_range(byte_chain_held(c), BLOCK, 2 * BLOCK);
+    outbuf_clear(&out);
+    byte_chain_free(c);
+}
+
 /* ---- a writer that trims, and readers that come and go ---- */
 
 #define RACE_BYTES 2000000
@@ -180,6 +196,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_held_bytes_follow_the_slowest),
+        cmocka_unit_test(test_queued_bytes_keep_only_their_block),
         cmocka_unit_test(test_readers_follow_from_any_offset),
         cmocka_unit_test(test_trimmed_bytes_live_while_they_are_read),
         cmocka_unit_test(test_a_copy_goes_its_own_way),
