@@ -142,6 +142,8 @@ void replica_limits_spill(struct replica_link *link)
     struct worker *w = link->session->worker;
     /* Together with the send queue, it stays below the half at which throttling starts. */
     uint64_t threshold = spill_threshold(hard_limit(w) / 8);
+    atomic_store_explicit(&w->replicas->spill_limit_bytes, w->config->repl_spill_limit_bytes,
+                          memory_order_relaxed);
     if (link->log_spill && spill_finish(link->log_spill, &link->seat->log))
         link->log_spill = NULL;
     if (link->payload_spill && spill_finish(link->payload_spill, &link->seat->payload))
@@ -158,9 +160,12 @@ void replica_limits_spill(struct replica_link *link)
 /* Returns why bytes stay in memory that should go to the disk. */
 static const char *spill_failure(const struct replica_link *link, const struct spill *s)
 {
-    if (link->session->worker->config->repl_spill_limit_bytes == 0)
+    const struct worker *w = link->session->worker;
+    if (w->config->repl_spill_limit_bytes == 0)
         return "repl-spill-limit is 0";
-    return s ? spill_obstacle(s) : "the spill thread cannot be started";
+    if (s)
+        return spill_obstacle(s);
+    return w->now_us < link->spill_retry_us ? "the spill thread cannot be started" : NULL;
 }
 
 /* Returns why a tool's snapshot must be given up, because it holds the writers, or NULL. */

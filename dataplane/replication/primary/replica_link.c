@@ -165,6 +165,8 @@ static bool log_send(struct replica_link *link)
             stream->ops->kick(stream);
             return true;
         }
+        if (link->log_spill && log->offset >= mask->clean_end)
+            spill_extend(link->log_spill);
     }
     return log->offset < mask->clean_end && send_from(link, log, mask->clean_end);
 }

@@ -24,9 +24,10 @@ struct replicas_worker {
     struct replica_link *links; /* replica_link.h */
     uint32_t link_count;
     struct scrub_lcore scrub;
-    uint64_t paced_us;         /* replica_limits.h */
-    _Atomic(uint32_t) spills;  /* running threads of spill.h */
-    _Atomic(bool) spills_stop; /* asks those threads to exit */
+    uint64_t paced_us;                   /* replica_limits.h */
+    _Atomic(uint32_t) spills;            /* running threads of spill.h */
+    _Atomic(bool) spills_stop;           /* asks those threads to exit */
+    _Atomic(uint64_t) spill_limit_bytes; /* repl-spill-limit, for those threads; relaxed */
 };
 
 struct replicas_node {

@@ -25,14 +25,14 @@
 struct spill {
     struct worker *worker;
     bool is_log;
-    uint64_t threshold_bytes, limit_bytes;
+    uint64_t threshold_bytes;
     _Atomic(uint32_t) users; /* the link and the thread; the last one frees it */
     /* Decides who may use `source`. The thread stores an offset with release while it sleeps with
      * nothing to deliver. Whichever side replaces that offset, with acquire, owns the source. */
     _Atomic(uint64_t) idle_at;
     struct chain_reader source;
-    /* Relaxed. The link writes the first, and the thread the others. */
-    _Atomic(bool) stop, broken;
+    /* Relaxed. The link sets the first two, and the thread the others. */
+    _Atomic(bool) stop, extend, broken;
     _Atomic(uint64_t) source_offset;
     _Atomic(const char *) obstacle;
     /* The thread's. */
@@ -47,6 +47,11 @@ struct spill {
 static _Atomic(uint64_t) *node_bytes(const struct spill *s)
 {
     return &s->worker->node->replicas->spilled_bytes;
+}
+
+static uint64_t limit_bytes(const struct spill *s)
+{
+    return atomic_load_explicit(&s->worker->replicas->spill_limit_bytes, memory_order_relaxed);
 }
 
 static void spill_put(struct spill *s)
@@ -71,7 +76,7 @@ static bool file_has_space(struct spill *s)
 /* Returns NULL, or why the bytes were not added. */
 static const char *file_append(struct spill *s, struct slice bytes)
 {
-    if (atomic_load_explicit(node_bytes(s), memory_order_relaxed) + bytes.len > s->limit_bytes)
+    if (atomic_load_explicit(node_bytes(s), memory_order_relaxed) + bytes.len > limit_bytes(s))
         return "repl-spill-limit is reached";
     if (s->fd < 0)
         s->fd = temp_file_open();
@@ -92,7 +97,7 @@ static const char *file_append(struct spill *s, struct slice bytes)
 static void file_shrink(struct spill *s)
 {
     uint64_t len = s->read - s->freed;
-    bool worthwhile = len >= EXTENT_BYTES || len >= s->limit_bytes / 16;
+    bool worthwhile = len >= EXTENT_BYTES || len >= limit_bytes(s) / 16;
     if (s->read == s->written && ftruncate(s->fd, 0) == 0)
         s->freed = s->read = s->written = s->checked = 0;
     else if (worthwhile && fallocate(s->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
@@ -122,7 +127,11 @@ static void goal_update(struct spill *s)
 {
     uint64_t end =
         s->is_log ? repl_log_end(s->worker->node->repl_log) : chain_reader_known_end(&s->source);
-    if (s->source.offset >= s->goal && end > s->source.offset + s->threshold_bytes)
+    if (s->source.offset < s->goal)
+        return;
+    bool starves = atomic_exchange_explicit(&s->extend, false, memory_order_relaxed) &&
+                   s->read == s->written && chain_has_room(s);
+    if (end > s->source.offset + (starves ? 0 : s->threshold_bytes))
         s->goal = end;
 }
 
@@ -227,7 +236,6 @@ struct spill *spill_start(struct worker *w, struct chain_reader *r, bool is_log,
     s->worker = w;
     s->is_log = is_log;
     s->threshold_bytes = threshold_bytes;
-    s->limit_bytes = w->config->repl_spill_limit_bytes;
     s->source = *r;
     s->fd = -1;
     atomic_init(&s->users, 2);
@@ -257,6 +265,11 @@ bool spill_finish(struct spill *s, struct chain_reader *r)
     *r = s->source;
     spill_put(s);
     return true;
+}
+
+void spill_extend(struct spill *s)
+{
+    atomic_store_explicit(&s->extend, true, memory_order_relaxed);
 }
 
 void spill_free(struct spill *s)

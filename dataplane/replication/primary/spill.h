@@ -18,12 +18,14 @@
 
 struct spill;
 
-/* is_log: r reads the replication log. The source is then drained up to the end of a command.
- * Returns NULL, with r unchanged, if there is no memory or no thread. */
+/* is_log: r reads the replication log. Returns NULL, with r unchanged, if there is no memory or no
+ * thread. */
 struct spill *spill_start(struct worker *w, struct chain_reader *r, bool is_log,
                           uint64_t threshold_bytes);
 /* If r has read everything, makes it a reader of the source again, frees s and returns true. */
 bool spill_finish(struct spill *s, struct chain_reader *r);
+/* The link needs the rest of a command, even if the source is less than the threshold behind. */
+void spill_extend(struct spill *s);
 /* Discards the bytes. The caller closes its reader. s may be NULL. */
 void spill_free(struct spill *s);
 

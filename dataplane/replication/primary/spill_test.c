@@ -154,6 +154,26 @@ static void spilled_records_are_masked(void **state)
     chain_reader_close(&witness);
 }
 
+/* The log publishes a long record in parts, so the thread may stop in the middle of one. */
+static void a_masked_link_gets_the_rest_of_a_command(void **state)
+{
+    static char command[2 << 20];
+    struct chain_reader witness;
+    struct byte_chain *chain = resync_begin(SERVER, &witness);
+    atomic_store(&test_node_shared(node)->replicas->has_syncslots, true);
+    test_node_config(node, "client-output-buffer-limit", "replica 8mb 0 0");
+    size_t value = sizeof(command) - 100;
+    size_t len = (size_t)sprintf(command, "*2\r\n$4\r\nPING\r\n$%zu\r\n", value) + value;
+    repl_log_append(log_of(), slice_from(command, len), 0);
+    AWAIT(link_of()->log_spill &&
+          spill_source_offset(link_of()->log_spill) == repl_log_end(log_of()));
+    repl_log_append(log_of(), slice_str("\r\n"), 0);
+    resync_end(chain);
+    AWAIT((receive(), !link_of()->log_spill));
+    AWAIT((receive(), seat->log.offset == repl_log_end(log_of())));
+    chain_reader_close(&witness);
+}
+
 static void a_full_file_throttles_for_a_replica(void **state)
 {
     struct chain_reader witness;
@@ -222,6 +242,7 @@ static void a_slow_backup_releases_the_snapshot(void **state)
     AWAIT(link_of()->payload_spill &&
           byte_chain_end(chain) - spill_source_offset(link_of()->payload_spill) < 1 << 20);
     assert_true(spilled() > 10 << 20);
+    assert_true(byte_chain_held(chain) < 8 << 20);
     seat->payload_end = byte_chain_end(chain);
     seat_mail_post_lcore(&seat->complete);
     byte_chain_free(chain);
@@ -237,6 +258,8 @@ static void a_full_file_ends_a_backup_that_holds_writers(void **state)
     struct byte_chain *chain = backup_begin();
     payload_add(chain, 400);
     AWAIT(link_of()->payload_spill && spill_obstacle(link_of()->payload_spill));
+    test_node_config(node, "repl-spill-limit", "2mb");
+    AWAIT(spilled() > 1 << 20);
     cron();
     assert_false(test_is_closed(replica));
     test_worker(node, 0)->write_limits = WRITES_HELD;
@@ -251,6 +274,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(writes_go_through_the_file),
         TEST(spilled_records_are_masked),
+        TEST(a_masked_link_gets_the_rest_of_a_command),
         TEST(a_full_file_throttles_for_a_replica),
         TEST(a_restarted_log_ends_the_link),
         TEST(a_slow_backup_releases_the_snapshot),
