@@ -16,7 +16,7 @@
  * While migrating slots change their owner, there are also lines "vars slot-handover <record>".
  * A replica that has missed such a change has a line "vars missed-handover <node>".
  * Synchronous replication adds "vars sync-register <register>" for each shard that has used it,
- * followed by "vars sync-holdings <holdings>" (sync_record.h).
+ * followed by "vars sync-holdings <holdings>" and "vars sync-listed <incarnation>" (sync_record.h).
  *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.

@@ -498,6 +498,13 @@ static bool read_holdings(struct reader *r, struct slice value)
            refuse(r, "invalid sync-holdings entry, or no sync-register entry before it");
 }
 
+static bool read_listed(struct reader *r, struct slice value)
+{
+    uint32_t count = r->conf->register_count;
+    return (count > 0 && parse_u64(value, &r->conf->registers[count - 1].listed_as)) ||
+           refuse(r, "invalid sync-listed entry, or no sync-register entry before it");
+}
+
 static bool read_absent(struct reader *r, struct slice id)
 {
     char name[BUS_NAME_SIZE + 1];
@@ -526,6 +533,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_register(r, value);
     if (word_is(name, "sync-holdings"))
         return read_holdings(r, value);
+    if (word_is(name, "sync-listed"))
+        return read_listed(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);

@@ -133,6 +133,8 @@ void nodes_conf_print_register(struct nodes_text *out, const struct sync_registe
         nodes_text_add(out, "\nvars sync-holdings ");
         sync_holdings_print(out, &stored->record);
     }
+    if (stored->listed_as != 0)
+        nodes_text_add(out, "\nvars sync-listed %llu", (unsigned long long)stored->listed_as);
     nodes_text_add(out, "\n");
 }
 

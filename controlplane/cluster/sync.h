@@ -30,21 +30,14 @@ enum sync_flag {
     SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
 };
 
-/* Evidence that this node may be a member although the newest known record omits it: that record
- * may be on a minority of the witnesses, or a later one may not have arrived. */
-struct sync_listing {
-    uint64_t incarnation;  /* that a record or a wait set had; 0: a LEASE has refuted that */
-    struct sync_term term; /* of the newest LEASE */
-    uint64_t sequence;
-};
-
 /* A register, and the save that includes its last change. */
 struct sync_entry {
     struct sync_register stored;
     uint64_t ticket;
     uint64_t used_us;     /* when a known node was last in the shard */
     uint64_t orphaned_us; /* when another node last reported SYNC_ORPHANED; 0: never */
-    struct sync_listing listing;
+    struct sync_term lease_term; /* of the newest LEASE that has updated stored.listed_as */
+    uint64_t lease_sequence;
 };
 
 enum sync_phase {

@@ -184,16 +184,18 @@ static void listing_update(struct cluster *c, const struct sync_message *m)
     struct sync_entry *e = sync_entry_find(c, m->shard);
     if (!e || sync_term_compare(&m->term, sync_entry_term(e)) < 0)
         return;
-    struct sync_listing *l = &e->listing;
-    int order = sync_term_compare(&m->term, &l->term);
-    if (order < 0 || (order == 0 && m->sequence < l->sequence))
+    int order = sync_term_compare(&m->term, &e->lease_term);
+    if (order < 0 || (order == 0 && m->sequence < e->lease_sequence))
         return;
-    l->term = m->term;
-    l->sequence = m->sequence;
-    if (m->flags & SYNC_ESTABLISHED && !wait_set_has(m, l->incarnation))
-        l->incarnation = 0;
+    e->lease_term = m->term;
+    e->lease_sequence = m->sequence;
+    uint64_t before = e->stored.listed_as;
+    if (m->flags & SYNC_ESTABLISHED && !wait_set_has(m, before))
+        e->stored.listed_as = 0;
     if (sync_same_id(m->shard, c->self->shard_id) && wait_set_has(m, c->sync.incarnation))
-        l->incarnation = c->sync.incarnation;
+        e->stored.listed_as = c->sync.incarnation;
+    if (e->stored.listed_as != before)
+        cluster_persist_soon(c);
 }
 
 /* Returns the flags of the answer. */

@@ -272,7 +272,11 @@ static void a_moved_replica_keeps_its_data_until_its_primary_confirms(void **sta
     const struct sync_record *record = NULL;
     AWAIT(1000, (record = cluster_sync_record(test_net_node(net, 3), status(0).record->shard)) &&
                     record->member_count == 1);
-    for (unsigned ms = 0; ms < 1000; ms += 10, test_net_run(net, 10))
+    OK(3, "saveconfig");
+    test_net_crash(net, 3);
+    test_net_restart(net, 3);
+    test_net_wants_resync(net, 3, true);
+    for (unsigned ms = 0; ms < 1500; ms += 10, test_net_run(net, 10))
         assert_false(status(3).may_drop_data);
     test_net_watch(net, NULL, NULL);
     AWAIT(800, status(3).may_drop_data);

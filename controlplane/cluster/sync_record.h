@@ -65,6 +65,9 @@ struct sync_register {
     char shard[BUS_NAME_SIZE + 1];
     struct sync_term promised;
     struct sync_record record; /* term.number 0: none */
+    /* This node's incarnation in an earlier record or a wait set; 0 once a LEASE has refuted that.
+     * The record may omit it, but be on a minority only, or a later one may not have arrived. */
+    uint64_t listed_as;
 };
 
 /* These return a negative number, 0 or a positive number. Records compare by term, then version. */

@@ -75,7 +75,7 @@ void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync
     sync_restart_check_term(c, e, record);
     const struct sync_member *self = sync_record_member(known, c->self->id);
     if (self)
-        e->listing.incarnation = self->incarnation;
+        e->stored.listed_as = self->incarnation;
     *known = *record;
     entry_changed(c, e);
     if (rebinds)

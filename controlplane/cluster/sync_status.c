@@ -30,7 +30,7 @@ bool sync_may_be_member(const struct cluster *c, const char *shard)
     if (!e || !e->stored.record.on || c->sync.incarnation == 0)
         return false;
     return sync_record_has(&e->stored.record, c->self->id, c->sync.incarnation) ||
-           (e->stored.record.has_holdings && e->listing.incarnation == c->sync.incarnation);
+           (e->stored.record.has_holdings && e->stored.listed_as == c->sync.incarnation);
 }
 
 bool sync_primary_leads(const struct cluster *c)
