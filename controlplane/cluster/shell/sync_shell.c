@@ -8,6 +8,7 @@
 #include "log.h"
 #include "replication_cluster.h"
 
+#define HOLD_US 60000000
 #define REVIEW_US 50000
 #define AOF_WAIT_US 2000000 /* at shutdown, for the last bytes of the log to be written */
 #define APPENDFSYNC_ALWAYS 0
@@ -100,8 +101,12 @@ static enum repl_resync on_full_resync(void *shell)
     struct cluster_shell *s = shell;
     struct sync_shell *y = &s->sync;
     y->resync_denied = !cluster_sync_may_drop(s->cluster);
-    if (y->resync_denied)
+    if (y->resync_denied) {
+        /* Each attempt costs the primary a snapshot. */
+        y->held_until_us = clock_now_us() + HOLD_US;
+        repl_shell_hold_link(s->replication, true);
         return REPL_RESYNC_DENIED;
+    }
     if (!incarnation_end(&y->incarnation))
         return REPL_RESYNC_DENIED;
     y->may_differ = y->resync_requested = false;
@@ -289,6 +294,8 @@ void sync_shell_round(struct cluster_shell *s, uint64_t now_us)
     y->review_us = now_us + REVIEW_US;
     if (s->standing.link_up || cluster_is_primary(s->cluster))
         y->resync_denied = false;
+    if (!y->resync_denied || now_us >= y->held_until_us || cluster_sync_may_drop(s->cluster))
+        repl_shell_hold_link(s->replication, false);
     incarnation_follow(s);
     cluster_shell_standing_tell(s, now_us);
     directive_follow(s);

@@ -17,6 +17,7 @@ struct sync_shell {
     bool started;             /* the data of the previous run has been loaded */
     bool may_differ;          /* a replica: it needs a full resync before it gets an incarnation */
     bool resync_requested;    /* because of that */
+    uint64_t held_until_us;   /* it does not ask for a resync again before then */
     bool resync_denied;       /* a replica: it waits to be removed from the set */
     uint64_t leaves_until_us; /* the same, before a shutdown; 0: it does not */
     bool inherited;           /* sync-replication yes was set by the shell, not by the operator */

@@ -91,6 +91,14 @@ void repl_shell_guard_resync(struct repl_shell *s, enum repl_resync (*ask)(void 
     s->sync.arg = arg;
 }
 
+void repl_shell_hold_link(struct repl_shell *s, bool held)
+{
+    bool resumes = s->sync.held && !held && s->following.opens;
+    s->sync.held = held;
+    if (resumes)
+        repl_replica_step(s, &(struct replica_event){.kind = REPLICA_EVENT_TICK});
+}
+
 void repl_shell_on_damage(struct repl_shell *s, bool (*damaged)(void *arg), void *arg)
 {
     s->sync.damaged = damaged;

@@ -37,6 +37,9 @@ enum repl_resync {
 
 /* Sets the function that is asked before each full resync drops this node's data. */
 void repl_shell_guard_resync(struct repl_shell *s, enum repl_resync (*ask)(void *arg), void *arg);
+/* While held, the replica does not connect to its present primary. The function that is asked may
+ * set the hold, but not end it. */
+void repl_shell_hold_link(struct repl_shell *s, bool held);
 /* Sets the function that is called when a link has ended in a way that may have left a command or
  * transaction half applied. If it returns true, only a full resync can follow. */
 void repl_shell_on_damage(struct repl_shell *s, bool (*damaged)(void *arg), void *arg);

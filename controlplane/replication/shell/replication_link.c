@@ -360,7 +360,7 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
     event->settings = &settings;
     replica_step(f->step, event, &actions);
     act(s, &actions);
-    if (f->opens && f->link == NULL && f->stream == NULL) {
+    if (f->opens && f->link == NULL && f->stream == NULL && !s->sync.held) {
         f->opens = false;
         link_open_now(s);
     }

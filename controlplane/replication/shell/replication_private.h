@@ -87,6 +87,7 @@ struct repl_shell {
         bool (*damaged)(void *arg); /* may be NULL */
         void *damaged_arg;
         bool resyncs, keeps_log, log_ordered, refuses_replicas;
+        bool held; /* repl_shell_hold_link() */
     } sync;
     /* Our primary's log was so long at that time. */
     struct {

@@ -182,7 +182,7 @@ void repl_replica_want(struct repl_shell *s, const char *host, uint16_t port)
     struct repl_following *f = &s->following;
     struct replica_event event = {.kind = REPLICA_EVENT_STOP};
     f->opens = false;
-    f->settled = false;
+    f->settled = s->sync.held = false;
     f->copied = f->restored = false;
     snprintf(f->host, sizeof(f->host), "%s", host);
     f->port = port;

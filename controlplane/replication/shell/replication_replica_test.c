@@ -92,7 +92,14 @@ static void test_a_full_resync_needs_permission(void **state)
         assert_string_equal(repl_shell_history(b.shell), ID_A);
     }
     answer = REPL_RESYNC_TRUSTED;
-    reconnect();
+    unsigned opened = b.opened;
+    repl_shell_hold_link(b.shell, true);
+    repl_shell_round(b.shell, clock_now_us() + opened * 2 * (uint64_t)REPLICA_RETRY_US);
+    run();
+    assert_int_equal(b.opened, opened);
+    repl_shell_hold_link(b.shell, false);
+    run();
+    assert_int_equal(b.opened, opened + 1);
     answers("+FULLRESYNC " ID_B " 7\r\n");
     assert_true(b.primary->full && !b.primary->cautious && repl_shell_resyncs(b.shell));
     assert_null(repl_shell_history(b.shell));
