@@ -15,6 +15,13 @@ static void term_force(struct cluster *c)
 
 /* ---- this node's shard ---- */
 
+static bool voters_are_reachable(const struct cluster *c)
+{
+    struct sync_witnesses none = {0}, chosen;
+    sync_witnesses_choose(c, &none, &chosen);
+    return sync_witnesses_reachable(c, &chosen);
+}
+
 static const char *loss_obstacle(const struct cluster *c)
 {
     const struct sync *s = &c->sync;
@@ -34,6 +41,9 @@ static const char *loss_obstacle(const struct cluster *c)
     if (sync_self_is_member(c) && sync_witnesses_reachable(c, &record->witnesses) &&
         sync_witnesses_reachable(c, &record->former))
         return "This node is in the in-sync set and can reach the witnesses, so nothing is lost";
+    if (node_is_primary(c->self) && sync_self_is_member(c) && !voters_are_reachable(c))
+        return "A majority of the primaries is unreachable, so this node cannot choose new "
+               "witnesses. First fail over or replace the lost shards";
     return NULL;
 }
 

@@ -366,6 +366,27 @@ static void a_new_node_replaces_a_lost_shard(void **state)
     assert_true(serves(SPARE, 0));
 }
 
+static void a_lost_majority_is_replaced(void **state)
+{
+    (void)state;
+    OK(5, "reset hard");
+    for (unsigned i = 1; i <= 4; i++)
+        test_net_crash(net, i);
+    test_net_run(net, 3000);
+    contains(status(0).reason, "witnesses");
+    REFUSED(0, "replace the lost shards", "sync accept-loss");
+    OK(5, "meet 10.0.0.1 6379");
+    OK(SPARE, "meet 10.0.0.1 6379");
+    test_net_run(net, 5000);
+    OK(5, "sync accept-loss %s", ids[1]);
+    test_net_run(net, 2000);
+    OK(SPARE, "sync accept-loss %s", ids[2]);
+    AWAIT(8000, serves(5, SLOT_OF_1) && serves(SPARE, SLOTS - 1));
+    OK(0, "sync accept-loss");
+    AWAIT(8000, serves(0, 1) && status(0).reason[0] == '\0');
+    assert_int_equal(test_net_deleted(net), 0);
+}
+
 static void a_handover_in_doubt_ends_only_with_accept_loss(void **state)
 {
     (void)state;
@@ -443,6 +464,7 @@ int main(void)
         TEST(two_shards_never_serve_an_added_slot),
         TEST(deleted_keys_are_logged_in_either_mode),
         TEST(a_new_node_replaces_a_lost_shard),
+        TEST(a_lost_majority_is_replaced),
         TEST(a_handover_in_doubt_ends_only_with_accept_loss),
         TEST(an_older_aof_ends_the_membership),
         cmocka_unit_test_teardown(touched_files_yield_but_remain_valid, end),

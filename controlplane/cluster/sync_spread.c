@@ -24,11 +24,11 @@ static void record_send(struct cluster *c, const struct cluster_node *to,
     sync_send(c, to, &m, 0);
 }
 
-/* Only a voter in the majority can tell a lost shard from its own isolation. */
+/* A voter in a minority cannot tell a lost shard from its own isolation, but may be all that is
+ * left. The report only permits the operator's command. */
 static bool is_orphaned(const struct cluster *c, const struct sync_record *record)
 {
-    return node_votes(c->self) && !election_may_be_succeeded(c) &&
-           !sync_shard_works(c, record->shard);
+    return node_votes(c->self) && !c->stalled && !sync_shard_works(c, record->shard);
 }
 
 void sync_record_show(struct cluster *c, const struct cluster_node *to,

@@ -142,6 +142,10 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_OUT_OF_SYNC:
         return "this replica is not in the in-sync set and cannot be elected";
     default:
+        if (state == SYNC_STATE_SERVING &&
+            !sync_witnesses_reachable(c, &c->sync.lead.stored.witnesses))
+            return "a majority of the shard's witnesses is unreachable, so the in-sync set cannot "
+                   "change";
         return sync_ownership_is_contested(c)
                    ? "the record of another shard also lists slots of this one, so they are not "
                      "served. If that lasts, run CLUSTER SYNC ACCEPT-LOSS on the primary that is "

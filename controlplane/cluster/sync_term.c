@@ -171,6 +171,17 @@ static void prepare_advance(struct cluster *c, const struct sync_record *record)
     election_advance(c);
 }
 
+/* Several lost shards are replaced one after the other, and each changes the voters. */
+static bool new_witnesses_are_outdated(const struct cluster *c)
+{
+    const struct sync_record *basis = &c->sync.lead.stored;
+    struct sync_witnesses chosen;
+    if (!c->sync.new_witnesses || sync_witnesses_reachable(c, &basis->witnesses))
+        return false;
+    sync_witnesses_choose(c, &basis->former, &chosen);
+    return !sync_witnesses_equal(&chosen, &basis->witnesses);
+}
+
 /* Ends a term, or an attempt, whose conditions no longer hold. */
 static void term_check(struct cluster *c, const struct sync_record *record)
 {
@@ -184,7 +195,8 @@ static void term_check(struct cluster *c, const struct sync_record *record)
         sync_term_end(c, 0);
     else if (sync_term_compare(sync_entry_term(e), &s->term) > 0)
         sync_term_superseded(c, sync_entry_term(e), SYNC_DEFER_US);
-    else if (s->phase == SYNC_PREPARING && (on != s->prepared_on || !is_eligible(c, on)))
+    else if (s->phase == SYNC_PREPARING &&
+             (on != s->prepared_on || !is_eligible(c, on) || new_witnesses_are_outdated(c)))
         sync_term_end(c, 0);
 }
 
