@@ -18,7 +18,7 @@
 #define SECONDS_LONG 600
 #define SEEDS_USUAL 300
 #define SEEDS_LONG 2000
-#define MUTANT_SEEDS 300 /* the rarest is found after some hundred */
+#define MUTANT_SEEDS 1000 /* the rarest is found after some hundred */
 #define SAME_SEEDS 6
 #define MIGRATION_SEEDS 50
 #define MIGRATION_SEEDS_LONG 1500
