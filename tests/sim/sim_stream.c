@@ -109,7 +109,8 @@ static void status_tell(struct sim_node *node)
         event.replication.wants_resync = s->wants_resync;
         event.replication.contact_us = sim_node_clock(node, r->contact_us);
     }
-    if (sync_is_starting(node))
+    sync_of(node)->reported = !sync_is_starting(node);
+    if (!s->reported)
         event.replication = (struct cluster_replication){.offset = r->offset};
     sim_shell_step(node, &event);
 }
@@ -225,7 +226,7 @@ static void link_open(struct sim_node *node, struct sim_node *primary)
 {
     struct sim *sim = node->sim;
     struct sync_link *link = &sync_of(node)->link;
-    if (!reaches(node, primary) || !sim_node_awake(primary) || sync_is_starting(node) ||
+    if (!reaches(node, primary) || !sim_node_awake(primary) || !sync_of(node)->reported ||
         sync_is_starting(primary) || (primary->replica.following[0] && !primary->replica.up) ||
         refuses_psync(primary))
         return;

@@ -82,6 +82,7 @@ struct sync_node {
     uint64_t started_us;           /* until then it loads its files, and reports no incarnation */
     uint64_t restored_incarnation; /* the last one with FATE_RESTORED */
     uint64_t loaded_incarnation, loaded_progress; /* at the start of this process */
+    bool reported; /* the state machine knows that the files are loaded */
     struct sync_link link;
     /* The gate. */
     uint64_t lease_until_us; /* on the node's clock */

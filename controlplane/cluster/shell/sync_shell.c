@@ -100,7 +100,10 @@ static enum repl_resync on_full_resync(void *shell)
 {
     struct cluster_shell *s = shell;
     struct sync_shell *y = &s->sync;
-    y->resync_denied = !cluster_sync_may_drop(s->cluster);
+    /* The state machine cannot judge an incarnation that it has yet to learn. */
+    bool unreported = y->incarnation.value != 0 && y->incarnation.value != s->standing.incarnation;
+    y->resync_denied =
+        !cluster_sync_may_drop(s->cluster) || (unreported && cluster_sync_on(s->cluster));
     if (y->resync_denied) {
         /* Each attempt costs the primary a snapshot. */
         y->held_until_us = clock_now_us() + HOLD_US;
