@@ -85,8 +85,8 @@ struct rdb_span {
 };
 
 #define RDB_SPANS_MAX 1024
-#define RDB_SPAN_RECORD_MAX ((size_t)128 << 10) /* a step waits for the rest of a shorter record \
-                                                 */
+/* A step waits for the rest of a record that is shorter than this. */
+#define RDB_SPAN_RECORD_MAX ((size_t)128 << 10)
 
 struct rdb_spans {
     unsigned count;
