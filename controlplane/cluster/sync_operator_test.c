@@ -249,6 +249,19 @@ static void a_claim_of_a_new_node_deletes_nothing(void **state)
     }
 }
 
+static void a_new_node_serves_no_reads_while_it_joins(void **state)
+{
+    (void)state;
+    configure(SPARE, true);
+    OK(SPARE, "set-config-epoch 100");
+    OK(SPARE, "addslots 1");
+    test_net_run(net, 3000);
+    for (unsigned i = 1; i <= 3; i++)
+        OK(SPARE, "meet 10.0.0.%u 6379", i);
+    for (unsigned ms = 0; ms < 3000; ms++, test_net_run(net, 1))
+        assert_false(serves(SPARE, 1));
+}
+
 static void a_reset_primary_is_replaced(void **state)
 {
     (void)state;
@@ -457,6 +470,7 @@ int main(void)
         TEST(a_drained_shard_completes_its_import),
         TEST(commands_cannot_reassign_a_listed_slot),
         cmocka_unit_test_teardown(a_claim_of_a_new_node_deletes_nothing, end),
+        TEST(a_new_node_serves_no_reads_while_it_joins),
         TEST(a_reset_primary_is_replaced),
         TEST(a_moved_replica_keeps_its_data_until_its_primary_confirms),
         TEST(reset_needs_a_primary_with_a_term),

@@ -102,8 +102,11 @@ enum sync_state sync_state_of(const struct cluster *c)
     /* With a conflicting directive no incarnation will appear, so a member must take over. */
     if (s->phase != SYNC_IDLE || (s->incarnation == 0 && !c->config.sync_conflict))
         return SYNC_STATE_NO_TERM;
+    /* With few voters it serves reads. A node that has just met a cluster must stop that at once,
+     * because the records that list its slots may arrive after the claims. */
     if (!cluster_sync_on(c))
-        return s->few_voters ? SYNC_STATE_FEW_VOTERS : SYNC_STATE_NO_TERM;
+        return s->few_voters && !sync_voters_suffice(sync_voters_count(c)) ? SYNC_STATE_FEW_VOTERS
+                                                                           : SYNC_STATE_NO_TERM;
     bool eligible = (sync_self_is_member(c) && !sync_defers(c)) || sync_accepts_loss(c);
     return eligible ? SYNC_STATE_NO_TERM : SYNC_STATE_NOT_MEMBER;
 }
