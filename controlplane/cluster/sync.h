@@ -34,8 +34,8 @@ enum sync_flag {
 struct sync_entry {
     struct sync_register stored;
     uint64_t ticket;
-    uint64_t used_us;     /* when a known node was last in the shard */
-    uint64_t orphaned_us; /* when another node last reported SYNC_ORPHANED; 0: never */
+    uint64_t used_us;            /* when a known node was last in the shard */
+    uint64_t orphaned_us;        /* when another node last reported SYNC_ORPHANED; 0: never */
     struct sync_term lease_term; /* of the newest LEASE that has updated stored.listed_as */
     uint64_t lease_sequence;
 };
