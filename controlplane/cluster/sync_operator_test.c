@@ -171,7 +171,12 @@ static void takeover_does_not_bring_back_a_moved_slot(void **state)
     replica_cut_off();
     move(0, 1, 0);
     replica_takes_over();
+    /* The target has no lease until it has removed its replica, which must take long. */
+    struct cluster_config config = *test_net_config(net, 1);
+    config.node_timeout_ms = 8000;
+    test_net_configure(net, 1, &config);
     test_net_pause(net, 4, 3000);
+    AWAIT(1500, status(1).lease_until_us < test_net_now_us(net));
     test_net_partition(net, 0);
     for (unsigned ms = 0; ms < 8000; ms += 10, test_net_run(net, 10))
         assert_false(serves(0, 0) || serves(3, 0));
