@@ -165,8 +165,7 @@ static void a_masked_link_gets_the_rest_of_a_command(void **state)
     size_t value = sizeof(command) - 100;
     size_t len = (size_t)sprintf(command, "*2\r\n$4\r\nPING\r\n$%zu\r\n", value) + value;
     repl_log_append(log_of(), slice_from(command, len), 0);
-    AWAIT(link_of()->log_spill &&
-          spill_source_offset(link_of()->log_spill) == repl_log_end(log_of()));
+    AWAIT(link_of()->log_spill && spill_source_offset(link_of()->log_spill) > 1 << 20);
     repl_log_append(log_of(), slice_str("\r\n"), 0);
     resync_end(chain);
     AWAIT((receive(), !link_of()->log_spill));
@@ -263,8 +262,7 @@ static void a_full_file_ends_a_backup_that_holds_writers(void **state)
     cron();
     assert_false(test_is_closed(replica));
     test_worker(node, 0)->write_limits = WRITES_HELD;
-    cron();
-    assert_true(test_is_closed(replica));
+    AWAIT((replica_links_cron(test_worker(node, 0)), test_is_closed(replica)));
     test_worker(node, 0)->write_limits = 0;
     byte_chain_free(chain);
 }
