@@ -233,6 +233,15 @@ static void commands_cannot_reassign_a_listed_slot(void **state)
     REFUSED(1, "Fail over first", "forget %s", ids[2]);
 }
 
+static void setslot_cannot_return_a_slot_to_a_replaced_primary(void **state)
+{
+    (void)state;
+    test_net_crash(net, 0);
+    AWAIT(5000, serves(3, 0) && test_net_owner(net, 1, 0) == 3);
+    REFUSED(1, "belongs to a shard with synchronous replication", "setslot 0 node %s", ids[0]);
+    assert_int_equal(test_net_owner(net, 1, 0), 3);
+}
+
 static void a_claim_of_a_new_node_deletes_nothing(void **state)
 {
     for (unsigned on = 0; on < 2; on++, end(state)) {
@@ -474,6 +483,7 @@ int main(void)
         TEST(a_restarted_importer_regains_its_slots),
         TEST(a_drained_shard_completes_its_import),
         TEST(commands_cannot_reassign_a_listed_slot),
+        TEST(setslot_cannot_return_a_slot_to_a_replaced_primary),
         cmocka_unit_test_teardown(a_claim_of_a_new_node_deletes_nothing, end),
         TEST(a_new_node_serves_no_reads_while_it_joins),
         TEST(a_reset_primary_is_replaced),

@@ -292,6 +292,9 @@ bool sync_ownership_allows(const struct cluster *c, unsigned slot, const struct 
         return false;
     if (!sync_ownership_record(c, slot))
         return true;
+    /* Only an election moves a slot within its shard. */
+    if (n && owner && n != owner && sync_same_id(n->shard_id, owner->shard_id))
+        return false;
     return n ? may_list(c, n, slot) : !owner || !may_list(c, owner, slot);
 }
 
