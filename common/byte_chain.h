@@ -3,8 +3,8 @@
  * of the stream and never go back.
  *
  * The bytes lie in blocks that are reference-counted: by the chain while it keeps them, by the
- * block before, and by readers that stand in them. Bytes that are queued for a peer keep only their
- * own block. So a block lives until the last who may need it has gone, and its bytes never change
+ * block before, and by readers positioned in them. Bytes that are queued for a peer keep only their
+ * own block. A block is freed when its last reference is dropped, and its bytes never change
  * once written. How far a reader may fall behind is for its owner to bound (chain_reader_lag()).
  *
  * Threads: append, trim and free exclude each other, by the caller; readers may run beside them.

@@ -69,7 +69,7 @@ static inline unsigned rdb_type_of(unsigned version, uint8_t byte)
 
 #define RDB_FUNCTION 245 /* opcode: the code of a function library follows */
 
-/* The other opcodes, which stand where a type byte could. */
+/* The other opcodes, which appear in the position of a type byte. */
 enum rdb_opcode {
     RDB_OP_FIRST = 240,          /* those that are not listed here belong to newer versions */
     RDB_OP_SLOT_MOVE = 243,      /* Valkey 9; in Redis 8.6 a module's metadata for a key */

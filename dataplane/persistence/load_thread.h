@@ -1,6 +1,6 @@
-/* Loads RDB from a descriptor on threads of its own: a file, or a pipe that somebody fills with
- * what a primary sends. Lcores go on undisturbed; the data set grows aside, and load_place.h puts
- * it in its place.
+/* Loads RDB from a descriptor on threads of its own: a file, or a pipe that carries a primary's
+ * snapshot. Lcores keep running. The new data set is built separately, and load_place.h installs
+ * it.
  *
  *   struct load *l = load_new(&options, err);   any thread
  *   … options.ended(arg, l) runs there; the receiver of options.mailbox calls load_free()
@@ -10,7 +10,7 @@
  *
  * The threads take turns to read a buffer, and decode their buffers concurrently (ADR 8).
  *
- * Bound: a buffer of LOAD_BUFFER_BYTES per thread beside the data itself; nothing is allocated
+ * Bound: a buffer of LOAD_BUFFER_BYTES per thread in addition to the data; nothing is allocated
  * ahead of what has arrived. */
 #pragma once
 #include <stdbool.h>

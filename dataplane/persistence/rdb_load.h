@@ -117,8 +117,8 @@ struct rdb_load {
 
 void rdb_load_init(struct rdb_load *l, const struct rdb_load_options *options);
 /* Takes from *in what it can use and leaves less than RDB_ATOM_MAX bytes (with spans,
- * RDB_SPAN_RECORD_MAX), which come again in front of the next piece; after RDB_LOAD_DONE, what
- * stands behind the file. last: nothing more comes. After RDB_LOAD_FAILED error has the form
+ * RDB_SPAN_RECORD_MAX), which the caller prepends to the next input; after RDB_LOAD_DONE, the
+ * bytes that follow the file. last: nothing more comes. After RDB_LOAD_FAILED error has the form
  * "at byte 812: checksum mismatch: ...". */
 enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool last);
 /* Loads spans that another loader has found. l is used for nothing else, and has its own handle of

@@ -3,7 +3,7 @@
 #include "hot.h"
 #include "rdb_format.h"
 
-#define DOUBLE_TEXT_MAX 252 /* greater length bytes stand for NaN and the infinities */
+#define DOUBLE_TEXT_MAX 252 /* larger length bytes encode NaN and the infinities */
 
 /* After a failure nothing is left to read, so the functions need not check each other. */
 struct cursor {

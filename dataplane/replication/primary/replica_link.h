@@ -70,7 +70,7 @@ struct replica_link {
     uint64_t log_may_end;    /* writers wait beyond it; UINT64_MAX: they need not */
     bool acked;              /* its data is loaded */
     bool catches_up;         /* synchronises in full, or lacks much of what was written meanwhile */
-    bool throttles;          /* the log has said that writers wait for it */
+    bool throttles;          /* its throttling of writers has been logged */
     struct spill *log_spill, *payload_spill; /* NULL: the seat's reader is in the source itself */
     uint64_t spill_log_epoch;                /* when log_spill began */
     uint64_t spill_retry_us;                 /* after one could not be started */

@@ -24,7 +24,7 @@ struct spill *spill_start(struct worker *w, struct chain_reader *r, bool is_log,
                           uint64_t threshold_bytes);
 /* If r has read everything, makes it a reader of the source again, frees s and returns true. */
 bool spill_finish(struct spill *s, struct chain_reader *r);
-/* The link needs the rest of a command, even if the source is less than the threshold behind. */
+/* Drains the source even if its lag is below the threshold: the link needs a command's end. */
 void spill_extend(struct spill *s);
 /* Discards the bytes. The caller closes its reader. s may be NULL. */
 void spill_free(struct spill *s);
