@@ -81,6 +81,7 @@ def has_record(node):
 
 def expect_settled(owner, other, keys=KEYS):
     """The owner and its replica have the keys, and nothing is left anywhere else."""
+    check_clean(owner.primary, 60)
     all_ok(owner.nodes + other.nodes, 60)
     within(60, "the owner serves the slot", lambda: owner.primary.call("EXISTS", MOVING) == 0)
     expect("the values", owner.primary.call("MGET", *(MOVING + str(i) for i in range(KEYS))),
@@ -232,6 +233,9 @@ def source_is_replaced(source, target):
         expect_in_doubt(source.primary)
     await_state(source.primary, "success")
     source.await_replica()
+    # The target's cluster is down if it has heard of the demotion, and not yet of the promotion.
+    check_clean(target.primary, 60)
+    all_ok(target.nodes, 60)
     expect("the new key", target.primary.call("GETDEL", MOVING + "new"), b"1")
     expect_settled(target, source)
 
