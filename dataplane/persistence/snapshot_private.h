@@ -2,7 +2,7 @@
 #pragma once
 #include "claim.h"
 #include "cut.h"
-#include "rdb_value.h"
+#include "rdb_record.h"
 #include "snapshot.h"
 
 /* A large value that is written in pieces. */
@@ -113,9 +113,6 @@ static inline struct rdb_value snapshot_value_of(const struct snapshot *s, const
     value.dialect = s->options.for_valkey ? RDB_FOR_VALKEY : RDB_FOR_REDIS;
     return value;
 }
-/* The record's begin, without the value. */
-void snapshot_write_key(struct worker *w, struct rdb_writer *out, const struct entry *e,
-                        const struct rdb_value *value);
 
 /* ---- snapshot_value.c ---- */
 /* e's value, to be written in pieces. NULL: no memory. */

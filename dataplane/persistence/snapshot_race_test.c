@@ -69,7 +69,7 @@ static void entry_add(void *arg, const struct entry *e)
     struct rdb_writer writer = {.out = &out};
     struct rdb_value value = rdb_value_of(e);
     struct rdb_encoder encoder;
-    snapshot_write_key(r->worker, &writer, e, &value);
+    rdb_record_key(r->worker, &writer, e, &value);
     rdb_encoder_init(&encoder, &value);
     while (!rdb_encoder_step(&encoder, &writer, INT64_MAX))
         continue;

@@ -20,7 +20,7 @@ struct snapshot_value *snapshot_value_new(struct snapshot_part *p, const struct 
     if (likely_false(p->snapshot->selects))
         snapshot_select(p->snapshot, &v->out, &v->database,
                         snapshot_database(p->snapshot, key->slot));
-    snapshot_write_key(w, &v->writer, e, &value);
+    rdb_record_key(w, &v->writer, e, &value);
     rdb_encoder_init(&v->encoder, &value);
     v->key = *key;
     if (key->name.len > 0)

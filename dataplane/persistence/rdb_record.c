@@ -1,0 +1,152 @@
+#include "rdb_record.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "check.h"
+#include "eviction_policy.h"
+#include "persistence_worker.h"
+#include "rdb_format.h"
+#include "rdb_load.h"
+#include "repl_log.h"
+
+static void append_le(struct outbuf *out, uint64_t value)
+{
+    uint8_t bytes[8];
+    for (unsigned i = 0; i < sizeof(bytes); i++, value >>= 8)
+        bytes[i] = (uint8_t)value;
+    outbuf_append(out, bytes, sizeof(bytes));
+}
+
+void rdb_record_aux(struct rdb_writer *w, const char *name, const char *value)
+{
+    rdb_write_byte(w, RDB_OP_AUX);
+    rdb_write_string(w, slice_str(name));
+    rdb_write_string(w, slice_str(value));
+}
+
+static void aux_number(struct rdb_writer *w, const char *name, uint64_t value)
+{
+    char text[24];
+    snprintf(text, sizeof(text), "%" PRIu64, value);
+    rdb_record_aux(w, name, text);
+}
+
+/* Strings longer than what is compressed at once are rare here. */
+static void text_write(struct rdb_writer *w, struct slice text)
+{
+    if (likely_true(text.len <= RDB_LZF_PIECE)) {
+        rdb_write_string(w, text);
+        return;
+    }
+    rdb_write_length(w, text.len);
+    outbuf_append(w->out, text.data, text.len);
+}
+
+void rdb_record_select(struct rdb_writer *w, unsigned database)
+{
+    rdb_write_byte(w, RDB_OP_SELECT);
+    rdb_write_length(w, database);
+}
+
+static void script_write(void *arg, struct slice text)
+{
+    rdb_write_byte(arg, RDB_OP_AUX);
+    rdb_write_string(arg, slice_str(SAVED_SCRIPT_AUX));
+    text_write(arg, text);
+}
+
+static void import_write(void *arg, const struct slot_move *move)
+{
+    char *text = slot_move_aux(move);
+    rdb_write_byte(arg, RDB_OP_AUX);
+    rdb_write_string(arg, slice_str(SLOT_MOVE_AUX));
+    text_write(arg, slice_str(text));
+    free(text);
+}
+
+static void import_write_for_valkey(void *arg, const struct slot_move *move)
+{
+    rdb_write_byte(arg, RDB_OP_SLOT_MOVE);
+    text_write(arg, slice_from(move->text, move->len));
+    rdb_write_length(arg, hash_slot_set_ranges(&move->slots));
+    for (unsigned first = 0, last; hash_slot_set_next_range(&move->slots, &first, &last);
+         first = last + 1) {
+        rdb_write_length(arg, first);
+        rdb_write_length(arg, last);
+    }
+}
+
+void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
+{
+    char magic[16];
+    if (version >= RDB_VERSION_VALKEY)
+        snprintf(magic, sizeof(magic), "VALKEY%03u", version);
+    else
+        snprintf(magic, sizeof(magic), "REDIS%04u", version);
+    outbuf_append(out->out, magic, strlen(magic));
+    rdb_record_aux(out, "redis-ver", "7.0.15");
+    aux_number(out, "redis-bits", 64);
+    aux_number(out, "ctime", (uint64_t)w->now_ms / 1000);
+    aux_number(out, "used-mem", ks_used_bytes(w->ks->shared));
+}
+
+void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl_id,
+                      uint64_t log_end, bool valkey)
+{
+    struct node *node = w->node;
+    if (repl_id[0]) {
+        aux_number(out, "repl-stream-db", repl_log_database(node->repl_log));
+        rdb_record_aux(out, "repl-id", repl_id);
+        aux_number(out, "repl-offset", log_end);
+    }
+    aux_number(out, "aof-base", 0);
+    slot_moves_each_import(&node->persistence->moves,
+                           valkey ? import_write_for_valkey : import_write, out);
+    (void)saved_script_hooks->each(node, script_write, out);
+    for (const struct function_library *f = node->persistence->functions; f; f = f->next) {
+        rdb_write_byte(out, RDB_FUNCTION);
+        text_write(out, slice_from(f->code, f->len));
+    }
+}
+
+/* Like Redis, writes only the clock that the eviction policy uses. */
+static void clock_write(struct worker *w, struct rdb_writer *out, const struct entry *e)
+{
+    int policy = w->config->maxmemory_policy;
+    if (eviction_is_lru(policy)) {
+        rdb_write_byte(out, RDB_OP_IDLE);
+        rdb_write_length(out, entry_idle_s(e, w->now_ms));
+    } else if (eviction_is_lfu(policy)) {
+        rdb_write_byte(out, RDB_OP_FREQUENCY);
+        rdb_write_byte(out, entry_frequency(e, w->now_ms));
+    }
+}
+
+void rdb_record_key(struct worker *w, struct rdb_writer *out, const struct entry *e,
+                    const struct rdb_value *value)
+{
+    struct slice key = entry_key(e);
+    if (entry_expiry_ms(e) != EXPIRY_NONE) {
+        rdb_write_byte(out, RDB_OP_EXPIRY_MS);
+        append_le(out->out, (uint64_t)entry_expiry_ms(e));
+    }
+    clock_write(w, out, e);
+    rdb_write_byte(out, rdb_value_type(value));
+    text_write(out, key);
+}
+
+void rdb_record_entry(struct worker *w, struct rdb_writer *out, const struct entry *e,
+                      const struct rdb_value *value)
+{
+    rdb_record_key(w, out, e, value);
+    if (likely_true(value->type == OBJ_STRING)) {
+        rdb_write_string(out, value->text);
+        return;
+    }
+    struct rdb_encoder encoder;
+    rdb_encoder_init(&encoder, value);
+    while (!rdb_encoder_step(&encoder, out, INT64_MAX))
+        continue;
+    rdb_encoder_fini(&encoder);
+}
