@@ -108,7 +108,7 @@ const char *repl_link_state_name(enum repl_link_state state)
 
 const char *repl_replica_state_name(enum repl_replica_state state)
 {
-    static const char *const names[] = {"wait_bgsave", "send_bulk", "online"};
+    static const char *const names[] = {"wait_bgsave", "send_bulk", "online", "bg_transfer"};
     CHECK(state < count_of(names));
     return names[state];
 }

@@ -65,6 +65,7 @@ enum repl_replica_state {
     REPL_REPLICA_WAITING, /* "wait_bgsave": for the start of a snapshot */
     REPL_REPLICA_PAYLOAD, /* "send_bulk" */
     REPL_REPLICA_ONLINE,  /* "online" */
+    REPL_REPLICA_BUFFERS, /* "bg_transfer": buffers the stream during a dual-channel sync */
 };
 
 /* Who a replica is; immutable. */
@@ -72,6 +73,7 @@ struct repl_replica_info {
     char host[REPL_HOST_SIZE]; /* as it announced itself, else where it connected from */
     uint16_t port;             /* 0: not announced */
     uint64_t client_id;
+    bool rdb_channel; /* the connection that carries the snapshot of a dual-channel sync */
 };
 
 struct repl_replica {
@@ -90,6 +92,7 @@ struct repl_incoming {
     _Atomic(uint64_t) fresh_us;    /* what it had written then is here; 0: unknown; w: control */
     _Atomic(uint64_t) size, bytes; /* of the payload; size 0: not told */
     _Atomic(bool) complete;        /* all of the payload has arrived */
+    _Atomic(uint64_t) buffered, buffered_peak; /* bytes of the stream, in a dual-channel sync */
 };
 
 /* One per node. All zero: a primary without replicas whose view is not published yet. */
@@ -105,6 +108,7 @@ struct repl_shared {
     _Atomic(uint64_t) sync_other_history, sync_behind_backlog; /* why sync_partial_err */
     _Atomic(uint64_t) last_until_us; /* the node ends, and waits for replicas at most until then */
     _Atomic(uint32_t) places;        /* those from here on are free; w: control */
+    _Atomic(uint32_t) waiting_psync; /* RDB channels without their main channel; w: control */
     struct repl_incoming incoming;
     struct repl_replica replicas[REPL_REPLICAS_MAX];
     /* Where replicas have come from, the latest, hashed: protected-mode lets them come again. */

@@ -17,6 +17,9 @@
 
 #define PRIMARY_WHY_SIZE 256
 
+/* The values of repl-diskless-load. */
+enum repl_load_mode { REPL_LOAD_DISABLED, REPL_LOAD_ON_EMPTY_DB, REPL_LOAD_SWAPDB };
+
 struct primary_link {
     /* run is set by control for itself before anything is posted, and for end by the lcore when it
      * gets the connection, behind which end comes. */
@@ -29,6 +32,9 @@ struct primary_link {
                     */
     uint64_t restored_offset; /* with cautious: a lower bound for our data's offset */
     bool full;     /* a payload comes first */
+    /* The replica has announced slotwire-stream. The payload is loaded while it arrives, and may
+     * end at a later offset than the announced one: the lcore updates offset before synced. */
+    bool direct;
     bool file;     /* the stream is an append-only file of this node */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */
     uint64_t offset;               /* bytes that led to the first of the stream */

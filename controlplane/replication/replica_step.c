@@ -38,6 +38,8 @@ struct replica {
     bool anew;            /* what we have is no place in a stream: all data is asked for */
     unsigned failures;    /* that only a payload helps against, since the last good stream */
     bool has_password, has_ip, has_node_id;
+    bool direct;        /* this attempt has announced slotwire-stream */
+    bool direct_failed; /* a full resync began with it, and none has completed since */
     bool asked; /* PSYNC named a history */
     char asked_replid[REPL_ID_SIZE + 1];
     uint64_t asked_offset;
@@ -71,6 +73,22 @@ static void request_send(const struct replica *r, struct replica_actions *a)
     a->send = slice_from(r->request.data, r->request.len);
 }
 
+static void add_capabilities(struct replica *r, const struct replica_settings *s)
+{
+    r->direct = s->loads_directly && !r->direct_failed;
+    const char *const names[] = {"eof", "psync2", "field-ttl",
+                                 r->direct ? "slotwire-stream" : NULL};
+    struct slice words[1 + 2 * sizeof(names) / sizeof(names[0])] = {slice_str("REPLCONF")};
+    unsigned count = 1;
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (names[i] == NULL)
+            continue;
+        words[count++] = slice_str("capa");
+        words[count++] = slice_str(names[i]);
+    }
+    replica_request_add(&r->request, words, count);
+}
+
 /* All in one go, so that they cost one round trip. */
 static void introduce(struct replica *r, const struct replica_settings *s,
                       struct replica_actions *a)
@@ -90,11 +108,7 @@ static void introduce(struct replica *r, const struct replica_settings *s,
     if (r->has_ip)
         replica_request_add(&r->request,
                             (struct slice[]){replconf, slice_str("ip-address"), s->announce_ip}, 3);
-    replica_request_add(&r->request,
-                        (struct slice[]){replconf, slice_str("capa"), slice_str("eof"),
-                                         slice_str("capa"), slice_str("psync2"), slice_str("capa"),
-                                         slice_str("field-ttl")},
-                        7);
+    add_capabilities(r, s);
     replica_request_add(&r->request,
                         (struct slice[]){replconf, slice_str("version"), slice_str(VALKEY_VERSION)},
                         3);
@@ -249,6 +263,8 @@ static void transfer(struct replica *r, enum replica_transfer kind, struct repli
     r->phase = kind == REPLICA_TRANSFER_FULL ? PHASE_PAYLOAD : PHASE_STREAM;
     r->deadline_us = UINT64_MAX;
     a->transfer = kind;
+    a->direct = r->direct && kind == REPLICA_TRANSFER_FULL;
+    r->direct_failed |= a->direct; /* until REPLICA_EVENT_SYNCED */
 }
 
 /* "+FULLRESYNC <replid> <offset>" */
@@ -396,6 +412,7 @@ void replica_step(struct replica *r, const struct replica_event *e, struct repli
     case REPLICA_EVENT_STOP:
         a->close = link_is_here(r);
         r->phase = PHASE_OFF;
+        r->direct_failed = false;
         return;
     case REPLICA_EVENT_LEAD:
         r->anew = false;
@@ -421,7 +438,7 @@ void replica_step(struct replica *r, const struct replica_event *e, struct repli
         if (r->phase == PHASE_PAYLOAD)
             r->phase = PHASE_STREAM;
         r->stream_us = e->now_us;
-        r->anew = false;
+        r->anew = r->direct_failed = false;
         return;
     }
 }

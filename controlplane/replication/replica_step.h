@@ -9,7 +9,10 @@
  *
  * A stream that has lost its place is begun anew with all data, and a payload that cannot be loaded
  * is asked for again. That costs the primary a fork, so it is not done for ever: at the second time
- * without a stream of REPLICA_GOOD_US in between nothing more is tried until FOLLOW. */
+ * without a stream of REPLICA_GOOD_US in between nothing more is tried until FOLLOW.
+ *
+ * With loads_directly the replica announces the capability slotwire-stream. If a full resync that
+ * began with it fails, the replica omits it until a full resync completes or STOP. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -30,6 +33,7 @@ struct replica_settings {
     uint16_t port;               /* the one that clients of this node use, or the announced one */
     uint64_t timeout_us;         /* repl-timeout */
     bool failover;               /* the one that is asked is to take over */
+    bool loads_directly;         /* a snapshot can be loaded into memory while it arrives */
 };
 
 /* Where to go on: the next byte wanted of the stream called replid. */
@@ -78,6 +82,7 @@ struct replica_actions {
     char replid[REPL_ID_SIZE + 1];
     uint64_t offset; /* bytes that led to the state in the payload, or that we had */
     size_t used;     /* of the event's bytes; what is left comes again unless the link is gone */
+    bool direct;     /* with REPLICA_TRANSFER_FULL: slotwire-stream was announced */
     bool refused;    /* an error answered PSYNC that will not pass by itself */
     bool warning;    /* of text */
     char text[REPLICA_TEXT_SIZE]; /* for the log; "": nothing */

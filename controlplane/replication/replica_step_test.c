@@ -74,6 +74,8 @@ static size_t step(struct scene *s, struct replica_event e)
         note(s, "refused\n");
     if (a.transfer != REPLICA_TRANSFER_NONE)
         note(s, "%s %.4s %llu\n", transfers[a.transfer], a.replid, (unsigned long long)a.offset);
+    if (a.direct)
+        note(s, "direct\n");
     return a.used;
 }
 
@@ -447,6 +449,35 @@ static void test_nul_in_a_line(void **state)
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_CONNECT);
 }
 
+/* Ends the link, and returns true if the next full resync begins with slotwire-stream. */
+static bool resync_is_direct(struct scene *s)
+{
+    event(s, REPLICA_EVENT_DOWN);
+    s->len = 0;
+    later_ms(s, 1000);
+    event(s, REPLICA_EVENT_UP);
+    say(s, AGREES "+FULLRESYNC " ID_A " 17\r\n");
+    bool announced = strstr(s->trace, "capa field-ttl capa slotwire-stream\n") != NULL;
+    assert_int_equal(strstr(s->trace, "direct\n") != NULL, announced);
+    return announced;
+}
+
+static void test_slotwire_stream_is_omitted_after_a_failure(void **state)
+{
+    struct scene *s = *state;
+    introduce(s);
+    assert_false(resync_is_direct(s));
+    s->settings.loads_directly = true;
+    assert_true(resync_is_direct(s));
+    assert_false(resync_is_direct(s));
+    assert_false(resync_is_direct(s));
+    event(s, REPLICA_EVENT_SYNCED);
+    assert_true(resync_is_direct(s));
+    event(s, REPLICA_EVENT_STOP);
+    introduce(s); /* a failed handshake does not count */
+    assert_true(resync_is_direct(s));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -466,6 +497,7 @@ int main(void)
         TEST(test_nul_in_a_line),
         TEST(test_a_place_that_is_lost),
         TEST(test_data_that_is_never_loaded),
+        TEST(test_slotwire_stream_is_omitted_after_a_failure),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

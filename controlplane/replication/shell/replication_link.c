@@ -303,6 +303,7 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->cautious = (f->copied || f->restored) && resync != REPL_RESYNC_TRUSTED;
     link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
+    link->direct = a->direct;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));
     if (!link_hand_over(f->stream, s->host.take, link)) {
@@ -338,6 +339,12 @@ static void act(struct repl_shell *s, const struct replica_actions *a)
         hand_over(s, a);
 }
 
+static bool loads_directly(const struct repl_shell *s)
+{
+    return config_get()->repl_diskless_load == REPL_LOAD_SWAPDB ||
+           s->host.key_count(s->host.arg) == 0;
+}
+
 void repl_replica_step(struct repl_shell *s, struct replica_event *event)
 {
     struct repl_following *f = &s->following;
@@ -354,6 +361,7 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
         .port = (uint16_t)(c->replica_announce_port > 0 ? c->replica_announce_port : port),
         .timeout_us = (uint64_t)c->repl_timeout_s * 1000000,
         .failover = s->failover.state == REPL_FAILOVER_IN_PROGRESS,
+        .loads_directly = event->kind == REPLICA_EVENT_BYTES && loads_directly(s),
     };
     if (event->now_us == 0)
         event->now_us = clock_now_us();

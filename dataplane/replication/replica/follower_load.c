@@ -1,9 +1,9 @@
 /* A payload. Its bytes go through a pipe to another thread; a full pipe holds the primary back.
  *
- * Beside ours (repl-diskless-load swapdb): that thread loads them (persistence/load_thread.h), and
- * the new data set takes the place of ours when it is complete. By way of a file: that thread
- * stores them; the file is looked at, then ours goes, then it is loaded. What is wrong with a
- * payload never costs our data. */
+ * Directly (an empty replica, or repl-diskless-load swapdb): that thread loads them
+ * (persistence/load_thread.h), and the new data set replaces the old one when it is complete.
+ * Through a file: that thread stores them; the file is validated, the old data set is dropped, and
+ * the file is loaded. An invalid payload never costs the old data. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -42,6 +42,7 @@ struct follower_load {
     struct payload_store *store; /* the same */
     int file;                    /* -1: none */
     int from, to;                /* of the pipe; to -1: closed */
+    bool refuses_clients;        /* a direct load has set LOAD_ALL */
     uint64_t full_us;            /* the pipe was full then; 0: it is not */
 };
 
@@ -126,6 +127,7 @@ static void on_placed(void *arg, uint64_t log_end)
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);
     load_state_set(&f->worker->node->load, LOAD_NONE);
+    f->load->refuses_clients = false;
     f->load->stage = STAGE_PLACED;
     load_free(f->load->thread);
     f->load->thread = NULL;
@@ -235,6 +237,8 @@ static void on_ended(void *arg, struct load *thread)
         return;
     }
     bool complete = pipe_is_read(f);
+    if (f->link->direct && result->good && result->info.repl_offset > (int64_t)f->link->offset)
+        f->link->offset = (uint64_t)result->info.repl_offset;
     if (f->phase == FOLLOWER_ENDS || is_refused(f, result, complete)) {
         thread_free(l);
     } else if (l->stage == STAGE_CHECK) {
@@ -272,9 +276,9 @@ static void on_stored(void *arg, struct payload_store *store)
 /* As repl-diskless-load says. */
 static bool by_file(const struct worker *w)
 {
-    enum { DISABLED, ON_EMPTY_DB, SWAPDB };
     int mode = w->config->repl_diskless_load;
-    return mode == DISABLED || (mode == ON_EMPTY_DB && ks_count(w->ks->shared) > 0);
+    return mode == REPL_LOAD_DISABLED ||
+           (mode == REPL_LOAD_ON_EMPTY_DB && ks_count(w->ks->shared) > 0);
 }
 
 static bool thread_start(struct follower *f)
@@ -287,8 +291,9 @@ static bool thread_start(struct follower *f)
     l->to = fds[1];
     (void)fcntl(l->to, F_SETPIPE_SZ, PIPE_BYTES);
     (void)fcntl(l->to, F_SETFL, O_NONBLOCK);
-    if (!by_file(f->worker)) {
-        load_state_set(&f->worker->node->load, LOAD_ASIDE);
+    if (f->link->direct || !by_file(f->worker)) {
+        l->refuses_clients = by_file(f->worker);
+        load_state_set(&f->worker->node->load, l->refuses_clients ? LOAD_ALL : LOAD_ASIDE);
         return load_start(f, l->from);
     }
     l->store = payload_store_new(l->from, &f->worker->mailbox, on_stored, f);
@@ -385,7 +390,7 @@ static void load_drop(struct follower *f)
 {
     struct follower_load *l = f->load;
     struct load_progress *progress = &f->worker->node->load;
-    if (load_state_get(progress) == LOAD_ASIDE)
+    if (l->refuses_clients || load_state_get(progress) == LOAD_ASIDE)
         load_state_set(progress, LOAD_NONE);
     if (l->file >= 0)
         close(l->file);

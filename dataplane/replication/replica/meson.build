@@ -13,5 +13,6 @@ repl_replica_dep = declare_dependency(
 
 node_tests += {
   'replica/follower': files('follower_test.c'),
+  'replica/follower_load': files('follower_load_test.c'),
   'replica/follower_ttl': files('follower_ttl_test.c'),
 }
