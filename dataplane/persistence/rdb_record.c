@@ -79,7 +79,7 @@ static void import_write_for_valkey(void *arg, const struct slot_move *move)
 
 void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
 {
-    char magic[16];
+    char magic[24];
     if (version >= RDB_VERSION_VALKEY)
         snprintf(magic, sizeof(magic), "VALKEY%03u", version);
     else
