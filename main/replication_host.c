@@ -1,5 +1,6 @@
 #include "replication_host.h"
 #include "control.h"
+#include "dual_channel.h"
 #include "follower.h"
 #include "import.h"
 #include "persistence_worker.h"
@@ -114,5 +115,7 @@ struct repl_host replication_host_make(struct machine *machine)
                               .saves = saves,
                               .is_loading = is_loading,
                               .refuse = refuse,
-                              .take = follower_take};
+                              .take = follower_take,
+                              .take_rdb_channel = dual_channel_take_rdb,
+                              .take_main_channel = dual_channel_take_main};
 }

@@ -76,6 +76,7 @@ lab_tests = {
   'waitaof': [files('lab/waitaof.sh')],
   'levels': [files('lab/levels.sh')],
   'later_replicas': [files('lab/later_replicas.sh')],
+  'dual_channel': [files('lab/dual_channel.sh')],
   'nics': [files('lab/nics.sh')],
   'pci_links': [files('lab/pci_links.sh')],
   'bond': [files('lab/bond.sh')],

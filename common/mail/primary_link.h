@@ -35,6 +35,10 @@ struct primary_link {
     /* The replica has announced slotwire-stream. The payload is loaded while it arrives, and may
      * end at a later offset than the announced one: the lcore updates offset before synced. */
     bool direct;
+    /* The payload comes on a second connection, which control hands over first
+     * (replication/replica/dual_channel.h). */
+    bool dual;
+    void *dual_state; /* the lcore's, between the two */
     bool file;     /* the stream is an append-only file of this node */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */
     uint64_t offset;               /* bytes that led to the first of the stream */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "check.h"
 #include "numbers.h"
 #include "replica_request.h"
 #include "reserve.h"
@@ -26,6 +27,10 @@ enum replica_phase {
     PHASE_VERSION,
     PHASE_NODE_ID,
     PHASE_PSYNC,
+    /* Dual-channel sync: CONNECTING and AUTH to VERSION are repeated on the RDB channel. Then: */
+    PHASE_END_OFFSET, /* on the RDB channel */
+    PHASE_RDB_ID,
+    PHASE_CONTINUE,
     PHASE_PAYLOAD, /* on the lcore */
     PHASE_STREAM,
 };
@@ -40,6 +45,9 @@ struct replica {
     bool has_password, has_ip, has_node_id;
     bool direct;        /* this attempt has announced slotwire-stream */
     bool direct_failed; /* a full resync began with it, and none has completed since */
+    bool dual_offered;  /* this attempt has announced dual-channel */
+    bool dual;          /* and the primary has accepted it */
+    bool dual_refused; /* it has rejected a later request, and no full resync has completed since */
     bool asked; /* PSYNC named a history */
     char asked_replid[REPL_ID_SIZE + 1];
     uint64_t asked_offset;
@@ -60,6 +68,11 @@ void replica_free(struct replica *r)
     free(r);
 }
 
+bool replica_reads_rdb(const struct replica *r)
+{
+    return r->dual && r->phase >= PHASE_CONNECTING && r->phase <= PHASE_END_OFFSET;
+}
+
 /* ---- requests ---- */
 
 static struct slice request_begin(struct replica *r)
@@ -71,22 +84,34 @@ static struct slice request_begin(struct replica *r)
 static void request_send(const struct replica *r, struct replica_actions *a)
 {
     a->send = slice_from(r->request.data, r->request.len);
+    a->send_rdb = replica_reads_rdb(r);
 }
 
 static void add_capabilities(struct replica *r, const struct replica_settings *s)
 {
     r->direct = s->loads_directly && !r->direct_failed;
-    const char *const names[] = {"eof", "psync2", "field-ttl",
-                                 r->direct ? "slotwire-stream" : NULL};
-    struct slice words[1 + 2 * sizeof(names) / sizeof(names[0])] = {slice_str("REPLCONF")};
+    r->dual_offered = s->dual_channel && !r->dual_refused;
+    const char *const names[] = {"eof", "psync2", "field-ttl", r->direct ? "slotwire-stream" : NULL,
+                                 r->dual_offered ? "dual-channel" : NULL};
+    struct slice words[1 + 2 * count_of(names)] = {slice_str("REPLCONF")};
     unsigned count = 1;
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+    for (size_t i = 0; i < count_of(names); i++) {
         if (names[i] == NULL)
             continue;
         words[count++] = slice_str("capa");
         words[count++] = slice_str(names[i]);
     }
     replica_request_add(&r->request, words, count);
+}
+
+static void add_rdb_options(struct replica *r)
+{
+    static const char *const texts[] = {"REPLCONF", "capa", "eof",         "capa", "field-ttl",
+                                        "rdb-only", "1",    "rdb-channel", "1"};
+    struct slice words[count_of(texts)];
+    for (size_t i = 0; i < count_of(texts); i++)
+        words[i] = slice_str(texts[i]);
+    replica_request_add(&r->request, words, count_of(texts));
 }
 
 /* All in one go, so that they cost one round trip. */
@@ -108,16 +133,20 @@ static void introduce(struct replica *r, const struct replica_settings *s,
     if (r->has_ip)
         replica_request_add(&r->request,
                             (struct slice[]){replconf, slice_str("ip-address"), s->announce_ip}, 3);
-    add_capabilities(r, s);
+    if (r->dual)
+        add_rdb_options(r);
+    else
+        add_capabilities(r, s);
     replica_request_add(&r->request,
                         (struct slice[]){replconf, slice_str("version"), slice_str(VALKEY_VERSION)},
                         3);
     /* A Valkey primary needs the ID to name its successor in SHUTDOWN FAILOVER. */
-    r->has_node_id = s->node_id.len > 0;
+    r->has_node_id = s->node_id.len > 0 && !r->dual;
     if (r->has_node_id)
         replica_request_add(
             &r->request, (struct slice[]){replconf, slice_str("set-cluster-node-id"), s->node_id},
             3);
+    r->phase = r->has_password ? PHASE_AUTH : PHASE_PORT;
     request_send(r, a);
 }
 
@@ -137,6 +166,14 @@ static void ask_sync(struct replica *r, const struct replica_event *e, struct re
                                          slice_str(r->asked ? r->asked_replid : "?"),
                                          slice_str(offset), slice_str("FAILOVER")},
                         e->settings->failover ? 4 : 3);
+    request_send(r, a);
+}
+
+static void ask_snapshot(struct replica *r, struct replica_actions *a)
+{
+    r->phase = PHASE_END_OFFSET;
+    (void)request_begin(r);
+    replica_request_add(&r->request, (struct slice[]){slice_str("SYNC")}, 1);
     request_send(r, a);
 }
 
@@ -166,6 +203,7 @@ static void attempt(struct replica *r, const struct replica_event *e, struct rep
     r->attempt_us = e->now_us;
     r->deadline_us = e->now_us + e->settings->timeout_us;
     r->line_len = 0;
+    r->dual = false;
     a->open = true;
 }
 
@@ -197,8 +235,12 @@ static void on_up(struct replica *r, const struct replica_event *e, struct repli
 {
     if (r->phase != PHASE_CONNECTING)
         return;
-    r->phase = PHASE_PING;
     r->deadline_us = e->now_us + e->settings->timeout_us;
+    if (r->dual) {
+        introduce(r, e->settings, a);
+        return;
+    }
+    r->phase = PHASE_PING;
     (void)request_begin(r);
     replica_request_add(&r->request, (struct slice[]){slice_str("PING")}, 1);
     request_send(r, a);
@@ -211,6 +253,20 @@ static bool line_begins(const struct replica *r, const char *text)
     return strncmp(r->line, text, strlen(text)) == 0;
 }
 
+static bool is_temporary_error(const struct replica *r)
+{
+    return line_begins(r, "-NOMASTERLINK") || line_begins(r, "-LOADING");
+}
+
+/* A refusal would be repeated, for example if masteruser may not run SYNC. */
+static void dual_fail(struct replica *r, struct replica_actions *a)
+{
+    r->dual_refused = !is_temporary_error(r);
+    tell(a, true, "Unexpected reply from the primary in a dual-channel sync%s: %s",
+         r->dual_refused ? " (the next attempt uses one connection)" : "", r->line);
+    give_up(r, a);
+}
+
 static void reply_ping(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     if (r->line[0] != '+' && !line_begins(r, "-NOAUTH") && !line_begins(r, "-NOPERM") &&
@@ -220,7 +276,6 @@ static void reply_ping(struct replica *r, const struct replica_event *e, struct 
         return;
     }
     introduce(r, e->settings, a);
-    r->phase = r->has_password ? PHASE_AUTH : PHASE_PORT;
 }
 
 static void reply_auth(struct replica *r, struct replica_actions *a)
@@ -245,7 +300,9 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
     r->phase = r->phase == PHASE_PORT && !r->has_ip ? PHASE_CAPA : r->phase + 1;
     if (r->phase == PHASE_NODE_ID && !r->has_node_id)
         r->phase++;
-    if (r->phase == PHASE_PSYNC)
+    if (r->phase == PHASE_PSYNC && r->dual)
+        ask_snapshot(r, a);
+    else if (r->phase == PHASE_PSYNC)
         ask_sync(r, e, a);
 }
 
@@ -308,7 +365,12 @@ static void reply_psync(struct replica *r, const struct replica_event *e, struct
         transfer(r, REPLICA_TRANSFER_PARTIAL, a);
         return;
     }
-    if (line_begins(r, "-NOMASTERLINK") || line_begins(r, "-LOADING"))
+    if (r->dual_offered && strcmp(r->line, "+DUALCHANNELSYNC") == 0) {
+        r->dual = a->open_rdb = true;
+        r->phase = PHASE_CONNECTING;
+        return;
+    }
+    if (is_temporary_error(r))
         tell(a, false, "The primary is currently unable to PSYNC but should be in the future: %s",
              r->line);
     else {
@@ -318,16 +380,87 @@ static void reply_psync(struct replica *r, const struct replica_event *e, struct
     give_up(r, a);
 }
 
+/* "$ENDOFF:<offset> <replid> <database> <client id>". The payload names the database too. */
+static bool end_offset_parse(struct replica *r, struct slice *client_id)
+{
+    const char *text = r->line + strlen("$ENDOFF:"), *space = strchr(text, ' ');
+    int64_t offset;
+    uint64_t id;
+    if (space == NULL || !parse_i64(slice_from(text, (size_t)(space - text)), &offset) ||
+        offset < 0 || !replid_parse(space + 1, r->asked_replid))
+        return false;
+    text = space + 1 + REPL_ID_SIZE;
+    if (*text != ' ' || (space = strchr(text + 1, ' ')) == NULL)
+        return false;
+    r->asked = true;
+    r->asked_offset = (uint64_t)offset + 1;
+    *client_id = slice_str(space + 1);
+    return parse_u64(*client_id, &id);
+}
+
+static void reply_end_offset(struct replica *r, struct replica_actions *a)
+{
+    struct slice id;
+    if (!line_begins(r, "$ENDOFF:") || !end_offset_parse(r, &id)) {
+        dual_fail(r, a);
+        return;
+    }
+    r->phase = PHASE_RDB_ID;
+    struct slice replconf = request_begin(r);
+    replica_request_add(&r->request, (struct slice[]){replconf, slice_str("set-rdb-client-id"), id},
+                        3);
+    request_send(r, a);
+}
+
+/* Not pipelined with the REPLCONF: Valkey rejects PSYNC while a reply is pending. */
+static void reply_rdb_id(struct replica *r, struct replica_actions *a)
+{
+    char offset[24];
+    snprintf(offset, sizeof(offset), "%llu", (unsigned long long)r->asked_offset);
+    r->phase = PHASE_CONTINUE;
+    (void)request_begin(r);
+    replica_request_add(
+        &r->request,
+        (struct slice[]){slice_str("PSYNC"), slice_str(r->asked_replid), slice_str(offset)}, 3);
+    request_send(r, a);
+}
+
+static void reply_continue(struct replica *r, struct replica_actions *a)
+{
+    if (!line_begins(r, "+CONTINUE") || !partial_parse(r, a)) {
+        dual_fail(r, a);
+        return;
+    }
+    tell(a, false, "Dual-channel full resync from primary: %s:%llu", a->replid,
+         (unsigned long long)a->offset);
+    transfer(r, REPLICA_TRANSFER_FULL, a);
+    a->dual = true;
+}
+
+static bool is_dual_refusal(const struct replica *r)
+{
+    bool required = r->phase == PHASE_AUTH || r->phase == PHASE_CAPA || r->phase == PHASE_RDB_ID;
+    return r->dual && required && r->line[0] != '+';
+}
+
 static void on_line(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     if (r->line[0] == '\0')
         return; /* it prepares something and says that it is there */
-    if (r->phase == PHASE_PING)
+    if (is_dual_refusal(r))
+        dual_fail(r, a);
+    else if (r->phase == PHASE_PING)
         reply_ping(r, e, a);
     else if (r->phase == PHASE_AUTH)
         reply_auth(r, a);
     else if (r->phase == PHASE_PSYNC)
         reply_psync(r, e, a);
+    else if (r->phase == PHASE_END_OFFSET)
+        reply_end_offset(r, a);
+    else if (r->phase == PHASE_RDB_ID)
+        reply_rdb_id(r, a);
+    else if (r->phase == PHASE_CONTINUE)
+        reply_continue(r, a);
     else
         reply_replconf(r, e, a);
 }
@@ -337,7 +470,8 @@ static void on_bytes(struct replica *r, const struct replica_event *e, struct re
 {
     const uint8_t *end = memchr(e->bytes.data, '\n', e->bytes.len);
     size_t len = end != NULL ? (size_t)(end - e->bytes.data) : e->bytes.len;
-    bool awaited = r->phase >= PHASE_PING && r->phase <= PHASE_PSYNC;
+    bool awaited =
+        r->phase >= PHASE_PING && r->phase < PHASE_PAYLOAD && e->rdb == replica_reads_rdb(r);
     a->used = end != NULL ? len + 1 : len;
     if (!awaited || r->line_len + len >= sizeof(r->line) ||
         memchr(e->bytes.data, '\0', len) != NULL) {
@@ -412,7 +546,7 @@ void replica_step(struct replica *r, const struct replica_event *e, struct repli
     case REPLICA_EVENT_STOP:
         a->close = link_is_here(r);
         r->phase = PHASE_OFF;
-        r->direct_failed = false;
+        r->direct_failed = r->dual_refused = false;
         return;
     case REPLICA_EVENT_LEAD:
         r->anew = false;
@@ -438,7 +572,7 @@ void replica_step(struct replica *r, const struct replica_event *e, struct repli
         if (r->phase == PHASE_PAYLOAD)
             r->phase = PHASE_STREAM;
         r->stream_us = e->now_us;
-        r->anew = r->direct_failed = false;
+        r->anew = r->direct_failed = r->dual_refused = false;
         return;
     }
 }
@@ -452,7 +586,7 @@ enum repl_link_state replica_link_state(const struct replica *r)
     case PHASE_WAIT:
         return REPL_LINK_CONNECT;
     case PHASE_CONNECTING:
-        return REPL_LINK_CONNECTING;
+        return r->dual ? REPL_LINK_HANDSHAKE : REPL_LINK_CONNECTING;
     case PHASE_PAYLOAD:
         return REPL_LINK_SYNC;
     case PHASE_STREAM:

@@ -12,7 +12,12 @@
  * without a stream of REPLICA_GOOD_US in between nothing more is tried until FOLLOW.
  *
  * With loads_directly the replica announces the capability slotwire-stream. If a full resync that
- * began with it fails, the replica omits it until a full resync completes or STOP. */
+ * began with it fails, the replica omits it until a full resync completes or STOP.
+ *
+ * Dual-channel sync (Valkey 8): after +DUALCHANNELSYNC the replica opens a second connection, the
+ * RDB channel, and sends SYNC on it. The reply names the snapshot's offset, from which the first
+ * connection requests the stream. Both connections then go to the lcore. If the primary rejects one
+ * of these requests, the replica uses one connection until a full resync completes or STOP. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -34,6 +39,7 @@ struct replica_settings {
     uint64_t timeout_us;         /* repl-timeout */
     bool failover;               /* the one that is asked is to take over */
     bool loads_directly;         /* a snapshot can be loaded into memory while it arrives */
+    bool dual_channel;           /* dual-channel-replication-enabled */
 };
 
 /* Where to go on: the next byte wanted of the stream called replid. */
@@ -63,6 +69,7 @@ struct replica_event {
     const struct replica_settings *settings;
     const struct replica_history *history; /* with BYTES */
     struct slice bytes;                    /* with BYTES, at least one */
+    bool rdb;                              /* with BYTES: they are from the RDB channel */
     const char *why;                       /* with DOWN, STUCK */
     bool lost;                             /* the same: only a payload helps, or a better one */
 };
@@ -75,14 +82,17 @@ enum replica_transfer {
 
 /* In this order. */
 struct replica_actions {
-    bool close; /* the link that is open or being opened */
-    bool open;  /* a new one */
+    bool close;    /* the link that is open or being opened, with its RDB channel */
+    bool open;     /* a new one */
+    bool open_rdb; /* the RDB channel, to the same address */
     struct slice send;
+    bool send_rdb;                  /* send on the RDB channel */
     enum replica_transfer transfer; /* the link goes to its lcore, with the bytes not used */
     char replid[REPL_ID_SIZE + 1];
     uint64_t offset; /* bytes that led to the state in the payload, or that we had */
     size_t used;     /* of the event's bytes; what is left comes again unless the link is gone */
     bool direct;     /* with REPLICA_TRANSFER_FULL: slotwire-stream was announced */
+    bool dual;       /* with REPLICA_TRANSFER_FULL: the payload is on the RDB channel */
     bool refused;    /* an error answered PSYNC that will not pass by itself */
     bool warning;    /* of text */
     char text[REPLICA_TEXT_SIZE]; /* for the log; "": nothing */
@@ -94,6 +104,8 @@ void replica_free(struct replica *r);
 void replica_step(struct replica *r, const struct replica_event *event,
                   struct replica_actions *actions);
 enum repl_link_state replica_link_state(const struct replica *r);
+/* Returns true while replies are due on the RDB channel. Its later bytes are the payload. */
+bool replica_reads_rdb(const struct replica *r);
 /* Nothing is tried until FOLLOW. */
 bool replica_is_stuck(const struct replica *r);
 /* When the next TICK is wanted; UINT64_MAX: never. */

@@ -34,7 +34,7 @@ __attribute__((format(printf, 2, 3))) static void note(struct scene *s, const ch
 }
 
 /* Requests as words, a line for each. */
-static void note_requests(struct scene *s, struct slice sent)
+static void note_requests(struct scene *s, struct slice sent, bool rdb)
 {
     char text[2048];
     assert_true(sent.len < sizeof(text));
@@ -42,7 +42,7 @@ static void note_requests(struct scene *s, struct slice sent)
     text[sent.len] = '\0';
     for (char *at = text; *at;) {
         long words = strtol(at + 1, &at, 10);
-        note(s, ">");
+        note(s, rdb ? "rdb>" : ">");
         while (words-- > 0) {
             long len = strtol(at + 3, &at, 10);
             note(s, " %.*s", (int)len, at + 2);
@@ -68,14 +68,18 @@ static size_t step(struct scene *s, struct replica_event e)
         note(s, "close\n");
     if (a.open)
         note(s, "open\n");
+    if (a.open_rdb)
+        note(s, "open rdb\n");
     if (a.send.len > 0)
-        note_requests(s, a.send);
+        note_requests(s, a.send, a.send_rdb);
     if (a.refused && s->settings.failover)
         note(s, "refused\n");
     if (a.transfer != REPLICA_TRANSFER_NONE)
         note(s, "%s %.4s %llu\n", transfers[a.transfer], a.replid, (unsigned long long)a.offset);
     if (a.direct)
         note(s, "direct\n");
+    if (a.dual)
+        note(s, "dual\n");
     return a.used;
 }
 
@@ -90,7 +94,8 @@ static size_t say_pieces(struct scene *s, const char *text, size_t piece)
     size_t len = strlen(text);
     while (len > 0 && replica_link_state(s->replica) == REPL_LINK_HANDSHAKE) {
         struct replica_event e = {.kind = REPLICA_EVENT_BYTES,
-                                  .bytes = slice_from(text, len < piece ? len : piece)};
+                                  .bytes = slice_from(text, len < piece ? len : piece),
+                                  .rdb = replica_reads_rdb(s->replica)};
         size_t used = step(s, e);
         assert_true(used > 0 && used <= e.bytes.len);
         text += used;
@@ -478,6 +483,105 @@ static void test_slotwire_stream_is_omitted_after_a_failure(void **state)
     assert_true(resync_is_direct(s));
 }
 
+#define END_OFFSET "$ENDOFF:17 " ID_A " 0 42\r\n"
+
+static void dual_begin(struct scene *s)
+{
+    s->settings.dual_channel = true;
+    introduce(s);
+    say(s, "+DUALCHANNELSYNC\r\n");
+    event(s, REPLICA_EVENT_UP);
+    s->len = 0;
+}
+
+static void test_dual_channel(void **state)
+{
+    struct scene *s = *state;
+    s->settings.dual_channel = s->settings.failover = true;
+    s->settings.user = slice_str("copy");
+    s->settings.password = slice_str("pw");
+    history_is(s, ID_B, 5);
+    introduce(s);
+    assert_non_null(strstr(s->trace, "capa field-ttl capa dual-channel\n"));
+    say(s, "+OK\r\n");
+    s->len = 0;
+    say(s, "+DUALCHANNELSYNC\r\n");
+    assert_int_equal(replica_link_state(s->replica), REPL_LINK_HANDSHAKE);
+    event(s, REPLICA_EVENT_UP);
+    say_pieces(s, "+OK\r\n+OK\r\n+OK\r\n+OK\r\n\n" END_OFFSET, 1);
+    assert_false(replica_reads_rdb(s->replica));
+    assert_int_equal(say(s, "+OK\r\n+CONTINUE " ID_A "\r\n*1"), 2);
+    is(s, "open rdb\n"
+          "rdb> AUTH copy pw\n"
+          "rdb> REPLCONF listening-port 6379\n"
+          "rdb> REPLCONF capa eof capa field-ttl rdb-only 1 rdb-channel 1\n"
+          "rdb> REPLCONF version 9.0.0\n"
+          "rdb> SYNC\n"
+          "> REPLCONF set-rdb-client-id 42\n"
+          "> PSYNC " ID_A " 18\n"
+          "# Dual-channel full resync from primary: " ID_A ":17\npayload aaaa 17\ndual\n");
+    assert_int_equal(replica_link_state(s->replica), REPL_LINK_SYNC);
+}
+
+/* Returns true if the next attempt announces dual-channel. */
+static bool retry_is_dual(struct scene *s)
+{
+    assert_int_equal(replica_link_state(s->replica), REPL_LINK_CONNECT);
+    s->len = 0;
+    later_ms(s, 1000);
+    event(s, REPLICA_EVENT_UP);
+    say(s, AGREES);
+    assert_non_null(strstr(s->trace, "\n> PSYNC ? -1\n"));
+    return strstr(s->trace, "dual-channel") != NULL;
+}
+
+static void test_dual_channel_is_omitted_after_a_refusal(void **state)
+{
+#define READY "+OK\r\n+OK\r\n+OK\r\n"
+    static const char *const refusals[] = {
+        "+OK\r\n-ERR Unrecognized REPLCONF option: rdb-channel\r\n",
+        READY "-NOPERM\r\n",
+        READY "$ENDOFF:17\r\n",
+        READY "$ENDOFF:-1 " ID_A " 0 42\r\n",
+        READY "$ENDOFF:17 abc 0 42\r\n",
+        READY "$ENDOFF:17 " ID_A "\r\n",
+        READY "$ENDOFF:17 " ID_A " 0\r\n",
+        READY "$ENDOFF:17 " ID_A " 0 x\r\n",
+        READY END_OFFSET "-ERR Unrecognized RDB client id 42\r\n",
+        READY END_OFFSET "+OK\r\n+DUALCHANNELSYNC\r\n",
+        READY END_OFFSET "+OK\r\n+FULLRESYNC " ID_A " 20\r\n"};
+    struct scene *s = *state;
+    for (size_t i = 0; i < sizeof(refusals) / sizeof(refusals[0]); i++) {
+        event(s, REPLICA_EVENT_STOP);
+        dual_begin(s);
+        say(s, refusals[i]);
+        assert_non_null(strstr(s->trace, "(the next attempt uses one connection)"));
+        assert_false(retry_is_dual(s));
+    }
+    say(s, "+FULLRESYNC " ID_A " 17\r\n");
+    event(s, REPLICA_EVENT_SYNCED);
+    event(s, REPLICA_EVENT_DOWN);
+    assert_true(retry_is_dual(s));
+}
+
+static void test_dual_channel_is_retried_after_an_interruption(void **state)
+{
+    struct scene *s = *state;
+    dual_begin(s);
+    say(s, READY "-LOADING\r\n");
+    assert_true(retry_is_dual(s));
+    dual_begin(s);
+    say(s, READY END_OFFSET);
+    event(s, REPLICA_EVENT_DOWN);
+    assert_true(retry_is_dual(s));
+    dual_begin(s);
+    later_ms(s, 60000);
+    assert_true(retry_is_dual(s));
+    dual_begin(s); /* the main channel must be silent meanwhile */
+    step(s, (struct replica_event){.kind = REPLICA_EVENT_BYTES, .bytes = slice_str("+OK\r\n")});
+    assert_true(retry_is_dual(s));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -498,6 +602,9 @@ int main(void)
         TEST(test_a_place_that_is_lost),
         TEST(test_data_that_is_never_loaded),
         TEST(test_slotwire_stream_is_omitted_after_a_failure),
+        TEST(test_dual_channel),
+        TEST(test_dual_channel_is_omitted_after_a_refusal),
+        TEST(test_dual_channel_is_retried_after_an_interruption),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

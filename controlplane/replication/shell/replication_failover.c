@@ -103,7 +103,7 @@ void repl_failover_round(struct repl_shell *s, uint64_t now_us)
 
 void repl_failover_answered(struct repl_shell *s, const struct replica_actions *a)
 {
-    if (a->transfer != REPLICA_TRANSFER_NONE || a->refused)
+    if (a->transfer != REPLICA_TRANSFER_NONE || a->open_rdb || a->refused)
         act(s, failover_answered(&s->failover, !a->refused));
 }
 

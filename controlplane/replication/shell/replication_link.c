@@ -123,18 +123,26 @@ static void on_connected(struct stream *stream)
 {
     struct repl_shell *s = stream->user;
     struct replica_event event = {.kind = REPLICA_EVENT_UP};
-    s->following.way--; /* it was a good one */
+    if (stream == s->following.stream)
+        s->following.way--; /* it was a good one */
     repl_replica_step(s, &event);
+}
+
+static bool is_read(const struct repl_following *f, const struct stream *stream)
+{
+    return stream == f->stream || (stream == f->rdb && replica_reads_rdb(f->step));
 }
 
 static void on_readable(struct stream *stream)
 {
     struct repl_shell *s = stream->user;
     struct slice piece;
-    while (s->following.stream == stream && (piece = stream->ops->peek(stream)).len > 0) {
+    while (is_read(&s->following, stream) && (piece = stream->ops->peek(stream)).len > 0) {
         const struct replica_history history = history_of(s);
-        struct replica_event event = {
-            .kind = REPLICA_EVENT_BYTES, .bytes = piece, .history = &history};
+        struct replica_event event = {.kind = REPLICA_EVENT_BYTES,
+                                      .bytes = piece,
+                                      .rdb = stream == s->following.rdb,
+                                      .history = &history};
         repl_replica_step(s, &event);
     }
 }
@@ -147,8 +155,7 @@ static void on_eof(struct stream *stream)
 {
     struct repl_shell *s = stream->user;
     struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = "closed by the primary"};
-    s->following.stream = NULL;
-    stream->ops->abort(stream);
+    repl_link_close(&s->following);
     repl_replica_step(s, &event);
 }
 
@@ -165,7 +172,11 @@ static void on_ended(struct stream *stream, enum stream_end why)
     };
     struct repl_shell *s = stream->user;
     struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = words[why]};
-    s->following.stream = NULL;
+    if (stream == s->following.rdb)
+        s->following.rdb = NULL;
+    else
+        s->following.stream = NULL;
+    repl_link_close(&s->following);
     if (!s->stopped)
         repl_replica_step(s, &event);
 }
@@ -182,6 +193,18 @@ static const struct stream_user_ops stream_user_ops = {
 static unsigned link_lcore(const struct repl_following *f)
 {
     return links_lcore_count(f->links) - 1;
+}
+
+static void channel_open(struct repl_shell *s, struct stream **channel)
+{
+    *channel = link_open(s->following.links, &s->following.target, &stream_user_ops, s);
+    if (*channel != NULL)
+        return;
+    /* Without this event the next attempt would wait for repl-timeout. */
+    struct replica_event event = {.kind = REPLICA_EVENT_DOWN,
+                                  .why = "out of memory, or too many control connections"};
+    repl_link_close(&s->following);
+    repl_replica_step(s, &event);
 }
 
 static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRESS_SIZE])
@@ -201,13 +224,8 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
                named ? text : "", network[0] != '\0' ? " in replication-network " : "", network);
     repl_host_note(s->host.shared, text); /* it may become a replica of ours */
     f->way++;
-    f->stream = link_open(f->links, &to, &stream_user_ops, s);
-    if (f->stream != NULL)
-        return;
-    /* Without this event the next attempt would wait for repl-timeout. */
-    struct replica_event event = {.kind = REPLICA_EVENT_DOWN,
-                                  .why = "out of memory, or too many control connections"};
-    repl_replica_step(s, &event);
+    f->target = to;
+    channel_open(s, &f->stream);
 }
 
 static void lookup_failed(struct repl_shell *s, const char *reason)
@@ -256,10 +274,12 @@ void repl_link_round(struct repl_shell *s)
 
 void repl_link_close(struct repl_following *f)
 {
-    struct stream *stream = f->stream;
-    f->stream = NULL;
+    struct stream *stream = f->stream, *rdb = f->rdb;
+    f->stream = f->rdb = NULL;
     if (stream != NULL)
         stream->ops->abort(stream);
+    if (rdb != NULL)
+        rdb->ops->abort(rdb);
     name_lookup_end(f->lookup);
     f->lookup = NULL;
 }
@@ -280,6 +300,18 @@ static void hand_over_fail(struct repl_shell *s, const char *why)
     struct replica_event event = {.kind = REPLICA_EVENT_DOWN, .why = why};
     repl_link_close(&s->following);
     repl_replica_step(s, &event);
+}
+
+/* Returns false, and changes nothing, if a request has not been sent completely. */
+static bool channels_hand_over(struct repl_shell *s, struct primary_link *link)
+{
+    struct repl_following *f = &s->following;
+    if (!link->dual)
+        return link_hand_over(f->stream, s->host.take, link);
+    if (f->stream->out.len > 0 || !link_hand_over(f->rdb, s->host.take_rdb_channel, link))
+        return false;
+    CHECK(link_hand_over(f->stream, s->host.take_main_channel, link));
+    return true;
 }
 
 static void hand_over(struct repl_shell *s, const struct replica_actions *a)
@@ -304,15 +336,16 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
     link->direct = a->direct;
+    link->dual = a->dual;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));
-    if (!link_hand_over(f->stream, s->host.take, link)) {
+    if (!channels_hand_over(s, link)) {
         /* It answers what it was not asked yet. */
         free(link);
         hand_over_fail(s, "the primary replied before the handshake was completely sent");
         return;
     }
-    f->stream = NULL;
+    f->stream = f->rdb = NULL;
     f->link = link;
     s->sync.resyncs = link->full;
     if (!link->full) {
@@ -321,20 +354,25 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     }
 }
 
-static void act(struct repl_shell *s, const struct replica_actions *a)
+static void act(struct repl_shell *s, const struct replica_event *event,
+                const struct replica_actions *a)
 {
     struct repl_following *f = &s->following;
+    struct stream *source = event->rdb ? f->rdb : f->stream;
     if (a->text[0] != '\0')
         log_line(a->warning ? LOG_LEVEL_WARNING : LOG_LEVEL_NOTICE, "%s", a->text);
-    if (a->used > 0 && f->stream != NULL)
-        f->stream->ops->consume(f->stream, a->used);
+    if (a->used > 0 && source != NULL)
+        source->ops->consume(source, a->used);
     if (a->close) {
         repl_link_close(f);
         link_end(f);
     }
     f->opens |= a->open;
-    if (a->send.len > 0 && f->stream != NULL)
-        (void)link_send(f->stream, a->send.data, a->send.len);
+    if (a->open_rdb)
+        channel_open(s, &f->rdb);
+    struct stream *sink = a->send_rdb ? f->rdb : f->stream;
+    if (a->send.len > 0 && sink != NULL)
+        (void)link_send(sink, a->send.data, a->send.len);
     if (a->transfer != REPLICA_TRANSFER_NONE)
         hand_over(s, a);
 }
@@ -362,12 +400,13 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
         .timeout_us = (uint64_t)c->repl_timeout_s * 1000000,
         .failover = s->failover.state == REPL_FAILOVER_IN_PROGRESS,
         .loads_directly = event->kind == REPLICA_EVENT_BYTES && loads_directly(s),
+        .dual_channel = c->dual_channel_replication,
     };
     if (event->now_us == 0)
         event->now_us = clock_now_us();
     event->settings = &settings;
     replica_step(f->step, event, &actions);
-    act(s, &actions);
+    act(s, event, &actions);
     if (f->opens && f->link == NULL && f->stream == NULL && !s->sync.held) {
         f->opens = false;
         link_open_now(s);

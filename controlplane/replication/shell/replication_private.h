@@ -1,6 +1,7 @@
 /* What the files of replication's shell share. */
 #pragma once
 #include "failover.h"
+#include "links.h"
 #include "replica_step.h"
 #include "replicas_marker.h"
 #include "replication_cluster.h"
@@ -15,6 +16,8 @@ struct repl_following {
     struct mailbox *control;
     struct replica *step;
     struct stream *stream;      /* in the handshake; NULL: none */
+    struct stream *rdb;         /* its RDB channel; NULL: none */
+    struct link_target target;  /* of both */
     struct primary_link *link;  /* on its lcore; NULL: none */
     bool opens;                 /* a new link as soon as the last one is released */
     struct name_lookup *lookup; /* of host, for a new link; NULL: none */
@@ -150,5 +153,5 @@ void repl_replica_settle(struct repl_shell *s);
 
 /* ---- replication_link.c ---- */
 void repl_replica_step(struct repl_shell *s, struct replica_event *event);
-/* The handshake's connection, if there is one. */
+/* Closes the handshake's connections, if there are any. */
 void repl_link_close(struct repl_following *f);

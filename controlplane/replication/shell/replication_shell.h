@@ -52,6 +52,9 @@ struct repl_host {
     void (*refuse)(void *arg, bool refuses);
     /* replication/replica/follower.h: struct link's take. */
     void (*take)(void *link, void *worker, struct stream *stream, struct slice unused);
+    /* Instead of take in a dual-channel sync, in this order. */
+    void (*take_rdb_channel)(void *link, void *worker, struct stream *stream, struct slice unused);
+    void (*take_main_channel)(void *link, void *worker, struct stream *stream, struct slice unused);
 };
 
 struct repl_shell *repl_shell_new(const struct repl_host *host);

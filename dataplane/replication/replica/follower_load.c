@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "cluster_view.h"
+#include "dual_channel.h"
 #include "follower_private.h"
 #include "hash_slots.h"
 #include "load_place.h"
@@ -237,7 +238,8 @@ static void on_ended(void *arg, struct load *thread)
         return;
     }
     bool complete = pipe_is_read(f);
-    if (f->link->direct && result->good && result->info.repl_offset > (int64_t)f->link->offset)
+    if (f->link->direct && !f->link->dual && result->good &&
+        result->info.repl_offset > (int64_t)f->link->offset)
         f->link->offset = (uint64_t)result->info.repl_offset;
     if (f->phase == FOLLOWER_ENDS || is_refused(f, result, complete)) {
         thread_free(l);
@@ -373,6 +375,8 @@ static bool receive(struct follower *f)
         return false;
     if (!bytes_take(f, &got))
         return true;
+    if (l->payload.done && dual_channel_of(f->tcp))
+        dual_channel_payload_end(dual_channel_of(f->tcp));
     if (l->payload.begun && l->stage == STAGE_HEAD) {
         if (!thread_start(f)) {
             follower_fail(f, FOLLOWER_GOES_ON,
@@ -404,8 +408,16 @@ static void load_drop(struct follower *f)
 bool follower_load(struct follower *f)
 {
     struct follower_load *l = f->load;
+    struct dual_channel *dual = dual_channel_of(f->tcp);
+    const char *failure = dual ? dual_channel_run(dual) : NULL;
+    if (failure) {
+        follower_fail(f, FOLLOWER_GOES_ON, "%s", failure);
+        return true;
+    }
     if (l->stage == STAGE_PLACED) {
         load_drop(f);
+        if (dual)
+            dual_channel_stream_begin(dual);
         follower_apply_begin(f);
         return true;
     }
@@ -443,5 +455,8 @@ void follower_load_free(struct follower *f)
 
 uint64_t follower_load_next_us(const struct follower *f)
 {
+    const struct dual_channel *dual = dual_channel_of(f->tcp);
+    if (dual && dual_channel_is_full(dual))
+        return f->worker->now_us + FULL_WAIT_US;
     return f->load && f->load->full_us > 0 ? f->load->full_us + FULL_WAIT_US : UINT64_MAX;
 }
