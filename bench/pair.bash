@@ -1,0 +1,33 @@
+# shellcheck shell=bash
+# Two slotwire nodes and two Valkey nodes on one bridge, for the comparisons that need a pair. Sourced after lib.sh.
+lab() { "$root/scripts/lab" "$@"; }
+
+# Creates the lab, with no node running. Valkey's nodes are each behind a veth pair.
+pair_lab_up() {
+  local i
+  lab up 2 bench
+  trap 'lab down; bench_end' EXIT
+  for i in 1 2; do
+    lab node $i kill
+    ip netns add "sw$SLOTWIRE_LAB$i"; namespaces+=("sw$SLOTWIRE_LAB$i")
+    ip link add eth0 netns "sw$SLOTWIRE_LAB$i" type veth peer name "valkey$i" netns "slotwire-$SLOTWIRE_LAB"
+    ip -n "sw$SLOTWIRE_LAB$i" addr add "10.77.0.1$i/24" dev eth0
+    ip -n "sw$SLOTWIRE_LAB$i" link set eth0 up
+    lab exec ip link set "valkey$i" master br0 up
+  done
+}
+
+# NAME_start I VALKEY_OPTION...: starts an empty node, and appends its address and process ID to $pair.
+slotwire_start() {
+  rm -f "$(lab node "$1" dir)/nodes.conf"
+  lab node "$1" start
+  pair+=("10.77.0.$1" "$(lab node "$1" pid)")
+}
+valkey_start() {
+  start "$work/valkey$1.log" ip netns exec "sw$SLOTWIRE_LAB$1" "$valkey" --bind "10.77.0.1$1" --protected-mode no \
+    --save "" --dir "$(mktemp -d -p "$work")" --enable-debug-command yes "${@:2}"
+  pair+=("10.77.0.1$1" $!)
+  wait_ping "10.77.0.1$1" 6379 lab exec
+}
+slotwire_stop() { lab node "$1" kill; }
+valkey_stop() { stop_last; }
