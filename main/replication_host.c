@@ -1,6 +1,7 @@
 #include "replication_host.h"
 #include "control.h"
 #include "dual_channel.h"
+#include "export.h"
 #include "follower.h"
 #include "import.h"
 #include "persistence_worker.h"
@@ -58,6 +59,11 @@ static void snapshot(void *arg, const char *replid, bool file, bool for_valkey)
     replica_snapshot_order(first_lcore(arg), replid, file, for_valkey, control_snapshot_news);
 }
 
+static void resync_by_slot(void *arg, const char *replid)
+{
+    export_resync_order(first_lcore(arg), replid, control_snapshot_news);
+}
+
 static void follow(void *arg, bool follows, bool logs)
 {
     struct machine *machine = arg;
@@ -109,6 +115,7 @@ struct repl_host replication_host_make(struct machine *machine)
                               .log_off = log_off,
                               .log_on = log_on,
                               .snapshot = snapshot,
+                              .resync_by_slot = resync_by_slot,
                               .follow = follow,
                               .hold_writes = hold_writes,
                               .key_count = key_count,

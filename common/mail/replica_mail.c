@@ -17,6 +17,8 @@ void replica_seat_free(struct replica_seat *seat)
         chain_reader_close(&seat->log);
     if (seat->payload.block)
         chain_reader_close(&seat->payload);
+    if (seat->later_log.block)
+        chain_reader_close(&seat->later_log);
     free(seat);
 }
 

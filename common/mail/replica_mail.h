@@ -46,6 +46,7 @@ struct replica_seat {
     bool takeover;             /* our primary: it wants to follow us from now on */
     bool eof;                  /* it takes payloads that end with a mark */
     bool valkey;               /* it needs snapshots in Valkey's format */
+    bool by_slot;              /* it can take a resync by slot (migration/export/export.h) */
     /* With answer. */
     enum replica_answer answered;
     unsigned place; /* in repl_shared; REPL_PLACE_NONE: refused */
@@ -56,6 +57,7 @@ struct replica_seat {
     char error[REPLICA_ERROR_SIZE];
     /* With complete. */
     uint64_t payload_end;
+    struct chain_reader later_log; /* in a resync by slot, log is closed until then */
     bool was_cut; /* control's */
 };
 
@@ -74,4 +76,5 @@ struct snapshot_news {
     uint64_t offset;                  /* CUT: of the log */
     struct chain_reader log, payload; /* CUT: behind the cut, and at the first byte */
     uint64_t payload_end;             /* COMPLETE */
+    /* In a resync by slot, log comes with COMPLETE instead of CUT. */
 };

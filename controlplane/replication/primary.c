@@ -37,11 +37,11 @@ static bool waits_for(const struct primary_place *place, bool file)
 
 static bool can_load_snapshot(const struct primary *p, const struct primary_place *place)
 {
-    return waits_for(place, p->snapshot_file) && place->valkey == p->snapshot_valkey;
+    return waits_for(place, p->snapshot_file) && place->format == p->snapshot_format;
 }
 
-/* Returns the format of the replica that has waited longest, so that neither format starves. */
-static bool oldest_is_valkey(const struct primary *p, bool file)
+/* Returns the format of the replica that has waited longest, so that no format starves. */
+static enum primary_format oldest_format(const struct primary *p, bool file)
 {
     const struct primary_place *oldest = NULL;
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
@@ -49,7 +49,7 @@ static bool oldest_is_valkey(const struct primary *p, bool file)
         if (waits_for(place, file) && (!oldest || place->since_us < oldest->since_us))
             oldest = place;
     }
-    return oldest && oldest->valkey;
+    return oldest ? oldest->format : PRIMARY_RDB;
 }
 
 /* Long enough for a cut: at once by way of a file, else once nobody else is waited for. */
@@ -91,10 +91,10 @@ static void snapshot_want(struct primary *p, const struct primary_event *e,
         repl_ids_renew(p->ids, p->rng);
     p->snapshot = PRIMARY_SNAPSHOT_WANTED;
     p->snapshot_file = file;
-    p->snapshot_valkey = oldest_is_valkey(p, file);
+    p->snapshot_format = oldest_format(p, file);
     struct primary_action *a = act(actions, PRIMARY_SNAPSHOT);
     a->file = file;
-    a->valkey = p->snapshot_valkey;
+    a->format = p->snapshot_format;
 }
 
 static void attach(struct primary *p, unsigned place, struct primary_actions *actions)
@@ -123,8 +123,10 @@ static void on_end(struct primary *p, const struct primary_event *e,
                    struct primary_actions *actions)
 {
     bool failed = e->kind == PRIMARY_EVENT_FAILED;
+    /* The replicas of a failed resync by slot ask for a snapshot instead, which need not wait. */
+    bool falls_back = p->snapshot == PRIMARY_SNAPSHOT_RUNS && p->snapshot_format == PRIMARY_BY_SLOT;
     p->snapshot = PRIMARY_SNAPSHOT_NONE;
-    if (failed)
+    if (failed && !falls_back)
         p->retry_us = e->now_us + RETRY_US;
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
         if (p->places[i].phase != PRIMARY_ATTACHED)
@@ -172,9 +174,12 @@ static void on_sync(struct primary *p, const struct primary_event *e,
         a->offset = (uint64_t)e->sync.offset - 1;
         return;
     }
+    bool file = !p->config.diskless || !e->sync.eof;
     *place = (struct primary_place){.phase = PRIMARY_WAITING,
-                                    .file = !p->config.diskless || !e->sync.eof,
-                                    .valkey = e->sync.valkey,
+                                    .file = file,
+                                    .format = e->sync.by_slot && !file ? PRIMARY_BY_SLOT
+                                              : e->sync.valkey         ? PRIMARY_RDB_VALKEY
+                                                                       : PRIMARY_RDB,
                                     .since_us = e->now_us};
     if (p->snapshot == PRIMARY_SNAPSHOT_RUNS && p->snapshot_file && can_load_snapshot(p, place) &&
         log_has(&e->log, (int64_t)p->snapshot_offset + 1))

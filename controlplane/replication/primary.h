@@ -6,7 +6,8 @@
  * that need everything wait for the next cut; a diskless snapshot is delayed so that several share
  * it. Who asks after the cut waits for the next one, but for a snapshot that goes to a file: as
  * long as it is written, the log still has what follows it. Valkey 9 replicas share snapshots only
- * with each other, because Valkey has its own RDB format.
+ * with each other, because Valkey has its own RDB format. The same holds for the replicas of a
+ * resync by slot, which is treated as a diskless snapshot.
  *
  * Bounds: REPL_REPLICAS_MAX places, one snapshot at a time. The next one waits while more than
  * PRIMARY_SLOW_MAX replicas fetch earlier ones, so that few of those are kept, and a slow replica
@@ -42,11 +43,14 @@ enum primary_event_kind {
     PRIMARY_EVENT_TICK,
 };
 
+enum primary_format { PRIMARY_RDB, PRIMARY_RDB_VALKEY, PRIMARY_BY_SLOT };
+
 struct primary_sync {
     char id[REPL_ID_SIZE + 1]; /* "": everything is wanted (SYNC, PSYNC ? -1) */
     int64_t offset;            /* of the first byte wanted, from 1 on */
     bool eof;                  /* it takes a payload whose length is not known in advance */
     bool valkey;               /* it needs a snapshot in Valkey's format */
+    bool by_slot;              /* it can take a resync by slot instead */
 };
 
 struct primary_event {
@@ -72,7 +76,7 @@ struct primary_action {
     unsigned place;
     uint64_t offset; /* bytes that the replica has, or will have with the snapshot */
     bool file;
-    bool valkey; /* PRIMARY_SNAPSHOT: in Valkey's format */
+    enum primary_format format; /* PRIMARY_SNAPSHOT */
 };
 
 #define PRIMARY_ACTIONS_MAX (REPL_REPLICAS_MAX + 2)
@@ -91,8 +95,8 @@ enum primary_phase {
 
 struct primary_place {
     enum primary_phase phase;
-    bool file;   /* waits for one that goes to a file */
-    bool valkey; /* waits for one in Valkey's format */
+    bool file; /* waits for one that goes to a file */
+    enum primary_format format;
     uint64_t since_us;
 };
 
@@ -104,7 +108,8 @@ struct primary {
     struct primary_config config;
     struct primary_place places[REPL_REPLICAS_MAX];
     enum primary_snapshot snapshot;
-    bool snapshot_file, snapshot_valkey;
+    bool snapshot_file;
+    enum primary_format snapshot_format;
     uint64_t snapshot_offset;
     uint64_t alone_since_us; /* no replica; 0: there are some */
     bool log_was_off;        /* at the last tick */

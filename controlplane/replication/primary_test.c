@@ -114,7 +114,7 @@ static void test_formats(void **state)
         struct primary_event valkey = sync_of(0, "", -1, true);
         valkey.sync.valkey = true;
         assert_string_equal(step(&t, 0, valkey), diskless ? "snapshot" : "snapshot file");
-        assert_true(t.actions.list[0].valkey);
+        assert_int_equal(t.actions.list[0].format, PRIMARY_RDB_VALKEY);
         t.log.on = true;
         assert_string_equal(step(&t, 1, sync_of(2, "", -1, true)), "");
         assert_string_equal(step(&t, 2, cut(0)), diskless ? "full 0@0" : "full file 0@0");
@@ -123,10 +123,33 @@ static void test_formats(void **state)
         assert_string_equal(step(&t, 4, valkey), diskless ? "" : "full file 1@0");
         step(&t, 5, complete);
         assert_int_equal(t.actions.list[t.actions.count - 1].kind, PRIMARY_SNAPSHOT);
-        assert_false(t.actions.list[t.actions.count - 1].valkey);
+        assert_int_equal(t.actions.list[t.actions.count - 1].format, PRIMARY_RDB);
         assert_string_equal(step(&t, 6, cut(0)),
                             diskless ? "full 2@0, full 3@0" : "full file 2@0, full file 3@0");
     }
+}
+
+/* After a failure that the replicas have seen, their snapshot starts without the usual pause. */
+static void test_by_slot(void **state)
+{
+    struct trace t;
+    trace_begin(&t);
+    t.primary.config.delay_s = 0;
+    struct primary_event by_slot = sync_of(0, "", -1, true);
+    const struct primary_event failure = {.kind = PRIMARY_EVENT_FAILED};
+    by_slot.sync.by_slot = true;
+    assert_string_equal(step(&t, 0, by_slot), "snapshot");
+    assert_int_equal(t.actions.list[0].format, PRIMARY_BY_SLOT);
+    assert_string_equal(step(&t, 1, failure), "");
+    assert_string_equal(step(&t, 7, sync_of(1, "", -1, true)), "snapshot");
+    assert_string_equal(step(&t, 7, cut(0)), "full 0@0");
+    assert_string_equal(step(&t, 8, failure), "drop 0, snapshot");
+    assert_int_equal(t.actions.list[1].format, PRIMARY_RDB);
+
+    trace_begin(&t);
+    t.primary.config.diskless = false;
+    assert_string_equal(step(&t, 0, by_slot), "snapshot file");
+    assert_int_equal(t.actions.list[0].format, PRIMARY_RDB);
 }
 
 /* repl-diskless-sync-max-replicas: that many need not wait. */
@@ -269,6 +292,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_diskless), cmocka_unit_test(test_formats),
+        cmocka_unit_test(test_diskless), cmocka_unit_test(test_by_slot),
         cmocka_unit_test(test_enough),   cmocka_unit_test(test_file),
         cmocka_unit_test(test_partial),  cmocka_unit_test(test_slow),
         cmocka_unit_test(test_promoted), cmocka_unit_test(test_failure),

@@ -25,6 +25,8 @@
 #define CROWDED_WAIT_US 1000
 #define DELAY_PIECE_US 10000
 
+const struct load_replayer_ops *load_replayer_ops;
+
 /* The state of one thread. */
 struct loader {
     struct load *load;
@@ -49,6 +51,8 @@ struct load {
      * the result. */
     pthread_mutex_t lock;
     struct rdb_load load;
+    struct loader *alone; /* the file has commands, and the other threads end */
+    struct load_replayer *replayer;
     bool ended;
     uint64_t error_offset; /* of the first error in the file; UINT64_MAX: none */
     uint64_t bytes, span_keys, began_us, told_us;
@@ -160,6 +164,32 @@ static void delay(const struct load *l, uint64_t keys)
     qsbr_online();
 }
 
+/* [locked] */
+static const char *commands_run(void *arg, struct slice text)
+{
+    struct loader *t = arg;
+    struct load *l = t->load;
+    if (!l->alone) {
+        l->alone = t;
+        ks_declare_alone(t->ks);
+    }
+    if (text.len == 0)
+        return NULL;
+    if (!l->replayer && !(l->replayer = load_replayer_ops->open(t->ks)))
+        return "out of memory";
+    return load_replayer_ops->run(l->replayer, text);
+}
+
+/* [locked] */
+static void commands_end(struct load *l)
+{
+    if (!load_replayer_ops->is_between_commands(l->replayer))
+        load_fail(l, l->bytes, "the payload ends in the middle of a command");
+    load_replayer_ops->close(l->replayer);
+    l->replayer = NULL;
+    l->load.info.keys = ks_count(l->keyspace);
+}
+
 /* [locked] Reads one buffer, and decodes what is not in a span. */
 static void buffer_take(struct loader *t)
 {
@@ -171,7 +201,9 @@ static void buffer_take(struct loader *t)
     uint64_t keys = l->load.info.keys;
     struct slice in = slice_from(t->buffer, l->kept + (size_t)len);
     l->load.options.ks = t->ks;
-    l->load.spans = l->threads > 1 ? &t->spans : NULL;
+    l->load.options.commands = l->options.followed && t->ks ? commands_run : NULL;
+    l->load.options.arg = t;
+    l->load.spans = l->threads > 1 && !l->alone ? &t->spans : NULL;
     enum rdb_load_result result = rdb_load_step(&l->load, &in, len == 0);
     if (result == RDB_LOAD_FAILED)
         load_fail(l, l->load.error_offset, l->load.error);
@@ -192,7 +224,8 @@ static void loader_run(struct loader *t)
 {
     struct load *l = t->load;
     bool good = true, more = true;
-    for (unsigned turn = t->index; more || !good; turn += l->threads) {
+    unsigned step = l->threads;
+    for (unsigned turn = t->index; more || !good; turn += step) {
         ks_mem_attach_bulk(turn);
         qsbr_offline();
         pthread_mutex_lock(&l->lock);
@@ -204,9 +237,13 @@ static void loader_run(struct loader *t)
         l->span_keys += t->decoder.info.keys - t->keys_reported;
         t->keys_reported = t->decoder.info.keys;
         t->spans.count = 0;
-        if (!l->ended)
+        bool excluded = l->alone && l->alone != t;
+        if (!l->ended && !excluded)
             buffer_take(t);
-        more = !l->ended;
+        if (l->ended && l->replayer && !excluded)
+            commands_end(l);
+        more = !l->ended && !excluded;
+        step = l->alone ? 1 : l->threads;
         pthread_mutex_unlock(&l->lock);
         good = rdb_load_spans(&t->decoder, &t->spans);
         reclaim(t);

@@ -8,7 +8,8 @@
  * Old data set and new one are both in memory for a while. Where that is too much, look at the file
  * first (check_only), then drop the old one, then load.
  *
- * The threads take turns to read a buffer, and decode their buffers concurrently (ADR 8).
+ * The threads take turns to read a buffer, and decode their buffers concurrently (ADR 8). The
+ * payload of a resync by slot contains commands, and one thread loads all of it.
  *
  * Bound: a buffer of LOAD_BUFFER_BYTES per thread in addition to the data; nothing is allocated
  * ahead of what has arrived. */
@@ -22,6 +23,19 @@
 #define LOAD_BUFFER_BYTES ((size_t)256 << 10)
 
 struct load;
+
+/* Executes commands on the keyspace of a load. Implemented by commands/replayer.h. */
+struct load_replayer;
+struct load_replayer_ops {
+    /* The keyspace has no other user. Returns NULL when out of memory. */
+    struct load_replayer *(*open)(struct ks *ks);
+    /* Executes the commands that are complete. Returns NULL, or the cause of a failure. */
+    const char *(*run)(struct load_replayer *r, struct slice commands);
+    bool (*is_between_commands)(const struct load_replayer *r);
+    void (*close)(struct load_replayer *r);
+};
+/* Set before the first load. */
+extern const struct load_replayer_ops *load_replayer_ops;
 
 struct load_options {
     int fd;           /* read from where it stands on; stays the caller's */

@@ -301,10 +301,25 @@ static enum rdb_result key_read(struct rdb_load *l)
             return result;
     }
     l->burst_database = l->file.database;
+    l->has_keys = true;
     return value_read(l);
 }
 
 /* ---- steps ---- */
+
+/* Commands need all earlier keys, so no other loader decodes a part of this file. */
+static enum rdb_result commands_take(struct rdb_load *l)
+{
+    if (!l->options.commands || (l->has_keys && !l->has_commands))
+        return wrong(l, RDB_UNSUPPORTED,
+                     "the file is the payload of a resync by slot, which only a replica can load");
+    l->has_commands = true;
+    l->spans = NULL;
+    enum rdb_result result = l->burst_len > 0 ? burst_store(l) : RDB_DONE;
+    const char *error =
+        result == RDB_DONE ? l->options.commands(l->options.arg, l->file.text) : NULL;
+    return error ? wrong(l, RDB_INVALID, error) : result;
+}
 
 static enum rdb_result item_read(struct rdb_load *l)
 {
@@ -313,6 +328,8 @@ static enum rdb_result item_read(struct rdb_load *l)
         return result;
     switch (l->file.item) {
     case RDB_ITEM_AUX:
+        if (slice_equal(l->file.name, slice_str(RDB_COMMANDS_AUX)))
+            return commands_take(l);
         if (slice_equal(l->file.name, slice_str(SAVED_SCRIPT_AUX)))
             return saved_scripts_add(&l->info.scripts, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
         aux_take(l);
@@ -368,6 +385,7 @@ static bool span_take(struct rdb_load *l, const struct slice *in, bool last)
                               .database = l->file.database,
                               .version = l->file.version,
                               .positioned = l->info.repl_offset >= 0};
+    l->has_keys |= scan.len > 0;
     l->file.database = scan.database;
     *rest = slice_from(rest->data + scan.len, rest->len - scan.len);
     return !scan.incomplete || last || rest->len >= RDB_SPAN_RECORD_MAX;

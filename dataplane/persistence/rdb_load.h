@@ -24,6 +24,10 @@
 #define RDB_LOAD_ERROR_SIZE 320
 #define RDB_LOAD_BURST 32
 #define RDB_ID_SIZE 41
+/* In a resync by slot (ADR 31), the texts of these auxiliary fields form a stream of commands. They
+ * apply to the keys before them. A field may end inside a command, but no key follows it then. The
+ * first one precedes all keys. */
+#define RDB_COMMANDS_AUX "slotwire-commands"
 
 struct rdb_load_options {
     struct ks *ks; /* now_ms set; NULL: the file is only looked at */
@@ -32,6 +36,10 @@ struct rdb_load_options {
     bool keep_expired;  /* a replica: its primary says when they go */
     bool followed;      /* by the primary's stream: what is missing of a slot that moves comes */
     bool lfu;           /* by maxmemory-policy: which of a key's two ages counts */
+    /* Executes the text of a field RDB_COMMANDS_AUX. Returns NULL, or the cause of a failure.
+     * NULL: such a file is refused. */
+    const char *(*commands)(void *arg, struct slice text);
+    void *arg;
 };
 
 /* A function, by what its library says of it. */
@@ -107,6 +115,7 @@ struct rdb_load {
     struct rdb_reader reader;
     struct rdb_decoder decoder;
     bool decoding;
+    bool has_keys, has_commands; /* so far */
     struct function_library **functions_end;
     struct entry *burst[RDB_LOAD_BURST]; /* made, and not yet stored */
     unsigned burst_len;

@@ -53,7 +53,8 @@ static void act_full(struct repl_shell *s, struct replica_seat *seat,
     const struct snapshot_news *news = s->news;
     bool at_cut = news != NULL && news->stage == SNAPSHOT_CUT;
     if (at_cut) {
-        chain_reader_copy(&seat->log, &news->log);
+        if (news->log.block != NULL)
+            chain_reader_copy(&seat->log, &news->log);
     } else if (!s->host.log_open(s->host.arg, &seat->log, a->offset)) {
         cut(seat);
         return;
@@ -71,6 +72,8 @@ static void act_complete(struct repl_shell *s, struct replica_seat *seat)
 {
     if (seat->file)
         chain_reader_copy(&seat->payload, &s->news->payload);
+    if (s->news->log.block != NULL)
+        chain_reader_copy(&seat->later_log, &s->news->log);
     seat->payload_end = s->news->payload_end;
     seat_mail_post_lcore(&seat->complete);
 }
@@ -78,9 +81,15 @@ static void act_complete(struct repl_shell *s, struct replica_seat *seat)
 static void act_snapshot(struct repl_shell *s, const struct primary_action *a)
 {
     repl_shell_publish(s);
+    if (a->format == PRIMARY_BY_SLOT) {
+        log_notice("Starting a resync by slot for replicas.");
+        s->host.resync_by_slot(s->host.arg, s->ids.replid);
+        return;
+    }
+    bool valkey = a->format == PRIMARY_RDB_VALKEY;
     log_notice("Starting a snapshot for replicas, %s%s.", a->file ? "disk-based" : "diskless",
-               a->valkey ? ", in Valkey's format" : "");
-    s->host.snapshot(s->host.arg, s->ids.replid, a->file, a->valkey);
+               valkey ? ", in Valkey's format" : "");
+    s->host.snapshot(s->host.arg, s->ids.replid, a->file, valkey);
 }
 
 static void act_log_off(struct repl_shell *s)
@@ -245,6 +254,7 @@ void repl_primary_ask(struct repl_shell *s, struct replica_seat *seat)
     event.sync.offset = seat->offset;
     event.sync.eof = seat->eof;
     event.sync.valkey = seat->valkey;
+    event.sync.by_slot = seat->by_slot;
     step(s, &event);
 }
 

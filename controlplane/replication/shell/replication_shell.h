@@ -38,6 +38,8 @@ struct repl_host {
      * Valkey's format. What becomes of it comes as mail (struct snapshot_news) for
      * control_snapshot_news(). */
     void (*snapshot)(void *arg, const char *replid, bool file, bool for_valkey);
+    /* The same for a resync by slot. */
+    void (*resync_by_slot)(void *arg, const char *replid);
     /* Soon, in a write barrier: the node begins or ends to be a replica; logs: its own changes are
      * recorded from then on. News come for control_role_news(). */
     void (*follow)(void *arg, bool follows, bool logs);

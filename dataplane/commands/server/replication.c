@@ -40,6 +40,7 @@ static void set_capability(const struct call *c, struct replica_link *link, stru
         link->capa_singly = link->eof && c->argc == 3;
     link->eof |= slice_equal_word(value, "eof");
     link->psync2 |= slice_equal_word(value, "psync2");
+    link->by_slot |= slice_equal_word(value, "slotwire-stream");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
 }

@@ -2,7 +2,8 @@
  *
  * A command on keys that have not been sent is dropped, because their later copy includes its
  * effect. A command on keys of both kinds cannot run on the target. It is dropped too, and the sent
- * keys that it has changed become pending, so that they are sent again.
+ * keys that it has changed become pending, so that they are sent again. MSET and DEL treat each key
+ * by itself, so the target executes their part for the sent keys instead.
  *
  * A key becomes a sent one only under a claim and after export_changes_sync(). So a command is
  * always classified by the state that its keys had when it was executed. */
@@ -11,6 +12,7 @@
 #include "barrier.h"
 #include "command.h"
 #include "export_private.h"
+#include "hash_slots.h"
 #include "numbers.h"
 #include "repl_log.h"
 
@@ -74,11 +76,21 @@ uint64_t export_changes_lag(const struct export *x)
 
 /* ---- classifying a command ---- */
 
-static bool key_is_sent(const struct export *x, const struct key *key, unsigned database)
+static bool key_is_sent(const struct export *x, const struct key *key)
 {
-    bool passed =
-        database < x->walk_database || (database == x->walk_database && key->hash < x->walk_hash);
+    bool whole = x->kind->whole;
+    uint32_t at = whole ? key->slot : ks_database_of(x->worker->ks->shared, key->slot);
+    uint32_t walk = whole ? x->slot : x->walk_database;
+    bool passed = at < walk || (at == walk && key->hash < x->walk_hash);
     return passed && !pending_has(&x->pending, key);
+}
+
+static bool is_one_of(const struct command *command, const char *const *names)
+{
+    for (; *names; names++)
+        if (strcmp(command->full_name, *names) == 0)
+            return true;
+    return false;
 }
 
 static void written_keys_invalidate(struct export *x, const struct call *c)
@@ -88,13 +100,48 @@ static void written_keys_invalidate(struct export *x, const struct call *c)
         command_keys_written(c->command, c->argv, c->argc, written, c->key_count);
     for (uint32_t i = 0; i < c->key_count && !x->failed; i++) {
         unsigned database = ks_database_of(c->ks->shared, c->keys[i].slot);
-        if ((!known || written[i]) && key_is_sent(x, &c->keys[i], database) &&
+        if ((!known || written[i]) && key_is_sent(x, &c->keys[i]) &&
             !pending_add(&x->pending, &c->keys[i], (uint16_t)database, true))
             export_fail(x, "Out of memory on the source");
     }
 }
 
-/* For a command in the slot that is being sent: returns true if the target has all of its keys. */
+/* Sends a command for the sent keys only. Each key has `words` arguments, including itself. */
+static void sent_keys_forward(struct export *x, const struct call *c, uint32_t sent, uint32_t words)
+{
+    struct slice *argv = malloc((1 + (size_t)sent * words) * sizeof(*argv));
+    size_t argc = 0;
+    if (!argv) {
+        export_fail(x, "Out of memory on the source");
+        return;
+    }
+    argv[argc++] = c->argv[0];
+    for (uint32_t i = 0; i < c->key_count; i++) {
+        if (!key_is_sent(x, &c->keys[i]))
+            continue;
+        for (uint32_t word = 0; word < words; word++) {
+            argv[argc] = c->argv[1 + i * words + word];
+            x->changes.sent_bytes += argv[argc++].len;
+        }
+    }
+    export_select(x, c->database);
+    export_command(x, argv, argc);
+    free(argv);
+}
+
+static void mixed_process(struct export *x, const struct call *c, uint32_t sent)
+{
+    static const char *const with_values[] = {"mset", "msetnx", NULL};
+    static const char *const without[] = {"del", "unlink", NULL};
+    if (is_one_of(c->command, with_values))
+        sent_keys_forward(x, c, sent, 2);
+    else if (is_one_of(c->command, without))
+        sent_keys_forward(x, c, sent, 1);
+    else
+        written_keys_invalidate(x, c);
+}
+
+/* Returns true if the target has all keys of the command. */
 static bool keys_are_sent(struct export *x, const struct command *command,
                           const struct resp_command *r)
 {
@@ -105,22 +152,15 @@ static bool keys_are_sent(struct export *x, const struct command *command,
                      .argv = r->argv,
                      .argc = r->argc,
                      .database = x->changes.database};
+    uint32_t sent = 0;
     command_keys_find(&c, room, &allocated);
-    bool sent = !(command->any_key && command->any_key(r->argv, r->argc));
-    for (uint32_t i = 0; i < c.key_count && sent; i++)
-        sent = key_is_sent(x, &c.keys[i], ks_database_of(c.ks->shared, c.keys[i].slot));
-    if (!sent)
-        written_keys_invalidate(x, &c);
+    for (uint32_t i = 0; i < c.key_count; i++)
+        sent += key_is_sent(x, &c.keys[i]);
+    bool all = sent == c.key_count && !(command->any_key && command->any_key(r->argv, r->argc));
+    if (!all && sent > 0)
+        mixed_process(x, &c, sent);
     free(allocated);
-    return sent;
-}
-
-static bool is_one_of(const struct command *command, const char *const *names)
-{
-    for (; *names; names++)
-        if (strcmp(command->full_name, *names) == 0)
-            return true;
-    return false;
+    return all;
 }
 
 /* Expiry and eviction continue during the pause. The target expires its own copy, and may keep an
@@ -132,11 +172,32 @@ static void paused_check(struct export *x, const struct command *command)
         export_fail(x, "%s has changed a slot while writes were paused", command->full_name);
 }
 
-static void keyless_check(struct export *x, const struct command *command)
+/* Returns true if a write without keys must be forwarded. A resync sends the functions at its end.
+ */
+static bool keyless_is_due(struct export *x, const struct command *command)
 {
-    static const char *const flushing[] = {"flushall", "flushdb", "swapdb", NULL};
-    if (is_one_of(command, flushing))
+    static const char *const flushing[] = {"flushall", "flushdb", NULL};
+    bool flushes = is_one_of(command, flushing), swaps = strcmp(command->name, "swapdb") == 0;
+    if (!x->kind->whole && (flushes || swaps))
         export_fail(x, "Data was flushed on the source (%s)", command->full_name);
+    else if (swaps)
+        export_fail(x, "SWAPDB has exchanged two databases");
+    return flushes && !x->failed;
+}
+
+/* For a resync. The slot alone decides about most commands, which saves hashing the key. */
+static bool whole_is_due(struct export *x, const struct command *command,
+                         const struct resp_command *r, struct slice first_key)
+{
+    const struct ks *ks = x->worker->ks;
+    if (x->slot == ks_slots(ks->shared) && !x->pending.first)
+        return true;
+    if (command->flags & CMD_ONE_KEY && !command->other_database) {
+        uint16_t slot = ks_slot_in(ks->databases[x->changes.database], key_slot(first_key));
+        if (slot > x->slot || (slot < x->slot && !x->pending.first))
+            return slot < x->slot;
+    }
+    return keys_are_sent(x, command, r);
 }
 
 static const struct command *command_find(const struct resp_command *r)
@@ -165,16 +226,17 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
     if (command->flags & CMD_ONE_KEY) {
         at = (uint32_t)command->keys[0].begin;
     } else if (command_keys(command, r->argv, r->argc, &at, 1) <= 0) {
-        keyless_check(x, command);
-        return false;
+        return keyless_is_due(x, command);
     }
+    if (x->kind->whole)
+        return whole_is_due(x, command, r, r->argv[at]);
     unsigned slot = key_slot(r->argv[at]);
     if (!export_has_slot(x, slot) || slot > x->slot ||
         (slot == x->slot && !keys_are_sent(x, command, r)))
         return false;
     if (x->paused)
         paused_check(x, command);
-    else if (command->acl & ACL_STREAM && !x->job->extended && is_one_of(command, extended))
+    else if (command->acl & ACL_STREAM && !x->extended && is_one_of(command, extended))
         export_fail_extended(x, r->argv[at]);
     return !x->paused;
 }
@@ -258,10 +320,9 @@ static bool piece_process(struct export *x, struct slice piece)
     return true;
 }
 
-void export_changes_drain(struct export *x)
+void export_changes_drain_to(struct export *x, uint64_t end)
 {
     struct chain_reader *reader = &x->changes.reader;
-    uint64_t end = repl_log_end(x->worker->node->repl_log);
     for (unsigned count = 1; !x->failed && reader->offset < end; count++) {
         struct slice piece = chain_reader_peek(reader);
         if (piece.len == 0) /* the log was restarted, which the next time slice reports */
@@ -269,6 +330,11 @@ void export_changes_drain(struct export *x)
         else if (!piece_process(x, piece) || count % PACE_COMMANDS == 0)
             export_pace(x);
     }
+}
+
+void export_changes_drain(struct export *x)
+{
+    export_changes_drain_to(x, repl_log_end(x->worker->node->repl_log));
 }
 
 void export_changes_sync(struct export *x)

@@ -7,16 +7,19 @@
 /* Stale keys are claimed together, so that commands between them cannot invalidate one while the
  * next is sent. */
 #define STALE_BATCH_KEYS 256
+/* A resync lets the names of stale keys accumulate up to here. A key that is invalidated all the
+ * time is then sent again only rarely. */
+#define STALE_KEPT_BYTES ((size_t)1 << 20)
 
-/* Changes have priority, but the snapshot advances with every share of them, so that it ends even
- * if they fill the connection. */
+/* Changes have priority, but a migration advances with every share of them, so that it ends even if
+ * they fill the connection. A replica that cannot keep up with them would never be synchronised. */
 static void window_await(struct export *x)
 {
     uint64_t share_end = x->changes.sent_bytes + EXPORT_WINDOW_BYTES / 4;
     export_pace(x);
     export_changes_drain(x);
-    while (!x->failed && (x->overfull || x->changes.sent_bytes < share_end) &&
-           (stream_unsent_bytes(x->stream) >= EXPORT_WINDOW_BYTES || export_is_far_ahead(x))) {
+    while (!x->failed && (x->kind->whole || x->overfull || x->changes.sent_bytes < share_end) &&
+           x->kind->is_ahead(x)) {
         export_yield(x, false);
         export_changes_drain(x);
     }
@@ -37,15 +40,10 @@ static const struct entry *claimed_entry(struct ks *ks, struct claim *claim, con
     return e;
 }
 
-/* Sends the first count pending keys. */
-static void pending_send(struct export *x, uint32_t count)
+/* Sends the first count pending keys, which the claim covers, and releases it. */
+static void claimed_send(struct export *x, struct claim *claim, uint32_t count)
 {
-    struct claim *claim = claim_new(count);
-    const struct pending_key *k = x->pending.first;
-    for (uint32_t i = 0; claim && i < count; i++, k = k->next)
-        claim_add_key(claim, &k->key, false);
-    if (!export_claim(x, claim))
-        return;
+    const struct pending_key *k;
     x->claims_keys = true;
     for (uint32_t i = 0; i < count && !x->failed; i++) {
         k = x->pending.first;
@@ -62,13 +60,28 @@ static void pending_send(struct export *x, uint32_t count)
     export_release(x, claim);
 }
 
+/* Sends the first count pending keys. */
+static void pending_send(struct export *x, uint32_t count)
+{
+    struct claim *claim = claim_new(count);
+    const struct pending_key *k = x->pending.first;
+    for (uint32_t i = 0; claim && i < count; i++, k = k->next)
+        claim_add_key(claim, &k->key, false);
+    if (export_claim(x, claim))
+        claimed_send(x, claim, count);
+}
+
+static uint32_t batch_keys(const struct export *x)
+{
+    return x->pending.table.count < STALE_BATCH_KEYS ? x->pending.table.count : STALE_BATCH_KEYS;
+}
+
 /* Writes may invalidate keys as fast as they are sent again. They have to wait once as many keys
  * have been sent as were stale at first. */
 static void stale_send(struct export *x)
 {
     for (int64_t budget = x->pending.table.count; x->pending.first && !x->failed;) {
-        uint32_t count = x->pending.table.count;
-        count = count < STALE_BATCH_KEYS ? count : STALE_BATCH_KEYS;
+        uint32_t count = batch_keys(x);
         x->contended = budget <= 0;
         budget -= count;
         window_await(x);
@@ -92,8 +105,7 @@ static bool entry_visit(void *arg, const struct entry *e, uint64_t hash)
     struct export *x = step->export;
     if (x->failed || (step->filters && key_slot(entry_key(e)) != x->slot))
         return !x->failed;
-    export_select(x, x->walk_database);
-    if (export_small_value(x, e))
+    if (x->kind->key_send(x, e, x->walk_database))
         return !x->failed && x->out->len < x->until_len;
     const struct key key = {entry_key(e), hash, step->slot};
     if (!pending_add(&x->pending, &key, (uint16_t)x->walk_database, false))
@@ -107,7 +119,9 @@ static void walk_step(struct export *x)
 {
     struct ks *ks = x->worker->ks;
     struct ks_database in = ks->databases[x->walk_database];
-    struct step step = {x, ks_slot_in(in, (uint16_t)x->slot), in.mask != SLOTS - 1, false};
+    bool whole = x->kind->whole;
+    struct step step = {x, whole ? (uint16_t)x->slot : ks_slot_in(in, (uint16_t)x->slot),
+                        !whole && in.mask != SLOTS - 1, false};
     struct slot_walk walk = {step.slot, x->walk_hash, entry_visit, &step};
     struct claim *claim = claim_new(1);
     if (claim)
@@ -116,7 +130,7 @@ static void walk_step(struct export *x)
         return;
     /* A cluster node counts the keys of each hash slot, which saves walking past those of others.
      */
-    bool more = !x->worker->node->cluster ||
+    bool more = whole || !x->worker->node->cluster ||
                 ks_hash_slot_count(ks->shared, x->walk_database, (uint16_t)x->slot) > 0;
     while (more) {
         more = ks_slot_walk(ks, &walk);
@@ -124,7 +138,7 @@ static void walk_step(struct export *x)
             break;
     }
     x->walk_hash = more ? walk.next_hash : 0;
-    x->walk_database += !more;
+    *(whole ? &x->slot : &x->walk_database) += !more;
     export_release(x, claim);
 }
 
@@ -145,8 +159,51 @@ static void slot_send(struct export *x)
     stale_send(x);
 }
 
+/* ---- all keys ---- */
+
+/* The last resort when commands keep invalidating keys as fast as they are sent again: all writers
+ * wait while the rest is queued. */
+static void pending_send_all(struct export *x)
+{
+    struct claim *claim = claim_new(1);
+    if (claim)
+        claim_add_all(claim, false);
+    if (!export_claim(x, claim))
+        return;
+    export_visit(x); /* opening this claim does not wait for short commands */
+    export_changes_sync(x);
+    claimed_send(x, claim, x->pending.table.count);
+}
+
+static void whole_send(struct export *x)
+{
+    const struct keyspace *k = x->worker->ks->shared;
+    while (!x->failed && x->slot < ks_slots(k)) {
+        window_await(x);
+        if (x->pending.first && !x->pending.first->stale) {
+            pending_send(x, 1);
+        } else if (x->pending.bytes > STALE_KEPT_BYTES) {
+            pending_send(x, batch_keys(x));
+        } else {
+            x->walk_database = ks_database_of(k, (uint16_t)x->slot);
+            walk_step(x);
+        }
+    }
+    for (int64_t budget = x->pending.table.count; budget > 0 && x->pending.first && !x->failed;) {
+        window_await(x);
+        budget -= batch_keys(x);
+        pending_send(x, batch_keys(x));
+    }
+    if (x->pending.first)
+        pending_send_all(x);
+}
+
 void export_keys(struct export *x)
 {
+    if (x->kind->whole) {
+        whole_send(x);
+        return;
+    }
     for (x->slot = 0; x->slot < SLOTS && !x->failed; x->slot++) {
         if (!export_has_slot(x, x->slot))
             continue;

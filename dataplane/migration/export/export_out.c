@@ -61,23 +61,11 @@ void export_select(struct export *x, unsigned database)
                        2);
 }
 
-static size_t ahead_max_bytes(const struct export *x)
-{
-    if (x->worker->write_limits & WRITES_NO_MEMORY)
-        return EXPORT_WINDOW_BYTES;
-    return (size_t)x->worker->config->slot_migration_buffer_limit_bytes / 4;
-}
-
-bool export_is_far_ahead(const struct export *x)
-{
-    return x->out->len >= ahead_max_bytes(x);
-}
-
 /* Returns true while the target is far behind. A writer that waits for a claimed key holds up write
  * barriers, and these all other writers, so that wait is limited. */
 static bool must_wait(struct export *x, uint64_t since_us)
 {
-    if (x->failed || !export_is_far_ahead(x))
+    if (x->failed || !x->kind->is_far_ahead(x))
         return false;
     if (x->claims_keys && x->worker->now_us - since_us > CLAIM_STALL_US)
         export_fail(x, "The target has not read a large value for %d seconds",
@@ -87,8 +75,8 @@ static bool must_wait(struct export *x, uint64_t since_us)
 
 void export_write(struct export *x, struct slice bytes)
 {
-    /* The log is not read in the middle of a command, so a change waits only if it cannot fit. */
-    bool waits = x->claims_keys || bytes.len > ahead_max_bytes(x);
+    /* The log is not read in the middle of a command, so only a large change waits. */
+    bool waits = x->claims_keys || bytes.len > EXPORT_WINDOW_BYTES;
     x->in_command = true;
     while (bytes.len > WRITE_STEP_BYTES && !x->failed) {
         outbuf_append(x->out, bytes.data, WRITE_STEP_BYTES);

@@ -16,11 +16,6 @@ void export_gate_update(struct export *x)
     x->gate = gate;
 }
 
-static void on_visited(struct worker *w, void *arg)
-{
-    ((struct export *)arg)->answered = true;
-}
-
 /* The barrier ends with a visit, so every lcore has the seal before any writer continues. */
 static void in_barrier(void *arg, uint64_t log_end)
 {
@@ -36,8 +31,7 @@ void export_pause(struct export *x)
 {
     x->pausing = true;
     export_gate_update(x);
-    workers_visit(x->worker, NULL, on_visited, x);
-    export_await(x);
+    export_visit(x);
     while (!x->sealed && !x->failed) {
         write_barrier(x->worker, in_barrier, x);
         export_await(x);

@@ -49,11 +49,34 @@ struct export_changes {
     uint64_t sent_bytes;
 };
 
+struct export;
+
+/* What differs between a migration and a resync. */
+struct export_kind {
+    /* It sends all keys. The walk then follows the keyspace's slots instead of hash slots, a
+     * command may have keys in several of them, and FLUSHALL and FLUSHDB are forwarded. */
+    bool whole;
+    /* Sends the key without yielding, or returns false if it is too large for that. */
+    bool (*key_send)(struct export *x, const struct entry *e, unsigned database);
+    /* Returns true if the walk should wait for the receiver. */
+    bool (*is_ahead)(const struct export *x);
+    /* Returns true if a large value or command should wait too. */
+    bool (*is_far_ahead)(const struct export *x);
+    /* Once per loop iteration. */
+    void (*run)(struct export *x, uint32_t budget_us);
+    /* Reports the first failure. */
+    void (*fail)(struct export *x, const struct export_event *event);
+    /* Frees x. stopped: no mail runs any more. */
+    void (*end)(struct export *x, bool stopped);
+};
+
 struct export
 {
     struct export *next; /* of the lcore */
+    const struct export_kind *kind;
     struct worker *worker;
-    struct export_job *job;
+    struct export_job *job; /* NULL: a resync */
+    bool extended;          /* the receiver is slotwire, which holds every kind of value */
     bool failed, ending;
 
     struct stream *stream; /* NULL: closed */
@@ -61,7 +84,7 @@ struct export
     uint8_t input[EXPORT_INPUT_SIZE];
     size_t input_len;
 
-    struct outbuf *out;    /* the stream's queue; only while !failed */
+    struct outbuf *out;    /* the queue of commands; only while !failed */
     struct outbuf control; /* commands of the control thread that wait for !in_command */
     bool in_command;       /* the fiber has yielded in the middle of a command */
     uint32_t database;     /* that the target has selected */
@@ -75,7 +98,8 @@ struct export
     bool claims_keys; /* for a large value, so that waiting for the target delays others */
     bool answered;    /* the claim, visit or barrier that the fiber waits for is there */
 
-    /* The walk has passed all lower hash slots, and in this one the lower databases and hashes. */
+    /* The walk has passed all lower hash slots, and in this one the lower databases and hashes.
+     * With kind->whole, slot is one of the keyspace, and determines the database. */
     uint32_t slot, walk_database;
     uint64_t walk_hash;
     struct pending_keys pending;
@@ -97,11 +121,20 @@ static inline bool export_has_slot(const struct export *x, unsigned slot)
 }
 
 /* ---- export.c ---- */
+/* Adds a zeroed export to the lcore. */
+void export_init(struct export *x, const struct export_kind *kind, struct worker *w);
+/* Runs produce(x) on the export's fiber from now on. */
+void export_begin(struct export *x, void (*produce)(void *x));
+/* Runs the fiber for about budget_us, or until it has queued max_bytes of commands. */
+void export_slice(struct export *x, uint32_t budget_us, size_t max_bytes);
+/* Fails the export if the replication log no longer has all of this node's changes. */
+void export_source_check(struct export *x);
+/* Frees what an export no longer needs once its fiber has finished. */
+void export_data_free(struct export *x);
 /* Reports the first failure and closes the connection. */
 void export_fail(struct export *x, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* The same for a connection that has ended. */
 void export_disconnected(struct export *x, const char *text);
-void export_report(struct export *x, enum export_event_kind kind);
 /* [fiber] Ends the time slice. busy: the next one is due immediately. */
 void export_yield(struct export *x, bool busy);
 bool export_is_late(const struct export *x);
@@ -109,10 +142,15 @@ bool export_is_late(const struct export *x);
 void export_pace(struct export *x);
 /* [fiber] Waits until x->answered is set, also after a failure, and clears it. */
 void export_await(struct export *x);
+/* [fiber] Waits until every lcore has been between two commands. */
+void export_visit(struct export *x);
 /* [fiber] Gets a shared claim, and processes all earlier changes to its keys. Takes over claim,
  * which may be NULL for lack of memory. Returns false, with the claim freed, after a failure. */
 bool export_claim(struct export *x, struct claim *claim);
 void export_release(struct export *x, struct claim *claim);
+
+/* ---- export_job.c ---- */
+void export_report(struct export *x, enum export_event_kind kind);
 
 /* ---- export_link.c ---- */
 void export_link_open(struct export *x);
@@ -129,9 +167,6 @@ void export_put_bulk_head(struct outbuf *out, size_t len);
 /* Writes a command without yielding. */
 void export_put_command(struct outbuf *out, const struct slice *argv, size_t argc);
 void export_select(struct export *x, unsigned database);
-/* Returns true if a quarter of the buffer limit is queued. A claimed value may run that far ahead
- * of the target, because its writers wait until all of it is queued. */
-bool export_is_far_ahead(const struct export *x);
 /* [fiber] Writes a part of a command, of any length. */
 void export_write(struct export *x, struct slice bytes);
 /* [fiber] Ends the command that export_write() has begun. */
@@ -153,6 +188,8 @@ void export_changes_open(struct export *x);
 void export_changes_close(struct export *x);
 /* [fiber] Processes the log up to its current end. */
 void export_changes_drain(struct export *x);
+/* [fiber] The same up to an offset between two records. */
+void export_changes_drain_to(struct export *x, uint64_t end);
 /* [fiber] The same for all changes that have taken a ticket. */
 void export_changes_sync(struct export *x);
 /* Returns the bytes of the log that wait, without those of the command that is being read. */

@@ -103,7 +103,7 @@ static bool is_restorable(const struct export *x, const struct entry *e, size_t 
     const void *object = entry_object(e);
     if (type == OBJ_HASH && hash_has_times(object))
         return false;
-    if (type == OBJ_STREAM && !x->job->extended && xstream_is_extended(object))
+    if (type == OBJ_STREAM && !x->extended && xstream_is_extended(object))
         return false;
     return object_mem_bytes(type, object) <= max_bytes;
 }
@@ -308,7 +308,7 @@ static void stream_restore_send(struct export *x, const struct entry *e)
 static void stream_send(struct export *x, const struct entry *e)
 {
     const struct xstream *stream = entry_object(e);
-    if (!x->job->extended && xstream_is_extended(stream))
+    if (!x->extended && xstream_is_extended(stream))
         export_fail_extended(x, entry_key(e));
     else if (xstream_id_compare(stream->last_id, stream->max_deleted_id) < 0)
         stream_restore_send(x, e);

@@ -1,7 +1,7 @@
 inc_export = include_directories('.')
 
-export_lib = static_library('export', 'export.c', 'export_changes.c', 'export_keys.c', 'export_link.c', 'export_out.c',
-  'export_pause.c', 'export_pending.c', 'export_stream.c', 'export_value.c',
+export_lib = static_library('export', 'export.c', 'export_changes.c', 'export_job.c', 'export_keys.c', 'export_link.c',
+  'export_out.c', 'export_pause.c', 'export_pending.c', 'export_resync.c', 'export_stream.c', 'export_value.c',
   include_directories: inc_export,
   dependencies: exec_dep)
 
@@ -10,7 +10,7 @@ export_dep = declare_dependency(
   link_with: export_lib,
   dependencies: exec_dep)
 
-node_tests += {'migration/export': files('export_test.c')}
+node_tests += {'migration/export': files('export_test.c'), 'migration/export_resync': files('export_resync_test.c')}
 
 export_seeds = 'testing/export_link_fuzz_seeds'
 test('export/link_seeds',

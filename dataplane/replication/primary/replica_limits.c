@@ -250,7 +250,8 @@ static bool holds_up(const struct replica_link *link)
             atomic_load_explicit(&repl->replicas[i].payload_bytes, memory_order_relaxed);
         most = bytes > most ? bytes : most;
     }
-    return most - own > w->config->snapshot_memory_limit_bytes / 2 && snapshot_waits(w);
+    return most - own > w->config->snapshot_memory_limit_bytes / 2 &&
+           (link->seat->by_slot || snapshot_waits(w));
 }
 
 const char *replica_limits_broken(struct replica_link *link)

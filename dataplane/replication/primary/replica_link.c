@@ -64,13 +64,18 @@ struct replica_link *replica_link_get(struct session *s)
     return link;
 }
 
+void replica_links_wake(struct node *node)
+{
+    uint64_t lcores = atomic_load_explicit(&node->replicas->lcores, memory_order_relaxed);
+    for (; lcores; lcores &= lcores - 1)
+        mailbox_wake(&node->workers[__builtin_ctzll(lcores)]->mailbox);
+}
+
 /* The log has grown. */
 static void links_wake(void *node)
 {
     struct node *n = node;
-    uint64_t lcores = atomic_load_explicit(&n->replicas->lcores, memory_order_relaxed);
-    for (; lcores; lcores &= lcores - 1)
-        mailbox_wake(&n->workers[__builtin_ctzll(lcores)]->mailbox);
+    replica_links_wake(n);
     if (aof_is_on(n->persistence->aof))
         mailbox_wake(&n->persistence->aof->orders);
 }
@@ -381,6 +386,10 @@ static void on_complete(struct replica_link *link)
     char text[32];
     link->complete = true;
     payload_leave(link);
+    if (seat->later_log.block) {
+        seat->log = seat->later_log;
+        seat->later_log.block = NULL;
+    }
     if (link->functions)
         functions_file(link->session->worker->node->persistence, &link->keyless);
     else if (link->no_keys)
@@ -440,6 +449,15 @@ static bool log_is_strange(const struct replica_link *link, int64_t offset)
     return !supports_field_ttl(link) && offset <= (int64_t)repl_log_times_end(log);
 }
 
+/* The log of a replica is not ordered by tickets, which a resync by slot relies on. */
+static bool may_sync_by_slot(const struct replica_link *link)
+{
+    const struct worker *w = link->session->worker;
+    return link->by_slot && link->field_ttl && !link->no_keys && !replica_link_is_tool(link) &&
+           w->config->repl_sync_by_slot &&
+           !atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+}
+
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
 {
     struct session *s = link->session;
@@ -460,6 +478,7 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     seat->eof = link->eof;
     /* slotwire announces a Valkey version too, but needs the format that holds extended streams. */
     seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL && !link->field_ttl;
+    seat->by_slot = may_sync_by_slot(link);
     seat->takeover = link->takeover;
     link->mask = (struct syncslots_mask){.passes_conf = link->field_ttl};
     link->seat = seat;
@@ -544,9 +563,13 @@ static void link_end(struct session *s)
     free(link);
 }
 
-void replica_links_init(struct node *node)
+void replica_links_hook(void)
 {
     session_replica_ended = link_end;
+}
+
+void replica_links_init(struct node *node)
+{
     repl_log_on_append(node->repl_log, links_wake, node);
 }
 

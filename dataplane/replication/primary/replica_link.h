@@ -48,6 +48,7 @@ struct replica_link {
     uint16_t port;
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
+    bool by_slot;      /* the same: it can take a resync by slot */
     bool capa_singly;  /* psync2 came in a REPLCONF of its own, after eof */
     uint32_t version;  /* Valkey's major version (REPLCONF version); 0: not announced */
     bool no_keys;      /* rdb-filter-only: the payload is to be without them, … */
@@ -100,7 +101,11 @@ void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t 
 
 /* Each round, behind what was added to the log: queues what there is. True: bytes were. */
 bool replica_links_run(struct worker *w);
+/* Any thread: wakes the lcores that have links, because there is more to send. */
+void replica_links_wake(struct node *node);
 /* Some times a second: newlines, timeouts, limits. */
 void replica_links_cron(struct worker *w);
-/* Once, before the first session, with the log there. */
+/* Once per process, before the first session. */
+void replica_links_hook(void);
+/* Once per node, before the first session, with the log there. */
 void replica_links_init(struct node *node);

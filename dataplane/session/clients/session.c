@@ -66,10 +66,12 @@ static void list_remove(struct session_list *l, struct session *s)
 
 /* ---- what the stream tells ---- */
 
-/* A session that waits is woken when its wait ends. */
+/* A session that waits is woken when its wait ends. A node without a control thread has no lcore
+ * that could be woken (commands/replayer.h). */
 static void wake_unless_waiting(struct session *s)
 {
-    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)))
+    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)) &&
+        s->worker->node->control)
         session_wake(s);
 }
 
