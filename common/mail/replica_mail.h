@@ -18,6 +18,7 @@
 #include "byte_chain.h"
 #include "mailbox.h"
 #include "replication_shared.h"
+#include "stream.h"
 
 struct replica_seat;
 
@@ -30,6 +31,7 @@ enum replica_answer {
     REPLICA_REFUSED,  /* error says why */
     REPLICA_CONTINUE, /* log stands behind what it has */
     REPLICA_FULL,     /* payload stands at its first byte, log behind the snapshot */
+    REPLICA_DUAL,     /* it is to open its RDB channel, and to ask again */
 };
 
 #define REPLICA_ERROR_SIZE 128
@@ -47,11 +49,16 @@ struct replica_seat {
     bool eof;                  /* it takes payloads that end with a mark */
     bool valkey;               /* it needs snapshots in Valkey's format */
     bool by_slot;              /* it can take a resync by slot (migration/export/export.h) */
+    /* With ask, for dual-channel sync. */
+    bool dual;                   /* it may be answered with REPLICA_DUAL */
+    uint64_t rdb_client_id;      /* of its RDB channel; 0: it has none */
+    char peer[STREAM_NAME_SIZE]; /* its source address, without the port */
     /* With answer. */
     enum replica_answer answered;
     unsigned place; /* in repl_shared; REPL_PLACE_NONE: refused */
     char replid[REPL_ID_SIZE + 1];
     uint64_t from; /* bytes that it has, or will have with the payload */
+    uint16_t database; /* that the stream has selected at the snapshot's cut */
     bool file;     /* the payload comes with complete, and goes behind its length */
     struct chain_reader log, payload;
     char error[REPLICA_ERROR_SIZE];
@@ -74,6 +81,7 @@ struct snapshot_news {
     struct mail mail; /* first; freed by its receiver */
     enum snapshot_stage stage;
     uint64_t offset;                  /* CUT: of the log */
+    uint16_t database;                /* CUT: that the log has selected */
     struct chain_reader log, payload; /* CUT: behind the cut, and at the first byte */
     uint64_t payload_end;             /* COMPLETE */
     /* In a resync by slot, log comes with COMPLETE instead of CUT. */

@@ -151,7 +151,7 @@ static bool may_continue(struct primary *p, const struct primary_event *e)
     if (e->sync.id[0] == '\0')
         return false;
     bool ours = repl_ids_cover(p->ids, e->sync.id, e->sync.offset);
-    if (ours && log_has(&e->log, e->sync.offset)) {
+    if (ours && (e->sync.kept || log_has(&e->log, e->sync.offset))) {
         p->sync_partial_ok++;
         return true;
     }
@@ -175,6 +175,11 @@ static void on_sync(struct primary *p, const struct primary_event *e,
         return;
     }
     bool file = !p->config.diskless || !e->sync.eof;
+    if (e->sync.dual && !file && !e->sync.by_slot) {
+        place->phase = PRIMARY_SERVED;
+        act(actions, PRIMARY_DUAL)->place = e->place;
+        return;
+    }
     *place = (struct primary_place){.phase = PRIMARY_WAITING,
                                     .file = file,
                                     .format = e->sync.by_slot && !file ? PRIMARY_BY_SLOT

@@ -9,6 +9,9 @@
  * with each other, because Valkey has its own RDB format. The same holds for the replicas of a
  * resync by slot, which is treated as a diskless snapshot.
  *
+ * A replica that offers a dual-channel sync, and would get a diskless snapshot, is told to open its
+ * RDB channel instead. That connection and its second PSYNC are two new requests here.
+ *
  * Bounds: REPL_REPLICAS_MAX places, one snapshot at a time. The next one waits while more than
  * PRIMARY_SLOW_MAX replicas fetch earlier ones, so that few of those are kept, and a slow replica
  * does not hold up the others. */
@@ -51,6 +54,8 @@ struct primary_sync {
     bool eof;                  /* it takes a payload whose length is not known in advance */
     bool valkey;               /* it needs a snapshot in Valkey's format */
     bool by_slot;              /* it can take a resync by slot instead */
+    bool dual;                 /* or a dual-channel sync, which is the second choice */
+    bool kept;                 /* the log has been kept for it from offset on */
 };
 
 struct primary_event {
@@ -69,6 +74,7 @@ enum primary_action_kind {
     PRIMARY_COMPLETE, /* place: the snapshot that it gets is complete */
     PRIMARY_DROP,     /* place: cut its link, it will try again */
     PRIMARY_LOG_OFF,  /* nobody has needed the log for long */
+    PRIMARY_DUAL,     /* place: it is to open its RDB channel, and gives the place up */
 };
 
 struct primary_action {

@@ -29,8 +29,8 @@ static void trace_begin(struct trace *t)
 /* The actions in words: "snapshot", "full 0@100", "continue 1@50", "drop 2", "log-off". */
 static const char *step(struct trace *t, double at_s, struct primary_event event)
 {
-    static const char *const names[] = {"continue", "full", "snapshot",
-                                        "complete", "drop", "log-off"};
+    static const char *const names[] = {"continue", "full",    "snapshot", "complete",
+                                        "drop",     "log-off", "dual"};
     size_t len = 0;
     event.now_us = (uint64_t)(at_s * 1e6) + 1000000;
     event.log = t->log;
@@ -288,15 +288,37 @@ static void test_places(void **state)
     assert_int_equal(primary_place_find(&t.primary), 77);
 }
 
+static void test_dual_channel(void **state)
+{
+    struct trace t;
+    trace_begin(&t);
+    t.log = (struct primary_log){.on = true, .start = 100, .end = 200};
+    struct primary_event e = sync_of(0, t.ids.replid, 51, true);
+    e.sync.dual = true;
+    assert_string_equal(step(&t, 0, e), "dual 0");
+    assert_string_equal(step(&t, 0, gone(0)), "");
+    assert_string_equal(step(&t, 9, tick), "");
+    e.sync.kept = true;
+    assert_string_equal(step(&t, 9, e), "continue 0@50");
+    assert_string_equal(step(&t, 9, gone(0)), "");
+    e.sync.kept = false;
+    e.sync.by_slot = true;
+    assert_string_equal(step(&t, 9, e), "");
+    assert_string_equal(step(&t, 9, gone(0)), "");
+    e.sync.by_slot = t.primary.config.diskless = false;
+    assert_string_equal(step(&t, 9, e), "snapshot file");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_diskless), cmocka_unit_test(test_formats),
-        cmocka_unit_test(test_diskless), cmocka_unit_test(test_by_slot),
-        cmocka_unit_test(test_enough),   cmocka_unit_test(test_file),
-        cmocka_unit_test(test_partial),  cmocka_unit_test(test_slow),
-        cmocka_unit_test(test_promoted), cmocka_unit_test(test_failure),
-        cmocka_unit_test(test_ttl),      cmocka_unit_test(test_places),
+        cmocka_unit_test(test_diskless),     cmocka_unit_test(test_formats),
+        cmocka_unit_test(test_diskless),     cmocka_unit_test(test_by_slot),
+        cmocka_unit_test(test_enough),       cmocka_unit_test(test_file),
+        cmocka_unit_test(test_partial),      cmocka_unit_test(test_slow),
+        cmocka_unit_test(test_promoted),     cmocka_unit_test(test_failure),
+        cmocka_unit_test(test_ttl),          cmocka_unit_test(test_places),
+        cmocka_unit_test(test_dual_channel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,6 +14,7 @@ from stock import Stock, info
 
 FIRST, SECOND, VALKEY = ("10.77.0.1", 6379), ("10.77.0.2", 6379), (STOCK_IP, 7500)
 OPTIONS = ("--dual-channel-replication-enabled", "yes", "--repl-diskless-sync-delay", "0", "--hz", "100")
+LATER_MS = 4_000_000_000_000
 
 
 @contextlib.contextmanager
@@ -69,6 +70,17 @@ def resync(what, address, replica, dual=True, written=None):
     expect(what + ": full and partial resyncs", syncs(primary), (full + 1, partial + dual))
 
 
+def resync_with_field_ttl(what, address, replica):
+    """Field TTLs need Valkey's RDB format, so the primary must know the version of the RDB channel's replica."""
+    primary = Client(*address)
+    primary.pipeline([["HSET", "h", "f", 1], ["HPEXPIREAT", "h", LATER_MS, "FIELDS", 1, "f"]])
+    detach(replica)
+    replica.call("REPLICAOF", *address)
+    await_link(what, replica)
+    expect(what + ": the field's TTL", replica.call("HPEXPIRETIME", "h", "FIELDS", 1, "f"), [LATER_MS])
+    primary.call("DEL", "h")
+
+
 def replica_lines(primary):
     return [value for name, value in info(primary).items() if name.startswith("slave") and name[5:].isdigit()]
 
@@ -94,6 +106,7 @@ def lose_channel(valkey, replica, number):
 
 def from_valkey(valkey, node):
     valkey.call("DEBUG", "POPULATE", 2000, "key", 100)
+    resync_with_field_ttl("from Valkey", VALKEY, node)
     for mode in ("swapdb", "disabled"):
         node.call("CONFIG", "SET", "repl-diskless-load", mode)
         resync("from Valkey, " + mode, VALKEY, node)
@@ -104,6 +117,23 @@ def from_valkey(valkey, node):
         lose_channel(valkey, node, number)
 
 
+def to_valkey(node, valkey):
+    detach(node)
+    node.call("DEBUG", "POPULATE", 2000, "key", 100)
+    resync_with_field_ttl("to Valkey", FIRST, valkey)
+    resync("to Valkey", FIRST, valkey)
+
+
+def between_nodes(first, second, valkey):
+    for mode, dual in (("swapdb", False), ("disabled", True)):  # a resync by slot is preferred
+        second.call("CONFIG", "SET", "repl-diskless-load", mode)
+        resync("between nodes, " + mode, FIRST, second, dual)
+    # A replica cannot add a SELECT to the stream, so it must name the database with the offset.
+    resync("to Valkey, in a chain", SECOND, valkey, written=FIRST)
+    expect("WAIT", first.pipeline([["SET", "last", 1], ["WAIT", 1, 30000]]), [b"OK", 1])
+    expect("the replica's type", ["type=" in line for line in replica_lines(first)], [False])
+
+
 def main():
     first, second = Client(*FIRST), Client(*SECOND)
     with Stock(*VALKEY, *OPTIONS) as server:
@@ -112,6 +142,8 @@ def main():
             client.call("ACL", "SETUSER", "copy", "on", ">secret", "+psync", "+sync", "+replconf", "+ping")
             client.call("CONFIG", "SET", "masteruser", "copy", "masterauth", "secret")
         from_valkey(valkey, first)
+        to_valkey(first, valkey)
+        between_nodes(first, second, valkey)
         for node in (first, second):
             detach(node)
 

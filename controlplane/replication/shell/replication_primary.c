@@ -18,7 +18,7 @@ static void answer(struct repl_shell *s, struct replica_seat *seat, enum replica
 {
     seat->answered = answered;
     memcpy(seat->replid, s->ids.replid, sizeof(seat->replid));
-    if (answered != REPLICA_REFUSED)
+    if (answered == REPLICA_CONTINUE || answered == REPLICA_FULL)
         repl_ids_tell(&s->ids);
     seat_mail_post_lcore(&seat->answer);
 }
@@ -34,7 +34,8 @@ static void cut(struct replica_seat *seat)
 static void act_continue(struct repl_shell *s, struct replica_seat *seat,
                          const struct primary_action *a)
 {
-    if (!s->host.log_open(s->host.arg, &seat->log, a->offset)) {
+    if (!dual_syncs_claim_log(&s->dual, seat) &&
+        !s->host.log_open(s->host.arg, &seat->log, a->offset)) {
         cut(seat); /* it has just been trimmed */
         return;
     }
@@ -63,9 +64,20 @@ static void act_full(struct repl_shell *s, struct replica_seat *seat,
         chain_reader_copy(&seat->payload, &news->payload);
     seat->from = a->offset;
     seat->file = a->file;
+    seat->database = s->snapshot_database;
+    if (seat->card.rdb_channel)
+        dual_syncs_keep_log(&s->dual, seat, clock_now_us());
     log_notice("Starting a full resync of replica %s:%u at offset %llu.", seat->card.host,
                seat->card.port, (unsigned long long)a->offset);
     answer(s, seat, REPLICA_FULL);
+}
+
+static void act_dual(struct repl_shell *s, struct replica_seat *seat)
+{
+    dual_syncs_offer(&s->dual, seat);
+    log_notice("Replica %s:%u needs a full resync, and will open a second connection for it.",
+               seat->card.host, seat->card.port);
+    answer(s, seat, REPLICA_DUAL);
 }
 
 static void act_complete(struct repl_shell *s, struct replica_seat *seat)
@@ -110,6 +122,9 @@ static void act(struct repl_shell *s, const struct primary_action *a)
     case PRIMARY_FULL:
         act_full(s, seat, a);
         break;
+    case PRIMARY_DUAL:
+        act_dual(s, seat);
+        break;
     case PRIMARY_SNAPSHOT:
         act_snapshot(s, a);
         break;
@@ -141,6 +156,7 @@ static void follow_config(struct repl_shell *s)
 static void statistics_show(struct repl_shell *s)
 {
     struct repl_shared *shared = s->host.shared;
+    atomic_store_explicit(&shared->waiting_psync, s->dual.kept_count, memory_order_relaxed);
     atomic_store_explicit(&shared->sync_full, s->primary.sync_full, memory_order_relaxed);
     atomic_store_explicit(&shared->sync_partial_ok, s->primary.sync_partial_ok,
                           memory_order_relaxed);
@@ -253,8 +269,10 @@ void repl_primary_ask(struct repl_shell *s, struct replica_seat *seat)
     memcpy(event.sync.id, seat->id, sizeof(event.sync.id));
     event.sync.offset = seat->offset;
     event.sync.eof = seat->eof;
-    event.sync.valkey = seat->valkey;
+    event.sync.valkey = seat->valkey || dual_syncs_is_valkey(&s->dual, seat);
     event.sync.by_slot = seat->by_slot;
+    event.sync.dual = seat->dual;
+    event.sync.kept = dual_syncs_has_log(&s->dual, seat);
     step(s, &event);
 }
 
@@ -327,6 +345,8 @@ void repl_shell_snapshot(struct repl_shell *s, struct snapshot_news *news)
     struct primary_event event = {.kind = kinds[news->stage], .offset = news->offset};
     if (!s->stopped) {
         s->news = news;
+        if (news->stage == SNAPSHOT_CUT)
+            s->snapshot_database = news->database;
         step(s, &event);
         s->news = NULL;
     }
@@ -351,6 +371,7 @@ static void ping(struct repl_shell *s, uint64_t now_us)
 void repl_primary_round(struct repl_shell *s, uint64_t now_us)
 {
     struct primary_event event = {.kind = PRIMARY_EVENT_TICK};
+    dual_syncs_expire(&s->dual, config_get(), s->host.log(s->host.arg).end, now_us);
     step(s, &event);
     ping(s, now_us);
     uint64_t lag_s = (uint64_t)config_get()->min_replicas_max_lag_s;
@@ -395,6 +416,7 @@ unsigned repl_shell_behind(const struct repl_shell *s)
 
 void repl_primary_free(struct repl_shell *s)
 {
+    dual_syncs_free(&s->dual);
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
         free((void *)(uintptr_t)atomic_exchange_explicit(&s->host.shared->replicas[i].card, NULL,
                                                          memory_order_relaxed));

@@ -1,5 +1,6 @@
 /* What the files of replication's shell share. */
 #pragma once
+#include "dual_syncs.h"
 #include "failover.h"
 #include "links.h"
 #include "replica_step.h"
@@ -72,6 +73,8 @@ struct repl_shell {
     struct primary_actions actions;
     struct replica_seat *seats[REPL_REPLICAS_MAX];
     struct snapshot_news *news; /* the snapshot's, while it is acted on; NULL: none */
+    uint16_t snapshot_database; /* from its last SNAPSHOT_CUT */
+    struct dual_syncs dual;
     uint64_t pinged_us; /* 0: never */
     bool log_ends; /* at the node's end: replicas are to have last_offset, and get no PING */
     uint64_t last_offset;

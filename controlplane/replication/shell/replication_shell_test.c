@@ -24,7 +24,7 @@ static struct byte_chain *chain; /* the log */
 static struct mailbox lcore;
 static struct replica_seat *seats[SEATS];
 static unsigned answers, completes, cuts, released, snapshots, appended;
-static bool log_enabled, by_file;
+static bool log_enabled, by_file, in_valkey_format;
 static struct barrier_mail *ordered;
 static unsigned ends;
 static uint64_t offset_held, keys, saves;
@@ -57,6 +57,7 @@ static void host_snapshot(void *arg, const char *replid, bool file, bool for_val
 {
     snapshots++;
     by_file = file;
+    in_valkey_format = for_valkey;
     memcpy(snapshot_id, replid, sizeof(snapshot_id));
 }
 
@@ -585,24 +586,86 @@ static void test_seats_without_a_place_are_released_during_shutdown(void **state
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* Seat 0 is a Valkey replica's first request, seat 1 its RDB channel and seat 2 its second PSYNC.
+ * Meanwhile the backlog loses the snapshot's offset. */
+static void dual_sync_begin(void)
+{
+    struct config *config = config_copy(config_get());
+    config->repl_diskless_sync_delay_s = 0;
+    config_publish(config);
+    for (unsigned i = 0; i < SEATS; i++) {
+        seats[i]->eof = true;
+        seats[i]->dual = seats[i]->valkey = i != 1;
+        seats[i]->card.port = 7000;
+        strcpy(seats[i]->peer, "10.0.0.9");
+    }
+    tell(0, &seats[0]->ask);
+    assert_int_equal(seats[0]->answered, REPLICA_DUAL);
+    tell(0, &seats[0]->gone);
+    seats[1]->card.rdb_channel = true;
+    seats[1]->card.client_id = seats[2]->rdb_client_id = 42;
+    tell(1, &seats[1]->ask);
+    assert_true(in_valkey_format);
+    news(SNAPSHOT_CUT, 0);
+    assert_int_equal(atomic_load(&shared->waiting_psync), 1);
+    for (unsigned i = 0; i < 100; i++)
+        assert_true(byte_chain_append(chain, "0123456789", 10));
+    byte_chain_trim(chain, 900);
+    memcpy(seats[2]->id, snapshot_id, sizeof(snapshot_id));
+    seats[2]->offset = 1;
+}
+
+static void test_the_log_is_kept_for_the_main_channel(void **state)
+{
+    dual_sync_begin();
+    tell(1, &seats[1]->gone); /* a short snapshot can be sent before the second PSYNC */
+    tell(2, &seats[2]->ask);
+    assert_int_equal(seats[2]->answered, REPLICA_CONTINUE);
+    assert_memory_equal(chain_reader_peek(&seats[2]->log).data, "0123456789", 10);
+    assert_int_equal(atomic_load(&shared->waiting_psync), 0);
+}
+
+static void test_the_log_is_kept_only_for_repl_timeout(void **state)
+{
+    dual_sync_begin();
+    repl_shell_round(shell, clock_now_us() + 61000000);
+    assert_int_equal(atomic_load(&shared->waiting_psync), 0);
+    tell(2, &seats[2]->ask);
+    assert_int_equal(seats[2]->answered, REPLICA_DUAL);
+}
+
+static void test_the_log_is_kept_only_up_to_the_limit(void **state)
+{
+    dual_sync_begin();
+    struct config *config = config_copy(config_get());
+    config->client_output_limit[CLIENT_REPLICA].hard_bytes = 999;
+    config_publish(config);
+    repl_shell_round(shell, clock_now_us() + 1000000);
+    assert_int_equal(atomic_load(&shared->waiting_psync), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {TEST(test_full_then_partial),
-                                       TEST(test_failed_snapshot),
-                                       TEST(test_pings),
-                                       TEST(test_no_ping_while_writes_are_held),
-                                       TEST(test_failover_needs_an_address),
-                                       TEST(test_no_other_role_while_failing_over),
-                                       TEST(test_forced_failover_waits_for_writes),
-                                       TEST(test_failover_words_in_any_order),
-                                       TEST(test_primary_does_not_take_over),
-                                       TEST(test_seats_without_a_place_are_released_during_shutdown),
-                                       TEST(test_marker),
-                                       TEST(test_restart_without_data),
-                                       TEST(test_restart_with_a_file),
-                                       TEST(test_psync_admitted_before_the_refusal),
-                                       TEST(test_restart_without_the_append_only_file),
-                                       TEST(test_marker_that_cannot_be_written),
-                                       TEST(test_marker_follows_each_configuration)};
+    const struct CMUnitTest tests[] = {
+        TEST(test_full_then_partial),
+        TEST(test_failed_snapshot),
+        TEST(test_the_log_is_kept_for_the_main_channel),
+        TEST(test_the_log_is_kept_only_for_repl_timeout),
+        TEST(test_the_log_is_kept_only_up_to_the_limit),
+        TEST(test_pings),
+        TEST(test_no_ping_while_writes_are_held),
+        TEST(test_failover_needs_an_address),
+        TEST(test_no_other_role_while_failing_over),
+        TEST(test_forced_failover_waits_for_writes),
+        TEST(test_failover_words_in_any_order),
+        TEST(test_primary_does_not_take_over),
+        TEST(test_seats_without_a_place_are_released_during_shutdown),
+        TEST(test_marker),
+        TEST(test_restart_without_data),
+        TEST(test_restart_with_a_file),
+        TEST(test_psync_admitted_before_the_refusal),
+        TEST(test_restart_without_the_append_only_file),
+        TEST(test_marker_that_cannot_be_written),
+        TEST(test_marker_follows_each_configuration)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,6 +41,7 @@ static void set_capability(const struct call *c, struct replica_link *link, stru
     link->eof |= slice_equal_word(value, "eof");
     link->psync2 |= slice_equal_word(value, "psync2");
     link->by_slot |= slice_equal_word(value, "slotwire-stream");
+    link->dual_capable |= slice_equal_word(value, "dual-channel");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
 }
@@ -77,6 +78,10 @@ static enum conf conf_number(struct call *c, struct replica_link *link, struct s
         return CONF_REFUSED;
     if (slice_equal_word(name, "rdb-only"))
         link->payload_only = number != 0;
+    else if (slice_equal_word(name, "rdb-channel"))
+        link->rdb_channel = number != 0;
+    else if (slice_equal_word(name, "set-rdb-client-id"))
+        link->rdb_client_id = (uint64_t)number;
     else
         link->port = number > 0 && number <= UINT16_MAX ? (uint16_t)number : 0;
     return CONF_SET;
@@ -119,6 +124,8 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
 {
     if (slice_equal_word(name, "listening-port") || slice_equal_word(name, "rdb-only"))
         return conf_number(c, link, name, value);
+    if (slice_equal_word(name, "rdb-channel") || slice_equal_word(name, "set-rdb-client-id"))
+        return link->seat ? CONF_SILENT : conf_number(c, link, name, value);
     if (slice_equal_word(name, "ip-address"))
         return set_host(c, link, value) ? CONF_SET : CONF_REFUSED;
     if (slice_equal_word(name, "rdb-filter-only"))

@@ -95,6 +95,15 @@ static void info_of_payload(const struct worker *w, struct text *t, uint64_t hea
                 size > 0 ? 100.0 * (double)bytes / (double)size : 0.0, seconds_since(w, heard_us));
 }
 
+static void info_of_buffer(const struct worker *w, struct text *t)
+{
+    const struct repl_incoming *in = &w->node->repl.incoming;
+    unsigned long long size = atomic_load_explicit(&in->buffered, memory_order_relaxed);
+    unsigned long long peak = atomic_load_explicit(&in->buffered_peak, memory_order_relaxed);
+    text_printf(t, "replicas_repl_buffer_size:%llu\r\nreplicas_repl_buffer_peak:%llu\r\n", size,
+                peak);
+}
+
 static void info_of_replica(const struct worker *w, struct text *t, const struct repl_view *view)
 {
     unsigned long long offset = view->synced ? repl_log_end(w->node->repl_log) : 1;
@@ -111,6 +120,7 @@ static void info_of_replica(const struct worker *w, struct text *t, const struct
                 "slave_repl_offset:%llu\r\n",
                 view->primary_host, view->primary_port, up ? "up" : "down",
                 up ? seconds_since(w, heard_us) : -1, view->link == REPL_LINK_SYNC, offset, offset);
+    info_of_buffer(w, t);
     if (view->link == REPL_LINK_SYNC)
         info_of_payload(w, t, heard_us);
     if (view->link != REPL_LINK_CONNECTED && view->link_down_since_us > 0)
@@ -124,20 +134,43 @@ static void info_of_replica(const struct worker *w, struct text *t, const struct
                 w->config->replica_announced);
 }
 
+/* Other replicas have no type, so that their lines are those of Redis. */
+static const char *channel_type(const struct replica_seen *seen)
+{
+    if (seen->card->rdb_channel)
+        return ",type=rdb-channel";
+    return seen->state == REPL_REPLICA_BUFFERS ? ",type=main-channel" : "";
+}
+
+/* Prints the lines of the RDB channels, or those of the other connections. */
+static void replica_lines(const struct worker *w, struct text *t, bool rdb_channels, unsigned *line)
+{
+    struct replica_seen seen;
+    for (unsigned i = 0; i < places(w); i++) {
+        if (!replica_see(w, i, &seen) || seen.card->rdb_channel != rdb_channels)
+            continue;
+        text_printf(t, "slave%u:ip=%s,port=%u,state=%s,offset=%llu,lag=%lld%s\r\n", (*line)++,
+                    seen.card->host, seen.card->port, repl_replica_state_name(seen.state),
+                    seen.offset, seen.state == REPL_REPLICA_ONLINE ? (long long)seen.lag_s : 0,
+                    channel_type(&seen));
+    }
+}
+
+/* A replica counts once during a dual-channel sync, or its end would look like a lost replica. */
 static void info_replicas(const struct worker *w, struct text *t)
 {
     struct replica_seen seen;
-    text_printf(t, "connected_slaves:%u\r\n", repl_replicas_count(&w->node->repl));
+    unsigned count = 0, line = 0;
+    for (unsigned i = 0; i < places(w); i++)
+        count += replica_see(w, i, &seen) && !seen.card->rdb_channel;
+    text_printf(t, "connected_slaves:%u\r\n", count);
     if (w->config->min_replicas_to_write > 0)
         text_printf(t, "min_slaves_good_slaves:%u\r\n",
                     atomic_load_explicit(&w->node->repl.good_replicas, memory_order_relaxed));
-    for (unsigned i = 0, line = 0; i < places(w); i++) {
-        if (!replica_see(w, i, &seen))
-            continue;
-        text_printf(t, "slave%u:ip=%s,port=%u,state=%s,offset=%llu,lag=%lld\r\n", line++,
-                    seen.card->host, seen.card->port, repl_replica_state_name(seen.state),
-                    seen.offset, seen.state == REPL_REPLICA_ONLINE ? (long long)seen.lag_s : 0);
-    }
+    replica_lines(w, t, false, &line);
+    replica_lines(w, t, true, &line);
+    text_printf(t, "replicas_waiting_psync:%u\r\n",
+                atomic_load_explicit(&w->node->repl.waiting_psync, memory_order_relaxed));
 }
 
 bool repl_log_has_history(struct node *node)

@@ -171,8 +171,9 @@ static const char *spill_failure(const struct replica_link *link, const struct s
 /* Returns why a tool's snapshot must be given up, because it holds the writers, or NULL. */
 static const char *backup_failure(const struct replica_link *link)
 {
-    if (!replica_link_is_tool(link) || !(link->session->worker->write_limits & WRITES_HELD) ||
-        !reads_snapshot(link) || link->complete || (!link->payload_spill && !payload_lags(link)))
+    if (!replica_link_is_tool(link) || link->rdb_channel ||
+        !(link->session->worker->write_limits & WRITES_HELD) || !reads_snapshot(link) ||
+        link->complete || (!link->payload_spill && !payload_lags(link)))
         return NULL;
     return spill_failure(link, link->payload_spill);
 }
@@ -205,6 +206,26 @@ static uint64_t alive_us(const struct replica_link *link)
     return speaks && link->psync ? heard_us(link) : link->progress_us;
 }
 
+/* Valkey sends nothing on the main channel while it receives the snapshot, so the progress of the
+ * RDB channel counts for both. It is passed in ack_us, because they may be on different lcores. */
+static void channels_share_progress(const struct replica_link *link)
+{
+    struct repl_shared *repl = &link->session->worker->node->repl;
+    if (link->rdb_channel && link->phase == REPLICA_PHASE_PAYLOAD)
+        atomic_store_explicit(&replica_place(link)->ack_us, link->progress_us,
+                              memory_order_relaxed);
+    if (!replica_link_buffers(link) || link->phase != REPLICA_PHASE_ONLINE)
+        return;
+    for (unsigned i = 0; i < atomic_load_explicit(&repl->places, memory_order_relaxed); i++) {
+        struct repl_replica *other = &repl->replicas[i];
+        const struct repl_replica_info *card =
+            atomic_load_explicit(&other->card, memory_order_acquire);
+        uint64_t progress_us = atomic_load_explicit(&other->ack_us, memory_order_relaxed);
+        if (card && card->client_id == link->rdb_client_id && progress_us > heard_us(link))
+            atomic_store_explicit(&replica_place(link)->ack_us, progress_us, memory_order_relaxed);
+    }
+}
+
 static bool timed_out(struct replica_link *link)
 {
     const struct worker *w = link->session->worker;
@@ -214,6 +235,7 @@ static bool timed_out(struct replica_link *link)
     if (!waits || (int64_t)(taken - link->taken_before) > 0)
         link->progress_us = w->now_us;
     link->taken_before = taken;
+    channels_share_progress(link);
     return w->now_us > alive_us(link) + timeout_us;
 }
 

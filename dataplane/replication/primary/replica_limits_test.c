@@ -313,6 +313,25 @@ static void test_the_slowest_does_not_hold_up_others(void **state)
     chain_reader_close(&unread.reader);
 }
 
+static void test_a_silent_main_channel_lives_while_its_rdb_channel_progresses(void **state)
+{
+    static const struct repl_replica_info card = {.client_id = 42, .rdb_channel = true};
+    struct repl_shared *shared = &test_node_shared(node)->repl;
+    test_node_config(node, "repl-timeout", "5");
+    ask("REPLCONF capa eof capa psync2 set-rdb-client-id 42\r\nPSYNC " REPLID " 1\r\n");
+    answer(REPLICA_CONTINUE, 0);
+    atomic_store(&shared->replicas[1].card, &card);
+    atomic_store(&shared->places, 2);
+    for (unsigned i = 0; i < 12; i++) {
+        atomic_store(&shared->replicas[1].ack_us, test_worker(node, 0)->now_us);
+        cron();
+    }
+    assert_false(test_is_closed(replica));
+    for (unsigned i = 0; i < 6; i++)
+        cron();
+    assert_true(test_is_closed(replica));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,6 +347,7 @@ int main(void)
         TEST(test_timeout_after_the_payload),
         TEST(test_stalled_replica_does_not_block_writes),
         TEST(test_the_slowest_does_not_hold_up_others),
+        TEST(test_a_silent_main_channel_lives_while_its_rdb_channel_progresses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -93,6 +93,8 @@ static void phase_enter(struct replica_link *link, enum replica_phase phase)
 {
     enum repl_replica_state state =
         phase == REPLICA_PHASE_PAYLOAD ? REPL_REPLICA_PAYLOAD : REPL_REPLICA_ONLINE;
+    if (phase == REPLICA_PHASE_ONLINE && replica_link_buffers(link))
+        state = REPL_REPLICA_BUFFERS;
     link->phase = phase;
     link->progress_us = link->session->worker->now_us;
     struct repl_replica *place = replica_place(link);
@@ -326,16 +328,28 @@ static void mark_make(struct replica_link *link)
         link->mark[i] = "0123456789abcdef"[rng_below(rng, 16)];
 }
 
-static void answer_refused(struct replica_link *link)
+/* The connection is an ordinary client again. */
+static void answer_without_data(struct replica_link *link)
 {
     struct session *s = link->session;
     link->phase = REPLICA_PHASE_KNOWN;
     s->flags &= ~(uint32_t)SESSION_REPLICA;
     session_reply_mode_apply(s);
-    reply_error(&s->reply, link->seat->error);
+    link->awaits_snapshot = link->seat->answered == REPLICA_DUAL;
+    if (link->awaits_snapshot)
+        reply_status(&s->reply, "DUALCHANNELSYNC");
+    else
+        reply_error(&s->reply, link->seat->error);
     seat_mail_post_control(&link->seat->gone);
     link->seat = NULL;
     session_flush(s);
+}
+
+static void catch_up_begin(struct replica_link *link)
+{
+    link->catches_up = true;
+    link->log_may_end = UINT64_MAX;
+    link->sync_since_us = link->sync_logged_us = link->session->worker->now_us;
 }
 
 static void answer_continue(struct replica_link *link)
@@ -344,16 +358,23 @@ static void answer_continue(struct replica_link *link)
     int len = link->psync2 ? snprintf(text, sizeof(text), "+CONTINUE %s\r\n", link->seat->replid)
                            : snprintf(text, sizeof(text), "+CONTINUE\r\n");
     link_say(link, text, (size_t)len);
-    atomic_store(&replica_place(link)->loaded, true);
+    if (replica_link_buffers(link))
+        catch_up_begin(link);
+    else
+        atomic_store(&replica_place(link)->loaded, true);
     phase_enter(link, REPLICA_PHASE_ONLINE);
 }
 
 static void answer_full(struct replica_link *link)
 {
     struct replica_seat *seat = link->seat;
-    char text[160];
+    char text[192];
     int len = 0;
-    if (link->psync)
+    if (link->rdb_channel)
+        len = snprintf(text, sizeof(text), "$ENDOFF:%llu %s %u %llu\r\n",
+                       (unsigned long long)seat->from, seat->replid, seat->database,
+                       (unsigned long long)seat->card.client_id);
+    else if (link->psync)
         len = snprintf(text, sizeof(text), "+FULLRESYNC %s %llu\r\n", seat->replid,
                        (unsigned long long)seat->from);
     mark_make(link);
@@ -362,9 +383,7 @@ static void answer_full(struct replica_link *link)
     if (!seat->file)
         len += snprintf(text + len, sizeof(text) - (size_t)len, "$EOF:%s\r\n", link->mark);
     link_say(link, text, (size_t)len);
-    link->catches_up = true;
-    link->log_may_end = UINT64_MAX;
-    link->sync_since_us = link->sync_logged_us = link->session->worker->now_us;
+    catch_up_begin(link);
     if (link->payload_only && seat->log.block)
         chain_reader_close(&seat->log); /* it does not go on with what is written meanwhile */
     phase_enter(link, REPLICA_PHASE_PAYLOAD);
@@ -372,8 +391,8 @@ static void answer_full(struct replica_link *link)
 
 static void on_answer(struct replica_link *link)
 {
-    if (link->seat->answered == REPLICA_REFUSED)
-        answer_refused(link);
+    if (link->seat->answered == REPLICA_REFUSED || link->seat->answered == REPLICA_DUAL)
+        answer_without_data(link);
     else if (link->seat->answered == REPLICA_CONTINUE)
         answer_continue(link);
     else
@@ -423,8 +442,9 @@ static void seat_run(struct replica_seat *seat, struct seat_mail *mail, void *wo
 
 /* ---- what the replica says ---- */
 
-static void card_fill(const struct replica_link *link, struct repl_replica_info *card)
+static void card_fill(const struct replica_link *link, struct replica_seat *seat)
 {
+    struct repl_replica_info *card = &seat->card;
     const struct session *s = link->session;
     char peer[STREAM_NAME_SIZE] = "";
     s->stream->ops->name_peer(s->stream, peer);
@@ -440,6 +460,8 @@ static void card_fill(const struct replica_link *link, struct repl_replica_info 
     snprintf(card->host, sizeof(card->host), "%s", link->host[0] ? link->host : host);
     card->port = link->port;
     card->client_id = s->id;
+    card->rdb_channel = link->rdb_channel;
+    snprintf(seat->peer, sizeof(seat->peer), "%s", host);
 }
 
 /* The log has from there on what it would not understand: it needs all data. */
@@ -458,9 +480,18 @@ static bool may_sync_by_slot(const struct replica_link *link)
            !atomic_load_explicit(&w->node->follows, memory_order_relaxed);
 }
 
+/* Valkey aborts a FAILOVER unless its PSYNC gets one of the two older replies. */
+static bool may_sync_dual(const struct replica_link *link)
+{
+    return link->dual_capable && link->session->worker->config->dual_channel_replication &&
+           !replica_link_is_tool(link) && !link->takeover;
+}
+
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
 {
     struct session *s = link->session;
+    link->payload_only |= link->rdb_channel;
+    link->awaits_snapshot = false;
     if (cut_single_database(link) || cut_ignorant(link))
         return;
     if (id[0] != '\0' && log_is_strange(link, offset))
@@ -472,13 +503,15 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     seat->lcore_run = seat_run;
     seat->control = s->worker->node->control;
     seat->control_run = s->worker->node->replica_seat_run;
-    card_fill(link, &seat->card);
+    card_fill(link, seat);
     snprintf(seat->id, sizeof(seat->id), "%s", id);
     seat->offset = offset;
     seat->eof = link->eof;
     /* slotwire announces a Valkey version too, but needs the format that holds extended streams. */
     seat->valkey = link->version >= VALKEY_WITH_FIELD_TTL && !link->field_ttl;
     seat->by_slot = may_sync_by_slot(link);
+    seat->dual = may_sync_dual(link);
+    seat->rdb_client_id = link->rdb_client_id;
     seat->takeover = link->takeover;
     link->mask = (struct syncslots_mask){.passes_conf = link->field_ttl};
     link->seat = seat;
@@ -509,8 +542,9 @@ void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t store
     if (link->phase != REPLICA_PHASE_LOADING && link->phase != REPLICA_PHASE_ONLINE)
         return;
     struct repl_replica *place = replica_place(link);
+    bool has_loaded = link->phase == REPLICA_PHASE_LOADING || replica_link_buffers(link);
     link->acked = true;
-    if (link->phase == REPLICA_PHASE_LOADING)
+    if (has_loaded)
         phase_enter(link, REPLICA_PHASE_ONLINE);
     atomic_store_explicit(&place->ack_us, link->session->worker->now_us, memory_order_relaxed);
     /* What is not written yet it cannot have, whatever it says: WAIT would believe it. */
@@ -612,6 +646,8 @@ static void sync_progress_log(struct replica_link *link)
 void replica_links_cron(struct worker *w)
 {
     for (struct replica_link *link = w->replicas->links; link; link = link->next) {
+        if (link->awaits_snapshot) /* exempt from `timeout` */
+            link->session->last_active_us = w->now_us & SESSION_TIME_MASK;
         if (!link->seat || link->session->flags & SESSION_CLOSING)
             continue;
         newline(link);

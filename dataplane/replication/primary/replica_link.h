@@ -11,6 +11,9 @@
  * rather than a part of the log that has some. The handshake of Redis 7.4, which supports them,
  * equals that of 7.0, so it needs repl-assume-field-ttl. Tools are exempt.
  *
+ * A dual-channel sync has two links. The RDB channel gets only the payload. The main channel gets
+ * the stream meanwhile, as after a partial resync, but is not online until it acknowledges.
+ *
  * Owner: the lcore of the session. Bounds: REPLICA_LINKS_MAX per lcore. REPLICA_WINDOW bytes in
  * the send queue wait to be sent, and with those that are under way there are REPLICA_QUEUE_MAX, or
  * less where the limit is low (replica_limits.h). What lies further back is kept in the log's and
@@ -54,6 +57,11 @@ struct replica_link {
     bool no_keys;      /* rdb-filter-only: the payload is to be without them, … */
     bool functions;    /* … but with functions */
     bool payload_only; /* rdb-only */
+    /* Dual-channel sync. */
+    bool dual_capable;      /* capa dual-channel */
+    bool awaits_snapshot;   /* got +DUALCHANNELSYNC, and is silent until its RDB channel begins */
+    bool rdb_channel;       /* rdb-channel */
+    uint64_t rdb_client_id; /* set-rdb-client-id; 0: this is no main channel */
     /* From PSYNC on. */
     bool takeover;             /* it is our primary, and wants to follow us */
     bool psync;                /* it takes +FULLRESYNC, and acknowledges each second */
@@ -82,10 +90,17 @@ struct replica_link {
 /* Returns true for a backup or migration tool. Every server that can load our snapshots sends
  * PSYNC, and announces psync2 together with its other capabilities; redis-replicator sends one
  * REPLCONF for each. A tool has no data to lose and cannot be elected. So it is never refused for a
- * feature that it may lack, and writers are not throttled for it. */
+ * feature that it may lack, and writers are not throttled for it. An RDB channel counts as a tool,
+ * because its main channel announces the features and throttles. */
 static inline bool replica_link_is_tool(const struct replica_link *link)
 {
     return link->payload_only || !link->psync || !link->psync2 || link->capa_singly;
+}
+
+/* Returns true for the main channel of a dual-channel sync until the snapshot is loaded. */
+static inline bool replica_link_buffers(const struct replica_link *link)
+{
+    return link->rdb_client_id != 0 && !link->acked;
 }
 
 /* The link of a session that has said REPLCONF, PSYNC or SYNC; NULL: none. */

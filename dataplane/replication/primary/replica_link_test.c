@@ -215,6 +215,50 @@ static void test_the_log_stays_on_for_a_replica(void **state)
     assert_false(repl_log_on(log_of()));
 }
 
+static void test_rdb_channel(void **state)
+{
+    char want[160];
+    ask("REPLCONF capa eof rdb-only 1 rdb-channel 1 listening-port 7000\r\nSYNC\r\n");
+    assert_string_equal(test_replies(replica, NULL), OK);
+    assert_true(seat->card.rdb_channel);
+    struct byte_chain *chain = payload_new();
+    seat->database = 3;
+    answer(REPLICA_FULL, 0);
+    snprintf(want, sizeof(want),
+             "$ENDOFF:0 " REPLID " 3 %llu\r\n$EOF:", (unsigned long long)seat->card.client_id);
+    assert_memory_equal(test_replies(replica, NULL), want, strlen(want));
+    payload_complete(chain);
+    assert_true(test_is_closed(replica));
+}
+
+static void test_main_channel(void **state)
+{
+    struct repl_shared *shared = &test_node_shared(node)->repl;
+    test_node_config(node, "dual-channel-replication-enabled", "yes");
+    test_node_config(node, "timeout", "1");
+    ask("REPLCONF capa eof capa psync2 capa dual-channel\r\nPSYNC ? -1\r\n");
+    assert_true(seat->dual);
+    answer(REPLICA_DUAL, 0);
+    assert_string_equal(test_replies(replica, NULL), OK "+DUALCHANNELSYNC\r\n");
+    for (unsigned i = 0; i < 4; i++)
+        cron();
+    assert_true(test_is_closed(client) && !test_is_closed(replica));
+    test_node_config(node, "timeout", "0");
+    client = test_connect(node, 1);
+    ask("REPLCONF set-rdb-client-id 42\r\nPSYNC " REPLID " 1\r\n");
+    assert_int_equal(seat->rdb_client_id, 42);
+    answer(REPLICA_CONTINUE, 0);
+    TEST_SAYS(client, "SET a 1\r\n", OK);
+    run();
+    assert_string_equal(test_replies(replica, NULL), OK "+CONTINUE " REPLID "\r\n" SELECT SET_A);
+    test_send(client, "INFO replication\r\n", 18);
+    assert_non_null(strstr(test_replies(client, NULL),
+                           "state=bg_transfer,offset=0,lag=0,type=main-channel\r\n"));
+    assert_int_equal(repl_replicas_online(shared), 0);
+    ask("REPLCONF ACK 0\r\n");
+    assert_int_equal(repl_replicas_acked(shared, 0), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -227,6 +271,8 @@ int main(void)
         TEST(test_syncslots_reaches_only_replicas_that_know_it),
         TEST(test_log_reset_disconnects),
         TEST(test_the_log_stays_on_for_a_replica),
+        TEST(test_rdb_channel),
+        TEST(test_main_channel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -52,6 +52,7 @@ static void on_cut(void *arg, uint64_t log_end)
     struct snapshot_news *news = news_new(order, SNAPSHOT_CUT);
     log_begin(order->worker->node);
     news->offset = log_end;
+    news->database = repl_log_database(log);
     CHECK(repl_log_open(log, &news->log, log_end));
     CHECK(chain_reader_open(&news->payload, snapshot_bytes(order->snapshot), 0));
     if (order->file) {

@@ -113,7 +113,7 @@ static unsigned members_find(struct node *node, struct scrub_member *members, bo
     for (unsigned i = 0; i < places; i++) {
         struct repl_replica *r = &node->repl.replicas[i];
         const struct repl_replica_info *card = atomic_load_explicit(&r->card, memory_order_acquire);
-        if (!card)
+        if (!card || card->rdb_channel)
             continue;
         bool ready = atomic_load_explicit(&r->state, memory_order_acquire) == REPL_REPLICA_ONLINE &&
                      atomic_load_explicit(&r->loaded, memory_order_relaxed);
