@@ -16,6 +16,7 @@
 #define SYNC_MIN_US 5000000
 #define SPILL_THRESHOLD_MAX ((uint64_t)32 << 20)
 #define SPILL_RETRY_US 1000000
+#define THROTTLE_LOG_US 10000000 /* between two lines about one replica */
 
 /* ---- what is kept for it ---- */
 
@@ -148,7 +149,7 @@ void replica_limits_spill(struct replica_link *link)
         link->log_spill = NULL;
     if (link->payload_spill && spill_finish(link->payload_spill, &link->seat->payload))
         link->payload_spill = NULL;
-    if (!link->log_spill && hard_limit(w) > 0 && log_unsent(link) > threshold) {
+    if (!link->log_spill && log_unsent(link) > threshold) {
         link->spill_log_epoch = repl_log_epoch(w->node->repl_log);
         if (replica_limits_has_log(link))
             link->log_spill = spill_try(link, true, threshold);
@@ -313,9 +314,11 @@ static uint64_t sync_left_us(const struct replica_link *link)
 
 static void throttle_log(struct replica_link *link)
 {
-    if (link->throttles)
+    uint64_t now_us = link->session->worker->now_us;
+    if (link->throttles || now_us < link->throttle_log_due_us)
         return;
     link->throttles = true;
+    link->throttle_log_due_us = now_us + THROTTLE_LOG_US;
     const char *why = spill_failure(link, link->log_spill);
     log_warning("Throttling writes for the full resync of replica %s:%u: half of "
                 "client-output-buffer-limit replica is in use, and %s",
@@ -334,8 +337,10 @@ static uint64_t log_may_end(struct replica_link *link, uint64_t since_us)
         (link->acked || !link->psync))
         link->catches_up = false;
     if (behind < near || behind >= limit || w->now_us > alive_us(link) + QUIET_US ||
-        replica_link_is_tool(link))
+        replica_link_is_tool(link)) {
+        link->throttles = false;
         return UINT64_MAX;
+    }
     throttle_log(link);
     uint64_t end = repl_log_end(w->node->repl_log);
     uint64_t more = (limit - behind) * since_us / sync_left_us(link);

@@ -18,7 +18,8 @@
  * the send queue wait to be sent, and with those that are under way there are REPLICA_QUEUE_MAX, or
  * less where the limit is low (replica_limits.h). What lies further back is kept in the log's and
  * the snapshot's blocks, which all replicas share, and is limited by client-output-buffer-limit
- * replica, or the backlog's size if that is more: past it the link is cut. One that takes nothing
+ * replica, or the backlog's size if that is more: past it the link is cut. During a full resync
+ * most of it is moved to a file, which that limit does not count (spill.h). One that takes nothing
  * for repl-timeout is cut, too, and after five seconds when writes wait for the snapshot that it
  * reads; of several that share one, whoever keeps it waiting that the others could go on with. */
 #pragma once
@@ -79,7 +80,8 @@ struct replica_link {
     uint64_t log_may_end;    /* writers wait beyond it; UINT64_MAX: they need not */
     bool acked;              /* its data is loaded */
     bool catches_up;         /* synchronises in full, or lacks much of what was written meanwhile */
-    bool throttles;          /* its throttling of writers has been logged */
+    bool throttles;          /* its present throttling of writers has been logged */
+    uint64_t throttle_log_due_us;
     struct spill *log_spill, *payload_spill; /* NULL: the seat's reader is in the source itself */
     uint64_t spill_log_epoch;                /* when log_spill began */
     uint64_t spill_retry_us;                 /* after one could not be started */

@@ -197,6 +197,49 @@ static void a_full_file_throttles_for_a_replica(void **state)
     chain_reader_close(&witness);
 }
 
+static void writes_are_spilled_without_a_limit(void **state)
+{
+    struct chain_reader witness;
+    struct byte_chain *chain = resync_begin(SERVER, &witness);
+    chain_reader_close(&witness);
+    test_node_config(node, "client-output-buffer-limit", "replica 0 0 0");
+    for (unsigned i = 0; i < 350; i++)
+        assert_true(set_large());
+    AWAIT(spilled() > 0);
+    byte_chain_free(chain);
+}
+
+/* Returns true if throttling is logged after this time, with the given limit. */
+static bool throttling_is_logged(uint64_t after_ms, const char *limit)
+{
+    uint64_t due_us = link_of()->throttle_log_due_us;
+    test_node_config(node, "client-output-buffer-limit", limit);
+    test_node_advance(node, after_ms);
+    test_stream_push(replica->stream, "\n", 1);
+    for (unsigned i = 0; i < 2; i++, test_node_advance(node, 1))
+        test_lcore_run(node, 0);
+    return link_of()->throttle_log_due_us != due_us;
+}
+
+static void each_start_of_throttling_is_logged(void **state)
+{
+    static const char low[] = "replica 1mb 0 0", high[] = "replica 4mb 0 0";
+    struct chain_reader witness;
+    test_node_config(node, "repl-spill-limit", "0");
+    struct byte_chain *chain = resync_begin(SERVER, &witness);
+    chain_reader_close(&witness);
+    payload_complete(chain);
+    writes_spill(7);
+    assert_true(throttling_is_logged(1, low));
+    assert_false(throttling_is_logged(11000, low));
+    assert_false(throttling_is_logged(1, high));
+    assert_true(throttling_is_logged(1, low));
+    assert_false(throttling_is_logged(1, high));
+    assert_false(throttling_is_logged(1, low));
+    assert_true(throttling_is_logged(11000, low));
+    assert_false(throttling_is_logged(1, high));
+}
+
 static void a_restarted_log_ends_the_link(void **state)
 {
     struct chain_reader witness;
@@ -274,6 +317,8 @@ int main(void)
         TEST(spilled_records_are_masked),
         TEST(a_masked_link_gets_the_rest_of_a_command),
         TEST(a_full_file_throttles_for_a_replica),
+        TEST(writes_are_spilled_without_a_limit),
+        TEST(each_start_of_throttling_is_logged),
         TEST(a_restarted_log_ends_the_link),
         TEST(a_slow_backup_releases_the_snapshot),
         TEST(a_full_file_ends_a_backup_that_holds_writers),
