@@ -51,6 +51,9 @@ static void holds(bool good, const char *what)
 static void carry_out(struct world *w, const struct primary_action *a)
 {
     switch (a->kind) {
+    case PRIMARY_DUAL:
+        fail_msg("no replica has offered a dual-channel sync");
+        break;
     case PRIMARY_CONTINUE:
         holds(w->log.on && a->offset >= w->log.start && a->offset <= w->log.end,
               "the backlog contains the offset");
