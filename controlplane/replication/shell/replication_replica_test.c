@@ -536,10 +536,72 @@ static int begin(void **state)
     return setup(state);
 }
 
+#define DUAL_STEPS 6
+
+/* Performs the first steps of a dual-channel handshake. channels: the main and the RDB channel. */
+static void dual_handshake(unsigned steps, struct link *channels[2])
+{
+    static const struct {
+        unsigned channel;
+        const char *reply; /* NULL: the connection is established */
+    } script[DUAL_STEPS] = {{1, NULL},
+                            {1, "+OK\r\n+OK\r\n+OK\r\n"},
+                            {1, "$ENDOFF:100 " ID_A " 0 7\r\n"},
+                            {1, "$EOF:"},
+                            {0, "+OK\r\n"},
+                            {0, "+CONTINUE " ID_A "\r\n"}};
+    struct config *config = config_copy(config_get());
+    config->dual_channel_replication = true;
+    config_publish(config);
+    replicaof("10.0.0.1", "6379");
+    role_changes();
+    channels[0] = b.link;
+    link_mail_post_control(&b.link->connected);
+    run();
+    says("+PONG\r\n");
+    says("+OK\r\n+OK\r\n+OK\r\n");
+    says("+DUALCHANNELSYNC\r\n");
+    channels[1] = b.link;
+    assert_ptr_not_equal(channels[0], channels[1]);
+    for (unsigned i = 0; i < steps; i++) {
+        b.link = channels[script[i].channel];
+        if (script[i].reply)
+            says(script[i].reply);
+        else
+            link_mail_post_control(&b.link->connected);
+        run();
+    }
+}
+
+static void test_both_channels_end_together(void **state)
+{
+    enum { LOSE_MAIN, LOSE_RDB, PROMOTE, ENDINGS };
+    struct link *channels[2];
+    for (unsigned i = 0; i < DUAL_STEPS * ENDINGS; i++) {
+        dual_handshake(i / ENDINGS, channels);
+        if (i % ENDINGS != PROMOTE) {
+            channels[i % ENDINGS]->why = STREAM_END_RESET;
+            link_mail_post_control(&channels[i % ENDINGS]->gone);
+            run();
+            assert_int_equal(view()->link, REPL_LINK_CONNECT);
+            assert_int_equal(b.closed, b.opened);
+        }
+        replicaof("no", "one");
+        assert_int_equal(b.closed, b.opened);
+        assert_null(b.primary);
+        role_changes();
+    }
+    dual_handshake(DUAL_STEPS, channels);
+    assert_int_equal(b.closed, b.opened);
+    assert_true(b.primary->full && b.primary->dual);
+    assert_int_equal(b.primary->offset, 100);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, teardown)
     const struct CMUnitTest tests[] = {TEST(test_follows),
+                                       TEST(test_both_channels_end_together),
                                        TEST(test_only_exec_is_answered_before_the_role_changes),
                                        TEST(test_goes_on_after_a_cut),
                                        TEST(test_a_full_resync_needs_permission),

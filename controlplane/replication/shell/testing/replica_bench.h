@@ -126,7 +126,9 @@ static inline void bench_begin(void)
                                    .key_count = host_keys,
                                    .is_loading = host_is_loading,
                                    .saves = host_none,
-                                   .take = host_take};
+                                   .take = host_take,
+                                   .take_rdb_channel = host_take,
+                                   .take_main_channel = host_take};
     b.shell = repl_shell_new(&host);
     repl_shell_connect(b.shell, b.links, &b.control);
 }
