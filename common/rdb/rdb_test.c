@@ -418,6 +418,40 @@ static void test_strings_over_the_limit_are_invalid(void **state)
     rdb_string_fini(&s);
 }
 
+static size_t written_len(struct rdb_writer *w, const uint8_t *bytes, size_t len)
+{
+    rdb_write_string(w, slice_from(bytes, len));
+    len = w->out->len;
+    outbuf_clear(w->out);
+    return len;
+}
+
+static void test_compression_pauses_after_incompressible_strings(void **state)
+{
+    static const uint8_t zeros[1000];
+    uint8_t noise[200];
+    struct outbuf out = {0};
+    struct rdb_incompressible seen = {0};
+    struct rdb_writer w = {.out = &out, .compress = true, .incompressible = &seen};
+    struct rng rng;
+    rng_seed(&rng, 1);
+    for (size_t i = 0; i < sizeof(noise); i++)
+        noise[i] = (uint8_t)rng_next(&rng);
+    for (unsigned i = 0; i < 200; i++) {
+        assert_int_equal(written_len(&w, noise, 200), 202);
+        assert_true(written_len(&w, zeros, 200) < 20);
+    }
+    for (unsigned i = 0; i < 200; i++)
+        written_len(&w, noise, 200);
+    unsigned skipped = 0;
+    while (skipped < 200 && written_len(&w, zeros, 200) == 202)
+        skipped++;
+    assert_in_range(skipped, 1, 60);
+    for (unsigned i = 0; i < 200; i++)
+        written_len(&w, noise, 200);
+    assert_true(written_len(&w, zeros, 1000) < 50);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -427,6 +461,7 @@ int main(void)
         cmocka_unit_test(test_doubles),
         cmocka_unit_test(test_strings_are_written_as_redis_does),
         cmocka_unit_test(test_only_longer_strings_are_compressed),
+        cmocka_unit_test(test_compression_pauses_after_incompressible_strings),
         cmocka_unit_test(test_any_string_comes_back_however_it_is_cut),
         cmocka_unit_test(test_long_strings_come_in_parts),
         cmocka_unit_test(test_blocks_are_of_their_own),

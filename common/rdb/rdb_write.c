@@ -5,6 +5,8 @@
 #include "rdb_format.h"
 
 /* A long string that has not shrunk after so many bytes is written raw without trying the rest. */
+#define FAILURES_MAX 64
+#define SAMPLE_PERIOD 61 /* a prime, so that keys and values are both sampled */
 #define TRIAL_BYTES ((size_t)256 << 10)
 
 void rdb_write_byte(struct rdb_writer *w, uint8_t value)
@@ -86,6 +88,22 @@ static void write_lzf_head(struct rdb_writer *w, size_t packed_len, size_t len)
     rdb_write_length(w, len);
 }
 
+/* Returns the compressed length, or 0 if the string is to be written as it is. */
+static size_t pack(struct rdb_incompressible *seen, struct slice text, uint8_t *packed)
+{
+    if (!seen)
+        return rdb_lzf_pack_whole(text, packed);
+    seen->run++;
+    if (seen->run > FAILURES_MAX && seen->run % SAMPLE_PERIOD != 0 && text.len <= 2 * seen->longest)
+        return 0;
+    size_t len = rdb_lzf_pack_whole(text, packed);
+    if (len > 0)
+        *seen = (struct rdb_incompressible){0};
+    else if (text.len > seen->longest)
+        seen->longest = (uint32_t)text.len;
+    return len;
+}
+
 void rdb_write_string(struct rdb_writer *w, struct slice text)
 {
     uint8_t packed[RDB_LZF_PIECE_MAX];
@@ -93,7 +111,7 @@ void rdb_write_string(struct rdb_writer *w, struct slice text)
     if (write_integer(w, text))
         return;
     size_t packed_len =
-        w->compress && text.len > RDB_COMPRESS_MIN ? rdb_lzf_pack_whole(text, packed) : 0;
+        w->compress && text.len > RDB_COMPRESS_MIN ? pack(w->incompressible, text, packed) : 0;
     if (packed_len > 0) {
         write_lzf_head(w, packed_len, text.len);
         outbuf_append(w->out, packed, packed_len);

@@ -10,9 +10,18 @@
 #include "rdb_lzf.h"
 #include "slice.h"
 
+/* A failed attempt to compress a string costs several times as much as writing it. After a run of
+ * failures, only a sample of the strings of that length is tried, until one shrinks. Zero at first.
+ */
+struct rdb_incompressible {
+    uint32_t run;     /* strings since the last success */
+    uint32_t longest; /* of those that were tried */
+};
+
 struct rdb_writer {
     struct outbuf *out;
-    bool compress; /* rdbcompression */
+    bool compress;                             /* rdbcompression */
+    struct rdb_incompressible *incompressible; /* NULL: every string is tried, as in Redis */
 };
 
 void rdb_write_byte(struct rdb_writer *w, uint8_t value);

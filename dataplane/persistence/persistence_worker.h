@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include "rdb_write.h"
 #include "slot_moves.h"
 #include "worker.h"
 
@@ -17,6 +18,7 @@ struct snapshot;
 struct snapshot_part;
 
 struct persistence_worker {
+    struct rdb_incompressible incompressible; /* rdb_record.h */
     struct snapshot_part *snapshot; /* snapshot.h: this lcore's part; NULL: none */
     uint64_t aof_ticket;            /* aof_rewrite.h: synced up to this ticket */
     struct import *imports;         /* migration/import/import.h: a list */

@@ -139,6 +139,7 @@ void rdb_record_key(struct worker *w, struct rdb_writer *out, const struct entry
 void rdb_record_entry(struct worker *w, struct rdb_writer *out, const struct entry *e,
                       const struct rdb_value *value)
 {
+    out->incompressible = &w->persistence->incompressible;
     rdb_record_key(w, out, e, value);
     if (likely_true(value->type == OBJ_STRING)) {
         rdb_write_string(out, value->text);

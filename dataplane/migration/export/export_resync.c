@@ -31,6 +31,7 @@ struct resync {
     /* Not in the chain yet. The records precede the commands. */
     struct outbuf records, commands;
     uint32_t records_database;
+    bool compress;
     struct outbuf state; /* the last records, as of end_offset */
     uint64_t end_offset; /* in the replication log */
     uint64_t began_us, logged_us;
@@ -94,7 +95,7 @@ static void payload_flush(struct resync *r)
 static bool key_send(struct export *x, const struct entry *e, unsigned database)
 {
     struct resync *r = resync_of(x);
-    struct rdb_writer writer = {.out = &r->records, .compress = x->worker->config->rdb_compression};
+    struct rdb_writer writer = {.out = &r->records, .compress = r->compress};
     bool is_string = entry_type(e) == OBJ_STRING;
     if (entry_key(e).len > EXPORT_SMALL_BYTES ||
         (is_string ? entry_big(e) != NULL
@@ -179,13 +180,18 @@ static uint64_t limit_bytes(const struct export *x)
     return x->worker->config->snapshot_memory_limit_bytes;
 }
 
+static uint64_t ahead_bytes(const struct export *x)
+{
+    return limit_bytes(x) / 4 < AHEAD_BYTES ? limit_bytes(x) / 4 : AHEAD_BYTES;
+}
+
 /* The fastest replica sets the pace. replica_limits.c disconnects one that falls behind it by half
  * of the limit, and spills the changes for one that cannot keep up with them. */
 static bool is_ahead(const struct export *x)
 {
     const struct byte_chain *chain = resync_of(x)->chain;
-    uint64_t limit = limit_bytes(x), ahead = limit / 4 < AHEAD_BYTES ? limit / 4 : AHEAD_BYTES;
-    return byte_chain_unread(chain) > ahead || byte_chain_held(chain) > limit / 4 * 3;
+    return byte_chain_unread(chain) > ahead_bytes(x) ||
+           byte_chain_held(chain) > limit_bytes(x) / 4 * 3;
 }
 
 static void buffer_check(struct resync *r)
@@ -230,6 +236,9 @@ static void resync_run(struct export *x, uint32_t budget_us)
         x->busy = true; /* the next iteration transmits it */
         replica_links_wake(x->worker->node);
     }
+    /* One lcore compresses more slowly than a fast link transmits. */
+    r->compress =
+        x->worker->config->rdb_compression && byte_chain_unread(r->chain) > ahead_bytes(x) / 2;
     buffer_check(r);
     progress_log(r);
 }
