@@ -171,6 +171,8 @@ foreach part : ['standalone', 'cluster', 'peers']
 endforeach
 test('lab/sync_restart', files('lab/sync_restart.sh'), suite: 'lab', env: tests_env, timeout: 600,
   depends: slotwire)
+test('lab/resync_by_slot', files('lab/resync_by_slot.sh'), suite: 'lab', env: tests_env, timeout: 600,
+  depends: slotwire)
 test('lab/slot_migration', files('lab/slot_migration.sh'), suite: 'lab', env: tests_env, timeout: 600,
   depends: slotwire)
 test('lab/slot_migration_valkey_cli', files('lab/slot_migration.sh'), args: 'valkey-cli', suite: 'lab', env: tests_env,
