@@ -138,8 +138,8 @@ static int64_t stream_expire(struct ks *ks, const struct key *key, struct xstrea
 static int64_t value_expire(struct worker *w, const struct key *key, uint32_t *deleted)
 {
     struct ks *ks = w->ks;
-    if (ks_cut_lives(ks) && !ks_cut_keep(ks, key))
-        return ks->now_ms + RETRY_MS;
+    if (ks_cut_lives(ks))
+        ks_cut_keep(ks, key);
     struct entry *e = ks_find(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e)
         return INT64_MAX;
@@ -164,8 +164,6 @@ static enum expired_step expired_delete_locked(struct worker *w, const struct ke
     if (!e || entry_type(e) != OBJ_HASH || !encoding_has_times(entry_encoding(e)) ||
         hash_time_first(entry_object(e)) >= w->ks->now_ms)
         return EXPIRED_GONE;
-    if (ks_cut_lives(w->ks) && !ks_cut_keep(w->ks, key))
-        return EXPIRED_UNSAVED;
     (void)value_expire(w, key, &deleted);
     return deleted > 0 ? EXPIRED_MORE : EXPIRED_LATER;
 }

@@ -32,10 +32,9 @@ void field_expiry_free(struct field_expiry *e);
 uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h);
 
 enum expired_step {
-    EXPIRED_GONE,    /* neither the key nor any of its fields is left to delete */
-    EXPIRED_MORE,    /* some fields were deleted, and more are left */
-    EXPIRED_LATER,   /* a claim or a pause is in the way */
-    EXPIRED_UNSAVED, /* the hash is large, and a snapshot has not written it yet */
+    EXPIRED_GONE,  /* neither the key nor any of its fields is left to delete */
+    EXPIRED_MORE,  /* some fields were deleted, and more are left */
+    EXPIRED_LATER, /* a claim or a pause is in the way */
 };
 /* Deletes the key if it has expired, or else some of its expired fields. No lock may be held. */
 enum expired_step expired_delete_step(struct worker *w, const struct key *key);

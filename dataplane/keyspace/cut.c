@@ -87,7 +87,7 @@ static bool is_open(const struct cut_slot *s, uint64_t hash)
            !cut_set_has(s->noted, hash);
 }
 
-static bool is_large(const struct ks *ks, const struct entry *e, int64_t bytes_max)
+static bool is_large(const struct entry *e, int64_t bytes_max)
 {
     enum obj_type type = entry_type(e);
     if (type == OBJ_STRING)
@@ -97,62 +97,14 @@ static bool is_large(const struct ks *ks, const struct entry *e, int64_t bytes_m
            bytes_max;
 }
 
-/* Calls each() for the entries with the hash: one, since hashes are as good as unique, but the cut
- * must not lose another. True: each() did. */
-static bool each_with_hash(uint64_t root, uint64_t hash,
-                           bool (*each)(void *arg, const struct entry *e), void *arg)
+/* bytes_max: above which an aggregate is large. */
+static void keep(struct ks *ks, const struct ks_cut *cut, uint16_t slot, const struct entry *e,
+                 int64_t bytes_max)
 {
-    unsigned depth;
-    if (root == 0)
-        return false;
-    uint64_t tag = hash_tag(hash);
-    for (const struct bucket *b = index_locate(root, hash, &depth); b; b = bucket_next(b)) {
-        for (unsigned i = 0; i < BUCKET_WORDS; i++) {
-            uint64_t word = bucket_word(b, i);
-            if (word >> WORD_TAG_SHIFT == tag && word_is_entry(word) &&
-                key_hash(entry_key(word_entry(word))) == hash && each(arg, word_entry(word)))
-                return true;
-        }
-    }
-    return false;
-}
-
-struct keeping {
-    struct ks *ks;
-    struct ks_cut *cut;
-    const struct entry *apart; /* left alone: it was worked through, or is handed over */
-    int64_t bytes_max;
-    uint16_t slot;
-    const struct entry *large; /* found in the way */
-};
-
-static bool find_large(void *arg, const struct entry *e)
-{
-    struct keeping *k = arg;
-    if (e == k->apart || !is_large(k->ks, e, k->bytes_max))
-        return false;
-    k->large = e;
-    return true;
-}
-
-static bool keep_one(void *arg, const struct entry *e)
-{
-    struct keeping *k = arg;
-    if (e != k->apart)
-        k->cut->ops->keep(k->cut->arg, k->ks->p->index, k->slot, e);
-    return false;
-}
-
-/* All that the cut has under the key. False: a large one is in the way, nothing was done. */
-static bool keep(struct keeping *k, struct cut_slot *s, uint64_t root, uint64_t hash)
-{
-    if (each_with_hash(root, hash, find_large, k))
-        return false;
-    k->slot = (uint16_t)(s - k->cut->slots);
-    each_with_hash(root, hash, keep_one, k);
-    if (!cut_set_add(&s->noted, hash))
-        fail(k->cut);
-    return true;
+    if (is_large(e, bytes_max))
+        cut->ops->keep_large(cut->arg, ks->p->index, slot, e);
+    else
+        cut->ops->keep(cut->arg, ks->p->index, slot, e);
 }
 
 /* [locked] NULL: nothing is to be kept of the key. */
@@ -164,59 +116,32 @@ static struct cut_slot *slot_of(struct ks *ks, struct ks_cut *cut, const struct 
     return &cut->slots[key->slot];
 }
 
-bool ks_cut_keep(struct ks *ks, const struct key *key)
+/* Keeps all entries with the key's hash: one, since hashes are as good as unique, but the cut must
+ * not lose another. */
+hot_noinline void ks_cut_keep(struct ks *ks, const struct key *key)
 {
-    struct keeping k = {.ks = ks, .cut = cut_of(ks), .bytes_max = CUT_KEEP_BYTES_MAX};
-    struct cut_slot *s = slot_of(ks, k.cut, key);
-    return !s || keep(&k, s, slot_root(ks->shared, key->slot), key->hash);
-}
-
-const struct entry *ks_cut_large(struct ks *ks, const struct key *key)
-{
-    struct keeping k = {.ks = ks, .bytes_max = CUT_WALK_BYTES_MAX};
-    if (slot_of(ks, cut_of(ks), key))
-        each_with_hash(slot_root(ks->shared, key->slot), key->hash, find_large, &k);
-    return k.large;
-}
-
-void ks_cut_note(struct ks *ks, struct ks_cut *cut, const struct key *key, const struct entry *done)
-{
-    struct cut_slot *s = &cut->slots[key->slot];
-    struct keeping k = {.ks = ks, .cut = cut, .apart = done, .bytes_max = CUT_KEEP_BYTES_MAX};
-    uint64_t root = s->flushed ? s->flushed : slot_root(ks->shared, key->slot);
-    if (!ks_cut_failed(cut) && !keep(&k, s, root, key->hash))
+    struct ks_cut *cut = cut_of(ks);
+    struct cut_slot *s = slot_of(ks, cut, key);
+    if (!s)
+        return;
+    unsigned depth;
+    uint64_t root = slot_root(ks->shared, key->slot), tag = hash_tag(key->hash);
+    const struct bucket *b = root ? index_locate(root, key->hash, &depth) : NULL;
+    for (; b; b = bucket_next(b)) {
+        for (unsigned i = 0; i < BUCKET_WORDS; i++) {
+            uint64_t word = bucket_word(b, i);
+            if (word >> WORD_TAG_SHIFT == tag && word_is_entry(word) &&
+                key_hash(entry_key(word_entry(word))) == key->hash)
+                keep(ks, cut, key->slot, word_entry(word), CUT_KEEP_BYTES_MAX);
+        }
+    }
+    if (!cut_set_add(&s->noted, key->hash))
         fail(cut);
 }
 
 bool cut_settled(struct ks *ks, const struct key *key)
 {
     return !slot_of(ks, cut_of(ks), key);
-}
-
-hot_noinline bool cut_change(struct ks *ks, const struct key *key, struct entry *goes)
-{
-    struct keeping k = {.ks = ks, .cut = cut_of(ks), .bytes_max = CUT_KEEP_BYTES_MAX};
-    struct cut_slot *s = slot_of(ks, k.cut, key);
-    if (!s)
-        return false;
-    bool adopted = goes && is_large(ks, goes, CUT_KEEP_BYTES_MAX);
-    k.apart = adopted ? goes : NULL;
-    /* Whoever takes over a large object has had it kept. */
-    if (!keep(&k, s, slot_root(ks->shared, key->slot), key->hash)) {
-        fail(k.cut);
-        return false;
-    }
-    if (!adopted)
-        return false;
-    int64_t bytes = (int64_t)entry_mem_bytes(goes) + entry_value_bytes(goes);
-    ks_used_add(ks, -bytes);
-    k.cut->ops->adopt(k.cut->arg, ks->p->index, key->slot, goes, (uint64_t)bytes);
-    return true;
-}
-
-void ks_cut_release(struct ks *ks, struct entry *e)
-{
-    retire_item(ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)e, entry_alloc_bytes(e), 0);
 }
 
 /* What an earlier FLUSHALL has passed over was not there at the cut. */
@@ -289,27 +214,19 @@ static void take(struct walk *w, const struct entry *e)
         piece->strings[piece->string_count++] = e;
         w->bytes += entry_big(e) ? 0 : entry_string_len(e);
     } else {
-        w->cut->ops->keep(w->cut->arg, w->ks->p->index, (uint16_t)(w->slot - w->cut->slots), e);
+        keep(w->ks, w->cut, (uint16_t)(w->slot - w->cut->slots), e, CUT_WALK_BYTES_MAX);
     }
 }
 
-/* Calls one() for each entry of the chain that is due; large: for the first large one only. */
-static const struct entry *chain_look(struct walk *w, const struct bucket *b, bool large)
+static void chain_take(struct walk *w, const struct bucket *b)
 {
     for (; b; b = bucket_next(b)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             uint64_t word = bucket_word(b, i);
-            if (!word_is_entry(word))
-                continue;
-            const struct entry *e = word_entry(word);
-            if ((large && !is_large(w->ks, e, CUT_WALK_BYTES_MAX)) || !is_due(w, e))
-                continue;
-            if (large)
-                return e;
-            take(w, e);
+            if (word_is_entry(word) && is_due(w, word_entry(word)))
+                take(w, word_entry(word));
         }
     }
-    return NULL;
 }
 
 static enum cut_walked bucket_walk(struct walk *w, uint64_t root)
@@ -320,10 +237,7 @@ static enum cut_walked bucket_walk(struct walk *w, uint64_t root)
     uint64_t step = depth ? UINT64_C(1) << (64 - depth) : 0;
     uint64_t first = s->passed & ~(step - 1);
     w->check = s->noted || first != s->passed;
-    w->piece->large = chain_look(w, b, true);
-    if (w->piece->large)
-        return CUT_LARGE;
-    chain_look(w, b, false);
+    chain_take(w, b);
     s->passed = first + step;
     return s->passed == 0 ? CUT_SLOT_DONE : CUT_MORE;
 }
@@ -336,9 +250,10 @@ enum cut_walked ks_cut_walk(struct ks *ks, struct ks_cut *cut, uint16_t slot,
     piece->string_count = 0;
     fetch_ahead(s, slot_root_at(ks->shared, slot, ks_epoch(ks->shared)));
     ks_lock(ks, slot);
-    piece->flushed = s->flushed != 0;
+    /* Once the cut has ended or failed, a long command may change a value that was not kept. */
+    bool lives = cut_of(ks) == cut && !ks_cut_failed(cut);
     uint64_t root = s->flushed ? s->flushed : slot_root(ks->shared, slot);
-    enum cut_walked walked = root && s->passed != SLOT_PASSED ? CUT_MORE : CUT_SLOT_DONE;
+    enum cut_walked walked = lives && root && s->passed != SLOT_PASSED ? CUT_MORE : CUT_SLOT_DONE;
     for (unsigned n = 0;
          n < BUCKETS_AHEAD && walked == CUT_MORE && !w.aggregates && w.bytes < PIECE_BYTES &&
          piece->string_count + BUCKET_WORDS <= CUT_STRINGS_MAX;

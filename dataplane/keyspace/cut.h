@@ -1,12 +1,11 @@
 /* A cut through the keyspace: all entries as they were at one instant, while it lives on
- * (docs/internals/cluster-rules.md, 14 and 15). Slots are walked in the order of the keys' hashes, so whether
- * a key was passed is one comparison. Who is about to change a key that was not passed has its old
- * entries kept first, and the key noted, so that each entry of the cut is seen exactly once.
+ * (docs/internals/cluster-rules.md, 14 and 15). Slots are walked in the order of the keys' hashes,
+ * so whether a key was passed is one comparison. Who is about to change a key that was not passed
+ * has its old entries kept first, and the key noted, so that each entry of the cut is seen exactly
+ * once.
  *
- * What happens to entries is up to the owner (struct ks_cut_ops). Small ones are dealt with at once
- * by whoever changes them; a large aggregate that lives on (HSET …) must be worked through before
- * its change, by the writer under a claim (ks_cut_large(), ks_cut_note()); one that goes (DEL, SET,
- * expiry) is handed over whole, and so is the index of a slot that FLUSHALL empties.
+ * What happens to entries is up to the owner (struct ks_cut_ops). The index of a slot that FLUSHALL
+ * empties stays with the cut until it has been walked.
  *
  * Shared by all lcores: each slot's part belongs to the holder of the slot's lock. Without a cut a
  * change costs one look at a pointer. Bounds: 8 to 16 bytes for a key that is changed before it is
@@ -30,9 +29,8 @@ struct ks_cut_ops {
     /* e is about to change or to go: a string, or a small aggregate. A large string may be
      * referred to (bigstr_get()), all else must be done with on return. */
     void (*keep)(void *arg, unsigned lcore, uint16_t slot, const struct entry *e);
-    /* A large aggregate that nobody can reach any more, and its bytes; ks_cut_release() when done.
-     */
-    void (*adopt)(void *arg, unsigned lcore, uint16_t slot, struct entry *e, uint64_t bytes);
+    /* The same for a large aggregate, of which the owner opens a view that outlives the change. */
+    void (*keep_large)(void *arg, unsigned lcore, uint16_t slot, const struct entry *e);
 };
 
 /* NULL: out of memory. */
@@ -49,15 +47,12 @@ bool ks_cut_failed(const struct ks_cut *cut);
 /* ---- walking: one lcore at a time for a slot; no lock is held ---- */
 #define CUT_STRINGS_MAX 64
 struct cut_piece {
-    /* Strings, good until the caller's next quiescent state. Small aggregates went to keep(). */
+    /* Strings, good until the caller's next quiescent state. Aggregates went to ks_cut_ops. */
     const struct entry *strings[CUT_STRINGS_MAX];
     unsigned string_count;
-    const struct entry *large; /* CUT_LARGE: names the key until the next quiescent state, or … */
-    bool flushed;              /* … stays until it is noted, since nobody else can reach it */
 };
-enum cut_walked { CUT_MORE, CUT_LARGE, CUT_SLOT_DONE };
-/* A few buckets. CUT_LARGE: an aggregate stands next that the caller must claim (shared), look up
- * with ks_cut_large(), work through and note; a flushed one needs no claim. */
+enum cut_walked { CUT_MORE, CUT_SLOT_DONE };
+/* Walks a few buckets. */
 enum cut_walked ks_cut_walk(struct ks *ks, struct ks_cut *cut, uint16_t slot,
                             struct cut_piece *piece);
 
@@ -66,13 +61,5 @@ static inline bool ks_cut_lives(const struct ks *ks)
 {
     return likely_false(atomic_load_explicit(ks->cut, memory_order_acquire) != NULL);
 }
-/* [locked] Keeps what the cut has under the key. False: it is large, nothing was done. */
-bool ks_cut_keep(struct ks *ks, const struct key *key);
-/* [locked] The large aggregate that stands in the way, or NULL: it was kept or noted meanwhile.
- * Under a claim of the key it stays as it is. */
-const struct entry *ks_cut_large(struct ks *ks, const struct key *key);
-/* [locked] done, which stands under the key, was worked through. */
-void ks_cut_note(struct ks *ks, struct ks_cut *cut, const struct key *key,
-                 const struct entry *done);
-/* An adopted one is done with. */
-void ks_cut_release(struct ks *ks, struct entry *e);
+/* [locked] Keeps what the cut has under the key, so that its value may be changed in place. */
+void ks_cut_keep(struct ks *ks, const struct key *key);

@@ -45,17 +45,18 @@ static void see(struct model *m, const struct entry *e)
 
 static void on_keep(void *arg, unsigned lcore, uint16_t slot, const struct entry *e)
 {
+    assert_true(entry_type(e) == OBJ_STRING ||
+                ((const struct toy *)entry_object(e))->count * 16 <= CUT_KEEP_BYTES_MAX);
     see(arg, e);
 }
 
-static void on_adopt(void *arg, unsigned lcore, uint16_t slot, struct entry *e, uint64_t bytes)
+static void on_keep_large(void *arg, unsigned lcore, uint16_t slot, const struct entry *e)
 {
-    struct model *m = arg;
-    see(m, e);
-    ks_cut_release(m->ks, e);
+    assert_int_not_equal(entry_type(e), OBJ_STRING);
+    see(arg, e);
 }
 
-static const struct ks_cut_ops ops = {.keep = on_keep, .adopt = on_adopt};
+static const struct ks_cut_ops ops = {.keep = on_keep, .keep_large = on_keep_large};
 
 /* ---- writers ---- */
 
@@ -78,8 +79,7 @@ static void put(struct model *m, int i)
     m->now[i] = version;
 }
 
-/* As a command that changes an aggregate in place, or takes it along under another expiry: a large
- * one is worked through first. */
+/* As a command that changes an aggregate in place, or takes it along under another expiry. */
 static void change(struct model *m, int i)
 {
     struct ks *ks = m->ks;
@@ -87,12 +87,7 @@ static void change(struct model *m, int i)
     ks_lock(ks, key.slot);
     struct entry *e = ks_find(ks, &key, 0);
     if (e && entry_type(e) != OBJ_STRING) {
-        if (ks_cut_lives(ks) && !ks_cut_keep(ks, &key)) {
-            const struct entry *large = ks_cut_large(ks, &key);
-            assert_ptr_equal(large, e);
-            see(m, large);
-            ks_cut_note(ks, *ks->cut, &key, large);
-        }
+        ks_cut_keep(ks, &key);
         struct toy *toy = entry_object(e);
         int64_t before = (int64_t)toy->count;
         toy->count = 1 + rng_below(&m->rng, LARGE);
@@ -121,19 +116,6 @@ static void step(struct model *m)
 }
 
 /* ---- the walk ---- */
-
-static void large_walk(struct model *m, struct ks_cut *cut, uint16_t slot,
-                       const struct cut_piece *piece)
-{
-    struct slice name = entry_key(piece->large);
-    struct key key = {name, key_hash(name), slot};
-    ks_lock(m->ks, slot);
-    const struct entry *e = piece->flushed ? piece->large : ks_cut_large(m->ks, &key);
-    assert_ptr_equal(e, piece->large);
-    see(m, e);
-    ks_cut_note(m->ks, cut, &key, e);
-    ks_unlock(m->ks, slot);
-}
 
 /* As a replica that has loaded its primary's data. */
 static void replace_all(struct model *m)
@@ -176,8 +158,6 @@ static void walk(struct model *m, unsigned steps_between, int flush_at)
         enum cut_walked walked = ks_cut_walk(m->ks, cut, (uint16_t)slot, &piece);
         for (unsigned i = 0; i < piece.string_count; i++)
             see(m, piece.strings[i]);
-        if (walked == CUT_LARGE)
-            large_walk(m, cut, (uint16_t)slot, &piece);
         slot += walked == CUT_SLOT_DONE;
         if (used && pieces % 2048 == 0)
             test_drain(m->ks);

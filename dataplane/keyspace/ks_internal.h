@@ -499,10 +499,6 @@ static inline bool wait_any(const struct keyspace *k, uint16_t slot)
 }
 
 /* ---- cut.c ---- */
-/* [locked] Before the key's entry is replaced, dropped, or put where none was. goes: the one that
- * nobody can reach afterwards, or NULL. True: the cut has taken it over, it is not to be retired.
- */
-bool cut_change(struct ks *ks, const struct key *key, struct entry *goes);
 /* [locked] FLUSHALL detaches the slot's index. True: the cut has taken it over. */
 bool cut_flush(struct ks *ks, uint16_t slot, uint64_t root);
 /* [locked] The slot, empty after a flush, gets another index: nothing of it is the cut's. */

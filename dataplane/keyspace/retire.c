@@ -8,6 +8,7 @@
 #include "ks_internal.h"
 #include "qsbr.h"
 #include "reserve.h"
+#include "retire_steps.h"
 
 #define BATCH_ITEMS 512
 /* A batch goes at the end of a round: soon, so that what it frees is still in the cache when the
@@ -279,6 +280,8 @@ static void item_free(struct ks *ks, enum retire_kind kind, const struct retired
         memcpy(&destroy, &item->size, sizeof(destroy));
         destroy(pointer_of(item->pointer));
         break;
+    case RETIRE_STEPS: /* steps_run() has freed it */
+        break;
     case RETIRE_INDEX:
         retire->walk_root = item->pointer;
         retire->walk_epoch = (uint32_t)item->size;
@@ -299,6 +302,14 @@ static bool call_is_in_time(uint64_t *until_tsc)
     return now <= *until_tsc;
 }
 
+/* Returns true if the item is gone. */
+static bool steps_run(const struct retired_item *item, uint32_t budget)
+{
+    bool (*free_some)(void *memory, uint32_t budget);
+    memcpy(&free_some, &item->size, sizeof(free_some));
+    return free_some(pointer_of(item->pointer), budget);
+}
+
 /* Frees what the head of the FIFO holds; true when it is empty. */
 static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t *budget,
                             uint64_t *until_tsc)
@@ -317,6 +328,9 @@ static bool batch_free_some(struct ks *ks, struct retire_batch *batch, uint32_t 
         if (batch->done == batch->count)
             return true;
         if (likely_false(batch->kinds[batch->done] == RETIRE_CALL) && !call_is_in_time(until_tsc))
+            return false;
+        if (likely_false(batch->kinds[batch->done] == RETIRE_STEPS) &&
+            !(call_is_in_time(until_tsc) && steps_run(&batch->items[batch->done], *budget)))
             return false;
         item_free(ks, batch->kinds[batch->done], &batch->items[batch->done]);
         batch->done++;
@@ -398,6 +412,13 @@ void ks_retire(struct ks *ks, void *memory, void (*destroy)(void *memory))
     _Static_assert(sizeof(destroy) == sizeof(call), "a function pointer fits");
     memcpy(&call, &destroy, sizeof(call));
     retire_item(ks, RETIRE_CALL, (uint64_t)(uintptr_t)memory, call, 0);
+}
+
+void ks_retire_steps(struct ks *ks, void *memory, bool (*free_some)(void *memory, uint32_t budget))
+{
+    uint64_t call = 0;
+    memcpy(&call, &free_some, sizeof(call));
+    retire_item(ks, RETIRE_STEPS, (uint64_t)(uintptr_t)memory, call, 0);
 }
 
 /* Flushed data is subject to neither maxmemory nor the limit on retired bytes. To bound it under

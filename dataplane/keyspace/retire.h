@@ -24,6 +24,7 @@ enum retire_kind {
     RETIRE_SEGMENT,     /* size: segment bits; with chained buckets */
     RETIRE_MEMORY,      /* size: bytes */
     RETIRE_CALL,        /* size: the function that destroys it */
+    RETIRE_STEPS,       /* size: the function that frees a part of it */
     RETIRE_INDEX,       /* retire_index()'s */
 };
 

@@ -1,5 +1,6 @@
 #include "bigstr.h"
 #include "claim.h"
+#include "cut.h"
 #include "hot.h"
 #include "ks_internal.h"
 #include "shield.h"
@@ -97,7 +98,8 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
     } else {
         section_change(ks, key->slot);
     }
-    bool taken = cut_lives(ks->shared) && cut_change(ks, key, reason != DROP_DETACH ? e : NULL);
+    if (cut_lives(ks->shared))
+        ks_cut_keep(ks, key);
     slot_count_key(ks, key, -1);
     slot_counted(ks, key->slot, entry_head(e), 0);
     index_remove(ks, key->slot, key->hash, place);
@@ -105,8 +107,6 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
                 reason == DROP_EXPIRED   ? WATCH_EXPIRED
                 : reason == DROP_EVICTED ? WATCH_EVICTED
                                          : WATCH_CHANGED);
-    if (likely_false(taken))
-        return true;
     if (reason == DROP_EVICTED && head_is_inline(entry_head(e)))
         entry_recycle(ks, e);
     else
@@ -219,9 +219,10 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
     if (kind == PUT_NEW && old && expires_first(ks, key, old, &place))
         old = NULL;
     section_change(ks, key->slot);
-    bool taken = cut_lives(ks->shared) && cut_change(ks, key, same_value ? NULL : old);
+    if (cut_lives(ks->shared))
+        ks_cut_keep(ks, key);
     entry_clock_store(ks, key, e, old, same_value);
-    bool plain = old && !taken && head_is_inline(entry_head(old)) && head_is_inline(entry_head(e));
+    bool plain = old && head_is_inline(entry_head(old)) && head_is_inline(entry_head(e));
     if (likely_true(plain)) {
         stock_release(&p->stock);
         plain_replace(ks, key, &place, old, e);
@@ -243,7 +244,7 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
         ks->on_add(ks->hook_arg, key);
     if (likely_false(wait_any(ks->shared, key->slot)))
         wait_put(ks, key, old, e);
-    if (old && !plain && !taken)
+    if (old && !plain)
         entry_retire(ks, old, !same_value, value_shared_bytes(old, e));
     watch_touch(ks, key, WATCH_CHANGED);
     section_end(ks, key->slot, begun);

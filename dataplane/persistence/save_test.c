@@ -647,7 +647,7 @@ static void test_the_last_save_does_not_wait_for_writers(void **state)
     mailbox_fini(&last.control);
 }
 
-/* Nor for a snapshot's reader, for whom a writer waits. */
+/* Nor for a snapshot's reader, for which the writer of a large value does not wait either. */
 static void test_the_last_save_does_not_wait_for_readers(void **state)
 {
     char item[1025] = {0}, push[1100];
@@ -661,10 +661,10 @@ static void test_the_last_save_does_not_wait_for_readers(void **state)
     test_stream_push(client->stream, "RPUSH foo 1\r\n", 13);
     for (unsigned i = 0; i < 1000; i++)
         test_lcore_run(node, i % 2);
-    assert_true(test_is_waiting(client));
+    assert_string_equal(test_replies(client, NULL), ":2001\r\n");
+    assert_false(slow.ended);
     last_save_run();
     assert_true(last.save.ok);
-    assert_string_equal(test_replies(client, NULL), ":2001\r\n");
     chain_reader_close(&slow.reader);
     mailbox_fini(&last.control);
 }

@@ -100,9 +100,9 @@ static void mail_finish(struct mail *mail, void *receiver)
 {
     struct snapshot_part *p = container_from(mail, struct snapshot_part, finish);
     struct snapshot *s = p->snapshot;
-    bool idle = p->commands == 0 && !p->claim; /* snapshot_expedite() may still wait for one */
-    bool ended = snapshot_failed(s) ? snapshot_part_clear(p) : idle && snapshot_part_append(p);
-    if (!ended) {
+    if (snapshot_failed(s)) {
+        snapshot_part_clear(p);
+    } else if (!snapshot_part_append(p)) {
         mail_post(&p->worker->mailbox, &p->finish);
         return;
     }

@@ -4,7 +4,8 @@
  *
  * After the cut, made in a write barrier, every lcore walks slots (keyspace/cut.h) in short pieces,
  * one per round of its loop, and encodes what it meets; writers that come first keep what was
- * there. All add to one chain in portions of whole records, so keys come in any order. A value of
+ * there; of a large aggregate, that is a frozen view (types/frozen.h), so they do not wait for it.
+ * All add to one chain in portions of whole records, so keys come in any order. A value of
  * more than SNAPSHOT_ASIDE_BYTES is a portion of its own that grows while the others wait.
  *
  * Owner: an lcore starts it, is called back, and ends it; the others have their parts of it. One
@@ -59,14 +60,3 @@ bool snapshot_waits(const struct worker *w);
 bool snapshot_run(struct worker *w, uint32_t budget_us);
 /* When it has to go on at the latest, in terms of worker->now_us. */
 uint64_t snapshot_next_us(const struct worker *w);
-
-/* Lets this lcore write a large aggregate out of turn, so that it can be changed afterwards. Does
- * nothing while the lcore is writing another one. No lock may be held. */
-void snapshot_expedite(struct worker *w, const struct key *key);
-
-/* ---- commands that are about to change a large aggregate, under its claim ---- */
-struct snapshot_value;
-/* True: it may be changed. False: *value is begun; go on with it until it is done. */
-bool snapshot_value_begin(struct worker *w, const struct key *key, struct snapshot_value **value);
-/* A piece; true: done, the aggregate may be changed. */
-bool snapshot_value_step(struct worker *w, struct snapshot_value *value);

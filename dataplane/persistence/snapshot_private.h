@@ -1,6 +1,5 @@
 /* What the files of the snapshot share. */
 #pragma once
-#include "claim.h"
 #include "cut.h"
 #include "rdb_record.h"
 #include "snapshot.h"
@@ -15,33 +14,24 @@ struct snapshot_value {
     unsigned database;     /* that its record selects */
     /* One of these, to be given back. */
     struct bigstr *big;
-    struct entry *adopted;
-    uint64_t kept_bytes; /* that only this one has any more */
-    /* Or: to be noted, it stays where it is. */
-    const struct entry *noted;
-    struct key key;
-    uint8_t name[]; /* of key */
+    struct frozen *view;
+    uint64_t kept_bytes; /* of big, that only this one has any more */
 };
 
 /* What one lcore does of it; w, r: that lcore alone, but for the mails. */
 struct snapshot_part {
     struct snapshot *snapshot;
     struct worker *worker;
-    struct mail begin, finish, granted;
+    struct mail begin, finish;
     struct outbuf out;            /* whole records */
     unsigned database;            /* that they end in; NO_DATABASE: they begin with SELECT */
     _Atomic(uint64_t) kept_bytes; /* of out and behind first, as told to the others */
     struct snapshot_value *first, **last; /* nobody can change them any more */
     struct snapshot_value *unweighed;     /* from here on they are not in kept_bytes yet */
     uint64_t values_bytes;                /* kept_bytes of the others */
-    struct snapshot_value *value;         /* of the slot, in pieces */
-    struct claim *claim;                  /* of the aggregate that stands next, or stands there */
-    bool claimed;
-    struct key key;
-    uint8_t *name; /* of key */
+    _Atomic(int64_t) view_bytes;          /* of the queued views; w: any lcore */
     bool in_slot;
     uint16_t slot;
-    uint32_t commands; /* that write a value: snapshot_value_begin() */
 };
 
 #define NO_DATABASE UINT32_MAX
@@ -115,8 +105,9 @@ static inline struct rdb_value snapshot_value_of(const struct snapshot *s, const
 }
 
 /* ---- snapshot_value.c ---- */
-/* e's value, to be written in pieces. NULL: no memory. */
-struct snapshot_value *snapshot_value_new(struct snapshot_part *p, const struct key *key,
+/* [locked] Returns e's value as it is now, to be written incrementally: a large string or an
+ * aggregate. A string needs no lock. Returns NULL when out of memory. */
+struct snapshot_value *snapshot_value_new(struct snapshot_part *p, uint16_t slot,
                                           const struct entry *e);
 void snapshot_value_free(struct worker *w, struct snapshot_value *v);
 enum value_progress { VALUE_GOES_ON, VALUE_WAITS, VALUE_WRITTEN };
@@ -124,5 +115,5 @@ enum value_progress snapshot_value_write(struct snapshot_part *p, struct snapsho
 
 /* ---- snapshot_walk.c ---- */
 extern const struct ks_cut_ops snapshot_cut_ops;
-/* Ends what the part is at. False: not yet. */
-bool snapshot_part_clear(struct snapshot_part *p);
+/* Drops what the part has not written. */
+void snapshot_part_clear(struct snapshot_part *p);

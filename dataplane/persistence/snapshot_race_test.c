@@ -16,6 +16,7 @@
 #include "snapshot_private.h"
 #include "test_node.h"
 #include "test_size.h"
+#include "testing/rdb_checksum.h"
 
 #define LCORES 2
 #define CLIENTS 3
@@ -55,10 +56,26 @@ struct racer {
 
 /* ---- what is in the keyspace, and in a file ---- */
 
-static void record_add(struct records *r, struct slice key, struct slice bytes)
+static const uint8_t *skip_string(struct rdb_reader *r, struct rdb_string *s, struct slice *value)
 {
-    CHECK(r->count < RECORDS_MAX);
-    r->all[r->count++] = (struct record){key_hash(key), rdb_crc(0, bytes.data, bytes.len)};
+    CHECK(rdb_read_string(r, s, value) == RDB_DONE);
+    return r->in.data;
+}
+
+/* Reads a record whose first byte, op, has been read. */
+static void record_read(struct records *records, struct rdb_reader *r, uint8_t op)
+{
+    const uint8_t *begin = r->in.data - 1;
+    struct rdb_string s = {0};
+    struct slice key;
+    uint8_t expiry[8];
+    if (op == 252)
+        CHECK(rdb_read_raw(r, expiry, 8) == RDB_DONE && rdb_read_byte(r, &op) == RDB_DONE);
+    uint64_t crc = rdb_crc(0, begin, (size_t)(skip_string(r, &s, &key) - begin));
+    uint64_t hash = key_hash(key);
+    CHECK(records->count < RECORDS_MAX);
+    records->all[records->count++] = (struct record){hash, crc + rdb_value_checksum(r, op)};
+    rdb_string_fini(&s);
 }
 
 static void entry_add(void *arg, const struct entry *e)
@@ -77,34 +94,12 @@ static void entry_add(void *arg, const struct entry *e)
     size_t len = out.len;
     uint8_t *bytes = malloc(len);
     CHECK(bytes && outbuf_take(&out, bytes, len) == len);
-    record_add(r, entry_key(e), slice_from(bytes, len));
+    struct rdb_reader reader;
+    rdb_reader_init(&reader, slice_from(bytes + 1, len - 1));
+    reader.budget = 1 << 20;
+    record_read(r, &reader, bytes[0]);
     free(bytes);
     outbuf_clear(&out);
-}
-
-static const uint8_t *skip_string(struct rdb_reader *r, struct rdb_string *s, struct slice *value)
-{
-    CHECK(rdb_read_string(r, s, value) == RDB_DONE);
-    return r->in.data;
-}
-
-static void value_skip(struct rdb_reader *r, uint8_t type)
-{
-    static const struct type_limits limits = {.hash_listpack_entries = 128,
-                                              .hash_listpack_value_bytes = 64,
-                                              .set_intset_entries = 512,
-                                              .list_listpack_size = -2,
-                                              .zset_listpack_entries = 128,
-                                              .zset_listpack_value_bytes = 64};
-    struct rdb_decoder d;
-    enum rdb_result result;
-    rdb_decoder_init(&d, type, &limits);
-    do {
-        r->budget = 1 << 20;
-        result = rdb_decoder_step(&d, r);
-    } while (result == RDB_PAUSE);
-    CHECK(result == RDB_DONE);
-    rdb_decoder_fini(&d);
 }
 
 /* The same records, read back; the file is whole and its checksum right. */
@@ -121,7 +116,6 @@ static void file_read(struct records *records, const uint8_t *bytes, size_t len)
     CHECK(crc == rdb_crc(0, bytes, len - 8));
     rdb_reader_init(&r, slice_from(bytes + 9, len - 9 - 8));
     for (;;) {
-        const uint8_t *begin = r.in.data;
         r.budget = 1 << 20;
         CHECK(rdb_read_byte(&r, &op) == RDB_DONE);
         if (op == 255)
@@ -136,13 +130,7 @@ static void file_read(struct records *records, const uint8_t *bytes, size_t len)
             CHECK(op == 254 || rdb_read_length(&r, &number) == RDB_DONE);
             continue;
         }
-        uint8_t expiry[8];
-        if (op == 252)
-            CHECK(rdb_read_raw(&r, expiry, 8) == RDB_DONE && rdb_read_byte(&r, &op) == RDB_DONE);
-        skip_string(&r, &s, &key);
-        CHECK(rdb_string_keep(&s, &key));
-        value_skip(&r, op);
-        record_add(records, key, slice_from(begin, (size_t)(r.in.data - begin)));
+        record_read(records, &r, op);
     }
     CHECK(r.in.len == 0);
     rdb_string_fini(&s);

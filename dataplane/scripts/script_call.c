@@ -276,25 +276,12 @@ static struct key key_named(const struct script_run *run, const struct call *cal
     return call_key(call, name);
 }
 
-/* Saves the key's old value for a running snapshot. Returns true if the value is too large to save
- * under locks. */
-static bool snapshot_needs_time_slices(const struct call *call, const struct key *key)
-{
-    return call->command->flags & CMD_WRITE && ks_holds(call->ks, key->slot) &&
-           !ks_cut_keep(call->ks, key);
-}
-
 /* Returns true if the command is known in advance to be slow. Otherwise its handler may still
  * report that, with call_is_long(). */
 static bool is_long(struct call *call)
 {
-    if (call->argc > WORK_ELEMENTS_MAX ||
-        (call->key_count == 0 && !(call->command->flags & CMD_FAST)))
-        return true;
-    for (uint32_t i = 0; likely_false(ks_cut_lives(call->ks)) && i < call->key_count; i++)
-        if (snapshot_needs_time_slices(call, &call->keys[i]))
-            return true;
-    return false;
+    return call->argc > WORK_ELEMENTS_MAX ||
+           (call->key_count == 0 && !(call->command->flags & CMD_FAST));
 }
 
 static bool holds_key(const struct ks *ks, const struct key *key, bool writes)

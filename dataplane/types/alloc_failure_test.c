@@ -9,10 +9,12 @@
 #include <stdlib.h>
 #include "check.h"
 #include "failing_malloc.h"
+#include "frozen.h"
 #include "hash.h"
 #include "keyhash.h"
 #include "list.h"
 #include "set.h"
+#include "xstream.h"
 #include "zset.h"
 
 static const struct type_limits limits = {.hash_listpack_entries = 4,
@@ -308,6 +310,96 @@ static void test_new_objects(void **state)
     }
 }
 
+/* ---- frozen views ---- */
+
+#define VIEW_ELEMENTS 12
+
+static void *viewed_new(enum obj_type type)
+{
+    if (type != OBJ_STREAM) {
+        void *object = type == OBJ_HASH   ? (void *)hash_new()
+                       : type == OBJ_SET  ? (void *)set_new()
+                       : type == OBJ_ZSET ? (void *)zset_new()
+                                          : list_new();
+        for (unsigned i = 0; i < VIEW_ELEMENTS; i++)
+            element_add(type, object, i);
+        struct slice big = slice_from(long_value, sizeof(long_value)); /* for a table */
+        if (type == OBJ_HASH)
+            assert_int_equal(hash_set(object, big, big, &limits), HASH_ADDED);
+        if (type == OBJ_SET)
+            assert_int_equal(set_add(object, big, &limits), SET_ADDED);
+        return object;
+    }
+    struct xstream *s = xstream_new();
+    struct slice words[] = {slice_str("f"), slice_str("v")};
+    struct xstream_group *g = xstream_group_new(s, words[0], XSTREAM_ID_ZERO, 0);
+    struct xstream_consumer *consumer = xstream_consumer_new(s, g, words[1], 0);
+    for (uint64_t i = 1; i <= VIEW_ELEMENTS; i++) {
+        struct xstream_id id = {i, 0};
+        assert_int_equal(xstream_append(s, id, (struct xstream_pairs){words, 1}, &limits, NULL),
+                         XSTREAM_OK);
+        assert_non_null(xstream_nack_new(s, g, id, consumer));
+    }
+    return s;
+}
+
+/* Removes one element, which needs no memory unless the value has a view. */
+static void viewed_change(enum obj_type type, void *object)
+{
+    struct slice one = slice_str("1");
+    if (type == OBJ_HASH) {
+        assert_true(hash_delete(object, one));
+    } else if (type == OBJ_SET) {
+        assert_true(set_remove(object, one));
+    } else if (type == OBJ_ZSET) {
+        assert_true(zset_remove(object, one));
+    } else if (type == OBJ_LIST) {
+        struct quicklist *q = &((struct list *)object)->elements;
+        quicklist_delete(q, quicklist_seek(q, 1), true);
+    } else {
+        struct xstream_trim trim = {.by = XSTREAM_TRIM_LENGTH};
+        assert_true(xstream_nack_delete(object, xstream_group_find(object, slice_str("f")),
+                                        (struct xstream_id){1, 0}));
+        assert_int_equal(xstream_trim(object, &trim, NULL), VIEW_ELEMENTS);
+    }
+}
+
+/* Returns true if the view has failed. */
+static bool view_fails(enum obj_type type, unsigned nth_allocation)
+{
+    struct frozen_item item;
+    enum frozen_step step = FROZEN_END;
+    uint64_t items = 0;
+    void *object = viewed_new(type);
+    countdown = nth_allocation;
+    failed = false;
+    struct frozen *view = frozen_open(type, object, NULL);
+    viewed_change(type, object);
+    object_free(type, object);
+    while (view && (step = frozen_next(view, &item)) != FROZEN_END)
+        items += step == FROZEN_ITEM;
+    countdown = 0;
+    bool fails = !view || frozen_failed(view);
+    assert_true(fails ? failed : items == frozen_info(view)->items);
+    if (view)
+        frozen_close(view, NULL);
+    return fails;
+}
+
+static void test_a_view_fails_instead_of_the_writer(void **state)
+{
+    static const enum obj_type types[] = {OBJ_HASH, OBJ_SET, OBJ_ZSET, OBJ_LIST, OBJ_STREAM};
+    for (size_t i = 0; i < count_of(types); i++) {
+        long baseline = outstanding;
+        unsigned n = 0, failures = 0;
+        do {
+            failures += view_fails(types[i], ++n);
+            assert_int_equal(outstanding, baseline);
+        } while (failed);
+        assert_true(failures > 3);
+    }
+}
+
 int main(void)
 {
     key_hash_seed_set(47);
@@ -315,6 +407,7 @@ int main(void)
         cmocka_unit_test(test_no_change_is_lost_or_half_done),
         cmocka_unit_test(test_embedded_objects_survive_a_failed_move),
         cmocka_unit_test(test_new_objects),
+        cmocka_unit_test(test_a_view_fails_instead_of_the_writer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

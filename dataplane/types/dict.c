@@ -33,6 +33,7 @@ struct dict {
     uint32_t chain_max; /* no chain is longer: dict_random() */
     uint8_t segment_count;
     bool with_values;
+    struct frozen_mark mark;
     uint64_t free_bucket; /* dict_free_some(): the next to empty */
 };
 
@@ -230,6 +231,11 @@ bool dict_free_some(struct dict *d, uint32_t budget)
 void dict_free(struct dict *d)
 {
     CHECK(dict_free_some(d, UINT32_MAX));
+}
+
+struct frozen_mark *dict_mark(struct dict *d)
+{
+    return &d->mark;
 }
 
 uint64_t dict_buckets(const struct dict *d)
@@ -439,21 +445,62 @@ static uint64_t reverse_bits(uint64_t v)
     return __builtin_bswap64(v);
 }
 
+/* Returns the bits that all hashes in the bucket share. */
+static uint64_t bucket_mask(const struct dict *d, uint64_t bucket)
+{
+    uint64_t low = (uint64_t)1 << log2_floor(d->bucket_count);
+    /* Buckets that exist at the higher level, and those that were split already, use one bit more.
+     */
+    bool split = (bucket & (low - 1)) + low < d->bucket_count;
+    return split ? 2 * low - 1 : low - 1;
+}
+
 /* The cursor counts in reversed bits. A bucket is the set of hashes that share its low bits, one
  * range of reversed cursors, and splitting or merging buckets splits or joins ranges; the next
  * cursor is the start of the range that follows, so nothing before it was missed. */
 uint64_t dict_scan(const struct dict *d, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
-    uint64_t bucket = bucket_of(d, cursor);
-    uint64_t low = (uint64_t)1 << log2_floor(d->bucket_count);
-    /* Buckets that exist at the higher level, and those that were split already, use one bit more.
-     */
-    bool split = (bucket & (low - 1)) + low < d->bucket_count;
-    uint64_t mask = split ? 2 * low - 1 : low - 1;
+    uint64_t bucket = bucket_of(d, cursor), mask = bucket_mask(d, bucket);
     for (chain_link l = *bucket_at(d, bucket); l; l = link_target(l)->next) {
         struct dict_item item = element_item(d, link_target(l));
         each(arg, &item);
+    }
+    return reverse_bits(reverse_bits(cursor | ~mask) + 1);
+}
+
+bool dict_scan_has_passed(uint64_t cursor, struct slice key)
+{
+    return reverse_bits(key_hash(key)) < reverse_bits(cursor);
+}
+
+/* Fetches a bucket that a scan reaches later, the first element of a nearer one and the second
+ * element of the nearest. It must be inlined, like buckets_prefetch(). */
+__attribute__((always_inline)) static inline void scan_prefetch(const struct dict *d,
+                                                                uint64_t cursor)
+{
+    if (d->bucket_count < PREFETCH_BUCKETS_MIN)
+        return;
+    uint64_t at = reverse_bits(cursor);
+    uint64_t distance = (uint64_t)PREFETCH_AHEAD << (63 - log2_floor(d->bucket_count));
+    __builtin_prefetch(bucket_at(d, bucket_of(d, reverse_bits(at + 3 * distance))));
+    __builtin_prefetch(link_target(*bucket_at(d, bucket_of(d, reverse_bits(at + 2 * distance)))));
+    const struct element *first =
+        link_target(*bucket_at(d, bucket_of(d, reverse_bits(at + distance))));
+    if (first)
+        __builtin_prefetch(link_target(first->next));
+}
+
+uint64_t dict_scan_once(const struct dict *d, uint64_t cursor,
+                        void (*each)(void *arg, const struct dict_item *item), void *arg)
+{
+    uint64_t bucket = bucket_of(d, cursor), mask = bucket_mask(d, bucket);
+    bool merged = (cursor & ~mask) != 0; /* with a bucket that the scan has visited */
+    scan_prefetch(d, cursor);
+    for (chain_link l = *bucket_at(d, bucket); l; l = link_target(l)->next) {
+        struct dict_item item = element_item(d, link_target(l));
+        if (!merged || !dict_scan_has_passed(cursor, item.key))
+            each(arg, &item);
     }
     return reverse_bits(reverse_bits(cursor | ~mask) + 1);
 }

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "frozen_mark.h"
 #include "rng.h"
 #include "slice.h"
 
@@ -31,6 +32,9 @@ void dict_free(struct dict *d);
 /* Frees about budget elements, or half as many of a large dict; true when the dict itself is gone.
  * Nothing else may be done with a dict after the first call. */
 bool dict_free_some(struct dict *d, uint32_t budget);
+
+/* For the hash, set or sorted set that the dict belongs to. The dict itself ignores it. */
+struct frozen_mark *dict_mark(struct dict *d);
 
 size_t dict_count(const struct dict *d);
 uint64_t dict_buckets(const struct dict *d);
@@ -57,6 +61,11 @@ struct dict_item dict_random(const struct dict *d, struct rng *rng);
  * deleted or resized in between. each() must not change the dict. */
 uint64_t dict_scan(const struct dict *d, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg);
+/* The same, but no element is visited twice. It prefetches for the next calls. */
+uint64_t dict_scan_once(const struct dict *d, uint64_t cursor,
+                        void (*each)(void *arg, const struct dict_item *item), void *arg);
+/* Returns true if a scan that has returned cursor is past the position of key. */
+bool dict_scan_has_passed(uint64_t cursor, struct slice key);
 
 /* All elements; the dict must not change meanwhile. */
 struct dict_iter {

@@ -1,6 +1,7 @@
 #include "hash.h"
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "listpack.h"
 #include "listpack_pairs.h"
 #include "reserve.h"
@@ -204,7 +205,8 @@ enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice
             (void)!hash_convert(h);
         return result;
     }
-    switch (dict_put(c.body, field, value)) {
+    switch (frozen_any(dict_mark(c.body)) ? frozen_dict_put(c.body, field, value)
+                                          : dict_put(c.body, field, value)) {
     case DICT_ADDED:
         return HASH_ADDED;
     case DICT_UPDATED:
@@ -285,7 +287,8 @@ static bool pair_delete(struct hash *h, struct slice field)
 {
     struct container c = container_get(h);
     if (c.form == FORM_TABLE)
-        return dict_delete(c.body, field);
+        return frozen_any(dict_mark(c.body)) ? frozen_dict_delete(c.body, field)
+                                             : dict_delete(c.body, field);
     uint8_t *lp = c.body;
     const uint8_t *p = pair_find(lp, field);
     if (!p)

@@ -1,3 +1,4 @@
+#include "frozen_hooks.h"
 #include "hash.h"
 #include "zset.h"
 
@@ -41,10 +42,23 @@ static void times_drop(struct hash *h)
     times_set(h, NULL);
 }
 
+/* Returns the hash's mark if it has frozen views, and otherwise NULL. */
+static const struct frozen_mark *mark_if_frozen(const struct hash *h)
+{
+    struct container c = container_get(h);
+    return c.form == FORM_TABLE && frozen_any(dict_mark(c.body)) ? dict_mark(c.body) : NULL;
+}
+
+/* The TTLs are newer than any frozen view, which has therefore saved their fields. */
 void hash_ttl_forget(struct hash *h)
 {
+    const struct frozen_mark *mark = mark_if_frozen(h);
+    if (mark)
+        frozen_lock(mark);
     if (hash_has_times(h))
         times_drop(h);
+    if (mark)
+        frozen_unlock(mark);
 }
 
 static void time_remove(struct hash *h, struct slice field)
@@ -64,15 +78,20 @@ void hash_delete_first(struct hash *h, uint64_t count)
     zset_iter_init(&it, times, 0, false);
     for (uint64_t i = 0; i < count; i++)
         CHECK(zset_iter_next(&it, &item) && hash_delete((struct hash *)&view, item.member));
+    const struct frozen_mark *mark = mark_if_frozen((struct hash *)&view);
+    if (mark)
+        frozen_lock(mark);
     container_body_set(h, view.body);
     if (count == zset_count(times))
         times_drop(h);
     else
         zset_remove_span(times, (struct zset_span){0, count}, NULL);
+    if (mark)
+        frozen_unlock(mark);
 }
 
-bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
-                   const struct type_limits *limits)
+static bool time_set(struct hash *h, struct slice field, int64_t when_ms,
+                     const struct type_limits *limits)
 {
     if (when_ms == EXPIRY_NONE) {
         time_remove(h, field);
@@ -90,6 +109,18 @@ bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
         times = NULL;
     }
     times_set(h, times);
+    return done;
+}
+
+bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
+                   const struct type_limits *limits)
+{
+    const struct frozen_mark *mark = mark_if_frozen(h);
+    if (!mark)
+        return time_set(h, field, when_ms, limits);
+    frozen_element_begin(mark, field, FROZEN_UPDATE);
+    bool done = time_set(h, field, when_ms, limits);
+    frozen_unlock(mark);
     return done;
 }
 

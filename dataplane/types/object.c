@@ -2,6 +2,7 @@
 #include "compat.h"
 #include "config.h"
 #include "check.h"
+#include "frozen_hooks.h"
 #include "hash.h"
 #include "intset.h"
 #include "list.h"
@@ -12,7 +13,7 @@
 
 static bool hash_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 {
-    return hash_free_some(object, budget);
+    return frozen_adopt(OBJ_HASH, object) || hash_free_some(object, budget);
 }
 
 static size_t hash_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
@@ -32,7 +33,7 @@ static int64_t hash_op_due_ms(const void *object)
 
 static bool list_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 {
-    return list_free_some(object, budget);
+    return frozen_adopt(OBJ_LIST, object) || list_free_some(object, budget);
 }
 
 static size_t list_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
@@ -48,7 +49,7 @@ static size_t list_op_count(const void *object, enum obj_encoding enc)
 
 static bool set_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 {
-    return set_free_some(object, budget);
+    return frozen_adopt(OBJ_SET, object) || set_free_some(object, budget);
 }
 
 static size_t set_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
@@ -63,7 +64,7 @@ static size_t set_op_count(const void *object, enum obj_encoding enc)
 
 static bool zset_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 {
-    return zset_free_some(object, budget);
+    return frozen_adopt(OBJ_ZSET, object) || zset_free_some(object, budget);
 }
 
 static size_t zset_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
@@ -78,7 +79,7 @@ static size_t zset_op_count(const void *object, enum obj_encoding enc)
 
 static bool stream_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 {
-    return xstream_free_some(object, budget);
+    return frozen_adopt(OBJ_STREAM, object) || xstream_free_some(object, budget);
 }
 
 static size_t stream_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)

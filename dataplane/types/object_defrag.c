@@ -1,9 +1,11 @@
 #include "object_defrag.h"
 #include "check.h"
+#include "frozen_hooks.h"
 #include "hash.h"
 #include "list.h"
 #include "set.h"
 #include "xstream.h"
+#include "xstream_idmp.h"
 #include "zset.h"
 
 /* Finding the nth group or consumer of a stream takes linear time, so later ones are left out. */
@@ -145,6 +147,8 @@ static struct xstream *stream_relocate(struct xstream *old, struct mover *m)
     if (!s)
         return NULL;
     s->nodes.mem_bytes = s->groups.mem_bytes = &s->mem_bytes;
+    if (s->idmp)
+        s->idmp->mark = NULL;
     for (struct ordered_pos i = ordered_map_first(&s->groups); i.leaf; i = ordered_next(i)) {
         struct xstream_group *g = ordered_row(i)->value;
         g->pending.mem_bytes = g->consumers.mem_bytes = &s->mem_bytes;
@@ -158,12 +162,16 @@ static struct xstream *stream_relocate(struct xstream *old, struct mover *m)
 
 static void *object_relocate(enum obj_type type, void *object, struct mover *m)
 {
+    if (frozen_has_view(type, object))
+        return NULL;
     return type == OBJ_STREAM ? stream_relocate(object, m) : mover_copy(m, object);
 }
 
 static bool object_move_parts(enum obj_type type, void *object, struct mover_cursor *c,
                               struct mover *m)
 {
+    if (frozen_has_view(type, object))
+        return true;
     switch (type) {
     case OBJ_HASH:
         return hash_defrag(object, c, m);

@@ -1,6 +1,7 @@
 #include "quicklist.h"
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "mem.h"
 #include "object.h"
 #include "object_defrag.h"
@@ -80,9 +81,19 @@ static void node_free(struct quicklist_node *n)
     free(n);
 }
 
+/* Lets the list's frozen views save n, which may be NULL, before the change. */
+static inline void node_save(const struct quicklist *q, struct quicklist_node *n,
+                             enum frozen_node_change change)
+{
+    if (frozen_any(&q->mark) && n)
+        frozen_list_save(&q->mark, n, change);
+}
+
 /* Puts n behind after (NULL: at the head) and counts it. */
 static void node_link(struct quicklist *q, struct quicklist_node *n, struct quicklist_node *after)
 {
+    node_save(q, after, FROZEN_NODE_LINK);
+    node_save(q, n, FROZEN_NODE_ADD);
     n->prev = after;
     n->next = after ? after->next : q->head;
     if (n->prev)
@@ -98,8 +109,11 @@ static void node_link(struct quicklist *q, struct quicklist_node *n, struct quic
     q->mem_bytes += node_mem(n);
 }
 
+/* Only node_free() may follow. */
 static void node_unlink(struct quicklist *q, struct quicklist_node *n)
 {
+    node_save(q, n->prev, FROZEN_NODE_LINK);
+    node_save(q, n, FROZEN_NODE_FREE);
     if (n->prev)
         n->prev->next = n->next;
     else
@@ -312,6 +326,7 @@ static void range_note(const struct quicklist *q, struct quicklist_pos at, size_
 static bool node_insert(struct quicklist *q, struct quicklist_node *n, const uint8_t *p,
                         struct slice value)
 {
+    node_save(q, n, FROZEN_NODE_DATA);
     if (!listpack_insert(&n->data, p, value))
         return false;
     node_changed(q, n, 1);
@@ -364,6 +379,7 @@ static bool node_split(struct quicklist *q, struct quicklist_node *n, const uint
     }
     rest->bytes = listpack_bytes(rest->data);
     rest->count = (uint32_t)listpack_count(rest->data);
+    node_save(q, n, FROZEN_NODE_DATA);
     listpack_delete(&n->data, p, rest->count);
     node_changed(q, n, -(int64_t)rest->count);
     node_link(q, rest, n);
@@ -378,6 +394,7 @@ static void node_merge_next(struct quicklist *q, struct quicklist_node *n, int f
         n->bytes + next->bytes > quicklist_node_bytes_max(fill) ||
         n->count + next->count > quicklist_node_count_max(fill))
         return;
+    node_save(q, n, FROZEN_NODE_DATA);
     if (!listpack_append_from(&n->data, next->data, listpack_first(next->data)))
         return;
     uint32_t moved = next->count;
@@ -450,6 +467,7 @@ static bool replace_by_node(struct quicklist *q, struct quicklist_pos at, struct
     if (n->count == 1) {
         node_delete(q, n);
     } else {
+        node_save(q, n, FROZEN_NODE_DATA);
         listpack_delete(&n->data, n->data + offset, 1);
         node_changed(q, n, -1);
     }
@@ -465,6 +483,7 @@ bool quicklist_replace(struct quicklist *q, struct quicklist_pos at, struct slic
     if (n->plain || value_is_large(value, fill) ||
         n->bytes + value.len + ELEMENT_OVERHEAD > 2 * quicklist_node_bytes_max(fill))
         return replace_by_node(q, at, value, fill);
+    node_save(q, n, FROZEN_NODE_DATA);
     if (!listpack_replace(&n->data, at.p, value))
         return false;
     node_changed(q, n, 0);
@@ -481,6 +500,7 @@ struct quicklist_pos quicklist_delete(struct quicklist *q, struct quicklist_pos 
         node_delete(q, n);
         return next;
     }
+    node_save(q, n, FROZEN_NODE_DATA);
     const uint8_t *p = listpack_delete(&n->data, at.p, 1);
     node_changed(q, n, -1);
     if (forward)
@@ -502,6 +522,7 @@ void quicklist_delete_range(struct quicklist *q, struct quicklist_pos at, size_t
             node_delete(q, node);
         } else {
             uint32_t before = node->count;
+            node_save(q, node, FROZEN_NODE_DATA);
             listpack_delete(&node->data, at.p, n);
             uint32_t left = (uint32_t)listpack_count(node->data);
             n -= before - left;

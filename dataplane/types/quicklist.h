@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "frozen_mark.h"
 #include "listpack.h"
 #include "numbers.h"
 #include "pace.h"
@@ -30,6 +31,7 @@ struct quicklist {
     size_t mem_bytes; /* nodes and their data */
     uint32_t node_count;
     bool outgrown; /* for list_encoding(); stored here because it fits in the padding */
+    struct frozen_mark mark;
     struct quicklist_node *defrag_next; /* where defragmentation continues, or NULL */
 };
 

@@ -4,6 +4,7 @@
 #include "intset.h"
 #include "list.h"
 #include "rdb_format.h"
+#include "rdb_frozen.h"
 #include "rdb_hash.h"
 #include "rdb_zset.h"
 #include "set.h"
@@ -23,6 +24,8 @@ struct rdb_value rdb_value_of(const struct entry *e)
 
 uint8_t rdb_value_type(const struct rdb_value *v)
 {
+    if (likely_false(v->frozen != NULL))
+        return rdb_frozen_type(v);
     switch (v->type) {
     case OBJ_STRING:
         return RDB_STRING;
@@ -44,7 +47,8 @@ uint8_t rdb_value_type(const struct rdb_value *v)
 
 unsigned rdb_value_version(const struct rdb_value *v)
 {
-    if (v->type == OBJ_HASH && hash_has_times(v->object))
+    if (v->type == OBJ_HASH && (v->frozen ? frozen_info(v->frozen)->first_expiry_ms != INT64_MAX
+                                          : hash_has_times(v->object)))
         return rdb_hash_version(v->dialect);
     if (v->type == OBJ_STREAM)
         return rdb_stream_version(rdb_value_type(v));
@@ -128,22 +132,27 @@ static bool string_next(struct rdb_encoder *e)
     return true;
 }
 
+static void list_node_push(struct rdb_encoder *e, struct rdb_writer *w, struct slice data,
+                           bool plain)
+{
+    /* Redis has plain nodes from 1 GB on only: what is plain here is a listpack there. */
+    bool framed = plain && data.len < LISTPACK_BYTES_MAX - 32;
+    rdb_write_length(w, plain && !framed ? RDB_CONTAINER_PLAIN : RDB_CONTAINER_PACKED);
+    text_push(e, data);
+    e->texts[0].framed = framed;
+    if (framed)
+        listpack_frame_one(&e->texts[0].frame, data.len);
+}
+
 static bool list_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
     const struct quicklist *q = &((const struct list *)e->value.object)->elements;
     if (!e->started)
         rdb_write_length(w, q->node_count);
     e->node = e->started ? e->node->next : q->head;
-    if (!e->node)
-        return false;
-    /* Redis has plain nodes from 1 GB on only: what is plain here is a listpack there. */
-    bool framed = e->node->plain && e->node->bytes < LISTPACK_BYTES_MAX - 32;
-    rdb_write_length(w, e->node->plain && !framed ? RDB_CONTAINER_PLAIN : RDB_CONTAINER_PACKED);
-    text_push(e, slice_from(e->node->data, e->node->bytes));
-    e->texts[0].framed = framed;
-    if (framed)
-        listpack_frame_one(&e->texts[0].frame, e->node->bytes);
-    return true;
+    if (e->node)
+        list_node_push(e, w, slice_from(e->node->data, e->node->bytes), e->node->plain);
+    return e->node != NULL;
 }
 
 /* A value that is written as one block. */
@@ -211,10 +220,38 @@ static bool stream_next(struct rdb_encoder *e, struct rdb_writer *w)
     return more;
 }
 
+static bool view_next(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    enum obj_type type = e->value.type;
+    enum frozen_step step = rdb_frozen_next(e, w);
+    e->started = true;
+    e->pauses = step == FROZEN_AGAIN;
+    if (step == FROZEN_AGAIN)
+        return true;
+    if (step == FROZEN_END) {
+        if (type != OBJ_STREAM || frozen_failed(e->value.frozen))
+            return false;
+        e->value.frozen = NULL; /* value.object has the rest */
+        rdb_stream_skip_nodes(&e->stream);
+        return true;
+    }
+    if (type == OBJ_STREAM)
+        text_push(e, rdb_stream_node_id(&e->stream, e->item.id));
+    if (type == OBJ_LIST)
+        list_node_push(e, w, e->item.name, e->item.plain);
+    else
+        text_push(e, e->item.name);
+    if (type == OBJ_HASH)
+        text_push(e, e->item.value);
+    return true;
+}
+
 static bool value_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
     bool more;
     e->text_count = e->text_at = 0;
+    if (e->value.frozen)
+        return view_next(e, w);
     switch (e->value.type) {
     case OBJ_STRING:
         more = string_next(e);
@@ -252,7 +289,7 @@ bool rdb_encoder_step(struct rdb_encoder *e, struct rdb_writer *w, int64_t budge
         if (e->text_at == e->text_count) {
             if (!value_next(e, w))
                 return true;
-            budget -= ELEMENT_COST;
+            budget -= e->pauses ? budget : ELEMENT_COST;
             continue; /* perhaps there was no text */
         }
         const struct rdb_text *t = &e->texts[e->text_at];

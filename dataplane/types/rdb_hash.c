@@ -239,10 +239,15 @@ unsigned rdb_hash_version(enum rdb_dialect dialect)
     return versions[dialect];
 }
 
-static void write_time(struct rdb_writer *w, int64_t when_ms)
+void rdb_hash_write_time(struct rdb_writer *w, int64_t when_ms)
 {
     for (unsigned i = 0; i < 8; i++)
         rdb_write_byte(w, (uint8_t)((uint64_t)when_ms >> (8 * i)));
+}
+
+void rdb_hash_write_offset(struct rdb_writer *w, int64_t when_ms, int64_t first_ms)
+{
+    rdb_write_length(w, when_ms == EXPIRY_NONE ? 0 : (uint64_t)(when_ms - first_ms) + 1);
 }
 
 /* The expiry time follows the value, so each call first completes the previous field. */
@@ -251,7 +256,7 @@ static bool next_for_valkey(struct rdb_encoder *e, struct rdb_writer *w)
     _Static_assert(EXPIRY_NONE == -1, "Valkey's value for a field without a TTL");
     const struct hash *h = e->value.object;
     if (e->started) {
-        write_time(w, hash_time(h, e->pair.field));
+        rdb_hash_write_time(w, hash_time(h, e->pair.field));
     } else {
         rdb_write_length(w, hash_count(h));
         hash_iter_init(&e->fields, h);
@@ -264,14 +269,13 @@ static bool next_for_redis(struct rdb_encoder *e, struct rdb_writer *w)
     const struct hash *h = e->value.object;
     int64_t first_ms = hash_time_first(h);
     if (!e->started) {
-        write_time(w, first_ms);
+        rdb_hash_write_time(w, first_ms);
         rdb_write_length(w, hash_count(h));
         hash_iter_init(&e->fields, h);
     }
     if (!hash_iter_next(&e->fields, &e->pair))
         return false;
-    int64_t when_ms = hash_time(h, e->pair.field);
-    rdb_write_length(w, when_ms == EXPIRY_NONE ? 0 : (uint64_t)(when_ms - first_ms) + 1);
+    rdb_hash_write_offset(w, hash_time(h, e->pair.field), first_ms);
     return true;
 }
 

@@ -23,6 +23,10 @@ enum rdb_result rdb_hash_read_valkey(struct rdb_decoder *d, struct rdb_reader *r
 uint8_t rdb_hash_type(enum rdb_dialect dialect);
 unsigned rdb_hash_version(enum rdb_dialect dialect);
 
+/* Write an expiry time in 8 bytes, and as an offset from the earliest one. */
+void rdb_hash_write_time(struct rdb_writer *w, int64_t when_ms);
+void rdb_hash_write_offset(struct rdb_writer *w, int64_t when_ms, int64_t first_ms);
+
 /* Writes the bytes that precede the next field and stores that field in e->pair. Returns false if
  * no field is left. */
 bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w);

@@ -39,6 +39,10 @@ struct rdb_stream_texts {
 };
 bool rdb_stream_next(struct rdb_stream_encoder *e, const struct xstream *s, struct rdb_writer *w,
                      struct rdb_stream_texts *out);
+/* For a caller that writes the count and the nodes itself: returns the text of a node's ID, and
+ * makes rdb_stream_next() continue after the nodes. */
+struct slice rdb_stream_node_id(struct rdb_stream_encoder *e, struct xstream_id id);
+void rdb_stream_skip_nodes(struct rdb_stream_encoder *e);
 
 struct rdb_stream_decoder {
     uint8_t due;

@@ -105,6 +105,17 @@ static void push(struct rdb_stream_texts *out, const void *data, size_t len)
     out->texts[out->count++] = slice_from(data, len);
 }
 
+struct slice rdb_stream_node_id(struct rdb_stream_encoder *e, struct xstream_id id)
+{
+    id_store(e->id, id);
+    return slice_from(e->id, sizeof(e->id));
+}
+
+void rdb_stream_skip_nodes(struct rdb_stream_encoder *e)
+{
+    e->due = WRITE_HEAD;
+}
+
 static void next_node(struct rdb_stream_encoder *e, struct rdb_stream_texts *out)
 {
     if (!e->at.leaf) {

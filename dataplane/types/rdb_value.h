@@ -11,6 +11,7 @@
 #include "bigstr.h"
 #include "dict.h"
 #include "entry.h"
+#include "frozen.h"
 #include "hash.h"
 #include "object.h"
 #include "quicklist.h"
@@ -28,11 +29,15 @@ struct rdb_value {
     struct slice text;  /* strings up to ENTRY_EMBED_MAX */
     struct bigstr *big; /* longer ones */
     void *object;       /* aggregates */
+    struct frozen *frozen; /* for encoding: the source of the elements, or NULL */
     /* For encoding: selects the format of the types that Redis and Valkey do not share. */
     enum rdb_dialect dialect;
 };
 /* That of an entry, borrowed. */
 struct rdb_value rdb_value_of(const struct entry *e);
+/* Returns the value of an unread view, to be encoded once. The bytes are incomplete if
+ * frozen_failed() is true when the encoder has finished. */
+struct rdb_value rdb_value_frozen(struct frozen *f);
 
 /* ---- encoding ---- */
 
@@ -63,6 +68,8 @@ struct rdb_encoder {
     struct hash_iter fields;
     struct hash_item pair;
     struct rdb_stream_encoder stream;
+    struct frozen_item item; /* of value.frozen */
+    bool has_item, pauses;
 };
 
 void rdb_encoder_init(struct rdb_encoder *e, const struct rdb_value *v);

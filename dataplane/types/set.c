@@ -1,6 +1,7 @@
 #include "set.h"
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "intset.h"
 #include "listpack.h"
 #include "reserve.h"
@@ -198,7 +199,10 @@ static const uint8_t *member_find(const uint8_t *lp, struct slice member)
 
 static enum set_result dict_member_add(struct set *s, struct slice member)
 {
-    switch (dict_put(container_get(s).body, member, slice_from(NULL, 0))) {
+    struct dict *d = container_get(s).body;
+    struct slice none = slice_from(NULL, 0);
+    switch (frozen_any(dict_mark(d)) ? frozen_dict_put(d, member, none)
+                                     : dict_put(d, member, none)) {
     case DICT_ADDED:
         return SET_ADDED;
     case DICT_UPDATED:
@@ -285,7 +289,8 @@ bool set_remove(struct set *s, struct slice member)
         member_note(s, member);
     struct container c = container_get(s);
     if (c.form == FORM_TABLE)
-        return dict_delete(c.body, member);
+        return frozen_any(dict_mark(c.body)) ? frozen_dict_delete(c.body, member)
+                                             : dict_delete(c.body, member);
     uint8_t *block = c.body;
     bool removed;
     if (c.form == FORM_INTSET) {

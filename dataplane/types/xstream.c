@@ -1,6 +1,7 @@
 #include "xstream.h"
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "reserve.h"
 #include "undo_log.h"
 #include "xstream_idmp.h"
@@ -53,6 +54,37 @@ static void node_changed(struct xstream *s, struct ordered_pos at, uint8_t *lp, 
     s->coarse |= listpack_count_up_to(lp) > XSTREAM_NODE_FINE_ELEMENTS;
 }
 
+/* ---- the map of nodes, which frozen views read too ---- */
+
+/* Lets frozen views save the node before it changes. */
+static void node_save(const struct xstream *s, struct xstream_id id, const uint8_t *lp)
+{
+    if (frozen_any(&s->mark))
+        frozen_stream_save(&s->mark, id, lp);
+}
+
+static bool nodes_insert(struct xstream *s, struct xstream_id id, uint8_t *lp)
+{
+    if (!frozen_any(&s->mark))
+        return ordered_map_insert(&s->nodes, xstream_key(id), lp) == ORDERED_INSERTED;
+    frozen_stream_save(&s->mark, id, ordered_map_find(&s->nodes, xstream_key(id)));
+    frozen_lock(&s->mark);
+    enum ordered_result result = ordered_map_insert(&s->nodes, xstream_key(id), lp);
+    frozen_unlock(&s->mark);
+    return result == ORDERED_INSERTED;
+}
+
+static uint8_t *nodes_remove(struct xstream *s, struct xstream_id id)
+{
+    if (!frozen_any(&s->mark))
+        return ordered_map_remove(&s->nodes, xstream_key(id));
+    frozen_stream_save(&s->mark, id, ordered_map_find(&s->nodes, xstream_key(id)));
+    frozen_lock(&s->mark);
+    uint8_t *lp = ordered_map_remove(&s->nodes, xstream_key(id));
+    frozen_unlock(&s->mark);
+    return lp;
+}
+
 /* ---- what takes a change back: whole nodes, which are small, and the numbers ---- */
 
 static void node_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
@@ -60,7 +92,7 @@ static void node_undo(void *object, const struct undo_step *step, const struct t
     struct xstream *s = object;
     struct xstream_id id;
     memcpy(&id, step->name.data, sizeof(id));
-    uint8_t *lp = ordered_map_remove(&s->nodes, xstream_key(id));
+    uint8_t *lp = nodes_remove(s, id);
     if (lp)
         s->mem_bytes -= listpack_mem_bytes(lp);
     free(lp);
@@ -122,7 +154,7 @@ static void node_remove(struct xstream *s, struct ordered_pos at)
 {
     if (undo_logs_any())
         row_note(s, at);
-    uint8_t *lp = ordered_map_remove(&s->nodes, ordered_row(at)->key);
+    uint8_t *lp = nodes_remove(s, xstream_key_id(ordered_row(at)->key));
     s->mem_bytes -= listpack_mem_bytes(lp);
     free(lp);
 }
@@ -131,7 +163,7 @@ bool xstream_adopt_node(struct xstream *s, struct xstream_id id, uint8_t *lp, ui
 {
     if (undo_logs_any())
         node_note(s, id, NULL);
-    if (ordered_map_insert(&s->nodes, xstream_key(id), lp) != ORDERED_INSERTED)
+    if (!nodes_insert(s, id, lp))
         return false;
     s->mem_bytes += listpack_mem_bytes(lp);
     s->coarse |= listpack_count_up_to(lp) > XSTREAM_NODE_FINE_ELEMENTS;
@@ -323,6 +355,7 @@ static bool append_to_tail(struct xstream *s, uint8_t *lp, const struct xstream_
     size_t before = listpack_bytes(lp);
     if (undo_logs_any())
         node_note(s, n->id, lp);
+    node_save(s, n->id, lp);
     bool appended = xstream_node_append(&lp, n, a->id, a->pairs, a->pace);
     node_changed(s, ordered_map_last(&s->nodes), lp, before);
     s->length += appended;
@@ -369,6 +402,7 @@ enum xstream_result xstream_delete(struct xstream *s, struct xstream_id id, cons
     } else {
         uint8_t *lp = ordered_row(it.at)->value;
         size_t before = listpack_bytes(lp);
+        node_save(s, it.node.id, lp);
         bool deleted = xstream_node_delete(&lp, &it.node, e.flags);
         node_changed(s, it.at, lp, before);
         if (!deleted)
@@ -416,6 +450,7 @@ static uint64_t trim_node(struct xstream *s, const struct xstream_trim *trim, st
     size_t before = listpack_bytes(lp);
     if (undo_logs_any())
         row_note(s, at);
+    node_save(s, n->id, lp);
     uint64_t count = trim_count(s, trim, n, pace);
     bool deleted = xstream_node_delete_first(&lp, n, count, pace);
     node_changed(s, at, lp, before);

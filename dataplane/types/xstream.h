@@ -10,6 +10,7 @@
  * released it. Owner: whoever holds the key's lock. Entries, iterators and pointers to nacks are
  * void after a change of what they point into. */
 #pragma once
+#include "frozen_mark.h"
 #include "object.h"
 #include "ordered_map.h"
 #include "xstream_node.h"
@@ -24,6 +25,7 @@ struct xstream {
     uint64_t length, entries_added;
     struct xstream_id last_id, first_id, max_deleted_id;
     bool coarse;               /* has, or had, such a node */
+    struct frozen_mark mark;
     struct ordered_map groups; /* struct xstream_group by name */
     size_t released;           /* the sum over all groups */
     struct xstream_idmp *idmp; /* NULL until the stream uses idempotent IDs (xstream_idmp.h) */
@@ -127,6 +129,14 @@ void xstream_iter_init(struct xstream_iter *it, const struct xstream *s, struct 
 bool xstream_iter_next(struct xstream_iter *it, struct xstream_entry *e);
 
 /* ---- groups ---- */
+/* Frozen views (frozen.h) must save a group, consumer or pending entry before a caller writes to
+ * its fields. xstream_group_find(), xstream_nack_assign() and xstream_nack_release() do that, and a
+ * new one does not need it. Otherwise call these. */
+void xstream_consumer_touch(const struct xstream *s, const struct xstream_group *g,
+                            const struct xstream_consumer *consumer);
+void xstream_nack_touch(const struct xstream *s, const struct xstream_group *g,
+                        struct xstream_id id, const struct xstream_nack *nack);
+
 struct xstream_group *xstream_group_find(const struct xstream *s, struct slice name);
 /* Makes one whose name is new; NULL: no memory. */
 struct xstream_group *xstream_group_new(struct xstream *s, struct slice name,

@@ -1,13 +1,31 @@
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "xstream.h"
 #include "xstream_idmp.h"
 
 /* ---- groups and consumers ---- */
 
+void xstream_consumer_touch(const struct xstream *s, const struct xstream_group *g,
+                            const struct xstream_consumer *consumer)
+{
+    if (frozen_any(&s->mark))
+        frozen_consumer_save(&s->mark, g, consumer);
+}
+
+void xstream_nack_touch(const struct xstream *s, const struct xstream_group *g,
+                        struct xstream_id id, const struct xstream_nack *nack)
+{
+    if (frozen_any(&s->mark))
+        frozen_nack_save(&s->mark, g, id, nack);
+}
+
 struct xstream_group *xstream_group_find(const struct xstream *s, struct slice name)
 {
-    return ordered_map_find(&s->groups, ordered_key_name(name));
+    struct xstream_group *g = ordered_map_find(&s->groups, ordered_key_name(name));
+    if (frozen_any(&s->mark) && g)
+        frozen_group_save(&s->mark, g);
+    return g;
 }
 
 static size_t group_bytes(const struct xstream_group *g)
@@ -31,7 +49,7 @@ struct xstream_group *xstream_group_new(struct xstream *s, struct slice name,
     ordered_map_init(&g->pending, false, &s->mem_bytes);
     ordered_map_init(&g->consumers, true, &s->mem_bytes);
     struct ordered_key key = ordered_key_name(slice_from(g->name, g->name_len));
-    enum ordered_result result = ordered_map_insert(&s->groups, key, g);
+    enum ordered_result result = frozen_part_insert(&s->mark, &s->groups, key, g);
     CHECK(result != ORDERED_PRESENT);
     if (result == ORDERED_NO_MEMORY) {
         free(g);
@@ -64,7 +82,7 @@ struct xstream_consumer *xstream_consumer_new(struct xstream *s, struct xstream_
         memcpy(consumer->name, name.data, name.len);
     ordered_map_init(&consumer->pending, false, &s->mem_bytes);
     struct ordered_key key = ordered_key_name(slice_from(consumer->name, consumer->name_len));
-    enum ordered_result result = ordered_map_insert(&g->consumers, key, consumer);
+    enum ordered_result result = frozen_part_insert(&s->mark, &g->consumers, key, consumer);
     CHECK(result != ORDERED_PRESENT);
     if (result == ORDERED_NO_MEMORY) {
         free(consumer);
@@ -95,7 +113,7 @@ struct xstream_nack *xstream_nack_new(struct xstream *s, struct xstream_group *g
         return NULL;
     *nack = (struct xstream_nack){.deliveries = 1};
     s->mem_bytes += mem_class_bytes(sizeof(*nack));
-    enum ordered_result result = ordered_map_insert(&g->pending, xstream_key(id), nack);
+    enum ordered_result result = frozen_part_insert(&s->mark, &g->pending, xstream_key(id), nack);
     CHECK(result != ORDERED_PRESENT);
     if (result == ORDERED_NO_MEMORY) {
         nack_free(s, nack);
@@ -125,6 +143,7 @@ static void nack_detach(struct xstream *s, struct xstream_group *g, struct xstre
 void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
                           struct xstream_id id)
 {
+    xstream_nack_touch(s, g, id, nack);
     nack_detach(s, g, nack, id);
     nack->consumer = NULL;
     nack->delivered_ms = g->oldest_ms = 0;
@@ -135,6 +154,7 @@ void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xst
 bool xstream_nack_assign(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
                          struct xstream_id id, struct xstream_consumer *consumer)
 {
+    xstream_nack_touch(s, g, id, nack);
     if (nack->consumer == consumer)
         return true;
     enum ordered_result result = ordered_map_insert(&consumer->pending, xstream_key(id), nack);
@@ -148,7 +168,9 @@ bool xstream_nack_assign(struct xstream *s, struct xstream_group *g, struct xstr
 
 bool xstream_nack_delete(struct xstream *s, struct xstream_group *g, struct xstream_id id)
 {
-    struct xstream_nack *nack = ordered_map_remove(&g->pending, xstream_key(id));
+    if (frozen_any(&s->mark) && xstream_nack_find(g, id))
+        frozen_nack_save(&s->mark, g, id, xstream_nack_find(g, id));
+    struct xstream_nack *nack = frozen_part_remove(&s->mark, &g->pending, xstream_key(id));
     if (!nack)
         return false;
     nack_detach(s, g, nack, id);
@@ -177,7 +199,8 @@ static void consumer_drop(struct xstream *s, struct xstream_group *g,
                           struct xstream_consumer *consumer)
 {
     struct ordered_key key = ordered_key_name(slice_from(consumer->name, consumer->name_len));
-    CHECK(ordered_map_remove(&g->consumers, key) == consumer);
+    xstream_consumer_touch(s, g, consumer);
+    CHECK(frozen_part_remove(&s->mark, &g->consumers, key) == consumer);
     s->mem_bytes -= consumer_bytes(consumer);
     free(consumer);
 }
@@ -210,7 +233,7 @@ static bool group_clear_some(struct xstream *s, struct xstream_group *g, uint32_
         xstream_nack_delete(s, g, xstream_key_id(ordered_row(at)->key));
     }
     struct ordered_key key = ordered_key_name(slice_from(g->name, g->name_len));
-    CHECK(ordered_map_remove(&s->groups, key) == g);
+    CHECK(frozen_part_remove(&s->mark, &s->groups, key) == g);
     s->mem_bytes -= group_bytes(g);
     free(g);
     return true;

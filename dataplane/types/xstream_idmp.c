@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "object.h"
 
 struct xstream_idmp *idmp_new(uint32_t duration_s, uint32_t maxsize)
@@ -44,12 +45,20 @@ static struct ordered_key time_key(const struct idmp_record *r)
     return (struct ordered_key){r->id.ms, r->serial};
 }
 
+static void producer_save(const struct xstream_idmp *t, const struct idmp_producer *p)
+{
+    if (t->mark && frozen_any(t->mark))
+        frozen_producer_save(t->mark, p);
+}
+
 /* Finds or creates a producer. Returns NULL when out of memory. */
 static struct idmp_producer *producer_get(struct xstream_idmp *t, struct slice name)
 {
     struct idmp_producer *p = ordered_map_find(&t->producers, ordered_key_name(name));
-    if (p)
+    if (p) {
+        producer_save(t, p);
         return p;
+    }
     p = malloc(sizeof(*p) + name.len);
     if (!p)
         return NULL;
@@ -58,7 +67,7 @@ static struct idmp_producer *producer_get(struct xstream_idmp *t, struct slice n
     if (name.len > 0)
         memcpy(p->name, name.data, name.len);
     ordered_map_init(&p->records, true, &t->mem_bytes);
-    if (ordered_map_insert(&t->producers, ordered_key_name(producer_name(p)), p) !=
+    if (frozen_part_insert(t->mark, &t->producers, ordered_key_name(producer_name(p)), p) !=
         ORDERED_INSERTED) {
         free(p);
         return NULL;
@@ -71,7 +80,7 @@ static void producer_drop_if_empty(struct xstream_idmp *t, struct idmp_producer 
 {
     if (p->oldest)
         return;
-    ordered_map_remove(&t->producers, ordered_key_name(producer_name(p)));
+    frozen_part_remove(t->mark, &t->producers, ordered_key_name(producer_name(p)));
     t->mem_bytes -= mem_class_bytes(sizeof(*p) + p->name_len);
     free(p);
 }
@@ -126,6 +135,7 @@ struct idmp_record *idmp_insert(struct xstream_idmp *t, struct slice pid, struct
 void idmp_remove(struct xstream_idmp *t, struct idmp_record *r)
 {
     struct idmp_producer *p = r->producer;
+    producer_save(t, p);
     ordered_map_remove(&t->by_time, time_key(r));
     ordered_map_remove(&p->records, iid_key(r));
     *(r->older ? &r->older->newer : &p->oldest) = r->newer;

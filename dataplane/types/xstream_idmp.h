@@ -41,6 +41,7 @@ struct xstream_idmp {
     uint64_t next_serial;
     uint64_t added, duplicates; /* since the stream was created */
     uint32_t duration_s, maxsize;
+    const struct frozen_mark *mark; /* the stream's, or NULL if it has never had a frozen view */
 };
 
 /* These two return NULL when out of memory. */

@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include "check.h"
+#include "frozen_hooks.h"
 #include "keyhash.h"
 #include "reserve.h"
 #include "undo_log.h"
@@ -79,6 +80,13 @@ static void table_drop(struct zset_table *t, struct skiplist_node *n)
 {
     CHECK(dict_delete(t->scores, skiplist_member(n)));
     free(n);
+}
+
+static void frozen_table_remove(struct zset_table *t, double score, struct slice member)
+{
+    frozen_element_begin(dict_mark(t->scores), member, FROZEN_REMOVE);
+    table_drop(t, skiplist_take(&t->order, score, member));
+    frozen_unlock(dict_mark(t->scores));
 }
 
 /* ---- the set ---- */
@@ -262,6 +270,16 @@ static enum zset_result table_add(struct zset_table *t, struct slice member,
     return result;
 }
 
+static enum zset_result frozen_table_add(struct zset_table *t, struct slice member,
+                                         struct zset_change *change)
+{
+    frozen_element_begin(dict_mark(t->scores), member,
+                         change->flags & ZSET_XX ? FROZEN_UPDATE : FROZEN_PUT);
+    enum zset_result result = table_add(t, member, change);
+    frozen_unlock(dict_mark(t->scores));
+    return result;
+}
+
 static bool pair_fits(const struct zset *z, struct slice member, double score,
                       const struct type_limits *limits)
 {
@@ -326,8 +344,11 @@ enum zset_result zset_add(struct zset *z, struct slice member, struct zset_chang
 {
     if (undo_logs_any())
         member_note(z, member);
-    return is_compact(z) ? compact_add(z, member, change, limits)
-                         : table_add(zset_body(z), member, change);
+    if (is_compact(z))
+        return compact_add(z, member, change, limits);
+    struct zset_table *t = zset_body(z);
+    return frozen_any(dict_mark(t->scores)) ? frozen_table_add(t, member, change)
+                                            : table_add(t, member, change);
 }
 
 /* ---- single members ---- */
@@ -348,7 +369,10 @@ bool zset_remove(struct zset *z, struct slice member)
     struct zset_table *t = zset_body(z);
     if (!zset_score(z, member, &score))
         return false;
-    table_drop(t, skiplist_take(&t->order, score, member));
+    if (frozen_any(dict_mark(t->scores)))
+        frozen_table_remove(t, score, member);
+    else
+        table_drop(t, skiplist_take(&t->order, score, member));
     return true;
 }
 
@@ -406,7 +430,12 @@ void zset_remove_span(struct zset *z, struct zset_span span, const struct pace *
     }
     struct zset_table *t = zset_body(z);
     for (uint64_t i = 0; i < span.count; i++) {
-        table_drop(t, skiplist_take_at(&t->order, span.first));
+        if (frozen_any(dict_mark(t->scores))) {
+            const struct skiplist_node *n = skiplist_at(&t->order, span.first);
+            frozen_table_remove(t, n->score, skiplist_member(n));
+        } else {
+            table_drop(t, skiplist_take_at(&t->order, span.first));
+        }
         pace_step(pace, 2);
     }
 }

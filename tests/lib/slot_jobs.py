@@ -7,7 +7,6 @@ from contents import pairs
 
 ENDED = (b"success", b"failed", b"cancelled")
 TIME_LIMITS = (b"did not receive the imported keys in time", b"did not take over during the write pause",
-               b"has not read a large value",
                b"Unpaused before failover completed", b"Timed out before streaming completed")  # the last two are Valkey's
 # A shard's first import with synchronous replication also has five seconds to start the mode, and three to announce it.
 SYNC_START_LIMITS = (b"is not serving on the target", b"The target has fewer in-sync replicas",

@@ -1,5 +1,6 @@
 /* SPOP and SRANDMEMBER. */
 #include "aggregate.h"
+#include "frozen_hooks.h"
 #include "compat.h"
 #include "families.h"
 #include "propagate.h"
@@ -115,8 +116,10 @@ static void pop_many(struct call *c, struct aggregate *a, uint64_t count)
         call_notify_del(c, a->key);
         return;
     }
-    /* Drawing the rest would change the order of a listpack. */
-    if (left > count / POP_REST_SHARE || set_encoding(a->object) == ENC_LISTPACK) {
+    /* Drawing the rest would change the order of a listpack. A frozen view needs the set to keep
+     * its table. */
+    if (left > count / POP_REST_SHARE || set_encoding(a->object) == ENC_LISTPACK ||
+        frozen_has_view(OBJ_SET, a->object)) {
         reply_set(c->reply, count);
         pop_few(c, a->object, count);
     } else {

@@ -274,6 +274,7 @@ static void reply_history(struct call *c, const struct read_args *r, const struc
         struct xstream_nack *nack = ordered_row(at)->value;
         struct xstream_id id = xstream_key_id(ordered_row(at)->key);
         if (reply_stream_one(c, s, id)) {
+            xstream_nack_touch(s, g, id, nack);
             nack->delivered_ms = c->ks->now_ms;
             xstream_nack_count(nack);
             stream_says_pending(c, a->key, g, id, nack);

@@ -226,13 +226,6 @@ static bool key_allowed(void *arg, const struct queued_command *q, const struct 
     return ks_claim_allows(c->ks, key, written);
 }
 
-/* A snapshot must have what is going to change before the first command runs. */
-static bool key_keep(void *arg, const struct queued_command *q, const struct key *key, bool written)
-{
-    struct call *c = arg;
-    return !written || ks_cut_keep(c->ks, key);
-}
-
 struct exec_size {
     struct call *c;
     uint64_t elements;
@@ -312,7 +305,7 @@ static void exec_at_once(struct call *c, struct transaction *t)
     ks_freeze_time(c->ks, true);
     if (claimed && !exec_each_key(c->ks, t, key_allowed, c))
         c->verdict = CALL_BLOCKED;
-    else if (exec_is_long(c, t) || (ks_cut_lives(c->ks) && !exec_each_key(c->ks, t, key_keep, c)))
+    else if (exec_is_long(c, t))
         c->verdict = CALL_LONG;
     else
         exec_held(c, t);

@@ -9,11 +9,10 @@
 /* The slow half. */
 void call_handle_logged(struct call *c);
 
-/* Runs the call's handler, unless something is in the way (keep.h): then the verdict says so. */
+/* Runs the call's handler. */
 static inline void call_handle(struct call *c)
 {
-    if (!call_keep(c))
-        return;
+    call_keep(c);
     if (likely_true(!repl_is_on(c->worker)))
         c->command->handler(c);
     else

@@ -5,7 +5,6 @@
 #include <string.h>
 #include "field_expiry.h"
 #include "gate_private.h"
-#include "snapshot.h"
 
 /* Above this, a reply that shows a further key as expired is dropped with its connection. The list
  * grows only while deletions are impossible, as during CLIENT PAUSE. */
@@ -72,10 +71,8 @@ bool gate_expiry_run(struct worker *w)
     for (; g->hidden_first && steps < DELETIONS_MAX; steps++) {
         uint32_t hidden = g->hidden;
         enum expired_step step = expired_delete_step(w, &g->hidden_first->key);
-        if (step == EXPIRED_UNSAVED) /* the snapshot could take minutes to reach it */
-            snapshot_expedite(w, &g->hidden_first->key);
         /* A pause that begins during the step hides the key again. */
-        if (step == EXPIRED_LATER || step == EXPIRED_UNSAVED || g->hidden != hidden)
+        if (step == EXPIRED_LATER || g->hidden != hidden)
             break;
         if (step == EXPIRED_GONE)
             first_remove(w);

@@ -124,8 +124,10 @@ static void sent_keys_forward(struct export *x, const struct call *c, uint32_t s
             x->changes.sent_bytes += argv[argc++].len;
         }
     }
-    export_select(x, c->database);
-    export_command(x, argv, argc);
+    if (!x->deferred.active || !export_defer(x, c->command, argv, (uint32_t)argc)) {
+        export_select(x, c->database);
+        export_command(x, argv, argc);
+    }
     free(argv);
 }
 
@@ -243,7 +245,8 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
 
 static void command_process(struct export *x, const struct resp_command *r, const uint8_t *bytes)
 {
-    if (!command_is_due(x, r))
+    if (!command_is_due(x, r) ||
+        (x->deferred.active && export_defer(x, command_find(r), r->argv, r->argc)))
         return;
     export_select(x, x->changes.database);
     export_write(x, slice_from(bytes, r->consumed));

@@ -71,15 +71,18 @@ static void buffer_check(struct export *x)
     const struct stream_ops *ops = x->stream->ops;
     uint64_t limit = (uint64_t)x->worker->config->slot_migration_buffer_limit_bytes;
     uint64_t queued = x->out->len + (ops->held_bytes ? ops->held_bytes(x->stream) : 0);
-    uint64_t bytes = x->out->len + export_changes_lag(x) + x->pending.bytes;
+    size_t unsent = x->out->len + x->deferred.commands.len;
+    uint64_t bytes = unsent + export_changes_lag(x) + x->pending.bytes;
     atomic_store_explicit(&x->job->remaining_bytes, queued, memory_order_relaxed);
     atomic_store_explicit(&x->job->buffer_bytes, bytes, memory_order_relaxed);
-    if (bytes > limit)
+    if (bytes < limit / 4 && !x->deferred.active)
+        x->deferred.oversized_bytes = 0;
+    if (bytes > limit + x->deferred.oversized_bytes)
         export_fail(x,
                     "The migration needs more than slot-migration-buffer-limit (%" PRIu64
                     " bytes): %zu are queued for the target, and %" PRIu64
                     " of the replication log, for any slot, are unread",
-                    limit, x->out->len, export_changes_lag(x));
+                    limit, unsent, export_changes_lag(x));
     else if (bytes > limit / 2 || bytes < limit / 4)
         x->overfull = bytes > limit / 2;
 }

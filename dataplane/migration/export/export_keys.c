@@ -1,10 +1,10 @@
 /* Sends the keys, one hash slot after the other. A step claims the slot, so its writers wait for
- * one time slice at most. A large value is sent afterwards, under a claim of its key alone. */
+ * one time slice at most. A large value is sent afterwards, from a frozen view, without a claim. */
 #include "export_private.h"
 #include "hash_slots.h"
 #include "slot_walk.h"
 
-/* Stale keys are claimed together, so that commands between them cannot invalidate one while the
+/* Stale keys are held together, so that commands between them cannot invalidate one while the
  * next is sent. */
 #define STALE_BATCH_KEYS 256
 /* A resync lets the names of stale keys accumulate up to here. A key that is invalidated all the
@@ -40,24 +40,37 @@ static const struct entry *claimed_entry(struct ks *ks, struct claim *claim, con
     return e;
 }
 
-/* Sends the first count pending keys, which the claim covers, and releases it. */
+/* Holds the values of the first count pending keys, which the claim covers, and releases it. The
+ * keys count as sent from then on. */
+static struct held_value *claimed_hold(struct export *x, struct claim *claim, uint32_t count)
+{
+    struct held_value *first = NULL, **last = &first;
+    for (uint32_t i = 0; i < count && !x->failed; i++) {
+        const struct pending_key *k = x->pending.first;
+        *last = export_value_hold(x, k, claimed_entry(x->worker->ks, claim, &k->key));
+        if (*last)
+            last = &(*last)->next;
+        pending_drop_first(&x->pending);
+        export_pace(x);
+    }
+    export_release(x, claim);
+    return first;
+}
+
+/* Sends the first count pending keys as they are under the claim, and then their later changes. */
 static void claimed_send(struct export *x, struct claim *claim, uint32_t count)
 {
-    const struct pending_key *k;
-    x->claims_keys = true;
-    for (uint32_t i = 0; i < count && !x->failed; i++) {
-        k = x->pending.first;
-        export_select(x, k->database);
-        if (k->stale)
-            EXPORT_COMMAND(x, slice_str("UNLINK"), k->key.name);
-        const struct entry *e = claimed_entry(x->worker->ks, claim, &k->key);
-        if (e)
-            export_value(x, e);
-        pending_drop_first(&x->pending);
+    struct held_value *v = claimed_hold(x, claim, count);
+    export_defer_begin(x, v);
+    while (v) {
+        struct held_value *next = v->next;
+        export_select(x, v->database);
+        export_value(x, v);
+        export_value_free(x, v);
         export_between_commands(x);
+        v = next;
     }
-    x->claims_keys = false;
-    export_release(x, claim);
+    export_defer_end(x);
 }
 
 /* Sends the first count pending keys. */

@@ -4,7 +4,6 @@
 
 #define HEAD_SIZE (NUMBER_TEXT_SIZE + 3)
 #define WRITE_STEP_BYTES 16384
-#define CLAIM_STALL_US 10000000
 
 bool export_out_check(struct export *x)
 {
@@ -51,38 +50,36 @@ struct slice export_number(char *text, int64_t number)
     return slice_from(text, format_i64(text, number));
 }
 
-void export_select(struct export *x, unsigned database)
+void export_put_select(struct outbuf *out, unsigned database)
 {
     char text[NUMBER_TEXT_SIZE];
-    if (x->database == database || x->failed)
-        return;
-    x->database = database;
-    export_put_command(x->out, (struct slice[]){slice_str("SELECT"), export_number(text, database)},
+    export_put_command(out, (struct slice[]){slice_str("SELECT"), export_number(text, database)},
                        2);
 }
 
-/* Returns true while the target is far behind. A writer that waits for a claimed key holds up write
- * barriers, and these all other writers, so that wait is limited. */
-static bool must_wait(struct export *x, uint64_t since_us)
+void export_select(struct export *x, unsigned database)
 {
-    if (x->failed || !x->kind->is_far_ahead(x))
-        return false;
-    if (x->claims_keys && x->worker->now_us - since_us > CLAIM_STALL_US)
-        export_fail(x, "The target has not read a large value for %d seconds",
-                    CLAIM_STALL_US / 1000000);
-    return !x->failed;
+    if (x->database == database || x->failed)
+        return;
+    x->database = database;
+    export_put_select(x->out, database);
+}
+
+static bool must_wait(const struct export *x)
+{
+    return !x->failed && x->kind->is_far_ahead(x);
 }
 
 void export_write(struct export *x, struct slice bytes)
 {
     /* The log is not read in the middle of a command, so only a large change waits. */
-    bool waits = x->claims_keys || bytes.len > EXPORT_WINDOW_BYTES;
+    bool waits = x->deferred.active || bytes.len > EXPORT_WINDOW_BYTES;
     x->in_command = true;
     while (bytes.len > WRITE_STEP_BYTES && !x->failed) {
         outbuf_append(x->out, bytes.data, WRITE_STEP_BYTES);
         bytes = slice_from(bytes.data + WRITE_STEP_BYTES, bytes.len - WRITE_STEP_BYTES);
         export_pace(x);
-        for (uint64_t since_us = x->worker->now_us; waits && must_wait(x, since_us);)
+        while (waits && must_wait(x))
             export_yield(x, false);
     }
     if (!x->failed)
@@ -113,8 +110,7 @@ void export_between_commands(struct export *x)
     if (!export_is_late(x))
         return;
     uint32_t database = x->database;
-    uint64_t since_us = x->worker->now_us;
-    for (bool busy = !x->failed; busy || must_wait(x, since_us); busy = false) {
+    for (bool busy = !x->failed; busy || must_wait(x); busy = false) {
         export_yield(x, busy);
         export_changes_drain(x);
     }

@@ -49,6 +49,19 @@ struct export_changes {
     uint64_t sent_bytes;
 };
 
+#define DEFERRED_FILTER_BITS 16384
+
+/* The commands that must follow the values that are being sent. */
+struct export_deferred {
+    bool active;
+    struct outbuf commands;
+    uint32_t database; /* that they have selected */
+    /* Of arguments so large that slot-migration-buffer-limit does not apply to them. */
+    uint64_t oversized_bytes;
+    /* By the hash of the name: the keys of those values and commands. */
+    uint64_t filter[DEFERRED_FILTER_BITS / 64];
+};
+
 struct export;
 
 /* What differs between a migration and a resync. */
@@ -95,8 +108,8 @@ struct export
     uint64_t until_tsc;  /* the end of the time slice */
     size_t until_len;    /* of out, which also ends it */
     struct mail granted;
-    bool claims_keys; /* for a large value, so that waiting for the target delays others */
-    bool answered;    /* the claim, visit or barrier that the fiber waits for is there */
+    bool answered; /* the claim, visit or barrier that the fiber waits for is there */
+    struct export_deferred deferred;
 
     /* The walk has passed all lower hash slots, and in this one the lower databases and hashes.
      * With kind->whole, slot is one of the keyspace, and determines the database. */
@@ -166,6 +179,7 @@ void export_put_bulk(struct outbuf *out, struct slice bytes);
 void export_put_bulk_head(struct outbuf *out, size_t len);
 /* Writes a command without yielding. */
 void export_put_command(struct outbuf *out, const struct slice *argv, size_t argc);
+void export_put_select(struct outbuf *out, unsigned database);
 void export_select(struct export *x, unsigned database);
 /* [fiber] Writes a part of a command, of any length. */
 void export_write(struct export *x, struct slice bytes);
@@ -177,7 +191,7 @@ void export_command(struct export *x, const struct slice *argv, size_t argc);
     export_command(x, (struct slice[]){__VA_ARGS__}, count_of(((struct slice[]){__VA_ARGS__})))
 /* Returns the number's text, which is stored in text. */
 struct slice export_number(char *text, int64_t number);
-/* [fiber] Between the commands of a large value: processes changes, and waits for the target. */
+/* [fiber] Between the commands of a held value: processes changes, and waits for the target. */
 void export_between_commands(struct export *x);
 /* Queues a command of the control thread. */
 void export_control(struct export *x, struct slice command);
@@ -195,6 +209,17 @@ void export_changes_sync(struct export *x);
 /* Returns the bytes of the log that wait, without those of the command that is being read. */
 uint64_t export_changes_lag(const struct export *x);
 
+/* ---- export_defer.c ---- */
+struct command;
+struct held_value;
+/* Starts to hold back the logged commands that depend on the listed values. */
+void export_defer_begin(struct export *x, const struct held_value *values);
+/* [fiber] Keeps a command that is due, or returns false if it can be forwarded immediately. */
+bool export_defer(struct export *x, const struct command *command, const struct slice *argv,
+                  uint32_t argc);
+/* Queues the commands, once the values have been sent. */
+void export_defer_end(struct export *x);
+
 /* ---- export_pending.c ---- */
 bool pending_has(const struct pending_keys *p, const struct key *key);
 /* Returns false when out of memory. */
@@ -205,13 +230,33 @@ void pending_drop_first(struct pending_keys *p);
 /* [fiber] Sends all keys. */
 void export_keys(struct export *x);
 
-/* ---- export_value.c, export_stream.c; the caller has selected the database ---- */
+/* ---- export_value.c, export_stream.c; to send, the caller has selected the database ---- */
 /* Sends the key without yielding, or returns false if it is too large for that. */
 bool export_small_value(struct export *x, const struct entry *e);
-/* [fiber] Sends any key, which must be claimed. */
-void export_value(struct export *x, const struct entry *e);
-struct xstream;
-void export_stream(struct export *x, struct slice name, const struct xstream *s);
+
+/* A key with the value that it had at one instant. Writers may change the key afterwards. */
+struct held_value {
+    struct held_value *next;
+    uint16_t database;
+    bool stale;      /* the target may have an earlier value */
+    bool exists;     /* otherwise the remaining fields, except for the name, are unused */
+    bool restorable; /* an aggregate that is sent as one RESTORE */
+    int64_t expiry_ms;
+    struct slice name, text; /* text: a short string */
+    struct bigstr *big;
+    struct frozen *view;
+    uint8_t bytes[]; /* of name and text */
+};
+/* Holds the value of a claimed key. e is its entry, or NULL. Returns NULL after a failure. */
+struct held_value *export_value_hold(struct export *x, const struct pending_key *k,
+                                     const struct entry *e);
+/* [fiber] */
+void export_value(struct export *x, const struct held_value *v);
+void export_value_free(struct export *x, struct held_value *v);
+/* [fiber] Returns the view's next item, or false at its end and after any failure. */
+struct frozen_item;
+bool export_item_next(struct export *x, struct frozen *view, struct frozen_item *item);
+void export_stream(struct export *x, struct slice name, struct frozen *view);
 /* Fails because Valkey lacks the stream features of Redis 8.6 and 8.8 that the key uses. */
 void export_fail_extended(struct export *x, struct slice name);
 

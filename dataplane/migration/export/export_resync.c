@@ -201,11 +201,11 @@ static void buffer_check(struct resync *r)
     /* Blocks live only while a reader has yet to pass them. */
     if (byte_chain_unread(r->chain) > held + 2 * BLOCK_BYTES)
         export_fail(x, "Its replicas have disconnected");
-    else if (held + lag + x->pending.bytes > limit_bytes(x))
+    else if (held + lag + x->pending.bytes + x->deferred.commands.len > limit_bytes(x))
         export_fail(x,
                     "It needs more than snapshot-memory-limit: %llu bytes are queued for the "
                     "replicas, and %llu of the replication log are unread",
-                    (unsigned long long)held, (unsigned long long)lag);
+                    (unsigned long long)held + x->deferred.commands.len, (unsigned long long)lag);
 }
 
 static void progress_log(struct resync *r)

@@ -5,6 +5,7 @@
  * placeholder for each of those, which is deleted after the groups have been sent. */
 #include <stdlib.h>
 #include "export_private.h"
+#include "frozen.h"
 #include "xstream.h"
 #include "xstream_idmp.h"
 
@@ -14,9 +15,13 @@
 struct sender {
     struct export *export;
     struct slice name;
-    const struct xstream *stream;
-    bool created; /* an XADD has been sent */
-    bool placeholders;
+    struct frozen *view;
+    const struct xstream *stream; /* the view's copy, which has no entries */
+    struct xstream_node node;     /* that is being sent */
+    const uint8_t *edge;          /* the end of its last entry that was read, or NULL */
+    bool created;                 /* an XADD has been sent */
+    struct ordered_map placeholders;
+    size_t placeholders_bytes;
 };
 
 static struct slice id_text(char text[ID_TEXT_SIZE], struct xstream_id id)
@@ -76,36 +81,50 @@ static void entry_send(struct sender *s, const struct xstream_entry *e)
     export_write_end(x);
 }
 
-/* Calls missing() for each pending ID without an entry, and present(), which may be NULL, for each
- * entry, in the order of the IDs. */
-static void ids_visit(struct sender *s, void (*missing)(struct sender *s, struct xstream_id id),
-                      void (*present)(struct sender *s, const struct xstream_entry *e))
+/* Reads the next live entry, which lasts until the next call. Returns false at the end. */
+static bool entry_next(struct sender *s, struct xstream_entry *e)
 {
-    struct xstream_iter it;
-    struct xstream_entry e;
-    struct xstream_id id = XSTREAM_ID_ZERO;
-    xstream_iter_init(&it, s->stream, XSTREAM_ID_ZERO, XSTREAM_ID_MAX, false);
-    bool has_entry = xstream_iter_next(&it, &e), has_pending = pending_next(s, &id);
-    while ((has_pending || (has_entry && present)) && !s->export->failed) {
-        int order = !has_pending ? 1 : !has_entry ? -1 : xstream_id_compare(id, e.id);
-        if (order < 0)
-            missing(s, id);
-        else if (present)
-            present(s, &e);
-        s->created = true;
-        if (order <= 0)
-            has_pending = pending_next(s, &id);
-        if (order >= 0)
-            has_entry = xstream_iter_next(&it, &e);
-        export_between_commands(s->export);
-    }
+    struct frozen_item item;
+    do {
+        while (!s->edge || !(s->edge = xstream_node_next(&s->node, s->edge, e, NULL))) {
+            export_between_commands(s->export);
+            if (!export_item_next(s->export, s->view, &item))
+                return false;
+            xstream_node_open(&s->node, item.name.data, item.id, NULL);
+            s->edge = s->node.end;
+        }
+    } while (e->deleted);
+    return true;
 }
 
 static void placeholder_add(struct sender *s, struct xstream_id id)
 {
     char text[ID_TEXT_SIZE];
-    s->placeholders = true;
+    if (ordered_map_insert(&s->placeholders, xstream_key(id), s) == ORDERED_NO_MEMORY)
+        export_fail(s->export, "Out of memory on the source");
     EXPORT_COMMAND(s->export, WORD("XADD"), s->name, id_text(text, id), WORD(""), WORD(""));
+}
+
+/* Sends the entries, and a placeholder for each pending ID without one, in the order of the IDs. */
+static void entries_send(struct sender *s)
+{
+    struct xstream_entry e;
+    struct xstream_id id = XSTREAM_ID_ZERO;
+    bool has_entry = entry_next(s, &e); /* which also completes the groups */
+    bool has_pending = !s->export->failed && pending_next(s, &id);
+    while ((has_pending || has_entry) && !s->export->failed) {
+        int order = !has_pending ? 1 : !has_entry ? -1 : xstream_id_compare(id, e.id);
+        if (order < 0)
+            placeholder_add(s, id);
+        else
+            entry_send(s, &e);
+        s->created = true;
+        if (order <= 0)
+            has_pending = pending_next(s, &id);
+        if (order >= 0)
+            has_entry = entry_next(s, &e);
+        export_between_commands(s->export);
+    }
 }
 
 /* XDEL records the highest deleted ID, which XSETID cannot reset to 0-0. So an entry that was
@@ -188,11 +207,26 @@ static void counters_send(struct sender *s)
                    WORD("MAXDELETEDID"), id_text(deleted, stream->max_deleted_id));
 }
 
-void export_stream(struct export *x, struct slice name, const struct xstream *stream)
+static void placeholders_delete(struct sender *s)
 {
-    struct sender s = {.export = x, .name = name, .stream = stream};
+    struct ordered_row row;
+    while (ordered_map_pop(&s->placeholders, &row)) {
+        placeholder_delete(s, xstream_key_id(row.key));
+        export_between_commands(s->export);
+    }
+}
+
+void export_stream(struct export *x, struct slice name, struct frozen *view)
+{
+    const struct xstream *stream = frozen_info(view)->copy;
+    struct sender s = {.export = x, .name = name, .view = view, .stream = stream};
     char last[ID_TEXT_SIZE], added[NUMBER_TEXT_SIZE];
-    ids_visit(&s, placeholder_add, entry_send);
+    ordered_map_init(&s.placeholders, false, &s.placeholders_bytes);
+    entries_send(&s);
+    if (x->failed) { /* writers may still be adding to the copy */
+        placeholders_delete(&s);
+        return;
+    }
     if (!s.created)
         EXPORT_COMMAND(x, WORD("XADD"), name, WORD("MAXLEN"), WORD("0"), WORD("0-1"), WORD(""),
                        WORD(""));
@@ -202,8 +236,7 @@ void export_stream(struct export *x, struct slice name, const struct xstream *st
     for (struct ordered_pos at = ordered_map_first(&stream->groups); at.leaf && !x->failed;
          at = ordered_next(at))
         group_send(&s, ordered_row(at)->value);
-    if (s.placeholders)
-        ids_visit(&s, placeholder_delete, NULL);
+    placeholders_delete(&s);
     counters_send(&s);
     if (xstream_uses_idmp(stream))
         producers_send(&s, stream->idmp);

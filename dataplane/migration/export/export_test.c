@@ -599,19 +599,64 @@ static void test_pause_with_writers_that_outrun_the_target(void **state)
     assert_in_range(f.most_buffered, LIMIT_BYTES / 2, LIMIT_BYTES);
 }
 
-static void test_stalled_target_releases_a_large_value(void **state)
+/* The target stalls in the middle of a large value, while a client writes to it. */
+static void stalled_write(const char *fill, const char *write)
+{
+    char *script;
+    setup(NULL);
+    assert_true(asprintf(&script,
+                         "EVAL \"for i = 1, 4000 do local v = string.rep('v', 100)..i %s end "
+                         "return 1\" 0",
+                         fill) > 0);
+    assert_string_equal(call(script), ":1\r\n");
+    free(script);
+    f.link_bytes = 0;
+    snapshot_start();
+    while (f.link->stream.out.len < LIMIT_BYTES / 4)
+        step();
+    push(f.writers[1], "%s\r\nSELECT 1\r\nSET {a} other\r\nPING done", write);
+    steps(200);
+    const char *replies = test_replies(f.writers[1], NULL);
+    assert_non_null(strstr(replies, "done"));
+    assert_null(strstr(replies, "-ERR"));
+    assert_int_equal(f.events[EXPORT_SNAPSHOT_SENT], 0);
+    f.link_bytes = 65536;
+    pause_await(NULL);
+    expect_same("DEBUG DIGEST");
+    teardown(NULL);
+}
+
+static void test_writers_do_not_wait_for_a_large_value(void **state)
+{
+    stalled_write("redis.call('APPEND', '{a}', v)", "SETRANGE {a} 400000 x\r\nAPPEND {a} y");
+    stalled_write("redis.call('HSET', '{a}', i, v) "
+                  "redis.call('HPEXPIRE', '{a}', 9e6 + i, 'FIELDS', 1, i)",
+                  "HINCRBY {a} n 1\r\nHDEL {a} 1 2 3 4 5 6\r\nHPERSIST {a} FIELDS 4 7 8 9 10");
+    stalled_write("redis.call('SADD', '{a}', v)", "SPOP {a} 50\r\nRENAME {a} {a}2");
+    stalled_write("redis.call('ZADD', '{a}', i, v)", "ZPOPMIN {a} 9\r\nZINCRBY {a} 1 n");
+    stalled_write("redis.call('RPUSH', '{a}', v)", "RPOP {a} 300\r\nRPUSH {a} x\r\nLPOP {a}");
+    stalled_write("redis.call('RPUSH', '{a}', v)", "DEL {a}\r\nSADD {a} x");
+    stalled_write("redis.call('XADD', '{a}', i, 'f', v)", "XDEL {a} 3999\r\nXADD {a} 5000 f v");
+}
+
+/* The writes to other slots, and a change above the buffer limit, do not fail the job. */
+static void test_log_is_read_during_a_large_value(void **state)
 {
     call("SETRANGE {a} 2000000 x");
     f.link_bytes = 0;
     snapshot_start();
     steps(200);
-    push(f.writers[1], "APPEND {a} y");
-    steps(20);
-    assert_string_equal(test_replies(f.writers[1], NULL), "");
-    test_node_advance(f.node, 11000);
-    expect_failure("has not read a large value");
-    steps(20);
-    assert_string_equal(test_replies(f.writers[1], NULL), ":2000002\r\n");
+    for (unsigned i = 0; i < 100; i++) {
+        push(f.writers[1], "SET {o} %020000d", 0);
+        steps(10);
+        assert_string_equal(test_replies(f.writers[1], NULL), "+OK\r\n");
+    }
+    push(f.writers[1], "DEL {o}\r\n*3\r\n$6\r\nAPPEND\r\n$3\r\n{a}\r\n$1500000\r\n%01500000d", 0);
+    steps(1000);
+    assert_string_equal(test_replies(f.writers[1], NULL), ":1\r\n:3500001\r\n");
+    f.link_bytes = 65536;
+    pause_await(NULL);
+    expect_same("DEBUG DIGEST");
 }
 
 static void test_queue_without_memory(void **state)
@@ -720,7 +765,8 @@ int main(void)
         TEST(test_pause_stops_a_restarted_script),
         TEST(test_script_from_another_slot),
         TEST(test_pause_with_writers_that_outrun_the_target),
-        TEST(test_stalled_target_releases_a_large_value),
+        cmocka_unit_test(test_writers_do_not_wait_for_a_large_value),
+        TEST(test_log_is_read_during_a_large_value),
         TEST(test_queue_without_memory),
         TEST(test_pause_stops_a_blocked_claim),
         cmocka_unit_test(test_end_at_any_step),

@@ -7,10 +7,10 @@
 #include "dump_payload.h"
 #include "export_private.h"
 #include "hash.h"
-#include "list.h"
 #include "log.h"
 #include "rdb_crc.h"
 #include "rdb_value.h"
+#include "retire_steps.h"
 #include "xstream.h"
 
 #define RESTORE_MAX_BYTES ((size_t)32 << 10)
@@ -81,14 +81,13 @@ static void payload_put(struct outbuf *out, const struct rdb_value *value)
     PUT_TEXT(out, "\r\n");
 }
 
-static void restore_put(struct outbuf *out, const struct entry *e)
+static void restore_put(struct outbuf *out, struct slice name, struct rdb_value value,
+                        int64_t expiry_ms)
 {
     char text[NUMBER_TEXT_SIZE];
-    struct rdb_value value = rdb_value_of(e);
-    int64_t expiry_ms = entry_expiry_ms(e);
     value.dialect = RDB_FOR_REDIS;
     PUT_TEXT(out, "*6\r\n$7\r\nRESTORE\r\n");
-    export_put_bulk(out, entry_key(e));
+    export_put_bulk(out, name);
     export_put_bulk(out,
                     export_number(text, expiry_ms == EXPIRY_NONE ? 0 : expiry_ms + !expiry_ms));
     payload_put(out, &value);
@@ -115,7 +114,7 @@ bool export_small_value(struct export *x, const struct entry *e)
     if (entry_type(e) == OBJ_STRING && !entry_big(e))
         string_put(x->out, e);
     else if (entry_type(e) != OBJ_STRING && is_restorable(x, e, EXPORT_SMALL_BYTES))
-        restore_put(x->out, e);
+        restore_put(x->out, entry_key(e), rdb_value_of(e), entry_expiry_ms(e));
     else
         return false;
     x->sent_keys++;
@@ -124,17 +123,17 @@ bool export_small_value(struct export *x, const struct entry *e)
 
 /* ---- large strings ---- */
 
-static void part_send(struct export *x, const struct entry *e, size_t from, size_t len)
+static void part_send(struct export *x, const struct held_value *v, size_t from, size_t len)
 {
     export_put_array(x->out, 3);
     export_put_bulk(x->out, slice_str(from == 0 ? "SET" : "APPEND"));
-    export_put_bulk_head(x->out, entry_key(e).len);
-    export_write(x, entry_key(e));
+    export_put_bulk_head(x->out, v->name.len);
+    export_write(x, v->name);
     export_write(x, slice_str("\r\n"));
     if (!x->failed)
         export_put_bulk_head(x->out, len);
     for (size_t end = from + len; from < end && !x->failed;) {
-        struct slice bytes = bigstr_peek(entry_big(e), from);
+        struct slice bytes = bigstr_peek(v->big, from);
         bytes.len = bytes.len < end - from ? bytes.len : end - from;
         export_write(x, bytes);
         from += bytes.len;
@@ -145,154 +144,150 @@ static void part_send(struct export *x, const struct entry *e, size_t from, size
     export_write_end(x);
 }
 
-static void string_send(struct export *x, const struct entry *e)
+static void string_send(struct export *x, const struct held_value *v)
 {
-    if (!entry_big(e)) {
-        EXPORT_COMMAND(x, slice_str("SET"), entry_key(e), entry_string(e));
+    if (!v->big) {
+        EXPORT_COMMAND(x, slice_str("SET"), v->name, v->text);
         return;
     }
-    size_t len = entry_string_len(e);
+    size_t len = bigstr_len(v->big);
     for (size_t from = 0; from < len && !x->failed; from += STRING_PART_BYTES) {
-        part_send(x, e, from, len - from < STRING_PART_BYTES ? len - from : STRING_PART_BYTES);
+        part_send(x, v, from, len - from < STRING_PART_BYTES ? len - from : STRING_PART_BYTES);
         export_between_commands(x);
     }
 }
 
 /* ---- large aggregates ---- */
 
-/* A command that adds elements. Iterators spell numbers in their own memory, so short words are
- * copied; longer ones stay in the claimed object. */
+bool export_item_next(struct export *x, struct frozen *view, struct frozen_item *item)
+{
+    enum frozen_step step = FROZEN_END;
+    while (!x->failed && (step = frozen_next(view, item)) == FROZEN_AGAIN)
+        export_between_commands(x);
+    if (step == FROZEN_END && frozen_failed(view))
+        export_fail(x, "Out of memory on the source");
+    return step == FROZEN_ITEM && !x->failed;
+}
+
+/* A command that adds elements. An item lasts only until the next one is read, so the words are
+ * copied. One that does not fit ends the command instead. */
 struct batch {
     struct export *export;
-    size_t argc, bytes;
+    size_t argc, len;
+    bool borrows;
     struct slice argv[2 + BATCH_WORDS];
-    char texts[2 + BATCH_WORDS][NUMBER_TEXT_SIZE];
+    /* For the hash fields in argv. */
+    int64_t expiry_ms[BATCH_WORDS / 2];
+    bool has_ttls;
+    uint8_t bytes[BATCH_BYTES];
 };
 
 static void batch_add(struct batch *b, struct slice word)
 {
-    if (word.len > 0 && word.len <= NUMBER_TEXT_SIZE)
-        word.data = memcpy(b->texts[b->argc], word.data, word.len);
+    if (word.len > sizeof(b->bytes) - b->len) {
+        b->borrows = true;
+    } else if (word.len > 0) {
+        word.data = memcpy(b->bytes + b->len, word.data, word.len);
+        b->len += word.len;
+    }
     b->argv[b->argc++] = word;
-    b->bytes += word.len;
+}
+
+static void field_ttls_send(const struct batch *b)
+{
+    char text[NUMBER_TEXT_SIZE];
+    for (size_t i = 0; 2 + 2 * i < b->argc; i++)
+        if (b->expiry_ms[i] != EXPIRY_NONE)
+            EXPORT_COMMAND(b->export, slice_str("HPEXPIREAT"), b->argv[1],
+                           export_number(text, b->expiry_ms[i]), slice_str("FIELDS"),
+                           slice_str("1"), b->argv[2 + 2 * i]);
 }
 
 static void batch_send(struct batch *b)
 {
     if (b->argc > 2)
         export_command(b->export, b->argv, b->argc);
+    if (b->has_ttls)
+        field_ttls_send(b);
     b->argc = 2;
-    b->bytes = 0;
+    b->len = 0;
+    b->borrows = false;
     export_between_commands(b->export);
 }
 
-/* Ends an element. Returns false after a failure. */
-static bool batch_next(struct batch *b)
+/* Adds an element of one or two words. */
+static void batch_element(struct batch *b, struct slice first, const struct slice *second)
 {
-    if (b->argc == count_of(b->argv) || b->bytes >= BATCH_BYTES)
+    batch_add(b, first);
+    if (second)
+        batch_add(b, *second);
+    if (b->argc == count_of(b->argv) || b->borrows)
         batch_send(b);
-    return !b->export->failed;
 }
 
-static void list_send(struct batch *b, const struct list *list)
+static void list_node_add(struct batch *b, const struct frozen_item *node)
 {
     char text[NUMBER_TEXT_SIZE];
-    b->argv[0] = slice_str("RPUSH");
-    for (struct quicklist_pos at = quicklist_seek(&list->elements, 0); at.node && batch_next(b);
-         at = quicklist_next(at))
-        batch_add(b, quicklist_get(at, text));
+    if (node->plain) {
+        batch_element(b, node->name, NULL);
+        return;
+    }
+    for (const uint8_t *p = listpack_first(node->name.data); p && !b->export->failed;
+         p = listpack_next(p))
+        batch_element(b, listpack_get(p, text), NULL);
 }
 
-static void set_send(struct batch *b, const struct set *set)
+static void member_add(struct batch *b, const struct frozen_item *item)
 {
-    struct set_iter it;
-    struct slice member;
-    b->argv[0] = slice_str("SADD");
-    set_iter_init(&it, set);
-    while (batch_next(b) && set_iter_next(&it, &member))
-        batch_add(b, member);
-}
-
-static void zset_send(struct batch *b, const struct zset *zset)
-{
-    struct zset_iter it;
-    struct zset_item item;
     char text[DOUBLE_TEXT_SIZE];
-    b->argv[0] = slice_str("ZADD");
-    zset_iter_init(&it, zset, 0, false);
-    while (batch_next(b) && zset_iter_next(&it, &item)) {
-        size_t len = format_double(text, item.score);
-        if (len > NUMBER_TEXT_SIZE)
-            len = (size_t)snprintf(text, sizeof(text), "%.17g", item.score);
-        batch_add(b, slice_from(text, len));
-        batch_add(b, item.member);
-    }
+    size_t len = format_double(text, item->score);
+    if (len > NUMBER_TEXT_SIZE)
+        len = (size_t)snprintf(text, sizeof(text), "%.17g", item->score);
+    batch_element(b, slice_from(text, len), &item->name);
 }
 
-static void hash_send(struct batch *b, const struct hash *hash)
+static void elements_send(struct export *x, const struct held_value *v)
 {
-    struct hash_iter it;
-    struct hash_item item;
-    b->argv[0] = slice_str("HSET");
-    hash_iter_init(&it, hash);
-    while (batch_next(b) && hash_iter_next(&it, &item)) {
-        batch_add(b, item.field);
-        batch_add(b, item.value);
+    static const char *const commands[] = {
+        [OBJ_LIST] = "RPUSH", [OBJ_SET] = "SADD", [OBJ_ZSET] = "ZADD", [OBJ_HASH] = "HSET"};
+    const struct frozen_info *info = frozen_info(v->view);
+    struct frozen_item item;
+    struct batch b = {.export = x,
+                      .argc = 2,
+                      .argv = {slice_str(commands[info->type]), v->name},
+                      .has_ttls = info->first_expiry_ms != INT64_MAX};
+    while (export_item_next(x, v->view, &item)) {
+        if (info->type == OBJ_LIST) {
+            list_node_add(&b, &item);
+        } else if (info->type == OBJ_SET) {
+            batch_element(&b, item.name, NULL);
+        } else if (info->type == OBJ_ZSET) {
+            member_add(&b, &item);
+        } else {
+            b.expiry_ms[b.argc / 2 - 1] = item.expiry_ms;
+            batch_element(&b, item.name, &item.value);
+        }
     }
-}
-
-static void field_ttls_send(struct export *x, struct slice name, const struct hash *hash)
-{
-    struct zset_iter it;
-    struct zset_item item;
-    char text[NUMBER_TEXT_SIZE];
-    zset_iter_init(&it, hash_ttl(hash), 0, false);
-    while (!x->failed && zset_iter_next(&it, &item)) {
-        EXPORT_COMMAND(x, slice_str("HPEXPIREAT"), name, export_number(text, (int64_t)item.score),
-                       slice_str("FIELDS"), slice_str("1"), item.member);
-        export_between_commands(x);
-    }
-}
-
-static void elements_send(struct export *x, const struct entry *e)
-{
-    const void *object = entry_object(e);
-    enum obj_type type = entry_type(e);
-    struct batch b;
-    b.export = x;
-    b.argv[1] = entry_key(e);
-    b.argc = 2;
-    b.bytes = 0;
-    if (type == OBJ_LIST)
-        list_send(&b, object);
-    else if (type == OBJ_SET)
-        set_send(&b, object);
-    else if (type == OBJ_ZSET)
-        zset_send(&b, object);
-    else
-        hash_send(&b, object);
     batch_send(&b);
-    if (type == OBJ_HASH && hash_has_times(object))
-        field_ttls_send(x, entry_key(e), object);
 }
 
 /* No command can set a stream's last ID below its highest deleted ID on every target, so such a
  * stream is one RESTORE whatever its size. The caller sends its TTL. */
-static void stream_restore_send(struct export *x, const struct entry *e)
+static void stream_restore_send(struct export *x, const struct held_value *v)
 {
     struct dump_payload p;
-    struct rdb_value value = rdb_value_of(e);
+    struct rdb_value value = rdb_value_frozen(v->view);
     value.dialect = RDB_FOR_REDIS;
     dump_payload_begin(&p, &value, false);
     while (!x->failed && !dump_payload_step(&p))
-        export_pace(x);
+        export_between_commands(x);
     uint8_t *part = malloc(STRING_PART_BYTES);
-    if (p.out.failed || !part)
+    if (p.out.failed || !part || frozen_failed(v->view))
         export_fail(x, "Out of memory on the source");
     if (!x->failed) {
         PUT_TEXT(x->out, "*5\r\n$7\r\nRESTORE\r\n");
-        export_put_bulk_head(x->out, entry_key(e).len);
-        export_write(x, entry_key(e));
+        export_put_bulk_head(x->out, v->name.len);
+        export_write(x, v->name);
         export_write(x, slice_str("\r\n$1\r\n0\r\n"));
     }
     if (!x->failed)
@@ -305,36 +300,85 @@ static void stream_restore_send(struct export *x, const struct entry *e)
     dump_payload_fini(&p);
 }
 
-static void stream_send(struct export *x, const struct entry *e)
+static void stream_send(struct export *x, const struct held_value *v)
 {
-    const struct xstream *stream = entry_object(e);
-    if (!x->extended && xstream_is_extended(stream))
-        export_fail_extended(x, entry_key(e));
-    else if (xstream_id_compare(stream->last_id, stream->max_deleted_id) < 0)
-        stream_restore_send(x, e);
+    const struct frozen_info *info = frozen_info(v->view);
+    const struct xstream *head = info->copy;
+    if (!x->extended && (info->has_released || xstream_uses_idmp(head)))
+        export_fail_extended(x, v->name);
+    else if (xstream_id_compare(head->last_id, head->max_deleted_id) < 0)
+        stream_restore_send(x, v);
     else
-        export_stream(x, entry_key(e), stream);
+        export_stream(x, v->name, v->view);
 }
 
-void export_value(struct export *x, const struct entry *e)
+/* ---- held values ---- */
+
+static struct slice copied(uint8_t *to, struct slice bytes)
+{
+    if (bytes.len > 0)
+        memcpy(to, bytes.data, bytes.len);
+    return slice_from(to, bytes.len);
+}
+
+struct held_value *export_value_hold(struct export *x, const struct pending_key *k,
+                                     const struct entry *e)
+{
+    struct rdb_value value = e ? rdb_value_of(e) : (struct rdb_value){0};
+    struct held_value *v = malloc(sizeof(*v) + k->key.name.len + value.text.len);
+    struct frozen *view = v && value.object ? frozen_open(value.type, value.object, NULL) : NULL;
+    if (!v || (value.object && !view)) {
+        free(v);
+        export_fail(x, "Out of memory on the source");
+        return NULL;
+    }
+    *v = (struct held_value){.database = k->database,
+                             .stale = k->stale,
+                             .exists = e != NULL,
+                             .expiry_ms = e ? entry_expiry_ms(e) : EXPIRY_NONE,
+                             .big = value.big ? bigstr_get(value.big) : NULL,
+                             .view = view};
+    v->name = copied(v->bytes, k->key.name);
+    v->text = copied(v->bytes + v->name.len, value.text);
+    v->restorable =
+        view && v->name.len <= EXPORT_SMALL_BYTES && is_restorable(x, e, RESTORE_MAX_BYTES);
+    return v;
+}
+
+static bool big_put_some(void *big, uint32_t budget)
+{
+    return bigstr_put_some(big, &budget);
+}
+
+void export_value_free(struct export *x, struct held_value *v)
+{
+    if (v->view)
+        frozen_close(v->view, x->worker->ks);
+    if (v->big) /* this may be the last reference */
+        ks_retire_steps(x->worker->ks, v->big, big_put_some);
+    free(v);
+}
+
+void export_value(struct export *x, const struct held_value *v)
 {
     char text[NUMBER_TEXT_SIZE];
-    enum obj_type type = entry_type(e);
-    if (x->failed || export_small_value(x, e))
+    if (v->stale)
+        EXPORT_COMMAND(x, slice_str("UNLINK"), v->name);
+    if (x->failed || !v->exists)
         return;
     x->sent_keys++;
-    if (type != OBJ_STRING && entry_key(e).len <= EXPORT_SMALL_BYTES &&
-        is_restorable(x, e, RESTORE_MAX_BYTES)) {
-        restore_put(x->out, e);
+    if (v->restorable) {
+        restore_put(x->out, v->name, rdb_value_frozen(v->view), v->expiry_ms);
+        if (frozen_failed(v->view))
+            export_fail(x, "Out of memory on the source");
         return;
     }
-    if (type == OBJ_STRING)
-        string_send(x, e);
-    else if (type == OBJ_STREAM)
-        stream_send(x, e);
+    if (!v->view)
+        string_send(x, v);
+    else if (frozen_info(v->view)->type == OBJ_STREAM)
+        stream_send(x, v);
     else
-        elements_send(x, e);
-    if (entry_expiry_ms(e) != EXPIRY_NONE)
-        EXPORT_COMMAND(x, slice_str("PEXPIREAT"), entry_key(e),
-                       export_number(text, entry_expiry_ms(e)));
+        elements_send(x, v);
+    if (v->expiry_ms != EXPIRY_NONE)
+        EXPORT_COMMAND(x, slice_str("PEXPIREAT"), v->name, export_number(text, v->expiry_ms));
 }

@@ -1,0 +1,426 @@
+/* The life of a frozen view, its lock, and the queue through which its items reach the owner. */
+#include <stdlib.h>
+#include <string.h>
+#include "frozen_private.h"
+#include "list.h"
+#include "retire_steps.h"
+#include "slot.h"
+#include "xstream.h"
+
+#define STRIPE_BITS 12
+#define TAKEN_MAX 256        /* pieces that the owner takes from the queue in one step */
+#define COMPLETE_BYTES 65536 /* of a large item, copied in one step */
+#define CLOSE_BUDGET 256     /* elements that frozen_close() frees itself */
+
+/* A value has no space for a lock or a list of views, so it finds both by its mark's address. */
+struct stripe {
+    _Atomic(uint32_t) lock;
+    struct frozen *views;
+};
+static struct stripe stripes[1 << STRIPE_BITS];
+
+static struct stripe *stripe_of(const struct frozen_mark *mark)
+{
+    return &stripes[(uintptr_t)mark * UINT64_C(0x9e3779b97f4a7c15) >> (64 - STRIPE_BITS)];
+}
+
+/* Returns NULL for a listpack or an intset. */
+static struct frozen_mark *mark_of(enum obj_type type, const void *object)
+{
+    void *value = (void *)(uintptr_t)object; // NOLINT(performance-no-int-to-ptr)
+    if (type == OBJ_LIST)
+        return &((struct list *)value)->elements.mark;
+    if (type == OBJ_STREAM)
+        return &((struct xstream *)value)->mark;
+    struct container c = container_get(object);
+    if (c.form != FORM_TABLE)
+        return NULL;
+    return dict_mark(type == OBJ_ZSET ? ((struct zset_table *)c.body)->scores : c.body);
+}
+
+/* Returns the first view of the marked value from f on, or NULL. */
+static struct frozen *view_from(struct frozen *f, const struct frozen_mark *mark)
+{
+    while (f && f->mark != mark)
+        f = f->next;
+    return f;
+}
+
+struct frozen *frozen_each(const struct frozen_mark *mark, const struct frozen *f)
+{
+    struct frozen *next = view_from(f ? f->next : stripe_of(mark)->views, mark);
+    while (next && next->failed)
+        next = view_from(next->next, mark);
+    return next;
+}
+
+/* ---- accounting ---- */
+
+static void bytes_set(struct frozen *f, size_t bytes)
+{
+    int64_t delta = (int64_t)bytes - atomic_load_explicit(&f->bytes, memory_order_relaxed);
+    if (delta == 0)
+        return;
+    atomic_store_explicit(&f->bytes, (int64_t)bytes, memory_order_relaxed);
+    if (f->account)
+        atomic_fetch_add_explicit(f->account, delta, memory_order_relaxed);
+}
+
+static void bytes_update(struct frozen *f)
+{
+    bytes_set(f, sizeof(*f) + f->kept_bytes + (f->notes ? dict_mem_bytes(f->notes) : 0) +
+                     (f->info.copy ? object_mem_bytes(f->info.type, f->info.copy) : 0));
+}
+
+uint64_t frozen_bytes(const struct frozen *f)
+{
+    return (uint64_t)atomic_load_explicit(&f->bytes, memory_order_relaxed);
+}
+
+void frozen_lock(const struct frozen_mark *mark)
+{
+    slot_lock(&stripe_of(mark)->lock);
+}
+
+void frozen_unlock(const struct frozen_mark *mark)
+{
+    struct stripe *stripe = stripe_of(mark);
+    for (struct frozen *f = stripe->views; (f = view_from(f, mark)); f = f->next)
+        bytes_update(f);
+    slot_unlock(&stripe->lock);
+}
+
+/* ---- pieces ---- */
+
+static size_t item_bytes(const struct frozen_item *item)
+{
+    return item->name.len + item->value.len;
+}
+
+static struct frozen_piece *piece_new(struct frozen *f, const struct frozen_item *item, bool adopts)
+{
+    struct frozen_piece *piece = malloc(sizeof(*piece) + (adopts ? 0 : item_bytes(item)));
+    if (!piece) {
+        f->failed = true;
+        return NULL;
+    }
+    *piece = (struct frozen_piece){.item = *item};
+    if (adopts) {
+        piece->adopted = (uint8_t *)(uintptr_t)item->name.data; // NOLINT(*-no-int-to-ptr)
+    } else {
+        piece->item.name.data = piece->bytes;
+        piece->item.value.data = piece->bytes + item->name.len;
+    }
+    f->kept_bytes += sizeof(*piece) + item_bytes(item);
+    return piece;
+}
+
+struct frozen_piece *frozen_piece_copy(struct frozen *f, const struct frozen_item *item)
+{
+    struct frozen_piece *piece = piece_new(f, item, false);
+    if (piece && item_bytes(item) > 0)
+        memcpy(piece->bytes, item->name.data, item_bytes(item));
+    return piece;
+}
+
+struct frozen_piece *frozen_piece_adopt(struct frozen *f, const struct frozen_item *item)
+{
+    return piece_new(f, item, true);
+}
+
+static void piece_release(struct frozen_piece *piece)
+{
+    if (piece && piece->adopted)
+        free(piece->adopted);
+    free(piece);
+}
+
+void frozen_piece_free(struct frozen *f, struct frozen_piece *piece)
+{
+    f->kept_bytes -= sizeof(*piece) + item_bytes(&piece->item);
+    piece_release(piece);
+}
+
+void frozen_queue(struct frozen *f, struct frozen_piece *piece)
+{
+    if (!piece)
+        return;
+    CHECK(f->left > 0);
+    f->left--;
+    f->budget -= FROZEN_ITEM_COST + (int64_t)item_bytes(&piece->item);
+    *f->last = piece;
+    f->last = &piece->next;
+}
+
+void frozen_read(struct frozen *f, const struct frozen_item *item)
+{
+    bool large = item_bytes(item) > COMPLETE_BYTES;
+    struct frozen_piece *piece = large ? piece_new(f, item, false) : frozen_piece_copy(f, item);
+    if (piece && large) {
+        piece->source = item->name.data;
+        f->incomplete++;
+    }
+    frozen_queue(f, piece);
+}
+
+static void piece_fill(struct frozen *f, struct frozen_piece *piece, size_t max_bytes)
+{
+    size_t left = item_bytes(&piece->item) - piece->copied;
+    size_t len = left < max_bytes ? left : max_bytes;
+    memcpy(piece->bytes + piece->copied, piece->source + piece->copied, len);
+    piece->copied += len;
+    if (len < left)
+        return;
+    piece->source = NULL;
+    f->incomplete--;
+}
+
+/* The walk runs only when the queue is empty, so incomplete pieces are near its front. */
+void frozen_complete(struct frozen *f, const uint8_t *source)
+{
+    uint32_t left = f->incomplete;
+    for (struct frozen_piece *piece = f->first; left > 0; piece = piece->next) {
+        left -= piece->source != NULL;
+        if (piece->source && piece->source == source)
+            piece_fill(f, piece, SIZE_MAX);
+    }
+}
+
+void frozen_note(struct frozen *f, struct slice key, struct slice value)
+{
+    if (!f->notes)
+        f->notes = dict_new(f->info.type == OBJ_LIST);
+    if (!f->notes || dict_put(f->notes, key, value) == DICT_NO_MEMORY)
+        f->failed = true;
+}
+
+/* ---- opening ---- */
+
+static void copy_begin(struct frozen *f, const void *object)
+{
+    void *copy = f->info.copy = object_copy(f->info.type, object, NULL);
+    f->failed = !copy;
+    if (!copy)
+        return;
+    if (f->info.type == OBJ_HASH)
+        hash_iter_init(&f->fields, copy);
+    else if (f->info.type == OBJ_SET)
+        set_iter_init(&f->members, copy);
+    else
+        zset_iter_init(&f->scores, copy, 0, false);
+    bytes_update(f);
+}
+
+static void view_begin(struct frozen *f, void *object)
+{
+    struct stripe *stripe = stripe_of(f->mark);
+    frozen_lock(f->mark);
+    f->object = embedded_resolve(object);
+    if (f->info.type == OBJ_LIST)
+        frozen_list_begin(f);
+    else if (f->info.type == OBJ_STREAM)
+        frozen_stream_begin(f);
+    else
+        frozen_table_begin(f);
+    f->left = f->info.items;
+    f->next = stripe->views;
+    stripe->views = f;
+    atomic_store_explicit(&f->mark->set, true, memory_order_relaxed);
+    frozen_unlock(f->mark);
+}
+
+struct frozen *frozen_open(enum obj_type type, void *object, _Atomic(int64_t) *account)
+{
+    struct frozen *f = calloc(1, sizeof(*f));
+    if (!f)
+        return NULL;
+    f->info.type = type;
+    f->info.items = object_count(type, object);
+    f->info.first_expiry_ms = type == OBJ_HASH ? hash_time_first(object) : INT64_MAX;
+    f->account = account;
+    f->last = &f->first;
+    f->mark = mark_of(type, object);
+    if (f->mark)
+        view_begin(f, object);
+    else
+        copy_begin(f, object);
+    if (!f->failed)
+        return f;
+    frozen_close(f, NULL);
+    return NULL;
+}
+
+const struct frozen_info *frozen_info(const struct frozen *f)
+{
+    return &f->info;
+}
+
+/* ---- reading ---- */
+
+static bool copy_next(struct frozen *f, struct frozen_item *item)
+{
+    *item = (struct frozen_item){0};
+    if (f->info.type == OBJ_SET)
+        return set_iter_next(&f->members, &item->name);
+    if (f->info.type == OBJ_ZSET) {
+        if (!zset_iter_next(&f->scores, &f->scored))
+            return false;
+        *item = (struct frozen_item){.name = f->scored.member, .score = f->scored.score};
+        return true;
+    }
+    if (!hash_iter_next(&f->fields, &f->field))
+        return false;
+    item->name = f->field.field;
+    item->value = f->field.value;
+    item->expiry_ms = hash_time(f->info.copy, item->name);
+    return true;
+}
+
+static bool is_sweeping(const struct frozen *f)
+{
+    return f->info.type == OBJ_STREAM && f->stream.sweep.phase != SWEEP_DONE;
+}
+
+static void walk(struct frozen *f)
+{
+    f->budget = FROZEN_STEP_BYTES;
+    if (is_sweeping(f))
+        frozen_groups_sweep(f);
+    else if (f->info.type == OBJ_STREAM)
+        frozen_stream_walk(f);
+    else if (f->info.type == OBJ_LIST)
+        frozen_list_walk(f);
+    else
+        frozen_table_walk(f);
+}
+
+/* Moves complete pieces from the queue to f->taken. */
+static void pieces_take(struct frozen *f)
+{
+    struct frozen_piece **end = &f->taken;
+    if (f->first && f->first->source)
+        piece_fill(f, f->first, COMPLETE_BYTES);
+    for (unsigned i = 0; i < TAKEN_MAX && f->first && !f->first->source; i++) {
+        *end = f->first;
+        f->first = f->first->next;
+        f->kept_bytes -= sizeof(**end) + item_bytes(&(*end)->item);
+        end = &(*end)->next;
+    }
+    *end = NULL;
+    if (!f->first)
+        f->last = &f->first;
+}
+
+static void step(struct frozen *f)
+{
+    frozen_lock(f->mark);
+    if (!f->failed && !f->first)
+        walk(f);
+    if (!f->failed)
+        pieces_take(f);
+    f->ended_early = f->failed;
+    f->ended = f->failed || (f->left == 0 && !f->first && !is_sweeping(f));
+    frozen_unlock(f->mark);
+}
+
+enum frozen_step frozen_next(struct frozen *f, struct frozen_item *item)
+{
+    if (!f->mark)
+        return copy_next(f, item) ? FROZEN_ITEM : FROZEN_END;
+    piece_release(f->current);
+    if (!f->taken && !f->ended)
+        step(f);
+    f->current = f->taken;
+    if (!f->current)
+        return f->ended ? FROZEN_END : FROZEN_AGAIN;
+    f->taken = f->current->next;
+    *item = f->current->item;
+    return FROZEN_ITEM;
+}
+
+bool frozen_failed(const struct frozen *f)
+{
+    return f->ended_early;
+}
+
+/* ---- the end of the value, and of the view ---- */
+
+bool frozen_has_view(enum obj_type type, const void *object)
+{
+    const struct frozen_mark *mark = mark_of(type, object);
+    return mark && frozen_any(mark);
+}
+
+bool frozen_adopt(enum obj_type type, const void *object)
+{
+    if (!frozen_has_view(type, object))
+        return false;
+    const struct frozen_mark *mark = mark_of(type, object);
+    bool adopted = false;
+    frozen_lock(mark);
+    for (struct frozen *f = stripe_of(mark)->views; (f = view_from(f, mark)); f = f->next) {
+        f->orphaned = adopted = true;
+        f->kept_bytes += object_mem_bytes(type, object);
+    }
+    frozen_unlock(mark);
+    return adopted;
+}
+
+/* Afterwards f->object is NULL, unless the view has to free it. */
+static void view_unlink(struct frozen *f)
+{
+    struct stripe *stripe = stripe_of(f->mark);
+    frozen_lock(f->mark);
+    struct frozen **at = &stripe->views;
+    while (*at != f)
+        at = &(*at)->next;
+    *at = f->next;
+    bool is_last = !view_from(stripe->views, f->mark);
+    if (!is_last || !f->orphaned)
+        f->object = NULL;
+    if (is_last)
+        atomic_store_explicit(&f->mark->set, false, memory_order_release);
+    slot_unlock(&stripe->lock);
+}
+
+static bool pieces_free_some(struct frozen_piece **list, uint32_t budget)
+{
+    for (; *list && budget > 0; budget--) {
+        struct frozen_piece *piece = *list;
+        *list = piece->next;
+        piece_release(piece);
+    }
+    return !*list;
+}
+
+static bool value_free_some(enum obj_type type, void **object, uint32_t budget)
+{
+    if (*object && object_free_some(type, *object, budget))
+        *object = NULL;
+    return !*object;
+}
+
+static bool view_free_some(void *view, uint32_t budget)
+{
+    struct frozen *f = view;
+    enum obj_type type = f->info.type;
+    if (!pieces_free_some(&f->taken, budget) || !pieces_free_some(&f->first, budget) ||
+        (type == OBJ_LIST && !frozen_list_free_some(f, budget)) ||
+        (type == OBJ_STREAM && !frozen_stream_free_some(f, budget)) ||
+        !value_free_some(type, &f->info.copy, budget) ||
+        !value_free_some(type, &f->object, budget) ||
+        (f->notes && !dict_free_some(f->notes, budget)))
+        return false;
+    free(f);
+    return true;
+}
+
+void frozen_close(struct frozen *f, struct ks *ks)
+{
+    if (f->mark)
+        view_unlink(f);
+    bytes_set(f, 0);
+    piece_release(f->current);
+    if (!view_free_some(f, ks ? CLOSE_BUDGET : UINT32_MAX))
+        ks_retire_steps(ks, f, view_free_some);
+}
