@@ -294,8 +294,8 @@ static bool thread_start(struct follower *f)
     (void)fcntl(l->to, F_SETPIPE_SZ, PIPE_BYTES);
     (void)fcntl(l->to, F_SETFL, O_NONBLOCK);
     if (f->link->direct || !by_file(f->worker)) {
-        l->refuses_clients = by_file(f->worker);
-        load_state_set(&f->worker->node->load, l->refuses_clients ? LOAD_ALL : LOAD_ASIDE);
+        if (!by_file(f->worker))
+            load_state_set(&f->worker->node->load, LOAD_ASIDE);
         return load_start(f, l->from);
     }
     l->store = payload_store_new(l->from, &f->worker->mailbox, on_stored, f);
@@ -384,6 +384,11 @@ static bool receive(struct follower *f)
             return true;
         }
         l->stage = STAGE_BYTES;
+    }
+    /* Clients see the phases of a load through a file, even if the load began earlier. */
+    if (l->payload.done && l->thread && load_state_get(&f->worker->node->load) == LOAD_NONE) {
+        l->refuses_clients = true;
+        load_state_set(&f->worker->node->load, LOAD_ALL);
     }
     if (l->stage == STAGE_BYTES && bytes_write(f) && l->payload.done)
         pipe_close(l);

@@ -125,21 +125,24 @@ static void test_only_a_direct_payload_can_end_at_a_later_offset(void **state)
     end();
 }
 
-static void test_a_direct_load_refuses_clients_until_it_ends(void **state)
+/* REPLICAOF, for example, is accepted during the transfer, as it is with a file. */
+static void test_a_direct_load_refuses_clients_after_the_transfer(void **state)
 {
     struct load_progress *load = &test_node_shared(node)->load;
-    begin(true);
-    FEED(tcp, HEAD);
-    assert_int_equal(load_state_get(load), LOAD_ALL);
-    test_stream_reset(tcp);
-    end();
-    TEST_SAYS(client, "GET k\r\n", "$-1\r\n");
-    begin(true);
-    FEED(tcp, HEAD);
-    assert_int_equal(load_state_get(load), LOAD_ALL);
-    FEED(tcp, TAIL("200"));
-    expect_synced_at(ANNOUNCED);
-    end();
+    for (unsigned damaged = 2; damaged-- > 0;) {
+        begin(true);
+        FEED(tcp, HEAD);
+        assert_int_equal(load_state_get(load), LOAD_NONE);
+        if (damaged)
+            test_stream_push(tcp, MARK, strlen(MARK));
+        else
+            test_stream_push(tcp, TAIL("200"), sizeof(TAIL("200")) - 1);
+        (void)follower_run(test_worker(node, 0));
+        assert_int_equal(load_state_get(load), LOAD_ALL);
+        RUN_UNTIL(synced + gone > 0);
+        end();
+        TEST_SAYS(client, "DBSIZE\r\n", damaged ? ":0\r\n" : ":1\r\n");
+    }
 }
 
 /* ---- dual-channel sync ---- */
@@ -257,7 +260,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_only_a_direct_payload_can_end_at_a_later_offset),
-        TEST(test_a_direct_load_refuses_clients_until_it_ends),
+        TEST(test_a_direct_load_refuses_clients_after_the_transfer),
         TEST(test_the_stream_is_buffered_on_disk),
         TEST(test_a_full_buffer_stops_reading),
         TEST(test_the_old_data_survives_the_loss_of_a_channel),
