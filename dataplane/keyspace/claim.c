@@ -49,6 +49,11 @@ void claim_add_all(struct claim *claim, bool exclusive)
     part_add(claim, CLAIM_ALL, 0, 0, exclusive ? CLAIM_CHANGE : CLAIM_READ);
 }
 
+void claim_add_intention(struct claim *claim)
+{
+    part_add(claim, CLAIM_ALL, 0, 0, CLAIM_CHANGE_PART);
+}
+
 void claim_show(struct claim *claim)
 {
     claim->shown = true;
@@ -225,6 +230,21 @@ bool ks_claim_at_once(struct ks *ks, struct claim *claim)
     slot_unlock(&k->claims.lock);
     granted_tell(granted);
     return at_once;
+}
+
+bool ks_claim_if_all_begun(struct ks *ks, struct claim *claim)
+{
+    struct keyspace *k = ks->shared;
+    const struct claim_part all = {.scope = CLAIM_ALL}; /* every claim has a part there */
+    CHECK(claim->state == CLAIM_IDLE);
+    if (!claim->merged)
+        parts_merge(claim);
+    slot_lock(&k->claims.lock);
+    bool granted = claim_queue_has_begun(&k->claims, &all) && parts_enter(k, claim);
+    if (claim->state == CLAIM_QUEUED)
+        (void)parts_remove(k, claim); /* it is the last in its queues, so it lets nobody in */
+    slot_unlock(&k->claims.lock);
+    return granted;
 }
 
 bool ks_claim_cancel(struct ks *ks, struct claim *claim)

@@ -38,6 +38,10 @@ void claim_free(struct claim *claim);
 void claim_add_key(struct claim *claim, const struct key *key, bool exclusive);
 void claim_add_slot(struct claim *claim, uint16_t slot, bool exclusive);
 void claim_add_all(struct claim *claim, bool exclusive);
+/* Adds the intention to change keys, without naming any. It conflicts only with claims of the whole
+ * keyspace, and short commands do not see it. Until its owner releases it, the owner's further
+ * claims must go ahead: a claim of the whole keyspace may be queued in between. */
+void claim_add_intention(struct claim *claim);
 /* Before the request: lock-free readers meet it from open to close, although it has only one key.
  */
 void claim_show(struct claim *claim);
@@ -61,6 +65,9 @@ bool ks_claim(struct ks *ks, struct claim *claim, void (*granted)(void *arg), vo
 /* Within ks_lock_many(): now or not at all, for who is about to go on without these locks. False:
  * somebody's claim stands before it, or FLUSHALL has passed over what was done under them. */
 bool ks_claim_at_once(struct ks *ks, struct claim *claim);
+/* Grants the claim if it conflicts with none, and the owners of all other claims have begun.
+ * Otherwise returns false, and the claim is not queued. */
+bool ks_claim_if_all_begun(struct ks *ks, struct claim *claim);
 /* True: it was still queued and is not any more. False: granted() was called or is about to be. */
 bool ks_claim_cancel(struct ks *ks, struct claim *claim);
 /* Gives a granted claim back; after ks_claim_close(). */

@@ -164,6 +164,14 @@ bool claim_queue_has_ahead(struct claim_queues *q, const struct claim_part *like
     return part && part->claim->ahead;
 }
 
+bool claim_queue_has_begun(struct claim_queues *q, const struct claim_part *like)
+{
+    const struct claim_part *part = *queue_find(q, like);
+    while (part && part->claim->state == CLAIM_GRANTED && !part->claim->later)
+        part = part->next;
+    return !part;
+}
+
 static unsigned queue_validate(const struct claim_part *first)
 {
     unsigned before = 0, count = 0;

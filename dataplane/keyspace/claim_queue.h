@@ -76,5 +76,7 @@ bool claim_queue_blocks(struct claim_queues *q, const struct claim_part *like,
                         const struct claim *but);
 /* In the queue of like there is one of a claim that goes ahead and is not granted. */
 bool claim_queue_has_ahead(struct claim_queues *q, const struct claim_part *like);
+/* Returns true if all claims in the queue of like are granted and have begun. */
+bool claim_queue_has_begun(struct claim_queues *q, const struct claim_part *like);
 /* Invariants; how many parts there are. */
 unsigned claim_queues_validate(const struct claim_queues *q);
