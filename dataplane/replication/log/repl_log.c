@@ -14,6 +14,9 @@
 /* Per call: some 50 us. */
 #define MERGE_RECORDS_MAX 1024
 #define MERGE_BYTES_MAX (256 * 1024)
+/* The sizes for which repl_log_append() avoids a second copy. Larger ones are merged in parts. */
+#define DIRECT_BYTES_MIN 4096
+#define DIRECT_BYTES_MAX (2u << 20)
 
 #define CELLS_AHEAD 8 /* two cache lines */
 
@@ -234,14 +237,36 @@ void repl_ticket_commit(struct repl_log *l, uint64_t ticket, struct repl_record 
     __builtin_prefetch(cell_of(l, ticket + CELLS_AHEAD), 1);
 }
 
-void repl_log_append(struct repl_log *l, struct slice raw, uint16_t database)
+/* Copies the bytes straight into the chain, instead of through a record. Returns false if an
+ * earlier ticket is not merged yet, another thread is merging, or memory is short. */
+static bool append_in_turn(struct repl_log *l, uint64_t ticket, struct slice raw, uint16_t database)
+{
+    if (atomic_exchange_explicit(&l->merging, true, memory_order_seq_cst))
+        return false;
+    bool appended =
+        repl_log_merged(l) + 1 == ticket && byte_chain_append(l->chain, raw.data, raw.len);
+    if (appended && database != REPL_SAME_DATABASE)
+        atomic_store_explicit(&l->database, database, memory_order_release);
+    merging_end(l);
+    return appended;
+}
+
+static struct repl_record *raw_record(struct slice raw, uint16_t database)
 {
     struct repl_record *r = malloc(sizeof(*r) + raw.len);
-    if (likely_true(r)) {
-        *r = (struct repl_record){.len = raw.len, .selected = true, .last_database = database};
-        memcpy(r->bytes, raw.data, raw.len);
-    }
-    repl_ticket_commit(l, repl_ticket_take(l), r ? r : repl_record_lost(raw.len));
+    if (likely_false(!r))
+        return repl_record_lost(raw.len);
+    *r = (struct repl_record){.len = raw.len, .selected = true, .last_database = database};
+    memcpy(r->bytes, raw.data, raw.len);
+    return r;
+}
+
+void repl_log_append(struct repl_log *l, struct slice raw, uint16_t database)
+{
+    uint64_t ticket = repl_ticket_take(l);
+    bool appended = raw.len >= DIRECT_BYTES_MIN && raw.len <= DIRECT_BYTES_MAX &&
+                    append_in_turn(l, ticket, raw, database);
+    repl_ticket_commit(l, ticket, appended ? &repl_record_empty : raw_record(raw, database));
     repl_log_merge(l);
 }
 
