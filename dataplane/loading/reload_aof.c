@@ -84,6 +84,7 @@ static void still(void *arg, uint64_t log_end)
     atomic_store_explicit(&node->follows, true, memory_order_relaxed);
     ks_follow(r->node->workers[0]->ks->shared, true);
     aof_end(aof_of(r), node->repl_log, log_end);
+    repl_log_switch(node->repl_log, false); /* as on a replica; boot_aof.c switches it on again */
     load_drop_old(r->node->workers[0], dropped, r);
 }
 
