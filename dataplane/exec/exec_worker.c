@@ -1,6 +1,7 @@
 #include "exec_worker.h"
 #include <stdlib.h>
 #include "acl_log.h"
+#include "apply_run.h"
 #include "blocking.h"
 #include "command.h"
 #include "command_prefetch.h"
@@ -24,7 +25,9 @@ bool exec_node_new(struct node *node)
     node->exec->latency = latency_new(node->lcore_count);
     node->exec->acl_log = acl_log_new();
     node->exec->hotkeys = hotkeys_new();
-    return node->exec->slowlog && node->exec->latency && node->exec->acl_log && node->exec->hotkeys;
+    node->exec->apply = apply_node_new();
+    return node->exec->slowlog && node->exec->latency && node->exec->acl_log &&
+           node->exec->hotkeys && node->exec->apply;
 }
 
 void exec_node_free(struct node *node)
@@ -35,6 +38,7 @@ void exec_node_free(struct node *node)
     latency_free(node->exec->latency);
     acl_log_free(node->exec->acl_log);
     hotkeys_free(node->exec->hotkeys);
+    free(node->exec->apply);
     free(node->exec);
 }
 
@@ -60,9 +64,12 @@ bool exec_worker_new(struct worker *w)
     e->slowlog = w->node->exec->slowlog;
     e->latency = w->node->exec->latency;
     e->acl_log = w->node->exec->acl_log;
+    e->apply = w->node->exec->apply;
+    e->applier = apply_lcore_new(w);
     notify_init(w);
     w->databases_moved = databases_moved;
-    return e->blocking && e->jobs && e->field_expiry && e->gate && e->slots_found && e->lookups;
+    return e->blocking && e->jobs && e->field_expiry && e->gate && e->slots_found && e->lookups &&
+           e->applier;
 }
 
 void exec_worker_free(struct worker *w)
@@ -70,6 +77,7 @@ void exec_worker_free(struct worker *w)
     struct exec_worker *e = w->exec;
     if (!e)
         return;
+    apply_lcore_free(e->applier);
     jobs_free(e->jobs);
     gate_free(w);
     field_expiry_free(e->field_expiry);

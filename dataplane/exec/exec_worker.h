@@ -9,6 +9,8 @@
 #include "worker.h"
 
 struct acl_log;
+struct apply_lcore;
+struct apply_node;
 struct blocking;
 struct call;
 struct call_stack;
@@ -46,6 +48,7 @@ struct burst {
     bool fresh;                      /* the current client has run only GETs since the prefetch */
     bool logs;                       /* SETs go to the replication log */
     bool large_prefetched;           /* burst_prefetch_large() has run in this burst */
+    bool amid_batch;                 /* the prefetch may have seen a part of an apply batch */
     struct ks_replaces replaces;
 };
 
@@ -71,6 +74,8 @@ struct exec_worker {
     const struct call *prefetched_call;
     const struct ks_lookup *prefetched;
     struct gate *gate; /* gate.h */
+    struct apply_node *apply;    /* apply_batch.h; shared by the node */
+    struct apply_lcore *applier; /* apply_private.h */
 };
 
 struct exec_node {
@@ -81,6 +86,7 @@ struct exec_node {
     struct latency *latency;
     struct acl_log *acl_log;
     struct hotkeys *hotkeys;
+    struct apply_node *apply;
     _Atomic(uint64_t) slot_resets; /* slot_stats.h */
 };
 

@@ -6,6 +6,7 @@ exec_sources = files(
   'blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
   'blocking/blocking_serve.c',
   'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/command_prefetch.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
+  'dispatch/apply_batch.c', 'dispatch/apply_readers.c', 'dispatch/apply_run.c',
   'dispatch/acl_recheck.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
   'dispatch/primary_redirect.c', 'dispatch/slot_pause.c', 'dispatch/transaction_run.c',
   'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/call_tracking.c', 'effects/deferred_messages.c',

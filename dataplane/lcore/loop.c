@@ -1,5 +1,6 @@
 #include <rte_mbuf.h>
 #include "addresses.h"
+#include "apply_run.h"
 #include "batch.h"
 #include "blocking.h"
 #include "bus_link.h"
@@ -349,6 +350,7 @@ bool lcore_round(struct lcore *l)
     blocking_run(&l->worker);
     if (l->worker.follower != NULL)
         work |= follower_run(&l->worker);
+    work |= apply_run(&l->worker);
     work |= lcore_cron(l);
     work |= lcore_expire(l);
     work |= ks_evict(l->worker.ks);
@@ -450,7 +452,7 @@ static void lcore_wind_down(struct lcore *l)
         (void)lcore_round(l);
     } while (clock_now_us() < until_us &&
              (follower_stop(&l->worker) || tcp_stats(l->tcp)->conns_open > 0 ||
-              l->local.count > 0));
+              l->local.count > 0 || apply_pending(&l->worker) != 0));
     lcore_reset_rest(l);
     scrub_tasks_finish(&l->worker);
     script_log_stop(&l->worker);

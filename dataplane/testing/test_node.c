@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include "admin_mail.h"
 #include "aof_rewrite.h"
+#include "apply_run.h"
 #include "blocking.h"
 #include "burst.h"
 #include "channels.h"
@@ -13,6 +14,7 @@
 #include "follower.h"
 #include "gate.h"
 #include "handler.h"
+#include "import.h"
 #include "job.h"
 #include "object_defrag.h"
 #include "object.h"
@@ -264,6 +266,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     blocking_run(w);
     if (w->follower)
         busy |= follower_run(w);
+    busy |= apply_run(w);
     busy |= jobs_next_us(w) <= w->now_us; /* one that ends may have let others in */
     busy |= jobs_run(w, n->job_budget_us);
     busy |= mailbox_run(&w->mailbox, w, 64) > 0; /* whose claims were let in */

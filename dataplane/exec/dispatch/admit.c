@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "acl_log.h"
 #include "admit_checks.h"
+#include "apply_run.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "compat.h"
@@ -609,6 +610,8 @@ static enum admit_result admit_long(const struct call *c)
 static enum admit_result admit_primary(struct call *c)
 {
     struct session *s = c->session;
+    if (apply_owns_session(s))
+        return admit_long(c); /* the batch was admitted as a whole */
     if (session_imports(s) && !import_hooks->admit(c))
         return ADMIT_DONE;
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
@@ -699,7 +702,10 @@ static enum admit_result check_copy(struct call *c)
     if (copy_lags(c->worker) && effective_flags(c) & CMD_READONLY)
         return refuse(c, "MASTERDOWN The data of this replica may be older than "
                          "'replica-max-lag-ms' allows.");
-    return ADMIT_RUN;
+    if (apply_pending(c->worker) == 0 || !apply_holds_call(c))
+        return ADMIT_RUN;
+    session_hold(c->session);
+    return ADMIT_DONE;
 }
 
 static enum admit_result check_unusual(struct call *c)

@@ -130,6 +130,8 @@ static bool may_group_timing(const struct worker *w)
 static hot_noinline bool replica_serves_reads(struct worker *w)
 {
     struct burst *b = &w->exec->burst;
+    if (b->amid_batch)
+        return false;
     if (!b->view) {
         b->owner = CLUSTER_VIEW_NONE; /* so that burst_allows_gets() checks each client */
         return admit_copy_is_readable(w);
@@ -220,6 +222,55 @@ bool burst_sets_with_ttl(const struct command_hint *hint)
     b->argv = hint->argv;
     b->argc = hint->argc;
     return true;
+}
+
+/* Checks the node's state for SETs of a replication stream, and starts timing. */
+static bool applied_sets_begin(const struct command_hint *hint)
+{
+    struct worker *w = hint->session->worker;
+    struct burst *b = &w->exec->burst;
+    if (!may_group_timing(w) || admit_applies(w, ADMIT_CHECK_EVENTS) ||
+        admit_applies(w, ADMIT_CHECK_MONITOR) || !ks_replaces_begin(w->ks, &b->replaces))
+        return false;
+    if (b->command != hint->command)
+        burst_flush_stats(w);
+    if (w->tsc == 0)
+        w->tsc = clock_tsc();
+    b->command = hint->command;
+    b->view = NULL; /* the primary has checked the slot */
+    b->logs = repl_is_on(w);
+    b->writer = hint->session;
+    hint->session->last_command = hint->command->id;
+    return true;
+}
+
+/* SET key value PXAT time is how a primary propagates every SET with a TTL. */
+static bool applies_set_until(const struct command_hint *hint)
+{
+    struct worker *w = hint->session->worker;
+    struct burst *b = &w->exec->burst;
+    int64_t expiry_ms;
+    if (b->logs || w->write_limits || !slice_equal_word(hint->argv[3], "pxat") ||
+        !parse_i64(hint->argv[4], &expiry_ms) || expiry_ms <= w->ks->now_ms ||
+        !ks_replace_with_expiry(w->ks, &b->replaces, &hint->first, hint->argv[2], expiry_ms))
+        return false;
+    b->count++;
+    b->session = hint->session;
+    b->argv = hint->argv;
+    b->argc = hint->argc;
+    return true;
+}
+
+uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count, size_t stride)
+{
+    const struct session *s = hint->session;
+    struct burst *b = &s->worker->exec->burst;
+    if (!hint->first.seen || hint->command->role != ROLE_SET ||
+        (hint->argc != 3 && hint->argc != 5) || hint->argv[2].len > KS_REPLACE_VALUE_MAX ||
+        hint->database != s->database || (b->writer != s && !applied_sets_begin(hint)))
+        return 0;
+    return hint->argc == 5 ? applies_set_until(hint)
+                           : burst_run_sets(b, hint, count, stride, b->logs);
 }
 
 bool burst_log_begin(struct session *s)

@@ -275,6 +275,10 @@ static inline uint32_t burst_sets(struct command_hint *hint, uint32_t count, siz
     return burst_run_sets(b, hint, count, stride, false);
 }
 
+/* As burst_sets(), for a session that applies a replication stream, outside a transaction. The
+ * caller has checked that no pause applies. */
+uint32_t burst_applies_sets(const struct command_hint *hint, uint32_t count, size_t stride);
+
 /* Tries the GET and SET fast paths. Returns the number of commands executed, starting at hint. They
  * all belong to one client and have changed nothing except their keys. */
 static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, size_t stride)

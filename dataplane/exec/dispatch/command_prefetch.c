@@ -1,4 +1,5 @@
 #include "command_prefetch.h"
+#include "apply_run.h"
 #include "cluster_view.h"
 #include "exec_worker.h"
 #include "handler.h"
@@ -177,6 +178,7 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     struct key_pool pool = {.lookups = w->exec->lookups};
     bool objects = false, only_gets = true;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
+    w->exec->burst.amid_batch = apply_pending(w) != 0;
     for (uint32_t i = 0; i < count; i++) {
         struct command_hint *hint = hint_at(first, i, stride);
         if (get && hint->again) {

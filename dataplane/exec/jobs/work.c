@@ -3,6 +3,7 @@
 #include "acl_log.h"
 #include "admin_ask.h"
 #include "admit.h"
+#include "apply_run.h"
 #include "blocking.h"
 #include "check.h"
 #include "claim.h"
@@ -627,6 +628,11 @@ static struct work *work_new(struct call *c)
     w->call.paced = true;
     if (w->claim && !w->whole)
         claim_begin_later(w->claim);
+    /* A queued write barrier waits for the batch, so the batch must not wait for the barrier. */
+    if (w->claim && apply_owns_session(c->session)) {
+        CHECK(!w->whole);
+        claim_go_ahead(w->claim);
+    }
     return w;
 }
 

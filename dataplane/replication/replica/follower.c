@@ -5,7 +5,7 @@
 #include "aof_rewrite.h"
 #include "check.h"
 #include "cluster_view.h"
-#include "follower_private.h"
+#include "follower_batch.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "persistence_worker.h"
@@ -193,15 +193,20 @@ static void end_begin(struct follower *f)
 void follower_fail(struct follower *f, enum follower_end end, const char *format, ...)
 {
     va_list args;
-    if (f->phase == FOLLOWER_ENDS)
+    bool lost = end == FOLLOWER_LOST || end == FOLLOWER_SPOILT;
+    bool in_batch = follower_batch_is_active(f);
+    if (f->phase == FOLLOWER_ENDS && !(in_batch && lost))
         return;
     va_start(args, format);
     vsnprintf(f->link->why, sizeof(f->link->why), format, args);
     va_end(args);
-    f->link->stuck = end == FOLLOWER_STUCK || end == FOLLOWER_SPOILT;
-    f->link->lost = end == FOLLOWER_LOST || end == FOLLOWER_SPOILT;
+    /* If control has asked for the end, only both flags together make it forget the offset. */
+    f->link->stuck = end == FOLLOWER_STUCK || end == FOLLOWER_SPOILT || f->end_asked;
+    f->link->lost = lost;
     end_begin(f);
-    mail_post(f->link->control, &f->link->gone);
+    f->gone_due = in_batch;
+    if (!in_batch)
+        mail_post(f->link->control, &f->link->gone);
 }
 
 /* Control asks for the end, whether it has come already or not. */
@@ -222,7 +227,8 @@ static void follower_drop(struct follower *f)
     f->worker->settle = NULL;
     resp_parser_free(&f->parser);
     kept_args_free(&f->function);
-    free(f->bytes);
+    follower_batch_free(f);
+    free(f->dropped > 0 ? f->bytes - f->dropped : f->bytes);
     free(f->early);
     free(f);
 }
@@ -231,6 +237,11 @@ static void follower_drop(struct follower *f)
 static bool end_go_on(struct follower *f)
 {
     struct repl_log *log = f->worker->node->repl_log;
+    if (!follower_batch_end(f))
+        return false;
+    if (f->gone_due)
+        mail_post(f->link->control, &f->link->gone);
+    f->gone_due = false;
     if (f->function.argv || (f->load && !follower_load_end(f)))
         return false;
     if (f->session) {
@@ -286,7 +297,8 @@ static void patience(struct follower *f)
 {
     struct worker *w = f->worker;
     uint64_t timeout_us = (uint64_t)w->config->repl_timeout_s * 1000000;
-    bool silent = follower_peek(f).len == 0 && f->running_end == 0 && !f->whole;
+    bool silent = follower_peek(f).len == 0 && f->running_end == 0 && !f->whole &&
+                  !follower_batch_is_active(f);
     if (!silent)
         f->heard_us = w->now_us; /* it is we who take our time */
     if (f->eof && silent) {
@@ -312,6 +324,8 @@ bool follower_run(struct worker *w)
     batch_acknowledge(f);
     if (f->phase != FOLLOWER_ENDS && !more)
         patience(f);
+    else if (f->phase == FOLLOWER_APPLIES && w->now_us - f->told_us >= ACK_US)
+        follower_acknowledge(f); /* a backlog may last longer than the primary's repl-timeout */
     return more || f->phase == FOLLOWER_ENDS;
 }
 
@@ -331,7 +345,7 @@ bool follower_stop(struct worker *w)
     struct follower *f = w->follower;
     if (f)
         follower_fail(f, FOLLOWER_GOES_ON, "this node is shutting down");
-    return f && f->load;
+    return f && (f->load || follower_batch_is_active(f));
 }
 
 void follower_free(struct worker *w)

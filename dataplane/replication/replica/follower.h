@@ -6,8 +6,9 @@
  *
  * Owner: the lcore. One link per lcore, one per node by the control thread's doing. The stream
  * waits in TCP while a command of it runs in pieces, so what is kept is one unfinished command, or
- * transaction, and a burst. common/mail/primary_link.h says how it begins and ends. A command that
- * this node does not know ends the replication: it never differs silently. */
+ * transaction, and a burst. A backlog is applied on all lcores (follower_batch.h).
+ * common/mail/primary_link.h says how it begins and ends. A command that this node does not know
+ * ends the replication: it never differs silently. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

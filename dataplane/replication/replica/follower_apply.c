@@ -1,9 +1,10 @@
 #include <stdlib.h>
 #include <string.h>
+#include "burst.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "command.h"
-#include "follower_private.h"
+#include "follower_batch.h"
 #include "hash_slots.h"
 #include "log.h"
 #include "metrics.h"
@@ -12,7 +13,6 @@
 #include "rdb_read.h"
 #include "session.h"
 
-#define RECEIVE_BYTES (64 * 1024) /* per round */
 #define BURST_COMMANDS 32
 #define BURST_SLICES 512
 #define ROUND_COMMANDS 512 /* then clients have their turn */
@@ -25,6 +25,11 @@
 static bool bytes_reserve(struct follower *f, size_t need)
 {
     size_t size = 2 * need, announced = f->len + resp_parser_command_bytes(&f->parser);
+    if (need > f->size && f->dropped > 0) {
+        f->bytes = memmove(f->bytes - f->dropped, f->bytes, f->len);
+        f->size += f->dropped;
+        f->dropped = 0;
+    }
     if (need <= f->size)
         return true;
     if (size < announced)
@@ -48,12 +53,11 @@ bool follower_bytes_add(struct follower *f, struct slice piece)
     return true;
 }
 
-/* True: there is more. */
-static bool receive(struct follower *f)
+bool follower_receive(struct follower *f)
 {
     size_t got = 0;
     struct slice piece;
-    while (got < RECEIVE_BYTES && (piece = follower_peek(f)).len > 0) {
+    while (got < FOLLOWER_RECEIVE_BYTES && (piece = follower_peek(f)).len > 0) {
         if (!follower_bytes_add(f, piece)) {
             follower_fail(f, FOLLOWER_GOES_ON, "no memory for a command of %zu bytes", f->len);
             return false;
@@ -63,7 +67,7 @@ static bool receive(struct follower *f)
     }
     if (got > 0)
         follower_heard(f);
-    return got >= RECEIVE_BYTES;
+    return got >= FOLLOWER_RECEIVE_BYTES;
 }
 
 /* What is applied leaves the buffer. */
@@ -78,9 +82,16 @@ static void bytes_log(struct follower *f)
     f->next -= f->applied;
     if (f->running_end > 0)
         f->running_end -= f->applied;
-    memmove(f->bytes, f->bytes + f->applied, f->len);
+    f->bytes += f->applied;
+    f->size -= f->applied;
+    f->dropped += f->applied;
     f->applied = 0;
-    if (f->len == 0 && f->size > RECEIVE_BYTES * 4) {
+    if (f->len > 0)
+        return;
+    f->bytes -= f->dropped;
+    f->size += f->dropped;
+    f->dropped = 0;
+    if (f->size > FOLLOWER_RECEIVE_BYTES * 4) {
         free(f->bytes);
         f->bytes = NULL;
         f->size = 0;
@@ -101,23 +112,16 @@ static bool changes_data(const struct command *command)
     return follower_writes(command) || strcmp(command->name, "script") == 0;
 }
 
-/* The primary has executed what it sends. False: it has failed here, and the link ends. */
-static bool has_succeeded(struct follower *f, const struct command *command)
+bool follower_tolerates(struct follower *f, const struct command *command, bool no_memory,
+                        bool among_others)
 {
-    const struct reply *reply = &f->session->reply;
-    bool failed = command->flags & CMD_EXEC ? reply->failed | reply->failed_within
-                                            : reply->failed && changes_data(command);
-    if (likely_true(!failed))
-        return true;
-    metric_inc(primary_commands_refused);
-    if (reply_oom_count != f->oom_count) { /* a part of it may be done: it cannot come again */
+    if (no_memory) { /* a part of it may be done: it cannot come again */
         follower_fail(f, FOLLOWER_LOST, "out of memory while applying the command '%s'",
                       command->full_name);
         return false;
     }
     if (!may_differ(f)) {
-        /* Others of a transaction were executed: it cannot come again. */
-        follower_fail(f, command->flags & CMD_EXEC ? FOLLOWER_SPOILT : FOLLOWER_STUCK,
+        follower_fail(f, among_others ? FOLLOWER_SPOILT : FOLLOWER_STUCK,
                       "the command '%s' failed on this node, so the data would diverge",
                       command->full_name);
         return false;
@@ -130,21 +134,40 @@ static bool has_succeeded(struct follower *f, const struct command *command)
     return true;
 }
 
+/* The primary has executed what it sends. False: it has failed here, and the link ends. */
+static bool has_succeeded(struct follower *f, const struct command *command)
+{
+    const struct reply *reply = &f->session->reply;
+    bool failed = command->flags & CMD_EXEC ? reply->failed | reply->failed_within
+                                            : reply->failed && changes_data(command);
+    if (likely_true(!failed))
+        return true;
+    metric_inc(primary_commands_refused);
+    return follower_tolerates(f, command, reply_oom_count != f->oom_count,
+                              command->flags & CMD_EXEC);
+}
+
 /* A slot that comes to our primary, or has just left it, looks the same: it is applied, as Redis
  * does, and counted. */
-static void foreign_count(const struct follower *f, const struct command_hint *hint)
+void follower_count_foreign(struct worker *w, const struct command *command, const struct key *key)
 {
-    struct cluster_shared *shared = f->worker->node->cluster;
+    struct cluster_shared *shared = w->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    if (!view || view->primary || !command_hint_has_key(hint))
+    if (!view || view->primary)
         return;
-    uint16_t slot = key_hash_slot(&hint->first.key);
+    uint16_t slot = key_hash_slot(key);
     unsigned owner = cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER;
     if (owner == view->self_primary)
         return;
     metric_inc(primary_foreign_keys);
-    if (hint->command->flags & CMD_DENYOOM)
-        slot_moves_written(&f->worker->node->persistence->moves, slot);
+    if (command->flags & CMD_DENYOOM)
+        slot_moves_written(&w->node->persistence->moves, slot);
+}
+
+static void foreign_count(const struct follower *f, const struct command_hint *hint)
+{
+    if (f->worker->node->cluster && command_hint_has_key(hint))
+        follower_count_foreign(f->worker, hint->command, &hint->first.key);
 }
 
 static void command_done(struct follower *f, size_t end)
@@ -221,19 +244,19 @@ static bool execute(struct follower *f, const struct follower_command *item)
 
 /* ---- a burst ---- */
 
-struct burst {
+struct parsed_burst {
     struct follower_command items[BURST_COMMANDS];
     struct slice slices[BURST_SLICES];
     uint32_t count, slice_count;
     size_t parsed; /* up to here */
+    struct short_head head;
 };
 
 /* A primary sends arrays, and empty lines at most: anything else is what stands in the middle of a
  * command. In an append-only file there are lines such as "#TS:1700000000". */
 static bool is_astray(const struct follower *f, struct slice rest)
 {
-    return !f->link->file && resp_parser_idle(&f->parser) && rest.data[0] != '*' &&
-           rest.data[0] != '\r' && rest.data[0] != '\n';
+    return rest.data[0] != '*' && !f->link->file && rest.data[0] != '\r' && rest.data[0] != '\n';
 }
 
 static void place_lost(struct follower *f, const char *why)
@@ -241,8 +264,22 @@ static void place_lost(struct follower *f, const char *why)
     follower_fail(f, FOLLOWER_LOST, "protocol error in the command stream: %s", why);
 }
 
+static void burst_add(struct parsed_burst *b, struct session *s, const struct resp_command *cmd,
+                      bool again)
+{
+    struct follower_command *item = &b->items[b->count++];
+    b->parsed += cmd->consumed;
+    item->end = b->parsed;
+    item->hint.session = s;
+    item->hint.argv = cmd->argv;
+    item->hint.argc = cmd->argc;
+    item->hint.again = again;
+    if (cmd->argv == &b->slices[b->slice_count])
+        b->slice_count += cmd->argc;
+}
+
 /* False: there is no whole command left, or the burst is full. */
-static bool parse_one(struct follower *f, struct burst *b)
+static bool parse_one(struct follower *f, struct parsed_burst *b)
 {
     static const struct resp_limits limits = {.bulk_max_bytes = RDB_STRING_MAX,
                                               .inline_max_bytes = RESP_INLINE_MAX,
@@ -253,18 +290,23 @@ static bool parse_one(struct follower *f, struct burst *b)
     if (!f->whole || b->count == BURST_COMMANDS || b->slice_count > BURST_SLICES - 16)
         return false;
     struct slice rest = slice_from(f->bytes + b->parsed, f->len - b->parsed);
-    if (likely_false(is_astray(f, rest))) {
+    bool idle = resp_parser_idle(&f->parser);
+    if (likely_false(idle && is_astray(f, rest))) {
         if (b->count == 0)
             place_lost(f, "expected '*'");
         return false;
     }
-    switch (resp_parse(&f->parser, rest, &limits, room, BURST_SLICES - b->slice_count, &cmd)) {
+    uint32_t capacity = BURST_SLICES - b->slice_count;
+    cmd.argv = room;
+    if (likely_true(idle) &&
+        (cmd.consumed = short_command_parse(rest, &b->head, room, capacity, &cmd.argc)) > 0) {
+        burst_add(b, f->session, &cmd, b->head.again);
+        return true;
+    }
+    b->head.last = false;
+    switch (resp_parse(&f->parser, rest, &limits, room, capacity, &cmd)) {
     case RESP_COMMAND:
-        b->parsed += cmd.consumed;
-        b->items[b->count++] = (struct follower_command){
-            .end = b->parsed, .hint = {.session = f->session, .argv = cmd.argv, .argc = cmd.argc}};
-        if (cmd.argv == room)
-            b->slice_count += cmd.argc;
+        burst_add(b, f->session, &cmd, false);
         return !resp_parser_lends(&f->parser);
     case RESP_NOTHING:
         b->parsed += cmd.consumed;
@@ -281,19 +323,48 @@ static bool parse_one(struct follower *f, struct burst *b)
     return false;
 }
 
+/* Tries the SET fast path, and returns the number of commands that it has executed. */
+static uint32_t sets_execute(struct follower *f, const struct follower_command *items,
+                             uint32_t count)
+{
+    struct worker *w = f->worker;
+    if (!items->hint.first.seen || f->foreign || f->session->flags & SESSION_MULTI ||
+        w->ks->crowded || pause_may_be(w->node))
+        return 0;
+    uint32_t done = burst_applies_sets(&items->hint, count, sizeof(*items));
+    for (uint32_t i = 0; w->node->cluster && i < done; i++)
+        foreign_count(f, &items[i].hint);
+    if (done > 0)
+        command_done(f, items[done - 1].end);
+    return done;
+}
+
+/* Returns the number of commands executed. */
+static uint32_t burst_execute_all(struct follower *f, struct parsed_burst *b)
+{
+    uint32_t done = 0;
+    command_prefetch(&b->items[0].hint, b->count, sizeof(b->items[0]));
+    command_burst_begin(f->worker);
+    while (done < b->count) {
+        uint32_t sets = sets_execute(f, &b->items[done], b->count - done);
+        if (sets == 0 && !execute(f, &b->items[done]))
+            break;
+        done += sets > 0 ? sets : 1;
+    }
+    command_burst_end(f->worker);
+    return done;
+}
+
 /* How many commands were executed; fewer than were there: the next one has to wait. */
 static uint32_t burst_run(struct follower *f, bool *waits)
 {
-    struct burst b;
-    uint32_t done = 0;
+    struct parsed_burst b;
     b.count = b.slice_count = 0;
     b.parsed = f->next;
+    b.head = (struct short_head){.len = 0};
     while (parse_one(f, &b))
         ;
-    if (b.count > 0)
-        command_prefetch(&b.items[0].hint, b.count, sizeof(b.items[0]));
-    while (done < b.count && execute(f, &b.items[done]))
-        done++;
+    uint32_t done = b.count > 0 ? burst_execute_all(f, &b) : 0;
     *waits = done < b.count;
     if (*waits) { /* what stands behind it is parsed again */
         f->whole = true;
@@ -343,20 +414,31 @@ static bool session_goes_on(struct follower *f)
 bool follower_apply(struct follower *f)
 {
     uint32_t done = 0, burst;
-    bool waits = false;
-    if (!session_goes_on(f))
-        return f->phase == FOLLOWER_ENDS || session_is_held(f);
-    bool more = f->whole || receive(f);
+    bool waits = false, more = true;
+    if (!follower_batch_is_active(f)) {
+        if (!session_goes_on(f))
+            return f->phase == FOLLOWER_ENDS || session_is_held(f);
+        more = f->whole || follower_receive(f);
+        bytes_log(f);
+    }
+    enum follower_turn turn =
+        f->phase == FOLLOWER_APPLIES ? follower_batch_turn(f) : FOLLOWER_TURN_WORKED;
+    if (turn == FOLLOWER_TURN_WORKED || turn == FOLLOWER_TURN_WAITS)
+        return turn == FOLLOWER_TURN_WORKED;
+    if (!session_goes_on(f)) /* it may have been closed during a batch */
+        return true;
+    uint32_t most = turn == FOLLOWER_TURN_BETWEEN ? 1 : ROUND_COMMANDS;
     do {
         burst = f->phase == FOLLOWER_APPLIES ? burst_run(f, &waits) : 0;
         done += burst;
-    } while (burst > 0 && !waits && done < ROUND_COMMANDS);
+    } while (burst > 0 && !waits && done < most);
     bytes_log(f);
     return more || done > 0 || f->phase == FOLLOWER_ENDS || session_is_held(f);
 }
 
 void follower_settle(struct follower *f)
 {
+    follower_batch_log(f);
     if (f->session && !(f->session->flags & SESSION_PARKED) && !f->function.argv)
         running_done(f);
     bytes_log(f);

@@ -6,6 +6,9 @@
 #include "repl_log.h"
 #include "session.h"
 
+#define FOLLOWER_RECEIVE_BYTES (64 * 1024) /* per loop iteration */
+
+struct follower_batches;
 struct follower_load;
 
 enum follower_phase {
@@ -25,16 +28,19 @@ struct follower {
     size_t early_len, early_used;
     bool eof;
     bool end_asked;
+    bool gone_due; /* link->gone is posted when the running batch has finished */
     uint64_t heard_us, told_us;
     uint64_t acked_as, acked_offset; /* the last acknowledgement for synchronous replication */
     uint64_t refused_us; /* when the log was told last of a command that failed */
 
     struct follower_load *load; /* NULL: no payload is being loaded */
+    struct follower_batches *batches; /* follower_batch.h; NULL: there has been no backlog */
 
     /* What has come and is not in the replication log yet, or with the loader. */
-    uint64_t offset; /* of the stream: where bytes begin */
+    uint64_t offset; /* of the stream: where bytes begin, or the batch that precedes them */
     uint8_t *bytes;
     size_t len, size;
+    size_t dropped;                /* logged bytes between the allocation's start and bytes */
     size_t applied;                /* of them: whole transactions and commands that are done */
     uint16_t applied_database;     /* that the stream is in behind them */
     size_t next;                   /* where the next command begins */
@@ -60,7 +66,7 @@ enum follower_end {
     FOLLOWER_STUCK,   /* an operator: it would end so again */
     FOLLOWER_SPOILT,  /* an operator, and then all data */
 };
-/* The link ends. Once; the first reason counts. */
+/* Ends the link. The first reason counts, unless a batch that was running then spoils the data. */
 __attribute__((format(printf, 3, 4))) void follower_fail(struct follower *f, enum follower_end end,
                                                          const char *format, ...);
 /* What has come and was not taken yet; empty: nothing. */
@@ -80,6 +86,14 @@ bool follower_apply(struct follower *f);
 void follower_settle(struct follower *f);
 /* False: out of memory. */
 bool follower_bytes_add(struct follower *f, struct slice piece);
+/* Appends about FOLLOWER_RECEIVE_BYTES of input at most. Returns true if there may be more. */
+bool follower_receive(struct follower *f);
+/* Handles a command that has failed, and returns false if the link ends for that. among_others:
+ * commands after it in the stream may have been applied. */
+bool follower_tolerates(struct follower *f, const struct command *command, bool no_memory,
+                        bool among_others);
+/* Counts a write to a slot that our primary does not own. Any lcore. */
+void follower_count_foreign(struct worker *w, const struct command *command, const struct key *key);
 
 /* ---- follower_inspect.c ---- */
 struct follower_command {
@@ -109,6 +123,8 @@ enum inspected follower_moves_inspect(struct follower *f, const struct follower_
 enum inspected follower_scrub_inspect(struct follower *f, const struct follower_command *c);
 
 /* ---- follower_ttl.c ---- */
+/* Returns true if the command may set a relative TTL. Scripts do not count. */
+bool follower_ttl_is_relative(const struct slice *argv, uint32_t argc);
 /* Before it is executed. */
 void follower_ttl_look(struct follower *f, const struct follower_command *c);
 /* With has_times, when all up to end is done and nothing of it in the log. The stream is in

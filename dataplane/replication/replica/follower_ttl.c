@@ -11,30 +11,30 @@
 
 #define WORDS_MAX 64 /* arguments per inspected command; none with a relative TTL has more */
 
-static bool has_option(const struct follower_command *c, uint32_t from)
+static bool has_option(const struct slice *argv, uint32_t argc, uint32_t from)
 {
-    for (uint32_t i = from; i < c->hint.argc; i++)
-        if (slice_equal_word(c->hint.argv[i], "ex") || slice_equal_word(c->hint.argv[i], "px"))
+    for (uint32_t i = from; i < argc; i++)
+        if (slice_equal_word(argv[i], "ex") || slice_equal_word(argv[i], "px"))
             return true;
     return false;
 }
 
-/* Returns true if the command may set a relative TTL. The key is always the first argument. */
-static bool is_relative(const struct follower_command *c)
+/* The key is always the first argument. */
+bool follower_ttl_is_relative(const struct slice *argv, uint32_t argc)
 {
-    struct slice name = c->hint.argv[0];
-    if (c->hint.argc < 3 || name.len < 3 || name.len > strlen("restore-asking"))
+    struct slice name = argv[0];
+    if (argc < 3 || name.len < 3 || name.len > strlen("restore-asking"))
         return false;
     switch (name.data[0] | 0x20) {
     case 's':
-        return slice_equal_word(name, "set") ? c->hint.argc > 4 && has_option(c, 3)
+        return slice_equal_word(name, "set") ? argc > 4 && has_option(argv, argc, 3)
                                              : slice_equal_word(name, "setex");
     case 'e':
         return slice_equal_word(name, "expire");
     case 'p':
         return slice_equal_word(name, "pexpire") || slice_equal_word(name, "psetex");
     case 'g':
-        return slice_equal_word(name, "getex") && has_option(c, 2);
+        return slice_equal_word(name, "getex") && has_option(argv, argc, 2);
     case 'r':
         return slice_equal_word(name, "restore") || slice_equal_word(name, "restore-asking");
     default:
@@ -58,7 +58,7 @@ static uint32_t script_keys(const struct follower_command *c)
 void follower_ttl_look(struct follower *f, const struct follower_command *c)
 {
     if (likely_false(aof_is_on(f->worker->node->persistence->aof)))
-        f->has_times |= is_relative(c) || script_keys(c) > 0;
+        f->has_times |= follower_ttl_is_relative(c->hint.argv, c->hint.argc) || script_keys(c) > 0;
 }
 
 /* ---- the note ---- */
@@ -132,7 +132,8 @@ void follower_ttl_note(struct follower *f, size_t end, uint16_t after)
         if (c.hint.argc == 2 && slice_equal_word(c.hint.argv[0], "select") &&
             parse_i64(c.hint.argv[1], &selected))
             database = (uint16_t)selected;
-        else if (is_relative(&c) && database < ks_databases(f->worker->ks->shared))
+        else if (follower_ttl_is_relative(cmd.argv, cmd.argc) &&
+                 database < ks_databases(f->worker->ks->shared))
             note_add(f, c.hint.argv[1], database, after, end);
         for (uint32_t i = 0, keys = script_keys(&c);
              i < keys && database < ks_databases(f->worker->ks->shared); i++)

@@ -1,0 +1,170 @@
+/* Finds the commands of the stream that form a batch, and routes them to its partitions. This is
+ * the serial stage of parallel apply. Anything unusual, including every error, closes the batch and
+ * is left to follower_apply.c. */
+#include "aof.h"
+#include "exec_worker.h"
+#include "follower_batch.h"
+#include "metrics.h"
+#include "numbers.h"
+#include "persistence_worker.h"
+#include "stats.h"
+
+struct framer {
+    const struct follower *follower;
+    struct follower_batch *batch;
+    /* Up to the current command. The batch's own span is updated at MULTI and at the end. */
+    struct follower_span span;
+    bool in_transaction;
+    /* The last write whose only key is its first argument. Its repetitions need no checks. */
+    const struct command *simple;
+    uint32_t simple_argc;
+};
+
+void follower_frame_begin(const struct follower *f, struct follower_batch *b, uint16_t database)
+{
+    apply_batch_truncate(b->apply, 0);
+    b->span = (struct follower_span){.database = database};
+    b->seen = 0;
+    b->closed = false;
+    b->notes_ttls = aof_is_on(f->worker->node->persistence->aof);
+}
+
+/* The frame_ functions return false if the command cannot join the batch. */
+
+static bool frame_select(struct framer *fr, struct slice number)
+{
+    int64_t database;
+    if (!parse_i64(number, &database) || database < 0 ||
+        database >= ks_databases(fr->follower->worker->ks->shared))
+        return false;
+    fr->span.database = (uint16_t)database;
+    fr->span.skipped[SKIPPED_SELECT]++;
+    return true;
+}
+
+/* A batch is atomic as a whole, so the commands of a transaction need not stay together. */
+static bool frame_transaction(struct framer *fr, bool begins)
+{
+    if (fr->in_transaction == begins)
+        return false;
+    if (begins)
+        fr->batch->span = fr->span;
+    fr->in_transaction = begins;
+    fr->span.skipped[begins ? SKIPPED_MULTI : SKIPPED_EXEC]++;
+    return true;
+}
+
+static bool frame_keyless(struct framer *fr, const struct command *command,
+                          const struct slice *argv, uint32_t argc)
+{
+    const struct worker *w = fr->follower->worker;
+    if (argc == 1 && (command->flags & CMD_EXEC || slice_equal_word(argv[0], "multi")))
+        return frame_transaction(fr, !(command->flags & CMD_EXEC));
+    if (argc == 2 && command->role == ROLE_SELECT)
+        return frame_select(fr, argv[1]);
+    if (argc == 3 && command->role == ROLE_PUBLISH && !w->node->cluster &&
+        !apply_has_subscribers(w)) {
+        fr->span.skipped[SKIPPED_PUBLISH]++;
+        return true;
+    }
+    if (argc > 1 && slice_equal_word(argv[0], "replconf")) {
+        fr->span.acknowledges |= slice_equal_word(argv[1], "getack");
+        return true;
+    }
+    return argc == 1 && command->role == ROLE_PING;
+}
+
+static bool frame_any(struct framer *fr, const struct command *command, const struct slice *argv,
+                      uint32_t argc)
+{
+    uint64_t partitions = apply_partitions_of(command, argv, argc);
+    bool split = (partitions & (partitions - 1)) != 0;
+    if (partitions == 0)
+        return frame_keyless(fr, command, argv, argc);
+    if (split && !apply_may_split(command, argc))
+        return false;
+    if (command->flags & CMD_ONE_KEY && command->keys[0].begin == 1 && !command->any_key) {
+        fr->simple = command;
+        fr->simple_argc = argc;
+    }
+    for (; partitions != 0; partitions &= partitions - 1) {
+        if (!apply_batch_add(fr->batch->apply, (unsigned)__builtin_ctzll(partitions),
+                             apply_item_of(fr->span.len, fr->span.database, split)))
+            return false;
+    }
+    return true;
+}
+
+static inline bool frame_command(struct framer *fr, const struct command *command,
+                                 const struct slice *argv, uint32_t argc)
+{
+    if (!command || (fr->batch->notes_ttls && follower_ttl_is_relative(argv, argc)))
+        return false;
+    if (likely_false(command != fr->simple || argc != fr->simple_argc))
+        return frame_any(fr, command, argv, argc);
+    return apply_batch_add(fr->batch->apply, apply_partition(key_slot(argv[1])),
+                           apply_item_of(fr->span.len, fr->span.database, false));
+}
+
+/* The fast path, for repetitions of fr->simple with the cached head and three arguments, such as
+ * SETs. input ends where the batch is full. */
+static void frame_triples(struct framer *fr, const struct short_head *head, struct slice input)
+{
+    const struct short_pair pair = short_pair_of(head, 3);
+    struct apply_batch *apply = fr->batch->apply;
+    const uint16_t database = fr->span.database;
+    struct slice argv[3];
+    size_t at = fr->span.len, len;
+    while ((len = short_triple_parse(head, &pair, input.data + at, input.len - at, argv)) > 0 &&
+           apply_batch_add(apply, apply_partition(key_slot(argv[1])),
+                           apply_item_of(at, database, false)))
+        at += len;
+    fr->span.len = at;
+}
+
+void follower_frame(const struct follower *f, struct follower_batch *b, struct slice input)
+{
+    struct framer fr = {.follower = f, .batch = b, .span = b->span};
+    const size_t bytes_max = apply_bytes_max(f->worker->node);
+    const struct command *command = NULL;
+    struct slice argv[APPLY_COMMAND_ARGS_MAX];
+    struct short_head head = {.len = 0};
+    uint32_t argc = 0;
+    if (b->closed || b->seen == input.len)
+        return;
+    b->seen = input.len;
+    for (;;) {
+        struct slice rest = slice_from(input.data + fr.span.len, input.len - fr.span.len);
+        size_t len = apply_parse(rest, &head, argv, &argc);
+        if (len == 0)
+            break;
+        if (len != SIZE_MAX && !head.again && !(command = command_lookup(argv[0])))
+            command = command_lookup_renamed(&argv[0], true);
+        b->closed = len > bytes_max - fr.span.len || !frame_command(&fr, command, argv, argc);
+        if (b->closed)
+            break;
+        fr.span.len += len;
+        if (head.again && argc == 3 && command == fr.simple && fr.simple_argc == 3)
+            frame_triples(&fr, &head,
+                          slice_from(input.data, input.len < bytes_max ? input.len : bytes_max));
+    }
+    if (!fr.in_transaction)
+        b->span = fr.span;
+    if (fr.in_transaction || b->closed)
+        apply_batch_truncate(b->apply, b->span.len);
+}
+
+void follower_frame_count(struct worker *w, const struct follower_batch *b)
+{
+    static const char *const names[SKIPPED_KINDS] = {"multi", "exec", "select", "publish"};
+    for (unsigned kind = 0; kind < SKIPPED_KINDS; kind++) {
+        struct slice name = slice_str(names[kind]);
+        if (b->span.skipped[kind] == 0)
+            continue;
+        const struct command *command = command_lookup(name);
+        if (!command)
+            command = command_lookup_renamed(&name, true);
+        stat_add(&w->exec->command_stats[command->id].calls, b->span.skipped[kind]);
+        metric_add(commands_processed, b->span.skipped[kind]);
+    }
+}
