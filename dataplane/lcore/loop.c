@@ -350,6 +350,8 @@ bool lcore_round(struct lcore *l)
     blocking_run(&l->worker);
     if (l->worker.follower != NULL)
         work |= follower_run(&l->worker);
+    if (likely_false(l->worker.persistence->imports != NULL))
+        work |= imports_run(&l->worker);
     work |= apply_run(&l->worker);
     work |= lcore_cron(l);
     work |= lcore_expire(l);

@@ -266,6 +266,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     blocking_run(w);
     if (w->follower)
         busy |= follower_run(w);
+    busy |= imports_run(w);
     busy |= apply_run(w);
     busy |= jobs_next_us(w) <= w->now_us; /* one that ends may have let others in */
     busy |= jobs_run(w, n->job_budget_us);

@@ -42,6 +42,7 @@ static void import_free(struct import *job)
     while (*at != job)
         at = &(*at)->next;
     *at = job->next;
+    import_batches_free(job);
     free(job->evicted);
     free(job);
 }
@@ -184,7 +185,8 @@ static bool advance(struct import *job)
         job->announced = true;
         link_open(job);
     }
-    if (job->phase == PHASE_CLOSING && (job->succeeded || !job->session)) {
+    if (job->phase == PHASE_CLOSING && (job->succeeded || !job->session) &&
+        !import_batches_are_active(job)) {
         shield_set(job, false);
         job->phase = job->succeeded || !job->reserved ? PHASE_FINISHING : PHASE_DISCARDING;
         if (job->phase == PHASE_DISCARDING)
@@ -275,7 +277,8 @@ static void session_ended(struct session *s)
     struct import *job = import_find(s->worker, s->id);
     if (!job || !job->session)
         return;
-    bool sound = job->phase != PHASE_RECEIVING || import_is_sound(job);
+    bool sound =
+        job->phase != PHASE_RECEIVING || (import_is_sound(job) && !import_batches_are_active(job));
     job->session = NULL;
     if (job->phase == PHASE_CLOSING)
         step_post(job);
@@ -408,6 +411,18 @@ void imports_adopt(struct worker *w)
     const struct hash_slot_set undecided = slots_undecided(view);
     while (slot_moves_adopt(import_moves(w), &undecided, name, sizeof(name), &slots))
         adopt(w, view, name, &slots);
+}
+
+bool imports_run(struct worker *w)
+{
+    bool more = false;
+    for (struct import *job = w->persistence->imports; job; job = job->next) {
+        bool was_active = import_batches_are_active(job);
+        more |= import_batches_run(job);
+        if (was_active && !import_batches_are_active(job) && job->phase == PHASE_CLOSING)
+            step_post(job);
+    }
+    return more;
 }
 
 void imports_cron(struct worker *w)

@@ -7,7 +7,7 @@
  * commands, between Valkey's markers ESTABLISH and FINISH.
  *
  * Owner: the lcore of the connection. Bound: about 2.5 KB for each client that has sent SYNCSLOTS,
- * and for each import that is being cleaned up. */
+ * and for each import that is being cleaned up. A busy link also has two apply batches. */
 #pragma once
 #include "command.h"
 
@@ -19,6 +19,9 @@ void import_command(struct call *c);
  * deleted unless this node owns the slots or is about to. An import whose handover is undecided
  * stays open. Does nothing on a replica. */
 void imports_adopt(struct worker *w);
+/* Once per loop iteration, after the clients' commands, while the lcore has imports. Returns true
+ * if it must be called again immediately. */
+bool imports_run(struct worker *w);
 /* Several times per second, on every lcore: acknowledgements, timeouts and imports_adopt(). */
 void imports_cron(struct worker *w);
 /* The lcore has ended, and its sessions are still there. The control thread is not notified. */

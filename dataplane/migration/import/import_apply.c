@@ -14,6 +14,14 @@
 
 /* ---- results ---- */
 
+void import_command_failed(struct import *job, const struct command *command, bool no_memory)
+{
+    if (no_memory)
+        import_break(job, "The target ran out of memory in the command '%s'", command->full_name);
+    else
+        import_break(job, "The command '%s' failed on the target", command->full_name);
+}
+
 /* Returns false, after import_break(), if the last command has failed. */
 static bool result_check(struct import *job)
 {
@@ -26,10 +34,8 @@ static bool result_check(struct import *job)
         return true;
     if (!command)
         import_break(job, "The source sent an unknown or malformed command");
-    else if (reply_oom_count != job->oom_count)
-        import_break(job, "The target ran out of memory in the command '%s'", command->full_name);
     else
-        import_break(job, "The command '%s' failed on the target", command->full_name);
+        import_command_failed(job, command, reply_oom_count != job->oom_count);
     return false;
 }
 
@@ -126,6 +132,8 @@ static void message_take(struct import *job, const struct call *c)
         ack_take(job, word);
         return;
     }
+    if (import_batches_await(job, c->session))
+        return;
     if (!log_has_commands(job)) {
         session_hold(c->session);
         return;
@@ -236,7 +244,7 @@ bool import_admit(struct call *c)
         return false;
     }
     job->running_bytes = argument_bytes(c);
-    if (!keys_are_imported(job, c) || !import_memory_admit(job, c))
+    if (!keys_are_imported(job, c) || import_batch_take(job, c) || !import_memory_admit(job, c))
         return false;
     if (repl_is_on(c->worker) && repl_feed_holds(c->worker)) {
         session_hold(c->session);

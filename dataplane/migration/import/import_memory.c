@@ -136,7 +136,7 @@ bool import_memory_admit(struct import *job, const struct call *c)
     if (!(c->command->flags & CMD_DENYOOM))
         return true;
     if (job->worker->write_limits & WRITES_NO_MEMORY) {
-        import_break(job, "The target is out of memory: the kernel refuses to provide more");
+        import_break(job, IMPORT_NO_MEMORY);
         return false;
     }
     enum ks_room room = room_make(job, c);

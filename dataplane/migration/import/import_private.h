@@ -5,6 +5,8 @@
 #include "import_session.h"
 #include "persistence_worker.h"
 
+#define IMPORT_NO_MEMORY "The target is out of memory: the kernel refuses to provide more"
+
 enum import_phase {
     PHASE_GREETED,    /* the client has sent only CAPA */
     PHASE_ASKED,      /* waits for IMPORT_ACCEPT or IMPORT_REFUSE */
@@ -48,6 +50,11 @@ struct import {
     int64_t used_before;                   /* ks_own_used_bytes() before the running command */
     size_t running_bytes;                  /* of the arguments of the last write */
 
+    /* ---- import_batch.c ---- */
+    struct import_batches *batches; /* NULL: the link has not been busy */
+    int64_t streak; /* writes since the last idle loop iteration; negative: batches are resting */
+    bool wrote;     /* in this loop iteration */
+
     /* ---- import_memory.c ---- */
     uint64_t starved_us;     /* since when eviction makes no room; 0: it does */
     int64_t unchecked_bytes; /* that may still arrive before the share of keys is checked */
@@ -84,8 +91,24 @@ bool import_admit(struct call *c);
 void import_executed(struct call *c);
 /* Returns false, after import_break(), if the data is incomplete or the node cannot keep it. */
 bool import_is_sound(struct import *job);
+/* Breaks the import because of this command. */
+void import_command_failed(struct import *job, const struct command *command, bool no_memory);
 /* Sends acknowledgements, and applies repl-timeout. */
 void import_link_cron(struct import *job);
+
+/* ---- import_batch.c ---- */
+
+/* Returns true if the write has joined a batch, or is postponed until there is room or the batches
+ * have finished. Otherwise the caller executes it. */
+bool import_batch_take(struct import *job, const struct call *c);
+/* Returns true while a write that was taken has not been applied. */
+bool import_batches_are_active(const struct import *job);
+/* The same, and postpones the session's command if so. */
+bool import_batches_await(struct import *job, struct session *s);
+/* Once per loop iteration: starts and finishes batches. After the link has ended, it discards the
+ * writes that have not started. Returns true if it must be called again immediately. */
+bool import_batches_run(struct import *job);
+void import_batches_free(struct import *job);
 
 /* ---- import_memory.c ---- */
 

@@ -8,11 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <cmocka.h>
+#include "apply_run.h"
+#include "claim.h"
 #include "cluster_view.h"
 #include "field_expiry.h"
 #include "import.h"
 #include "import_mail.h"
 #include "job.h"
+#include "metrics.h"
 #include "persistence_worker.h"
 #include "slot_drop.h"
 #include "test_log.h"
@@ -512,6 +515,77 @@ static void a_promoted_node_leaves_an_undecided_import_open(void **state)
 }
 
 /* Time stands still in the last rounds of mail, so no deletion can finish. */
+/* ---- batches ---- */
+
+#define BUSY_WRITES 2000
+
+/* Queues enough writes for batches, in the two slots of the import, and then `last_command`. */
+static void busy_push(const char *last_command)
+{
+    char tag[16], *text = malloc(BUSY_WRITES * 40 + strlen(last_command)), *at = text;
+    unsigned number = 0;
+    do
+        snprintf(tag, sizeof(tag), "%u", number++);
+    while (key_slot(slice_str(tag)) != SLOT_B + 1);
+    for (unsigned i = 0; i < BUSY_WRITES; i++)
+        at += sprintf(at, "RPUSH {%s}%u %u\r\n", i % 2 ? tag : "b", i / 2 % 500, i);
+    strcpy(at, last_command);
+    test_stream_push(source->stream, text, strlen(text));
+    free(text);
+}
+
+static void a_busy_link_is_applied_in_batches(void **state)
+{
+    uint64_t before = metric_sum(METRIC_apply_batch_commands);
+    link_open();
+    (void)test_log_take(stream);
+    busy_push(SS "PAUSED\r\n");
+    run();
+    expect_events("message PAUSED;");
+    assert_in_range(metric_sum(METRIC_apply_batch_commands) - before, 1500, BUSY_WRITES);
+    assert_int_equal(last.log_offset, repl_log_end(test_node_shared(node)->repl_log));
+    unsigned logged = 0;
+    for (const char *at = test_log_take(stream); *at; at++)
+        logged += *at == '\n';
+    assert_int_equal(logged, BUSY_WRITES);
+    succeed();
+    SAYS("DBSIZE\r\nLRANGE {b}200 0 -1", ":1000\r\n*2\r\n$3\r\n400\r\n$4\r\n1400\r\n");
+}
+
+static void a_failure_in_a_batch_breaks_the_import(void **state)
+{
+    link_open();
+    busy_push("SADD {b}0 x\r\n" SS "PAUSED\r\n");
+    run();
+    expect_events("broken The command 'sadd' failed on the target;");
+    expect_failure("'sadd' failed", 0);
+}
+
+/* The claim stops the batch at the key's first write. */
+static void cleanup_waits_for_a_running_batch(void **state)
+{
+    struct ks *ks = test_worker(node, 0)->ks;
+    const struct key key = key_of(slice_str("{b}200"));
+    struct claim *claim = claim_new(1);
+    link_open();
+    claim_add_key(claim, &key, false);
+    assert_true(ks_claim(ks, claim, NULL, NULL));
+    busy_push("");
+    for (unsigned i = 0; i < 400; i++)
+        (void)test_lcore_run(node, i % 2);
+    assert_int_not_equal(apply_pending(test_worker(node, 0)), 0);
+    test_stream_reset(source->stream);
+    run();
+    assert_false(last.data_intact);
+    order(IMPORT_FAIL, "x");
+    expect_events("broken The connection to the source was lost;");
+    ks_claim_release(ks, claim);
+    claim_free(claim);
+    run();
+    expect_events("ended;");
+    assert_int_equal(stored_keys(), 0);
+}
+
 static void shutdown_leaves_no_mail_behind(void **state)
 {
     struct worker *w = test_worker(node, 1);
@@ -556,6 +630,9 @@ int main(void)
         TEST(a_promoted_node_deletes_an_unfinished_import),
         TEST(a_promoted_node_keeps_a_committed_import),
         TEST(a_promoted_node_leaves_an_undecided_import_open),
+        TEST(a_busy_link_is_applied_in_batches),
+        TEST(a_failure_in_a_batch_breaks_the_import),
+        TEST(cleanup_waits_for_a_running_batch),
         TEST(shutdown_leaves_no_mail_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

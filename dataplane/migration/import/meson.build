@@ -1,6 +1,7 @@
 inc_import = include_directories('.')
 
-import_sources = files('import.c', 'import_apply.c', 'import_establish.c', 'import_marker.c', 'import_memory.c')
+import_sources = files('import.c', 'import_apply.c', 'import_batch.c',
+  'import_establish.c', 'import_marker.c', 'import_memory.c')
 import_lib = static_library('import', import_sources,
   include_directories: inc_import,
   dependencies: exec_dep)
