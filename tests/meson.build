@@ -125,8 +125,8 @@ foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
-foreach mix : ['sync', 'operator']
-  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: [mix, '--directive', 'lcores 2'], suite: 'lab',
+foreach mix, lcores : {'sync': 'lcores 4', 'operator': 'lcores 2'}
+  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: [mix, '--directive', lcores], suite: 'lab',
     env: tests_env, timeout: 600, depends: slotwire, priority: 5)
 endforeach
 # This checks the test rather than the node, so the sanitizer run does not repeat it.

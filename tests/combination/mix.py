@@ -51,14 +51,14 @@ class Mix:
             lines += [("user", "limited", *USER_RULES)]
         return lines
 
-    def node_directives(self):
+    def node_directives(self, is_replica):
         lines = self.shared_directives() + [("repl-diskless-sync-delay", "0"), ("shutdown-timeout", "0")]
         if self.maxmemory:
             lines += [("maxmemory-policy", self.policy)]
         if self.aof:
             lines += [("appendonly", "yes"), ("appendfsync", self.fsync)]
-        if self.lcores:
-            lines += [("lcores", "2")]
+        if self.lcores:  # with SLOTWIRE_APPLY_FORCE, which Server.start() sets, even a few commands form a batch
+            lines += [("lcores", "4" if is_replica else "2")]
         if self.general_paths:
             lines += [("fast-paths", "no")]
         if self.defrag:  # with SLOTWIRE_DEFRAG_FORCE, which Server.start() sets, every block moves in each pass

@@ -42,7 +42,8 @@ class Server(Ours):
 
     def start(self):
         subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"], check=True,
-                       env=dict(os.environ, SLOTWIRE_BINARY=self.binary, SLOTWIRE_DEFRAG_FORCE="1"))
+                       env=dict(os.environ, SLOTWIRE_BINARY=self.binary, SLOTWIRE_DEFRAG_FORCE="1",
+                                SLOTWIRE_APPLY_FORCE="1"))
 
     def stop(self):
         self.forget()
@@ -121,7 +122,7 @@ class Shard:
         if mix.cluster:
             take_all_slots(self.oracle.client)
         for server in self.servers:
-            server.begin(mix.node_directives(), mix.allocator)
+            server.begin(mix.node_directives(server is self.replica), mix.allocator)
         if mix.cluster:
             take_all_slots(self.primary)
         if mix.replica:

@@ -65,6 +65,7 @@ def start_lab(options):
         directives.append("sync-replication no")
     # The bus links stay open, so the count of connections has no baseline to return to.
     environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives), EXPECT_NODE_DEAD="yes")
+    environment["SLOTWIRE_APPLY_FORCE"] = "1"  # nodes with several lcores apply even a few commands in parallel
     lab = [os.path.join(LIB, "with_lab"), str(SHARDS * (1 + options.replicas)), "cluster"]
     code = subprocess.call([*lab, sys.executable, *command, "--in-lab"], env=environment)
     if code != 0:
