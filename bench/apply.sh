@@ -1,0 +1,65 @@
+#!/usr/bin/env bash
+# Applying a recorded stream with one lcore and with two, its serial CPU time, and Valkey's AOF replay
+#
+# The stream is replayed as an AOF, through the code that applies a primary's stream, so that no sender takes a CPU.
+# KINDS: set (1 million keys, mostly overwritten), insert (new keys), hset, multi (transactions of two SETs in different
+# slots), setbit (1,000 bitmaps of 125 KB), flushdb (after every nine SETs). VALKEY is the path of valkey-server, or "no".
+. "$root/bench/lib.sh"
+
+commands=${COMMANDS:-5000000} runs=${RUNS:-5} valkey=${VALKEY:-}
+export SLOTWIRE_LAB=bench-apply
+lab() { "$root/scripts/lab" "$@"; }
+cli() { lab exec redis-cli -h 10.77.0.1 "$@" | tr -d '\r'; }
+trap 'lab down; bench_end' EXIT
+[ "$valkey" = no ] || find_valkey
+loaded_s() { sed -nE 's/.*DB loaded from append only file: ([0-9.]+) seconds.*/\1/p' | tail -n 1; }
+
+# Prints the seconds, and the serial nanoseconds per command of the stream. DEBUG LOADAOF loads the file as a start does,
+# but no client polls the node meanwhile.
+ours() { # lcores commands
+  SLOTWIRE_EXTRA="lcores $1;appendonly yes;appendfsync no;auto-aof-rewrite-percentage 0" lab up 1 > /dev/null
+  cat "$work/stream" >> "$(echo "$(lab node 1 dir)"/appendonlydir/*.incr.aof)"
+  cli debug loadaof > /dev/null
+  [ "$(cli get end)" = reached ] || die "slotwire has not applied the stream"
+  cli info everything | awk -F: -v s="$(lab node 1 log | loaded_s)" -v n="$2" '
+    /^apply_serial_cycles:/ {cycles = $2} /^tsc_hz:/ {hz = $2} END {print s, cycles / hz * 1e9 / n}'
+  lab down > /dev/null
+}
+
+theirs() {
+  mkdir -p "$work/appendonlydir"
+  ln -f "$work/stream" "$work/appendonlydir/appendonly.aof.1.incr.aof"
+  echo "file appendonly.aof.1.incr.aof seq 1 type i" > "$work/appendonlydir/appendonly.aof.manifest"
+  start "$work/valkey.log" "$valkey" --port 0 --unixsocket "$work/valkey.sock" --dir "$work" --save "" \
+    --appendonly yes --auto-aof-rewrite-percentage 0
+  until grep -q 'Ready to accept' "$work/valkey.log"; do
+    kill -0 "${started[-1]}" || die "Valkey has not loaded the stream: $(tail -n 1 "$work/valkey.log")"
+    sleep 0.5
+  done
+  stop_last
+  loaded_s < "$work/valkey.log"
+}
+
+printf '\n%-8s %9s %9s %9s %8s %10s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "serial ns" Valkey "Valkey/1 lcore"
+for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
+  wanted=$commands
+  [ "$kind" != flushdb ] || wanted=$((commands / 25))
+  rm -f "$work/stream" "$work"/times-*
+  count=$(python3 "$root/bench/apply_stream.py" "$kind" "$wanted" 2>&1 > "$work/stream")
+  for ((run = 0; run < runs; run++)); do
+    ours 1 "$count" >> "$work/times-1"
+    ours 2 "$count" >> "$work/times-2"
+    if [ "$valkey" = no ]; then echo 0; else theirs; fi >> "$work/times-valkey"
+  done
+  one=$(cut -d' ' -f1 "$work/times-1" | median) two=$(cut -d' ' -f1 "$work/times-2" | median)
+  serial=$(cut -d' ' -f2 "$work/times-2" | median) peer=$(median < "$work/times-valkey")
+  printf '%-8s %9d %8.3fs %8.3fs %8s %10.1f %8.3fs %14s\n' "$kind" "$count" "$one" "$two" "$(ratio "$one" "$two")" \
+    "$serial" "$peer" "$(ratio "$peer" "$one")"
+  {
+    figure "${kind}_speedup" "$(ratio "$one" "$two")" x
+    figure "${kind}_serial" "$(printf '%.1f' "$serial")" ns
+    [ "$valkey" = no ] || figure "${kind}_against_valkey" "$(ratio "$peer" "$one")" x
+  } >> "$work/figures"
+done
+echo
+cat "$work/figures"
