@@ -1,6 +1,7 @@
 #include "keyhash.h"
 #include "check.h"
 #include "hot.h"
+#include "key_slots.h"
 #include "vec128.h"
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -240,6 +241,19 @@ static inline uint16_t slot_of(struct slice key)
 uint16_t key_slot(struct slice key)
 {
     return slot_of(key);
+}
+
+hot_flatten void key_slots(const uint8_t *base, const uint32_t *offsets, uint32_t count, size_t len,
+                           uint16_t *slots)
+{
+    uint32_t i = 0;
+    /* The usual case has a loop without calls, so that its constants stay in registers. */
+    if (len > 8 && len <= 16) {
+        for (; i < count && !has_open_brace(base + offsets[i], len); i++)
+            slots[i] = crc16_short(base + offsets[i], len) % SLOTS;
+    }
+    for (; i < count; i++)
+        slots[i] = slot_of(slice_from(base + offsets[i], len));
 }
 
 static uint64_t hash_seed;

@@ -168,6 +168,46 @@ static void test_result_is_that_of_one_lcore(void **state)
     free(serial);
 }
 
+/* Runs of similar SETs are framed by a fast path. Each SET must follow an APPEND to its key, which
+ * is not. */
+static void test_runs_of_sets_keep_the_order_of_each_key(void **state)
+{
+    static const char *const prefixes[] = {"k", "a:short:", "{t}tag:", "a:key:of:medium:length:"};
+    for (unsigned pass = 0; pass < 2; pass++) {
+        for (unsigned i = 0; i < BACKLOG; i++) {
+            const char *prefix = prefixes[i / 150 % count_of(prefixes)];
+            int width = i % 300 < 200 ? 40 : (int)(i * 7 % 120);
+            if (pass == 0)
+                primary_say(p, "APPEND %s%04u old", prefix, i);
+            else
+                primary_say(p, "SET %s%04u %0*u", prefix, i, width, i);
+        }
+    }
+    run();
+    assert_int_equal(primary_applied(p), p->len);
+    assert_int_equal(batch_commands(), 2 * BACKLOG);
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        char get[64];
+        const char *prefix = prefixes[i / 150 % count_of(prefixes)];
+        test_send(client, get, (size_t)sprintf(get, "GET %s%04u\r\n", prefix, i));
+        char *end;
+        assert_int_equal(strtoul(strchr(test_replies(client, NULL), '\n'), &end, 10), i);
+        assert_string_equal(end, "\r\n");
+    }
+}
+
+static void test_malformed_command_in_a_run(void **state)
+{
+    for (unsigned i = 0; i < BACKLOG; i++)
+        primary_say(p, "SET key:%04u value", i);
+    size_t len = p->len / BACKLOG;
+    p->bytes[1001 * len - 1] = 'x';
+    run();
+    assert_true(p->link.lost);
+    assert_int_equal(batch_commands(), 1000);
+    assert_int_equal(primary_applied(p), 1000 * len);
+}
+
 static void test_no_batch_where_it_gains_nothing(void **state)
 {
     for (unsigned i = 0; i < 300; i++)
@@ -502,6 +542,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_result_is_that_of_one_lcore),
+        TEST(test_runs_of_sets_keep_the_order_of_each_key),
+        TEST(test_malformed_command_in_a_run),
         TEST(test_no_batch_where_it_gains_nothing),
         TEST(test_incomplete_transaction_is_left_out),
         TEST(test_batch_waits_for_a_grace_period),

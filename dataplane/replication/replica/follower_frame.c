@@ -4,6 +4,7 @@
 #include "aof.h"
 #include "exec_worker.h"
 #include "follower_batch.h"
+#include "key_slots.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "persistence_worker.h"
@@ -106,21 +107,64 @@ static inline bool frame_command(struct framer *fr, const struct command *comman
                            apply_item_of(fr->span.len, fr->span.database, false));
 }
 
-/* The fast path, for repetitions of fr->simple with the cached head and three arguments, such as
- * SETs. input ends where the batch is full. */
+/* ---- the fast path, for commands such as SETs ---- */
+
+#define GROUP 64 /* commands that are found before their keys are hashed */
+
+static inline uint64_t load64(const uint8_t *at)
+{
+    uint64_t word;
+    memcpy(&word, at, sizeof(word));
+    return word;
+}
+
+/* Finds up to GROUP commands that have the cached head and three arguments, from starts[0] on.
+ * Stores the end of each in the following element, and returns their number. */
+static uint32_t triples_find(const struct short_head *cached, struct slice input, uint32_t *starts)
+{
+    const struct short_head head = *cached; /* a copy, which the stores cannot alias */
+    const struct short_pair pair = short_pair_of(&head, 3);
+    const uint8_t *at = input.data + starts[0], *end = input.data + input.len;
+    struct slice argv[3];
+    uint32_t count = 0;
+    size_t len;
+    while (count < GROUP &&
+           (len = short_triple_parse(&head, &pair, at, (size_t)(end - at), argv))) {
+        /* If the next value has the same length, the bytes between key and value are the same. */
+        const size_t key_end = pair.len - 2, between = (size_t)(argv[2].data - at) - key_end;
+        const uint64_t mask = UINT64_MAX >> (64 - 8 * between), model = load64(at + key_end);
+        do {
+            at += len;
+            starts[++count] = (uint32_t)(at - input.data);
+        } while (count < GROUP && len <= (size_t)(end - at) &&
+                 short_head_equal(&head, at, head.len) &&
+                 ((load64(at + key_end) ^ model) & mask) == 0 &&
+                 short_load16(at + len - 2) == SHORT_CRLF);
+    }
+    return count;
+}
+
+/* Frames repetitions of fr->simple. input ends where the batch is full. */
 static void frame_triples(struct framer *fr, const struct short_head *head, struct slice input)
 {
-    const struct short_pair pair = short_pair_of(head, 3);
     struct apply_batch *apply = fr->batch->apply;
     const uint16_t database = fr->span.database;
-    struct slice argv[3];
-    size_t at = fr->span.len, len;
-    while ((len = short_triple_parse(head, &pair, input.data + at, input.len - at, argv)) > 0 &&
-           apply_batch_add(apply, apply_partition(key_slot(argv[1])),
-                           apply_item_of(at, database, false)))
-        at += len;
-    fr->span.len = at;
+    uint32_t starts[GROUP + 1], added;
+    uint16_t slots[GROUP];
+    do {
+        starts[0] = (uint32_t)fr->span.len;
+        uint32_t count = triples_find(head, input, starts);
+        key_slots(input.data + head->len, starts, count, head->second_len, slots);
+        for (added = 0; added < count; added++) {
+            if (!apply_batch_add(apply, apply_partition(slots[added]),
+                                 apply_item_of(starts[added], database, false)))
+                break;
+        }
+        fr->span.len = starts[added];
+    } while (added == GROUP);
 }
+
+/* ---- a batch ---- */
 
 void follower_frame(const struct follower *f, struct follower_batch *b, struct slice input)
 {
