@@ -10,8 +10,10 @@
 #include "qsbr.h"
 
 #define LCORE_BYTES ((size_t)128 * 1024)
-/* Starting and finishing a batch takes about as long as so many small commands. */
-#define WORTHWHILE_COMMANDS 64
+/* A smaller batch does not repay its start, and its partitions are too short for prefetching. The
+ * unit is a command, or so many bytes. */
+#define WORTHWHILE_UNITS 768
+#define UNIT_BYTES 128
 /* Each partition of a split command parses all its arguments. */
 #define SPLIT_ARGS_MAX 33
 
@@ -130,14 +132,14 @@ bool apply_may_split(const struct command *command, uint32_t argc)
                                      : strcmp(name, "del") == 0 || strcmp(name, "unlink") == 0;
 }
 
-bool apply_batch_is_worthwhile(const struct apply_batch *b)
+bool apply_batch_is_worthwhile(const struct apply_batch *b, size_t bytes)
 {
-    uint32_t largest = 0;
-    if (apply_is_forced(b->owner->node))
-        return apply_batch_count(b) > 0;
+    uint32_t count = apply_batch_count(b), largest = 0;
+    if (count == 0 || apply_is_forced(b->owner->node))
+        return count > 0;
     for (unsigned p = 0; p < APPLY_PARTITIONS; p++)
         largest = b->counts[p] > largest ? b->counts[p] : largest;
-    return apply_batch_count(b) - largest >= WORTHWHILE_COMMANDS;
+    return (count + bytes / UNIT_BYTES) * (count - largest) / count >= WORTHWHILE_UNITS;
 }
 
 /* ---- conditions ---- */

@@ -112,9 +112,9 @@ static inline bool apply_batch_add(struct apply_batch *b, unsigned partition,
 /* Returns the number of commands. A split command counts once for each of its partitions. */
 uint32_t apply_batch_count(const struct apply_batch *b);
 
-/* Returns true if the batch has enough commands outside its largest partition to repay its
- * start. */
-bool apply_batch_is_worthwhile(const struct apply_batch *b);
+/* Returns true if the batch, whose commands have so many bytes, has enough work outside its largest
+ * partition. */
+bool apply_batch_is_worthwhile(const struct apply_batch *b, size_t bytes);
 
 /* ---- running ---- */
 

@@ -147,7 +147,7 @@ static void last_finish(struct import *job)
     if (atomic_load_explicit(&b->apply->failures, memory_order_relaxed) > 0)
         import_command_failed(job, atomic_load_explicit(&b->apply->failed, memory_order_relaxed),
                               atomic_load_explicit(&b->apply->no_memory, memory_order_relaxed));
-    if (job->batches->due && !apply_batch_is_worthwhile(b->apply))
+    if (job->batches->due && !apply_batch_is_worthwhile(b->apply, b->len))
         job->streak = -(int64_t)(REST_FACTOR * apply_batch_count(b->apply));
     batch_clear(b);
 }

@@ -70,14 +70,19 @@ bool follower_receive(struct follower *f)
     return got >= FOLLOWER_RECEIVE_BYTES;
 }
 
+void follower_log(struct follower *f, struct slice applied, uint16_t database)
+{
+    if (!f->link->file) /* the log restarts after an AOF has been loaded */
+        repl_log_append(f->worker->node->repl_log, applied, database);
+    f->offset += applied.len;
+}
+
 /* What is applied leaves the buffer. */
 static void bytes_log(struct follower *f)
 {
     if (f->applied == 0)
         return;
-    repl_log_append(f->worker->node->repl_log, slice_from(f->bytes, f->applied),
-                    f->applied_database);
-    f->offset += f->applied;
+    follower_log(f, slice_from(f->bytes, f->applied), f->applied_database);
     f->len -= f->applied;
     f->next -= f->applied;
     if (f->running_end > 0)

@@ -11,9 +11,11 @@
 /* With so much new input, the link's lcore frames again before it runs a partition. */
 #define BUSY_BYTES (16 * 1024)
 /* A batch waits for its slowest lcore. If lcores share their CPUs with other processes, that can
- * take a scheduler's time slice for each batch, which is far slower than serial apply. After such a
- * stall, the stream is applied serially for a multiple of its duration. */
-#define STALL_US 1000
+ * take a scheduler's time slice for each batch, which is far slower than serial apply. When the
+ * link's lcore has waited so much longer than it has worked, it applies serially for a multiple of
+ * that time. */
+#define STALL_US 5000
+#define TURN_MAX_US 500 /* in a longer loop iteration, this lcore was probably descheduled too */
 #define STALL_FACTOR 16
 #define STALL_REST_MAX_US 1000000
 
@@ -27,7 +29,9 @@ struct follower_batches {
     bool prepares;         /* the next batch is about to start */
     uint64_t retry_offset; /* no batch is tried before the stream has passed it */
     uint64_t retry_us;     /* nor before this time */
-    uint64_t waits_us;     /* since when this lcore only waits for others; 0: it does not */
+    uint64_t turn_us;      /* of the last stall_follow() */
+    uint64_t stalled_us;   /* time spent waiting, less the time spent working since */
+    bool waits;            /* since turn_us, this lcore only waits for others */
 };
 
 /* ---- memory ---- */
@@ -109,9 +113,7 @@ void follower_batch_log(struct follower *f)
         return;
     const struct follower_batch *b = f->batches->last;
     f->batches->state = LAST_LOGGED;
-    repl_log_append(f->worker->node->repl_log, slice_from(b->buffer + b->buffer_skip, b->span.len),
-                    b->span.database);
-    f->offset += b->span.len;
+    follower_log(f, slice_from(b->buffer + b->buffer_skip, b->span.len), b->span.database);
     if (b->span.acknowledges)
         follower_acknowledge(f);
 }
@@ -214,7 +216,8 @@ static bool next_prepare(struct follower *f)
     struct follower_batches *all = f->batches;
     struct apply_batch *apply = all->next->apply;
     enum apply_readiness readiness = APPLY_REFUSED;
-    if (all->prepares || (f->worker->now_us >= all->retry_us && apply_batch_is_worthwhile(apply)))
+    if (all->prepares || (f->worker->now_us >= all->retry_us &&
+                          apply_batch_is_worthwhile(apply, all->next->span.len)))
         readiness = apply_batch_prepare(apply);
     all->prepares = readiness == APPLY_WAITS;
     if (all->prepares)
@@ -249,17 +252,24 @@ static bool next_fill(struct follower *f)
     return next->seen != seen;
 }
 
-/* Called when this lcore begins or continues to wait for others, and when it does not wait. */
+/* Accounts for the time since the last call. waits: what this lcore does from now on. */
 static void stall_follow(struct follower *f, bool waits)
 {
     struct follower_batches *all = f->batches;
-    uint64_t now_us = f->worker->now_us;
-    uint64_t waited_us = all->waits_us != 0 ? now_us - all->waits_us : 0;
-    uint64_t rest_us = STALL_FACTOR * waited_us;
-    if (!waits || all->waits_us == 0)
-        all->waits_us = waits ? now_us : 0;
-    if (!waits && waited_us >= STALL_US && !apply_is_forced(f->worker->node))
-        all->retry_us = now_us + (rest_us < STALL_REST_MAX_US ? rest_us : STALL_REST_MAX_US);
+    uint64_t now_us = f->worker->now_us, passed_us = now_us - all->turn_us;
+    if (!all->waits && passed_us > TURN_MAX_US)
+        passed_us = TURN_MAX_US;
+    if (all->waits)
+        all->stalled_us += passed_us;
+    else
+        all->stalled_us -= passed_us < all->stalled_us ? passed_us : all->stalled_us;
+    all->turn_us = now_us;
+    all->waits = waits;
+    if (all->stalled_us < STALL_US || apply_is_forced(f->worker->node))
+        return;
+    uint64_t rest_us = STALL_FACTOR * all->stalled_us;
+    all->retry_us = now_us + (rest_us < STALL_REST_MAX_US ? rest_us : STALL_REST_MAX_US);
+    all->stalled_us = 0;
 }
 
 static enum follower_turn turn_run(struct follower *f)
@@ -271,8 +281,7 @@ static enum follower_turn turn_run(struct follower *f)
         if (f->phase != FOLLOWER_APPLIES)
             return FOLLOWER_TURN_WORKED;
         bool ran = f->batches->state == LAST_FINISHED;
-        if (!f->batches->prepares)
-            stall_follow(f, false);
+        stall_follow(f, false); /* next_prepare() needs retry_us */
         bool continues = next_prepare(f);
         stall_follow(f, f->batches->prepares);
         if (!continues)
@@ -291,7 +300,7 @@ enum follower_turn follower_batch_turn(struct follower *f)
         return FOLLOWER_TURN_SERIAL;
     uint64_t start = clock_tsc();
     enum follower_turn turn = turn_run(f);
-    if (turn == FOLLOWER_TURN_WORKED)
+    if (turn == FOLLOWER_TURN_WORKED && !f->batches->prepares)
         metric_add(apply_serial_cycles, clock_tsc() - start);
     return turn;
 }

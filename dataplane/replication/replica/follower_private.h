@@ -86,6 +86,9 @@ bool follower_apply(struct follower *f);
 void follower_settle(struct follower *f);
 /* False: out of memory. */
 bool follower_bytes_add(struct follower *f, struct slice piece);
+/* Appends applied bytes to the replication log, and advances the offset. The stream is in that
+ * database after them. */
+void follower_log(struct follower *f, struct slice applied, uint16_t database);
 /* Appends about FOLLOWER_RECEIVE_BYTES of input at most. Returns true if there may be more. */
 bool follower_receive(struct follower *f);
 /* Handles a command that has failed, and returns false if the link ends for that. among_others:
