@@ -2,6 +2,7 @@
 # Applying a recorded stream with one lcore and with two, its serial CPU time, and Valkey's AOF replay
 #
 # The stream is replayed as an AOF, through the code that applies a primary's stream, so that no sender takes a CPU.
+# For set, a second table has a replica that receives it over TAP, from a sender that shares the two CPUs.
 # KINDS: set (1 million keys, mostly overwritten), insert (new keys), hset, multi (transactions of two SETs in different
 # slots), setbit (1,000 bitmaps of 125 KB), flushdb (after every nine SETs). VALKEY is the path of valkey-server, or "no".
 . "$root/bench/lib.sh"
@@ -14,15 +15,27 @@ trap 'lab down; bench_end' EXIT
 [ "$valkey" = no ] || find_valkey
 loaded_s() { sed -nE 's/.*DB loaded from append only file: ([0-9.]+) seconds.*/\1/p' | tail -n 1; }
 
-# Prints the seconds, and the serial nanoseconds per command of the stream. DEBUG LOADAOF loads the file as a start does,
-# but no client polls the node meanwhile.
-ours() { # lcores commands
+# The serial nanoseconds per command that was applied in a batch.
+serial_ns() {
+  cli info everything | awk -F: '/^apply_serial_cycles:/ {cycles = $2} /^apply_batch_commands:/ {n = $2} /^tsc_hz:/ {hz = $2}
+    END {print (n > 0 ? cycles / hz * 1e9 / n : 0)}'
+}
+
+# Prints the seconds and serial_ns. DEBUG LOADAOF loads the file as a start does, but no client polls the node meanwhile.
+ours() { # lcores
   SLOTWIRE_EXTRA="lcores $1;appendonly yes;appendfsync no;auto-aof-rewrite-percentage 0" lab up 1 > /dev/null
   cat "$work/stream" >> "$(echo "$(lab node 1 dir)"/appendonlydir/*.incr.aof)"
   cli debug loadaof > /dev/null
   [ "$(cli get end)" = reached ] || die "slotwire has not applied the stream"
-  cli info everything | awk -F: -v s="$(lab node 1 log | loaded_s)" -v n="$2" '
-    /^apply_serial_cycles:/ {cycles = $2} /^tsc_hz:/ {hz = $2} END {print s, cycles / hz * 1e9 / n}'
+  echo "$(lab node 1 log | loaded_s) $(serial_ns)"
+  lab down > /dev/null
+}
+
+replica() { # lcores
+  local seconds p50 p99
+  SLOTWIRE_EXTRA="lcores $1" lab up 1 > /dev/null
+  read -r seconds p50 p99 < <(lab exec python3 "$root/bench/apply_primary.py" "$work/stream" read)
+  printf '%-8s %8.3fs %10.1f %9d us %9d us\n' "$1" "$seconds" "$(serial_ns)" "$p50" "$p99"
   lab down > /dev/null
 }
 
@@ -47,8 +60,8 @@ for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
   rm -f "$work/stream" "$work"/times-*
   count=$(python3 "$root/bench/apply_stream.py" "$kind" "$wanted" 2>&1 > "$work/stream")
   for ((run = 0; run < runs; run++)); do
-    ours 1 "$count" >> "$work/times-1"
-    ours 2 "$count" >> "$work/times-2"
+    ours 1 >> "$work/times-1"
+    ours 2 >> "$work/times-2"
     if [ "$valkey" = no ]; then echo 0; else theirs; fi >> "$work/times-valkey"
   done
   one=$(cut -d' ' -f1 "$work/times-1" | median) two=$(cut -d' ' -f1 "$work/times-2" | median)
@@ -60,6 +73,11 @@ for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
     figure "${kind}_serial" "$(printf '%.1f' "$serial")" ns
     [ "$valkey" = no ] || figure "${kind}_against_valkey" "$(ratio "$peer" "$one")" x
   } >> "$work/figures"
+  [ "$kind" != set ] || { replica 1; replica 2; } > "$work/replica"
 done
+if [ -f "$work/replica" ]; then
+  printf '\n%-8s %9s %10s %12s %12s\n' lcores replica "serial ns" "GET p50" "GET p99"
+  cat "$work/replica"
+fi
 echo
 cat "$work/figures"
