@@ -1,5 +1,6 @@
 #include "hot.h"
 #include "ks_internal.h"
+#include "occupied.h"
 
 static int64_t share_sum(const struct keyspace *k, size_t offset)
 {
@@ -104,6 +105,21 @@ uint32_t ks_slot_count(const struct keyspace *k, uint16_t slot)
     if (slot_root_at(k, slot, ks_epoch(k)) == 0)
         return 0;
     return atomic_load_explicit(&k->writes[slot].count, memory_order_relaxed);
+}
+
+uint32_t ks_slot_next(const struct keyspace *k, uint32_t from, uint32_t end)
+{
+    const _Atomic(uint64_t) *occupied = k->occupied;
+    for (uint32_t word = from / 64; word < end / 64; word++) {
+        uint64_t bits = atomic_load_explicit(&occupied[word], memory_order_relaxed);
+        for (; likely_false(bits != 0); bits &= bits - 1) {
+            uint32_t slot = word * 64 + (uint32_t)__builtin_ctzll(bits);
+            /* The bit of a slot that FLUSHALL has emptied stays until its index is detached. */
+            if (slot >= from && ks_slot_count(k, (uint16_t)slot) > 0)
+                return slot;
+        }
+    }
+    return end;
 }
 
 static void stale_set(struct keyspace *k, unsigned range, struct ks_size size, int64_t timed)

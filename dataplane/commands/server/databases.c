@@ -10,6 +10,7 @@
 #include "keyhash.h"
 #include "notify.h"
 #include "numbers.h"
+#include "occupied.h"
 #include "persistence_worker.h"
 #include "propagate.h"
 #include "tracking.h"
@@ -44,13 +45,20 @@ static bool flush_parse(struct call *c)
     return false;
 }
 
+/* Returns true for a command of the AOF or the primary that no other write can run beside: the
+ * earlier commands of the stream have finished, and clients cannot write. */
+static bool is_only_writer(const struct call *c)
+{
+    return call_is_applied(c) && !ks_is_own(c->ks) && c->worker->config->replica_read_only;
+}
+
 /* Waits for writers that locked a slot before this command's claim was granted. Their writes must
  * precede the flush, in the keyspace and in the replication stream. The same applies to blocked
  * clients that those writes serve: if one of them is queued after this claim, the claim is released
  * and the command restarts. If this returns false, the handler must return. */
 static bool drain_writers(struct call *c)
 {
-    if (!call_each_lcore(c, NULL))
+    if (!is_only_writer(c) && !call_each_lcore(c, NULL))
         return false;
     if (!call_is_nested(c) && ks_claims_ahead(c->ks))
         call_restart(c);
@@ -75,22 +83,43 @@ static bool has_single_database(const struct call *c)
     return ks_databases(c->ks->shared) == 1;
 }
 
+/* Advances *slot, which starts at 0, to the selected database's next slot with keys. Returns false
+ * if there is none. */
+static bool occupied_slot_find(const struct call *c, uint32_t *slot)
+{
+    struct ks_database in = c->ks->databases[c->database];
+    uint32_t end = (uint32_t)in.first + in.mask + 1;
+    *slot = ks_slot_next(c->ks->shared, *slot > in.first ? *slot : in.first, end);
+    return *slot < end;
+}
+
+bool flushdb_needs_no_claim(struct call *c)
+{
+    uint32_t slot = 0;
+    return is_only_writer(c) && !occupied_slot_find(c, &slot);
+}
+
+static void database_flush(struct call *c)
+{
+    if (has_single_database(c)) {
+        ks_flush_all(c->ks);
+        return;
+    }
+    for (uint32_t slot = 0; occupied_slot_find(c, &slot); slot++) {
+        ks_flush_slot(c->ks, (uint16_t)slot);
+        call_pace(c, 1);
+    }
+}
+
 void cmd_flushdb(struct call *c)
 {
-    if (!flush_parse(c) || !drain_writers(c))
+    bool claimed = ks_claim_covers_all(c->ks); /* otherwise the database is empty */
+    if (!flush_parse(c) || (claimed && !drain_writers(c)))
         return;
     slot_moves_flushed(&c->worker->node->persistence->moves, SLOTS);
     call_says_always(c);
-    if (has_single_database(c)) {
-        ks_flush_all(c->ks);
-    } else {
-        struct ks_database in = c->ks->databases[c->database];
-        for (uint32_t slot = in.first; slot <= (uint32_t)in.first + in.mask; slot++) {
-            if (ks_slot_count(c->ks->shared, (uint16_t)slot) > 0)
-                ks_flush_slot(c->ks, (uint16_t)slot);
-            call_pace(c, slot % 8 == 0);
-        }
-    }
+    if (claimed)
+        database_flush(c);
     tracking_flush(c->worker);
     reply_ok(c->reply);
 }
@@ -107,13 +136,11 @@ static struct claim *flushdb_claim(struct call *c, bool *whole)
 
 static bool flushdb_note(struct call *c, struct claim *claim)
 {
-    struct ks_database in = c->ks->databases[c->database];
     bool noted = true;
     if (has_single_database(c))
         return true;
-    for (uint32_t slot = in.first; slot <= (uint32_t)in.first + in.mask && noted; slot++)
-        if (ks_slot_count(c->ks->shared, (uint16_t)slot) > 0)
-            noted = claim_note_slot(claim, (uint16_t)slot);
+    for (uint32_t slot = 0; noted && occupied_slot_find(c, &slot); slot++)
+        noted = claim_note_slot(claim, (uint16_t)slot);
     return noted;
 }
 

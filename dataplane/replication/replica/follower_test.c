@@ -391,6 +391,23 @@ static void test_subcommands_that_do_not_write_are_skipped(void **state)
 }
 
 /* The key "a" is in slot 15495. An expired key is deleted too: no DEL will come for it. */
+static void test_flushdb(void **state)
+{
+    static const char flush[] = "*1\r\n$7\r\nFLUSHDB\r\n";
+    atomic_store(&test_node_shared(node)->follows, true);
+    ks_follow(test_worker(node, 0)->ks->shared, true);
+    begin("");
+    feed(flush); /* of an empty database */
+    feed("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n");
+    feed(flush);
+    TEST_SAYS(client, "DBSIZE\r\n", ":1\r\n");
+    feed("*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n");
+    feed(flush);
+    TEST_SAYS(client, "DBSIZE\r\n", ":0\r\n");
+    assert_int_equal(gone, 0);
+    end();
+}
+
 static void test_flushslot(void **state)
 {
     atomic_store(&test_node_shared(node)->follows, true);
@@ -713,6 +730,7 @@ int main(void)
         TEST(test_unknown_commands_stop_replication),
         TEST(test_arguments_can_be_hidden_from_the_log),
         TEST(test_subcommands_that_do_not_write_are_skipped),
+        TEST(test_flushdb),
         TEST(test_flushslot),
         TEST(test_failed_commands_stop_replication),
         TEST(test_truncated_hyperloglog_of_older_primaries),
