@@ -62,7 +62,7 @@ commands_dep = declare_dependency(
   dependencies: [repl_replica_dep, import_dep, scripts_dep])
 
 command_tests = {
-  'strings': ['bitmap', 'hyperloglog', 'lcs', 'string', 'string_conditional'],
+  'strings': ['bitmap', 'hyperloglog', 'in_place', 'lcs', 'string', 'string_conditional'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'migrate_replicas', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'restore_confirm', 'server', 'slot_stats', 'swapdb'],

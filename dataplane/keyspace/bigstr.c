@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "hot.h"
+#include "in_place.h"
 #include "ks_memory.h"
 
 /* In elements of an aggregate. A slab holds two chunks, so every second one frees a slab too. */
@@ -388,6 +389,7 @@ hot_noinline struct bigstr *bigstr_new(struct slice value)
 
 struct bigstr *bigstr_get(struct bigstr *b)
 {
+    bigstr_seal(b);
     atomic_fetch_add_explicit(&b->refs, 1, memory_order_relaxed);
     return b;
 }

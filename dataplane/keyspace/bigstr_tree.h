@@ -1,7 +1,8 @@
-/* How a large string lies in memory, for bigstr.c and bigstr_read.c. */
+/* How a large string lies in memory, for keyspace/. */
 #pragma once
 #include <stdatomic.h>
 #include "bigstr.h"
+#include "entry_layout.h"
 
 /* A tree of chunks, height 0: the chunk alone. A missing child, and what lies behind a chunk's used
  * bytes, reads as zeros. Nodes and chunks are shared between versions and never change while more
@@ -45,11 +46,23 @@ struct bigstr {
     struct part *root;
     /* Bytes that are not what the tree says, in ascending order: position << 8 | byte. */
     uint32_t patch_count;
+    _Atomic(bool) open; /* in_place.h */
     uint64_t patch[];
 };
 #define PATCHES_MAX 32
 _Static_assert(BIGSTR_PATCH_MAX <= PATCHES_MAX, "there is room for one change");
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the byte of a patch is its first");
+
+static inline bool bigstr_is_open(const struct bigstr *b)
+{
+    return atomic_load_explicit(&b->open, memory_order_acquire);
+}
+
+static inline bool entry_is_open(const struct entry *e)
+{
+    return likely_false(!head_is_inline(entry_head(e))) && entry_big(e) &&
+           bigstr_is_open(entry_big(e));
+}
 
 static inline size_t chunk_len(const struct part *chunk)
 {

@@ -3,6 +3,7 @@
 #include "cut_set.h"
 #include "embedded.h"
 #include "hot.h"
+#include "in_place.h"
 #include "ks_internal.h"
 
 #define SLOT_PASSED UINT64_MAX /* no bucket begins there */
@@ -212,7 +213,10 @@ static void take(struct walk *w, const struct entry *e)
     w->aggregates |= entry_type(e) != OBJ_STRING;
     if (entry_type(e) == OBJ_STRING && piece->string_count < CUT_STRINGS_MAX) {
         piece->strings[piece->string_count++] = e;
-        w->bytes += entry_big(e) ? 0 : entry_string_len(e);
+        if (likely_false(entry_big(e) != NULL))
+            bigstr_seal(entry_big(e));
+        else
+            w->bytes += entry_string_len(e);
     } else {
         keep(w->ks, w->cut, (uint16_t)(w->slot - w->cut->slots), e, CUT_WALK_BYTES_MAX);
     }

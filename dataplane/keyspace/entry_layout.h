@@ -10,7 +10,8 @@
  *
  * Memory ordering: all bytes are written before the release store that publishes the entry's word;
  * a reader's acquire load of the word makes them visible. Afterwards only head changes: LRU/LFU by
- * anyone, encoding by the holder of the slot's lock, both by relaxed compare-and-swap. */
+ * anyone, encoding by the holder of the slot's lock, both by relaxed compare-and-swap. A node with
+ * one lcore also edits strings (in_place.h). */
 #pragma once
 #include <stdatomic.h>
 #include "bytes_copy.h"

@@ -1,6 +1,8 @@
 #include <stdlib.h>
+#include "bigstr_tree.h"
 #include "config.h"
 #include "hot.h"
+#include "in_place.h"
 #include "ks_internal.h"
 #include "prefetch.h"
 
@@ -63,7 +65,7 @@ static inline enum read_result read_once(struct keyspace *k, const struct key *k
     uint32_t version = bucket_version(place.head);
     *found = bucket_find(&place, key->hash, key->name);
     if (likely_true(*found))
-        return READ_FOUND;
+        return entry_is_open(*found) ? READ_DISTURBED : READ_FOUND;
     uint64_t root_after = slot_root(k, key->slot);
     unsigned depth;
     if (bucket_version(place.head) != version || root_after == 0 ||
@@ -89,7 +91,10 @@ static inline enum read_result read_try(struct keyspace *k, const struct key *ke
 static hot_noinline struct entry *read_locked(struct ks *ks, const struct key *key)
 {
     struct place place;
-    return index_find(section_root(ks, key->slot), key->hash, key->name, &place);
+    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, &place);
+    if (e && entry_is_open(e))
+        bigstr_seal(entry_big(e));
+    return e;
 }
 
 static hot_noinline struct entry *read_again(struct ks *ks, const struct key *key)

@@ -1,7 +1,8 @@
-#include "bigstr.h"
+#include "bigstr_tree.h"
 #include "claim.h"
 #include "cut.h"
 #include "hot.h"
+#include "in_place.h"
 #include "ks_internal.h"
 #include "shield.h"
 #include "plain.h"
@@ -114,7 +115,7 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
     return true;
 }
 
-hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags)
+static inline struct entry *find(struct ks *ks, const struct key *key, unsigned flags, bool seals)
 {
     bool begun = section_begin(ks, key->slot);
     struct place place;
@@ -124,6 +125,8 @@ hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned
             expired_hide(ks, key);
         e = NULL;
     }
+    if (seals && e && entry_is_open(e))
+        bigstr_seal(entry_big(e));
     section_end(ks, key->slot, begun);
     if (!(flags & KS_READ_NO_STATS)) {
         if (e)
@@ -134,6 +137,16 @@ hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned
     if (e && !(flags & KS_READ_NO_TOUCH))
         entry_touch(ks, e);
     return e;
+}
+
+hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags)
+{
+    return find(ks, key, flags, true);
+}
+
+struct entry *ks_find_open(struct ks *ks, const struct key *key, unsigned flags)
+{
+    return find(ks, key, flags, false);
 }
 
 /* Of an aggregate. */

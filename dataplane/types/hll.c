@@ -46,9 +46,14 @@ void hll_cache_bytes(uint8_t bytes[8], uint64_t cardinality)
         bytes[i] = (uint8_t)(cardinality >> 8 * i);
 }
 
+static void cache_invalidate(uint8_t *bytes)
+{
+    bytes[HLL_CACHE_OFFSET + 7] |= 0x80;
+}
+
 void hll_cache_invalidate(struct hll *h)
 {
-    h->bytes[HLL_CACHE_OFFSET + 7] |= 0x80;
+    cache_invalidate(h->bytes);
 }
 
 /* ---- elements ---- */
@@ -295,13 +300,18 @@ void hll_set_registers(struct hll *h, const uint8_t registers[HLL_REGISTERS])
     hll_cache_invalidate(h);
 }
 
+bool hll_dense_raise(uint8_t *bytes, struct hll_element element)
+{
+    if (hll_dense_register(bytes, element.index) >= element.value)
+        return false;
+    dense_set(bytes, element.index, element.value);
+    cache_invalidate(bytes);
+    return true;
+}
+
 static enum hll_result dense_raise(struct hll *h, struct hll_element element)
 {
-    if (hll_dense_register(h->bytes, element.index) >= element.value)
-        return HLL_UNCHANGED;
-    dense_set(h->bytes, element.index, element.value);
-    hll_cache_invalidate(h);
-    return HLL_CHANGED;
+    return hll_dense_raise(h->bytes, element) ? HLL_CHANGED : HLL_UNCHANGED;
 }
 
 static enum hll_result sparse_leave(struct hll *h, struct hll_element element)

@@ -62,6 +62,8 @@ void hll_begin(struct hll *h, size_t len);
  * beyond sparse_bytes_max becomes dense. Registers of one hll are raised in any order; it is
  * quicker in ascending order. */
 enum hll_result hll_raise(struct hll *h, struct hll_element element, size_t sparse_bytes_max);
+/* The same for the bytes of a valid dense string. Returns true if the register has changed. */
+bool hll_dense_raise(uint8_t *bytes, struct hll_element element);
 /* False: it is corrupt. */
 bool hll_make_dense(struct hll *h);
 /* All registers of a dense one. */

@@ -1,6 +1,7 @@
 /* EXPIRE, TTL and their relatives. */
 #include "expire_time.h"
 #include "families.h"
+#include "in_place.h"
 #include "notify.h"
 #include "propagate.h"
 #include "set_options.h"
@@ -48,7 +49,7 @@ static void expire_key(struct call *c, bool seconds, bool absolute)
         reply_bad_expire(c);
         return;
     }
-    const struct entry *e = ks_find(c->ks, key, KS_READ_NO_STATS);
+    const struct entry *e = ks_find_open(c->ks, key, KS_READ_NO_STATS);
     if (!e || !expire_allowed(conditions, entry_expiry_ms(e), when_ms)) {
         reply_i64(c->reply, 0);
         return;
@@ -95,7 +96,7 @@ void cmd_pexpireat(struct call *c)
 void cmd_persist(struct call *c)
 {
     const struct key *key = &c->keys[0];
-    const struct entry *e = ks_find(c->ks, key, KS_READ_NO_STATS);
+    const struct entry *e = ks_find_open(c->ks, key, KS_READ_NO_STATS);
     if (!e || entry_expiry_ms(e) == EXPIRY_NONE) {
         reply_i64(c->reply, 0);
         return;

@@ -116,6 +116,7 @@ struct field_string {
     size_t len;
     uint8_t *room;
     struct bigstr *big;
+    struct ks_edit *edit; /* not NULL: old changes in place, and has the spans of all fields */
     bool only_one; /* operation */
     bool changed;
 };
@@ -148,6 +149,10 @@ static bool field_store(struct field_string *s, size_t at, struct slice bytes)
 {
     if (s->room) {
         memcpy(s->room + at, bytes.data, bytes.len);
+        return true;
+    }
+    if (s->edit) {
+        memcpy(ks_edit_span(s->edit, at, bytes.len), bytes.data, bytes.len);
         return true;
     }
     if (s->big)
@@ -248,7 +253,9 @@ static struct entry *bitfield_entry(struct call *c, struct bitfield *b, struct f
     }
     struct bigstr *big = bitfield_big(c, b, s);
     struct entry *e = big ? ks_entry_big(c->ks, &c->keys[0], big, expiry_ms) : NULL;
-    if (big && !e)
+    if (e)
+        bigstr_open(big);
+    else if (big)
         bigstr_put(big);
     return e;
 }
@@ -285,8 +292,33 @@ static void bitfield_read(struct call *c, struct bitfield *b)
     ops_reply(c, b);
 }
 
+static enum edit_result bitfield_edit(struct call *c, struct ks_edit *string, void *arg)
+{
+    struct bitfield *b = arg;
+    for (uint32_t i = 0; i < b->count; i++) {
+        const struct field_op *op = &b->op[i];
+        size_t len = (op->offset % 8 + op->type.width + 7) / 8;
+        if (op->kind != FIELD_GET && !ks_edit_span(string, op->offset / 8, len))
+            return EDIT_DECLINED;
+    }
+    struct field_string s = {
+        .old = string->entry, .edit = string, .changed = b->end_bytes > string->len};
+    ks_edit_extend(string, b->end_bytes);
+    s.len = string->len;
+    for (uint32_t i = 0; i < b->count; i++)
+        (void)field_op_run(&b->op[i], &s);
+    return s.changed ? EDIT_CHANGED : EDIT_UNCHANGED;
+}
+
 static void bitfield_write(struct call *c, struct bitfield *b)
 {
+    enum edit_result edited =
+        b->count <= FIELD_OPS_INLINE ? string_edit(c, "setbit", bitfield_edit, b) : EDIT_DECLINED;
+    if (edited != EDIT_DECLINED) {
+        if (edited != EDIT_DEFERRED)
+            ops_reply(c, b);
+        return;
+    }
     const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     bool large = b->end_bytes > ENTRY_EMBED_MAX || (e && entry_big(e));
     if (call_is_long(c, (uint64_t)b->count * (large ? FIELD_WRITE_COST : 1)))

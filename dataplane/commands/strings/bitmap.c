@@ -65,6 +65,22 @@ static struct entry *setbit_build(struct call *c, const struct entry *old, void 
     return e;
 }
 
+static enum edit_result setbit_edit(struct call *c, struct ks_edit *string, void *arg)
+{
+    struct setbit *set = arg;
+    uint64_t at = set->offset / 8;
+    uint8_t mask = (uint8_t)(128u >> set->offset % 8);
+    set->was_on = byte_at(string->entry, at) & mask;
+    if (at < string->len && set->was_on == set->on)
+        return EDIT_UNCHANGED;
+    uint8_t *byte = ks_edit_span(string, at, 1);
+    if (!byte)
+        return EDIT_DECLINED;
+    *byte = set->on ? *byte | mask : *byte & (uint8_t)~mask;
+    ks_edit_extend(string, at + 1);
+    return EDIT_CHANGED;
+}
+
 void cmd_setbit(struct call *c)
 {
     static const char not_a_bit[] = "ERR bit is not an integer or out of range";
@@ -77,7 +93,9 @@ void cmd_setbit(struct call *c)
         return;
     }
     set.on = on;
-    if (string_update(c, &c->keys[0], "setbit", setbit_build, &set))
+    enum edit_result edited = string_edit(c, "setbit", setbit_edit, &set);
+    if (edited == EDIT_DECLINED ? string_update(c, &c->keys[0], "setbit", setbit_build, &set)
+                                : edited != EDIT_DEFERRED)
         reply_i64(c->reply, set.was_on);
 }
 

@@ -104,7 +104,7 @@ static uint32_t pfadd_skip(struct call *c, const struct pfadd *add, struct slice
     return c->argc;
 }
 
-/* False: it is corrupt, and none was added. */
+/* Returns false if no element has changed it. */
 static bool pfadd_elements(struct call *c, struct pfadd *add, struct hll *h, uint32_t first)
 {
     bool added = first == c->argc;
@@ -128,10 +128,12 @@ static struct entry *pfadd_build(struct call *c, const struct entry *old, void *
     add->is_corrupt = false;
     if (old) {
         struct hll_view v;
-        enum hll_result result;
+        enum hll_result result = HLL_CHANGED;
         if (!view_open(c, old, &v))
             return NULL;
-        first = pfadd_skip(c, add, v.bytes, &result);
+        /* Copying a sparse string costs less than searching it twice. */
+        if (hll_is_dense(v.bytes) || v.too_long || c->argc == 2)
+            first = pfadd_skip(c, add, v.bytes, &result);
         if (v.too_long && result == HLL_CHANGED)
             result = HLL_CORRUPT;
         if (result != HLL_CHANGED) {
@@ -147,18 +149,47 @@ static struct entry *pfadd_build(struct call *c, const struct entry *old, void *
     } else {
         hll_init(&h);
     }
-    if (!pfadd_elements(c, add, &h, first) ||
-        (must_stay_sparse && hll_is_dense(slice_from(h.bytes, h.len)))) {
+    bool added = pfadd_elements(c, add, &h, first);
+    if (!added || (must_stay_sparse && hll_is_dense(slice_from(h.bytes, h.len)))) {
         string_make_raw(c, &c->keys[0], old);
-        reply_error(c->reply, corrupt);
+        if (added || add->is_corrupt)
+            reply_error(c->reply, corrupt);
+        else
+            reply_i64(c->reply, 0);
         return NULL;
     }
     hll_cache_invalidate(&h); /* a new one, too */
-    return entry_of(c, &h, old);
+    struct entry *e = entry_of(c, &h, old);
+    if (e && entry_big(e))
+        bigstr_open(entry_big(e));
+    return e;
+}
+
+static enum edit_result pfadd_edit(struct call *c, struct ks_edit *string, void *arg)
+{
+    uint8_t *bytes =
+        string->len == HLL_DENSE_BYTES ? ks_edit_span(string, 0, HLL_DENSE_BYTES) : NULL;
+    struct slice hll = slice_from(bytes, HLL_DENSE_BYTES);
+    if (!bytes || !hll_is_valid(hll, hll.len) || !hll_is_dense(hll))
+        return EDIT_DECLINED;
+    bool changed = false;
+    for (uint32_t i = 2; i < c->argc; i++)
+        changed |= hll_dense_raise(bytes, hll_element(c->argv[i]));
+    /* Most additions to a large set change nothing. On a sealed string, those need no lock. */
+    if (!changed && !call_is_applied(c))
+        bigstr_seal(string->big);
+    return changed ? EDIT_CHANGED : EDIT_UNCHANGED;
 }
 
 void cmd_pfadd(struct call *c)
 {
+    enum edit_result edited =
+        c->argc <= WORK_SLICE ? string_edit(c, "pfadd", pfadd_edit, NULL) : EDIT_DECLINED;
+    if (edited != EDIT_DECLINED) {
+        if (edited != EDIT_DEFERRED)
+            reply_i64(c->reply, edited == EDIT_CHANGED);
+        return;
+    }
     const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     bool may_be_one = e && entry_type(e) == OBJ_STRING && !hll_is_too_long(entry_string_len(e));
     size_t len = may_be_one ? entry_string_len(e) : c->worker->config->hll_sparse_max_bytes;

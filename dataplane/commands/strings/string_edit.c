@@ -1,5 +1,6 @@
 /* Commands that look at or change a string in part, and counters. */
 #include <math.h>
+#include "aggregate.h"
 #include "families.h"
 #include "hot.h"
 #include "numbers.h"
@@ -66,6 +67,35 @@ static struct entry *edit_write(struct call *c, const struct entry *old, struct 
     return e;
 }
 
+static enum edit_result edit_in_place(struct call *c, struct ks_edit *string, void *arg)
+{
+    struct edit *edit = arg;
+    struct slice data = edit->data;
+    size_t offset = edit->append ? string->len : edit->offset;
+    if (data.len == 0 || data.len > BIGSTR_CHUNK || offset + data.len > call_string_max(c))
+        return EDIT_DECLINED;
+    size_t head = BIGSTR_CHUNK - offset % BIGSTR_CHUNK;
+    head = head < data.len ? head : data.len;
+    uint8_t *first = ks_edit_span(string, offset, head);
+    uint8_t *rest =
+        first && head < data.len ? ks_edit_span(string, offset + head, data.len - head) : first;
+    if (!rest)
+        return EDIT_DECLINED;
+    memcpy(first, data.data, head);
+    memcpy(rest, data.data + head, data.len - head);
+    ks_edit_extend(string, offset + data.len);
+    edit->len = string->len;
+    return EDIT_CHANGED;
+}
+
+static void edit_run(struct call *c, const char *event, string_build build, struct edit *edit)
+{
+    enum edit_result edited = string_edit(c, event, edit_in_place, edit);
+    if (edited == EDIT_DECLINED ? string_update(c, &c->keys[0], event, build, edit)
+                                : edited != EDIT_DEFERRED)
+        reply_i64(c->reply, (int64_t)edit->len);
+}
+
 static struct entry *append_build(struct call *c, const struct entry *old, void *arg)
 {
     struct edit *edit = arg;
@@ -84,9 +114,8 @@ static struct entry *append_build(struct call *c, const struct entry *old, void 
 
 void cmd_append(struct call *c)
 {
-    struct edit edit = {.data = c->argv[2]};
-    if (string_update(c, &c->keys[0], "append", append_build, &edit))
-        reply_i64(c->reply, (int64_t)edit.len);
+    struct edit edit = {.data = c->argv[2], .append = true};
+    edit_run(c, "append", append_build, &edit);
 }
 
 static struct entry *setrange_build(struct call *c, const struct entry *old, void *arg)
@@ -111,8 +140,7 @@ void cmd_setrange(struct call *c)
         return;
     }
     struct edit edit = {.data = c->argv[3], .offset = (size_t)offset};
-    if (string_update(c, &c->keys[0], "setrange", setrange_build, &edit))
-        reply_i64(c->reply, (int64_t)edit.len);
+    edit_run(c, "setrange", setrange_build, &edit);
 }
 
 /* ---- counters ---- */

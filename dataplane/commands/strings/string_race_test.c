@@ -78,6 +78,28 @@ static struct slice round_text(const struct lcore *l, int round, char text[16])
     return slice_from(text, (size_t)len);
 }
 
+/* Edits in place never show in a version that a reader has found. The two counters are in
+ * different chunks, and always change together. */
+static void pair_edit_and_read(struct lcore *l, int round)
+{
+    struct slice edit[] = {slice_str("bitfield"), slice_str("pair"), slice_str("incrby"),
+                           slice_str("u8"),       slice_str("0"),    slice_str("1"),
+                           slice_str("incrby"),   slice_str("u8"),   slice_str(FIELD_BIT),
+                           slice_str("1")};
+    struct key keys[] = {key_of(edit[1]), key_of(slice_str("bits"))};
+    const struct entry *found[2];
+    run(l, cmd_bitfield, edit, count_of(edit));
+    if (round % 4 > 0)
+        return;
+    if (round % 8 == 0)
+        found[0] = ks_get(l->ks, &keys[0], 0);
+    else
+        ks_get_many(l->ks, keys, 2, found, 0);
+    uint8_t first = string_peek(found[0], 0).data[0];
+    run(l, cmd_bitfield, edit, count_of(edit));
+    l->failed |= string_peek(found[0], 20000).data[0] != first;
+}
+
 static void *lcore_main(void *arg)
 {
     struct lcore *l = arg;
@@ -94,6 +116,7 @@ static void *lcore_main(void *arg)
     for (int i = 0; i < ROUNDS; i++) {
         set_bit[2] = pf_add[2] = round_text(l, i, text);
         run(l, cmd_bitfield, field, 6);
+        pair_edit_and_read(l, i);
         run(l, cmd_setbit, set_bit, 4);
         run(l, cmd_pfadd, pf_add, 3);
         run(l, cmd_pfcount, pf_count, 2);

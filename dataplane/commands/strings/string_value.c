@@ -189,7 +189,9 @@ static struct entry *write_big(struct call *c, const struct entry *old, size_t o
     struct entry *e = NULL;
     if (b && (one_byte || string_fill(c, b, offset, data)))
         e = ks_entry_big(c->ks, &c->keys[0], b, old ? entry_expiry_ms(old) : EXPIRY_NONE);
-    if (b && !e)
+    if (e)
+        bigstr_open(b);
+    else if (b)
         bigstr_put(b);
     return e;
 }
@@ -277,4 +279,28 @@ bool string_update(struct call *c, const struct key *key, const char *event, str
         ks_entry_discard(ks, e);
     }
     return string_update_locked(c, key, event, build, arg);
+}
+
+enum edit_result string_edit(struct call *c, const char *event, string_editor editor, void *arg)
+{
+    const struct key *key = &c->keys[0];
+    struct ks_edit string;
+    if (!ks_is_editable(c->ks, key))
+        return EDIT_DECLINED;
+    if (!call_enter(c))
+        return EDIT_DEFERRED;
+    bool held = ks_holds(c->ks, key->slot);
+    if (!held)
+        ks_lock(c->ks, key->slot);
+    /* The rollback of a script needs the old entry. It has sealed a large string itself. */
+    bool begun = ks_edit_begin(c->ks, key, &string) && (string.big || !call_is_of_script(c));
+    enum edit_result result = begun ? editor(c, &string, arg) : EDIT_DECLINED;
+    if (result == EDIT_CHANGED)
+        ks_edit_end(&string, key);
+    if (!held)
+        ks_unlock(c->ks, key->slot);
+    if (result == EDIT_CHANGED)
+        call_notify(c, NOTIFY_STRING, event, key);
+    call_leave(c);
+    return result;
 }

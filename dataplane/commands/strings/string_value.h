@@ -3,6 +3,7 @@
 #pragma once
 #include "eviction_policy.h"
 #include "handler.h"
+#include "in_place.h"
 
 /* The value as a bulk reply; chunks of large values are queued by reference, in pieces where the
  * call runs in pieces. */
@@ -68,6 +69,17 @@ bool string_update(struct call *c, const struct key *key, const char *event, str
  * that is always short. */
 bool string_update_locked(struct call *c, const struct key *key, const char *event,
                           string_build build, void *arg);
+
+enum edit_result {
+    EDIT_DECLINED, /* nothing has happened; use string_update() */
+    EDIT_DEFERRED, /* the handler must return */
+    EDIT_UNCHANGED,
+    EDIT_CHANGED,
+};
+/* Changes a string with ks_edit_span() (in_place.h), or declines. It does not reply. */
+typedef enum edit_result (*string_editor)(struct call *c, struct ks_edit *string, void *arg);
+/* Runs editor() under the lock of the call's key, if its string can be changed in place. */
+enum edit_result string_edit(struct call *c, const char *event, string_editor editor, void *arg);
 
 /* Storing over a key uses it, which only LFU remembers. */
 static inline void string_note_use(struct call *c, const struct key *key)

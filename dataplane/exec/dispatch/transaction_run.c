@@ -6,6 +6,7 @@
 #include "check.h"
 #include "claim.h"
 #include "field_expiry.h"
+#include "in_place.h"
 #include "object.h"
 #include "permit.h"
 #include "propagate.h"
@@ -271,7 +272,7 @@ static bool key_measure(void *arg, const struct queued_command *q, const struct 
     struct exec_size *size = arg;
     if (!q || !size_matters(q))
         return true;
-    const struct entry *e = ks_find(size->c->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    const struct entry *e = ks_find_open(size->c->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     if (!e || entry_type(e) == OBJ_STRING)
         size->elements += string_elements(q, e);
     else if (entry_type(e) == OBJ_HASH && changes_hash(q))
