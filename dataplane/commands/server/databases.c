@@ -15,23 +15,25 @@
 #include "propagate.h"
 #include "tracking.h"
 
-/* Returns the number of keys in the slots that this node or its primary is importing. */
-static uint64_t hidden_keys(const struct call *c)
+/* Returns the number of keys outside the slots that this node or its primary is importing. They are
+ * added up, because a difference would include the keys that other lcores import meanwhile. */
+static uint64_t visible_keys(const struct call *c, struct slot_moves *moves)
 {
-    struct slot_moves *moves = &c->worker->node->persistence->moves;
-    uint64_t hidden = 0;
-    for (uint16_t slot = 0; slot < SLOTS && slot_moves_any(moves); slot++) {
+    uint64_t visible = 0;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
         uint32_t count = ks_hash_slot_count(c->ks->shared, c->database, slot);
-        if (count > 0 && slot_moves_hide(moves, slot))
-            hidden += count;
+        if (count > 0 && !slot_moves_hide(moves, slot))
+            visible += count;
     }
-    return hidden;
+    return visible;
 }
 
 void cmd_dbsize(struct call *c)
 {
-    uint64_t hidden = hidden_keys(c), keys = ks_size(c->ks->shared, c->database).keys;
-    reply_i64(c->reply, keys > hidden ? (int64_t)(keys - hidden) : 0);
+    struct slot_moves *moves = &c->worker->node->persistence->moves;
+    uint64_t keys =
+        slot_moves_any(moves) ? visible_keys(c, moves) : ks_size(c->ks->shared, c->database).keys;
+    reply_i64(c->reply, (int64_t)keys);
 }
 
 /* ---- flushing ---- */
