@@ -10,8 +10,9 @@
 #include "numbers.h"
 #include "repl_feed.h"
 
-/* Writes without an idle loop iteration, from which on the link counts as busy. */
-#define BUSY_COMMANDS 256
+/* After so many writes without an idle loop iteration, the link is the bottleneck. Only then are
+ * batches worth the copy. */
+#define BUSY_COMMANDS 4096
 /* A source that sends one large slot at a time gains nothing from batches. After such a batch, a
  * multiple of its commands runs serially. */
 #define REST_FACTOR 32
@@ -107,9 +108,7 @@ static bool link_is_busy(struct import *job)
 {
     const struct node *node = job->worker->node;
     job->wrote = true;
-    job->streak++;
-    return node->lcore_count > 1 && job->streak > 0 &&
-           (job->streak > BUSY_COMMANDS || import_batches_are_active(job) || apply_is_forced(node));
+    return node->lcore_count > 1 && (++job->streak > BUSY_COMMANDS || apply_is_forced(node));
 }
 
 bool import_batch_take(struct import *job, const struct call *c)
@@ -185,11 +184,10 @@ bool import_batches_run(struct import *job)
     struct import_batches *all = job->batches;
     bool wrote = job->wrote;
     job->wrote = false;
-    if (!import_batches_are_active(job)) {
-        if (!wrote && job->streak > 0)
-            job->streak = 0;
+    if (!wrote && job->streak > 0 && job->session && !(job->session->flags & SESSION_PARKED))
+        job->streak = 0;
+    if (!import_batches_are_active(job))
         return false;
-    }
     if (all->last->len > 0 && !apply_batch_finish(all->last->apply)) {
         if (wrote && !all->due)
             apply_skip_turn(job->worker);

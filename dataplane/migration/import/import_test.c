@@ -517,7 +517,7 @@ static void a_promoted_node_leaves_an_undecided_import_open(void **state)
 /* Time stands still in the last rounds of mail, so no deletion can finish. */
 /* ---- batches ---- */
 
-#define BUSY_WRITES 2000
+#define BUSY_WRITES 6000
 
 /* Queues enough writes for batches, in the two slots of the import, and then `last_command`. */
 static void busy_push(const char *last_command)
@@ -528,7 +528,7 @@ static void busy_push(const char *last_command)
         snprintf(tag, sizeof(tag), "%u", number++);
     while (key_slot(slice_str(tag)) != SLOT_B + 1);
     for (unsigned i = 0; i < BUSY_WRITES; i++)
-        at += sprintf(at, "RPUSH {%s}%u %u\r\n", i % 2 ? tag : "b", i / 2 % 500, i);
+        at += sprintf(at, "RPUSH {%s}%u %u\r\n", i % 2 ? tag : "b", i / 2 % 1500, i);
     strcpy(at, last_command);
     test_stream_push(source->stream, text, strlen(text));
     free(text);
@@ -542,14 +542,14 @@ static void a_busy_link_is_applied_in_batches(void **state)
     busy_push(SS "PAUSED\r\n");
     run();
     expect_events("message PAUSED;");
-    assert_in_range(metric_sum(METRIC_apply_batch_commands) - before, 1500, BUSY_WRITES);
+    assert_in_range(metric_sum(METRIC_apply_batch_commands) - before, 1500, BUSY_WRITES - 4096);
     assert_int_equal(last.log_offset, repl_log_end(test_node_shared(node)->repl_log));
     unsigned logged = 0;
     for (const char *at = test_log_take(stream); *at; at++)
         logged += *at == '\n';
     assert_int_equal(logged, BUSY_WRITES);
     succeed();
-    SAYS("DBSIZE\r\nLRANGE {b}200 0 -1", ":1000\r\n*2\r\n$3\r\n400\r\n$4\r\n1400\r\n");
+    SAYS("DBSIZE\r\nLRANGE {b}900 0 -1", ":3000\r\n*2\r\n$4\r\n1800\r\n$4\r\n4800\r\n");
 }
 
 static void a_failure_in_a_batch_breaks_the_import(void **state)
@@ -561,17 +561,17 @@ static void a_failure_in_a_batch_breaks_the_import(void **state)
     expect_failure("'sadd' failed", 0);
 }
 
-/* The claim stops the batch at the key's first write. */
+/* The claim stops the batch at its last write. */
 static void cleanup_waits_for_a_running_batch(void **state)
 {
     struct ks *ks = test_worker(node, 0)->ks;
-    const struct key key = key_of(slice_str("{b}200"));
+    const struct key key = key_of(slice_str("{b}held"));
     struct claim *claim = claim_new(1);
     link_open();
     claim_add_key(claim, &key, false);
     assert_true(ks_claim(ks, claim, NULL, NULL));
-    busy_push("");
-    for (unsigned i = 0; i < 400; i++)
+    busy_push("SET {b}held x\r\n");
+    for (unsigned i = 0; i < 4000; i++)
         (void)test_lcore_run(node, i % 2);
     assert_int_not_equal(apply_pending(test_worker(node, 0)), 0);
     test_stream_reset(source->stream);
