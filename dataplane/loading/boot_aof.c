@@ -15,9 +15,7 @@
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
-#include "reserve.h"
 
-#define CHUNK_BYTES ((size_t)64 << 10)
 #define PROGRESS_INTERVAL_US 5000000
 
 static struct aof *aof_of(const struct boot_aof *b)
@@ -57,7 +55,6 @@ static void file_kick(struct stream *s)
     outbuf_clear(&s->out); /* acknowledgements for nobody */
 }
 
-/* Read and not mapped: a bad sector is an error, and no signal. */
 /* Logs the position in the current file, at most once per interval. */
 static void progress_log(struct boot_aof *b)
 {
@@ -72,25 +69,24 @@ static void progress_log(struct boot_aof *b)
                    (unsigned)(100 * (uint64_t)at / b->size));
 }
 
-static struct slice file_peek(struct stream *s)
+/* The file is read and not mapped, so that a bad sector is an error and not a signal. */
+static size_t file_read(struct stream *s, uint8_t *to, size_t max)
 {
     struct boot_aof *b = boot_of(s);
-    if (b->chunk_used == b->chunk_len && b->error == 0) {
-        ssize_t len;
-        progress_log(b);
-        do {
-            len = read(b->fd, b->chunk, CHUNK_BYTES);
-        } while (len < 0 && errno == EINTR);
-        b->error = len < 0 ? errno : 0;
-        b->chunk_used = 0;
-        b->chunk_len = len < 0 ? 0 : (size_t)len;
-    }
-    return slice_from(b->chunk + b->chunk_used, b->chunk_len - b->chunk_used);
+    ssize_t len;
+    if (b->error != 0)
+        return 0;
+    progress_log(b);
+    do {
+        len = read(b->fd, to, max);
+    } while (len < 0 && errno == EINTR);
+    b->error = len < 0 ? errno : 0;
+    return len < 0 ? 0 : (size_t)len;
 }
 
-static void file_consume(struct stream *s, size_t len)
+static struct slice file_peek(struct stream *s)
 {
-    boot_of(s)->chunk_used += len;
+    return slice_from(NULL, 0);
 }
 
 static void file_end(struct stream *s)
@@ -106,7 +102,6 @@ static void file_name(const struct stream *s, char *buf)
 static const struct stream_ops file_ops = {
     .kick = file_kick,
     .peek = file_peek,
-    .consume = file_consume,
     .close = file_end,
     .abort = file_end,
     .name_peer = file_name,
@@ -201,7 +196,6 @@ static void on_released(struct mail *mail, void *control)
     struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
     const struct aof_file *file = file_at(b, b->next++);
     close(b->fd);
-    free(b->chunk);
     if (b->stopping)
         return;
     if (b->error != 0) {
@@ -220,8 +214,7 @@ static void take_run(struct mail *mail, void *worker)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
     repl_log_restart(b->node->repl_log, 0, 0); /* each file begins in database 0 */
-    follower_take(&b->link, worker, &b->stream, slice_from(NULL, 0));
-    b->stream.user_ops->eof(&b->stream); /* nothing will be added */
+    follower_take_file(&b->link, worker, &b->stream, file_read);
 }
 
 static bool file_open(struct boot_aof *b, const struct aof_file *file)
@@ -230,8 +223,6 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     b->fd = openat(aof_of(b)->folder_fd, file->name, O_RDONLY | O_CLOEXEC);
     if (b->fd < 0)
         return false;
-    b->chunk = must_malloc(CHUNK_BYTES);
-    b->chunk_used = b->chunk_len = 0;
     bool good = fstat(b->fd, &stat) == 0 && lseek(b->fd, (off_t)b->from, SEEK_SET) >= 0;
     b->error = good ? 0 : errno;
     b->size = good ? (size_t)stat.st_size : 0;

@@ -1,5 +1,5 @@
 /* Loads the AOF at startup with appendonly yes. The loader thread reads the RDB part of the base
- * file. Lcore 0 then applies the commands that follow it and those of the incremental files, like a
+ * file. The lcores then apply the commands that follow it and those of the incremental files, as a
  * replication stream (replication/replica/follower.h). Clients get -LOADING until everything is
  * loaded, the AOF is open for appending, and loaded() has reset the load state.
  *
@@ -28,8 +28,6 @@ struct boot_aof {
     struct stream stream; /* reads the file that is being applied */
     int fd;
     size_t size;
-    uint8_t *chunk; /* read buffer */
-    size_t chunk_used, chunk_len;
     int error;     /* errno of a failed read; 0: none */
     size_t next;   /* index into the manifest's files */
     uint64_t from; /* file offset of the first command, after any RDB part */

@@ -292,6 +292,14 @@ void follower_take(void *arg, void *worker, struct stream *stream, struct slice 
         follower_apply_begin(f);
 }
 
+void follower_take_file(struct primary_link *link, struct worker *w, struct stream *stream,
+                        follower_read_fn read)
+{
+    follower_take(link, w, stream, slice_from(NULL, 0));
+    w->follower->read = read;
+    w->follower->eof = true; /* nothing will be added */
+}
+
 /* What is left in a connection that the primary has closed is still applied. */
 static void patience(struct follower *f)
 {

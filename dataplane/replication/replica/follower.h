@@ -21,6 +21,12 @@ struct follower;
 
 /* struct link's take. link: struct primary_link; worker: struct worker. */
 void follower_take(void *link, void *worker, struct stream *stream, struct slice unused);
+/* Reads up to max bytes of a stream, and returns their number. 0 means its end. */
+typedef size_t (*follower_read_fn)(struct stream *stream, uint8_t *to, size_t max);
+/* As follower_take(), for a file. It is read straight into the follower's buffer, so the stream's
+ * peek() returns nothing. */
+void follower_take_file(struct primary_link *link, struct worker *w, struct stream *stream,
+                        follower_read_fn read);
 /* Once per loop, when w->follower is set. True: there is more to do at once. */
 bool follower_run(struct worker *w);
 /* When the next acknowledgement or the end of patience is due. */

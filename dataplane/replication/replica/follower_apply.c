@@ -53,10 +53,26 @@ bool follower_bytes_add(struct follower *f, struct slice piece)
     return true;
 }
 
+/* Returns false at the end of the file. */
+static bool file_receive(struct follower *f)
+{
+    if (!bytes_reserve(f, f->len + FOLLOWER_RECEIVE_BYTES)) {
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory for a command of %zu bytes", f->len);
+        return false;
+    }
+    size_t got = f->read(f->tcp, f->bytes + f->len, FOLLOWER_RECEIVE_BYTES);
+    f->len += got;
+    if (got > 0)
+        follower_heard(f);
+    return got > 0;
+}
+
 bool follower_receive(struct follower *f)
 {
     size_t got = 0;
     struct slice piece;
+    if (f->read)
+        return file_receive(f);
     while (got < FOLLOWER_RECEIVE_BYTES && (piece = follower_peek(f)).len > 0) {
         if (!follower_bytes_add(f, piece)) {
             follower_fail(f, FOLLOWER_GOES_ON, "no memory for a command of %zu bytes", f->len);

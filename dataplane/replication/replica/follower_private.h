@@ -21,6 +21,7 @@ struct follower {
     struct worker *worker;
     struct primary_link *link;
     struct stream *tcp;      /* NULL: it has ended */
+    follower_read_fn read;   /* NULL: the input comes from follower_peek() */
     struct stream sink;      /* of the session: nobody reads its replies */
     struct session *session; /* NULL: it was not made yet, or has ended */
     enum follower_phase phase;
