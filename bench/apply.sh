@@ -7,7 +7,7 @@
 # slots), setbit (1,000 bitmaps of 125 KB), flushdb (after every nine SETs). VALKEY is the path of valkey-server, or "no".
 . "$root/bench/lib.sh"
 
-commands=${COMMANDS:-5000000} runs=${RUNS:-5} valkey=${VALKEY:-}
+commands=${COMMANDS:-5000000} runs=${RUNS:-3} valkey=${VALKEY:-}
 export SLOTWIRE_LAB=bench-apply
 lab() { "$root/scripts/lab" "$@"; }
 cli() { lab exec redis-cli -h 10.77.0.1 "$@" | tr -d '\r'; }
@@ -39,6 +39,13 @@ replica() { # lcores
   lab down > /dev/null
 }
 
+# The part of serial_ns that any program needs to read the file.
+read_ns() { # commands
+  local start=$EPOCHREALTIME
+  dd if="$work/stream" of=/dev/null bs=64K status=none
+  awk -v a="$start" -v b="$EPOCHREALTIME" -v n="$1" 'BEGIN {print (b - a) * 1e9 / n}'
+}
+
 theirs() {
   mkdir -p "$work/appendonlydir"
   ln -f "$work/stream" "$work/appendonlydir/appendonly.aof.1.incr.aof"
@@ -53,9 +60,11 @@ theirs() {
   loaded_s < "$work/valkey.log"
 }
 
-printf '\n%-8s %9s %9s %9s %8s %10s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "serial ns" Valkey "Valkey/1 lcore"
+printf '\n%-8s %9s %9s %9s %8s %10s %8s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "serial ns" "read ns" Valkey \
+  "Valkey/1 lcore"
 for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
   wanted=$commands
+  [ "$kind" != setbit ] || wanted=$((commands / 5))
   [ "$kind" != flushdb ] || wanted=$((commands / 25))
   rm -f "$work/stream" "$work"/times-*
   count=$(python3 "$root/bench/apply_stream.py" "$kind" "$wanted" 2>&1 > "$work/stream")
@@ -66,8 +75,8 @@ for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
   done
   one=$(cut -d' ' -f1 "$work/times-1" | median) two=$(cut -d' ' -f1 "$work/times-2" | median)
   serial=$(cut -d' ' -f2 "$work/times-2" | median) peer=$(median < "$work/times-valkey")
-  printf '%-8s %9d %8.3fs %8.3fs %8s %10.1f %8.3fs %14s\n' "$kind" "$count" "$one" "$two" "$(ratio "$one" "$two")" \
-    "$serial" "$peer" "$(ratio "$peer" "$one")"
+  printf '%-8s %9d %8.3fs %8.3fs %8s %10.1f %8.1f %8.3fs %14s\n' "$kind" "$count" "$one" "$two" "$(ratio "$one" "$two")" \
+    "$serial" "$(read_ns "$count")" "$peer" "$(ratio "$peer" "$one")"
   {
     figure "${kind}_speedup" "$(ratio "$one" "$two")" x
     figure "${kind}_serial" "$(printf '%.1f' "$serial")" ns
