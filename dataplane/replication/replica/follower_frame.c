@@ -166,10 +166,26 @@ static void frame_triples(struct framer *fr, const struct short_head *head, stru
 
 /* ---- a batch ---- */
 
+/* Frames MULTI or EXEC as primaries spell them, without disturbing the cached head of the commands
+ * around them. Returns false if rest starts with anything else. */
+static inline bool frame_marker(struct framer *fr, struct slice rest)
+{
+    static const char multi[] = "*1\r\n$5\r\nMULTI\r\n", exec[] = "*1\r\n$4\r\nEXEC\r\n";
+    bool begins = !fr->in_transaction;
+    if (rest.len < sizeof(multi) - 1 || (begins ? memcmp(rest.data, multi, sizeof(multi) - 1)
+                                                : memcmp(rest.data, exec, sizeof(exec) - 1)) != 0)
+        return false;
+    (void)frame_transaction(fr, begins);
+    fr->span.len += (begins ? sizeof(multi) : sizeof(exec)) - 1;
+    return true;
+}
+
 void follower_frame(const struct follower *f, struct follower_batch *b, struct slice input)
 {
     struct framer fr = {.follower = f, .batch = b, .span = b->span};
     const size_t bytes_max = apply_bytes_max(f->worker->node);
+    const struct slice fitting =
+        slice_from(input.data, input.len < bytes_max ? input.len : bytes_max);
     const struct command *command = NULL;
     struct slice argv[APPLY_COMMAND_ARGS_MAX];
     struct short_head head = {.len = 0};
@@ -179,6 +195,8 @@ void follower_frame(const struct follower *f, struct follower_batch *b, struct s
     b->seen = input.len;
     for (;;) {
         struct slice rest = slice_from(input.data + fr.span.len, input.len - fr.span.len);
+        if (frame_marker(&fr, slice_from(rest.data, fitting.len - fr.span.len)))
+            continue;
         size_t len = apply_parse(rest, &head, argv, &argc);
         if (len == 0)
             break;
@@ -188,9 +206,9 @@ void follower_frame(const struct follower *f, struct follower_batch *b, struct s
         if (b->closed)
             break;
         fr.span.len += len;
-        if (head.again && argc == 3 && command == fr.simple && fr.simple_argc == 3)
-            frame_triples(&fr, &head,
-                          slice_from(input.data, input.len < bytes_max ? input.len : bytes_max));
+        if (head.again && argc == 3 && command == fr.simple && fr.simple_argc == 3 &&
+            !fr.in_transaction)
+            frame_triples(&fr, &head, fitting);
     }
     if (!fr.in_transaction)
         b->span = fr.span;
