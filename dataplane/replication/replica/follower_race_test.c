@@ -22,7 +22,7 @@
 
 #define LCORES 4
 #define KEYS 120u
-#define ROUNDS ((unsigned)test_size(1000, 20000))
+#define ROUNDS ((unsigned)test_size(600, 20000))
 #define GROUP 4u /* the first three keys of a group change atomically */
 
 static struct test_primary primary, *const p = &primary;
