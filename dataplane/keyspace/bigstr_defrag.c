@@ -24,7 +24,9 @@ static void path_examine(const struct bigstr *b, uint64_t *offset, struct path *
     for (struct part *part = b->root; part;) {
         bool is_chunk = p->length == b->height;
         p->parts[p->length++] = part;
-        if ((is_chunk || *offset % span == 0) && mover_wants(m, part))
+        /* A second header for lent bytes would hide from in_place.c that they are shared. */
+        bool movable = is_chunk ? !(part->left & CHUNK_LENT) : *offset % span == 0;
+        if (movable && mover_wants(m, part))
             p->wanted = p->length;
         if (is_chunk)
             break;
@@ -40,18 +42,6 @@ static void part_share(struct part *part)
 {
     if (part)
         atomic_fetch_add_explicit(&part->refs, 1, memory_order_relaxed);
-}
-
-/* Fills to with the contents of from, without reading its count, which other threads may change. */
-static void chunk_fill(struct part *to, const struct part *from)
-{
-    if (!(from->left & CHUNK_LENT)) {
-        memcpy(((struct chunk *)to)->data, ((const struct chunk *)from)->data, chunk_len(from));
-        return;
-    }
-    const struct lent_chunk *lent = (const struct lent_chunk *)from;
-    ((struct lent_chunk *)to)->lent = lent_get(lent->lent);
-    ((struct lent_chunk *)to)->data = lent->data;
 }
 
 /* replacement, if not NULL, takes the place of the child at index. */
@@ -82,7 +72,8 @@ static struct part *path_copy(const struct path *p, unsigned height, struct move
         atomic_init(&copies[i]->refs, 1);
         copies[i]->left = p->parts[i]->left;
         if (i == height) {
-            chunk_fill(copies[i], p->parts[i]);
+            memcpy(((struct chunk *)copies[i])->data, ((const struct chunk *)p->parts[i])->data,
+                   chunk_len(p->parts[i]));
         } else {
             node_fill((struct node *)copies[i], (const struct node *)p->parts[i], p->child[i],
                       below);

@@ -86,6 +86,8 @@ void bigstr_prefetch(const struct bigstr *b, unsigned level)
     if (level == 0) {
         __builtin_prefetch(b);
         __builtin_prefetch(&b->patch_count);
+    } else if (bigstr_is_open(b)) {
+        return; /* a writer may be changing its tree */
     } else if (level == 1) {
         __builtin_prefetch(b->root);
     } else if (b->root && b->height > 0) {

@@ -1,5 +1,6 @@
 /* Moves of the index and of strings. commands/server/defrag_test.c covers the aggregates. Also run
  * under ThreadSanitizer. */
+#include "bigstr_tree.h"
 #include "defrag.h"
 #include <pthread.h>
 #include "bigstr.h"
@@ -112,6 +113,14 @@ static void big_check(const struct bigstr *b, size_t len, uint8_t byte)
     }
 }
 
+static const struct part *chunk_at(const struct bigstr *b, size_t offset)
+{
+    const struct part *part = b->root;
+    for (size_t span = span_of(b->height); span > BIGSTR_CHUNK; span /= FANOUT)
+        part = ((const struct node *)part)->child[offset / (span / FANOUT) % FANOUT];
+    return part;
+}
+
 static void a_reply_keeps_its_version_of_a_large_string(void **state)
 {
     struct ks_fixture *f = *state;
@@ -133,6 +142,8 @@ static void a_reply_keeps_its_version_of_a_large_string(void **state)
     test_drain(f->ks);
     const struct bigstr *moved = entry_big(peek(f->ks, key));
     assert_ptr_not_equal(bigstr_peek(moved, 0).data, bigstr_peek(b, 0).data);
+    /* Its count shows an edit in place that the lent bytes are shared. */
+    assert_ptr_equal(chunk_at(moved, 5 * BIGSTR_CHUNK), chunk_at(b, 5 * BIGSTR_CHUNK));
     big_check(moved, len, 'x');
     assert_int_equal(ks_used_bytes(f->k), used);
     assert_true(test_del(f->ks, key));
