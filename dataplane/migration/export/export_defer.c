@@ -6,7 +6,7 @@
 #include "command.h"
 #include "export_private.h"
 
-#define KEYS_MAX 64 /* a command with more is treated as if it had every key */
+#define KEYS_MAX 1024 /* a command with more is treated as if it had every key */
 #define COPY_STEP_BYTES 16384
 #define PACE_WORDS 256
 
@@ -92,10 +92,18 @@ bool export_defer(struct export *x, const struct command *command, const struct 
 void export_defer_end(struct export *x)
 {
     struct export_deferred *d = &x->deferred;
-    d->active = false;
-    if (!x->failed && d->commands.len > 0) {
-        outbuf_splice(x->out, &d->commands);
+    if (d->commands.len > 0)
         x->database = d->database;
+    while (!x->failed && d->commands.len > 0) {
+        struct outbuf_cursor cursor;
+        outbuf_cursor_reset(&d->commands, &cursor);
+        struct slice bytes = outbuf_peek(&d->commands, &cursor);
+        export_write(x, bytes);
+        outbuf_drop(&d->commands, bytes.len);
+        export_pace(x);
     }
+    if (!x->failed)
+        export_write_end(x);
+    d->active = false;
     outbuf_clear(&d->commands);
 }
