@@ -40,6 +40,7 @@ struct primary_link {
     bool dual;
     void *dual_state; /* the lcore's, between the two */
     bool file;     /* the stream is an append-only file of this node */
+    bool payload;  /* it is the commands of a resync by slot: only changes to keys, all of which succeed */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */
     uint64_t offset;               /* bytes that led to the first of the stream */
     bool emptied;  /* with gone and released: our data went before that of the payload was there */
@@ -47,6 +48,7 @@ struct primary_link {
     uint64_t applied; /* with released: bytes that led there, from offset on */
     bool stuck;       /* with gone: it would end so again, an operator must look */
     bool lost; /* with gone: another link needs all data, of which the primary makes a payload */
+    bool spoilt; /* with lost: some commands after the offset have been applied */
     char why[PRIMARY_WHY_SIZE]; /* with gone */
     void *control_state;
     bool end_asked; /* control's */

@@ -131,7 +131,7 @@ static struct load_replayer *replayer_new(struct ks *ks)
         return NULL;
     }
     r->stream = (struct stream){.ops = &input_ops, .kind = STREAM_MEMORY};
-    r->link = (struct primary_link){.gone.run = on_gone, .control = &w->mailbox};
+    r->link = (struct primary_link){.payload = true, .gone.run = on_gone, .control = &w->mailbox};
     follower_take(&r->link, w, &r->stream, slice_from(NULL, 0));
     return r;
 }

@@ -19,6 +19,7 @@ static void burst_prefetch(struct ks *ks, struct ks_database in, struct key *key
 static bool fill_one(struct ks *ks, const struct key *key, struct entry *e)
 {
     struct place place;
+    section_sync(ks, key->slot, ks_epoch(ks->shared)); /* a resync by slot can contain FLUSHALL */
     if (index_find(slot_root(ks->shared, key->slot), key->hash, key->name, &place))
         return false;
     index_make_room(ks, key->slot, key->hash);

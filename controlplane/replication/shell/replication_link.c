@@ -80,7 +80,7 @@ static void on_gone(struct mail *mail, void *control)
                                   .lost = link->lost};
     bool asked = link->end_asked;
     /* Files would say, too, that the stream goes on from here. */
-    if (link->stuck && link->lost)
+    if (link->spoilt || (link->stuck && link->lost))
         s->following.known = false;
     if (link->lost && !s->sync.resyncs && s->sync.damaged && s->sync.damaged(s->sync.damaged_arg))
         s->following.known = false;

@@ -249,6 +249,15 @@ static void test_spoilt_data_has_no_history(void **state)
     assert_true(view()->copied); /* it is still better than nothing */
 }
 
+/* The same after a lack of memory, which needs no operator. */
+static void test_a_partial_batch_has_no_history(void **state)
+{
+    follow();
+    b.primary->spoilt = b.primary->lost = true;
+    lcore_sends(&b.primary->gone);
+    assert_false(view()->synced);
+}
+
 /* DEBUG RELOAD has put what was saved before in its place. */
 static void test_a_place_that_is_lost_here(void **state)
 {
@@ -613,6 +622,7 @@ int main(void)
                                        TEST(test_lost_data_is_asked_for_anew),
                                        TEST(test_stands_still_until_told),
                                        TEST(test_spoilt_data_has_no_history),
+                                       TEST(test_a_partial_batch_has_no_history),
                                        TEST(test_a_place_that_is_lost_here),
                                        TEST(test_load_ends_after_another_is_wanted),
                                        TEST(test_emptied_behind_the_link),

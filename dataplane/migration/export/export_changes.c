@@ -223,7 +223,9 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
     uint32_t at;
     if (command && command->role == ROLE_SELECT && parse_i64(r->argv[1], &database))
         x->changes.database = (uint16_t)database;
-    if (!command || !(command->flags & CMD_WRITE))
+    /* PFCOUNT caches its result in the value, and a replica must have the same bytes. */
+    if (!command ||
+        !(command->flags & CMD_WRITE || (x->kind->whole && strcmp(command->name, "pfcount") == 0)))
         return false;
     if (command->flags & CMD_ONE_KEY) {
         at = (uint32_t)command->keys[0].begin;

@@ -13,6 +13,7 @@
 #include "clock.h"
 #include "export.h"
 #include "follower.h"
+#include "rdb_load.h"
 #include "repl_log.h"
 #include "replica_mail.h"
 #include "test_node.h"
@@ -403,6 +404,40 @@ static void test_ends_without_readers(void **state)
     assert_int_equal(f.news[SNAPSHOT_FAILED], 1);
 }
 
+/* Flushes in the first half of the walk, writes every key, and then keeps changing them. */
+static void flush_and_refill(void)
+{
+    unsigned turn = f.payload.block ? f.kinds++ : 0, n = turn % KEYS;
+    (void)test_replies(f.writers[1], NULL);
+    if (turn == 2000)
+        push(f.writers[1], "FLUSHALL");
+    else
+        push(f.writers[1], "INCR n%u", n);
+}
+
+static void test_keys_after_a_flush(void **state)
+{
+    keys_fill();
+    resync_run(flush_and_refill);
+    assert_string_equal(call("DBSIZE"), ":400\r\n");
+    expect_same(STATE);
+}
+
+static void count_at_the_end(void)
+{
+    if (f.payload.block && f.kinds++ == SLOTS + 1000)
+        push(f.writers[1], "PFCOUNT h");
+}
+
+/* PFCOUNT is no write command, but stores its result in the value. */
+static void test_cached_count(void **state)
+{
+    call("PFADD h a b c");
+    resync_run(count_at_the_end);
+    assert_true(f.end_offset > f.began_offset);
+    expect_same(STATE);
+}
+
 static void swap_once(void)
 {
     if (f.payload.block && f.kinds++ == 0)
@@ -437,6 +472,39 @@ static void test_damaged_payloads(void **state)
     free(data);
 }
 
+/* The loader's node has no network, no clients and no control thread. */
+static void test_commands_that_are_not_changes(void **state)
+{
+    static const char *const commands[] = {
+        "*6\r\n$7\r\nMIGRATE\r\n$3\r\n::1\r\n$1\r\n1\r\n$1\r\nk\r\n$1\r\n0\r\n$1\r\n0\r\n",
+        "*3\r\n$5\r\nBLPOP\r\n$1\r\nl\r\n$1\r\n0\r\n",
+        "*3\r\n$4\r\nEVAL\r\n$17\r\nwhile true do end\r\n$1\r\n0\r\n",
+        "*1\r\n$5\r\nMULTI\r\n",
+        "*3\r\n$4\r\nSADD\r\n$1\r\nk\r\n$1\r\nv\r\n", /* fails */
+        "*2\r\n$3\r\nDEL\r\n",                        /* is incomplete */
+    };
+    static const char head[] = "$EOF:" MARK "\r\nREDIS0012\xfa\021" RDB_COMMANDS_AUX
+                               "\0\0\001k\001v\xfa\021" RDB_COMMANDS_AUX;
+    static const char tail[] = "\xff\0\0\0\0\0\0\0\0" MARK;
+    resync_run(NULL);
+    (void)become_replica();
+    test_node_config(f.node, "replica-read-only", "no");
+    for (size_t i = 0; i < count_of(commands); i++) {
+        outbuf_clear(&f.wire);
+        outbuf_append(&f.wire, head, sizeof(head) - 1);
+        outbuf_append(&f.wire, (uint8_t[]){0x40, (uint8_t)strlen(commands[i])}, 2);
+        outbuf_append(&f.wire, commands[i], strlen(commands[i]));
+        outbuf_append(&f.wire, tail, sizeof(tail) - 1);
+        f.payload_len = f.wire.len;
+        struct slice bytes = wire_take();
+        replica_feed(bytes, 0);
+        free((void *)bytes.data);
+        assert_int_equal(f.synced, 0);
+        assert_non_null(strstr(f.link.why, "command"));
+        assert_string_equal(call("GET old"), "$1\r\n1\r\n");
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -447,8 +515,11 @@ int main(void)
         TEST(test_buffer_is_bounded_for_a_slow_replica),
         TEST(test_stalled_replica_fails_instead_of_delaying_writes),
         TEST(test_ends_without_readers),
+        TEST(test_keys_after_a_flush),
+        TEST(test_cached_count),
         TEST(test_swapdb_fails_it),
         TEST(test_damaged_payloads),
+        TEST(test_commands_that_are_not_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

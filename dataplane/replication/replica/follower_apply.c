@@ -125,7 +125,7 @@ static void bytes_log(struct follower *f)
  * read. */
 static bool may_differ(const struct follower *f)
 {
-    return f->link->file || !f->worker->config->replica_read_only;
+    return f->link->file || (!f->link->payload && !f->worker->config->replica_read_only);
 }
 
 static bool changes_data(const struct command *command)
@@ -137,6 +137,7 @@ bool follower_tolerates(struct follower *f, const struct command *command, bool 
                         bool among_others)
 {
     if (no_memory) { /* a part of it may be done: it cannot come again */
+        f->link->spoilt = true;
         follower_fail(f, FOLLOWER_LOST, "out of memory while applying the command '%s'",
                       command->full_name);
         return false;

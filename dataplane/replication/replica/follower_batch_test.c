@@ -452,7 +452,7 @@ static void test_no_memory_in_a_batch(void **state)
     batch_stall("PING");
     memory_runs_out();
     batch_resume();
-    assert_true(p->link.lost);
+    assert_true(p->link.lost && p->link.spoilt);
     assert_false(p->link.stuck);
     assert_string_equal(p->link.why, "out of memory while applying the command 'set'");
     assert_int_equal(primary_applied(p), 0);

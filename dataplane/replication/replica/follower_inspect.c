@@ -202,9 +202,28 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
     return INSPECTED_STOP;
 }
 
+/* Returns true if the command needs nothing but the keyspace. */
+static bool suits_payload(const struct follower_command *c)
+{
+    const struct command *command = c->hint.command;
+    if (command && command->subcommands && c->hint.argc > 1)
+        command = command_sub_lookup(command, c->hint.argv[1]);
+    if (!command)
+        return false;
+    if ((command->flags & (CMD_WRITE | CMD_BLOCKING | CMD_PARKS)) == CMD_WRITE &&
+        command->keys[0].begin != 0)
+        return true;
+    return command->role == ROLE_SELECT || strcmp(command->name, "pfcount") == 0 ||
+           strcmp(command->name, "flushall") == 0 || strcmp(command->name, "flushdb") == 0;
+}
+
 enum inspected follower_inspect(struct follower *f, const struct follower_command *c)
 {
     const struct command *command = c->hint.command;
+    if (likely_false(f->link->payload) && !suits_payload(c)) {
+        follower_fail(f, FOLLOWER_LOST, "unexpected command '%s'", LOG_BYTES(c->hint.argv[0]));
+        return INSPECTED_STOP;
+    }
     if (likely_true(command != NULL && command->flags & CMD_WRITE))
         return likely_false(f->foreign) ? foreign_inspect(f, c) : INSPECTED_RUN;
     if (command != NULL && command->role == ROLE_SELECT)
