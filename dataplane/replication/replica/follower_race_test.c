@@ -211,7 +211,10 @@ static void link_interrupt(struct racer *r)
         primary_poll(p);
     }
     CHECK(!p->link.lost && p->link.applied == primary_applied(p));
-    state_check(p->worker, p->link.applied);
+    r->in_barrier = true; /* as for a promotion; it also keeps the clients' claims away */
+    write_barrier(p->worker, barrier_check, r);
+    while (r->in_barrier)
+        lcore_step(r);
     primary_connect(p);
 }
 
