@@ -235,7 +235,7 @@ def source_is_replaced(source, target):
     source.await_replica()
     # The target's cluster is down if it has heard of the demotion, and not yet of the promotion.
     check_clean(target.primary, 60)
-    all_ok(target.nodes, 60)
+    all_ok(source.nodes + target.nodes, 60)
     expect("the new key", target.primary.call("GETDEL", MOVING + "new"), b"1")
     expect_settled(target, source)
 
