@@ -73,14 +73,15 @@ def has_caught_up(offsets: list[int]) -> bool:
 
 def resync(name: str) -> list[float]:
     """Returns the write rates until the replica has caught up."""
+    attempts, before = field(PRIMARY, "sync_full"), resident_mb()
+    peak = before
+    offsets: list[int] = []
+
     def done() -> bool:
         nonlocal peak
         peak = max(peak, resident_mb())
         return has_caught_up(offsets)
 
-    attempts, before = field(PRIMARY, "sync_full"), resident_mb()
-    peak = before
-    offsets: list[int] = []
     REPLICA.call("REPLICAOF", PRIMARY.host, PRIMARY.port)
     during = rates(RESYNC_SECONDS_MAX, done)
     print(f"{name}_duration {len(during) / SAMPLES_PER_SECOND:.2f} s")

@@ -413,4 +413,5 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
     }
     show(s, event->now_us);
     repl_failover_answered(s, &actions);
+    event->settings = NULL;
 }

@@ -587,7 +587,7 @@ static void test_no_memory_for_what_a_replica_passes_on(void **state)
     struct repl_log *l = test_node_shared(f->node)->repl_log;
     uint64_t lost = metric_sum(METRIC_replication_log_lost), end = repl_log_end(l);
     static const uint8_t raw[70000];
-    large_fail = 1;
+    large_fail = 2; /* the copy into the log, and then that into a record */
     repl_log_append(l, slice_from(raw, sizeof(raw)), REPL_SAME_DATABASE);
     assert_int_equal(repl_log_end(l), end + sizeof(raw));
     log_is_new(f, l, end + sizeof(raw) - 1, lost + 1);

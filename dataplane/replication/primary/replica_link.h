@@ -85,8 +85,8 @@ struct replica_link {
     struct spill *log_spill, *payload_spill; /* NULL: the seat's reader is in the source itself */
     uint64_t spill_log_epoch;                /* when log_spill began */
     uint64_t spill_retry_us;                 /* after one could not be started */
-    struct sync_ack sync;    /* its last acknowledgement with SYNC; incarnation 0: none */
-    uint64_t sync_tenure;    /* in which that was recorded */
+    struct sync_ack sync; /* its last acknowledgement with SYNC; incarnation 0: none */
+    uint64_t sync_tenure; /* in which that was recorded */
 };
 
 /* Returns true for a backup or migration tool. Every server that can load our snapshots sends
@@ -111,7 +111,8 @@ struct replica_link *replica_link_find(const struct session *s);
 struct replica_link *replica_link_get(struct session *s);
 /* PSYNC and SYNC. id "": everything is wanted. What the session has to send goes first. */
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset);
-/* REPLCONF ACK offset FACK stored: what its append-only file has on the disk; 0: it has not said. */
+/* REPLCONF ACK offset FACK stored: what its append-only file has on the disk; 0: it has not said.
+ */
 void replica_link_ack(struct replica_link *link, uint64_t offset, uint64_t stored);
 /* After replica_link_ack(), if it had SYNC incarnation: records it for synchronous replication. */
 void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t incarnation);

@@ -32,9 +32,9 @@ struct follower {
     bool gone_due; /* link->gone is posted when the running batch has finished */
     uint64_t heard_us, told_us;
     uint64_t acked_as, acked_offset; /* the last acknowledgement for synchronous replication */
-    uint64_t refused_us; /* when the log was told last of a command that failed */
+    uint64_t refused_us;             /* when the log was told last of a command that failed */
 
-    struct follower_load *load; /* NULL: no payload is being loaded */
+    struct follower_load *load;       /* NULL: no payload is being loaded */
     struct follower_batches *batches; /* follower_batch.h; NULL: there has been no backlog */
 
     /* What has come and is not in the replication log yet, or with the loader. */
