@@ -87,10 +87,12 @@ static void progress_tell(struct load *l)
         return;
     l->told_us = now_us;
     char share[48] = "";
-    if (size >= l->bytes && l->bytes > 0)
-        snprintf(
-            share, sizeof(share), ", %u %%, about %.0f s left", (unsigned)(100 * l->bytes / size),
-            (double)(now_us - l->began_us) / 1e6 * (double)(size - l->bytes) / (double)l->bytes);
+    /* A diskless payload has no size, but says how much memory its writer has used. */
+    uint64_t done = size > 0 || !l->keyspace ? l->bytes : ks_used_bytes(l->keyspace);
+    uint64_t total = size > 0 || !l->keyspace ? size : (uint64_t)l->load.info.used_mem;
+    if (total >= done && done > 0)
+        snprintf(share, sizeof(share), ", %u %%, about %.0f s left", (unsigned)(100 * done / total),
+                 (double)(now_us - l->began_us) / 1e6 * (double)(total - done) / (double)done);
     log_notice("%s: %llu MB%s, %llu keys", l->keyspace ? "Loading" : "Validating the dataset",
                (unsigned long long)(l->bytes >> 20), share,
                (unsigned long long)(l->load.info.keys + l->span_keys));

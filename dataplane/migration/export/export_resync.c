@@ -155,6 +155,8 @@ static void payload_end(struct resync *r)
     chain_fill(r, &r->state);
     if (x->failed)
         return;
+    log_notice("Resync by slot: all keys are queued for the replicas, as of offset %llu",
+               (unsigned long long)r->end_offset);
     struct snapshot_news *news = news_new(r, SNAPSHOT_COMPLETE);
     news->payload_end = byte_chain_end(r->chain);
     chain_reader_copy(&news->log, &x->changes.reader);
