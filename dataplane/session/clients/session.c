@@ -66,12 +66,13 @@ static void list_remove(struct session_list *l, struct session *s)
 
 /* ---- what the stream tells ---- */
 
-/* A session that waits is woken when its wait ends. A node without a control thread has no lcore
- * that could be woken (commands/replayer.h). */
+/* A session that waits is woken when its wait ends. */
 static void wake_unless_waiting(struct session *s)
 {
-    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)) &&
-        s->worker->node->control)
+    /* The node of commands/replayer.h has neither a control thread nor an lcore to wake. */
+    if (likely_false(s->flags & SESSION_PRIMARY) && !s->worker->node->control)
+        return;
+    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)))
         session_wake(s);
 }
 
