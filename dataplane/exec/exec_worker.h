@@ -73,7 +73,7 @@ struct exec_worker {
     /* A running multi-key call and its part of the lookups, for call_get_all(); NULL: none. */
     const struct call *prefetched_call;
     const struct ks_lookup *prefetched;
-    struct gate *gate; /* gate.h */
+    struct gate *gate;           /* gate.h */
     struct apply_node *apply;    /* apply_batch.h; shared by the node */
     struct apply_lcore *applier; /* apply_private.h */
 };
