@@ -247,6 +247,7 @@ static struct entry *bitfield_entry(struct call *c, struct bitfield *b, struct f
             string_copy(s->old, room);
         s->room = room;
         ops_run(c, b, s);
+        s->room = NULL;
         return s->changed
                    ? ks_entry_string_raw(c->ks, &c->keys[0], slice_from(room, s->len), expiry_ms)
                    : NULL;
