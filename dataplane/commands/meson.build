@@ -75,6 +75,7 @@ foreach room, names : command_tests
     node_tests += {room + '/' + name: files(room / name + '_test.c')}
   endforeach
 endforeach
+node_tests += {'commands/replayer': files('replayer_test.c')}
 node_race_tests += {
   'server/swapdb_race': files('server/swapdb_race_test.c'),
   'strings/string_race': files('strings/string_race_test.c'),

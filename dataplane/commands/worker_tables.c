@@ -56,8 +56,10 @@ static void shared_tables_free(struct node *node)
 
 bool worker_tables_new(struct worker *w)
 {
-    if (!shared_tables_new(w))
+    if (!shared_tables_new(w)) {
+        shared_tables_free(w->node);
         return false;
+    }
     w->sessions = session_list_new();
     w->pubsub = pubsub_new(w);
     w->tracking = tracking_new(w);
@@ -69,18 +71,23 @@ bool worker_tables_new(struct worker *w)
            keys_worker_new(w) && server_worker_new(w);
 }
 
-void worker_tables_free(struct worker *w)
+static void work_stop(struct worker *w)
 {
-    if (!w->sessions)
-        return; /* never made */
-    if (w->replicas)
-        scrub_tasks_finish(w);
+    scrub_tasks_finish(w);
     script_log_stop(w);
     jobs_finish(w);
     follower_free(w);
     imports_free(w);
     rdb_saves_drop(w);
     rdb_writer_threads_stop(w->node);
+}
+
+void worker_tables_free(struct worker *w)
+{
+    if (!w->sessions)
+        return; /* never made */
+    if (w->server) /* the last part: without it, the worker has never run */
+        work_stop(w);
     session_list_free(w->sessions);
     exec_worker_free(w);
     script_state_free(w->scripts);

@@ -12,6 +12,7 @@ test_node_dep = declare_dependency(
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
 node_test_options = {
+  'commands/replayer': ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=aligned_alloc'],
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'scrub/repair': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
