@@ -7,7 +7,7 @@
 . "$root/bench/pair.bash"
 
 sizes=${MB:-500 5000} size=${SIZE:-200} plot=${PLOT:-$build_dir/resync.svg} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-resync SLOTWIRE_EXTRA="repl-diskless-sync-delay 0${DIRECTIVES:+;$DIRECTIVES}"
+export SLOTWIRE_LAB=bench-resync SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;empty-primary-restart serve${DIRECTIVES:+;$DIRECTIVES}"
 
 find_valkey
 servers=(slotwire)

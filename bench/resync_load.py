@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
-from cluster import Node, end_with, within  # noqa: E402
+from cluster import Node, end_with, expect, within  # noqa: E402
 
 PRIMARY, REPLICA = Node(sys.argv[1]), Node(sys.argv[2])
 PID, KEYS, SIZE = map(int, sys.argv[3:6])
@@ -133,6 +133,7 @@ def main() -> None:
     noise = random.randbytes(60000 + SIZE)
     for first in range(0, KEYS, 50000):
         PRIMARY.call("EVAL", FILL, 0, first, min(first + 50000, KEYS), SIZE, noise)
+    expect("the primary's keys", PRIMARY.call("DBSIZE"), KEYS)
     with in_thread(paced_write):
         resync("paced")
     replica_empty()
