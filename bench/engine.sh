@@ -5,6 +5,7 @@ rounds=${ROUNDS:-60} other='' how=time quick='' bench=bench tls='' options=()
 while [ $# != 0 ]; do
   case $1 in
     --callgrind) how=count ;;
+    --goals) how=goals rounds=${ROUNDS:-20} ;;
     --quick) quick=-quick ;;
     --tls) tls=$(mktemp -d /tmp/slotwire-engine.XXXXXX) ;;
     --stages) bench=stages options=(--requests 2500 "${options[@]}") ;; # short samples are rarely preempted
@@ -36,11 +37,16 @@ Workload (the values shown are the defaults, except for --user):
   --script | --limiter   replace GET with EVALSHA of a script that runs GET, or of a rate limiter
   --user 'resetkeys ~key:*'   apply these ACL rules to the clients' user; keys have the form key:aaaaaaaa
 
-Cache workloads, as in scripts/bench workloads (one lcore, 16 connections, pipeline depth 32):
-  --workload NAME        replace --mix with get, set, incr, sessions, mget, cache-aside, inserts, memtier, ycsb-a or ycsb-b
-  --policy allkeys-lru   eviction policy of cache-aside and inserts, which run with maxmemory 128mb
+Workloads whose replies are verified (16 connections per lcore, pipeline depth 32):
+  --workload NAME        replace --mix with get, set, incr, sessions, mget, cache-aside, inserts, memtier, ycsb-a or ycsb-b,
+                         as in scripts/bench workloads; script (INCR of its key); hot-get, hot-hget, hot-zscore, hot-zrange
+                         or hot-incr (one key); publish or spublish (one subscriber per lcore)
+  --maxmemory SIZE       memory limit, also for --mix; the default is 128mb for cache-aside and inserts, otherwise none
+  --policy allkeys-lru   eviction policy, if there is a limit
 
 Measurement:
+  --goals [ROW...]       compare two lcores with one, and with two separate nodes, in cluster mode with the log and
+                         maxmemory; ROW selects rows of that table, or is "all" to add hot keys and Pub/Sub
   --against DIRECTORY    compare with another checkout or build directory; a ratio above 1 means this one is slower
   --callgrind            count instructions instead of cycles: exact, takes minutes, separate build (-Dmarch=x86-64-v3)
   --stages               also report cycles by stage (receive, tcp, parse, ...), including the simulated clients
@@ -108,6 +114,11 @@ elif [ -n "$other" ]; then
   engine_copy "$other"
   engine_build "$root/build-against" "$root/build-against/$build_name"
   binaries+=("$binary")
+fi
+if [ $how = goals ]; then
+  warn_if_busy
+  python3 -B "$root/bench/engine/goals.py" "$rounds" "${binaries[0]}" "${options[@]}"
+  exit
 fi
 if [ $how = time ]; then
   binaries=("$rounds" "${binaries[@]}")

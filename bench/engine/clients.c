@@ -84,6 +84,8 @@ uint32_t clients_stalled_count(const struct clients *c)
 void clients_disconnect(struct clients *c)
 {
     c->leaving = true;
+    if (c->workload != NULL)
+        clients_workload_leave(c);
 }
 
 uint64_t clients_answered(const struct clients *c)
@@ -106,10 +108,10 @@ static uint32_t places(const struct clients_options *o, struct clients *c)
             return 0;
         if (o->steering != NULL && flow_owner_of_hash(o->steering, hash) != o->lcore)
             continue;
-        found++;
         if (c != NULL)
             c->connections[number] = (struct clients_connection){
-                .client = {.seq = 1000 * number}, .hash = hash, .ours = true};
+                .client = {.seq = 1000 * number}, .hash = hash, .index = found, .ours = true};
+        found++;
     }
     return number;
 }

@@ -38,7 +38,7 @@ struct clients_options {
     const struct flow_steering *steering;
     uint16_t lcore;
     uint64_t seed;
-    /* If not NULL, the clients run this workload instead of plans. It requires a single lcore. */
+    /* If not NULL, the clients run this workload instead of plans. */
     const struct workload_options *workload;
 };
 

@@ -12,6 +12,7 @@ struct clients_connection {
     uint32_t ts_echo; /* the node's last timestamp, in network byte order */
     uint32_t acked;   /* the last client.ack that was sent to the node */
     uint32_t hash;
+    uint32_t index; /* among this lcore's connections */
     bool ours, open, ack_due, out;
     uint8_t quick_acks; /* segments that are still to be acknowledged one by one */
 };
@@ -64,6 +65,8 @@ static inline uint16_t clients_port(const struct clients_options *o, uint32_t nu
 /* ---- clients_workload.c ---- */
 /* Returns NULL if the options are invalid or memory is exhausted. */
 struct clients_workload *clients_workload_new(const struct workload_options *options);
+/* Makes every client ready, including those that have no turns in the workload. */
+void clients_workload_leave(struct clients *c);
 void clients_workload_free(struct clients_workload *w);
 /* Writes the next segment's payload for the client c->turn and returns its length. Sets
  * c->turn_left to 1 if more segments follow, otherwise to 0. */

@@ -39,22 +39,36 @@ void clients_workload_fill(struct clients *c)
     c->turns = UINT64_MAX;
 }
 
+static void ready_reset(struct clients *c, bool subscribers)
+{
+    c->ready_first = c->ready_count = 0;
+    for (uint32_t number = 0; number < c->numbers; number++) {
+        const struct clients_connection *conn = &c->connections[number];
+        if (conn->ours && (subscribers || !workload_subscribes(c->workload->workload, conn->index)))
+            c->ready[c->ready_count++] = number;
+    }
+    c->out_count = c->options.connections - c->ready_count;
+}
+
 void clients_workload_run(struct clients *c, uint64_t requests)
 {
     workload_set_phase(c->workload->workload, WORKLOAD_RUN);
-    c->ready_first = c->out_count = 0;
-    for (c->ready_count = 0; c->ready_count < c->numbers; c->ready_count++)
-        c->ready[c->ready_count] = c->ready_count;
+    ready_reset(c, false);
     clients_continue(c, requests);
+}
+
+void clients_workload_leave(struct clients *c)
+{
+    ready_reset(c, true);
 }
 
 uint32_t clients_workload_write(struct clients *c, uint8_t *to)
 {
     struct clients_workload *w = c->workload;
     if (w->sent == w->len) {
-        w->len = workload_write(w->workload, c->turn, w->out);
+        w->len = workload_write(w->workload, c->connections[c->turn].index, w->out);
         w->sent = 0;
-        if (w->len == 0 && ++c->out_count == c->numbers)
+        if (w->len == 0 && ++c->out_count == c->options.connections)
             c->turns = 0; /* the fill is complete */
     }
     size_t left = w->len - w->sent;
@@ -69,7 +83,9 @@ enum engine_progress clients_workload_take(struct clients *c, uint32_t number,
                                            const struct rte_mbuf *m, uint32_t len)
 {
     struct workload *workload = c->workload->workload;
-    struct replies *in = &c->workload->in[number];
+    uint32_t index = c->connections[number].index;
+    struct replies *in = &c->workload->in[index];
+    bool waited = workload_outstanding(workload, index) > 0;
     if (len == 0)
         return ENGINE_MORE;
     if (len > CLIENTS_MTU)
@@ -81,12 +97,12 @@ enum engine_progress clients_workload_take(struct clients *c, uint32_t number,
         end += m->data_len - from;
         skip -= from;
     }
-    size_t used = workload_read(workload, number, in->bytes, in->len + len);
+    size_t used = workload_read(workload, index, in->bytes, in->len + len);
     if (workload_error(workload) != NULL) {
         fprintf(stderr, "%s\n", workload_error(workload));
         return ENGINE_WRONG;
     }
     in->len = in->len + len - used;
     memmove(in->bytes, in->bytes + used, in->len);
-    return workload_outstanding(workload, number) == 0 ? ENGINE_ANSWERED : ENGINE_MORE;
+    return waited && workload_outstanding(workload, index) == 0 ? ENGINE_ANSWERED : ENGINE_MORE;
 }

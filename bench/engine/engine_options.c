@@ -22,15 +22,15 @@ static void script_use(struct engine_options *o, enum request_kind script)
 /* Makes the workload the only kind of request. Returns false, with a message, on a conflict. */
 static bool workload_use(struct engine_options *o)
 {
-    if (o->lcores > 1 || o->tls != NULL || o->script != REQUEST_GET ||
-        o->kinds.pipeline_count > 1) {
-        fputs("--workload requires one lcore and one pipeline depth, without TLS or scripts\n",
+    if (o->tls != NULL || o->script != REQUEST_GET || o->kinds.pipeline_count > 1) {
+        fputs("--workload requires one pipeline depth, without --tls, --script or --limiter\n",
               stderr);
         return false;
     }
     o->workload.connections = o->connections;
     o->workload.pipeline = o->kinds.pipelines[0];
     o->workload.keys = o->keys;
+    o->workload.parts = o->lcores;
     o->workload.cluster = o->cluster;
     o->kinds.mix_count = o->kinds.order_count = 1;
     o->kinds.orders[0] = KEYS_UNIFORM;
@@ -97,6 +97,9 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
     case 'P':
         o->policy = optarg;
         return true;
+    case 'M':
+        o->maxmemory = optarg;
+        return true;
     case 's':
         o->step = true;
         return true;
@@ -107,16 +110,14 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
 
 bool engine_options_parse(int argc, char **argv, struct engine_options *o)
 {
-    static const struct option longs[] = {{"lcores", 1, 0, 'L'},      {"keys", 1, 0, 'k'},
-                                          {"value-bytes", 1, 0, 'v'}, {"connections", 1, 0, 'c'},
-                                          {"mix", 1, 0, 'm'},         {"order", 1, 0, 'o'},
-                                          {"pipeline", 1, 0, 'p'},    {"rounds", 1, 0, 'r'},
-                                          {"requests", 1, 0, 'n'},    {"script", 0, 0, 'e'},
-                                          {"limiter", 0, 0, 'l'},     {"tls", 1, 0, 't'},
-                                          {"user", 1, 0, 'u'},        {"cluster", 0, 0, 'C'},
-                                          {"sync", 0, 0, 'Y'},        {"log", 0, 0, 'g'},
-                                          {"step", 0, 0, 's'},        {"workload", 1, 0, 'w'},
-                                          {"policy", 1, 0, 'P'},      {0, 0, 0, 0}};
+    static const struct option longs[] = {
+        {"lcores", 1, 0, 'L'},      {"keys", 1, 0, 'k'},      {"value-bytes", 1, 0, 'v'},
+        {"connections", 1, 0, 'c'}, {"mix", 1, 0, 'm'},       {"order", 1, 0, 'o'},
+        {"pipeline", 1, 0, 'p'},    {"rounds", 1, 0, 'r'},    {"requests", 1, 0, 'n'},
+        {"script", 0, 0, 'e'},      {"limiter", 0, 0, 'l'},   {"tls", 1, 0, 't'},
+        {"user", 1, 0, 'u'},        {"cluster", 0, 0, 'C'},   {"sync", 0, 0, 'Y'},
+        {"log", 0, 0, 'g'},         {"step", 0, 0, 's'},      {"workload", 1, 0, 'w'},
+        {"policy", 1, 0, 'P'},      {"maxmemory", 1, 0, 'M'}, {0, 0, 0, 0}};
     enum request_kind script = REQUEST_GET;
     *o = (struct engine_options){
         .lcores = 1,

@@ -15,7 +15,8 @@ struct engine_options {
     bool log;                   /* enable the replication log */
     bool step;
     struct workload_options workload; /* replaces the mixes unless its name is NULL */
-    const char *policy;               /* maxmemory-policy for a workload that evicts */
+    const char *policy;               /* maxmemory-policy, if there is a limit */
+    const char *maxmemory; /* NULL: 128mb for a workload that evicts, otherwise no limit */
 };
 
 /* Parses the options listed by `scripts/bench engine --help`, and --step, which waits for a line on

@@ -18,7 +18,8 @@ runs --order zipf --log
 runs --script
 runs --limiter --cluster
 # The workloads verify every reply.
-for workload in sessions 'mget --cluster' 'cache-aside --log' ycsb-a; do
+for workload in sessions 'mget --cluster' 'cache-aside --log' ycsb-a 'sessions --lcores 2 --maxmemory 1gb' \
+  'script --lcores 2 --log' 'spublish --lcores 2 --cluster' hot-zrange; do
   # shellcheck disable=SC2086  # a name and its options
   out=$(timeout 60 "$engine" --rounds 1 --requests 1000 --keys 2000 --workload $workload) || out="status $?"
   [[ $out = "engine ${workload%% *} 32 "* ]] || { echo "FAIL: --workload $workload: $out"; failed=1; }

@@ -1,10 +1,13 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include "check.h"
 #include "workload_private.h"
 
 #define SESSION_FIELDS 8
 #define RECORD_FIELDS 10
+#define HOT_FIELDS 8
+#define SCRIPT "return redis.call('INCR',KEYS[1])"
 #define MGET_KEYS 10
 #define MGET_GROUP 100 /* keys per hash tag */
 
@@ -19,6 +22,7 @@ struct definition {
     double zipf;          /* exponent of the keys' popularity; 0 is uniform */
     uint32_t write_one_in;
     uint32_t warm_requests; /* that fill a cache of 128 MB; 0 if the workload does not evict */
+    enum { NO_CHANNELS, CHANNELS, SHARD_CHANNELS } channels;
 };
 
 /* ---- Random numbers ---- */
@@ -175,7 +179,7 @@ static void send_expire(struct workload *w, struct connection *c, uint32_t key)
 /* The n-th key of those that only this connection creates. */
 static uint32_t own_key(const struct workload *w, const struct connection *c, uint32_t n)
 {
-    return n * w->options.connections + c->id;
+    return n * w->all_connections + c->id;
 }
 
 static bool next_to_fill(const struct workload *w, const struct connection *c, uint32_t *key)
@@ -246,7 +250,7 @@ static void run_mget(struct workload *w, struct connection *c)
 /* Each connection has its own sessions, so every reply is known in advance. */
 static uint32_t live_sessions(const struct workload *w)
 {
-    return w->options.keys / w->options.connections;
+    return w->options.keys / w->all_connections;
 }
 
 static bool fill_sessions(struct workload *w, struct connection *c)
@@ -336,6 +340,149 @@ static void run_records(struct workload *w, struct connection *c)
     expect(c, REPLY_INTEGER, key, 0);
 }
 
+/* ---- Workloads that load what lcores share ---- */
+
+static bool fill_script(struct workload *w, struct connection *c)
+{
+    uint32_t key = own_key(w, c, c->filled - 1);
+    if (c->filled == 0) {
+        PUT(w, "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n");
+        w->out = line_write(w->out, '$', sizeof(SCRIPT) - 1);
+        PUT(w, SCRIPT "\r\n");
+        expect(c, REPLY_SHA, 0, 0);
+    } else if (key < w->options.keys) {
+        send_incr(w, c, key);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static void run_script(struct workload *w, struct connection *c)
+{
+    PUT(w, "*4\r\n$7\r\nEVALSHA\r\n$40\r\n" SCRIPT_SHA "\r\n$1\r\n1\r\n");
+    put_key(w, random_key(w));
+    expect(c, REPLY_COUNTER, 0, 0);
+}
+
+/* The hot key is key 0. The first connection creates it with its first request. */
+static bool creates_hot_key(const struct connection *c)
+{
+    return c->id == 0 && c->filled == 0;
+}
+
+static bool fill_nothing(struct workload *w, struct connection *c)
+{
+    return false;
+}
+
+static bool fill_hot_string(struct workload *w, struct connection *c)
+{
+    if (creates_hot_key(c))
+        send_set(w, c, 0);
+    return creates_hot_key(c);
+}
+
+static bool fill_hot_hash(struct workload *w, struct connection *c)
+{
+    if (creates_hot_key(c))
+        send_new_hash(w, c, 0, HOT_FIELDS);
+    return creates_hot_key(c);
+}
+
+/* Member n has the score n. */
+static bool fill_hot_zset(struct workload *w, struct connection *c)
+{
+    if (!creates_hot_key(c))
+        return false;
+    w->out = line_write(w->out, '*', 2 + 2 * HOT_FIELDS);
+    PUT(w, "$4\r\nZADD\r\n");
+    put_key(w, 0);
+    for (uint32_t member = 0; member < HOT_FIELDS; member++) {
+        PUT(w, "$1\r\n");
+        put_digits(w, member, 1);
+        PUT(w, "\r\n");
+        put_field(w, member);
+    }
+    expect(c, REPLY_INTEGER, 0, HOT_FIELDS);
+    return true;
+}
+
+static void run_hot_get(struct workload *w, struct connection *c)
+{
+    send_get(w, c, 0, REPLY_VALUE);
+}
+
+static void run_hot_hget(struct workload *w, struct connection *c)
+{
+    uint32_t field = random_below(w, HOT_FIELDS);
+    PUT(w, "*3\r\n$4\r\nHGET\r\n");
+    put_key(w, 0);
+    put_field(w, field);
+    expect(c, REPLY_VALUE, field, 0);
+}
+
+static void run_hot_zscore(struct workload *w, struct connection *c)
+{
+    uint32_t member = random_below(w, HOT_FIELDS);
+    PUT(w, "*3\r\n$6\r\nZSCORE\r\n");
+    put_key(w, 0);
+    put_field(w, member);
+    expect(c, REPLY_SCORE, 0, member);
+}
+
+static void run_hot_zrange(struct workload *w, struct connection *c)
+{
+    PUT(w, "*4\r\n$6\r\nZRANGE\r\n");
+    put_key(w, 0);
+    PUT(w, "$1\r\n0\r\n$2\r\n-1\r\n");
+    expect(c, REPLY_MEMBERS, 0, HOT_FIELDS);
+}
+
+static void run_hot_incr(struct workload *w, struct connection *c)
+{
+    send_incr(w, c, 0);
+}
+
+/* Each part has one channel, to which its first connection subscribes. */
+static bool fill_subscriber(struct workload *w, struct connection *c)
+{
+    if (c != w->connections || c->filled > 0)
+        return false;
+    if (w->sharded)
+        PUT(w, "*2\r\n$10\r\nSSUBSCRIBE\r\n");
+    else
+        PUT(w, "*2\r\n$9\r\nSUBSCRIBE\r\n");
+    put_key(w, w->options.part);
+    expect(c, REPLY_SUBSCRIBED, 0, 0);
+    return true;
+}
+
+static void run_publisher(struct workload *w, struct connection *c)
+{
+    uint32_t channel = random_below(w, w->options.parts);
+    if (w->sharded)
+        PUT(w, "*3\r\n$8\r\nSPUBLISH\r\n");
+    else
+        PUT(w, "*3\r\n$7\r\nPUBLISH\r\n");
+    put_key(w, channel);
+    put_value(w, channel);
+    expect(c, REPLY_INTEGER, 0, 1);
+}
+
+static const struct definition sharing_definitions[] = {
+    {"script", fill_script, run_script, .keys = 100000},
+    {"hot-get", fill_hot_string, run_hot_get, .keys = 100000, .value_bytes = 32},
+    {"hot-hget", fill_hot_hash, run_hot_hget, .keys = 100000, .value_bytes = 24},
+    {"hot-zscore", fill_hot_zset, run_hot_zscore, .keys = 100000},
+    {"hot-zrange", fill_hot_zset, run_hot_zrange, .keys = 100000},
+    {"hot-incr", fill_nothing, run_hot_incr, .keys = 100000},
+    {"publish", fill_subscriber, run_publisher, .keys = 100000, .value_bytes = 32,
+     .channels = CHANNELS},
+    {"spublish", fill_subscriber, run_publisher, .keys = 100000, .value_bytes = 32,
+     .channels = SHARD_CHANNELS},
+};
+
 static const struct definition definitions[] = {
     {"get", fill_strings, run_strings, .keys = 100000, .value_bytes = 32},
     {"set", fill_strings, run_strings, .keys = 100000, .value_bytes = 32, .write_one_in = 1},
@@ -370,17 +517,26 @@ static void values_init(struct workload *w)
     }
 }
 
+static const struct definition *definition_find(const char *name)
+{
+    for (size_t i = 0; i < count_of(definitions); i++)
+        if (strcmp(definitions[i].name, name) == 0)
+            return &definitions[i];
+    for (size_t i = 0; i < count_of(sharing_definitions); i++)
+        if (strcmp(sharing_definitions[i].name, name) == 0)
+            return &sharing_definitions[i];
+    return NULL;
+}
+
 struct workload *workload_new(const struct workload_options *options)
 {
-    unsigned index = 0;
-    while (workload_name(index) != NULL && strcmp(workload_name(index), options->name) != 0)
-        index++;
-    if (workload_name(index) == NULL)
+    const struct definition *d = definition_find(options->name);
+    if (d == NULL || (d->channels != NO_CHANNELS && (!options->parts || options->connections < 2)))
         return NULL;
-    const struct definition *d = &definitions[index];
+    uint32_t all_connections = options->connections * (options->parts > 0 ? options->parts : 1);
     uint32_t keys = options->keys > 0 ? options->keys : d->keys;
     if (options->pipeline == 0 || options->pipeline > WORKLOAD_PIPELINE_MAX ||
-        options->connections == 0 || keys < options->connections || keys < MGET_GROUP)
+        options->connections == 0 || keys < all_connections || keys < MGET_GROUP)
         return NULL;
     struct workload *w = calloc(1, sizeof(*w) + options->connections * sizeof(*w->connections));
     if (w == NULL)
@@ -388,12 +544,16 @@ struct workload *workload_new(const struct workload_options *options)
     w->definition = d;
     w->options = *options;
     w->options.keys = keys;
+    w->all_connections = all_connections;
+    w->sharded = d->channels == SHARD_CHANNELS;
     rng_seed(&w->rng, options->seed);
     w->zipf_first = zipf_integral(1.5, d->zipf) - 1;
     w->zipf_last = zipf_integral(keys + 0.5, d->zipf);
     values_init(w);
+    if (options->part > 0) /* all parts have the same values, but different requests */
+        rng_seed(&w->rng, rng_next(&w->rng) + options->part);
     for (uint32_t i = 0; i < options->connections; i++)
-        w->connections[i].id = i;
+        w->connections[i].id = options->part * options->connections + i;
     return w;
 }
 
@@ -405,6 +565,11 @@ void workload_free(struct workload *w)
 bool workload_evicts(const struct workload *w)
 {
     return w->definition->warm_requests > 0;
+}
+
+bool workload_subscribes(const struct workload *w, uint32_t connection)
+{
+    return w->definition->channels != NO_CHANNELS && connection == 0;
 }
 
 void workload_set_phase(struct workload *w, enum workload_phase phase)

@@ -20,6 +20,9 @@ struct workload_options {
     uint32_t keys;     /* 0 selects the workload's default */
     bool cluster;      /* the keys of one request share a hash tag */
     uint64_t seed;
+    /* A workload can be divided among `parts` generators with the same options, each with its own
+     * connections. Together they act like one generator with all connections. 0: not divided. */
+    uint32_t part, parts;
 };
 
 enum workload_phase {
@@ -32,7 +35,9 @@ struct workload_counts {
     uint64_t hits, misses; /* of the keys that were read */
 };
 
-/* Returns the name of a workload, or NULL if index is past the last one. */
+/* Returns the name of a cache workload, or NULL if index is past the last one. workload_new() also
+ * accepts the workloads that load what lcores share: script, hot-get, hot-hget, hot-zscore,
+ * hot-zrange, hot-incr, publish and spublish. The last two require `parts`. */
 const char *workload_name(unsigned index);
 
 /* Starts in WORKLOAD_FILL. Returns NULL if the name is unknown, an option is out of range or memory
@@ -41,6 +46,9 @@ struct workload *workload_new(const struct workload_options *options);
 void workload_free(struct workload *w);
 /* Returns true if the workload is meant for a full cache: `maxmemory 128mb` with eviction. */
 bool workload_evicts(const struct workload *w);
+/* Returns true if the connection subscribes during the fill. In WORKLOAD_RUN it has no turns, and
+ * workload_read() verifies its messages. */
+bool workload_subscribes(const struct workload *w, uint32_t connection);
 /* Call it while no replies are outstanding. */
 void workload_set_phase(struct workload *w, enum workload_phase phase);
 

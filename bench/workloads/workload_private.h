@@ -5,6 +5,7 @@
 
 #define VALUE_MAX 16384
 #define VALUE_VARIANTS 4096
+#define SCRIPT_SHA "da8455f0535fd532821b3713a4eccd80fc4b8457"
 
 enum reply_kind {
     REPLY_OK,
@@ -14,6 +15,11 @@ enum reply_kind {
     REPLY_CACHED,  /* the value of key, or nil */
     REPLY_VALUES,  /* an array of count values */
     REPLY_HASH,    /* count fields with their values, in any order */
+    REPLY_SHA,     /* the SHA-1 of the script */
+    REPLY_SCORE,   /* equal to count, which is one digit */
+    REPLY_MEMBERS, /* an array of count members */
+    REPLY_SUBSCRIBED,
+    REPLY_MESSAGE, /* the value of key, on the channel that is named like the key */
 };
 
 struct expected {
@@ -22,7 +28,7 @@ struct expected {
 };
 
 struct connection {
-    uint32_t id;
+    uint32_t id;     /* unique among all parts */
     uint32_t filled; /* requests of the fill */
     uint32_t step;   /* requests of the run */
     uint32_t sent, answered, misses;
@@ -33,6 +39,8 @@ struct connection {
 struct workload {
     const struct definition *definition;
     struct workload_options options;
+    uint32_t all_connections; /* of all parts */
+    bool sharded;             /* the workload uses SSUBSCRIBE and SPUBLISH */
     enum workload_phase phase;
     struct rng rng;
     double zipf_first, zipf_last; /* range of the integral from which a rank is drawn */

@@ -3,6 +3,7 @@
 #include "workload_private.h"
 
 #define FIELD_NAME_BYTES 6
+#define KEY_BYTES 14
 
 /* Matches one reply. After the first status other than MATCHED, further matches have no effect. */
 struct matcher {
@@ -47,6 +48,15 @@ static void match_counter(struct matcher *m)
     match(m, "\r\n", 2);
 }
 
+/* Matches the start of a push: its type and the channel. */
+static void match_push(struct matcher *m, const struct workload *w, const char *sharded_type)
+{
+    const char *type = sharded_type + !w->sharded;
+    match_line(m, '*', 3);
+    match_bulk(m, (const uint8_t *)type, (uint32_t)strlen(type));
+    match_bulk(m, NULL, KEY_BYTES);
+}
+
 /* Returns the number of keys that the reply reports as found. */
 static uint32_t match_reply(struct matcher *m, const struct workload *w, const struct expected *e)
 {
@@ -73,6 +83,25 @@ static uint32_t match_reply(struct matcher *m, const struct workload *w, const s
             match_bulk(m, NULL, size);
         }
         return 1;
+    case REPLY_SHA:
+        match_bulk(m, (const uint8_t *)SCRIPT_SHA, sizeof(SCRIPT_SHA) - 1);
+        return 0;
+    case REPLY_SCORE:
+        match_bulk(m, &(uint8_t){(uint8_t)('0' + e->count)}, 1);
+        return 1;
+    case REPLY_MEMBERS:
+        match_line(m, '*', e->count);
+        for (uint32_t i = 0; i < e->count; i++)
+            match_bulk(m, NULL, FIELD_NAME_BYTES);
+        return 1;
+    case REPLY_SUBSCRIBED:
+        match_push(m, w, "ssubscribe");
+        match_line(m, ':', 1);
+        return 0;
+    case REPLY_MESSAGE:
+        match_push(m, w, "smessage");
+        match_bulk(m, value_bytes(w, e->key), size);
+        return 0;
     case REPLY_CACHED:
         if (m->end - m->at >= 2 && m->at[1] == '-') {
             match(m, "$-1\r\n", 5);
@@ -95,10 +124,26 @@ static void fail(struct workload *w, const uint8_t *reply, const uint8_t *end)
         snprintf(w->error, sizeof(w->error), "unexpected reply '%.*s'", len, (const char *)reply);
 }
 
+static size_t messages_read(struct workload *w, const uint8_t *data, size_t len)
+{
+    const struct expected message = {.kind = REPLY_MESSAGE, .key = w->options.part};
+    struct matcher m = {data, data + len, MATCHED};
+    const uint8_t *next = data;
+    while (m.status == MATCHED) {
+        next = m.at;
+        match_reply(&m, w, &message);
+    }
+    if (m.status == WRONG)
+        fail(w, next, m.end);
+    return (size_t)(next - data);
+}
+
 size_t workload_read(struct workload *w, uint32_t connection, const uint8_t *data, size_t len)
 {
     struct connection *c = &w->connections[connection];
     const uint8_t *next = data, *end = data + len;
+    if (c->answered == c->sent && workload_subscribes(w, connection))
+        return messages_read(w, data, len);
     while (next < end) {
         struct matcher m = {next, end, c->answered < c->sent ? MATCHED : WRONG};
         const struct expected *e = &c->expected[c->answered];

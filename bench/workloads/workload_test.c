@@ -96,6 +96,36 @@ static void test_the_fill_writes_each_key_once(void **state)
     workload_free(w);
 }
 
+static void test_parts_fill_different_keys_and_agree_on_values(void **state)
+{
+    enum { KEYS = 100, PARTS = 2 };
+    static char values[KEYS][64];
+    struct workload *parts[PARTS];
+    for (uint32_t i = 0; i < PARTS; i++) {
+        parts[i] = workload_new(
+            &(struct workload_options){"get", 1, 1, .keys = KEYS, .part = i, .parts = PARTS});
+        while (write_turn(parts[i]) > 0) {
+            assert_int_equal(first_key() % PARTS, i);
+            strcpy(values[first_key()], strstr(turn, "$32"));
+            reply_fully(parts[i], "+OK\r\n");
+        }
+        workload_set_phase(parts[i], WORKLOAD_RUN);
+    }
+    unsigned equal = 0, keys[PARTS];
+    for (unsigned n = 0; n < KEYS; n++) {
+        for (uint32_t i = 0; i < PARTS; i++) {
+            write_turn(parts[i]);
+            keys[i] = first_key();
+            reply_fully(parts[i], values[keys[i]]);
+            assert_int_equal(workload_outstanding(parts[i], 0), 0);
+        }
+        equal += keys[0] == keys[1];
+    }
+    assert_true(equal < KEYS / 10);
+    for (uint32_t i = 0; i < PARTS; i++)
+        workload_free(parts[i]);
+}
+
 /* Also delivers each hit in two parts, and checks the distributions of keys and sizes. */
 static void test_cache_aside_stores_after_a_miss(void **state)
 {
@@ -157,6 +187,9 @@ static void test_wrong_replies_are_errors(void **state)
         {"mget", "*10\r\n$-1\r\n"},
         {"cache-aside", "-MOVED 1 10.0.0.1:6379\r\n"},
         {"ycsb-b", "*0\r\n"},
+        {"script", "-NOSCRIPT No matching script\r\n"},
+        {"hot-zscore", "$1\r\n9\r\n"},
+        {"hot-zrange", "*0\r\n"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
         struct workload *w = running(cases[i][0], 1, 1);
@@ -173,6 +206,7 @@ int main(void)
         cmocka_unit_test(test_the_seed_determines_the_requests),
         cmocka_unit_test(test_invalid_options_are_rejected),
         cmocka_unit_test(test_the_fill_writes_each_key_once),
+        cmocka_unit_test(test_parts_fill_different_keys_and_agree_on_values),
         cmocka_unit_test(test_cache_aside_stores_after_a_miss),
         cmocka_unit_test(test_mget_uses_one_hash_tag_in_a_cluster),
         cmocka_unit_test(test_wrong_replies_are_errors),
