@@ -13,7 +13,7 @@ exec_sources = files(
   'gate/gate_admit.c', 'gate/gate_burst.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c',
   'gate/gate_policy.c', 'gate/gate_release.c',
   'jobs/admin_ask.c', 'jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/fiber.c', 'jobs/job.c', 'jobs/slot_drop.c',
-  'jobs/work.c',
+  'jobs/work.c', 'jobs/work_claim.c', 'jobs/work_start.c',
   'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
   'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
   'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c')

@@ -1,0 +1,344 @@
+/* Creates a time-sliced command, and queues it until its claim is granted. */
+#include <stdlib.h>
+#include "admin_ask.h"
+#include "apply_run.h"
+#include "blocking.h"
+#include "check.h"
+#include "claim.h"
+#include "clock.h"
+#include "exec_worker.h"
+#include "metrics.h"
+#include "propagate.h"
+#include "reserve.h"
+#include "slowlog.h"
+#include "transaction.h"
+#include "work_private.h"
+
+static void work_free(struct work *w)
+{
+    CHECK(!w->fiber);
+    admin_ahead_drop(w->early_requests);
+    claim_free(w->claim);
+    outbuf_clear(&w->out);
+    free(w->keys);
+    kept_args_free(&w->args);
+    free(w);
+}
+
+/* At shutdown, a restarting command may have a grant mail in flight. That mail then frees it. */
+static void work_job_free(struct job *j)
+{
+    struct work *w = container_from(j, struct work, job);
+    w->cancelled = w->restarting && !ks_claim_cancel(w->call.ks, w->claim);
+    if (!w->cancelled)
+        work_free(w);
+}
+
+/* ---- waiting ---- */
+
+static void work_begin(struct work *w)
+{
+    job_add(&w->job);
+}
+
+/* A SWAPDB has run since the claim was made, so the keys are in other slots, which the claim does
+ * not cover. Replaces the claim. Returns true if the new one was granted immediately, or if the
+ * command will fail for lack of memory. */
+static bool claim_again(struct work *w)
+{
+    struct call *c = &w->call;
+    ks_claim_release(c->ks, w->claim);
+    claim_free(w->claim);
+    w->claim = NULL;
+    work_keys_forget(w);
+    w->whole = c->paced = c->waits_for_slot = false;
+    w->no_memory = !work_claim_make(w);
+    c->paced = true;
+    return !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
+}
+
+static void waiting_add(struct work *w)
+{
+    struct work **first = &w->call.worker->exec->waiting;
+    w->waiting_next = *first;
+    w->waiting_from = first;
+    if (*first)
+        (*first)->waiting_from = &w->waiting_next;
+    *first = w;
+}
+
+static void waiting_remove(struct work *w)
+{
+    if (!w->waiting_from)
+        return;
+    *w->waiting_from = w->waiting_next;
+    if (w->waiting_next)
+        w->waiting_next->waiting_from = w->waiting_from;
+    w->waiting_from = NULL;
+}
+
+static void mail_run(struct mail *mail, void *receiver)
+{
+    struct work *w = container_from(mail, struct work, mail);
+    waiting_remove(w);
+    if (w->restarting && !w->cancelled) {
+        w->restarting = false;
+        w->job.due_us = 0;
+        return;
+    }
+    if (!w->cancelled) {
+        bool knows_slots = w->keys_found || !w->whole;
+        bool swapped = knows_slots && w->swaps != ks_swaps(w->call.ks->shared);
+        if (!swapped || claim_again(w))
+            work_begin(w);
+        return;
+    }
+    ks_claim_release(w->call.ks, w->claim);
+    work_free(w);
+}
+
+void work_granted(void *arg)
+{
+    struct work *w = arg;
+    mail_post(&w->call.worker->mailbox, &w->mail);
+}
+
+/* Called when the client disconnects before its command has started. */
+static void work_cancel(struct session *s)
+{
+    struct work *w = s->parked;
+    CHECK(!(s->flags & SESSION_BUSY));
+    waiting_remove(w);
+    if (ks_claim_cancel(w->call.ks, w->claim))
+        work_free(w);
+    else
+        w->cancelled = true;
+}
+
+/* ---- starting ---- */
+
+/* Copies the call, with its arguments but without its keys. */
+static void work_init(struct work *w, const struct call *c)
+{
+    outbuf_init_for(&w->out, c->reply->out);
+    w->call = *c;
+    w->call.keys = NULL;
+    w->call.first_key = NULL; /* points into the burst */
+    w->call.key_count = 0;
+    w->call.verdict = CALL_DONE;
+    w->call.found = false;
+    w->call.work = w;
+    w->call.paced = w->call.held = true;
+    w->call.reply = &w->reply;
+    w->reply = *c->reply;
+    w->reply.out = &w->out;
+    w->reply.failed = false;
+    w->mail.run = mail_run;
+    w->job = (struct job){
+        .step = work_step,
+        .free = work_job_free,
+        .worker = c->worker,
+        .session = c->session,
+        .ks = c->ks,
+        .must_end = true,
+    };
+}
+
+static struct work *work_new(struct call *c)
+{
+    struct work *w = calloc(1, sizeof(*w));
+    if (!w)
+        return NULL;
+    if (!session_args_keep(c->session, c->argv, c->argc, &w->args)) {
+        free(w);
+        return NULL;
+    }
+    work_init(w, c);
+    w->verdict = c->verdict;
+    w->call.argv = w->args.argv;
+    /* Without a fiber the call cannot yield, so its keys are hashed in one step. */
+    w->call.paced = false;
+    if (!work_claim_make(w)) {
+        session_args_return(c->session, &w->args);
+        work_free(w);
+        return NULL;
+    }
+    w->call.paced = true;
+    if (w->claim && !w->whole)
+        claim_begin_later(w->claim);
+    /* A queued write barrier waits for the batch, so the batch must not wait for the barrier. */
+    if (w->claim && apply_owns_session(c->session)) {
+        CHECK(!w->whole);
+        claim_go_ahead(w->claim);
+    }
+    return w;
+}
+
+/* The time for which a script runs inline if its claim is granted immediately. Most scripts finish
+ * within it. */
+#define INLINE_US 50
+
+/* Runs the command inline for up to INLINE_US. Returns true if it has finished and was freed, so
+ * that its client need not be parked. */
+static bool work_run_inline(struct work *w)
+{
+    struct worker *worker = w->call.worker;
+    jobs_budget(worker, INLINE_US);
+    do {
+        if (!work_step(&w->job))
+            continue;
+        session_args_return(w->call.session, &w->args);
+        work_free(w);
+        worker->tsc = clock_tsc(); /* the start time of the next command */
+        return true;
+    } while (w->fiber && w->job.due_us == 0 && !jobs_late(worker));
+    return false;
+}
+
+void work_start(struct call *c)
+{
+    struct work *w = work_new(c);
+    if (!w) {
+        work_refuse(c, REPLY_OOM);
+        return;
+    }
+    metric_inc(long_commands);
+    bool granted = !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
+    if (granted && c->command->keys_suffice && work_run_inline(w))
+        return;
+    session_park(c->session, w, work_cancel);
+    if (granted)
+        work_begin(w);
+    else
+        waiting_add(w);
+}
+
+const char *work_busy(const struct node *node)
+{
+    const struct exec_node *exec = node->exec;
+    uint32_t scripts = atomic_load_explicit(&exec->busy_scripts, memory_order_relaxed);
+    uint32_t functions = atomic_load_explicit(&exec->busy_functions, memory_order_relaxed);
+    if (scripts == 0)
+        return NULL;
+    return functions < scripts
+               ? "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN "
+                 "NOSAVE."
+               : "BUSY Redis is busy running a script. You can only call FUNCTION KILL or "
+                 "SHUTDOWN NOSAVE.";
+}
+
+/* Rejects a command that waits for a claim. If the claim has just been granted, the command runs
+ * instead. */
+static void refuse_busy(struct work *w, const char *text)
+{
+    struct call *c = &w->call;
+    struct session *s = c->session;
+    if (c->command->flags & CMD_ALLOW_BUSY || s->flags & SESSION_PRIMARY ||
+        !ks_claim_cancel(c->ks, w->claim))
+        return;
+    waiting_remove(w);
+    c->reply = &s->reply;
+    if (c->command->flags & CMD_EXEC) {
+        transaction_discard(s);
+        reply_errorf(c->reply, "EXECABORT Transaction discarded because of: %s", text);
+    } else {
+        reply_error(c->reply, text);
+    }
+    work_free(w);
+    session_unpark(s);
+    session_flush(s);
+}
+
+void work_follow_busy(struct worker *w)
+{
+    const char *busy = work_busy(w->node);
+    if (!busy)
+        return;
+    struct work *next;
+    for (struct work *waiting = w->exec->waiting; waiting; waiting = next) {
+        next = waiting->waiting_next;
+        refuse_busy(waiting, busy);
+    }
+}
+
+/* Returns NULL if the keys cannot be claimed immediately, or memory is short. */
+static struct claim *claim_locked_keys(struct call *c)
+{
+    struct claim *claim = claim_new(c->key_count);
+    if (!claim)
+        return NULL;
+    for (uint32_t i = 0; i < c->key_count; i++)
+        claim_add_key(claim, &c->keys[i], true);
+    claim_show(claim);
+    claim_go_ahead(claim);
+    if (ks_claim_at_once(c->ks, claim))
+        return claim;
+    claim_free(claim);
+    return NULL;
+}
+
+/* Everything that work_take_over() needs is allocated here, where the call can still be undone. */
+bool call_may_continue(struct call *c)
+{
+    struct claim *claim = claim_locked_keys(c);
+    if (!claim)
+        return false;
+    struct work *w = calloc(1, sizeof(*w));
+    if (!w || !session_args_keep(c->session, c->argv, c->argc, &w->args)) {
+        ks_claim_release(c->ks, claim);
+        claim_free(claim);
+        free(w);
+        return false;
+    }
+    w->claim = claim;
+    c->worker->exec->stack->work = w;
+    return true;
+}
+
+void work_take_over(struct call *c)
+{
+    struct call_stack *stack = c->worker->exec->stack;
+    struct work *w = stack->work;
+    metric_inc(long_commands);
+    work_init(w, c);
+    w->call.argv = w->args.argv;
+    w->call.paced = false;
+    work_keys_find(w);
+    w->request_bytes = slowlog_request_bytes(&w->call, false);
+    w->call.paced = true;
+    ks_claim_from_locks(c->ks, w->claim);
+    repl_unit_swap(c->worker, &w->repl);
+    w->deferred = c->worker->exec->deferred;
+    defer_messages(c->worker, NULL);
+    w->now_ms = c->ks->now_ms;
+    w->fiber = stack->fiber;
+    stack->moved(stack->arg, &w->call);
+    session_park(c->session, w, work_cancel);
+    work_begin(w);
+}
+
+void work_taken_end(struct call *c)
+{
+    if (repl_is_on(c->worker)) {
+        repl_ran(c->worker, c->argv, c->argc);
+        call_log_end(c);
+    }
+    work_claim_end(c);
+}
+
+void work_start_handed(struct call *c, struct claim *claim)
+{
+    struct session *s = c->session;
+    struct work *w = must_calloc(1, sizeof(*w));
+    metric_inc(long_commands);
+    blocking_handed_begin(c);
+    work_init(w, c);
+    w->call.keys = c->keys;
+    w->call.key_count = c->key_count;
+    w->keys_found = true;
+    w->handed = true;
+    w->claim = claim;
+    s->parked = w;
+    s->parked_cancel = work_cancel;
+    work_begin(w);
+}
