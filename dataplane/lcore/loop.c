@@ -309,6 +309,13 @@ static bool lcore_snapshot(struct lcore *l, uint64_t start, bool work)
     return snapshot_run(&l->worker, snapshot_budget_us(start, work));
 }
 
+static bool lcore_exports(struct lcore *l, uint64_t start, bool work, bool served)
+{
+    if (served)
+        exports_clients_served(&l->worker, us_since(start));
+    return exports_run(&l->worker, snapshot_budget_us(start, work));
+}
+
 /* A pass pauses while too much memory is retired, because moves add to it, and while the lcore
  * allocates from the reserve arena, which must hold no data. */
 static bool lcore_defrag(struct lcore *l)
@@ -344,7 +351,8 @@ bool lcore_round(struct lcore *l)
     }
     if (!batch_is_cut(l->batch))
         l->turn_us = local_streams_served_us(&l->local, l->worker.now_us);
-    work |= batch_run(l) > 0;
+    bool served = batch_run(l) > 0;
+    work |= served;
     if (!batch_is_cut(l->batch))
         lag_served(&l->worker.lag, l->turn_us);
     blocking_run(&l->worker);
@@ -369,7 +377,7 @@ bool lcore_round(struct lcore *l)
     work |= lcore_jobs(l, start);
     work |= lcore_snapshot(l, start, work);
     if (likely_false(l->worker.exports != NULL))
-        work |= exports_run(&l->worker, snapshot_budget_us(start, work));
+        work |= lcore_exports(l, start, work, served);
     if (likely_false(l->worker.replicas->scrub.tasks != NULL))
         work |= scrub_tasks_run(&l->worker, SCRUB_BUDGET_US);
     work |= lcore_defrag(l);

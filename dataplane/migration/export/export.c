@@ -14,6 +14,9 @@
 /* With more of the log waiting, the time slices are longer, so that the reader catches up. */
 #define LAG_URGENT_BYTES ((uint64_t)512 << 10)
 #define URGENT_BUDGET_US 200
+/* Clients that take one part in so many of the lcore's time keep it busy without a gap. */
+#define CLIENTS_BUSY_PARTS 3
+#define CLIENTS_BUSY_MAX_US 10000
 
 /* ---- failures ---- */
 
@@ -198,6 +201,16 @@ bool exports_run(struct worker *w, uint32_t budget_us)
         x->kind->end(x, false);
     }
     return busy;
+}
+
+void exports_clients_served(struct worker *w, uint64_t round_us)
+{
+    uint64_t latest_us = w->now_us + CLIENTS_BUSY_MAX_US;
+    for (struct export *x = w->exports; x; x = x->next) {
+        uint64_t from_us = x->clients_until_us > w->now_us ? x->clients_until_us : w->now_us;
+        uint64_t until_us = from_us + CLIENTS_BUSY_PARTS * round_us;
+        x->clients_until_us = until_us < latest_us ? until_us : latest_us;
+    }
 }
 
 uint64_t exports_next_us(const struct worker *w)

@@ -22,6 +22,8 @@ void export_resync_order(struct worker *w, const char *replid,
 /* Once per loop iteration if w->exports is set: works for about budget_us. Returns true if there is
  * more to do immediately. */
 bool exports_run(struct worker *w, uint32_t budget_us);
+/* Before exports_run(), if this loop iteration has served clients and has taken round_us so far. */
+void exports_clients_served(struct worker *w, uint64_t round_us);
 /* Returns when exports_run() must be called at the latest, in terms of worker->now_us. */
 uint64_t exports_next_us(const struct worker *w);
 /* Set by lcore/; may be NULL. Runs on every lcore when a write pause has ended, to redirect the

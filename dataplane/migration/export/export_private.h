@@ -107,6 +107,8 @@ struct export
     bool busy;           /* the fiber can continue immediately */
     uint64_t until_tsc;  /* the end of the time slice */
     size_t until_len;    /* of out, which also ends it */
+    /* Clients count as keeping the lcore busy until then. */
+    uint64_t clients_until_us;
     struct mail granted;
     bool answered; /* the claim, visit or barrier that the fiber waits for is there */
     struct export_deferred deferred;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "barrier.h"
+#include "clock.h"
 #include "export_private.h"
 #include "log.h"
 #include "rdb_crc.h"
@@ -20,6 +21,9 @@
 #define AHEAD_BYTES ((uint64_t)16 << 20)
 #define SLICE_BYTES ((size_t)256 << 10)
 #define PROGRESS_US 5000000
+/* While clients keep the lcore busy, the walk gets one part in so many of the time of all lcores.
+ * Transmitting its output can cost as much again. */
+#define WALK_PARTS 6
 
 struct resync {
     struct export export;
@@ -35,6 +39,7 @@ struct resync {
     struct outbuf state; /* the last records, as of end_offset */
     uint64_t end_offset; /* in the replication log */
     uint64_t began_us, logged_us;
+    uint64_t walk_due_us; /* when the walk continues on a busy lcore */
 };
 
 static struct resync *resync_of(const struct export *x)
@@ -189,11 +194,25 @@ static uint64_t ahead_bytes(const struct export *x)
 
 /* The fastest replica sets the pace. replica_limits.c disconnects one that falls behind it by half
  * of the limit, and spills the changes for one that cannot keep up with them. */
-static bool is_ahead(const struct export *x)
+static bool is_far_ahead(const struct export *x)
 {
     const struct byte_chain *chain = resync_of(x)->chain;
     return byte_chain_unread(chain) > ahead_bytes(x) ||
            byte_chain_held(chain) > limit_bytes(x) / 4 * 3;
+}
+
+/* The changes are forwarded meanwhile, so a slow walk needs no more memory than a fast one. */
+static bool is_ahead(const struct export *x)
+{
+    uint64_t now_us = x->worker->now_us;
+    return (now_us < x->clients_until_us && now_us < resync_of(x)->walk_due_us) || is_far_ahead(x);
+}
+
+static void walk_charge(struct resync *r, uint64_t start_tsc)
+{
+    const struct worker *w = r->export.worker;
+    uint64_t took_us = (clock_tsc() - start_tsc) * 1000000 / clock_tsc_hz() + 1;
+    r->walk_due_us = w->now_us + took_us * WALK_PARTS / w->node->lcore_count;
 }
 
 static void buffer_check(struct resync *r)
@@ -227,6 +246,7 @@ static void resync_run(struct export *x, uint32_t budget_us)
 {
     struct resync *r = resync_of(x);
     uint64_t before = r->chain ? byte_chain_end(r->chain) : 0;
+    uint64_t keys_before = x->sent_keys, start_tsc = clock_tsc();
     if (!x->ending)
         export_source_check(x);
     if (x->fiber)
@@ -234,6 +254,8 @@ static void resync_run(struct export *x, uint32_t budget_us)
     if (x->ending)
         return;
     payload_flush(r);
+    if (x->sent_keys > keys_before)
+        walk_charge(r, start_tsc);
     if (byte_chain_end(r->chain) > before) {
         x->busy = true; /* the next iteration transmits it */
         replica_links_wake(x->worker->node);
@@ -270,7 +292,7 @@ static void resync_end(struct export *x, bool stopped)
 static const struct export_kind resync_kind = {.whole = true,
                                                .key_send = key_send,
                                                .is_ahead = is_ahead,
-                                               .is_far_ahead = is_ahead,
+                                               .is_far_ahead = is_far_ahead,
                                                .run = resync_run,
                                                .fail = resync_fail,
                                                .end = resync_end};

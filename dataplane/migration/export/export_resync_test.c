@@ -11,7 +11,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "clock.h"
-#include "export.h"
+#include "export_private.h"
 #include "follower.h"
 #include "rdb_load.h"
 #include "repl_log.h"
@@ -391,6 +391,35 @@ static void test_stalled_replica_fails_instead_of_delaying_writes(void **state)
     assert_int_equal(f.news[SNAPSHOT_FAILED], 1);
 }
 
+static void clients_keep_busy(void)
+{
+    exports_clients_served(test_worker(f.node, 0), 1000);
+    overwrite();
+    step();
+}
+
+/* The test node's clock stands still unless the test advances it. */
+static void test_walk_yields_to_busy_clients(void **state)
+{
+    struct worker *w = test_worker(f.node, 0);
+    values_fill();
+    export_resync_order(w, REPLID, on_news);
+    while (!w->exports || w->exports->sent_keys == 0)
+        clients_keep_busy();
+    uint64_t keys = w->exports->sent_keys, offset = w->exports->changes.reader.offset;
+    for (unsigned i = 0; i < 100; i++)
+        clients_keep_busy();
+    assert_int_equal(w->exports->sent_keys, keys);
+    assert_true(w->exports->changes.reader.offset > offset);
+    for (unsigned i = 0; w->exports; i++) {
+        assert_true(i < STEPS_MAX);
+        test_node_advance(f.node, 1);
+        clients_keep_busy();
+    }
+    test_node_run(f.node);
+    expect_same(STATE);
+}
+
 static void disconnect(void)
 {
     if (f.payload.block)
@@ -514,6 +543,7 @@ int main(void)
         TEST(test_eviction_clocks_are_kept),
         TEST(test_buffer_is_bounded_for_a_slow_replica),
         TEST(test_stalled_replica_fails_instead_of_delaying_writes),
+        TEST(test_walk_yields_to_busy_clients),
         TEST(test_ends_without_readers),
         TEST(test_keys_after_a_flush),
         TEST(test_cached_count),
