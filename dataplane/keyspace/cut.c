@@ -5,6 +5,7 @@
 #include "hot.h"
 #include "in_place.h"
 #include "ks_internal.h"
+#include "prefetch.h"
 
 #define SLOT_PASSED UINT64_MAX /* no bucket begins there */
 #define PIECE_BYTES 8192       /* of strings: what comes after is for another piece */
@@ -15,6 +16,8 @@ struct cut_slot {
     uint64_t passed;       /* hashes below it are done with */
     uint64_t flushed;      /* the index that FLUSHALL took away; 0: the living one counts */
     struct cut_set *noted; /* of those above it: changed since, what was there is kept */
+    /* Of noted, and possibly outdated. Relaxed; it is read without the lock. */
+    _Atomic(uint64_t) noted_hint;
 };
 
 struct ks_cut {
@@ -59,12 +62,20 @@ static void fail(struct ks_cut *cut)
     atomic_store_explicit(&cut->failed, true, memory_order_relaxed);
 }
 
+static void slot_pass(struct cut_slot *s)
+{
+    cut_set_free(s->noted);
+    s->noted = NULL;
+    s->flushed = 0;
+    s->passed = SLOT_PASSED;
+    atomic_store_explicit(&s->noted_hint, 0, memory_order_relaxed);
+}
+
 static void slot_end(struct ks *ks, const struct ks_cut *cut, struct cut_slot *s)
 {
     if (s->flushed)
         retire_index(ks, s->flushed, cut->epoch);
-    cut_set_free(s->noted);
-    *s = (struct cut_slot){.passed = SLOT_PASSED};
+    slot_pass(s);
 }
 
 void ks_cut_free(struct ks *ks, struct ks_cut *cut)
@@ -136,8 +147,38 @@ hot_noinline void ks_cut_keep(struct ks *ks, const struct key *key)
                 keep(ks, cut, key->slot, word_entry(word), CUT_KEEP_BYTES_MAX);
         }
     }
-    if (!cut_set_add(&s->noted, key->hash))
+    if (cut_set_add(&s->noted, key->hash))
+        atomic_store_explicit(&s->noted_hint, cut_set_hint(s->noted), memory_order_relaxed);
+    else
         fail(cut);
+}
+
+static const struct ks_lookup *lookup_at(const struct ks_lookup *first, uint32_t i, size_t stride)
+{
+    return (const void *)((const char *)first + i * stride);
+}
+
+void ks_cut_prefetch(const struct ks *ks, const struct ks_lookup *first, uint32_t count,
+                     size_t stride)
+{
+    const struct ks_cut *cut = cut_of(ks);
+    for (uint32_t i = 0; cut && i < count; i++) {
+        const struct ks_lookup *lookup = lookup_at(first, i, stride);
+        if (lookup->use == LOOKUP_WRITE)
+            __builtin_prefetch(&cut->slots[lookup->key.slot].noted_hint, 1);
+    }
+    for (uint32_t i = 0; cut && i < count; i++) {
+        const struct ks_lookup *lookup = lookup_at(first, i, stride);
+        if (lookup->use != LOOKUP_WRITE)
+            continue;
+        uint64_t hint =
+            atomic_load_explicit(&cut->slots[lookup->key.slot].noted_hint, memory_order_relaxed);
+        if (hint == 0)
+            continue;
+        cut_set_prefetch(hint, lookup->key.hash);
+        for (unsigned at = 64; lookup->seen && at <= ENTRY_FETCH_BYTES; at += 64)
+            __builtin_prefetch((const char *)lookup->seen + at);
+    }
 }
 
 bool cut_settled(struct ks *ks, const struct key *key)
@@ -162,8 +203,7 @@ void cut_replace(struct ks *ks, uint16_t slot)
     struct ks_cut *cut = cut_of(ks);
     if (!cut || cut->slots[slot].passed == SLOT_PASSED || cut->slots[slot].flushed)
         return;
-    cut_set_free(cut->slots[slot].noted);
-    cut->slots[slot] = (struct cut_slot){.passed = SLOT_PASSED};
+    slot_pass(&cut->slots[slot]);
 }
 
 /* ---- walking ---- */

@@ -61,5 +61,9 @@ static inline bool ks_cut_lives(const struct ks *ks)
 {
     return likely_false(atomic_load_explicit(ks->cut, memory_order_acquire) != NULL);
 }
+/* After ks_prefetch() of the same lookups: prefetches what their writes will have to keep. */
+struct ks_lookup;
+void ks_cut_prefetch(const struct ks *ks, const struct ks_lookup *first, uint32_t count,
+                     size_t stride);
 /* [locked] Keeps what the cut has under the key, so that its value may be changed in place. */
 void ks_cut_keep(struct ks *ks, const struct key *key);

@@ -1,7 +1,9 @@
 #include "cut_set.h"
+#include <stddef.h>
 #include <stdlib.h>
 
 #define ROOM_MIN 8
+#define HINT_ROOM_SHIFT 56 /* the logarithm of the room is above the address */
 
 /* 0 marks a free place; the one hash that is 0 has a flag of its own. */
 struct cut_set {
@@ -71,4 +73,18 @@ bool cut_set_add(struct cut_set **at, uint64_t hash)
 void cut_set_free(struct cut_set *set)
 {
     free(set);
+}
+
+uint64_t cut_set_hint(const struct cut_set *set)
+{
+    return (uintptr_t)set | (uint64_t)__builtin_ctz(set->room) << HINT_ROOM_SHIFT;
+}
+
+void cut_set_prefetch(uint64_t hint, uint64_t hash)
+{
+    uintptr_t set = hint & ((UINT64_C(1) << HINT_ROOM_SHIFT) - 1);
+    uint64_t place = hash & ((UINT64_C(1) << (hint >> HINT_ROOM_SHIFT)) - 1);
+    uintptr_t at = set + offsetof(struct cut_set, hashes) + place * sizeof(hash);
+    __builtin_prefetch((const void *)set, 1);
+    __builtin_prefetch((const void *)at, 1);
 }

@@ -1,6 +1,7 @@
 #include "command_prefetch.h"
 #include "apply_run.h"
 #include "cluster_view.h"
+#include "cut.h"
 #include "exec_worker.h"
 #include "handler.h"
 #include "hot.h"
@@ -204,6 +205,8 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
         ks_prefetch(w->ks, pool.lookups, pool.count, sizeof(pool.lookups[0]));
         w->exec->lookups_changes = ks_own_changes(w->ks);
     }
+    if (ks_cut_lives(w->ks))
+        ks_cut_prefetch(w->ks, &first->first, count, stride);
     if (w->node->cluster)
         owners_prefetch(w->node->cluster, first, count, stride);
     if (objects) {
