@@ -1,5 +1,6 @@
 /* How long it takes to load an RDB file, as a node does it at start: prints keys, seconds, seconds
- * of CPU, of all threads, and how many milliseconds writers wait while it is put in its place.
+ * of CPU, of all threads, and how many milliseconds writers wait while it is put in its place. The
+ * last figure is the seconds in the serial stage.
  *
  * usage: rdb-load-bench FILE [THREADS] */
 #include <fcntl.h>
@@ -78,7 +79,8 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     qsbr_register();
-    printf("%llu %.3f %.3f %.1f\n", (unsigned long long)result->info.keys,
-           (double)(end_us - start_us) / 1e6, end_cpu_s - start_cpu_s, place_ms(result->data));
+    printf("%llu %.3f %.3f %.1f %.4f\n", (unsigned long long)result->info.keys,
+           (double)(end_us - start_us) / 1e6, end_cpu_s - start_cpu_s, place_ms(result->data),
+           (double)result->serial_cycles / (double)clock_tsc_hz());
     return EXIT_SUCCESS; /* memory goes with the process */
 }

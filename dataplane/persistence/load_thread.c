@@ -240,8 +240,10 @@ static void loader_run(struct loader *t)
         t->keys_reported = t->decoder.info.keys;
         t->spans.count = 0;
         bool excluded = l->alone && l->alone != t;
+        uint64_t start = clock_tsc();
         if (!l->ended && !excluded)
             buffer_take(t);
+        l->result.serial_cycles += clock_tsc() - start;
         if (l->ended && l->replayer && !excluded)
             commands_end(l);
         more = !l->ended && !excluded;

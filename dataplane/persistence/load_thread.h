@@ -58,6 +58,7 @@ struct load_result {
     char error[RDB_LOAD_ERROR_SIZE]; /* else: a sentence's end */
     size_t behind;                   /* bytes that were read, and stand behind the data set's end */
     uint64_t end;                    /* bytes that led there */
+    uint64_t serial_cycles;          /* spent reading and finding records, one thread at a time */
     struct rdb_load_info info;       /* functions: the load's, unless they are taken */
     struct keyspace *data;           /* the same; NULL: check_only */
 };
