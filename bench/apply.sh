@@ -2,6 +2,7 @@
 # Applying a recorded stream with one lcore and with two, its serial CPU time, and Valkey's AOF replay
 #
 # The stream is replayed as an AOF, through the code that applies a primary's stream, so that no sender takes a CPU.
+# "2 nodes" is the speedup that the machine allows: two nodes with one lcore each replay the stream at the same time.
 # For set, a second table has a replica that receives it over TAP, from a sender that shares the two CPUs.
 # KINDS: set (1 million keys, mostly overwritten), insert (new keys), hset, multi (transactions of two SETs in different
 # slots), setbit (1,000 bitmaps of 125 KB), flushdb (after every nine SETs). VALKEY is the path of valkey-server, or "no".
@@ -28,6 +29,20 @@ ours() { # lcores
   cli debug loadaof > /dev/null
   [ "$(cli get end)" = reached ] || die "slotwire has not applied the stream"
   echo "$(lab node 1 log | loaded_s) $(serial_ns)"
+  lab down > /dev/null
+}
+
+# Prints the mean seconds of two nodes, which the lab puts on different CPUs.
+apart() {
+  local i loads=()
+  SLOTWIRE_EXTRA="appendonly yes;appendfsync no;auto-aof-rewrite-percentage 0" lab up 2 > /dev/null
+  for i in 1 2; do cat "$work/stream" >> "$(echo "$(lab node $i dir)"/appendonlydir/*.incr.aof)"; done
+  for i in 1 2; do
+    lab exec redis-cli -h 10.77.0.$i debug loadaof > /dev/null &
+    loads+=($!)
+  done
+  wait "${loads[@]}"
+  for i in 1 2; do lab node $i log | loaded_s; done | awk '{sum += $1} END {print sum / 2}'
   lab down > /dev/null
 }
 
@@ -60,8 +75,8 @@ theirs() {
   loaded_s < "$work/valkey.log"
 }
 
-printf '\n%-8s %9s %9s %9s %8s %10s %8s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "serial ns" "read ns" Valkey \
-  "Valkey/1 lcore"
+printf '\n%-8s %9s %9s %9s %8s %8s %10s %8s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "2 nodes" "serial ns" \
+  "read ns" Valkey "Valkey/1 lcore"
 for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
   wanted=$commands
   [ "$kind" != setbit ] || wanted=$((commands / 5))
@@ -71,14 +86,17 @@ for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
   for ((run = 0; run < runs; run++)); do
     ours 1 >> "$work/times-1"
     ours 2 >> "$work/times-2"
+    apart >> "$work/times-apart"
     if [ "$valkey" = no ]; then echo 0; else theirs; fi >> "$work/times-valkey"
   done
   one=$(cut -d' ' -f1 "$work/times-1" | median) two=$(cut -d' ' -f1 "$work/times-2" | median)
   serial=$(cut -d' ' -f2 "$work/times-2" | median) peer=$(median < "$work/times-valkey")
-  printf '%-8s %9d %8.3fs %8.3fs %8s %10.1f %8.1f %8.3fs %14s\n' "$kind" "$count" "$one" "$two" "$(ratio "$one" "$two")" \
-    "$serial" "$(read_ns "$count")" "$peer" "$(ratio "$peer" "$one")"
+  limit=$(ratio "$one" "$(median < "$work/times-apart" | awk '{print $1 / 2}')")
+  printf '%-8s %9d %8.3fs %8.3fs %8s %8s %10.1f %8.1f %8.3fs %14s\n' "$kind" "$count" "$one" "$two" "$(ratio "$one" "$two")" \
+    "$limit" "$serial" "$(read_ns "$count")" "$peer" "$(ratio "$peer" "$one")"
   {
     figure "${kind}_speedup" "$(ratio "$one" "$two")" x
+    figure "${kind}_two_nodes" "$limit" x
     figure "${kind}_serial" "$(printf '%.1f' "$serial")" ns
     [ "$valkey" = no ] || figure "${kind}_against_valkey" "$(ratio "$peer" "$one")" x
   } >> "$work/figures"
