@@ -24,7 +24,7 @@ RULES = [
     ("System calls", r":syscall return$"),
     ("libc", r"/libc\.so"),
     ("Allocation", r"libjemalloc|keyspace/(ks_memory|retire|recycle|stock|crowded)\.|qsbr|liburcu"),
-    ("Eviction", r"keyspace/(evict|s3fifo|sample|ghost|expire|record_queue|due)"),
+    ("Eviction", r"keyspace/(evict|s3fifo|sample|ghost|expire|record_queue|reservation|due)"),
     ("Log", r"dataplane/(replication|persistence)/.*\.c:|byte_chain|effects/propagate\.c"),
     ("Lookup", r"keyspace/(prefetch|read)\.c|keyhash|xxhash|command_prefetch\.c"),
     ("Parsing", r"resp/(parse|short_command)|batch_parse"),

@@ -1,6 +1,7 @@
 /* Decides when and how much to evict, and whether a write may run meanwhile. */
 #include "evict.h"
 #include "cut.h"
+#include "reservation.h"
 #include "s3fifo.h"
 
 #define CREDIT_MAX_BYTES (INT64_C(1) << 20)
@@ -66,7 +67,7 @@ static enum ks_room evict_some(struct ks *ks, uint64_t max, int policy, uint64_t
             return *freed > 0 ? KS_ROOM_LATER : KS_ROOM_NONE;
         int64_t after = atomic_load_explicit(&p->share->used_bytes, memory_order_relaxed);
         *freed += before > after ? (uint64_t)(before - after) : 0;
-        if (ks_used_bytes(ks->shared) <= max)
+        if (!ks_used_may_exceed(ks, max))
             return KS_ROOM_FREE;
     }
     return KS_ROOM_LATER;
@@ -85,7 +86,14 @@ static enum ks_room evict_slice(struct ks *ks, uint64_t max, int policy, uint64_
 
 static bool over_limit(const struct ks *ks, uint64_t max)
 {
-    return max > 0 && ks_used_bytes(ks->shared) > max && ks_deletes_expired(ks);
+    return max > 0 && ks_used_may_exceed(ks, max) && ks_deletes_expired(ks);
+}
+
+/* The result for a write if no key can be evicted. A refusal depends on the exact sum, not on what
+ * other lcores have reserved. */
+static enum ks_room room_without_eviction(const struct ks *ks, uint64_t max)
+{
+    return ks_used_bytes(ks->shared) > max ? KS_ROOM_NONE : KS_ROOM_FREE;
 }
 
 static int64_t own_used_bytes(const struct ks_private *p)
@@ -129,14 +137,14 @@ enum ks_room ks_make_room(struct ks *ks, size_t bytes)
     if (dropped_room_comes(ks))
         return KS_ROOM_LATER;
     if (config->maxmemory_policy == POLICY_NOEVICTION)
-        return KS_ROOM_NONE;
+        return room_without_eviction(ks, max);
     credit_charge_excess(p);
     enum ks_room room = evict_slice(ks, max, config->maxmemory_policy, &freed);
     p->evict_credit += (int64_t)freed;
     if (room != KS_ROOM_LATER) {
         if (p->evict_credit < 0)
             p->evict_credit = 0;
-        return room;
+        return likely_true(room == KS_ROOM_FREE) ? room : room_without_eviction(ks, max);
     }
     bool admitted = credit_take(p, bytes);
     p->evict_expected = own_used_bytes(p) + (admitted ? (int64_t)bytes + COMMAND_BYTES : 0);
@@ -150,8 +158,9 @@ bool ks_evict(struct ks *ks)
     uint64_t max = config->maxmemory_bytes, freed;
     enum ks_room room = KS_ROOM_FREE;
     bool upkeep = likely_false(eviction_is_s3fifo(config->maxmemory_policy) ||
-                               s3fifo_mode(ks->shared) != S3FIFO_OFF) &&
+                               s3fifo_mode(ks->shared) != S3FIFO_OFF || p->s3fifo_used) &&
                   s3fifo_upkeep(ks);
+    reservation_follow(p, max);
     bool over = over_limit(ks, max);
     if (!over) /* growth under the limit is not charged */
         p->evict_expected = 0;
@@ -163,6 +172,5 @@ bool ks_evict(struct ks *ks)
         p->evict_again_ms = room == KS_ROOM_NONE ? ks_now(ks) + NONE_AGAIN_MS : 0;
     }
     p->evict_steps = STEPS_PER_ROUND;
-    p->evict_summed = false;
     return upkeep || (room == KS_ROOM_LATER && !retired_over(ks, RETIRED_HALF));
 }

@@ -18,6 +18,11 @@
 /* With so few keys, most slots are empty and slot_pick() has to count its bitmap. */
 #define SPARSE_KEYS (SLOTS / 2)
 #define STEPS_PER_SPARSE_PICK 14
+/* Counting the keys reads a cache line of every lcore. The result is therefore used for one batch
+ * per KEYS_PER_REUSE keys, within the following limits. */
+#define KEYS_PER_REUSE 64
+#define SUMS_REUSES_MAX 1024
+#define SUMS_AGE_MAX_MS 100
 
 struct sample {
     uint64_t score;  /* the highest is evicted first */
@@ -37,6 +42,8 @@ struct evict_pool {
     uint16_t search_slot;
     uint64_t search_prefix;
     uint64_t sums[KS_DATABASES_MAX]; /* running totals of eligible keys, by slot range */
+    uint64_t sums_reuses;            /* batches that may still use them */
+    int64_t sums_ms;
 };
 
 struct evict_pool *evict_pool_new(void)
@@ -92,17 +99,23 @@ static void batch_score(struct ks *ks, struct evict_pool *pool)
     ks->p->evict_steps -= (int32_t)pool->batch_count;
 }
 
-/* Returns the number of eligible keys, as of the first call in this loop iteration. */
+/* Returns a recent count of the eligible keys. */
 static uint64_t sums_update(struct ks *ks, struct evict_pool *pool)
 {
     const struct keyspace *k = ks->shared;
+    if (pool->sums_reuses > 0 && (uint64_t)(ks_now(ks) - pool->sums_ms) < SUMS_AGE_MAX_MS) {
+        pool->sums_reuses--;
+        return pool->sums[k->database_count - 1];
+    }
     uint64_t sum = 0;
-    for (unsigned i = 0; !ks->p->evict_summed && i < k->database_count; i++) {
+    for (unsigned i = 0; i < k->database_count; i++) {
         struct ks_size size = range_size_live(k, i);
         pool->sums[i] = sum += eviction_is_volatile(pool->policy) ? size.expiring : size.keys;
     }
-    ks->p->evict_summed = true;
-    return pool->sums[k->database_count - 1];
+    uint64_t reuses = sum / KEYS_PER_REUSE;
+    pool->sums_reuses = reuses < SUMS_REUSES_MAX ? reuses : SUMS_REUSES_MAX;
+    pool->sums_ms = ks_now(ks);
+    return sum;
 }
 
 /* Chooses a database by its number of keys, not of slots, and returns its slots. */
@@ -134,6 +147,8 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
             break;
         picks[n] = (struct sample){.slot = slot, .prefix = (uint32_t)rng_next(&ks->p->rng)};
     }
+    if (n < BATCH_CHAINS) /* a database has lost its last eligible key */
+        pool->sums_reuses = 0;
     for (unsigned i = 0; i < n; i++) {
         __builtin_prefetch(&k->reads[picks[i].slot]);
         __builtin_prefetch(&k->writes[picks[i].slot]); /* most chains yield a victim */
@@ -274,6 +289,7 @@ enum evict_result evict_pool_step(struct ks *ks, int policy)
     struct evict_pool *pool = ks->p->evict_pool;
     if (pool->policy != policy) {
         pool->best_count = pool->batch_count = 0;
+        pool->sums_reuses = 0;
         pool->policy = policy;
     }
     /* Sampling again could use up every slice before an unfinished search has advanced. */

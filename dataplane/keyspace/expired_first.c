@@ -13,12 +13,6 @@
 /* Bounds are stored as INT64_MAX minus the time, so that untouched memory means "never". */
 struct expired_first {
     _Atomic(int64_t) groups[KS_SLOTS_MAX / GROUP_SLOTS];
-    _Atomic(uint32_t) lock; /* of the next five fields */
-    bool searching;         /* in slot, from prefix on */
-    uint16_t slot;
-    uint64_t prefix;
-    int64_t credit;
-    int64_t credited_ms;
     uint32_t slot_count;
     _Atomic(int64_t) slots[];
 };
@@ -42,6 +36,11 @@ void expired_first_free(struct expired_first *x)
 {
     if (x)
         munmap(x, state_bytes(x->slot_count));
+}
+
+void expired_first_lcore_init(struct expired_first_lcore *l, unsigned index)
+{
+    l->slot = (uint16_t)(index * 97 * GROUP_SLOTS % SLOTS); /* lcores start far apart */
 }
 
 /* Returns true if the stored value was raised. */
@@ -85,74 +84,74 @@ static void group_renew(struct expired_first *x, uint32_t group)
     bound_raise(&x->groups[group], most);
 }
 
-/* Moves x->slot to the next group whose bound has passed. Returns false if there is none. */
-static bool group_seek(struct ks *ks, struct expired_first *x)
+/* Moves l->slot to the next group whose bound has passed. Returns false if there is none. */
+static bool group_seek(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
 {
-    uint32_t groups = x->slot_count / GROUP_SLOTS, group = x->slot / GROUP_SLOTS, passed = 0;
+    uint32_t groups = x->slot_count / GROUP_SLOTS, group = l->slot / GROUP_SLOTS, passed = 0;
     for (; passed < groups && !bound_has_passed(&x->groups[group], ks_now(ks)); passed++) {
         group = group + 1 < groups ? group + 1 : 0;
-        x->slot = (uint16_t)(group * GROUP_SLOTS);
+        l->slot = (uint16_t)(group * GROUP_SLOTS);
     }
     ks->p->evict_steps -= (int32_t)(passed / 16);
     return passed < groups;
 }
 
-static void slot_advance(struct expired_first *x)
+static void slot_advance(struct expired_first *x, struct expired_first_lcore *l)
 {
-    if (x->slot % GROUP_SLOTS == GROUP_SLOTS - 1)
-        group_renew(x, x->slot / GROUP_SLOTS);
-    x->slot = (uint16_t)(x->slot + 1u < x->slot_count ? x->slot + 1 : 0);
+    if (l->slot % GROUP_SLOTS == GROUP_SLOTS - 1)
+        group_renew(x, l->slot / GROUP_SLOTS);
+    l->slot = (uint16_t)(l->slot + 1u < x->slot_count ? l->slot + 1 : 0);
 }
 
 /* Starts the search of the next slot in this group whose bound has passed, if there is one. */
-static void slot_seek(struct ks *ks, struct expired_first *x)
+static void slot_seek(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
 {
     ks->p->evict_steps -= STEPS_PER_GROUP;
-    while (!bound_has_passed(&x->slots[x->slot], ks_now(ks))) {
-        slot_advance(x);
-        if (x->slot % GROUP_SLOTS == 0)
+    while (!bound_has_passed(&x->slots[l->slot], ks_now(ks))) {
+        slot_advance(x, l);
+        if (l->slot % GROUP_SLOTS == 0)
             return;
     }
-    ks_lock(ks, x->slot);
-    atomic_store_explicit(&x->slots[x->slot], 0, memory_order_seq_cst);
-    ks_unlock(ks, x->slot);
-    x->searching = true;
-    x->prefix = 0;
+    ks_lock(ks, l->slot);
+    atomic_store_explicit(&x->slots[l->slot], 0, memory_order_seq_cst);
+    ks_unlock(ks, l->slot);
+    l->searching = true;
+    l->prefix = 0;
 }
 
-static void chain_search(struct ks *ks, struct expired_first *x)
+static void chain_search(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
 {
-    uint64_t root = slot_root_at(ks->shared, x->slot, ks_epoch(ks->shared));
+    uint64_t root = slot_root_at(ks->shared, l->slot, ks_epoch(ks->shared));
     struct chain_expired found = {.first_ms = INT64_MAX};
     unsigned depth = 0;
     if (root)
-        found = chain_expire(ks, index_locate(root, x->prefix, &depth), x->slot);
-    slot_note(x, x->slot, found.first_ms);
-    x->credit += (int64_t)found.deleted * CREDIT_PER_DELETION - found.seen - 1;
+        found = chain_expire(ks, index_locate(root, l->prefix, &depth), l->slot);
+    slot_note(x, l->slot, found.first_ms);
+    l->credit += (int64_t)found.deleted * CREDIT_PER_DELETION - found.seen - 1;
     ks->p->evict_steps -=
         (int32_t)(STEPS_PER_CHAIN + found.seen + found.stale * STEPS_PER_EVICTION);
-    x->prefix = prefix_after(x->prefix, depth);
-    x->searching = x->prefix != 0;
-    if (!x->searching)
-        slot_advance(x);
+    l->prefix = prefix_after(l->prefix, depth);
+    l->searching = l->prefix != 0;
+    if (!l->searching)
+        slot_advance(x, l);
 }
 
-static bool step_locked(struct ks *ks, struct expired_first *x)
+static bool search_step(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
 {
-    /* Lcores' clocks differ a little, and the wall clock may be set back. */
-    int64_t elapsed_ms = ks_now(ks) - x->credited_ms;
+    /* The wall clock may be set back. */
+    int64_t elapsed_ms = ks_now(ks) - l->credited_ms;
     if (elapsed_ms > 0 || elapsed_ms < -1000) {
-        x->credit += llabs(elapsed_ms) * CREDIT_PER_MS;
-        x->credited_ms = ks_now(ks);
+        l->credit += llabs(elapsed_ms) * CREDIT_PER_MS;
+        l->credited_ms = ks_now(ks);
     }
-    if (x->credit > CREDIT_MAX)
-        x->credit = CREDIT_MAX;
-    if (x->credit <= 0 || (!x->searching && !group_seek(ks, x)))
+    if (l->credit > CREDIT_MAX)
+        l->credit = CREDIT_MAX;
+    if (l->credit <= 0 || (!l->searching && !group_seek(ks, x, l)))
         return false;
-    if (!x->searching)
-        slot_seek(ks, x);
-    if (x->searching)
-        chain_search(ks, x);
+    if (!l->searching)
+        slot_seek(ks, x, l);
+    if (l->searching)
+        chain_search(ks, x, l);
     return true;
 }
 
@@ -161,12 +160,7 @@ bool expired_first_step(struct ks *ks, struct expired_first *x, struct expired_f
     if (likely_true(l->idle_ms == ks_now(ks)))
         return false;
     expired_first_flush(x, l);
-    if (!slot_try_lock(&x->lock)) { /* another lcore is making room */
-        ks->p->evict_steps -= STEPS_PER_EVICTION;
-        return true;
-    }
-    bool advanced = step_locked(ks, x);
-    slot_unlock(&x->lock);
+    bool advanced = search_step(ks, x, l);
     if (!advanced)
         l->idle_ms = ks_now(ks);
     return advanced;

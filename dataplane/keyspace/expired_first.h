@@ -6,9 +6,10 @@
  * which they earn with time and with each key that they delete. They continue without limit as long
  * as one key in 64 that they examine has expired.
  *
- * Any lcore may call these functions. One lcore searches at a time.
+ * Any lcore may call these functions. Each has its own position and credit, and clears the bound of
+ * the slot that it searches, so the others skip that slot.
  *
- * Memory ordering: a writer lowers the slot's bound and then the group's. The searcher clears the
+ * Memory ordering: a writer lowers the slot's bound and then the group's. A searcher clears the
  * group's bound and then reads those of its slots. All of these accesses are seq_cst, so one of the
  * two restores the group's bound. A key is noted under its slot lock or later, and the slot's
  * bound is cleared under that lock, so the key lowers the new bound or is found by the search. */
@@ -17,13 +18,21 @@
 
 #define EXPIRY_NOTES 32
 
-/* An lcore's state; initially zero. Notes are applied in batches to overlap their cache misses. */
+/* An lcore's state. Notes are applied in batches to overlap their cache misses. */
 struct expired_first_lcore {
     int64_t expiry_ms[EXPIRY_NOTES];
     uint16_t slots[EXPIRY_NOTES];
     unsigned count;
     int64_t idle_ms; /* when expired_first_step() last had nothing to do */
+    bool searching;  /* in slot, from prefix on */
+    uint16_t slot;
+    uint64_t prefix;
+    int64_t credit;
+    int64_t credited_ms;
 };
+
+/* Prepares a zeroed state. */
+void expired_first_lcore_init(struct expired_first_lcore *l, unsigned index);
 
 /* Returns NULL when out of memory. */
 struct expired_first *expired_first_new(uint32_t slots);

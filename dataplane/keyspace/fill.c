@@ -122,5 +122,7 @@ void ks_replace_all(struct ks *ks, struct keyspace *from)
         slot_take(ks, from, (uint16_t)slot);
     databases_take(ks->shared, from);
     s3fifo_rescan(ks->shared->s3fifo);
-    ks_used_add(ks, sum_take(from, offsetof(struct ks_share, used_bytes)));
+    int64_t bytes = sum_take(from, offsetof(struct ks_share, used_bytes));
+    atomic_fetch_sub_explicit(&from->reserved_bytes, bytes, memory_order_relaxed);
+    ks_used_add(ks, bytes);
 }

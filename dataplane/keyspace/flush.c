@@ -71,7 +71,6 @@ uint64_t ks_used_bytes(const struct keyspace *k)
 {
     int64_t sum = 0;
     uint32_t n = atomic_load_explicit(&k->lcores, memory_order_acquire);
-#pragma GCC unroll 1 /* every write to a full cache comes here, and there are few lcores */
     for (const struct ks_share *share = k->shares; share < k->shares + n; share++)
         sum += atomic_load_explicit(&share->used_bytes, memory_order_relaxed) +
                atomic_load_explicit(&share->account_bytes, memory_order_relaxed);

@@ -1,4 +1,6 @@
 #include "ghost.h"
+#include <stdatomic.h>
+#include <string.h>
 #include <sys/mman.h>
 
 #define WAYS 16
@@ -8,6 +10,8 @@
 #define CAPACITY_MIN 768 /* one page */
 /* A time stamp wraps after 32 to 64 times the capacity, long after its cell has been reused. */
 #define STAMPS_PER_CAPACITY 2048
+/* Another lcore's eviction count may be so far ahead. Its keys then have the age 0. */
+#define STAMPS_AHEAD 1024u
 
 /* A cell: fingerprint 15 | from the main queue 1 | time stamp 16. It is 0 if empty. */
 #define CELL_STAMP 0xffffu
@@ -17,8 +21,25 @@
 #define SAMPLE_AGING_SHIFT 3
 
 struct ghost_set {
-    uint32_t cells[WAYS];
+    _Atomic(uint32_t) cells[WAYS];
 };
+
+/* The compiler does not vectorize atomic loads. Each aligned cell is still read as a whole. */
+static inline void set_read(const struct ghost_set *set, uint32_t cells[WAYS])
+{
+#ifdef SW_SANITIZE
+    for (unsigned i = 0; i < WAYS; i++)
+        cells[i] = atomic_load_explicit(&set->cells[i], memory_order_relaxed);
+#else
+    memcpy(cells, (const void *)set, sizeof(*set));
+#endif
+}
+
+static inline uint32_t cell_age(uint32_t cell, uint32_t now)
+{
+    uint32_t age = (now + STAMPS_AHEAD - cell) & CELL_STAMP;
+    return (age > STAMPS_AHEAD ? age : STAMPS_AHEAD) - STAMPS_AHEAD;
+}
 
 bool ghost_map(struct ghost *g, uint64_t keys)
 {
@@ -98,34 +119,38 @@ void ghost_add(struct ghost *g, uint64_t id, bool from_main)
     struct ghost_set *set = set_of(g, id);
     g->evictions[from_main]++;
     uint32_t small_now = stamp_now(g, false), main_now = stamp_now(g, true), oldest = 0;
+    uint32_t cells[WAYS];
+    set_read(set, cells);
 #pragma GCC unroll 1
     for (uint32_t i = 0; i < WAYS; i++) {
-        uint32_t cell = set->cells[i];
-        uint32_t small_age = (small_now - cell) & CELL_STAMP;
+        uint32_t cell = cells[i];
+        uint32_t small_age = cell_age(cell, small_now);
         small_age = cell & CELL_UNSAMPLED ? small_age : small_age >> SAMPLE_AGING_SHIFT;
-        uint32_t main_age = ((main_now - cell) & CELL_STAMP) * GHOST_MAIN_AGING;
+        uint32_t main_age = cell_age(cell, main_now) * GHOST_MAIN_AGING;
         uint32_t age = (cell & CELL_MAIN ? main_age : small_age) | (uint32_t)(cell == 0) << 24;
         uint32_t rank = age * WAYS + i;
         oldest = rank > oldest ? rank : oldest;
     }
-    set->cells[oldest % WAYS] = fingerprint_of(id) | (from_main ? CELL_MAIN | main_now : small_now);
+    uint32_t cell = fingerprint_of(id) | (from_main ? CELL_MAIN | main_now : small_now);
+    atomic_store_explicit(&set->cells[oldest % WAYS], cell, memory_order_relaxed);
 }
 
 bool ghost_take(struct ghost *g, uint64_t id, struct ghost_hit *hit)
 {
     struct ghost_set *set = set_of(g, id);
-    uint32_t fingerprint = fingerprint_of(id), found = 0;
+    uint32_t fingerprint = fingerprint_of(id), found = 0, cells[WAYS];
+    set_read(set, cells);
 #pragma GCC unroll 1
     for (uint32_t i = 0; i < WAYS; i++) {
-        uint32_t way = (i + 1) * ((set->cells[i] & CELL_FINGERPRINT) == fingerprint);
+        uint32_t way = (i + 1) * ((cells[i] & CELL_FINGERPRINT) == fingerprint);
         found = way > found ? way : found;
     }
     if (found == 0)
         return false;
-    uint32_t cell = set->cells[found - 1];
-    set->cells[found - 1] = 0;
+    uint32_t cell = cells[found - 1];
+    atomic_store_explicit(&set->cells[found - 1], 0, memory_order_relaxed);
     hit->from_main = cell & CELL_MAIN;
     hit->sampled = !(cell & (CELL_UNSAMPLED | CELL_MAIN));
-    hit->age = (uint64_t)((stamp_now(g, hit->from_main) - cell) & CELL_STAMP) << g->stamp_shift;
+    hit->age = (uint64_t)cell_age(cell, stamp_now(g, hit->from_main)) << g->stamp_shift;
     return true;
 }

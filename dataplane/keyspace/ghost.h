@@ -4,8 +4,12 @@
  * The set is a lossy cache of 16-way sets. A lookup of an unknown key succeeds once in 2,000 times,
  * and an overfull set forgets its oldest key. Neither affects more than the choice of a queue.
  *
- * Mapping and unmapping a large table take milliseconds, so both are done in slices. The caller
- * provides mutual exclusion. A zeroed struct has no table. */
+ * Mapping and unmapping a large table take milliseconds, so both are done in slices. A zeroed
+ * struct has no table.
+ *
+ * Several lcores may use one table without a lock, each through its own copy of struct ghost, whose
+ * eviction counts the caller keeps roughly equal. A cell is written with one relaxed store, and a
+ * set is read with a racing vector load. Concurrent changes of a set can lose a key. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>

@@ -4,6 +4,7 @@
 #include "config.h"
 #include "hash_slots.h"
 #include "ks_internal.h"
+#include "reservation.h"
 #include "s3fifo.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
@@ -224,7 +225,7 @@ struct ks *ks_new(struct keyspace *k, unsigned index, uint64_t seed)
     struct ks *ks = calloc(1, sizeof(*ks));
     struct ks_private *p = calloc(1, sizeof(*p));
     struct evict_pool *pool = evict_pool_new();
-    struct s3fifo_lcore *s3fifo = s3fifo_lcore_new();
+    struct s3fifo_lcore *s3fifo = s3fifo_lcore_new(index);
     if (!ks || !p || !pool || !s3fifo || !retire_init(&p->retire)) {
         free(pool);
         free(s3fifo);
@@ -247,6 +248,7 @@ struct ks *ks_new(struct keyspace *k, unsigned index, uint64_t seed)
     rng_seed(&p->rng, seed);
     stock_init(&p->stock);
     lcores_raise(k, index + 1);
+    reservation_resize(p, RESERVATION_WINDOW_MAX);
     return ks;
 }
 
@@ -260,6 +262,7 @@ void ks_free(struct ks *ks)
     while (flush_walk(ks, ks->shared->slots)) {
     }
     retire_fini(ks);
+    reservation_resize(p, 0);
     stock_fini(&p->stock);
     free(p->versions);
     free(p->evict_pool);

@@ -73,7 +73,11 @@ struct keyspace {
     int64_t stale_parts;          /* walks and detached indexes that are left */
     /* Indexes that FLUSHDB took away and that are being freed; w, r: all, relaxed. */
     _Atomic(uint32_t) dropped_parts;
-    _Atomic(uint32_t) watch_count; /* and waiting keys: slots that FLUSHALL must visit */
+    /* reservation.h: the sums of all handles' reservations and of their windows. */
+    _Alignas(2 * CACHE_LINE) _Atomic(int64_t) reserved_bytes;
+    _Atomic(int64_t) reserve_windows;
+    _Alignas(2 * CACHE_LINE) _Atomic(uint32_t)
+        watch_count; /* and waiting keys: slots that FLUSHALL must visit */
     /* For ks_interest(); w: the holder of the key's slot lock, r: any, relaxed. */
     _Atomic(uint32_t) watched_keys, waited_keys, waited_keys_also_gone;
     _Alignas(CACHE_LINE) _Atomic(uint32_t)
@@ -122,6 +126,7 @@ struct ks_private {
     struct ks_tally *tallies;
     unsigned index;
     struct rng rng;
+    int64_t reserve_unused, reserve_window; /* reservation.h; 0 <= unused <= window */
 
     bool alone;      /* one_lcore.h */
     int held;        /* by ks_lock() or section_try(), or NO_SLOT */
@@ -167,7 +172,7 @@ struct ks_private {
     int64_t evict_credit;   /* evicted while over maxmemory, less what was let in since */
     int64_t evict_expected; /* share->used_bytes with what was let in; 0: not known */
     int32_t evict_steps;    /* left of the round's */
-    bool evict_summed;      /* the pool has counted the keys in this round */
+    bool s3fifo_used;       /* this lcore may have records in the queues, or in its batches */
     int64_t evict_again_ms; /* not on our own before that */
     uint32_t dropped_seen;  /* k->dropped_parts, over maxmemory … */
     int64_t dropped_ms;     /* … and since when it is that */
@@ -228,9 +233,24 @@ static inline unsigned database_range(const struct keyspace *k, unsigned number)
     return slot_range(k, in.first);
 }
 
+/* ---- reservation.c ---- */
+/* Makes the handle's unused reservation half of its window. */
+void reservation_renew(struct ks_private *p);
+/* Sets the window; 0 gives up the unused reservation. */
+void reservation_resize(struct ks_private *p, int64_t window);
+/* Adapts the window to maxmemory and to the number of lcores. */
+void reservation_follow(struct ks_private *p, uint64_t max);
+static inline void reservation_use(struct ks_private *p, int64_t bytes)
+{
+    p->reserve_unused -= bytes;
+    if (likely_false((uint64_t)p->reserve_unused > (uint64_t)p->reserve_window))
+        reservation_renew(p);
+}
+
 static inline void ks_used_add(struct ks *ks, int64_t bytes)
 {
     share_add(&ks->p->share->used_bytes, bytes);
+    reservation_use(ks->p, bytes);
 }
 
 static inline uint64_t slot_root(const struct keyspace *k, uint16_t slot)

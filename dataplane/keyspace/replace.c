@@ -3,6 +3,7 @@
 #include "hot.h"
 #include "ks_internal.h"
 #include "plain.h"
+#include "reservation.h"
 
 bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
 {
@@ -10,7 +11,7 @@ bool ks_replaces_begin(struct ks *ks, struct ks_replaces *r)
     uint64_t max = (uint64_t)config_get()->maxmemory_bytes;
     uint32_t hooks = ks_tells(k);
     if (ks->crowded || cut_lives(k) || hooks >= TELL_KEYS || clock_counts_accesses() ||
-        (max > 0 && ks_used_bytes(k) > max))
+        (max > 0 && ks_used_may_exceed(ks, max)))
         return false;
     r->notifies = hooks & TELL_CHANGES;
     r->clock = clock_lru(ks_now(ks));

@@ -6,7 +6,7 @@
  * main queue directly. At the end of the main queue, a key that has had hits goes round again. A
  * key of more than twice the mean size needs two hits for each of these steps, and one far below
  * the mean size needs none for the first. The small queue's share and the admission to the main
- * queue adapt to the workload (s3fifo_queues.c).
+ * queue adapt to the workload (s3fifo_route.c).
  *
  * All lcores and databases share the queues (s3fifo_queues.h). They hold records, not pointers: a
  * slot, 40 bits of the hash, and a tag that is also in the entry's clock (entry_clock.h). So an
@@ -38,7 +38,7 @@ static inline bool s3fifo_is_on(const struct keyspace *k)
  * lcore's. */
 struct s3fifo *s3fifo_new(uint32_t slots);
 void s3fifo_free(struct s3fifo *s);
-struct s3fifo_lcore *s3fifo_lcore_new(void);
+struct s3fifo_lcore *s3fifo_lcore_new(unsigned index);
 
 /* [locked] Sets the clock of e before it is published, and queues the key if it is new. old is the
  * entry that e replaces, or NULL. Only while s3fifo_is_on(). */
@@ -51,6 +51,6 @@ void s3fifo_resized(struct ks *ks, int64_t delta_bytes);
 bool s3fifo_evict_step(struct ks *ks);
 /* Keys have been added without s3fifo_store(), so all must be queued again. Any lcore. */
 void s3fifo_rescan(struct s3fifo *s);
-/* Once per loop iteration, if the policy is S3-FIFO or the mode is not S3FIFO_OFF: follows the
- * policy and does one slice of background work. Returns true if more is left. */
+/* Once per loop iteration, if the policy is S3-FIFO, the mode is not S3FIFO_OFF or s3fifo_used is
+ * set: follows the policy and does one slice of background work. Returns true if more is left. */
 bool s3fifo_upkeep(struct ks *ks);

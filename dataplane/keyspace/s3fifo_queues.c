@@ -2,12 +2,15 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-#define TARGET_STEP 2 /* records */
-#define TARGET_EXTRA_TENTHS_MAX 7
-#define GROWTH_STEPS_PER_PROMOTION 3
-/* One key in GHOST_SAMPLE_EVERY reports a loop, so the reports of a loop overlap. */
-#define FILLS_PER_LOOP_REPORT (4 * GHOST_SAMPLE_EVERY)
-#define NEW_KEYS_AVERAGED 32
+/* One chunk of every lcore together make this fraction of the records, or CHUNKS_RECORDS_MIN. */
+#define CHUNKS_DIVISOR 64
+#define CHUNKS_RECORDS_MIN 32
+/* A shorter chunk wastes much memory, so up to this length a larger fraction is allowed. */
+#define SHORT_CHUNK_RECORDS 6
+#define SHORT_CHUNKS_DIVISOR 8
+/* A batch is overdue when every lcore could have moved so many chunks past it. */
+#define OVERDUE_CHUNKS 4
+#define PREFETCH_RECORDS 16
 
 /* Mapped like the keyspace that points to it, so that a leak checker treats them alike when the
  * node exits without freeing either. */
@@ -17,6 +20,8 @@ struct s3fifo *s3fifo_new(uint32_t slots)
         mmap(NULL, sizeof(*s), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (s == MAP_FAILED)
         return NULL;
+    for (unsigned queue = 0; queue < QUEUES; queue++)
+        record_queue_init(&s->queues[queue]);
     s->expired = expired_first_new(slots);
     if (s->expired)
         return s;
@@ -24,21 +29,33 @@ struct s3fifo *s3fifo_new(uint32_t slots)
     return NULL;
 }
 
+static void ghost_free(struct ghost *g)
+{
+    while (g && !ghost_unmap_some(g)) {
+    }
+    free(g);
+}
+
 void s3fifo_free(struct s3fifo *s)
 {
     if (!s)
         return;
-    while (record_queue_drop_chunk(&s->queues[ROUTE_SMALL]) ||
-           record_queue_drop_chunk(&s->queues[ROUTE_MAIN]) || !ghost_unmap_some(&s->ghost) ||
-           !ghost_unmap_some(&s->upkeep.rising) || !ghost_unmap_some(&s->upkeep.fading)) {
-    }
+    for (unsigned queue = 0; queue < QUEUES; queue++)
+        record_queue_fini(&s->queues[queue]);
+    ghost_free(atomic_load_explicit(&s->ghost, memory_order_relaxed));
+    ghost_free(s->upkeep.rising);
     expired_first_free(s->expired);
     munmap(s, sizeof(*s));
 }
 
-struct s3fifo_lcore *s3fifo_lcore_new(void)
+struct s3fifo_lcore *s3fifo_lcore_new(unsigned index)
 {
-    return calloc(1, sizeof(struct s3fifo_lcore));
+    struct s3fifo_lcore *l = calloc(1, sizeof(*l));
+    if (!l)
+        return NULL;
+    l->tag_state = index * 0x9e3779b9u;
+    expired_first_lcore_init(&l->expiries, index);
+    return l;
 }
 
 void s3fifo_rescan(struct s3fifo *s)
@@ -46,219 +63,129 @@ void s3fifo_rescan(struct s3fifo *s)
     atomic_store_explicit(&s->rescan, true, memory_order_relaxed);
 }
 
-static uint64_t queued_count(const struct s3fifo *s)
+static uint32_t lcore_count(const struct ks *ks)
 {
-    return s->queues[ROUTE_SMALL].count + s->queues[ROUTE_MAIN].count;
+    return atomic_load_explicit(&ks->shared->lcores, memory_order_relaxed);
 }
 
-static int64_t queued_bytes(const struct s3fifo *s)
+uint64_t queues_length(const struct ks *ks, enum record_route queue)
 {
-    return (int64_t)(s->queues[ROUTE_SMALL].bytes + s->queues[ROUTE_MAIN].bytes);
+    const struct s3fifo_lcore *l = ks->p->s3fifo;
+    return record_queue_count(&ks->shared->s3fifo->queues[queue]) + l->staged[queue].count +
+           l->incoming[queue].count - l->incoming[queue].next;
 }
 
-static uint64_t record_id(uint64_t record)
+void queues_size_chunks(struct ks *ks, uint64_t records)
 {
-    return record & ~UINT64_C(0xff00);
-}
-
-static uint64_t small_target(const struct s3fifo *s)
-{
-    return queued_count(s) / 10 + s->tuning.small_extra;
-}
-
-/* Returns true if the small queue also holds room that the main queue has not claimed yet, as it
- * does when the cache first fills. The margin allows for the lcores' batches. */
-static bool small_is_overfull(const struct s3fifo *s, uint64_t tenth)
-{
-    return s->queues[ROUTE_SMALL].count > small_target(s) + tenth / 2;
-}
-
-static bool favours_recency(const struct s3fifo *s)
-{
-    return s->tuning.small_extra > queued_count(s) * 3 / 20;
-}
-
-/* A miss among the last keys that left a queue is a hit that the queue would have had with a tenth
- * of the cache more. The small queue's target moves until both queues have equally many of them.
- * Growth needs promotions, because a loop has such misses too but gains nothing from LRU order.
- * It also waits while the small queue is overfull: the main queue then evicts nothing, so it has no
- * misses to compare with, and a higher target would not lengthen the small queue. */
-static void target_adapt(struct s3fifo *s, const struct ghost_hit *hit, uint64_t tenth)
-{
-    struct s3fifo_tuning *t = &s->tuning;
-    if (hit->age >= tenth)
-        return;
-    if (hit->from_main) {
-        t->small_extra -= t->small_extra < TARGET_STEP ? t->small_extra : TARGET_STEP;
-    } else if (t->growth_left > 0 && !small_is_overfull(s, tenth)) {
-        t->growth_left--;
-        t->small_extra += TARGET_STEP;
+    uint64_t all = records / CHUNKS_DIVISOR;
+    uint64_t most = (all > CHUNKS_RECORDS_MIN ? all : CHUNKS_RECORDS_MIN) / lcore_count(ks);
+    if (most < SHORT_CHUNK_RECORDS) {
+        most = records / SHORT_CHUNKS_DIVISOR / lcore_count(ks);
+        most = most < SHORT_CHUNK_RECORDS ? most : SHORT_CHUNK_RECORDS;
     }
+    unsigned count = RECORD_CHUNK_MAX;
+    while (count > most) /* the size of a chunk stays a power of two */
+        count = count / 2 - 1;
+    ks->p->s3fifo->chunk_records = count > 0 ? count : 1;
 }
 
-/* Counts a key that has reached the end of the main queue. */
-static void main_advance(struct s3fifo *s)
+static uint64_t overdue_records(const struct ks *ks)
 {
-    struct s3fifo_tuning *t = &s->tuning;
-    if (++t->main_steps < s->queues[ROUTE_MAIN].count / 4)
-        return;
-    t->main_steps = 0;
-    for (unsigned i = MAIN_MARKS - 1; i > 0; i--)
-        t->main_marks[i] = t->main_marks[i - 1];
-    t->main_marks[0] = t->small_evictions;
+    return (uint64_t)OVERDUE_CHUNKS * lcore_count(ks) * ks->p->s3fifo->chunk_records;
 }
 
-/* Returns true if a key that the ghost set remembers enters the main queue. */
-static bool ghost_admits(const struct s3fifo *s, const struct ghost_hit *hit, uint64_t tenth)
-{
-    const struct s3fifo_tuning *t = &s->tuning;
-    if (hit->from_main)
-        return favours_recency(s) && hit->age < GHOST_MAIN_AGING * tenth;
-    if (hit->age >= 9 * tenth)
-        return false;
-    /* If the main queue has gone round meanwhile, it would probably evict the key before its next
-     * use too. In a loop, admitting such keys displaces others just before they are needed. */
-    return favours_recency(s) || hit->age <= t->small_evictions - t->main_marks[MAIN_MARKS - 1];
-}
-
-/* Returns the queue for a new key, and adapts the policy to what the ghost set knows about it. */
-static enum record_route route_new(struct s3fifo *s, uint64_t record)
-{
-    struct s3fifo_tuning *t = &s->tuning;
-    struct ghost_hit hit;
-    uint64_t tenth = queued_count(s) / 10;
-    if (s->ghost.sets && ghost_take(&s->ghost, record_id(record), &hit)) {
-        target_adapt(s, &hit, tenth);
-        if (ghost_admits(s, &hit, tenth))
-            return ROUTE_MAIN;
-        if (hit.sampled && hit.age >= 9 * tenth)
-            t->fills_left = FILLS_PER_LOOP_REPORT;
-    }
-    if (likely_true(t->fills_left == 0))
-        return ROUTE_SMALL;
-    /* A loop that is longer than the ghost set promotes no keys, so the small queue keeps the main
-     * queue's unused share and has no hits. Any fixed part of the loop is a better use of it. */
-    t->fills_left--;
-    return small_is_overfull(s, tenth) ? ROUTE_MAIN : ROUTE_SMALL;
-}
-
-static void record_deliver(struct s3fifo *s, uint64_t record, enum record_route route)
-{
-    if (route == ROUTE_SPARED || route == ROUTE_EVICTED_MAIN)
-        main_advance(s);
-    s->tuning.small_evictions += route == ROUTE_EVICTED_SMALL;
-    if (route == ROUTE_PROMOTED)
-        s->tuning.growth_left = GROWTH_STEPS_PER_PROMOTION;
-    if (route == ROUTE_NEW)
-        route = route_new(s, record);
-    else if (route == ROUTE_PROMOTED || route == ROUTE_SPARED)
-        route = ROUTE_MAIN;
-    if (route < QUEUES) {
-        if (likely_false(!record_queue_push(&s->queues[route], record)))
-            s3fifo_rescan(s);
-    } else if (s->ghost.sets) {
-        ghost_add(&s->ghost, record_id(record), route == ROUTE_EVICTED_MAIN);
-    } else {
-        s->wants_ghost = true;
-    }
-}
-
-static void new_key_bytes_update(struct s3fifo_tuning *t, struct s3fifo_lcore *l)
-{
-    if (l->added_count == 0)
-        return;
-    int64_t weight = l->added_count < NEW_KEYS_AVERAGED ? l->added_count : NEW_KEYS_AVERAGED;
-    t->new_key_bytes +=
-        (l->added_bytes / l->added_count - t->new_key_bytes) * weight / NEW_KEYS_AVERAGED;
-    l->added_bytes = l->added_count = 0;
-}
-
-/* The target is a share of the memory, but records do not hold sizes. It is therefore a share of
- * the records, reduced while new keys are larger than the average key. */
-static int64_t small_excess(struct s3fifo *s, const struct s3fifo_lcore *l)
-{
-    const struct s3fifo_incoming *small = &l->incoming[ROUTE_SMALL];
-    uint64_t extra_max = queued_count(s) / 10 * TARGET_EXTRA_TENTHS_MAX;
-    if (s->tuning.small_extra > extra_max)
-        s->tuning.small_extra = extra_max;
-    int64_t target = (int64_t)small_target(s);
-    if (l->mean_bytes > 0 && s->tuning.new_key_bytes > l->mean_bytes)
-        target = target * l->mean_bytes / s->tuning.new_key_bytes;
-    return (int64_t)(s->queues[ROUTE_SMALL].count + small->count - small->next) - target;
-}
-
-/* Delivers the outgoing records, and refills the incoming batch of a queue unless it is QUEUES. */
-static void queues_exchange(struct ks *ks, unsigned queue)
+static void batch_push(struct ks *ks, enum record_route queue, struct s3fifo_batch *b)
 {
     struct s3fifo *s = ks->shared->s3fifo;
+    ks->p->s3fifo_used = true;
+    if (b->next < b->count &&
+        !record_queue_push(ks, &s->queues[queue], b->records + b->next, b->count - b->next))
+        s3fifo_rescan(s);
+    b->next = b->count = 0;
+    b->overdue_at = 0;
+}
+
+void queues_push(struct ks *ks, enum record_route queue)
+{
+    batch_push(ks, queue, &ks->p->s3fifo->staged[queue]);
+}
+
+void queues_release_overdue(struct ks *ks)
+{
     struct s3fifo_lcore *l = ks->p->s3fifo;
-    slot_lock(&s->lock);
-    int64_t bytes = queued_bytes(s);
-    /* The queues are drained under this lock after the mode has changed, and must stay empty. */
-    unsigned count = s3fifo_is_on(ks->shared) ? l->outgoing_count : 0;
-    for (unsigned i = 0; s->ghost.sets && i < count; i++)
-        if (l->routes[i] >= ROUTE_NEW)
-            ghost_prefetch(&s->ghost, record_id(l->outgoing[i]));
+    for (unsigned queue = 0; queue < QUEUES; queue++) {
+        const struct record_queue *q = &ks->shared->s3fifo->queues[queue];
+        struct s3fifo_batch *in = &l->incoming[queue], *staged = &l->staged[queue];
+        if (in->next < in->count && record_queue_taken(q) > in->overdue_at)
+            batch_push(ks, queue, in);
+        if (staged->count == 0)
+            continue;
+        uint64_t pushed = record_queue_pushed(q);
+        if (staged->overdue_at == 0)
+            staged->overdue_at = pushed + overdue_records(ks);
+        /* Other lcores may need these keys if the queue is empty. */
+        if (pushed > staged->overdue_at || pushed == record_queue_taken(q))
+            batch_push(ks, queue, staged);
+    }
+}
+
+/* Each loop prefetches what the next one reads, so the cache misses of the records overlap. */
+static void records_prefetch(const struct keyspace *k, const uint64_t *records, unsigned count)
+{
+    const struct bucket *buckets[PREFETCH_RECORDS];
+    unsigned depths[PREFETCH_RECORDS];
+    uint64_t words[PREFETCH_RECORDS];
+    for (unsigned i = 0; i < count; i++) {
+        __builtin_prefetch(&k->reads[record_slot(records[i])]);
+        __builtin_prefetch(&k->writes[record_slot(records[i])], 1);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t root = slot_root_at(k, record_slot(records[i]), ks_epoch(k));
+        buckets[i] = root ? index_locate(root, records[i], &depths[i]) : NULL;
+    }
     for (unsigned i = 0; i < count; i++)
-        record_deliver(s, l->outgoing[i], l->routes[i]);
-    l->outgoing_count = 0;
-    if (queue < QUEUES) {
-        struct s3fifo_incoming *in = &l->incoming[queue];
-        in->next = 0;
-        in->count = record_queue_take(&s->queues[queue], in->records, INCOMING_BATCH);
-    }
-    new_key_bytes_update(&s->tuning, l);
-    l->small_excess = small_excess(s, l);
-    l->favours_recency = favours_recency(s);
-    l->upkeep_due |= s->wants_ghost;
-    ks_account(ks, queued_bytes(s) - bytes);
-    slot_unlock(&s->lock);
-}
-
-void queues_flush(struct ks *ks)
-{
-    queues_exchange(ks, QUEUES);
-}
-
-/* Each loop prefetches what the next one reads, so the cache misses of a batch overlap. */
-static void incoming_prefetch(const struct keyspace *k, const struct s3fifo_incoming *in)
-{
-    const struct bucket *buckets[INCOMING_BATCH];
-    unsigned depths[INCOMING_BATCH];
-    uint64_t words[INCOMING_BATCH];
-    for (unsigned i = 0; i < in->count; i++) {
-        __builtin_prefetch(&k->reads[record_slot(in->records[i])]);
-        __builtin_prefetch(&k->writes[record_slot(in->records[i])], 1);
-    }
-    for (unsigned i = 0; i < in->count; i++) {
-        uint64_t root = slot_root_at(k, record_slot(in->records[i]), ks_epoch(k));
-        buckets[i] = root ? index_locate(root, in->records[i], &depths[i]) : NULL;
-    }
-    for (unsigned i = 0; i < in->count; i++)
         __builtin_prefetch(buckets[i]);
-    for (unsigned i = 0; i < in->count; i++) {
+    for (unsigned i = 0; i < count; i++) {
         words[i] = 0;
         if (!buckets[i])
             continue;
-        unsigned found = bucket_marked(buckets[i], hash_mark(in->records[i], depths[i]));
+        unsigned found = bucket_marked(buckets[i], hash_mark(records[i], depths[i]));
         words[i] = bucket_word(buckets[i], found ? (unsigned)__builtin_ctz(found) : BUCKET_LAST);
     }
-    for (unsigned i = 0; i < in->count; i++)
+    for (unsigned i = 0; i < count; i++)
         if (words[i] != 0) /* the entry, or else the next bucket of the chain */
             entry_header_prefetch(word_entry(words[i]));
+}
+
+/* Takes the next chunk. Returns false if the queue and this lcore's batches for it are empty. */
+static hot_noinline bool incoming_fill(struct ks *ks, enum record_route queue)
+{
+    struct record_queue *q = &ks->shared->s3fifo->queues[queue];
+    struct s3fifo_batch *in = &ks->p->s3fifo->incoming[queue];
+    in->next = 0;
+    in->count = record_queue_take(ks, q, in->records);
+    if (in->count == 0) {
+        queues_flush(ks);
+        queues_push(ks, queue);
+        in->count = record_queue_take(ks, q, in->records);
+    }
+    /* Returning a batch gives its keys another pass, so it is kept for as long as a pass takes. */
+    in->overdue_at = record_queue_pushed(q) + overdue_records(ks);
+    return in->count > 0;
 }
 
 bool queues_take(struct ks *ks, enum record_route queue, uint64_t *record)
 {
     struct s3fifo_lcore *l = ks->p->s3fifo;
-    struct s3fifo_incoming *in = &l->incoming[queue];
-    if (in->next == in->count) {
-        queues_exchange(ks, queue);
-        if (in->count == 0)
-            return false;
-        incoming_prefetch(ks->shared, in);
-    } else if (l->outgoing_count >= OUTGOING_BATCH) {
+    struct s3fifo_batch *in = &l->incoming[queue];
+    if (queues_flush_is_due(l))
         queues_flush(ks);
+    if (in->next == in->count && !incoming_fill(ks, queue))
+        return false;
+    if (in->next % PREFETCH_RECORDS == 0) {
+        unsigned left = in->count - in->next;
+        records_prefetch(ks->shared, in->records + in->next,
+                         left < PREFETCH_RECORDS ? left : PREFETCH_RECORDS);
     }
     *record = in->records[in->next++];
     if (in->next < in->count) /* the CPU drops many of the batch's prefetches */

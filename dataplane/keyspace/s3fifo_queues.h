@@ -1,8 +1,14 @@
 /* The queues and the ghost set of S3-FIFO, and each lcore's batches of records on their way in and
  * out. Private to the s3fifo*.c files.
  *
- * One spinlock protects the queues and the ghost set. An lcore takes it once per batch, possibly
- * under a slot lock, and takes no other lock under it. Their memory counts as used memory. */
+ * No lock protects the queues (record_queue.h) or the ghost set (ghost.h). A record passes through
+ * three private batches: outgoing, until its queue is chosen; staged, until a chunk is full; and
+ * incoming, after its chunk was taken. Batches are short enough that all lcores together hold only
+ * a few percent of the records, so the order is nearly that of one lcore. The memory of the queues
+ * and the ghost set counts as used memory.
+ *
+ * Memory ordering: the ghost set's address is stored with release and protected by RCU. The tuning
+ * is relaxed, and an update may be lost, which affects only the choice of a victim. */
 #pragma once
 #include "expired_first.h"
 #include "ghost.h"
@@ -40,68 +46,101 @@ enum record_route {
 
 /* The progress of background work (s3fifo_upkeep.c). */
 struct s3fifo_upkeep {
-    _Atomic(uint32_t) lock; /* of this struct; taken before slot locks, and never waited for */
-    bool walking;           /* queueing all keys; the position follows */
+    _Atomic(uint32_t) lock;  /* of this struct; taken before slot locks, and never waited for */
+    _Atomic(int64_t) ran_ms; /* also read without the lock; relaxed */
+    bool walking;            /* queueing all keys; the position follows */
     uint32_t walk_slot;
     uint64_t walk_prefix;
-    int64_t walked_ms;           /* when the last walk ended */
-    uint64_t unchecked[QUEUES];  /* records that compaction has yet to visit */
-    struct ghost rising, fading; /* being faulted in, and being unmapped */
+    int64_t walked_ms;          /* when the last walk ended */
+    uint64_t unchecked[QUEUES]; /* records that compaction has yet to visit */
+    struct ghost *rising;       /* being faulted in, or NULL */
 };
 
 #define MAIN_MARKS 3
 
 /* What the policy has learned about the workload; see route_new(). */
 struct s3fifo_tuning {
-    uint64_t small_extra;  /* records by which the small queue's target exceeds a tenth */
-    unsigned growth_left;  /* steps by which it may grow before the next promotion */
-    unsigned fills_left;   /* new keys that may fill the main queue's unused share */
-    int64_t new_key_bytes; /* moving average of the size of recently added keys */
-    uint64_t small_evictions;
-    /* small_evictions after each of the main queue's last quarter passes, the latest first. */
-    uint64_t main_marks[MAIN_MARKS];
-    uint64_t main_steps; /* since the latest mark */
+    _Atomic(int64_t) small_extra;   /* records by which the small queue's target exceeds a tenth */
+    _Atomic(int64_t) new_key_bytes; /* moving average of the size of recently added keys */
+    /* The small queue's evictions after each of the main queue's last quarter passes, the latest
+     * first. */
+    _Atomic(uint64_t) main_marks[MAIN_MARKS];
+    _Atomic(uint64_t) main_steps; /* since the latest mark */
 };
 
 struct s3fifo {
     struct expired_first *expired;
-    _Atomic(bool) rescan; /* s3fifo_rescan(); relaxed */
-    _Alignas(CACHE_LINE) _Atomic(uint32_t) lock;
+    _Atomic(struct ghost *) ghost; /* or NULL; w: the holder of upkeep.lock */
+    _Atomic(bool) wants_ghost;     /* a key was evicted while there was no ghost set */
+    _Atomic(bool) rescan;          /* s3fifo_rescan(); relaxed */
     struct record_queue queues[QUEUES];
-    struct ghost ghost;
-    bool wants_ghost; /* a key was evicted while there was no ghost set */
-    struct s3fifo_tuning tuning;
-    _Alignas(CACHE_LINE) struct s3fifo_upkeep upkeep;
+    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) evictions[QUEUES]; /* the ghost set's clocks */
+    _Alignas(2 * CACHE_LINE) struct s3fifo_tuning tuning;
+    _Alignas(2 * CACHE_LINE) struct s3fifo_upkeep upkeep;
+    _Atomic(int64_t) mean_bytes; /* used memory per key; 0 if not known */
 };
 
-#define OUTGOING_BATCH 32 /* records that are worth taking the lock for */
-#define OUTGOING_MAX 128
-#define INCOMING_BATCH 16
+#define OUTGOING_MAX (3 * RECORD_CHUNK_MAX)
+
+struct s3fifo_batch {
+    unsigned next, count;
+    /* If the queue's counter passes this while the batch is not empty, the lcore is much slower
+     * than others. The counter is `taken` for an incoming batch and `pushed` for a staged one. */
+    uint64_t overdue_at;
+    uint64_t records[RECORD_CHUNK_MAX];
+};
 
 struct s3fifo_lcore {
-    uint64_t outgoing[OUTGOING_MAX];
-    uint8_t routes[OUTGOING_MAX];
     unsigned outgoing_count;
-    struct s3fifo_incoming {
-        uint64_t records[INCOMING_BATCH];
-        unsigned next, count;
-    } incoming[QUEUES];
+    unsigned chunk_records;           /* the length at which a staged batch is pushed */
     int64_t small_excess;             /* estimate of the small queue's length above its target */
     unsigned spared;                  /* keys queued again, less an allowance for each eviction */
-    int64_t mean_bytes;               /* used memory per key; 0 if not known */
-    int64_t added_bytes, added_count; /* new keys since the last exchange with the queues */
+    int64_t mean_bytes;               /* a recent value of s3fifo.mean_bytes */
+    int64_t added_bytes, added_count; /* new keys since the last flush */
     bool favours_recency;             /* the small queue's target is above a quarter */
+    unsigned growth_left;             /* steps by which it may grow before the next promotion */
+    unsigned fills_left;              /* new keys that may fill the main queue's unused share */
     uint32_t tag_state;
-    struct expired_first_lcore expiries;
     /* Background work runs once per millisecond, after a change of policy, and while it is due. */
     int64_t upkeep_ms;
     int upkeep_policy;
     bool upkeep_due;
+    struct expired_first_lcore expiries;
+    uint64_t outgoing[OUTGOING_MAX];
+    uint8_t routes[OUTGOING_MAX];
+    struct s3fifo_batch staged[QUEUES], incoming[QUEUES];
 };
 
-/* Moves the lcore's outgoing records to the shared queues. Records for which there is no memory
- * are dropped, and a rescan is requested. */
+/* Routes the lcore's outgoing records to the ghost set and to its staged batches, and updates its
+ * estimates (s3fifo_route.c). */
 void queues_flush(struct ks *ks);
+
+/* An insert into a full cache makes two records, one for the new key and one for the victim. */
+static inline bool queues_flush_is_due(const struct s3fifo_lcore *l)
+{
+    return l->outgoing_count > 0 && l->outgoing_count >= 2 * l->chunk_records;
+}
+
+/* Pushes the lcore's staged batch, if it has records. When out of memory, it drops them and
+ * requests a rescan. */
+void queues_push(struct ks *ks, enum record_route queue);
+
+/* Appends a record to the lcore's staged batch. */
+static inline void queues_stage(struct ks *ks, enum record_route queue, uint64_t record)
+{
+    struct s3fifo_lcore *l = ks->p->s3fifo;
+    struct s3fifo_batch *staged = &l->staged[queue];
+    staged->records[staged->count++] = record;
+    if (likely_false(staged->count >= l->chunk_records))
+        queues_push(ks, queue);
+}
+
+/* Returns the length of a queue, including this lcore's batches but not those of others. */
+uint64_t queues_length(const struct ks *ks, enum record_route queue);
+/* Sets the lcore's chunk_records for queues of that total length. */
+void queues_size_chunks(struct ks *ks, uint64_t records);
+/* Pushes the lcore's overdue batches, so that an idle lcore protects no key from eviction. */
+void queues_release_overdue(struct ks *ks);
 
 static inline void queues_put(struct ks *ks, uint64_t record, enum record_route route)
 {

@@ -94,12 +94,7 @@ static void admit_and_store(struct ks *ks, unsigned i)
 
 static uint64_t records(const struct ks *ks)
 {
-    const struct s3fifo *s = ks->shared->s3fifo;
-    const struct s3fifo_incoming *in = ks->p->s3fifo->incoming;
-    uint64_t count = 0;
-    for (unsigned i = 0; i < QUEUES; i++)
-        count += s->queues[i].count + in[i].count - in[i].next;
-    return count;
+    return queues_length(ks, ROUTE_SMALL) + queues_length(ks, ROUTE_MAIN);
 }
 
 static uint8_t frequency_of(struct ks *ks, unsigned i)
@@ -282,27 +277,50 @@ static void test_a_copied_clock_keeps_the_record(void **state)
     assert_int_equal(present(ks, 0, 100), 0);
 }
 
-/* Cache-aside on a number of objects instead of bytes. */
-static double replay(struct ks *ks, unsigned (*next)(struct rng *rng, unsigned i))
+enum { LCORES = 32, OBJECTS = 2000, ACCESSES = 100000 };
+
+/* Cache-aside on a number of objects instead of bytes. lcore_of() chooses the lcore of each access;
+ * if it is NULL, the node has only one. */
+static double replay_on(struct ks *first, unsigned (*next)(struct rng *rng, unsigned i),
+                        unsigned (*lcore_of)(struct rng *rng, unsigned i))
 {
-    enum { OBJECTS = 2000, ACCESSES = 100000 };
-    struct rng rng;
+    struct ks *handles[LCORES] = {first};
+    unsigned lcores = lcore_of ? LCORES : 1, hits = 0, count = 0;
+    struct rng rng, lcore_rng;
     rng_seed(&rng, 1);
-    unsigned hits = 0;
+    rng_seed(&lcore_rng, 2);
+    for (unsigned i = 1; i < lcores; i++) {
+        handles[i] = ks_new(first->shared, i, i);
+        handles[i]->now_ms = first->now_ms;
+    }
     for (unsigned i = 0; i < ACCESSES; i++) {
+        for (unsigned lcore = 0; lcore_of && i % 256 == 0 && lcore < lcores; lcore++) {
+            handles[lcore]->now_ms++;
+            ks_evict(handles[lcore]);
+        }
+        struct ks *ks = lcore_of ? handles[lcore_of(&lcore_rng, i)] : first;
         unsigned n = next(&rng, i);
         if (count_found(ks, n, n + 1, 0)) {
             hits++;
             continue;
         }
-        while (ks_count(ks->shared) >= OBJECTS)
+        for (uint64_t before = ks_own_changes(ks);
+             count >= OBJECTS && ks_own_changes(ks) == before;)
             assert_true(s3fifo_evict_step(ks));
+        count++;
         store(ks, n, n + 1, EXPIRY_NONE);
         ks_evict(ks);
         (void)ks_reclaim(ks, false, 1000);
         qsbr_quiescent();
     }
+    for (unsigned i = 1; i < lcores; i++)
+        ks_free(handles[i]);
     return (double)hits / ACCESSES;
+}
+
+static double replay(struct ks *ks, unsigned (*next)(struct rng *rng, unsigned i))
+{
+    return replay_on(ks, next, NULL);
 }
 
 static unsigned next_in_loop(struct rng *rng, unsigned i)
@@ -363,6 +381,79 @@ static unsigned next_recent(struct rng *rng, unsigned i)
 static void test_the_small_queue_grows_for_recent_keys(void **state)
 {
     assert_true(replay(start(state, "allkeys-s3fifo"), next_recent) > 0.47);
+}
+
+static unsigned lcore_any(struct rng *rng, unsigned i)
+{
+    return (unsigned)rng_below(rng, LCORES);
+}
+
+/* Each lcore has half the load of the one before it. */
+static unsigned lcore_uneven(struct rng *rng, unsigned i)
+{
+    return (unsigned)__builtin_ctzll(rng_next(rng) | UINT64_C(1) << (LCORES - 1));
+}
+
+static unsigned lcore_any_then_one(struct rng *rng, unsigned i)
+{
+    return i < ACCESSES / 5 ? lcore_any(rng, i) : 5;
+}
+
+/* The limits are those of one lcore in the tests above. */
+static void test_many_lcores_keep_the_hit_ratio(void **state)
+{
+    assert_true(replay_on(start(state, "allkeys-s3fifo"), next_in_window, lcore_any) > 0.82);
+}
+
+static void test_uneven_lcores_keep_the_hit_ratio(void **state)
+{
+    assert_true(replay_on(start(state, "allkeys-s3fifo"), next_in_loop, lcore_uneven) > 0.47);
+}
+
+static void test_one_busy_lcore_keeps_the_hit_ratio(void **state)
+{
+    assert_true(replay_on(start(state, "allkeys-s3fifo"), next_recent, lcore_any_then_one) > 0.47);
+}
+
+/* An lcore stops with records in all its batches. Its loop keeps running. */
+static void test_an_idle_lcore_protects_no_key(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    struct ks *idle = ks_new(ks->shared, 1, 7);
+    idle->now_ms = ks->now_ms;
+    store(idle, 0, KEYS + 3, EXPIRY_NONE);
+    assert_true(s3fifo_evict_step(idle));
+    assert_true(idle->p->s3fifo->staged[ROUTE_SMALL].count > 0);
+    assert_true(idle->p->s3fifo->incoming[ROUTE_SMALL].count > 1);
+    limit_set(ks_used_bytes(ks->shared));
+    for (unsigned i = 2 * KEYS; i < 6 * KEYS; i++) {
+        admit_and_store(ks, i);
+        if (i % 500 == 0) {
+            idle->now_ms++;
+            s3fifo_upkeep(idle);
+        }
+    }
+    assert_int_equal(present(ks, 0, 2 * KEYS), 0);
+    ks_free(idle);
+}
+
+/* An lcore may push a chunk after another one has drained the queues. */
+static void test_a_late_chunk_is_freed(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    struct ks *late = ks_new(ks->shared, 1, 7);
+    late->now_ms = ks->now_ms;
+    store(late, 0, 3, EXPIRY_NONE);
+    queues_flush(late);
+    test_config("maxmemory-policy", "allkeys-lru");
+    settle(ks);
+    assert_int_equal(s3fifo_mode(ks->shared), S3FIFO_OFF);
+    uint64_t data_bytes = ks_used_bytes(ks->shared);
+    queues_push(late, ROUTE_SMALL);
+    assert_true(ks_used_bytes(ks->shared) > data_bytes);
+    settle(late);
+    assert_int_equal(ks_used_bytes(ks->shared), data_bytes);
+    ks_free(late);
 }
 
 static void test_writes_do_not_wait_for_a_full_pass(void **state)
@@ -609,6 +700,11 @@ int main(void)
         TEST(test_the_first_evictions_leave_room_for_a_loop),
         TEST(test_keys_that_are_no_longer_used_leave_soon),
         TEST(test_the_small_queue_grows_for_recent_keys),
+        TEST(test_many_lcores_keep_the_hit_ratio),
+        TEST(test_uneven_lcores_keep_the_hit_ratio),
+        TEST(test_one_busy_lcore_keeps_the_hit_ratio),
+        TEST(test_an_idle_lcore_protects_no_key),
+        TEST(test_a_late_chunk_is_freed),
         TEST(test_writes_do_not_wait_for_a_full_pass),
         TEST(test_a_slice_spares_few_keys),
         TEST(test_volatile_follows_the_ttl),

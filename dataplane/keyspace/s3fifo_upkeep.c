@@ -1,5 +1,7 @@
 /* S3-FIFO's background work, in slices of about 15 us on one lcore at a time: following the
  * policy, queueing keys that have no record, dropping stale records, and sizing the ghost set. */
+#include <stdlib.h>
+#include "retire_steps.h"
 #include "s3fifo_queues.h"
 
 #define WALK_STEPS 600
@@ -76,7 +78,7 @@ static void walk_some(struct ks *ks, struct s3fifo_upkeep *u)
         u->walk_prefix = prefix_after(u->walk_prefix, depth);
         u->walk_slot += u->walk_prefix == 0;
         u->walking = u->walk_slot < ks->shared->slots;
-        if (ks->p->s3fifo->outgoing_count >= OUTGOING_BATCH)
+        if (queues_flush_is_due(ks->p->s3fifo))
             queues_flush(ks);
     }
     u->walked_ms = ks->now_ms;
@@ -101,58 +103,76 @@ static bool compact_some(struct ks *ks, struct s3fifo_upkeep *u)
     return true;
 }
 
+static bool ghost_free_some(void *ghost, uint32_t budget)
+{
+    if (!ghost_unmap_some(ghost))
+        return false;
+    free(ghost);
+    return true;
+}
+
+/* Returns NULL when out of memory. */
+static struct ghost *ghost_new(uint64_t records)
+{
+    struct ghost *g = malloc(sizeof(*g));
+    if (g && ghost_map(g, records))
+        return g;
+    free(g);
+    return NULL;
+}
+
 /* Replaces a ghost set whose size no longer suits the number of records. Returns true if it had
  * work to do. */
 static bool ghost_resize_some(struct ks *ks, struct s3fifo *s, uint64_t records)
 {
     struct s3fifo_upkeep *u = &s->upkeep;
-    if (u->fading.sets) {
-        ks_account(ks, -(int64_t)u->fading.bytes);
-        ghost_unmap_some(&u->fading);
-        ks_account(ks, (int64_t)u->fading.bytes);
+    struct ghost *g = atomic_load_explicit(&s->ghost, memory_order_relaxed);
+    bool wanted = atomic_load_explicit(&s->wants_ghost, memory_order_relaxed);
+    if (wanted)
+        atomic_store_explicit(&s->wants_ghost, false, memory_order_relaxed);
+    if (u->rising) { /* counted page by page, so that eviction keeps up */
+        size_t before = u->rising->touched_bytes;
+        bool ready = ghost_touch_some(u->rising);
+        ks_account(ks, (int64_t)(u->rising->touched_bytes - before));
+        if (ready) {
+            atomic_store_explicit(&s->ghost, u->rising, memory_order_release);
+            u->rising = NULL;
+        }
         return true;
     }
-    bool ready = false;
-    if (u->rising.sets) { /* counted page by page, so that eviction keeps up */
-        size_t before = u->rising.touched_bytes;
-        ready = ghost_touch_some(&u->rising);
-        ks_account(ks, (int64_t)(u->rising.touched_bytes - before));
-        if (!ready)
-            return true;
+    if (g && !ghost_suits(g, records)) {
+        atomic_store_explicit(&s->ghost, NULL, memory_order_relaxed);
+        ks_account(ks, -(int64_t)g->bytes);
+        ks_retire_steps(ks, g, ghost_free_some);
+        return true;
     }
-    slot_lock(&s->lock);
-    bool wanted = s->wants_ghost && !ready && records > 0;
-    s->wants_ghost = false;
-    if (ready) {
-        s->ghost = u->rising;
-        u->rising = (struct ghost){0};
-    } else if (s->ghost.sets && !ghost_suits(&s->ghost, records)) {
-        u->fading = s->ghost;
-        s->ghost = (struct ghost){0};
-    }
-    slot_unlock(&s->lock);
     /* Without memory for it, the next eviction asks again. */
-    return ready || u->fading.sets || (wanted && ghost_map(&u->rising, records));
+    if (!g && wanted && records > 0)
+        u->rising = ghost_new(records);
+    return u->rising != NULL;
 }
 
-/* Frees some of the memory after a change to another policy. */
-static void drain_some(struct ks *ks, struct s3fifo *s)
+/* Frees some of the memory after a change to another policy. An lcore that has not seen the change
+ * yet may still push a chunk. Each lcore therefore drains the queues once after its last push, even
+ * if the mode is S3FIFO_OFF by then. Returns true if more is left. */
+static bool drain_some(struct ks *ks, struct s3fifo *s)
 {
-    bool left = false;
-    slot_lock(&s->lock);
+    struct s3fifo_lcore *l = ks->p->s3fifo;
+    unsigned chunks = 0;
     for (unsigned queue = 0; queue < QUEUES; queue++) {
-        struct record_queue *q = &s->queues[queue];
-        uint64_t bytes = q->bytes;
-        for (unsigned i = 0; i < DRAIN_CHUNKS && record_queue_drop_chunk(q); i++) {
-        }
-        ks_account(ks, -(int64_t)(bytes - q->bytes));
-        left |= q->count > 0;
+        struct s3fifo_batch *in = &l->incoming[queue];
+        while (chunks < DRAIN_CHUNKS && record_queue_take(ks, &s->queues[queue], in->records) > 0)
+            chunks++;
+        in->next = in->count = l->staged[queue].count = 0;
         s->upkeep.unchecked[queue] = 0;
     }
-    s->tuning = (struct s3fifo_tuning){0};
-    slot_unlock(&s->lock);
-    if (!left && !ghost_resize_some(ks, s, 0))
-        mode_set(ks->shared, S3FIFO_OFF);
+    if (chunks == DRAIN_CHUNKS || ghost_resize_some(ks, s, 0))
+        return true;
+    atomic_store_explicit(&s->tuning.small_extra, 0, memory_order_relaxed);
+    atomic_store_explicit(&s->tuning.new_key_bytes, 0, memory_order_relaxed);
+    ks->p->s3fifo_used = false;
+    mode_set(ks->shared, S3FIFO_OFF);
+    return false;
 }
 
 /* Compares the number of records with the number of keys, and starts the work that is needed.
@@ -163,11 +183,10 @@ static bool audit(struct ks *ks, struct s3fifo *s)
     struct s3fifo_upkeep *u = &s->upkeep;
     uint64_t keys = ks_count(k);
     ks->p->s3fifo->mean_bytes = keys > 0 ? (int64_t)(ks_used_bytes(k) / keys) : 0;
+    atomic_store_explicit(&s->mean_bytes, ks->p->s3fifo->mean_bytes, memory_order_relaxed);
     if (s3fifo_mode(k) == S3FIFO_VOLATILE)
         keys = ks_expiring_count(k);
-    slot_lock(&s->lock);
-    uint64_t small = s->queues[ROUTE_SMALL].count, large = s->queues[ROUTE_MAIN].count;
-    slot_unlock(&s->lock);
+    uint64_t small = queues_length(ks, ROUTE_SMALL), large = queues_length(ks, ROUTE_MAIN);
     uint64_t records = small + large;
     if (records > keys + keys / 2 + STALE_TOLERATED) {
         u->unchecked[ROUTE_SMALL] = small;
@@ -176,7 +195,7 @@ static bool audit(struct ks *ks, struct s3fifo *s)
     }
     /* Tags are overwritten if the policy changes and changes back before any lcore notices. */
     uint64_t batched = atomic_load_explicit(&k->lcores, memory_order_relaxed) *
-                       (uint64_t)(OUTGOING_MAX + QUEUES * INCOMING_BATCH);
+                       (uint64_t)(OUTGOING_MAX + 2 * QUEUES * RECORD_CHUNK_MAX);
     bool missing = atomic_load_explicit(&s->rescan, memory_order_relaxed) ||
                    records + batched < keys - keys / 8;
     if (missing && (uint64_t)(ks->now_ms - u->walked_ms) >= RESCAN_INTERVAL_MS) {
@@ -189,33 +208,46 @@ static bool audit(struct ks *ks, struct s3fifo *s)
 static bool upkeep_locked(struct ks *ks, struct s3fifo *s, int policy)
 {
     mode_follow(ks->shared, policy);
-    if (s3fifo_mode(ks->shared) == S3FIFO_OFF)
-        return false;
-    if (s3fifo_mode(ks->shared) == S3FIFO_DRAINING)
-        drain_some(ks, s);
-    else if (s->upkeep.walking)
-        walk_some(ks, &s->upkeep);
-    else
+    if (!s3fifo_is_on(ks->shared))
+        return drain_some(ks, s);
+    if (!s->upkeep.walking)
         return compact_some(ks, &s->upkeep) || audit(ks, s);
+    walk_some(ks, &s->upkeep);
     return true;
+}
+
+/* An audit reads the counters of all lcores, so a node with N lcores runs one every N
+ * milliseconds. The lcores' clocks differ a little, and the wall clock may be set back. */
+static bool audit_is_due(const struct ks *ks, const struct s3fifo *s)
+{
+    int64_t ran_ms = atomic_load_explicit(&s->upkeep.ran_ms, memory_order_relaxed);
+    return llabs(ks->now_ms - ran_ms) >=
+           atomic_load_explicit(&ks->shared->lcores, memory_order_relaxed);
 }
 
 bool s3fifo_upkeep(struct ks *ks)
 {
     struct s3fifo *s = ks->shared->s3fifo;
     struct s3fifo_lcore *l = ks->p->s3fifo;
-    int policy = config_get()->maxmemory_policy;
-    bool due = l->upkeep_ms != ks->now_ms || l->upkeep_policy != policy || l->upkeep_due;
-    if (l->outgoing_count > 0 && (due || l->outgoing_count >= OUTGOING_BATCH))
+    bool changed = l->upkeep_policy != config_get()->maxmemory_policy;
+    bool ticked = l->upkeep_ms != ks->now_ms;
+    if (queues_flush_is_due(l) || (l->outgoing_count > 0 && (ticked || changed || l->upkeep_due)))
         queues_flush(ks);
-    if (likely_true(!due))
+    if (likely_true(!ticked && !changed && !l->upkeep_due))
         return false;
     expired_first_flush(s->expired, &l->expiries);
-    if (!slot_try_lock(&s->upkeep.lock))
+    bool on = s3fifo_is_on(ks->shared);
+    if (ticked && on) {
+        l->mean_bytes = atomic_load_explicit(&s->mean_bytes, memory_order_relaxed);
+        queues_release_overdue(ks);
+    }
+    l->upkeep_ms = ks->now_ms;
+    if ((on && !changed && !l->upkeep_due && !audit_is_due(ks, s)) ||
+        !slot_try_lock(&s->upkeep.lock))
         return false;
+    atomic_store_explicit(&s->upkeep.ran_ms, ks->now_ms, memory_order_relaxed);
     /* Read again under the lock, so that the mode never returns to an older policy. */
     l->upkeep_policy = config_get()->maxmemory_policy;
-    l->upkeep_ms = ks->now_ms;
     l->upkeep_due = upkeep_locked(ks, s, l->upkeep_policy);
     slot_unlock(&s->upkeep.lock);
     return l->upkeep_due;

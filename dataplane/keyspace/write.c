@@ -448,6 +448,7 @@ void ks_string_unshare(struct ks *ks, const struct key *key, const struct entry 
 void ks_account(struct ks *ks, int64_t delta)
 {
     share_add(&ks->p->share->account_bytes, delta);
+    reservation_use(ks->p, delta);
 }
 
 size_t ks_mem_usage(struct ks *ks, const struct entry *e, uint32_t samples)

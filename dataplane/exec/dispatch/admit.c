@@ -20,6 +20,7 @@
 #include "primary_redirect.h"
 #include "redirect.h"
 #include "repl_feed.h"
+#include "reservation.h"
 #include "reserve.h"
 #include "session.h"
 #include "slot_pause.h"
@@ -456,18 +457,11 @@ bool admit_has_replicas(const struct call *c)
     return good >= c->worker->config->min_replicas_to_write || repl_is_replica(repl);
 }
 
-static bool has_key_to_evict(const struct call *c)
-{
-    int64_t policy = c->worker->config->maxmemory_policy;
-    if (policy == POLICY_NOEVICTION || !ks_deletes_expired(c->ks))
-        return false;
-    return (eviction_is_volatile(policy) ? ks_expiring_count : ks_count)(c->ks->shared) > 0;
-}
-
 bool admit_is_oom(const struct call *c)
 {
     uint64_t most = (uint64_t)c->worker->config->maxmemory_bytes;
-    return (most && ks_used_bytes(c->ks->shared) > most && !has_key_to_evict(c)) ||
+    return (most && ks_used_may_exceed(c->ks, most) && !ks_has_evictable_key(c->ks) &&
+            ks_used_bytes(c->ks->shared) > most) ||
            is_always_full(c) || c->worker->write_limits & WRITES_NO_MEMORY;
 }
 

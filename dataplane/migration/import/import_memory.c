@@ -10,6 +10,7 @@
 #include "import_private.h"
 #include "log.h"
 #include "reserve.h"
+#include "reservation.h"
 #include "shield.h"
 
 /* Of maxmemory, and of the number of keys. It is well above a half, which each of two full nodes
@@ -49,7 +50,7 @@ static enum ks_room room_make(struct import *job, const struct call *c)
     size_t bytes = job->running_bytes;
     /* Background eviction may keep a full node just under its limit. It would also make room for a
      * large value after this command, however many keys that takes. */
-    if (max == 0 || ks_used_bytes(c->ks->shared) + bytes <= max - step) {
+    if (max == 0 || (bytes <= max - step && !ks_used_exceeds(c->ks, max - step - bytes))) {
         job->starved_us = 0;
         return KS_ROOM_FREE;
     }
