@@ -61,7 +61,8 @@ bool string_keep_expiry(struct call *c, const struct key *key, struct slice valu
 /* Parts of a large string freed per piece. */
 #define FREE_PIECE 128
 
-/* Holds b: the entry may be gone after the first piece. */
+/* A time-sliced call holds b, because the entry may be gone after the first slice. Any other call
+ * avoids that reference, whose counter all readers of the value share. */
 static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, size_t len)
 {
     struct reply *r = c->reply;
@@ -69,7 +70,9 @@ static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, siz
     reply_bulk_begin(r, len);
     if (r->muted)
         return;
-    bigstr_get(b);
+    bool holds = call_is_time_sliced(c) || call_is_nested(c);
+    if (holds)
+        bigstr_get(b);
     while (len > 0) {
         struct slice piece = bigstr_peek(b, offset);
         size_t take = piece.len < len ? piece.len : len;
@@ -79,7 +82,7 @@ static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, siz
         len -= take;
     }
     reply_bulk_end(r);
-    for (; !bigstr_put_some(b, &budget); budget = FREE_PIECE)
+    for (; holds && !bigstr_put_some(b, &budget); budget = FREE_PIECE)
         call_pace(c, WORK_SLICE);
 }
 
