@@ -7,7 +7,7 @@ exec_sources = files(
   'blocking/blocking_serve.c',
   'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/command_prefetch.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
   'dispatch/apply_batch.c', 'dispatch/apply_readers.c', 'dispatch/apply_run.c',
-  'dispatch/acl_recheck.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
+  'dispatch/acl_recheck.c', 'dispatch/hot_read.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
   'dispatch/primary_redirect.c', 'dispatch/slot_pause.c', 'dispatch/transaction_run.c',
   'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/call_tracking.c', 'effects/deferred_messages.c',
   'gate/gate_admit.c', 'gate/gate_burst.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c',
@@ -35,7 +35,7 @@ foreach name : ['blocking/blocking', 'dispatch/burst', 'dispatch/burst_random', 
                 'jobs/work', 'statistics/key_sketch', 'statistics/monitor', 'statistics/stats']
   node_tests += {name: files(name + '_test.c')}
 endforeach
-foreach name : ['blocking/blocking_race', 'gate/gate_race', 'jobs/work_race', 'statistics/hotkeys',
+foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'gate/gate_race', 'jobs/work_race', 'statistics/hotkeys',
                 'statistics/latency', 'statistics/slowlog']
   node_race_tests += {name: files(name + '_test.c')}
 endforeach

@@ -261,6 +261,7 @@ void ks_free(struct ks *ks)
     CHECK(!p->many);
     while (flush_walk(ks, ks->shared->slots)) {
     }
+    read_copies_drop(ks);
     retire_fini(ks);
     reservation_resize(p, 0);
     stock_fini(&p->stock);

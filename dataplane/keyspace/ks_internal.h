@@ -8,6 +8,7 @@
 #include "keyspace.h"
 #include "ks_memory.h"
 #include "metrics.h"
+#include "read_copy.h"
 #include "retire.h"
 #include "rng.h"
 #include "slot.h"
@@ -180,6 +181,13 @@ struct ks_private {
     int64_t stall_since_ms; /* retired bytes are near their bound and no fewer since; 0: they are
                                not */
     uint64_t stall_bytes;
+
+    /* The last slot whose lock was found taken, share.changes then, and the back-off (slot.c). */
+    uint16_t contended_slot;
+    int64_t contended_changes;
+    uint32_t backoff_ns;
+
+    struct read_copies copies;
 };
 
 static inline int64_t ks_now(const struct ks *ks)
@@ -488,6 +496,22 @@ static inline void changes_show(const struct ks *ks)
 /* Records an access in the entry's clock, as the eviction policy requires. */
 void entry_touch(struct ks *ks, struct entry *e);
 uint32_t entry_clock_new(int64_t now_ms);
+/* Counts a lookup that has found e, or NULL, in the statistics and in the entry's clock. */
+static inline void lookup_count(struct ks *ks, const struct key *key, struct entry *e,
+                                unsigned flags)
+{
+    if (!(flags & KS_READ_NO_STATS)) {
+        if (e)
+            metric_inc(keyspace_hits);
+        else
+            miss_count(ks, key);
+    }
+    if (e && !(flags & KS_READ_NO_TOUCH))
+        entry_touch(ks, e);
+}
+/* One lock-free lookup, which also finds an expired entry. Returns false if a write disturbed it.
+ */
+bool read_unlocked(struct ks *ks, const struct key *key, struct entry **found);
 
 /* ---- watch.c ---- */
 enum watch_event { WATCH_CHANGED, WATCH_EXPIRED, WATCH_EVICTED };

@@ -113,7 +113,9 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
     if (likely_true(lookup->use == LOOKUP_READ))
         return;
     const struct slot_write *write = &ks->shared->writes[lookup->key.slot];
-    if (lookup->use == LOOKUP_WRITE) {
+    if (lookup->use == LOOKUP_WRITE ||
+        (lookup->use == LOOKUP_READ_COPY &&
+         (ks->p->alone || !read_copy_is_likely(&ks->p->copies, place.hash)))) {
         cpu_prefetch_to_write(write);
         cpu_prefetch_l2(write);
     } else if (!ks->p->alone) {

@@ -88,6 +88,12 @@ static inline enum read_result read_try(struct keyspace *k, const struct key *ke
     return result;
 }
 
+hot_flatten bool read_unlocked(struct ks *ks, const struct key *key, struct entry **found)
+{
+    changes_show(ks);
+    return read_try(ks->shared, key, found) != READ_DISTURBED;
+}
+
 static hot_noinline struct entry *read_locked(struct ks *ks, const struct key *key)
 {
     struct place place;
@@ -160,14 +166,7 @@ static const struct entry *read_finish(struct ks *ks, const struct key *key, str
         read_expire(ks, key);
         e = NULL;
     }
-    if (!(flags & KS_READ_NO_STATS)) {
-        if (e)
-            metric_inc(keyspace_hits);
-        else
-            miss_count(ks, key);
-    }
-    if (e && !(flags & KS_READ_NO_TOUCH))
-        entry_touch(ks, e);
+    lookup_count(ks, key, e, flags);
     return e;
 }
 

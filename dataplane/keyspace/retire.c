@@ -442,6 +442,7 @@ enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget)
                                     ? run_after_flush(ks, idle, budget)
                                     : retire_run(ks, idle, budget);
     if (likely_false((uint64_t)(ks->now_ms - ks->p->retire.tidied_ms) >= TIDY_MS)) {
+        read_copies_drop(ks);
         if (ks_mem_tidy())
             ks->p->retire.tidied_ms = ks->now_ms;
         else

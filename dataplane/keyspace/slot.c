@@ -1,7 +1,15 @@
 #include "slot.h"
+#include "cpu.h"
 #include "hot.h"
 #include "ks_internal.h"
 #include "one_lcore.h"
+
+/* A slot is hot if an lcore finds its lock taken again within so many of its own changes. */
+#define HOT_CHANGES 128
+#define BACKOFF_NS_MIN 250
+#define BACKOFF_NS_PER_LCORE 2000
+#define BACKOFF_NS_MAX 32000
+#define BACKOFF_TRIES 3
 
 bool slot_set_has(const struct slot_set *set, uint16_t slot)
 {
@@ -100,10 +108,37 @@ void ks_declare_alone(struct ks *ks)
     ks->p->alone = true;
 }
 
-static inline void section_lock(const struct ks_private *p, uint16_t slot)
+/* Returns how long to stay away from a lock that was found taken; 0 unless its slot is hot. */
+static uint32_t backoff_next(struct ks_private *p, uint16_t slot)
 {
-    if (likely_false(!section_lock_try(p, &p->k->writes[slot].lock)))
-        slot_lock_wait(&p->k->writes[slot].lock);
+    int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    bool hot = slot == p->contended_slot && changes > p->contended_changes &&
+               changes - p->contended_changes <= HOT_CHANGES;
+    uint32_t most =
+        BACKOFF_NS_PER_LCORE * atomic_load_explicit(&p->k->lcores, memory_order_relaxed);
+    most = most < BACKOFF_NS_MAX ? most : BACKOFF_NS_MAX;
+    uint32_t ns = hot ? 2 * p->backoff_ns + BACKOFF_NS_MIN : 0;
+    p->contended_slot = slot;
+    p->contended_changes = changes;
+    p->backoff_ns = ns < most ? ns : most;
+    return p->backoff_ns;
+}
+
+/* A waiter that polls the lock of a hot slot takes it between any two of the holder's commands.
+ * The lock, the bucket and the entry then change cores for every write, which takes longer than the
+ * write. With a back-off, the holder runs many commands while those lines stay in its cache. */
+static hot_noinline void section_lock_contended(struct ks_private *p, uint16_t slot)
+{
+    _Atomic(uint32_t) *lock = &p->k->writes[slot].lock;
+    uint32_t ns = backoff_next(p, slot);
+    for (unsigned i = 0; ns > 0 && i < BACKOFF_TRIES; i++) {
+        uint64_t start = clock_tsc(), cycles = ns * clock_tsc_hz() / 1000000000;
+        while (clock_tsc() - start < cycles)
+            cpu_relax();
+        if (slot_try_lock(lock))
+            return;
+    }
+    slot_lock_wait(lock);
 }
 
 hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
@@ -115,7 +150,8 @@ hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
     }
     CHECK(p->held == NO_SLOT);
     section_refill(p);
-    section_lock(p, slot);
+    if (likely_false(!section_lock_try(p, &p->k->writes[slot].lock)))
+        section_lock_contended(p, slot);
     p->held = slot;
     p->section = 0;
     p->found.entry = NULL;
@@ -166,7 +202,13 @@ hot_inline void ks_unlock(struct ks *ks, uint16_t slot)
 
 static void many_lock(struct ks *ks, uint16_t slot)
 {
-    section_lock(ks->p, slot);
+    _Atomic(uint32_t) *lock = &ks->shared->writes[slot].lock;
+    if (likely_false(!section_lock_try(ks->p, lock))) {
+        if (slot == ks->p->many_one)
+            section_lock_contended(ks->p, slot);
+        else /* a back-off would prolong the hold of the other locks */
+            slot_lock_wait(lock);
+    }
     ks->p->many_claimed |= section_claimed(ks->shared, slot);
 }
 

@@ -117,6 +117,8 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
 
 static inline struct entry *find(struct ks *ks, const struct key *key, unsigned flags, bool seals)
 {
+    if (likely_false(ks->p->held != key->slot) && ks->p->copies.serving)
+        return read_copy_find(ks, key, flags);
     bool begun = section_begin(ks, key->slot);
     struct place place;
     struct entry *e = section_find(ks, key, &place);
@@ -128,14 +130,7 @@ static inline struct entry *find(struct ks *ks, const struct key *key, unsigned 
     if (seals && e && entry_is_open(e))
         bigstr_seal(entry_big(e));
     section_end(ks, key->slot, begun);
-    if (!(flags & KS_READ_NO_STATS)) {
-        if (e)
-            metric_inc(keyspace_hits);
-        else
-            miss_count(ks, key);
-    }
-    if (e && !(flags & KS_READ_NO_TOUCH))
-        entry_touch(ks, e);
+    lookup_count(ks, key, e, flags);
     return e;
 }
 

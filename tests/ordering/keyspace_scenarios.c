@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "claim.h"
 #include "config.h"
+#include "embedded.h"
 #include "ks_internal.h"
 #include "model.h"
 #include "prefetch.h"
@@ -291,6 +292,88 @@ static void mset_under_claim(void)
     ks_claim_release(first, claim);
 }
 
+/* ---- an lcore's copy of an aggregate whose only byte changes in place ---- */
+
+static uint8_t *block_find(struct ks *ks)
+{
+    return entry_object(ks_find(ks, &a, KS_READ_NO_TOUCH));
+}
+
+static int aggregate_get(struct ks *ks)
+{
+    enum ks_copy_state state = ks_copy_begin(ks, &a);
+    if (state == KS_COPY_SERVES) {
+        int value = *block_find(ks);
+        ks_copy_end(ks);
+        return value;
+    }
+    model_assume(!ks_lock(ks, a.slot));
+    if (state == KS_COPY_WANTED)
+        ks_copy_keep(ks, &a, ks_find(ks, &a, KS_READ_NO_TOUCH), block_find(ks));
+    int value = *block_find(ks);
+    ks_unlock(ks, a.slot);
+    return value;
+}
+
+static size_t no_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
+{
+    return 0;
+}
+
+static void setup_copy(void)
+{
+    static const struct object_ops ops = {.mem_bytes = no_bytes};
+    struct embedding value = {OBJ_HASH, ENC_LISTPACK, 1, slice_str("o")};
+    enum ks_copy_state state = KS_COPY_NONE;
+    setup();
+    first->shared->ops[OBJ_HASH] = &ops;
+    ks_lock(first, a.slot);
+    ks_put(first, &a, ks_entry_embedded(first, &a, &value, EXPIRY_NONE));
+    ks_unlock(first, a.slot);
+    while (state != KS_COPY_SERVES) {
+        state = ks_copy_begin(second, &a);
+        ks_copy_end(second);
+        ks_lock(second, a.slot);
+        if (state == KS_COPY_WANTED)
+            ks_copy_keep(second, &a, ks_find(second, &a, 0), block_find(second));
+        ks_unlock(second, a.slot);
+    }
+}
+
+static void aggregate_change(void)
+{
+    *block_find(first) = NEW;
+    ks_changed(first, &a, ENC_LISTPACK, 0);
+}
+
+static void set_b_and_aggregate(void)
+{
+    ks_lock_many(first, (uint16_t[]){a.slot, b.slot}, 2, false);
+    put(first, &b, NEW);
+    aggregate_change();
+    ks_unlock_many(first);
+}
+
+static void aggregate_is_as_new_as_b(void)
+{
+    int value = get(second, &b);
+    CHECK(aggregate_get(second) == NEW || value == OLD);
+}
+
+static void change_aggregate_get_b(void)
+{
+    ks_lock(first, a.slot);
+    aggregate_change();
+    ks_unlock(first, a.slot);
+    results[0] = get(first, &b);
+}
+
+static void set_b_get_aggregate(void)
+{
+    set(second, &b, NEW);
+    results[1] = aggregate_get(second);
+}
+
 /* ---- a claim on the whole keyspace against a push to a key with a blocked client ---- */
 
 static bool push_met_claim, claim_awaits_push;
@@ -393,6 +476,11 @@ const struct model_scenario keyspace_scenarios[] = {
      .threads = {mset_under_claim, b_is_as_new_as_a}, .mutants = {"tx_step store"}},
     {"mget_during_claimed_mset", setup_claim_of_both, .threads = {mset_under_claim, mget_is_equal},
      .mutants = {"version_settle store"}},
+    {"copy_during_exec", setup_copy, .threads = {set_b_and_aggregate, aggregate_is_as_new_as_b},
+     .spin_function = "slot_is_quiet", .spin_max = 2},
+    {"change_then_read_copy", setup_copy, .threads = {change_aggregate_get_b, set_b_get_aggregate},
+     .finish = one_read_is_new, .spin_function = "slot_is_quiet", .spin_max = 2,
+     .mutants = {"changes_show_slowly fence"}},
     {"claim_during_push", setup_blocked_client, .threads = {push_begins, claim_everything},
      .finish = push_or_claim_waits, .mutants = {"slot_try_lock rmw"}},
     {"watch_during_flush", setup, .threads = {flush, watch_then_get},

@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "handler.h"
 #include "hot.h"
+#include "hot_read.h"
 #include "name_key.h"
 #include "session.h"
 
@@ -80,6 +81,11 @@ static inline const struct command *command_of(const struct command_hint *hint,
     return found;
 }
 
+static inline enum ks_lookup_use lookup_use_locked(const struct command *cmd)
+{
+    return command_reads_aggregate(cmd) ? LOOKUP_READ_COPY : LOOKUP_WRITE;
+}
+
 static inline void hint_fill(struct command_hint *hint, struct name_cache *before,
                              struct key_pool *pool)
 {
@@ -95,7 +101,7 @@ static inline void hint_fill(struct command_hint *hint, struct name_cache *befor
         lookups_prepare(hint, pool);
     } else if (likely_true((uint32_t)cmd->keys[0].begin < hint->argc)) {
         lookup_prepare(hint, &hint->first, (uint32_t)cmd->keys[0].begin,
-                       cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ : LOOKUP_WRITE);
+                       cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ : lookup_use_locked(cmd));
         hint->is_get = cmd->role == ROLE_GET && hint->argc == 2;
     }
 }

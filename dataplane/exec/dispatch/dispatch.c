@@ -8,6 +8,7 @@
 #include "clock.h"
 #include "exec_worker.h"
 #include "hot.h"
+#include "hot_read.h"
 #include "import_session.h"
 #include "key_costs.h"
 #include "metrics.h"
@@ -145,6 +146,9 @@ void command_run(struct call *c)
             /* claiming the whole keyspace is no slower than locking it */
             c->verdict = CALL_BLOCKED;
     } else if (likely_true(c->key_count == 1)) {
+        if (command_reads_aggregate(c->command) && c->worker->node->lcore_count > 1 &&
+            hot_read_run(c))
+            return;
         uint16_t slot = c->keys[0].slot;
         bool claimed = ks_lock(c->ks, slot);
         if (likely_true(!claimed) || call_may_enter(c)) {
