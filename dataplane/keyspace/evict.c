@@ -17,6 +17,7 @@
 #define FREED_BYTES_MAX 32768
 #define SNAPSHOT_BYTES_PER_STEP 32
 #define NONE_AGAIN_MS 100 /* after a look that found nothing to evict */
+#define FRUITLESS_SLICES_MAX 64
 
 /* Returns the steps that a victim costs because of its size. A snapshot must encode it first. */
 static int32_t size_steps(const struct ks *ks, const struct entry *e)
@@ -79,21 +80,19 @@ static enum ks_room evict_slice(struct ks *ks, uint64_t max, int policy, uint64_
     struct ks_private *p = ks->p;
     int32_t withheld = p->evict_steps > STEPS_PER_SLICE ? p->evict_steps - STEPS_PER_SLICE : 0;
     p->evict_steps -= withheld;
+    bool tries = p->evict_steps > 0;
     enum ks_room room = evict_some(ks, max, policy, freed);
     p->evict_steps += withheld;
+    /* If nothing can be evicted, what other lcores have only reserved must not stop a write. */
+    if (likely_false(*freed == 0) && room != KS_ROOM_FREE && tries &&
+        ks_used_bytes(ks->shared) <= max)
+        return KS_ROOM_FREE;
     return room;
 }
 
 static bool over_limit(const struct ks *ks, uint64_t max)
 {
     return max > 0 && ks_used_may_exceed(ks, max) && ks_deletes_expired(ks);
-}
-
-/* The result for a write if no key can be evicted. A refusal depends on the exact sum, not on what
- * other lcores have reserved. */
-static enum ks_room room_without_eviction(const struct ks *ks, uint64_t max)
-{
-    return ks_used_bytes(ks->shared) > max ? KS_ROOM_NONE : KS_ROOM_FREE;
 }
 
 static int64_t own_used_bytes(const struct ks_private *p)
@@ -137,15 +136,16 @@ enum ks_room ks_make_room(struct ks *ks, size_t bytes)
     if (dropped_room_comes(ks))
         return KS_ROOM_LATER;
     if (config->maxmemory_policy == POLICY_NOEVICTION)
-        return room_without_eviction(ks, max);
+        return ks_used_bytes(ks->shared) > max ? KS_ROOM_NONE : KS_ROOM_FREE;
     credit_charge_excess(p);
     enum ks_room room = evict_slice(ks, max, config->maxmemory_policy, &freed);
     p->evict_credit += (int64_t)freed;
     if (room != KS_ROOM_LATER) {
         if (p->evict_credit < 0)
             p->evict_credit = 0;
-        return likely_true(room == KS_ROOM_FREE) ? room : room_without_eviction(ks, max);
+        return room;
     }
+    p->evict_again_ms = 0;
     bool admitted = credit_take(p, bytes);
     p->evict_expected = own_used_bytes(p) + (admitted ? (int64_t)bytes + COMMAND_BYTES : 0);
     return admitted ? KS_ROOM_FREE : KS_ROOM_LATER;
@@ -169,6 +169,10 @@ bool ks_evict(struct ks *ks)
                   !dropped_room_comes(ks);
     if (wanted) {
         room = evict_slice(ks, max, config->maxmemory_policy, &freed);
+        if (freed > 0)
+            p->evict_fruitless = 0;
+        else if (room == KS_ROOM_FREE) /* only with the reservations is the limit exceeded */
+            room = ++p->evict_fruitless < FRUITLESS_SLICES_MAX ? KS_ROOM_LATER : KS_ROOM_NONE;
         p->evict_again_ms = room == KS_ROOM_NONE ? ks_now(ks) + NONE_AGAIN_MS : 0;
     }
     p->evict_steps = STEPS_PER_ROUND;

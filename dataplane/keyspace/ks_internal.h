@@ -175,6 +175,7 @@ struct ks_private {
     int32_t evict_steps;    /* left of the round's */
     bool s3fifo_used;       /* this lcore may have records in the queues, or in its batches */
     int64_t evict_again_ms; /* not on our own before that */
+    uint32_t evict_fruitless; /* background slices in a row that have freed nothing */
     uint32_t dropped_seen;  /* k->dropped_parts, over maxmemory … */
     int64_t dropped_ms;     /* … and since when it is that */
 

@@ -8,6 +8,7 @@
 #include "model.h"
 #include "prefetch.h"
 #include "qsbr.h"
+#include "record_queue.h"
 #include "replace.h"
 
 #define ABSENT 0
@@ -424,6 +425,39 @@ static void watcher_knows_of_flush(void)
     CHECK(results[0] == ABSENT || dirty);
 }
 
+/* ---- the queues of S3-FIFO: each lcore pushes one record and takes at most one ---- */
+
+static struct record_queue queue;
+
+static void setup_queue(void)
+{
+    setup();
+    record_queue_init(&queue);
+}
+
+static int record_take(struct ks *ks)
+{
+    uint64_t records[RECORD_CHUNK_MAX];
+    return record_queue_take(ks, &queue, records) > 0 ? (int)records[0] : 0;
+}
+
+static void first_pushes_and_takes(void)
+{
+    CHECK(record_queue_push(first, &queue, (uint64_t[]){1}, 1));
+    results[0] = record_take(first);
+}
+
+static void second_pushes_and_takes(void)
+{
+    CHECK(record_queue_push(second, &queue, (uint64_t[]){4}, 1));
+    results[1] = record_take(second);
+}
+
+static void each_record_is_taken_once(void)
+{
+    CHECK(results[0] + results[1] + record_take(first) + record_take(first) == 1 + 4);
+}
+
 /* ---- reclamation ---- */
 
 static void setup_reader(void)
@@ -485,6 +519,9 @@ const struct model_scenario keyspace_scenarios[] = {
      .finish = push_or_claim_waits, .mutants = {"slot_try_lock rmw"}},
     {"watch_during_flush", setup, .threads = {flush, watch_then_get},
      .finish = watcher_knows_of_flush, .mutants = {"ks_flush_all rmw", "ks_watch rmw"}},
+    {"record_queue", setup_queue, .threads = {first_pushes_and_takes, second_pushes_and_takes},
+     .finish = each_record_is_taken_once,
+     .mutants = {"record_queue_push rmw tail"}},
     {"get_during_reclaim", setup_reader, .threads = {set_a_and_reclaim, get_a_in_two_iterations},
      .mutants = {"number_next rmw", "qsbr_quiescent store"}},
     {NULL},

@@ -9,8 +9,8 @@
 #include "eviction_policy.h"
 #include "import_private.h"
 #include "log.h"
-#include "reserve.h"
 #include "reservation.h"
+#include "reserve.h"
 #include "shield.h"
 
 /* Of maxmemory, and of the number of keys. It is well above a half, which each of two full nodes
