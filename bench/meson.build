@@ -24,6 +24,7 @@ executable('slice-bench', 'slice_bench.c', '../dataplane/lcore/defrag_cycle.c', 
 test('bench/hit_ratio', find_program('hit_ratio/hit_ratio_test.py'), suite: 'unit')
 subdir('workloads')
 subdir('engine')
+subdir('contention')
 if cmocka.found()
   executable('tcp-links-bench', 'tcp_links_bench.c', dependencies: tcp_test_dep)
   executable('tcp-shared-bench', 'tcp_shared_bench.c', dependencies: tcp_test_dep)

@@ -14,10 +14,8 @@ static void lcores_wait(struct engine_node *n, sem_t *done)
     const struct engine_options *o = n->options;
     bool gets_mail = o->cluster && o->workload.name && strstr(o->workload.name, "publish");
     for (unsigned left = o->lcores; left > 0;) {
-        if (gets_mail) {
+        if (gets_mail && !engine_node_read_mail(n))
             usleep(MAIL_EVERY_US);
-            engine_node_read_mail(n);
-        }
         left -= (gets_mail ? sem_trywait(done) : sem_wait(done)) == 0;
     }
 }

@@ -78,9 +78,6 @@ static void workload_begin(struct config *config, const struct engine_options *o
         die("unknown --workload, or too few --keys or --connections for it");
     if (workload_evicts(w))
         limit_set(config, "128mb", o->policy);
-    /* Samples count CPU time, so an lcore that waits for another one must not sleep. */
-    if (o->lcores > 1)
-        setting(config, "idle", "busy");
     workload_free(w);
 }
 
@@ -100,6 +97,8 @@ static void config_begin(const struct engine_options *o)
         workload_begin(config, o);
     if (o->maxmemory != NULL)
         limit_set(config, o->maxmemory, o->policy);
+    if (o->busy)
+        setting(config, "idle", "busy");
     config_publish(config);
 }
 
@@ -269,10 +268,9 @@ bool engine_node_build(struct engine_node *n)
     return false;
 }
 
-void engine_node_read_mail(struct engine_node *n)
+bool engine_node_read_mail(struct engine_node *n)
 {
-    while (mailbox_run(&n->control, NULL, MAIL_BURST) == MAIL_BURST)
-        continue;
+    return mailbox_run(&n->control, NULL, MAIL_BURST) == MAIL_BURST;
 }
 
 void engine_node_stop(struct engine_node *n)

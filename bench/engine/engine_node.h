@@ -30,7 +30,8 @@ struct engine_node {
 
 /* Starts EAL and builds the lcores. Returns false, with a message on stderr, on failure. */
 bool engine_node_build(struct engine_node *n);
-/* Stands in for the control thread: discards the messages that were published to the cluster. */
-void engine_node_read_mail(struct engine_node *n);
+/* Stands in for the control thread: discards a burst of the messages that were published to the
+ * cluster. Returns true if there may be more. */
+bool engine_node_read_mail(struct engine_node *n);
 /* Stops the lcores, waits for their threads and frees the node. */
 void engine_node_stop(struct engine_node *n);

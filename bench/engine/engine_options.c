@@ -31,6 +31,8 @@ static bool workload_use(struct engine_options *o)
     o->workload.pipeline = o->kinds.pipelines[0];
     o->workload.keys = o->keys;
     o->workload.parts = o->lcores;
+    /* Samples count CPU time, so an lcore that waits for another one must not sleep. */
+    o->busy = o->lcores > 1;
     o->workload.cluster = o->cluster;
     o->kinds.mix_count = o->kinds.order_count = 1;
     o->kinds.orders[0] = KEYS_UNIFORM;

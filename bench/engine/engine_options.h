@@ -13,6 +13,7 @@ struct engine_options {
     bool cluster;               /* cluster mode, with all slots */
     bool sync;                  /* also with the reply gate, and no replica to wait for */
     bool log;                   /* enable the replication log */
+    bool busy;                  /* idle lcores poll instead of sleeping */
     bool step;
     struct workload_options workload; /* replaces the mixes unless its name is NULL */
     const char *policy;               /* maxmemory-policy, if there is a limit */
