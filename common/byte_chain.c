@@ -29,7 +29,9 @@ struct chain_block {
 struct byte_chain {
     struct chain_shared *shared;
     uint32_t block_bytes;
-    struct chain_block *tail; /* w: writer */
+    struct chain_block *tail; /* has the end; w: writer */
+    struct chain_block *last; /* has the end of the reserved bytes; w: writer */
+    uint64_t reserved_end;    /* w: writer */
     _Atomic(uint64_t) end;    /* w: writer (release), r: any (acquire) */
     _Atomic(uint64_t) start;  /* w: writer, under lock; r: any */
     struct chain_block *head; /* under lock; holds the chain's reference */
@@ -104,7 +106,7 @@ struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
         atomic_init(&c->shared->alive, 1);
         atomic_init(&c->shared->read, offset);
         atomic_init(&c->shared->full, offset);
-        c->head = c->tail = block_new(c, offset);
+        c->head = c->tail = c->last = block_new(c, offset);
     }
     if (c->head == NULL) {
         free(c->shared);
@@ -113,6 +115,7 @@ struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
     }
     atomic_init(&c->start, offset);
     atomic_init(&c->end, offset);
+    c->reserved_end = offset;
     atomic_flag_clear(&c->lock);
     return c;
 }
@@ -165,31 +168,65 @@ static struct chain_block *blocks_for(const struct byte_chain *c, size_t len, ui
     return first;
 }
 
+bool byte_chain_reserve(struct byte_chain *c, size_t len, struct chain_space *space)
+{
+    uint32_t used = (uint32_t)(c->reserved_end - c->last->offset);
+    size_t room = c->block_bytes - used;
+    *space = (struct chain_space){.block = c->last, .at = used};
+    if (len > room) {
+        struct chain_block *more = blocks_for(c, len - room, c->reserved_end + room);
+        if (more == NULL)
+            return false;
+        atomic_store_explicit(&c->last->next, more, memory_order_release);
+        for (; more != NULL; more = atomic_load_explicit(&more->next, memory_order_relaxed))
+            c->last = more;
+    }
+    c->reserved_end += len;
+    return true;
+}
+
+uint64_t byte_chain_reserved_end(const struct byte_chain *c)
+{
+    return c->reserved_end;
+}
+
+/* The blocks need no reference, because the chain keeps every block from its tail on. */
+void chain_space_fill(struct chain_space *space, const void *data, size_t len)
+{
+    for (const uint8_t *from = data; len > 0;) {
+        if (space->at == space->block->size)
+            *space = (struct chain_space){
+                .block = atomic_load_explicit(&space->block->next, memory_order_relaxed)};
+        size_t room = space->block->size - space->at, part = len < room ? len : room;
+        memcpy(space->block->data + space->at, from, part);
+        space->at += (uint32_t)part;
+        from += part;
+        len -= part;
+    }
+}
+
+void byte_chain_publish(struct byte_chain *c, uint64_t end)
+{
+    for (;;) {
+        struct chain_block *b = c->tail;
+        uint64_t len = end - b->offset;
+        atomic_store_explicit(&b->len, len < b->size ? (uint32_t)len : b->size,
+                              memory_order_release);
+        if (len <= b->size)
+            break;
+        c->tail = atomic_load_explicit(&b->next, memory_order_relaxed);
+        atomic_store_explicit(&c->shared->full, c->tail->offset, memory_order_relaxed);
+    }
+    atomic_store_explicit(&c->end, end, memory_order_release);
+}
+
 hot_noinline static bool append_across_blocks(struct byte_chain *c, const void *data, size_t len)
 {
-    const uint8_t *from = data;
-    uint64_t end = atomic_load_explicit(&c->end, memory_order_relaxed);
-    uint32_t used = atomic_load_explicit(&c->tail->len, memory_order_relaxed);
-    size_t room = c->block_bytes - used;
-    struct chain_block *more = blocks_for(c, len - room, end + room);
-    if (more == NULL)
+    struct chain_space space;
+    if (!byte_chain_reserve(c, len, &space))
         return false;
-    for (size_t left = len; left > 0;) {
-        size_t part = left < room ? left : room;
-        memcpy(c->tail->data + used, from, part);
-        atomic_store_explicit(&c->tail->len, used + (uint32_t)part, memory_order_release);
-        from += part;
-        left -= part;
-        if (left > 0) {
-            atomic_store_explicit(&c->tail->next, more, memory_order_release);
-            c->tail = more;
-            more = atomic_load_explicit(&more->next, memory_order_relaxed);
-            used = 0;
-            room = c->block_bytes;
-        }
-    }
-    atomic_store_explicit(&c->end, end + len, memory_order_release);
-    atomic_store_explicit(&c->shared->full, c->tail->offset, memory_order_relaxed);
+    chain_space_fill(&space, data, len);
+    byte_chain_publish(c, c->reserved_end);
     return true;
 }
 
@@ -206,6 +243,7 @@ bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
         memcpy(b->data + used, data, len);
     atomic_store_explicit(&b->len, used + (uint32_t)len, memory_order_release);
     atomic_store_explicit(&c->end, end + len, memory_order_release);
+    c->reserved_end = end + len;
     return true;
 }
 
@@ -214,7 +252,7 @@ void byte_chain_trim(struct byte_chain *c, uint64_t offset)
     for (;;) {
         struct chain_block *b = c->head;
         struct chain_block *next = atomic_load_explicit(&b->next, memory_order_relaxed);
-        if (next == NULL || next->offset > offset)
+        if (b == c->tail || next->offset > offset)
             return;
         chain_lock(c);
         block_get(next);

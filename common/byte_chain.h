@@ -7,7 +7,8 @@
  * own block. A block is freed when its last reference is dropped, and its bytes never change
  * once written. How far a reader may fall behind is for its owner to bound (chain_reader_lag()).
  *
- * Threads: append, trim and free exclude each other, by the caller; readers may run beside them.
+ * Threads: the writer's functions exclude each other, by the caller; readers may run beside them,
+ * and so may any number of threads that fill reserved space.
  * Memory ordering: a block's len, and its next, are stored with release after what they announce
  * and loaded with acquire. Opening a reader and trimming take a lock for a few instructions. */
 #pragma once
@@ -28,6 +29,20 @@ void byte_chain_free(struct byte_chain *c);
 /* ---- writer ---- */
 /* False: out of memory, nothing was appended. */
 bool byte_chain_append(struct byte_chain *c, const void *data, size_t len);
+/* Reserved bytes that have not been written yet. */
+struct chain_space {
+    struct chain_block *block;
+    uint32_t at;
+};
+/* Appends in three steps, so that several threads can copy concurrently. Reserves the next len
+ * bytes. Returns false, with nothing reserved, if out of memory. */
+bool byte_chain_reserve(struct byte_chain *c, size_t len, struct chain_space *space);
+/* Any thread: writes the next len bytes of the space. */
+void chain_space_fill(struct chain_space *space, const void *data, size_t len);
+/* Shows readers the bytes up to this offset. Their filling must happen before this call. All
+ * reserved bytes must be published before byte_chain_append() or byte_chain_free(). */
+void byte_chain_publish(struct byte_chain *c, uint64_t end);
+uint64_t byte_chain_reserved_end(const struct byte_chain *c);
 /* Forgets blocks that end at or before offset; new readers cannot begin there any more. */
 void byte_chain_trim(struct byte_chain *c, uint64_t offset);
 
