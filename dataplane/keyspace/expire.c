@@ -85,7 +85,7 @@ static bool slot_expire(struct ks *ks, uint16_t slot, uint32_t *budget, uint32_t
 {
     struct keyspace *k = ks->shared;
     struct ks_private *p = ks->p;
-    _Atomic(uint32_t) *expire_at = &k->writes[slot].expire_at;
+    _Atomic(uint32_t) *expire_at = &k->cold[slot].expire_at;
     while (*budget > 0 && p->expire_credit > 0) {
         uint64_t root = slot_root_at(k, slot, ks_epoch(k));
         if (root == 0) {

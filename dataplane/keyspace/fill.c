@@ -89,8 +89,8 @@ static void slot_take(struct ks *ks, struct keyspace *from, uint16_t slot)
     slot_count_add(ks, slot, (int)atomic_load_explicit(&source->count, memory_order_relaxed));
     hash_slot_counts_set(k, slot, from);
     slot_expiring_add(ks, slot, (int)atomic_load_explicit(&source->expiring, memory_order_relaxed));
-    if (source->timed)
-        slot_timed_add(ks, slot, (int)source->timed);
+    if (from->cold[slot].timed)
+        slot_timed_add(ks, slot, (int)from->cold[slot].timed);
     slot_root_set(k, slot, root);
     slot_root_set(from, slot, 0);
     due_take_slot(ks, from, slot);

@@ -155,11 +155,11 @@ static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale
         atomic_fetch_sub_explicit(&tally->count, count, memory_order_relaxed);
         atomic_fetch_sub_explicit(&tally->expiring, expiring, memory_order_relaxed);
     }
-    if (write->timed && stale)
-        atomic_fetch_sub_explicit(&k->timed[slot_range(k, slot)].stale, write->timed,
+    if (k->cold[slot].timed && stale)
+        atomic_fetch_sub_explicit(&k->timed[slot_range(k, slot)].stale, k->cold[slot].timed,
                                   memory_order_relaxed);
-    if (write->timed)
-        slot_timed_add(ks, slot, -(int)write->timed);
+    if (k->cold[slot].timed)
+        slot_timed_add(ks, slot, -(int)k->cold[slot].timed);
     write->buckets = 0;
     slot_lock(&k->flush_lock);
     k->stale_parts++;

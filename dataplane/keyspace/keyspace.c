@@ -23,7 +23,8 @@ static void *pages_new(size_t size)
 static bool slots_new(struct keyspace *k)
 {
     size_t reads = k->slots * sizeof(*k->reads), writes = k->slots * sizeof(*k->writes);
-    k->slot_pages_bytes = reads + writes + 2 * HUGE_PAGE; /* some of it on either side */
+    size_t cold = k->slots * sizeof(*k->cold);
+    k->slot_pages_bytes = reads + writes + cold + 2 * HUGE_PAGE; /* some of it on either side */
     k->slot_pages = pages_new(k->slot_pages_bytes);
     if (!k->slot_pages)
         return false;
@@ -31,6 +32,7 @@ static bool slots_new(struct keyspace *k)
     (void)madvise(first, HUGE_PAGE, MADV_HUGEPAGE);
     k->reads = (struct slot_read *)first;
     k->writes = (struct slot_write *)(first + reads);
+    k->cold = (struct slot_cold *)(first + reads + writes);
     return true;
 }
 

@@ -39,10 +39,11 @@ struct ks_timed {
 };
 
 struct keyspace {
-    char *slot_pages; /* of the next two; zeroed memory that is not touched before it is used */
+    char *slot_pages; /* of the next three; zeroed memory that is not touched before it is used */
     size_t slot_pages_bytes;
     struct slot_read *reads;   /* [slots] */
     struct slot_write *writes; /* [slots] */
+    struct slot_cold *cold;    /* [slots] */
     _Atomic(int64_t) *due_ms;  /* [slots]; ks_due_next(); 0: nothing; w, r: all */
     uint32_t slots;            /* a multiple of 64 */
     unsigned range_bits;       /* of slots of a database but the first */

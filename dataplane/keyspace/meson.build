@@ -4,7 +4,7 @@ keyspace_sources = files(
   'bigstr.c', 'bigstr_read.c', 'claim.c', 'claim_queue.c', 'crowded.c', 'cut.c', 'cut_set.c', 'directory.c', 'directory_shrink.c', 'due.c', 'entry.c', 'entry_make.c', 'evict.c',
   'evict_pool.c', 'expire.c', 'expired_first.c', 'fill.c', 'flush.c', 'ghost.c', 'in_place.c', 'hash_slots.c', 'record_queue.c', 's3fifo.c', 's3fifo_queues.c', 's3fifo_route.c', 's3fifo_upkeep.c',
   'keyspace.c', 'ks_memory.c', 'lent.c', 'prefetch.c', 'read.c', 'read_copy.c', 'reservation.c', 'recycle.c', 'replace.c', 'retire.c', 'sample.c', 'scan.c', 'segment.c', 'shield.c',
-  'slot.c', 'slot_lock.c', 'slot_walk.c', 'stock.c', 'track.c', 'validate.c', 'waiting.c', 'watch.c', 'write.c',
+  'slot.c', 'slot_lock.c', 'slot_walk.c', 'stamp.c', 'stock.c', 'track.c', 'validate.c', 'waiting.c', 'watch.c', 'write.c',
   'bigstr_defrag.c', 'defrag.c', 'defrag_status.c', 'free_pages.c', 'huge_pages.c', 'mover.c')
 keyspace_lib = static_library('keyspace', keyspace_sources,
   include_directories: inc_keyspace,

@@ -365,7 +365,7 @@ void slot_expiring_add(struct ks *ks, uint16_t slot, int delta)
 void slot_timed_add(struct ks *ks, uint16_t slot, int delta)
 {
     struct keyspace *k = ks->shared;
-    k->writes[slot].timed += (uint32_t)delta;
+    k->cold[slot].timed += (uint32_t)delta;
     atomic_fetch_add_explicit(&k->timed[slot_range(k, slot)].count, delta, memory_order_relaxed);
 }
 

@@ -41,13 +41,11 @@ struct slot_write {
     _Atomic(uint32_t) count;                     /* entries; w: lock holder, r: all */
     _Atomic(uint32_t) expiring; /* of them with an expiry; w: lock holder, r: all */
     uint32_t buckets;           /* not chained ones; lock holder */
-    _Atomic(uint32_t)
-        expire_at; /* top of the hash prefix where active expiry goes on; w: any, a hint */
+    uint32_t heard;             /* enum slot_heard: who is told of changes; lock holder */
     _Atomic(struct chain_table *) watches; /* w: lock holder, r: flush; NULL: nobody watches */
     _Atomic(uint32_t) claims;              /* w: under claims.lock, r: lock holder, a hint */
     uint32_t several;                      /* claims between open and close; lock holder */
-    uint32_t timed;                        /* hashes of which fields have a time; lock holder */
-    uint32_t heard; /* enum slot_heard: who is told of changes; lock holder */
+    _Atomic(uint64_t) stamp;               /* stamp.h */
     _Atomic(struct ks_wait_table *) waits; /* w: lock holder, r: flush; NULL: nobody waits */
     struct chain_table *tracked;           /* track.c; lock holder; NULL: no key is */
 };
@@ -57,6 +55,12 @@ enum slot_heard {
     HEARD_ALL = 4, /* whichever key changes next: each change says so anew (ks_tell_keys()) */
 };
 _Static_assert(sizeof(struct slot_write) == CACHE_LINE, "a writer touches one line of the slot");
+
+/* A slot's state that ordinary commands do not touch. */
+struct slot_cold {
+    _Atomic(uint32_t) expire_at; /* top of the hash prefix where active expiry continues; a hint */
+    uint32_t timed;              /* hashes that have fields with a TTL; lock holder */
+};
 
 /* The lock. Acquire on taking, release on giving up. Bounded spinning, then yields, then a futex:
  * the holder may have been descheduled. */
