@@ -30,7 +30,7 @@ foreach name : ['aggregate', 'failed_allocation']
   node_tests += {'exec/' + name: files(name + '_test.c')}
 endforeach
 foreach name : ['blocking/blocking', 'dispatch/burst', 'dispatch/burst_random', 'dispatch/dispatch', 'dispatch/maxmemory',
-                'dispatch/redirect', 'effects/notify', 'effects/propagate', 'gate/gate', 'gate/gate_effects',
+                'dispatch/redirect', 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate', 'gate/gate_effects',
                 'gate/gate_limits', 'gate/gate_policy', 'jobs/disconnect', 'jobs/job', 'jobs/large',
                 'jobs/work', 'statistics/key_sketch', 'statistics/monitor', 'statistics/stats']
   node_tests += {name: files(name + '_test.c')}

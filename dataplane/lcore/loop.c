@@ -362,6 +362,7 @@ bool lcore_round(struct lcore *l)
         work |= imports_run(&l->worker);
     work |= apply_run(&l->worker);
     work |= lcore_cron(l);
+    repl_burst_begin(&l->worker); /* expiry and eviction share a bundle of the log */
     work |= lcore_expire(l);
     work |= ks_evict(l->worker.ks);
     work |= script_log_run(&l->worker);
@@ -383,6 +384,7 @@ bool lcore_round(struct lcore *l)
     work |= lcore_defrag(l);
     work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
     work |= local_streams_pending(&l->local);
+    work |= repl_feed_is_pending(&l->worker);
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
     qsbr_quiescent();
     ks_reuse(l->worker.ks);

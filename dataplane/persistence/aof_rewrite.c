@@ -263,9 +263,9 @@ static void sync_await(struct worker *w, struct aof *a)
 {
     struct repl_log *l = w->node->repl_log;
     uint64_t taken = repl_log_taken(l);
-    if (taken == w->persistence->aof_ticket)
+    if (taken == w->persistence->aof_seq)
         return;
-    w->persistence->aof_ticket = taken;
+    w->persistence->aof_seq = taken;
     qsbr_offline();
     while (repl_log_merged(l) < taken)
         (void)repl_log_merge(l);

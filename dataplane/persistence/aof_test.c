@@ -15,7 +15,6 @@
 #include "aof_rewrite.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
-#include "repl_record.h"
 #include "test_node.h"
 #include "test_size.h"
 
@@ -289,7 +288,7 @@ static void test_a_gap_delays_replies_while_the_file_is_vouched_for(void **state
     turn_on();
     aof_vouch(shared, true);
     SAYS("SET a 1", OK);
-    repl_ticket_commit(shared->repl_log, repl_ticket_take(shared->repl_log), repl_record_lost(10));
+    repl_log_submit_gap(shared->repl_log, repl_log_take(shared->repl_log), 10);
     assert_int_equal(pthread_create(&control, NULL, vouch_withdraw, shared), 0);
     SAYS("SET b 2", OK);
     bool waited = atomic_load_explicit(&withdrawn, memory_order_relaxed);

@@ -20,7 +20,7 @@ struct snapshot_part;
 struct persistence_worker {
     struct rdb_incompressible incompressible; /* rdb_record.h */
     struct snapshot_part *snapshot;           /* snapshot.h: this lcore's part; NULL: none */
-    uint64_t aof_ticket;                      /* aof_rewrite.h: synced up to this ticket */
+    uint64_t aof_seq;                         /* aof_rewrite.h: synced up to this bundle */
     struct import *imports;                   /* migration/import/import.h: a list */
 };
 

@@ -44,7 +44,8 @@ struct script_store *script_store_new(unsigned lcores)
     return store;
 }
 
-/* The release orders a change's ticket before the summary that no longer shows the change. */
+/* The release orders a change's placement in the log before the summary that no longer shows the
+ * change. */
 static void unlock_changed(struct script_store *store)
 {
     uint8_t changes = store->flush_unlogged || store->logging ? CHANGE_FLUSH : 0;

@@ -10,10 +10,11 @@ ordering_keyspace = static_library('ordering_keyspace', keyspace_sources, 'keysp
   c_args: instrumented_args + '-DSW_SANITIZE=1', override_options: ['optimization=1', 'werror=false'],
   dependencies: ordering_needs, build_by_default: false)
 ordering_others = static_library('ordering_others',
-  'litmus_scenarios.c', 'mailbox_scenarios.c', 'qsbr_scenarios.c', 'ticket_scenarios.c',
+  'litmus_scenarios.c', 'mailbox_scenarios.c', 'qsbr_scenarios.c', 'log_scenarios.c',
   '../../common/byte_chain.c', '../../common/chain_table.c', '../../common/log_ring.c',
   '../../common/mail/mailbox.c', '../../common/qsbr.c',
   '../../dataplane/replication/log/repl_feed.c', '../../dataplane/replication/log/repl_log.c',
+  '../../dataplane/replication/log/repl_bundle.c', '../../dataplane/replication/log/repl_merge.c',
   '../../dataplane/replication/log/repl_pending.c', '../../dataplane/session/pubsub/channels.c',
   c_args: instrumented_args, override_options: ['optimization=1', 'werror=false'],
   dependencies: ordering_needs, build_by_default: false)
@@ -28,6 +29,6 @@ ordering_test = executable('ordering_test',
   objects: [ordering_keyspace.extract_all_objects(recursive: false), ordering_others.extract_all_objects(recursive: false)],
   c_args: ordering_args, link_args: ordering_wraps, dependencies: [ordering_needs, test_program])
 
-foreach name : ['litmus', 'keyspace', 'mailbox', 'tickets', 'qsbr']
+foreach name : ['litmus', 'keyspace', 'mailbox', 'log', 'qsbr']
   test('ordering/' + name, ordering_test, args: name, suite: 'race', timeout: 120)
 endforeach

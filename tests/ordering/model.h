@@ -48,4 +48,4 @@ void model_assume(bool condition);
 
 /* The tables of scenarios. Each ends with an entry without a name. */
 extern const struct model_scenario litmus_scenarios[], keyspace_scenarios[], mailbox_scenarios[],
-    ticket_scenarios[], qsbr_scenarios[];
+    log_scenarios[], qsbr_scenarios[];

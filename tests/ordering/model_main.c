@@ -15,7 +15,7 @@ static const struct table {
 } tables[] = {{"litmus", litmus_scenarios},
               {"keyspace", keyspace_scenarios},
               {"mailbox", mailbox_scenarios},
-              {"tickets", ticket_scenarios},
+              {"log", log_scenarios},
               {"qsbr", qsbr_scenarios}};
 
 static struct {
@@ -143,7 +143,7 @@ int main(int argc, char **argv)
         }
     }
     if (run == 0)
-        fprintf(stderr, "usage: %s [--survey] litmus|keyspace|mailbox|tickets|qsbr|SCENARIO\n",
+        fprintf(stderr, "usage: %s [--survey] litmus|keyspace|mailbox|log|qsbr|SCENARIO\n",
                 argv[0]);
     return run > 0 && failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

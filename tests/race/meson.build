@@ -18,6 +18,13 @@ replay_test = executable('race_replay_test', 'replay_test.c', dependencies: [rac
 test('race/replay', replay_test,
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
 
+test('race/replay_16_lcores', replay_test, args: ['30', '16'],
+  suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
+
+test('race/bundle',
+  executable('race_bundle_test', 'bundle_test.c', dependencies: [race_dep, cmocka]),
+  suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 300)
+
 test('race/series',
   executable('race_series_test', 'series_test.c', dependencies: [race_dep, cmocka]),
   suite: ['race', 'race-tsan'], is_parallel: false, priority: -10, timeout: 120)

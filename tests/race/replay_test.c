@@ -17,10 +17,11 @@
 #include "test_log.h"
 #include "test_size.h"
 
-#define LCORES 3
+#define LCORES_MOST 16
 #define BURST 8
 
 static unsigned bursts; /* of each lcore; argv[1] */
+static unsigned lcores; /* argv[2] */
 
 /* Taken by the first lcore on the way. */
 struct picture {
@@ -142,7 +143,7 @@ static void *racer_main(void *arg)
     }
     disturb_end(&r->disturb);
     atomic_fetch_add(r->finished, 1);
-    while (atomic_load(r->finished) < LCORES)
+    while (atomic_load(r->finished) < lcores)
         test_lcore_run(r->node, r->lcore);
     qsbr_unregister();
     return NULL;
@@ -157,9 +158,9 @@ static void digest_take(struct test_client *c, char digest[64])
 
 static void race(struct test_node *n, struct picture *picture)
 {
-    struct racer racers[LCORES];
+    struct racer racers[LCORES_MOST];
     atomic_uint finished = 0;
-    for (unsigned i = 0; i < LCORES; i++) {
+    for (unsigned i = 0; i < lcores; i++) {
         racers[i] = (struct racer){.node = n, .lcore = i, .finished = &finished};
         rng_seed(&racers[i].rng, 77 + i);
         rng_seed(&racers[i].disturb.rng, 99 + i);
@@ -168,9 +169,9 @@ static void race(struct test_node *n, struct picture *picture)
         racers[i].waiter = test_connect(n, i);
     }
     racers[0].picture = picture;
-    for (unsigned i = 0; i < LCORES; i++)
+    for (unsigned i = 0; i < lcores; i++)
         assert_int_equal(pthread_create(&racers[i].thread, NULL, racer_main, &racers[i]), 0);
-    for (unsigned i = 0; i < LCORES; i++)
+    for (unsigned i = 0; i < lcores; i++)
         pthread_join(racers[i].thread, NULL);
     test_node_run(n);
 }
@@ -220,7 +221,7 @@ static void test_replayed(void **state)
 {
     char raced[64];
     struct picture picture = {0};
-    struct test_node *n = test_node_new(LCORES);
+    struct test_node *n = test_node_new(lcores);
     struct test_log *log = test_log_new(n);
     disturb_init();
     race(n, &picture);
@@ -240,6 +241,8 @@ static void test_replayed(void **state)
 int main(int argc, char **argv)
 {
     bursts = argc > 1 ? (unsigned)atoi(argv[1]) : test_size(600, 1500);
+    lcores = argc > 2 ? (unsigned)atoi(argv[2]) : 3;
+    CHECK(lcores <= LCORES_MOST);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replayed),
     };

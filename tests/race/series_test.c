@@ -1,5 +1,5 @@
 /* Two lcores overwrite the same keys at the same time on the SET fast path, whose consecutive
- * commands share a ticket. The last value of each key in the replication log must be the stored
+ * commands share a bundle. The last value of each key in the replication log must be the stored
  * one. */
 #include <setjmp.h>
 #include <stdarg.h>

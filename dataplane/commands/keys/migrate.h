@@ -56,7 +56,7 @@ enum migrate_phase {
 /* A wait for this node's replicas. */
 struct migrate_wait {
     bool begun;
-    uint64_t ticket, offset; /* in the replication log; offset is UINT64_MAX until it is merged */
+    uint64_t seq, offset; /* in the replication log; offset is UINT64_MAX until it is merged */
     uint64_t since_us;
 };
 

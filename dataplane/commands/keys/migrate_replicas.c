@@ -20,7 +20,7 @@ static void wait_begin(struct migrate *m)
     if (!m->deleted)
         shard_ack_request(node);
     m->wait = (struct migrate_wait){.begun = true,
-                                    .ticket = repl_log_taken(node->repl_log),
+                                    .seq = repl_log_taken(node->repl_log),
                                     .offset = UINT64_MAX,
                                     .since_us = m->job.worker->now_us};
 }
@@ -57,7 +57,7 @@ enum migrate_step migrate_replicas_await(struct migrate *m)
         return MIGRATE_NEXT;
     if (!wait->begun)
         wait_begin(m);
-    if (wait->offset == UINT64_MAX && repl_log_merged(w->node->repl_log) >= wait->ticket) {
+    if (wait->offset == UINT64_MAX && repl_log_merged(w->node->repl_log) >= wait->seq) {
         wait->offset = repl_log_end(w->node->repl_log);
         shard_ack_request(w->node);
     }

@@ -50,7 +50,7 @@ struct block_wait {
     struct outbuf out;
     const char *end_text; /* ENDED by mail: the error; NULL: as a timeout */
     uint64_t cycles;
-    uint64_t repl_ticket; /* of what was done for it; 0: nothing */
+    uint64_t repl_seq; /* the log's bundle with what was done for it; 0: nothing */
     uint32_t place_count;
     struct block_place places[];
 };

@@ -13,6 +13,7 @@
 #include "permit.h"
 #include "primary_redirect.h"
 #include "redirect.h"
+#include "repl_feed.h"
 #include "slot_pause.h"
 #include "call_tracking.h"
 #include "handler.h"
@@ -276,8 +277,8 @@ void block_finish(struct block_wait *wait)
         command_account(&call, wait->cycles);
         key_costs_note(&call, wait->cycles, wait->out.len);
         slowlog_note_call(&call, wait->out.len);
-        if (wait->repl_ticket)
-            session_wrote(s, wait->repl_ticket);
+        if (wait->repl_seq)
+            repl_client_wrote(s, wait->repl_seq);
         if (s->stream && !s->reply.muted)
             outbuf_splice(s->reply.out, &wait->out);
         session_go_on(s);

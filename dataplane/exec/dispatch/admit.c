@@ -18,6 +18,7 @@
 #include "pause.h"
 #include "permit.h"
 #include "primary_redirect.h"
+#include "propagate.h"
 #include "redirect.h"
 #include "repl_feed.h"
 #include "reservation.h"
@@ -332,11 +333,24 @@ static bool may_write(const struct call *c, uint32_t flags)
            (flags & CMD_MAY_REPLICATE && (flags & CMD_EXEC || c->command->acl & ACL_SCRIPTING));
 }
 
-/* Records for replicas pile up behind those of an lcore that does not get the CPU. */
+/* Besides writes, the log gets PFCOUNT, which updates its key's cached count, and outside a cluster
+ * PUBLISH and SPUBLISH. A transaction's flags show SPUBLISH only as CMD_PUBSUB. */
+static bool may_log(const struct call *c, uint32_t flags)
+{
+    const struct session *s = c->session;
+    bool alone = !c->worker->node->cluster;
+    if (command_publishes(c->command))
+        return alone;
+    return flags & (CMD_WRITE | CMD_MAY_REPLICATE) ||
+           (alone && flags & CMD_EXEC && s->flags & SESSION_MULTI &&
+            s->transaction->command_flags & CMD_PUBSUB);
+}
+
+/* Records pile up behind those of a descheduled lcore, or a replica is too far behind. */
 static enum admit_result check_log(struct call *c)
 {
     bool holds = repl_feed_holds(c->worker);
-    return holds && may_write(c, effective_flags(c)) ? hold(c) : ADMIT_RUN;
+    return holds && may_log(c, effective_flags(c)) ? hold(c) : ADMIT_RUN;
 }
 
 /* It tells subscribers something; of scripts that is only known when others have done so lately. */
@@ -414,7 +428,9 @@ static enum admit_result check_memory(struct call *c)
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
         return refuse_write(c, REPLY_MISCONF_AOF);
-    if (may_write(c, flags) && (limits & (WRITES_HELD | WRITES_BEHIND) || ks_crowded(c->ks)))
+    if (may_write(c, flags) && (limits & WRITES_HELD || ks_crowded(c->ks)))
+        return hold(c);
+    if (likely_false(limits & WRITES_BEHIND) && may_log(c, flags))
         return hold(c);
     if (likely_false(c->ks->crowded) && flags & CMD_WRITE && retired_memory_refuses(c))
         return refuse_oom(c);

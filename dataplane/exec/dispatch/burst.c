@@ -96,11 +96,12 @@ void command_burst_begin(struct worker *w)
     b->fast_path_ok = b->set_fast_path_ok = false;
     b->fresh = true;
     b->large_prefetched = false;
+    repl_burst_begin(w);
 }
 
 void command_burst_end(struct worker *w)
 {
-    repl_share_end(w);
+    repl_burst_end(w);
     burst_flush_stats(w);
     w->exec->burst.open = false;
     if (likely_false(w->exec->burst.gated))
@@ -277,7 +278,7 @@ bool burst_log_begin(struct session *s)
 {
     if (repl_feed_holds(s->worker))
         return false;
-    repl_share_begin(s->worker);
+    repl_share_resume(s->worker, s);
     repl_series_begin(s->worker, s->database);
     return true;
 }
@@ -287,15 +288,15 @@ bool burst_replaces_logged(const struct command_hint *hint)
     struct worker *w = hint->session->worker;
     bool replaced = ks_replace(w->ks, &w->exec->burst.replaces, &hint->first, hint->argv[2]);
     if (replaced)
-        repl_ran(w, hint->argv, hint->argc);
+        repl_series_add(w, hint->argv);
     return replaced;
 }
 
-void burst_log_end(struct session *s)
+void burst_log_end(struct session *s, bool wrote)
 {
-    uint64_t ticket = repl_end(s->worker);
-    if (ticket)
-        session_wrote(s, ticket);
+    uint64_t seq = repl_series_end(s->worker);
+    if (wrote)
+        session_wrote(s, seq);
 }
 
 const struct session burst_each_time;
@@ -371,6 +372,23 @@ hot_noinline void burst_prefetch_large(const struct command_hint *hint, uint32_t
     }
 }
 
+/* Like ks_lookup_refresh(), while a bundle of the log is open. An entry that the prefetch has
+ * already found is older than that bundle, so only the others can reveal a newer change. */
+static hot_noinline uint32_t refresh_in_bundle(struct command_hint *hint, uint32_t count,
+                                               size_t stride)
+{
+    struct worker *w = hint->session->worker;
+    uint32_t found = 0;
+    for (; found < count; found++, hint = (void *)((char *)hint + stride)) {
+        const struct entry *before = hint->first.seen;
+        if (ks_lookup_refresh(w->ks, &hint->first, 1, 0) == 0)
+            break;
+        if (hint->first.seen != before)
+            repl_read(w, hint->first.key.slot);
+    }
+    return found;
+}
+
 uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t stride)
 {
     const struct session *s = hint->session;
@@ -380,7 +398,9 @@ uint32_t burst_refresh_lookups(struct command_hint *hint, uint32_t count, size_t
         next = (const struct command_hint *)(const void *)((const char *)next + stride);
     while (++gets < count && next->session == s && next->is_get && next->first.seen);
     if (likely_true(hint->database == s->database))
-        return ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
+        return likely_false(repl_follows_reads(s->worker))
+                   ? refresh_in_bundle(hint, gets, stride)
+                   : ks_lookup_refresh(s->worker->ks, &hint->first, gets, stride);
     hint->first.seen = NULL; /* a SELECT has run since the prefetch */
     return 1;
 }

@@ -201,10 +201,10 @@ static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, siz
 
 /* As ks_replace(), and appends the command to the replication log. */
 bool burst_replaces_logged(const struct command_hint *hint);
-/* Called before and after a client's consecutive SETs, which share a record. burst_log_begin()
+/* Called before and after a client's consecutive SETs, which form a series. burst_log_begin()
  * returns false if the log applies backpressure. */
 bool burst_log_begin(struct session *s);
-void burst_log_end(struct session *s);
+void burst_log_end(struct session *s, bool wrote);
 /* The fast path for SET key value EX seconds or PX milliseconds. Returns false if the command needs
  * command_execute(). */
 bool burst_sets_with_ttl(const struct command_hint *hint);
@@ -236,7 +236,7 @@ static inline uint32_t burst_run_sets(struct burst *b, const struct command_hint
             break;
     }
     if (logs)
-        burst_log_end(s);
+        burst_log_end(s, done > 0);
     if (likely_false(done == 0))
         return 0;
     if (done == 1)

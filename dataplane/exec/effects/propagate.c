@@ -10,19 +10,19 @@
 #include "handler.h"
 
 /* WAIT asks for it. A client that has waited may live on another lcore. */
-static void ticket_note(const struct call *c, uint64_t ticket)
+static void seq_note(const struct call *c, uint64_t seq)
 {
-    if (ticket && c->session)
-        session_wrote(c->session, ticket);
-    else if (ticket && c->wait)
-        c->wait->repl_ticket = ticket;
+    if (seq && c->session)
+        session_wrote(c->session, seq);
+    else if (seq && c->wait)
+        c->wait->repl_seq = seq;
 }
 
 void call_log_end(struct call *c)
 {
     /* Another lcore can switch the log off during a command that does not write. */
     if (repl_is_on(c->worker) || c->worker->repl->unit.open)
-        ticket_note(c, repl_end(c->worker));
+        seq_note(c, repl_end(c->worker));
 }
 
 #define SAY_INLINE 16
@@ -65,17 +65,45 @@ static void gate_tell(const struct call *c)
         gate_ran_nested(c);
 }
 
+/* Returns true if all that the call reveals is in the slots of its keys, or in those of the calls
+ * nested in it. Other commands may also read the log's offset or wait for the log. A blocked client
+ * may have written on another lcore. */
+static bool may_share_bundle(const struct call *c)
+{
+    const struct command *cmd = c->command;
+    if (c->work || c->wait || cmd->any_key)
+        return false;
+    return cmd->keys[0].begin != 0 || cmd->acl & ACL_TRANSACTION || command_publishes(cmd);
+}
+
+/* Keeps the client's next write after the changes that the call has seen. A call that has logged a
+ * record has checked the slots that it locked. */
+static hot_noinline void reads_note(const struct call *c, bool logged)
+{
+    struct worker *w = c->worker;
+    if (c->command->flags & CMD_EXEC && !logged) {
+        repl_open_submit(w->repl); /* it may reveal the change of a watched key */
+    } else if (c->key_count == 1 && !c->nested && c->session) {
+        repl_read_last(w, c->session, c->keys[0].slot);
+    } else {
+        for (uint32_t i = 0; i < c->key_count; i++)
+            repl_read(w, c->keys[i].slot);
+    }
+}
+
 hot_flatten void call_handle_logged(struct call *c)
 {
     struct worker *w = c->worker;
     /* One that may go on in pieces must not hold up the others' log. */
     bool late = c->work != NULL || c->command->keys_suffice != NULL;
-    /* Other commands may read the log's offset or wait for the log. */
-    if (likely_true(c->command->flags & CMD_ONE_KEY && !late && !c->nested && w->exec->burst.open))
-        repl_share_begin(w);
-    else
-        repl_share_end(w);
+    uint64_t placed_before = w->repl->placed_units;
+    if (likely_false(!may_share_bundle(c)))
+        repl_share_suspend(w);
+    else if (likely_true(!c->nested))
+        repl_share_resume(w, c->session);
     bool outer = !only_reads(c->command) && repl_begin(w, late);
+    if (outer)
+        w->repl->unit.keyless = command_publishes(c->command);
     if (outer && c->paced)
         repl_pace(w, pace, c);
     repl_runs(w, c->database, c->command->flags & CMD_WRITE);
@@ -91,4 +119,7 @@ hot_flatten void call_handle_logged(struct call *c)
     repl_ran(w, c->argv, c->argc);
     if (outer)
         call_log_end(c);
+    bool logged = w->repl->placed_units != placed_before;
+    if ((!logged || c->key_count > 1) && repl_follows_reads(w))
+        reads_note(c, logged);
 }

@@ -6,6 +6,12 @@
 #include "keep.h"
 #include "repl_feed.h"
 
+/* Returns true for PUBLISH and SPUBLISH, which are logged outside a cluster. */
+static inline bool command_publishes(const struct command *cmd)
+{
+    return cmd->channels == CHANNELS_FIRST;
+}
+
 /* The slow half. */
 void call_handle_logged(struct call *c);
 

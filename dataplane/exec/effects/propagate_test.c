@@ -10,7 +10,6 @@
 #include "command.h"
 #include "metrics.h"
 #include "propagate.h"
-#include "repl_record.h"
 #include "test_log.h"
 
 /* So many of the next large allocations get nothing. */
@@ -167,8 +166,8 @@ static void test_every_argument_length(void **state)
 static void series_set(struct worker *w, const char *value)
 {
     const struct slice argv[] = {slice_str("SET"), slice_str("k"), slice_str(value)};
-    repl_on_change(w);
-    repl_ran(w, argv, count_of(argv));
+    repl_on_change(w, key_slot(argv[1]));
+    repl_series_add(w, argv);
 }
 
 /* A write barrier does not wait for commands such as INFO, which open a unit too. If that unit
@@ -183,24 +182,6 @@ static void test_log_switched_off_during_a_command(void **state)
     assert_false(w->repl->unit.open);
 }
 
-static void test_a_series_shares_a_ticket_until_another_is_taken(void **state)
-{
-    struct fixture *f = *state;
-    struct worker *w = test_worker(f->node, 0);
-    const struct slice del[] = {slice_str("DEL"), slice_str("k")};
-    uint64_t before = repl_log_taken(w->node->repl_log);
-    repl_series_begin(w, 5);
-    series_set(w, "1");
-    series_set(w, "2");
-    repl_record(test_worker(f->node, 1), 0, del, count_of(del));
-    series_set(w, "3");
-    series_set(w, "4");
-    assert_int_equal(repl_end(w), before + 3);
-    test_node_run(f->node);
-    assert_string_equal(test_log_take(f->log), "SELECT 5\nSET k 1\nSET k 2\nSELECT 0\nDEL k\n"
-                                               "SELECT 5\nSET k 3\nSET k 4\n");
-}
-
 static void test_a_series_that_outgrows_its_block(void **state)
 {
     struct fixture *f = *state;
@@ -209,7 +190,7 @@ static void test_a_series_that_outgrows_its_block(void **state)
     repl_series_begin(w, 0);
     for (unsigned i = 0; i < 5000; i++)
         series_set(w, "v");
-    repl_end(w);
+    repl_series_end(w);
     test_node_run(f->node);
     assert_int_equal(test_log_bytes(f->log).len, 5000 * 27);
     assert_int_equal(repl_log_restarts(w->node->repl_log), restarts);
@@ -219,8 +200,8 @@ static void test_a_series_that_outgrows_its_block(void **state)
 #define INCR_E "*2\r\n$4\r\nINCR\r\n$1\r\ne\r\n"
 #define HINCRBYFLOAT "*4\r\n$12\r\nHINCRBYFLOAT\r\n$1\r\nh\r\n$1\r\nf\r\n$1\r\n1\r\n"
 
-/* The record also takes the deletion of an expired key, and a transaction. */
-static void test_a_burst_shares_a_record(void **state)
+/* The bundle also takes the deletion of an expired key, and a transaction. */
+static void test_a_burst_shares_a_bundle(void **state)
 {
     struct fixture *f = *state;
     struct repl_log *l = test_node_shared(f->node)->repl_log;
@@ -241,37 +222,37 @@ static void series_of(struct worker *w, uint16_t database, const char *value)
 {
     repl_series_begin(w, database);
     series_set(w, value);
-    repl_end(w);
+    repl_series_end(w);
 }
 
-static void test_sharing_ends_at_another_ticket_or_database(void **state)
+static void test_a_bundle_ends_at_raw_bytes_but_not_at_a_select(void **state)
 {
     struct fixture *f = *state;
     struct worker *w = test_worker(f->node, 0);
     struct repl_log *l = w->node->repl_log;
     uint64_t before = repl_log_taken(l);
-    repl_share_begin(w);
+    repl_burst_begin(w);
     series_of(w, 0, "1");
     series_of(w, 0, "2");
     repl_log_append(l, slice_str("*1\r\n$4\r\nPING\r\n"), REPL_SAME_DATABASE);
     series_of(w, 0, "3");
     series_of(w, 5, "4");
     series_of(w, 5, "5");
-    repl_share_end(w);
+    repl_burst_end(w);
     test_node_run(f->node);
-    assert_int_equal(repl_log_taken(l), before + 4);
+    assert_int_equal(repl_log_taken(l), before + 3);
     assert_string_equal(test_log_take(f->log),
                         "SET k 1\nSET k 2\nPING\nSET k 3\nSELECT 5\nSET k 4\nSET k 5\n");
 }
 
-/* Some of the values do not fit in the rest of the shared record's block. */
-static void test_shared_records_across_blocks(void **state)
+/* Some of the values do not fit in the rest of the bundle's block. */
+static void test_bundles_across_blocks(void **state)
 {
     struct fixture *f = *state;
     struct worker *w = test_worker(f->node, 0);
     static char value[30000], expected[4 << 20];
     size_t len = 0;
-    repl_share_begin(w);
+    repl_burst_begin(w);
     for (unsigned i = 0; i < 600; i++) {
         size_t bytes = i % 7 == 6 ? i * 7919 % sizeof(value) : i;
         memset(value, 'a' + (int)(i % 26), bytes);
@@ -280,7 +261,7 @@ static void test_shared_records_across_blocks(void **state)
         len += (size_t)snprintf(expected + len, sizeof(expected) - len,
                                 "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%zu\r\n%s\r\n", bytes, value);
     }
-    repl_share_end(w);
+    repl_burst_end(w);
     test_node_run(f->node);
     struct slice logged = test_log_bytes(f->log);
     assert_int_equal(logged.len, len);
@@ -293,8 +274,9 @@ static void test_a_lost_record_does_not_keep_its_block(void **state)
 {
     struct fixture *f = *state;
     struct worker *w = test_worker(f->node, 0);
-    repl_series_begin(w, 0);
-    series_set(w, "1");
+    assert_true(repl_begin(w, false));
+    repl_always(w);
+    repl_ran(w, (struct slice[]){SAY("PING")}, 1);
     w->repl->unit.lost = true; /* as after a handler has run out of memory */
     repl_end(w);
     test_node_run(f->node);
@@ -302,7 +284,7 @@ static void test_a_lost_record_does_not_keep_its_block(void **state)
         series_of(w, 0, "v");
         repl_feed_run(w);
     }
-    assert_int_equal(w->repl->waiting_bytes, 0);
+    assert_int_equal(w->repl->blocks.full_bytes, 0);
 }
 
 static void test_as_it_came(void **state)
@@ -610,40 +592,6 @@ static void test_no_memory_for_the_log(void **state)
     LOGS(f->c, "INCR n\r\n", "SELECT 0\nINCR n\n");
 }
 
-static unsigned replied(struct test_client *c)
-{
-    unsigned count = 0;
-    for (const char *at = test_replies(c, NULL); *at; at++)
-        count += *at == '\n';
-    return count;
-}
-
-/* An lcore has a ticket and does not get the CPU: others go on writing for a while, then only read.
- */
-static void test_held_back(void **state)
-{
-    struct fixture *f = *state;
-    struct repl_log *l = test_node_shared(f->node)->repl_log;
-    uint64_t end = repl_log_end(l), ticket = repl_ticket_take(l);
-    enum { WRITES = 20000 };
-    static char text[WRITES * 8];
-    for (unsigned i = 0; i < WRITES; i++)
-        memcpy(text + (size_t)i * 8, "INCR n\r\n", 8);
-    test_stream_push(f->c->stream, text, sizeof(text));
-    for (unsigned i = 0; i < 100; i++)
-        test_lcore_run(f->node, 0);
-    unsigned done = replied(f->c);
-    assert_true(done > 1000 && done < WRITES / 2);
-    assert_int_equal(repl_log_end(l), end);
-    test_stream_push(f->d->stream, "STRLEN first\r\n", 14);
-    test_lcore_run(f->node, 1);
-    assert_string_equal(test_replies(f->d, NULL), ":1\r\n");
-    repl_ticket_commit(l, ticket, &repl_record_empty);
-    test_node_run(f->node);
-    assert_int_equal(done + replied(f->c), WRITES);
-    assert_int_equal(repl_log_end(l) - end, WRITES * strlen("*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n"));
-}
-
 static void test_client_offset(void **state)
 {
     struct fixture *f = *state;
@@ -718,14 +666,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
         cmocka_unit_test_setup_teardown(test_log_switched_off_during_a_command, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_series_shares_a_ticket_until_another_is_taken, setup,
-                                        teardown),
         cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_burst_shares_a_record, setup_one_lcore, teardown),
-        cmocka_unit_test_setup_teardown(test_sharing_ends_at_another_ticket_or_database,
+        cmocka_unit_test_setup_teardown(test_a_burst_shares_a_bundle, setup_one_lcore, teardown),
+        cmocka_unit_test_setup_teardown(test_a_bundle_ends_at_raw_bytes_but_not_at_a_select,
                                         setup_one_lcore, teardown),
-        cmocka_unit_test_setup_teardown(test_shared_records_across_blocks, setup_one_lcore,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(test_bundles_across_blocks, setup_one_lcore, teardown),
         cmocka_unit_test_setup_teardown(test_a_lost_record_does_not_keep_its_block, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_every_argument_length, setup, teardown),
@@ -757,7 +702,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_no_memory_for_what_a_replica_passes_on, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_no_memory_for_the_log, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_held_back, setup, teardown),
         cmocka_unit_test_setup_teardown(test_client_offset, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,7 +2,7 @@
  * (docs/internals/reply-gate.md).
  *
  * Commands run immediately. A reply that reveals data is sent when all replicas of the policy
- * (sync_gate.h) have acknowledged the ticket that it depends on, and the lease is valid at some
+ * (sync_gate.h) have acknowledged the bundle that it depends on, and the lease is valid at some
  * time after the command ran. A client's replies keep their order.
  *
  * A command writes its reply to the send queue as usual. At the end of the burst, before any

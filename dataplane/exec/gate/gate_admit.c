@@ -97,8 +97,7 @@ uint64_t gate_dependency(const struct session *s, const struct reply_source *sou
         return repl_depends_on_log(l);
     uint64_t dependency = repl_depends_on_slot(l, source->slot);
     /* A command can log something without a change that the keyspace reports. */
-    bool wrote = source->writes && s->flags & SESSION_WROTE;
-    uint64_t own = wrote ? repl_ticket_full(l, s->repl_ticket) : 0;
+    uint64_t own = source->writes ? repl_client_seq(s) : 0;
     return own > dependency ? own : dependency;
 }
 

@@ -171,7 +171,7 @@ static hot_noinline hot_flatten uint32_t sets_serve(struct gate *g, struct comma
     size_t from = s->reply.out->len;
     uint32_t sets = g->policy.refusal ? 0 : burst_sets(hint, count, stride);
     if (sets > 0)
-        run_note(g, s, from, repl_depends_on_log(s->worker->repl->log));
+        run_note(g, s, from, repl_client_seq(s));
     return sets;
 }
 
@@ -188,7 +188,8 @@ hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size
     uint32_t gets = burst_gets(hint, count, stride);
     if (likely_false(gets == 0))
         return 0;
-    if (likely_true(repl_depends_on_log(w->repl->log) < g->pending_from))
+    /* While other lcores write, the log's counter is contended and would not help. */
+    if (likely_true(!g->lags && repl_depends_on_log(w->repl->log) < g->pending_from))
         run_enter(g, s, from);
     else
         gets_note(g, hint, gets, stride, from);

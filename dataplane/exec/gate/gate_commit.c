@@ -1,28 +1,28 @@
-/* Turns the commit offset into a ticket: the greatest one whose record ends at or before it. */
+/* Turns the commit offset into a bundle of the log: the newest one that ends at or before it. */
 #include "gate_private.h"
 
 void gate_commit_reset(struct worker *w)
 {
     struct gate *g = w->exec->gate;
-    g->pending_from = g->mark_ticket = 0;
+    g->pending_from = g->mark_seq = 0;
     g->released_below = 0; /* pending_from may return to the same value */
     g->floor = repl_log_taken(w->repl->log);
     g->seen_merged = UINT64_MAX;
 }
 
-/* Returns the first ticket in [low, merged + 1] that may end after offset. repl_ticket_end() never
+/* Returns the first bundle in [low, merged + 1] that may end after offset. repl_bundle_end() never
  * returns too little, so a reused cell only makes the result smaller. */
 static uint64_t first_pending(const struct repl_log *l, uint64_t low, uint64_t merged,
                               uint64_t offset)
 {
-    if (repl_ticket_end(l, merged) <= offset)
+    if (repl_bundle_end(l, merged) <= offset)
         return merged + 1;
     uint64_t found = low, high = merged;
-    if (high > low + REPL_TICKETS / 2)
-        low = high - REPL_TICKETS / 2;
+    if (high > low + REPL_CELLS / 2)
+        low = high - REPL_CELLS / 2;
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (repl_ticket_end(l, middle) <= offset)
+        if (repl_bundle_end(l, middle) <= offset)
             found = low = middle + 1;
         else
             high = middle;
@@ -30,17 +30,17 @@ static uint64_t first_pending(const struct repl_log *l, uint64_t low, uint64_t m
     return found;
 }
 
-/* The search covers only recent tickets. The mark ensures progress if a replica lags by more. */
+/* The search covers only recent bundles. The mark ensures progress if a replica lags by more. */
 static void commit_advance(struct gate *g, const struct repl_log *l, uint64_t merged,
                            uint64_t offset)
 {
     uint64_t pending_from = g->pending_from;
-    if (g->mark_ticket >= pending_from && g->mark_ticket > 0 && g->mark_offset <= offset)
-        pending_from = g->mark_ticket + 1;
+    if (g->mark_seq >= pending_from && g->mark_seq > 0 && g->mark_offset <= offset)
+        pending_from = g->mark_seq + 1;
     pending_from = first_pending(l, pending_from, merged, offset);
-    if (pending_from > g->mark_ticket || g->mark_ticket == 0) {
-        g->mark_ticket = merged;
-        g->mark_offset = repl_ticket_end(l, merged);
+    if (pending_from > g->mark_seq || g->mark_seq == 0) {
+        g->mark_seq = merged;
+        g->mark_offset = repl_bundle_end(l, merged);
     }
     if (pending_from > g->floor)
         g->pending_from = pending_from;
@@ -70,7 +70,8 @@ bool gate_commit_update(struct worker *w)
         return false;
     }
     uint64_t taken = repl_log_taken(l);
-    if (taken < g->pending_from)
+    g->lags = taken >= g->pending_from;
+    if (!g->lags)
         return false;
     uint64_t merged = repl_log_merged(l);
     enum sync_commit result = sync_acks_commit(acks, &g->policy, epoch, &offset);
@@ -80,7 +81,8 @@ bool gate_commit_update(struct worker *w)
         commit_advance(g, l, merged, offset);
     g->seen_offset = offset;
     g->seen_merged = merged;
-    /* A ticket that another lcore merges may add no bytes, or need no acknowledgement. */
+    g->lags = taken >= g->pending_from;
+    /* A bundle that another lcore merges may add no bytes, or need no acknowledgement. */
     return merged < taken && g->pending_from > merged;
 }
 

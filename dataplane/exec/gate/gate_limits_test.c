@@ -2,7 +2,6 @@
 #include "cluster_mail.h"
 #include "gated_node.h"
 #include "metrics.h"
-#include "repl_record.h"
 
 #define NIL "$-1\r\n"
 #define MB ((size_t)1 << 20)
@@ -183,7 +182,7 @@ static void test_each_allocation_fails(void **state)
         struct test_client *reader = test_connect(node, 0);
         send_text(client, "SET c 1 PX 1\r\nHSET d f 1\r\nHPEXPIRE d 1 FIELDS 1 f\r\n");
         test_node_advance(node, 2);
-        uint64_t older = repl_ticket_take(log_of()); /* nothing after it can be committed */
+        uint64_t older = repl_log_take(log_of()); /* nothing after it can be committed */
         push_text(client, set);
         run_loops(2);
         push_text(reader,
@@ -196,7 +195,7 @@ static void test_each_allocation_fails(void **state)
         assert_true(n > 1 || left == 0);
         if (!reader->stream->aborted)
             assert_null(strchr(test_replies(reader, NULL), '$'));
-        repl_ticket_commit(log_of(), older, &repl_record_empty);
+        repl_log_submit_gap(log_of(), older, 0);
         run();
         if (!test_is_closed(reader))
             assert_non_null(strstr(test_replies(reader, NULL), "+PONG\r\n"));

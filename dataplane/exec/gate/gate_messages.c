@@ -134,6 +134,11 @@ static bool is_committed(const struct worker *w, struct held_message *m)
     return m->kind == MESSAGE_QUEUED || !g->policy.holds || m->dependency < g->pending_from;
 }
 
+uint64_t gate_messages_dependency(const struct gate *g)
+{
+    return g->messages_first ? g->messages_first->dependency : UINT64_MAX;
+}
+
 bool gate_messages_run(struct worker *w)
 {
     struct gate *g = w->exec->gate;

@@ -1,7 +1,6 @@
 /* Changes of the policy, refusals, and connections that end while their replies are held. */
 #include "burst.h"
 #include "gated_node.h"
-#include "repl_record.h"
 
 #define ONE "$1\r\n1\r\n"
 #define TOO_FEW "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires"
@@ -99,7 +98,7 @@ static void test_switching_on_during_a_long_write(void **state)
 static void test_gap_releases_nothing(void **state)
 {
     TEST_SAYS(client, "SET a 1\r\n", "");
-    repl_ticket_commit(log_of(), repl_ticket_take(log_of()), repl_record_lost(10));
+    repl_log_submit_gap(log_of(), repl_log_take(log_of()), 10);
     run();
     commit();
     TEST_SAYS(other, "GET b\r\n", "");
@@ -126,8 +125,8 @@ static void test_log_off_releases_nothing(void **state)
     REPLIES(client, "");
 }
 
-/* As during DEBUG RELOAD. No ticket is taken meanwhile. */
-static void test_commit_resumes_at_the_same_ticket(void **state)
+/* As during DEBUG RELOAD. No bundle is opened meanwhile. */
+static void test_commit_resumes_at_the_same_bundle(void **state)
 {
     expect_committed("SET a 1\r\n");
     atomic_store(&test_node_shared(node)->follows, true);
@@ -142,12 +141,12 @@ static void test_without_replicas_the_record_must_be_merged(void **state)
 {
     policy->replica_count = 0;
     TEST_SAYS(client, "SET a 1\r\n", OK);
-    uint64_t older = repl_ticket_take(log_of());
+    uint64_t older = repl_log_take(log_of());
     test_stream_push(client->stream, "SET a 2\r\n", 9);
     for (int i = 0; i < 10; i++)
         test_lcore_run(node, 1);
     REPLIES(client, "");
-    repl_ticket_commit(log_of(), older, &repl_record_empty);
+    repl_log_submit_gap(log_of(), older, 0);
     run();
     REPLIES(client, OK);
 }
@@ -346,7 +345,7 @@ int main(void)
         GATED_TEST(test_gap_releases_nothing),
         GATED_TEST(test_restart_releases_nothing),
         GATED_TEST(test_log_off_releases_nothing),
-        GATED_TEST(test_commit_resumes_at_the_same_ticket),
+        GATED_TEST(test_commit_resumes_at_the_same_bundle),
         GATED_TEST(test_without_replicas_the_record_must_be_merged),
         GATED_TEST(test_too_few_replicas),
         GATED_TEST(test_no_term),

@@ -8,8 +8,8 @@
 enum reply_scope {
     SCOPE_NOTHING,
     SCOPE_SLOT,     /* those of one slot */
-    SCOPE_LOG,      /* all that have a ticket */
-    SCOPE_UNPLACED, /* also those without one: the command neither locks nor claims its keys */
+    SCOPE_LOG,      /* all that are in a bundle */
+    SCOPE_UNPLACED, /* also unplaced ones: the command neither locks nor claims its keys */
 };
 
 #define DEPENDENCY_LOST UINT64_MAX /* the reply can never be sent */
@@ -30,10 +30,11 @@ struct gate {
     bool resumes; /* a policy that postponed commands has ended */
     /* gate_commit.c */
     uint64_t pending_from; /* dependencies below it are committed; 0: none is */
-    uint64_t floor;        /* changes up to this ticket are not recorded by slot */
+    uint64_t floor;        /* changes up to this bundle may not be recorded by slot */
     uint64_t log_epoch;
     uint64_t seen_offset, seen_merged; /* the inputs of the last search */
-    uint64_t mark_ticket, mark_offset; /* a ticket and its end, for replicas that lag far */
+    uint64_t mark_seq, mark_offset;    /* a bundle and its end, for replicas that lag far */
+    bool lags;                         /* a bundle was uncommitted at the last update */
     /* gate_burst.c */
     struct reply_source source; /* of the command that gate_admit() has admitted last */
     bool may_hold;              /* false: no run waits, and none has a client with held replies */
@@ -94,6 +95,8 @@ void gate_expiry_drop(struct worker *w);
 /* ---- gate_messages.c ---- */
 /* Returns true if commands that may publish must wait. */
 bool gate_messages_are_behind(const struct worker *w);
+/* Returns the dependency of the first held message, or UINT64_MAX if there is none. */
+uint64_t gate_messages_dependency(const struct gate *g);
 /* Publishes committed messages. Returns true if it did. */
 bool gate_messages_run(struct worker *w);
 void gate_messages_free(struct gate *g);

@@ -37,7 +37,7 @@ static void replicate(struct test_node *node)
     sync_acks_put(&shared.sync_acks, &cluster_view_get(&shared)->sync, ack);
 }
 
-/* The first form uses the fast path, and a script takes its ticket at the end. */
+/* The first form uses the fast path, and a script is placed at its end. */
 static void write_send(struct racer *r)
 {
     char text[160];

@@ -100,19 +100,39 @@ static bool is_waiting(const struct worker *w)
     return !LIST_EMPTY(&held_table_of(w)->waiting) || g->messages_first || g->hidden_first;
 }
 
-/* An lcore runs its loop once more after it has announced its sleep. So either it sees an
- * acknowledgement there, or the lcore that recorded it sees this bit. */
-static void listen_set(struct worker *w, bool listens)
+/* Returns the commit offset from which this lcore can release something, or 0 if that is unknown.
+ */
+static uint64_t awaited_offset(const struct worker *w)
+{
+    const struct gate *g = w->exec->gate;
+    uint64_t oldest = gate_messages_dependency(g);
+    const struct held_replies *h;
+    LIST_FOREACH(h, &held_table_of(w)->waiting, waiting_link)
+    {
+        if (h->first->dependency < oldest)
+            oldest = h->first->dependency;
+    }
+    uint64_t end = g->pending_from > 0 ? repl_bundle_end(w->repl->log, oldest) : UINT64_MAX;
+    return end == UINT64_MAX ? 0 : end;
+}
+
+/* Asks to be woken by an acknowledgement. An lcore runs its loop once more after it has announced
+ * its sleep, so either it sees the acknowledgement here, or the lcore that records it sees the bit.
+ * Returns true if the lcore must not sleep. */
+static bool listen_begin(struct worker *w)
 {
     struct gate *g = w->exec->gate;
-    uint64_t bit = UINT64_C(1) << w->id;
-    if (listens == g->listens || w->node->lcore_count == 1)
-        return;
-    g->listens = listens;
-    if (listens)
-        atomic_fetch_or(&w->node->replicas->gate_lcores, bit);
-    else
-        atomic_fetch_and(&w->node->replicas->gate_lcores, ~bit);
+    uint64_t pending_from = g->pending_from;
+    atomic_store_explicit(&w->replicas->gate_awaits, awaited_offset(w), memory_order_relaxed);
+    atomic_fetch_or(&w->node->replicas->gate_lcores, UINT64_C(1) << w->id);
+    g->listens = true;
+    return g->policy.holds && (gate_commit_update(w) || g->pending_from != pending_from);
+}
+
+static void listen_end(struct worker *w)
+{
+    w->exec->gate->listens = false;
+    atomic_fetch_and(&w->node->replicas->gate_lcores, ~(UINT64_C(1) << w->id));
 }
 
 bool gate_run_slow(struct worker *w)
@@ -132,8 +152,12 @@ bool gate_run_slow(struct worker *w)
     work |= gate_messages_run(w);
     work |= replies_release(w, t);
     bool waits = is_waiting(w);
-    work |= waits && (again || (!g->listens && w->node->lcore_count > 1));
-    listen_set(w, waits);
+    work |= waits && again;
+    if (waits && !work && w->node->lcore_count > 1 &&
+        atomic_load_explicit(&w->mailbox.sleeping, memory_order_relaxed))
+        return listen_begin(w);
+    if (g->listens)
+        listen_end(w);
     return work;
 }
 

@@ -1,6 +1,8 @@
 /* Which replies wait, for what, and in which order. The keys a, b and c are in different slots. */
 #include "burst.h"
+#include <poll.h>
 #include "gated_node.h"
+#include "replicas_worker.h"
 #include "metrics.h"
 
 #define ONE "$1\r\n1\r\n"
@@ -62,8 +64,8 @@ static void test_reads_of_an_uncommitted_write_wait(void **state)
     expect_held(other, "GET a\r\n", NIL);
 }
 
-/* These take their ticket at the end. */
-static void test_reads_after_late_tickets_wait(void **state)
+/* These are placed in the log at their end. */
+static void test_reads_after_late_units_wait(void **state)
 {
     TEST_SAYS(client, "EVAL \"redis.call('SET', KEYS[1], 1)\" 1 a\r\n", "");
     TEST_SAYS(other, "GET b\r\n", NIL);
@@ -75,7 +77,7 @@ static void test_reads_after_late_tickets_wait(void **state)
     expect_held(other, "GET a\r\n", NIL);
 }
 
-/* They see the keys that a time-sliced write has created, although it has no ticket yet. */
+/* They see the keys that a time-sliced write has created, although it is not placed yet. */
 static void test_scans_wait_for_a_write_in_progress(void **state)
 {
     static const char *const reads[][2] = {
@@ -346,18 +348,52 @@ static void test_output_limit_counts_held_replies(void **state)
     assert_true(client->stream->aborted);
 }
 
-/* The log remembers the ends of REPL_TICKETS tickets. */
+/* The log remembers the ends of REPL_CELLS bundles. */
 static void test_replica_that_lags_far(void **state)
 {
     static const struct slice ping = {(const uint8_t *)"\n", 1};
     TEST_SAYS(client, "SET a 1\r\n", "");
     uint64_t acknowledged = log_end();
     acknowledge_as(INCARNATION, acknowledged - 1);
-    for (unsigned i = 0; i < 2 * REPL_TICKETS; i++)
+    for (unsigned i = 0; i < 2 * REPL_CELLS; i++)
         repl_log_append(log_of(), ping, REPL_SAME_DATABASE);
     run();
     REPLIES(client, "");
     acknowledge_as(INCARNATION, acknowledged);
+    REPLIES(client, OK);
+}
+
+static bool is_woken(const struct worker *w)
+{
+    return poll(&(struct pollfd){.fd = w->mailbox.event_fd, .events = POLLIN}, 1, 0) == 1;
+}
+
+/* Only the replica's lcore runs. */
+static void acknowledge_alone(uint64_t offset)
+{
+    char text[96];
+    snprintf(text, sizeof(text), "REPLCONF ACK %llu SYNC %llu\r\n", (unsigned long long)offset,
+             (unsigned long long)INCARNATION);
+    push_text(replica, text);
+    test_lcore_run(node, 0);
+}
+
+static void test_an_acknowledgement_wakes_only_lcores_that_it_helps(void **state)
+{
+    struct worker *sleeper = test_worker(node, 1);
+    TEST_SAYS(other, "SET b 1\r\n", "");
+    uint64_t earlier = log_end();
+    TEST_SAYS(client, "SET a 1\r\n", "");
+    assert_int_equal(atomic_load(&test_node_shared(node)->replicas->gate_lcores), 0);
+    assert_true(mailbox_sleep_begin(&sleeper->mailbox));
+    assert_false(gate_run(sleeper));
+    acknowledge_alone(earlier);
+    REPLIES(other, OK);
+    assert_false(is_woken(sleeper));
+    acknowledge_alone(log_end());
+    assert_true(is_woken(sleeper));
+    mailbox_sleep_end(&sleeper->mailbox);
+    run();
     REPLIES(client, OK);
 }
 
@@ -375,7 +411,7 @@ int main(void)
         GATED_TEST(test_writes_wait),
         GATED_TEST(test_transaction),
         GATED_TEST(test_reads_of_an_uncommitted_write_wait),
-        GATED_TEST(test_reads_after_late_tickets_wait),
+        GATED_TEST(test_reads_after_late_units_wait),
         GATED_TEST(test_scans_wait_for_a_write_in_progress),
         GATED_TEST(test_reads_of_a_consumer_group_wait),
         GATED_TEST(test_reads_of_function_libraries_wait),
@@ -393,6 +429,7 @@ int main(void)
         GATED_TEST(test_backpressure_inside_a_burst),
         GATED_TEST(test_output_limit_counts_held_replies),
         GATED_TEST(test_replica_that_lags_far),
+        GATED_TEST(test_an_acknowledgement_wakes_only_lcores_that_it_helps),
         GATED_TEST(test_pause_lets_acknowledgements_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

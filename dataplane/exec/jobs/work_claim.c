@@ -79,7 +79,7 @@ bool work_claim_make(struct work *w)
     } else {
         return true;
     }
-    /* The command takes its ticket at the end, so its writes must stay hidden from lock-free
+    /* The command is logged at its end, so its writes must stay hidden from lock-free
      * readers until then. */
     if (w->claim && repl_is_on(c->worker))
         claim_show(w->claim);

@@ -117,7 +117,7 @@ bool export_claim(struct export *x, struct claim *claim)
         return false;
     }
     /* Opening waits for short commands that hold a slot's lock. Every change to the claimed keys
-     * then has its ticket. */
+     * is then in a bundle of the log. */
     ks_claim_enter(ks, claim, ks->now_ms);
     (void)ks_claim_open(ks, claim, UINT32_MAX);
     ks_claim_leave(ks);

@@ -345,8 +345,8 @@ void export_changes_drain(struct export *x)
 void export_changes_sync(struct export *x)
 {
     struct repl_log *log = x->worker->node->repl_log;
-    uint64_t ticket = repl_log_taken(log);
-    for (unsigned attempt = 1; repl_log_merged(log) < ticket && !x->failed; attempt++) {
+    uint64_t seq = repl_log_taken(log);
+    for (unsigned attempt = 1; repl_log_merged(log) < seq && !x->failed; attempt++) {
         if (repl_log_merge(log) || attempt % MERGE_ATTEMPTS == 0) {
             export_yield(x, true);
             export_changes_drain(x);

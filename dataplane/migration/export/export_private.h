@@ -206,7 +206,7 @@ void export_changes_close(struct export *x);
 void export_changes_drain(struct export *x);
 /* [fiber] The same up to an offset between two records. */
 void export_changes_drain_to(struct export *x, uint64_t end);
-/* [fiber] The same for all changes that have taken a ticket. */
+/* [fiber] The same for all changes that are in a bundle of the log. */
 void export_changes_sync(struct export *x);
 /* Returns the bytes of the log that wait, without those of the command that is being read. */
 uint64_t export_changes_lag(const struct export *x);

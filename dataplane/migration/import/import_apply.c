@@ -86,15 +86,15 @@ static bool log_has_commands(struct import *job)
     struct repl_log *log = w->node->repl_log;
     const struct aof *aof = w->node->persistence->aof;
     if (!job->awaits_log) {
-        repl_share_end(w);
-        job->log_ticket = repl_log_taken(log);
+        repl_share_suspend(w);
+        job->log_seq = repl_log_taken(log);
         job->log_offset = 0;
         job->awaits_log = true;
     }
     if (!repl_log_on(log))
         return true;
     (void)repl_log_merge(log);
-    if (repl_log_merged(log) < job->log_ticket)
+    if (repl_log_merged(log) < job->log_seq)
         return false;
     if (job->log_offset == 0)
         job->log_offset = repl_log_end(log);

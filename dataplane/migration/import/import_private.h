@@ -42,8 +42,8 @@ struct import {
     uint32_t oom_count;            /* reply_oom_count before that command */
     int64_t missing_database;      /* selected, but not configured on this node; 0: none */
     uint32_t messages;             /* reported, other than ACK */
-    bool awaits_log;               /* a message waits until the log has reached log_ticket */
-    uint64_t log_ticket, log_offset;
+    bool awaits_log;               /* a message waits until the log has reached log_seq */
+    uint64_t log_seq, log_offset;
     uint64_t heard_us;
     uint64_t ack_sent_us, ack_reported_us; /* 0: the source has not sent its first ACK */
     int64_t stored_bytes;                  /* that the link's commands have added to the keyspace */

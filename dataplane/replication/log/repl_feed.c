@@ -4,18 +4,16 @@
 #include "hot.h"
 #include "numbers.h"
 #include "repl_pending.h"
-#include "repl_record.h"
+#include "stamp.h"
 
-#define BLOCK_BYTES (64 * 1024)
-/* Beyond it a record gets memory of its own. */
-#define BLOCK_RECORD_MAX (16 * 1024)
-/* A record is shared until it is this long, or its block has less room than this. */
-#define SHARED_BYTES_MAX (8 * 1024)
-#define SHARED_ROOM_MIN 1024
-#define MERGE_EVERY 64 /* records: what was written is still in the cache */
-/* Writers are held back from here on. */
-#define BEHIND_TICKETS (REPL_TICKETS / 8)
-#define BEHIND_BYTES ((uint64_t)64 << 20)
+/* An lcore merges within a loop iteration when it has submitted this much, which is then still in
+ * the cache. */
+#define MERGE_BYTES (16 * 1024)
+/* Writers are held back when an lcore's unmerged blocks, or the large records of all lcores, exceed
+ * the first limit, or when an lcore's blocks exceed its share of the second. */
+#define BEHIND_BYTES ((size_t)64 << 20)
+#define BEHIND_NODE_BYTES ((size_t)256 << 20)
+#define SPARE_BYTES_MAX (2 * REPL_RESERVE_MAX)
 
 /* Room for them is left around the commands, for the case that there are several. */
 #define MULTI "*1\r\n$5\r\nMULTI\r\n"
@@ -29,7 +27,6 @@ bool repl_feed_init(struct worker *w)
     if (!f)
         return false;
     f->log = w->node->repl_log;
-    f->full_end = &f->full;
     w->repl = f;
     return true;
 }
@@ -40,178 +37,79 @@ void repl_feed_fini(struct worker *w)
     if (!f)
         return;
     CHECK(!f->unit.open);
+    repl_burst_end(w);
     while (repl_log_merge(f->log))
         continue;
-    CHECK(f->last_ticket <= repl_log_merged(f->log));
-    *f->full_end = f->filling;
-    while (f->full) {
-        struct repl_block *b = f->full;
-        f->full = b->next;
-        free(b);
-    }
+    CHECK(f->last_seq <= repl_log_merged(f->log));
+    repl_blocks_free(&f->blocks);
+    free(f->spare);
     free(f);
     w->repl = NULL;
 }
 
-/* ---- memory of records ---- */
+/* ---- choosing a bundle ---- */
 
-static bool block_is_merged(const struct repl_block *b)
+void repl_open_submit(struct repl_feed *f)
 {
-    return atomic_load_explicit(&b->taken, memory_order_acquire) == b->handed_in;
+    f->submitted_bytes += repl_bundle_submit(f->log, &f->open);
 }
 
-static void block_reset(struct repl_block *b)
+hot_noinline static void open_renew(struct repl_feed *f, uint16_t database)
 {
-    b->next = NULL;
-    b->used = 0;
-    b->handed_in = 0;
-    atomic_store_explicit(&b->taken, 0, memory_order_relaxed);
+    if (f->open.seq)
+        repl_open_submit(f);
+    f->last_seq = repl_log_take(f->log);
+    repl_bundle_open(&f->blocks, &f->open, f->last_seq, database);
 }
 
-static struct repl_block *full_take(struct repl_feed *f)
+/* Makes sure that a bundle is open, and is not older than the stamp or the fence. */
+static inline void open_after(struct repl_feed *f, uint64_t stamp, uint16_t database)
 {
-    struct repl_block *b = f->full;
-    if (!b || !block_is_merged(b))
-        return NULL;
-    f->full = b->next;
-    if (!f->full)
-        f->full_end = &f->full;
-    f->waiting_bytes -= BLOCK_BYTES;
-    block_reset(b);
-    return b;
+    if (likely_false(f->open.seq < stamp || f->open.seq < repl_log_fence(f->log)))
+        open_renew(f, database);
 }
 
-/* Replaces the block that is being filled with an empty one. Returns NULL if out of memory. */
-hot_noinline static struct repl_block *block_next(struct repl_feed *f)
+/* [locked] The same for a change that depends only on this slot, which it stamps. */
+static inline void open_for_slot(struct worker *w, uint16_t slot, uint16_t database)
 {
-    struct repl_block *b = f->filling;
-    if (b) {
-        *f->full_end = b;
-        f->full_end = &b->next;
-        f->waiting_bytes += BLOCK_BYTES;
-        f->filling = NULL;
-    }
-    b = full_take(f);
-    if (!b) {
-        b = malloc(sizeof(*b) + BLOCK_BYTES);
-        if (!b)
-            return NULL;
-        block_reset(b);
-    }
-    f->filling = b;
-    return b;
+    _Atomic(uint64_t) *stamp = ks_stamp(w->ks->shared, slot);
+    open_after(w->repl, atomic_load_explicit(stamp, memory_order_relaxed), database);
+    atomic_store_explicit(stamp, w->repl->open.seq, memory_order_relaxed);
 }
 
-/* A block with room for a small record. NULL: out of memory. */
-static struct repl_block *block_with_room(struct repl_feed *f, size_t bytes)
+static inline void unit_take_open(struct repl_feed *f, struct repl_unit *u)
 {
-    struct repl_block *b = f->filling;
-    if (b && b->used > 0 && block_is_merged(b))
-        block_reset(b);
-    return likely_true(b && BLOCK_BYTES - b->used >= bytes) ? b : block_next(f);
+    u->bundle = f->open;
+    f->open.seq = 0;
 }
 
-static size_t align(size_t bytes)
+static void unit_place(struct worker *w, struct repl_unit *u)
 {
-    return (bytes + 15) & ~(size_t)15;
+    struct repl_feed *f = w->repl;
+    uint64_t newest = u->keyless ? 0 : ks_stamps_newest(w->ks);
+    open_after(f, newest, u->database);
+    if (likely_false(newest == KS_STAMP_UNKNOWN))
+        repl_log_fence_raise(f->log, f->open.seq);
+    else if (likely_true(!u->keyless))
+        ks_stamps_set(w->ks, f->open.seq);
+    unit_take_open(f, u);
 }
 
-static size_t record_room(const struct repl_block *b)
+void repl_read(struct worker *w, uint16_t slot)
 {
-    return BLOCK_BYTES - b->used - sizeof(struct repl_record);
+    struct repl_feed *f = w->repl;
+    if (f->open.seq &&
+        atomic_load_explicit(ks_stamp(w->ks->shared, slot), memory_order_relaxed) > f->open.seq)
+        repl_open_submit(f);
 }
 
-static void record_commit(struct repl_feed *f, uint64_t ticket, struct repl_record *r)
+void repl_read_last(struct worker *w, const struct session *s, uint16_t slot)
 {
-    if (r->block) {
-        r->block->used += (uint32_t)(sizeof(*r) + align(r->skip + r->len));
-        r->block->handed_in++;
-    }
-    repl_ticket_commit(f->log, ticket, r);
+    w->repl->reader = s;
+    w->repl->read_slot = slot;
 }
 
-/* ---- shared records ---- */
-
-static bool record_may_be_shared(const struct repl_record *r)
-{
-    return r->block && r->len < SHARED_BYTES_MAX &&
-           r->len + SHARED_ROOM_MIN < record_room(r->block);
-}
-
-static void shared_commit(struct repl_feed *f)
-{
-    struct repl_record *r = f->shared;
-    if (!r)
-        return;
-    f->shared = NULL;
-    record_commit(f, f->shared_ticket, r);
-}
-
-void repl_share_end_slow(struct repl_feed *f)
-{
-    f->shares = false;
-    shared_commit(f);
-}
-
-/* Gives the unit its position in the log: the end of the shared record if that has the newest
- * ticket, and otherwise a new ticket. */
-static inline void unit_place(struct repl_feed *f, struct repl_unit *u)
-{
-    struct repl_record *r = f->shared;
-    if (r && !u->record && r->last_database == u->database &&
-        repl_log_taken(f->log) == f->shared_ticket) {
-        f->shared = NULL;
-        u->ticket = f->shared_ticket;
-        u->record = r;
-        u->start = r->len;
-        u->size = record_room(r->block);
-        return;
-    }
-    shared_commit(f);
-    u->ticket = repl_ticket_take(f->log);
-}
-
-/* ---- units ---- */
-
-/* In memory of its own. NULL: there is none, and old is freed. */
-hot_noinline static struct repl_record *record_grow(struct repl_record *old, size_t size)
-{
-    bool in_block = old && old->block;
-    struct repl_record *r = realloc(in_block ? NULL : old, sizeof(*r) + size);
-    if (!r) {
-        free(in_block ? NULL : old);
-        return NULL;
-    }
-    if (in_block)
-        memcpy(r, old, sizeof(*r) + old->skip + old->len);
-    else if (!old)
-        *r = (struct repl_record){.skip = MULTI_LEN};
-    r->block = NULL;
-    return r;
-}
-
-/* Reserves len more bytes, plus MULTI and EXEC. Returns NULL if out of memory. The record of a late
- * or large unit gets its own allocation; the others are written in place, after the block's last
- * record. */
-static uint8_t *unit_room(struct repl_feed *f, struct repl_unit *u, size_t len)
-{
-    size_t used = u->record ? u->record->skip + u->record->len : MULTI_LEN;
-    size_t want = used + len + MULTI_LEN + EXEC_LEN;
-    if (!u->record && !u->late && want <= BLOCK_RECORD_MAX) {
-        shared_commit(f); /* it has the end of the block */
-        struct repl_block *b = block_with_room(f, sizeof(struct repl_record) + align(want));
-        if (b) {
-            u->record = (struct repl_record *)(b->bytes + b->used);
-            *u->record = (struct repl_record){.block = b, .skip = MULTI_LEN};
-            u->size = record_room(b);
-        }
-    }
-    if (!u->record || want > u->size) {
-        u->size = u->record ? 2 * want : want;
-        u->record = record_grow(u->record, u->size);
-    }
-    return u->record ? u->record->bytes + used : NULL;
-}
+/* ---- encoding ---- */
 
 hot_noinline static uint8_t *write_large_count(uint8_t *to, uint64_t value)
 {
@@ -270,106 +168,186 @@ hot_noinline static void argument_write(const struct repl_unit *u, uint8_t *to, 
     memcpy(to, from.data, from.len);
 }
 
-/* Its end. */
+static inline uint8_t *write_line_end(uint8_t *to)
+{
+    memcpy(to, "\r\n", 2);
+    return to + 2;
+}
+
+static inline uint8_t *write_short_argument(uint8_t *to, struct slice argument)
+{
+    to = write_count(to, '$', argument.len);
+    bytes_copy(to, argument.data, argument.len);
+    return write_line_end(to + argument.len);
+}
+
+/* Returns the end of what it has written. */
 static uint8_t *command_write(const struct repl_unit *u, uint8_t *to, const struct slice *argv,
                               uint32_t argc)
 {
     to = write_count(to, '*', argc);
     for (uint32_t i = 0; i < argc; i++) {
         struct slice argument = argv[i];
-        to = write_count(to, '$', argument.len);
-        if (likely_false(argument.len > COPY_PART))
+        if (likely_true(argument.len <= COPY_PART)) {
+            to = write_short_argument(to, argument);
+        } else {
+            to = write_count(to, '$', argument.len);
             argument_write(u, to, argument);
-        else
-            bytes_copy(to, argument.data, argument.len);
-        memcpy(to + argument.len, "\r\n", 2);
-        to += argument.len + 2;
+            to = write_line_end(to + argument.len);
+        }
     }
     return to;
 }
 
-static void command_add(struct repl_feed *f, struct repl_unit *u, const struct slice *argv,
-                        uint32_t argc)
+/* ---- records outside the bundle: of late units, transactions and large commands ---- */
+
+static void record_drop(struct repl_feed *f, struct repl_unit *u)
 {
-    uint8_t *to = u->lost ? NULL : unit_room(f, u, command_most(argv, argc));
+    if (u->record && !f->spare && u->size <= SPARE_BYTES_MAX) {
+        f->spare = u->record;
+        f->spare_size = u->size;
+    } else {
+        free(u->record);
+    }
+    u->record = NULL;
+}
+
+/* Returns space for len more bytes and an EXEC, or NULL if out of memory. A new record starts in
+ * that database. */
+static uint8_t *record_reserve(struct repl_feed *f, struct repl_unit *u, uint16_t database,
+                               size_t len)
+{
+    bool is_new = !u->record;
+    size_t used = MULTI_LEN + (is_new ? 0 : u->record->len), want = used + len + EXEC_LEN;
+    struct repl_part *r = u->record;
+    if (is_new && f->spare && want <= f->spare_size) {
+        r = f->spare;
+        u->size = f->spare_size;
+        f->spare = NULL;
+    } else if (is_new || want > u->size) {
+        size_t size = is_new ? want : 2 * want;
+        if (!(r = realloc(r, sizeof(*r) + size)))
+            return NULL;
+        u->size = size;
+    }
+    if (is_new)
+        *r = (struct repl_part){
+            .skip = MULTI_LEN, .first_database = database, .last_database = database};
+    u->record = r;
+    return r->bytes + used;
+}
+
+static void record_write(struct repl_feed *f, struct repl_unit *u, uint16_t database,
+                         const struct slice *argv, uint32_t argc)
+{
+    uint8_t *to = u->lost ? NULL : record_reserve(f, u, database, command_most(argv, argc));
     if (!to) {
         u->lost = true;
         return;
     }
     const uint8_t *end = command_write(u, to, argv, argc);
     u->record->len += (size_t)(end - to);
-    u->commands++;
-}
-
-hot_noinline static void select_add(struct repl_feed *f, struct repl_unit *u, uint16_t database)
-{
-    char text[NUMBER_TEXT_SIZE];
-    const struct slice select[] = {slice_str("SELECT"),
-                                   slice_from(text, format_u64(text, database))};
-    command_add(f, u, select, 2);
-}
-
-/* The first SELECT is the log's to add: it knows where the stream is. */
-hot_flatten static void unit_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
-                                 const struct slice *argv, uint32_t argc)
-{
-    if (likely_false(u->record && u->record->last_database != database))
-        select_add(f, u, database);
-    command_add(f, u, argv, argc);
-    if (u->lost)
-        return;
-    if (u->commands == 1 && u->start == 0)
-        u->record->first_database = database;
+    u->record->commands++;
     u->record->last_database = database;
 }
 
-/* Several commands are one transaction. */
-hot_noinline static void unit_wrap(struct repl_unit *u)
+/* Moves the unit's first command out of the bundle, because MULTI must go before it. */
+static void record_from_bundle(struct repl_feed *f, struct repl_unit *u)
 {
-    struct repl_record *r = u->record;
-    uint8_t *first = r->bytes + r->skip + u->start;
-    if (u->start == 0) {
-        first = r->bytes;
-        r->skip = 0;
+    uint8_t *to = record_reserve(f, u, u->bundle.last->last_database, u->in_bundle);
+    const uint8_t *from = repl_bundle_retract(&f->blocks, &u->bundle, u->in_bundle);
+    if (to) {
+        memcpy(to, from, u->in_bundle);
+        u->record->len = u->in_bundle;
+        u->record->commands = 1;
     } else {
-        memmove(first + MULTI_LEN, first, r->len - u->start);
+        u->lost = true;
     }
-    memcpy(first, MULTI, MULTI_LEN);
-    r->len += MULTI_LEN;
-    memcpy(r->bytes + r->skip + r->len, EXEC, EXEC_LEN);
-    r->len += EXEC_LEN;
+    u->in_bundle = 0;
 }
 
-/* Commits a gap in place of the record. The record is not counted in its block, because it will
- * never be merged. */
+/* The SELECT before the first command is added by the sequencer, which knows the stream's
+ * database. */
+hot_noinline static void record_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
+                                    const struct slice *argv, uint32_t argc)
+{
+    if (u->in_bundle)
+        record_from_bundle(f, u);
+    if (u->record && u->record->last_database != database) {
+        char text[NUMBER_TEXT_SIZE];
+        const struct slice select[] = {slice_str("SELECT"),
+                                       slice_from(text, format_u64(text, database))};
+        record_write(f, u, database, select, 2);
+    }
+    record_write(f, u, database, argv, argc);
+}
+
+/* Appends the record to the unit's bundle. Returns false if the bundle has taken over its memory
+ * instead of copying it. */
+hot_noinline static bool record_to_bundle(struct repl_feed *f, struct repl_unit *u)
+{
+    struct repl_part *r = u->record;
+    if (r->commands > 1) {
+        memcpy(r->bytes, MULTI, MULTI_LEN);
+        memcpy(r->bytes + MULTI_LEN + r->len, EXEC, EXEC_LEN);
+        r->skip = 0;
+        r->len += MULTI_LEN + EXEC_LEN;
+    }
+    uint8_t *to = repl_bundle_reserve(&f->blocks, &u->bundle, r->first_database, r->len);
+    if (!to) {
+        repl_bundle_link(f->log, &u->bundle, r);
+        return false;
+    }
+    memcpy(to, r->bytes + r->skip, r->len);
+    repl_bundle_extend(&f->blocks, to + r->len, r->commands);
+    u->bundle.last->last_database = r->last_database;
+    record_drop(f, u);
+    return true;
+}
+
+/* ---- units ---- */
+
+hot_flatten static void unit_add(struct repl_feed *f, struct repl_unit *u, uint16_t database,
+                                 const struct slice *argv, uint32_t argc)
+{
+    uint8_t *to = NULL;
+    if (likely_false(u->lost))
+        return;
+    if (likely_true(u->bundle.seq && !u->in_bundle && !u->record))
+        to = repl_bundle_reserve(&f->blocks, &u->bundle, database, command_most(argv, argc));
+    if (likely_false(!to)) {
+        record_add(f, u, database, argv, argc);
+        return;
+    }
+    uint8_t *end = command_write(u, to, argv, argc);
+    repl_bundle_extend(&f->blocks, end, 1);
+    u->in_bundle = (uint32_t)(end - to);
+}
+
+/* Leaves a gap in place of the unit's commands. */
 hot_noinline static void unit_lose(struct repl_feed *f, struct repl_unit *u)
 {
-    if (u->record && !u->record->block)
-        free(u->record);
-    repl_ticket_commit(f->log, u->ticket, repl_record_lost(1));
+    if (u->in_bundle)
+        (void)repl_bundle_retract(&f->blocks, &u->bundle, u->in_bundle);
+    record_drop(f, u);
+    u->bundle.last->gap = 1;
 }
 
-static void unit_commit(struct repl_feed *f, struct repl_unit *u)
+/* Completes a placed unit. Its bundle becomes the open one again, or is submitted. */
+static void unit_finish(struct repl_feed *f, struct repl_unit *u)
 {
-    struct repl_record *r = u->record;
-    f->last_ticket = u->ticket;
-    f->since_merge += u->series ? u->commands : 1;
+    /* The deletion of another key may have opened a newer bundle during the unit. */
+    bool stays_open = f->shares && u->bundle.seq == f->last_seq;
     if (likely_false(u->lost)) {
         unit_lose(f, u);
-        return;
+        stays_open = false;
+    } else if (u->record) {
+        stays_open &= record_to_bundle(f, u);
     }
-    if (likely_false(!r)) {
-        repl_ticket_commit(f->log, u->ticket, &repl_record_empty);
-        return;
-    }
-    if (likely_false(u->commands > 1 && !u->series))
-        unit_wrap(u);
-    if (f->shares && record_may_be_shared(r)) {
-        f->shared = r;
-        f->shared_ticket = u->ticket;
-    } else {
-        record_commit(f, u->ticket, r);
-    }
+    if (likely_true(stays_open))
+        f->open = u->bundle;
+    else
+        f->submitted_bytes += repl_bundle_submit(f->log, &u->bundle);
 }
 
 bool repl_begin(struct worker *w, bool late)
@@ -380,21 +358,6 @@ bool repl_begin(struct worker *w, bool late)
     u->open = true;
     u->late = late;
     return true;
-}
-
-void repl_series_begin(struct worker *w, uint16_t database)
-{
-    CHECK(!w->repl->unit.open);
-    w->repl->unit =
-        (struct repl_unit){.open = true, .series = true, .writes = true, .database = database};
-}
-
-/* Commits the commands of the series so far. The next one takes a new ticket. */
-hot_noinline static void series_split(struct worker *w)
-{
-    uint16_t database = w->repl->unit.database;
-    (void)repl_end(w);
-    repl_series_begin(w, database);
 }
 
 void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc)
@@ -410,17 +373,19 @@ hot_flatten uint64_t repl_end(struct worker *w)
 {
     struct repl_feed *f = w->repl;
     struct repl_unit *u = &f->unit;
-    uint64_t ticket = u->ticket;
-    if (!ticket && u->abandoned)
-        free(u->record);
-    else if (!ticket && (u->record || u->lost))
-        ticket = u->ticket = repl_ticket_take(f->log);
-    if (ticket)
-        unit_commit(f, u);
+    if (!u->bundle.seq && u->abandoned)
+        record_drop(f, u);
+    else if (!u->bundle.seq && (u->record || u->lost))
+        unit_place(w, u);
+    uint64_t seq = u->bundle.seq;
+    if (seq) {
+        unit_finish(f, u);
+        f->placed_units++;
+    }
     if (likely_false(u->pending != NULL))
-        repl_pending_end(w, ticket);
+        repl_pending_end(w, seq);
     *u = (struct repl_unit){0};
-    return ticket;
+    return seq;
 }
 
 void repl_unit_swap(struct worker *w, struct repl_unit *unit)
@@ -433,19 +398,52 @@ void repl_unit_swap(struct worker *w, struct repl_unit *unit)
         repl_pending_adopt(w);
 }
 
+/* Adds a record with one command to the open bundle. */
+hot_noinline static void open_add(struct repl_feed *f, uint16_t database, const struct slice *argv,
+                                  uint32_t argc)
+{
+    struct repl_unit unit = {0};
+    unit_take_open(f, &unit);
+    unit_add(f, &unit, database, argv, argc);
+    unit_finish(f, &unit);
+}
+
+hot_flatten void repl_series_add(struct worker *w, const struct slice *argv)
+{
+    enum { NAME_LEN = 3, COUNTS_BYTES = 64 };
+    struct repl_feed *f = w->repl;
+    struct slice key = argv[1], value = argv[2];
+    uint8_t *to = repl_bundle_reserve(&f->blocks, &f->open, f->series_database,
+                                      COUNTS_BYTES + key.len + value.len);
+    if (likely_false(!to || argv[0].len != NAME_LEN)) {
+        open_add(f, f->series_database, argv, 3);
+        return;
+    }
+    memcpy(to, "*3\r\n$3\r\n", 8);
+    memcpy(to + 8, argv[0].data, NAME_LEN);
+    to = write_line_end(to + 8 + NAME_LEN);
+    to = write_short_argument(to, key);
+    repl_bundle_extend(&f->blocks, write_short_argument(to, value), 1);
+}
+
 /* ---- what is propagated ---- */
 
-void repl_on_change(struct worker *w)
+hot_noinline static void unit_changes(struct worker *w)
 {
     struct repl_unit *u = &w->repl->unit;
     if (!u->open)
         return; /* DEBUG and the like, which replicas do not follow */
-    /* The slot lock makes the ticket of any earlier change of this key visible here. */
-    if (u->series && u->ticket && likely_false(repl_log_taken(w->repl->log) != u->ticket))
-        series_split(w);
     u->changed = true;
-    if (!u->ticket && !u->late)
-        unit_place(w->repl, u);
+    if (!u->bundle.seq && !u->late)
+        unit_place(w, u);
+}
+
+void repl_on_change(struct worker *w, uint16_t slot)
+{
+    if (w->repl->series)
+        open_for_slot(w, slot, w->repl->series_database);
+    else
+        unit_changes(w);
 }
 
 void repl_command(struct worker *w, const struct slice *argv, uint32_t argc)
@@ -488,8 +486,8 @@ void repl_forget(struct worker *w)
     struct repl_unit *u = &w->repl->unit;
     if (!u->open)
         return; /* a read-only script, or one that began before the log was switched on */
-    CHECK(u->late && !u->ticket);
-    free(u->record);
+    CHECK(u->late && !u->bundle.seq);
+    record_drop(w->repl, u);
     *u = (struct repl_unit){.open = u->open,
                             .late = true,
                             .abandoned = u->abandoned,
@@ -507,41 +505,40 @@ void repl_abandon(struct worker *w)
 
 void repl_always(struct worker *w)
 {
-    repl_on_change(w);
+    unit_changes(w);
     if (w->repl->gated)
         repl_pending_everything(w);
 }
 
 void repl_record(struct worker *w, uint16_t database, const struct slice *argv, uint32_t argc)
 {
-    struct repl_feed *f = w->repl;
-    /* A record that is being written has the end of the block. */
-    struct repl_unit unit = {.late = f->unit.record && f->unit.record->block, .database = database};
-    if (!repl_log_on(f->log))
+    struct repl_unit unit = {.database = database};
+    if (!repl_log_on(w->repl->log))
         return;
-    unit_place(f, &unit);
-    unit_add(f, &unit, database, argv, argc);
-    unit_commit(f, &unit);
+    unit_place(w, &unit);
+    unit_add(w->repl, &unit, database, argv, argc);
+    unit_finish(w->repl, &unit);
 }
 
-/* Logs a change of the key, which is about to happen, in a record of its own. */
+/* [locked] Logs a change of the key, which is about to happen, in a record of its own. */
 static void key_record(struct worker *w, const struct key *key, const struct slice *argv,
                        uint32_t argc)
 {
-    struct repl_feed *f = w->repl;
-    repl_record(w, (uint16_t)ks_database_of(w->ks->shared, key->slot), argv, argc);
-    if (likely_false(f->gated))
-        repl_pending_stamp(w, key->slot, repl_log_taken(f->log));
+    uint16_t database = (uint16_t)ks_database_of(w->ks->shared, key->slot);
+    if (!repl_log_on(w->repl->log))
+        return;
+    open_for_slot(w, key->slot, database);
+    open_add(w->repl, database, argv, argc);
 }
 
-/* One that the running command has changed, or may have, goes with it: its ticket is older than the
+/* One that the running command has changed, or may have, goes with it: its bundle is older than the
  * deletion. So does one that an undo of the running script would restore. Else the key was absent
  * for everybody already, and the deletion comes first. */
 void repl_beside(struct worker *w, const struct key *key, const struct slice *argv, uint32_t argc)
 {
     struct repl_unit *u = &w->repl->unit;
     uint16_t database = (uint16_t)ks_database_of(w->ks->shared, key->slot);
-    bool begun = u->open && (u->ticket || u->record || u->changed || w->ks->withholds);
+    bool begun = u->open && (u->bundle.seq || u->record || u->changed || w->ks->withholds);
     if (!begun || !ks_owns(w->ks, key)) {
         key_record(w, key, argv, argc);
         return;
@@ -562,10 +559,21 @@ void repl_on_delete(struct worker *w, const struct key *key, bool lazy, bool for
         repl_beside(w, key, argv, 2);
 }
 
+void repl_client_wrote(struct session *s, uint64_t seq)
+{
+    struct repl_feed *f = s->worker->repl;
+    if (seq > f->last_seq) {
+        if (f->open.seq)
+            repl_open_submit(f);
+        f->last_seq = seq;
+    }
+    session_wrote(s, seq);
+}
+
 uint64_t repl_client_offset(const struct session *s)
 {
-    const struct repl_log *l = s->worker->node->repl_log;
-    return s->flags & SESSION_WROTE ? repl_ticket_end(l, repl_ticket_full(l, s->repl_ticket)) : 0;
+    uint64_t seq = repl_client_seq(s);
+    return seq ? repl_bundle_end(s->worker->node->repl_log, seq) : 0;
 }
 
 /* ---- once per loop ---- */
@@ -573,14 +581,30 @@ uint64_t repl_client_offset(const struct session *s)
 /* A replica is so far behind that the log may not grow further for now. */
 static bool replicas_pace(const struct node *n)
 {
-    uint64_t end = repl_log_end(n->repl_log);
     uint64_t lcores = atomic_load_explicit(&n->repl.pacing_lcores, memory_order_relaxed);
     for (; likely_false(lcores); lcores &= lcores - 1) {
-        const struct worker *w = n->workers[__builtin_ctzll(lcores)];
-        if (end > atomic_load_explicit(&w->repl->may_end, memory_order_relaxed))
+        const struct repl_feed *f = n->workers[__builtin_ctzll(lcores)]->repl;
+        if (repl_log_end(n->repl_log) > atomic_load_explicit(&f->may_end, memory_order_relaxed))
             return true;
     }
     return false;
+}
+
+/* An lcore that has not written touches none of the log's busy cache lines, and does not become the
+ * sequencer, in which role it could be descheduled. */
+static bool feed_merge(struct worker *w)
+{
+    struct repl_feed *f = w->repl;
+    struct repl_log *l = f->log;
+    bool more = (f->submitted_bytes > 0 || repl_log_is_unfinished(l)) && repl_log_merge(l);
+    f->submitted_bytes = 0;
+    if (f->blocks.merged < f->last_seq)
+        repl_blocks_release(&f->blocks, repl_log_merged(l));
+    f->behind = f->blocks.full_bytes > BEHIND_BYTES ||
+                f->blocks.full_bytes * w->node->lcore_count > BEHIND_NODE_BYTES ||
+                atomic_load_explicit(&l->allocated_bytes, memory_order_relaxed) > BEHIND_BYTES ||
+                replicas_pace(w->node);
+    return more;
 }
 
 bool repl_feed_run(struct worker *w)
@@ -588,23 +612,15 @@ bool repl_feed_run(struct worker *w)
     struct repl_feed *f = w->repl;
     struct repl_log *l = f->log;
     repl_log_keep(l, w->config->repl_backlog_bytes); /* replicas have a log, too: their primary's */
-    if (likely_true(!repl_log_on(l)) && repl_log_settled(l))
+    repl_burst_end(w);
+    if (likely_true(!repl_log_on(l) && !f->submitted_bytes && !repl_log_is_unfinished(l)))
         return false;
-    shared_commit(f);
-    bool more = !repl_log_settled(l) && repl_log_merge(l);
-    f->since_merge = 0;
-    while (f->full && f->full->next && block_is_merged(f->full))
-        free(full_take(f));
-    f->behind = f->last_ticket > repl_log_merged(l) + BEHIND_TICKETS ||
-                f->waiting_bytes > BEHIND_BYTES ||
-                atomic_load_explicit(&l->large_bytes, memory_order_relaxed) > BEHIND_BYTES ||
-                replicas_pace(w->node);
-    return more;
+    return feed_merge(w);
 }
 
 bool repl_feed_holds(struct worker *w)
 {
-    if (w->repl->since_merge >= MERGE_EVERY)
-        repl_feed_run(w);
+    if (w->repl->submitted_bytes >= MERGE_BYTES)
+        (void)feed_merge(w);
     return w->repl->behind;
 }

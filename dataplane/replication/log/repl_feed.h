@@ -1,13 +1,22 @@
 /* What one lcore adds to the replication log (repl_log.h): the effects of its commands.
  *
  * Dispatch calls repl_begin() before a handler, repl_ran() after it and repl_end() when the locks
- * may be given up. In between the keyspace tells of the first change (ks->on_change), which takes
- * the ticket. What is propagated is the command as it came, if it has changed something, or what
- * the handler says instead. Several commands of one record, among them those of EXEC and keys that
- * expired on the way, stand in MULTI and EXEC.
+ * may be given up. In between the keyspace reports the first change (ks->on_change), which *places*
+ * the unit in a bundle. What is propagated is the command as it came, if it has changed something,
+ * or what the handler says instead. Several commands of one record, among them those of EXEC and
+ * keys that expired on the way, stand in MULTI and EXEC.
  *
- * A command that runs in pieces (exec/jobs/work.h) has a unit of its own, which takes its ticket at
- * the end: its claim keeps everybody from its keys until then.
+ * A script, or a command that runs in time slices (exec/jobs/work.h), has a *late* unit, which is
+ * placed at its end: its locks or its claim hide its changes until then.
+ *
+ * Order. A unit joins the lcore's open bundle unless it could depend on a newer one. Otherwise the
+ * lcore submits that bundle and opens another, whose number is greater than all so far.
+ *
+ *   - A unit under slot locks compares the stamps of those slots (keyspace/stamp.h) with the
+ *     bundle's number, and then stores that number as their stamp.
+ *   - Any other unit opens a bundle and raises the log's fence, which acts as a stamp on all slots.
+ *   - A bundle stays open only during one burst, whose requests had all arrived before it began.
+ *     So a client can have seen a newer change only in that burst: repl_read().
  *
  * Owner: the lcore of the worker. */
 #pragma once
@@ -15,46 +24,50 @@
 #include <stdint.h>
 #include "check.h"
 #include "keyspace.h"
+#include "repl_bundle.h"
 #include "repl_log.h"
 #include "session.h"
 #include "worker.h"
 
 /* What belongs to one record while it comes into being. */
 struct repl_unit {
-    uint64_t ticket; /* 0: none yet */
-    bool open;       /* between begin and end */
-    bool late;       /* takes its ticket at the end */
-    bool changed;    /* by the handler that runs, or ran last */
-    bool told;       /* what it is propagated as */
-    bool lost;       /* there was no memory for the record */
-    bool muted;      /* repl_mute() */
-    bool abandoned;  /* repl_abandon() */
-    bool series;     /* repl_series_begin() */
-    uint32_t commands;
-    bool writes;       /* the handler that runs may change keys */
-    uint16_t database; /* of the handler that runs */
+    struct repl_bundle bundle; /* all zero until the unit is placed */
+    bool open;                 /* between begin and end */
+    bool late;                 /* is placed at its end */
+    bool changed;              /* by the handler that runs, or ran last */
+    bool told;                 /* what it is propagated as */
+    bool lost;                 /* there was no memory for the record */
+    bool muted;                /* repl_mute() */
+    bool abandoned;            /* repl_abandon() */
+    bool keyless;              /* it depends on no key, like PUBLISH, and needs no fence */
+    bool writes;               /* the handler that runs may change keys */
+    uint16_t database;         /* of the handler that runs */
+    uint32_t in_bundle;        /* length of its only command, if that was written to the bundle */
     /* Of one that is late: called between parts of what is copied; NULL: it is copied in one go. */
     void (*pace)(void *arg, size_t bytes);
     void *pace_arg;
-    struct repl_record *record; /* the commands; NULL: none */
-    size_t size;                /* of its bytes */
-    size_t start;               /* length of the earlier units' commands, in a shared record */
+    struct repl_part *record;          /* otherwise its commands; NULL: none */
+    size_t size;                       /* of record->bytes */
     struct repl_unit_pending *pending; /* repl_pending.h; NULL: it has no unplaced change */
 };
 
 struct repl_feed {
     struct repl_log *log;
-    struct repl_unit unit;
-    bool shares; /* repl_share_begin() */
-    /* A complete record at the end of the filling block that is not committed yet, or NULL. */
-    struct repl_record *shared;
-    uint64_t shared_ticket;
-    struct repl_block *filling;
-    struct repl_block *full, **full_end; /* oldest first */
-    uint32_t since_merge;
+    struct repl_bundle open; /* a unit takes it over from its placement to its end */
+    struct repl_blocks blocks;
+    uint64_t last_seq; /* the newest bundle of this lcore or its clients */
+    bool in_burst;
+    bool shares; /* a bundle stays open after a unit */
+    bool series; /* repl_series_begin() */
     bool behind;
-    size_t waiting_bytes; /* in blocks that are full */
-    uint64_t last_ticket;
+    uint16_t series_database;
+    uint16_t read_slot;           /* repl_read() has yet to check it … */
+    const struct session *reader; /* … if this client continues; only compared */
+    uint64_t placed_units;        /* counted by repl_end() */
+    size_t submitted_bytes;       /* since the last merge */
+    struct repl_unit unit;
+    struct repl_part *spare; /* the memory of an earlier unit's record, or NULL */
+    size_t spare_size;
     /* Where the log may grow to, for the replicas of this lcore (replication/primary/replica_limits.h); w: the
      * lcore, r: any, where pacing_lcores has its bit */
     _Atomic(uint64_t) may_end;
@@ -99,27 +112,66 @@ static inline bool repl_is_on(const struct worker *w)
 }
 /* True: end it, too; false: it is part of an outer one. late: see above. */
 bool repl_begin(struct worker *w, bool late);
-/* Like repl_begin(), for consecutive short commands in one database, which share a record and a
- * ticket without becoming a transaction. Call repl_ran() after each command and repl_end() after
- * the last. If another thread takes a ticket in between, the next change starts a new record, so
- * the log has the same order as with one ticket per command. Each command must change one key, and
- * must not wait for a lock, because other lcores may wait for the ticket. No unit may be open. */
-void repl_series_begin(struct worker *w, uint16_t database);
-/* Between these two calls, consecutive units share a record and a ticket, which saves an atomic
- * instruction and the merging of a record per command. The log gets the same bytes, but the last
- * record is not committed before repl_share_end(), so nothing may wait for the log meanwhile.
- * With several lcores nothing is shared, because the holder of a slot lock may wait for a ticket.
- * Both calls may be repeated. */
-static inline void repl_share_begin(struct worker *w)
+
+/* Between these two calls, consecutive units may share a bundle. Nothing may wait for the log while
+ * a bundle is open. repl_feed_run() also ends a burst. */
+static inline void repl_burst_begin(struct worker *w)
 {
-    w->repl->shares = w->node->lcore_count == 1;
+    w->repl->in_burst = w->repl->shares = true;
 }
-void repl_share_end_slow(struct repl_feed *f);
-static inline void repl_share_end(struct worker *w)
+void repl_open_submit(struct repl_feed *f);
+/* Submits the open bundle, and gives each further unit its own, until repl_share_resume(). */
+static inline void repl_share_suspend(struct worker *w)
 {
-    if (likely_false(w->repl->shares))
-        repl_share_end_slow(w->repl);
+    w->repl->shares = false;
+    if (w->repl->open.seq)
+        repl_open_submit(w->repl);
 }
+static inline void repl_burst_end(struct worker *w)
+{
+    w->repl->in_burst = false;
+    repl_share_suspend(w);
+}
+
+/* Returns true if repl_read() must be called for what a client reads now. */
+static inline bool repl_follows_reads(const struct worker *w)
+{
+    return w->repl->open.seq && w->node->lcore_count > 1;
+}
+/* A client has read from the slot. Submits the open bundle if a newer one has changed the slot, so
+ * that the client's next write comes after that change. */
+void repl_read(struct worker *w, uint16_t slot);
+/* The same, but it avoids the cache miss unless the client has another command in this burst. */
+void repl_read_last(struct worker *w, const struct session *s, uint16_t slot);
+/* Called before a command of that client that may share a bundle. */
+static inline void repl_share_resume(struct worker *w, const struct session *s)
+{
+    struct repl_feed *f = w->repl;
+    f->shares = f->in_burst;
+    if (likely_false(f->reader != NULL)) {
+        if (f->reader == s)
+            repl_read(w, f->read_slot);
+        f->reader = NULL;
+    }
+}
+
+/* A series replaces units for a client's consecutive SETs on the fast path. Call repl_series_add()
+ * after each change, with a command of three arguments. No unit may be open. */
+static inline void repl_series_begin(struct worker *w, uint16_t database)
+{
+    w->repl->series = true;
+    w->repl->series_database = database;
+}
+void repl_series_add(struct worker *w, const struct slice *argv);
+/* Returns a bundle that is not older than any command of the series. */
+static inline uint64_t repl_series_end(struct worker *w)
+{
+    w->repl->series = false;
+    if (likely_false(!w->repl->shares))
+        repl_share_suspend(w);
+    return w->repl->last_seq;
+}
+
 /* After a beginning that is late: see struct repl_unit. */
 static inline void repl_pace(struct worker *w, void (*pace)(void *arg, size_t bytes), void *arg)
 {
@@ -134,13 +186,13 @@ static inline void repl_runs(struct worker *w, uint16_t database, bool writes)
 }
 /* A handler has returned; argv: the command as it came. */
 void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc);
-/* The ticket that the record has, 0: there is none. */
+/* Returns the sequence number of the record's bundle, or 0 if there is no record. */
 uint64_t repl_end(struct worker *w);
 /* Around a piece of a command that has its own unit: exchanges it with the lcore's. */
 void repl_unit_swap(struct worker *w, struct repl_unit *unit);
 
 /* ---- for the keyspace's hooks ---- */
-void repl_on_change(struct worker *w);
+void repl_on_change(struct worker *w, uint16_t slot);
 /* [locked] Something has happened to a key beside what the running command does, if one runs: it,
  * or a part of it, expires or is evicted. Before the change. */
 void repl_beside(struct worker *w, const struct key *key, const struct slice *argv, uint32_t argc);
@@ -152,12 +204,25 @@ void repl_on_delete(struct worker *w, const struct key *key, bool lazy, bool for
  * lock of what they change. */
 void repl_record(struct worker *w, uint16_t database, const struct slice *argv, uint32_t argc);
 
+/* Like session_wrote(), for a bundle of another lcore. */
+void repl_client_wrote(struct session *s, uint64_t seq);
+/* Returns the bundle of the client's last write, or a newer one; 0 if it has not written. */
+static inline uint64_t repl_client_seq(const struct session *s)
+{
+    uint64_t last = s->worker->repl->last_seq;
+    return s->flags & SESSION_WROTE ? last - (uint32_t)((uint32_t)last - s->repl_seq) : 0;
+}
 /* What replicas must have acknowledged for WAIT: the end of what the session has written last, 0:
  * nothing; UINT64_MAX: ask again in the next round. */
 uint64_t repl_client_offset(const struct session *s);
 
 /* Once per loop: merges, frees what was merged. True: there is more to merge at once. */
 bool repl_feed_run(struct worker *w);
+/* Returns true if bundles were submitted since then. The lcore must not sleep before it merges. */
+static inline bool repl_feed_is_pending(const struct worker *w)
+{
+    return w->repl->submitted_bytes > 0;
+}
 /* Before a command, with no lock held: merges now and then. True: too much waits for others;
- * commands that write come again in the next round. */
+ * commands that add to the log come again in the next round. */
 bool repl_feed_holds(struct worker *w);

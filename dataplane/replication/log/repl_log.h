@@ -1,21 +1,22 @@
 /* The replication log: every change of the keyspace as one ordered stream of commands, as Redis
  * sends them to replicas. What lcores do is in repl_feed.h; this is what they share.
  *
- * Order. A command takes a ticket under its locks, at its first change, and hands its record in
- * under that ticket when it has ended, since only then the length of its effects is known
- * (docs/internals/adr/0007). Records enter the stream in the order of tickets. So two commands
- * that have a key in common stand in the order in which they changed it, and what a client has seen
- * stands before what it did next.
+ * Order. Each lcore collects its consecutive records in a *bundle*, which has a sequence number
+ * from a shared counter. Bundles enter the stream in the order of their numbers. repl_feed.h says
+ * when a record may join a bundle (docs/internals/concurrency.md, ADR 34).
  *
- * Memory ordering. A record is written, then its cell stored with release; the merger loads the
- * cell with acquire. merged is stored with release after a cell was emptied, and loaded with
- * acquire before the cell is reused. The merger is the thread that holds `merging`. A thread that
- * has committed a record calls repl_log_merge() later. If the flag is set then, its holder finds
- * the record when it checks again after clearing the flag: both change the flag with an exchange,
- * so the holder's exchange acquires what the other thread's has released.
+ * Merging. One thread at a time is the *sequencer*. It assigns offsets to bundles, but their bytes
+ * are copied outside that role, by several threads concurrently (repl_merge.c).
  *
- * Bounds. REPL_TICKETS records at most wait for an older one, whose lcore may be descheduled;
- * writers are held back long before (repl_feed_holds()).
+ * Memory ordering. A bundle is pushed to its cell with release, and the sequencer loads the cell
+ * with acquire. A span is marked as copied with release, and the sequencer acquires the mark before
+ * it stores `end` and `merged` with release. An lcore acquires `merged` before it reuses a bundle's
+ * memory. The sequencer is the thread that raises `requests` from 0. A thread that has submitted a
+ * bundle or copied a span raises it too, with release. If it is not the first, the sequencer sees
+ * that when it resets the counter, and takes another turn, so no work is left behind.
+ *
+ * Bounds. Submitting never waits. Bundles wait for an older one while its lcore is descheduled, and
+ * repl_feed_holds() bounds their memory.
  *
  * Short of memory the log is given up and begins anew behind a gap: nothing from before it is kept,
  * its readers get no further (repl_log_feeds()), no offset of theirs is good any more. So replicas
@@ -29,34 +30,50 @@
 #include "slice.h"
 
 struct keyspace;
-struct repl_record;
+struct repl_part;
 
-#define REPL_TICKETS 65536
+/* repl_bundle_end() is exact for about this many of the latest bundles. */
+#define REPL_CELLS 65536
 
-/* Private to repl_log.c, but for on. */
+/* Private to replication/log/. The fields are grouped by how often they change. */
 struct repl_log {
-    _Atomic(bool) on; /* w: in a barrier, r: any */
+    _Atomic(bool) on;           /* w: in a barrier, r: any */
+    _Atomic(bool) unfinished;   /* repl_log_is_unfinished() */
+    _Atomic(bool) select;       /* before the next command; w: any */
+    _Atomic(uint16_t) database; /* that the stream is in; w: the sequencer */
     struct keyspace *keyspace;
     void (*appended)(void *arg);
     void *appended_arg;
-    struct repl_cell *cells;                       /* [REPL_TICKETS] */
-    _Atomic(uint64_t) epoch;                       /* repl_log_epoch() */
+    struct repl_cell *cells;      /* [REPL_CELLS] */
+    struct repl_span *spans;      /* [REPL_SPANS], a ring */
+    struct byte_chain *chain;     /* w: the sequencer, under lock */
+    _Atomic(uint64_t) epoch;      /* repl_log_epoch() */
+    _Atomic(uint64_t) keep_bytes; /* w, r: any */
+    _Atomic(uint64_t) restarts;   /* w: the sequencer */
+
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) fence; /* repl_log_fence() */
+    _Atomic(uint64_t) allocated_bytes;            /* in parts with their own allocation */
     /* For repl_pending.h. */
-    _Atomic(uint64_t) *slot_tickets;     /* [SLOTS] */
-    _Atomic(uint64_t) everything_ticket; /* of the last change of several slots */
-    _Atomic(uint32_t) everything_open;   /* units in repl_pending_everything() */
+    _Atomic(uint64_t) everything_seq;  /* of the last change of several slots */
+    _Atomic(uint32_t) everything_open; /* units in repl_pending_everything() */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) unplaced_count;
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) taken;  /* tickets, from 1 on */
-    _Alignas(CACHE_LINE) _Atomic(uint64_t) merged; /* up to this ticket; w: who merges */
-    _Atomic(uint64_t) end, start;                  /* of chain; w: who merges */
-    _Atomic(uint64_t) times_end;                   /* w: under lock */
-    _Atomic(uint64_t) keep_bytes;                  /* w, r: any */
-    _Atomic(uint64_t) restarts;                    /* w: in a barrier */
-    _Atomic(bool) select;                          /* before the next command; w: any */
-    _Atomic(uint16_t) database;                    /* that the stream is in; w: who merges */
-    struct byte_chain *chain;                      /* w: under lock, in a barrier */
-    _Alignas(CACHE_LINE) _Atomic(bool) merging, lock;
-    _Atomic(uint64_t) large_bytes; /* in records of their own, handed in and not merged */
+
+    _Alignas(CACHE_LINE) _Atomic(bool) lock;
+    _Atomic(uint64_t) times_end; /* w: under lock */
+
+    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) taken; /* sequence numbers, from 1 on */
+
+    _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) merged; /* w: the sequencer, r: any */
+    _Atomic(uint64_t) end, start;                      /* of chain; the same */
+
+    /* Threads that have asked to be the sequencer since there was none. It owns the rest. */
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) requests;
+    uint64_t placed;        /* bundles up to this one have their offsets */
+    struct repl_part *part; /* the next part of the following bundle; NULL: still in its cell */
+    size_t part_done;       /* its bytes that have been placed */
+    uint32_t spans_placed, spans_published;
+    uint64_t turn_tsc;
+    _Atomic(uint64_t) sequencer_cycles, commands; /* r: any */
 };
 
 /* Off. NULL: out of memory. */
@@ -71,6 +88,8 @@ static inline bool repl_log_on(const struct repl_log *l)
 }
 
 /* ---- inside a write barrier only ---- */
+/* Merges until repl_log_settled(). */
+void repl_log_settle(struct repl_log *l);
 void repl_log_switch(struct repl_log *l, bool on);
 /* Forgets all bytes; the next has this offset. The stream is in that database there; a command of
  * our own comes behind a SELECT. */
@@ -88,7 +107,7 @@ static inline uint64_t repl_log_epoch(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->epoch, memory_order_acquire);
 }
-/* The last ticket that was taken: all that was changed until now has this one or an older. */
+/* Returns the last sequence number taken. All changes so far are in that bundle or an older one. */
 static inline uint64_t repl_log_taken(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->taken, memory_order_acquire);
@@ -123,24 +142,52 @@ static inline uint16_t repl_log_database(const struct repl_log *l)
 bool repl_log_feeds(struct repl_log *l, const struct chain_reader *r);
 /* The next command comes behind a SELECT: a replica is about to begin here. */
 void repl_log_select(struct repl_log *l);
-/* Adds what was handed in, in order, unless somebody else is doing so: a bounded number of records.
- * True: there are more at once. */
+/* Merges a bounded amount of submitted bundles, or leaves that to the current sequencer. Returns
+ * true if more can be merged immediately. */
 bool repl_log_merge(struct repl_log *l);
-/* Every ticket that was taken is merged: what a write barrier waits for. */
+/* Returns true if a merge has left work behind, which any lcore should continue. */
+static inline bool repl_log_is_unfinished(const struct repl_log *l)
+{
+    return atomic_load_explicit(&l->unfinished, memory_order_relaxed);
+}
+/* Bundles up to this sequence number are in the stream. */
+uint64_t repl_log_merged(const struct repl_log *l);
+/* Returns true if all bundles are merged, which is what a write barrier waits for. */
 bool repl_log_settled(const struct repl_log *l);
+/* Returns the offset at which that bundle or a later one ends, or UINT64_MAX if it is not merged
+ * yet. */
+uint64_t repl_bundle_end(const struct repl_log *l, uint64_t seq);
+
+/* Totals of the log's only serial stage. */
+struct repl_sequencer_stats {
+    uint64_t cycles; /* clock_tsc() cycles during which a thread was the sequencer */
+    uint64_t bundles;
+    uint64_t commands; /* in those bundles, without repl_log_append() */
+};
+struct repl_sequencer_stats repl_log_sequencer_stats(const struct repl_log *l);
 /* Called by whoever merges, behind new bytes: wakes those lcores that send to replicas. */
 void repl_log_on_append(struct repl_log *l, void (*appended)(void *arg), void *arg);
 
 /* ---- for repl_feed.c ---- */
-uint64_t repl_ticket_take(struct repl_log *l);
-void repl_ticket_commit(struct repl_log *l, uint64_t ticket, struct repl_record *record);
-/* Tickets up to this one are merged. */
-uint64_t repl_log_merged(const struct repl_log *l);
-/* Of a ticket's low half, the last ticket that has it. */
-static inline uint64_t repl_ticket_full(const struct repl_log *l, uint32_t low)
+/* Returns the next sequence number. The stream stops there until that bundle is submitted. */
+uint64_t repl_log_take(struct repl_log *l);
+/* Submits and merges a bundle that stands for that many lost bytes, which may be 0. */
+void repl_log_submit_gap(struct repl_log *l, uint64_t seq, size_t bytes);
+/* The fence is the newest bundle with a record that has not stamped the slots on which it depends.
+ * No record may join an older bundle. It is at least 1. */
+static inline uint64_t repl_log_fence(const struct repl_log *l)
 {
-    uint64_t taken = atomic_load_explicit(&l->taken, memory_order_relaxed);
-    return taken - (uint32_t)((uint32_t)taken - low);
+    return atomic_load_explicit(&l->fence, memory_order_relaxed);
 }
-/* Where its record ends, or a later one; UINT64_MAX: it is not merged yet. */
-uint64_t repl_ticket_end(const struct repl_log *l, uint64_t ticket);
+/* Relaxed: call it before releasing the locks or the claim that later changes wait for. */
+static inline void repl_seq_raise(_Atomic(uint64_t) *at, uint64_t seq)
+{
+    uint64_t seen = atomic_load_explicit(at, memory_order_relaxed);
+    while (seen < seq && !atomic_compare_exchange_weak_explicit(
+                             at, &seen, seq, memory_order_relaxed, memory_order_relaxed))
+        continue;
+}
+static inline void repl_log_fence_raise(struct repl_log *l, uint64_t seq)
+{
+    repl_seq_raise(&l->fence, seq);
+}

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "reserve.h"
 
-/* The changes of a unit that has no ticket yet. */
+/* The changes of a unit that is not placed yet. */
 struct repl_unit_pending {
     struct repl_unplaced change;
     uint16_t slot;
@@ -11,23 +11,10 @@ struct repl_unit_pending {
     bool everything; /* counted in everything_open */
 };
 
-/* A command under a claim holds no slot lock, and slots of different databases share an entry, so
- * an older ticket may come later. */
-static void ticket_raise(_Atomic(uint64_t) *at, uint64_t ticket)
+void repl_pending_stamp(struct worker *w, uint16_t slot, uint64_t seq)
 {
-    uint64_t seen = atomic_load_explicit(at, memory_order_relaxed);
-    while (seen < ticket && !atomic_compare_exchange_weak_explicit(
-                                at, &seen, ticket, memory_order_relaxed, memory_order_relaxed))
-        continue;
-}
-
-void repl_pending_stamp(struct worker *w, uint16_t slot, uint64_t ticket)
-{
-    _Atomic(uint64_t) *at = &w->repl->log->slot_tickets[slot % SLOTS];
-    if (w->node->lcore_count > 1)
-        ticket_raise(at, ticket);
-    else if (atomic_load_explicit(at, memory_order_relaxed) < ticket)
-        atomic_store_explicit(at, ticket, memory_order_relaxed);
+    if (!ks_stamp_raise(w->ks, slot, seq))
+        repl_seq_raise(&w->repl->log->everything_seq, seq);
 }
 
 /* ---- unplaced changes ---- */
@@ -85,8 +72,8 @@ static struct repl_unit_pending *unit_pending(struct worker *w)
 void repl_pending_unit(struct worker *w, uint16_t slot)
 {
     const struct repl_unit *u = &w->repl->unit;
-    if (likely_true(u->ticket)) {
-        repl_pending_stamp(w, slot, u->ticket);
+    if (likely_true(u->bundle.seq)) {
+        repl_pending_stamp(w, slot, u->bundle.seq);
     } else if (u->open) {
         struct repl_unit_pending *p = unit_pending(w);
         p->several |= p->has_slot && p->slot != slot;
@@ -97,7 +84,7 @@ void repl_pending_unit(struct worker *w, uint16_t slot)
 
 void repl_pending_change(struct worker *w, uint16_t slot)
 {
-    repl_on_change(w);
+    repl_on_change(w, slot);
     repl_pending_unit(w, slot);
 }
 
@@ -115,14 +102,14 @@ void repl_pending_adopt(struct worker *w)
     unit_pending(w)->several = true;
 }
 
-void repl_pending_end(struct worker *w, uint64_t ticket)
+void repl_pending_end(struct worker *w, uint64_t seq)
 {
     struct repl_log *l = w->repl->log;
     struct repl_unit_pending *p = w->repl->unit.pending;
     if (p->several || p->everything)
-        ticket_raise(&l->everything_ticket, ticket);
+        repl_seq_raise(&l->everything_seq, seq);
     else if (p->has_slot)
-        repl_pending_stamp(w, p->slot, ticket);
+        repl_pending_stamp(w, p->slot, seq);
     if (p->everything)
         atomic_fetch_sub_explicit(&l->everything_open, 1, memory_order_release);
     repl_unplaced_remove(w, &p->change);
@@ -132,7 +119,7 @@ void repl_pending_end(struct worker *w, uint64_t ticket)
 uint64_t repl_depends_on_unit(struct worker *w)
 {
     const struct repl_unit *u = &w->repl->unit;
-    if (!u->open || u->ticket)
+    if (!u->open || u->bundle.seq)
         return repl_depends_on_log(w->repl->log);
     (void)unit_pending(w);
     return repl_depends_on_all(w->repl->log);

@@ -1,19 +1,20 @@
-/* For synchronous replication: the ticket that a reply depends on (primary/reply_gate.h).
+/* For synchronous replication: the bundle that a reply depends on (exec/gate/gate.h).
  *
- * Each slot has the ticket of its last change. Some changes can be seen before they have a ticket,
- * and are *unplaced* until then: those of a command that takes its ticket at the end, and the
+ * Each slot's stamp is the bundle of its last change. Some changes can be seen before they are in a
+ * bundle, and are *unplaced* until then: those of a late unit (repl_feed.h), and the
  * deletion of a key or hash field that a reader has seen as expired. They are numbered. A
- * dependency is either a ticket, or REPL_UNPLACED with such a number. The greater of two
- * dependencies covers both.
+ * dependency is either a bundle's sequence number, or REPL_UNPLACED with such a number. The greater
+ * of two dependencies covers both.
  *
  * Owner: the calling lcore. It records its changes only while repl_feed.gated is set.
  *
- * Memory ordering. A writer stores a slot's ticket, or registers its unplaced change, before the
+ * Memory ordering. A writer stores a slot's stamp, or registers its unplaced change, before the
  * release store that makes the change visible. A reader that has acquired the change therefore
- * finds the one or the other. A change is unregistered with release, after its ticket was stored.
+ * finds the one or the other. A change is unregistered with release, after its stamp was stored.
  */
 #pragma once
 #include "repl_feed.h"
+#include "stamp.h"
 
 #define REPL_UNPLACED (UINT64_C(1) << 63)
 
@@ -30,12 +31,12 @@ void repl_pending_change(struct worker *w, uint16_t slot);
 void repl_pending_unit(struct worker *w, uint16_t slot);
 /* The open unit is about to change any slot, and lock-free readers will not meet its claim. */
 void repl_pending_everything(struct worker *w);
-/* The slot is about to change, and that is logged under the ticket. */
-void repl_pending_stamp(struct worker *w, uint16_t slot, uint64_t ticket);
+/* The slot is about to change, and that is logged in this bundle. */
+void repl_pending_stamp(struct worker *w, uint16_t slot, uint64_t seq);
 /* The open unit may have changed any slot before repl_feed.gated was set. */
 void repl_pending_adopt(struct worker *w);
-/* For repl_end() of a unit with `pending`. ticket is 0 if it has logged nothing. */
-void repl_pending_end(struct worker *w, uint64_t ticket);
+/* For repl_end() of a unit with `pending`. seq is 0 if it has logged nothing. */
+void repl_pending_end(struct worker *w, uint64_t seq);
 /* For a change outside a unit. Remove it when it is logged. */
 void repl_unplaced_add(struct worker *w, struct repl_unplaced *change);
 void repl_unplaced_remove(struct worker *w, struct repl_unplaced *change);
@@ -64,13 +65,12 @@ static inline uint64_t repl_depends_on_slot(const struct repl_log *l, uint16_t s
 {
     if (likely_false(repl_is_changing_everything(l)))
         return repl_depends_on_all(l);
-    uint64_t all = atomic_load_explicit(&l->everything_ticket, memory_order_relaxed);
-    uint64_t own = atomic_load_explicit(&l->slot_tickets[slot % SLOTS], memory_order_relaxed);
+    uint64_t all = atomic_load_explicit(&l->everything_seq, memory_order_relaxed);
+    uint64_t own = atomic_load_explicit(ks_stamp(l->keyspace, slot), memory_order_relaxed);
     return all > own ? all : own;
 }
 
 /* Returns the dependency on all that the running command has changed and will change. */
 uint64_t repl_depends_on_unit(struct worker *w);
-/* Returns a ticket that covers the dependency, or the dependency itself if that is not known yet.
- */
+/* Returns a bundle that covers the dependency, or the dependency itself if none is known yet. */
 uint64_t repl_dependency_resolve(const struct node *node, uint64_t dependency);

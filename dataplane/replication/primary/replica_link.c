@@ -288,8 +288,15 @@ static void sync_record(struct replica_link *link, const struct cluster_view *vi
         return;
     /* Not a load: it must be ordered after the table's stores. */
     uint64_t lcores = atomic_fetch_or(&node->replicas->gate_lcores, 0) & ~(UINT64_C(1) << w->id);
-    for (; lcores; lcores &= lcores - 1)
-        mailbox_wake(&node->workers[__builtin_ctzll(lcores)]->mailbox);
+    uint64_t commit;
+    if (!lcores || sync_acks_commit(&node->cluster->sync_acks, &view->sync, link->sync.log_epoch,
+                                    &commit) != SYNC_COMMIT_KNOWN)
+        commit = UINT64_MAX;
+    for (; lcores; lcores &= lcores - 1) {
+        struct worker *other = node->workers[__builtin_ctzll(lcores)];
+        if (atomic_load_explicit(&other->replicas->gate_awaits, memory_order_relaxed) <= commit)
+            mailbox_wake(&other->mailbox);
+    }
 }
 
 /* A new tenure voids the table. What a live link has acknowledged is still true, just as if it had
@@ -471,7 +478,7 @@ static bool log_is_strange(const struct replica_link *link, int64_t offset)
     return !supports_field_ttl(link) && offset <= (int64_t)repl_log_times_end(log);
 }
 
-/* The log of a replica is not ordered by tickets, which a resync by slot relies on. */
+/* The log of a replica is not written under the slot locks, which a resync by slot relies on. */
 static bool may_sync_by_slot(const struct replica_link *link)
 {
     const struct worker *w = link->session->worker;

@@ -28,6 +28,8 @@ struct replicas_worker {
     _Atomic(uint32_t) spills;            /* running threads of spill.h */
     _Atomic(bool) spills_stop;           /* asks those threads to exit */
     _Atomic(uint64_t) spill_limit_bytes; /* repl-spill-limit, for those threads; relaxed */
+    /* The commit offset that the lcore waits for; stored before it sets its bit in gate_lcores. */
+    _Atomic(uint64_t) gate_awaits;
 };
 
 struct replicas_node {
@@ -39,7 +41,7 @@ struct replicas_node {
     /* The log may have CLUSTER SYNCSLOTS. Set before such a record is added, so a thread that has
      * acquired the log's end sees it; relaxed. Never cleared. */
     _Atomic(bool) has_syncslots;
-    /* A bit per lcore that holds replies until an acknowledgement (exec/gate/gate.h); seq_cst. */
+    /* A bit per lcore that sleeps while it holds replies (exec/gate/gate.h); seq_cst. */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) gate_lcores;
 };
 

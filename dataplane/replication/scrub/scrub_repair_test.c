@@ -85,6 +85,8 @@ static void fail_each(struct test_node *node, struct test_log *log, const char *
             .task = {.worker = w, .run = repair_run, .is_wanted = is_wanted, .free = repair_free},
             .key = key,
             .failing = n};
+        free(w->repl->spare); /* so that the record must be allocated */
+        w->repl->spare = NULL;
         assert_true(scrub_task_start(&r.task));
         while (scrub_tasks_run(w, 1000))
             continue;

@@ -24,8 +24,8 @@ struct runner {
         uint64_t client_id, token;
     } links[SCRUB_REPLICAS_MAX];
     struct scrub_view view; /* of the step */
-    uint64_t ticket;        /* of the last mark, or a later one */
-    uint64_t mark_end;      /* that ticket's offset; UINT64_MAX until it is merged */
+    uint64_t mark_seq;      /* the log's bundle with the last mark, or a later one */
+    uint64_t mark_end;      /* that bundle's end; UINT64_MAX until it is merged */
     uint64_t rest_until_us;
     struct scrub_mark mark;
     struct scrub_local local;
@@ -200,7 +200,7 @@ static void mark_log(struct runner *r, enum scrub_question question)
     memcpy(body + len, "\r\n", 2);
     repl_log_append(log, slice_from(body - head_len, head_len + len + 2), REPL_SAME_DATABASE);
     free(message);
-    r->ticket = repl_log_taken(log);
+    r->mark_seq = repl_log_taken(log);
     r->mark_end = UINT64_MAX;
 }
 
@@ -367,7 +367,7 @@ static bool reports_await(struct runner *r)
     do {
         awaits = false;
         if (r->mark_end == UINT64_MAX)
-            r->mark_end = repl_ticket_end(w->node->repl_log, r->ticket);
+            r->mark_end = repl_bundle_end(w->node->repl_log, r->mark_seq);
         for (unsigned i = 0; i < r->round.peer_count; i++) {
             if (r->round.peers[i].awaited)
                 replica_poll(r, i, w->now_us >= until_us);

@@ -63,7 +63,7 @@ static inline bool scrub_claim_is_granted(const struct scrub_task *t)
     return atomic_load_explicit(&t->granted, memory_order_acquire);
 }
 /* For a granted claim: waits for the short commands that hold one of its slots. All earlier
- * changes to the claimed keys then have their tickets. */
+ * changes to the claimed keys are then in bundles of the log. */
 void scrub_claim_open(struct scrub_task *t);
 /* [fiber] Releases or withdraws the claim, if there is one. */
 void scrub_claim_end(struct scrub_task *t);

@@ -92,7 +92,7 @@ struct session {
         uint64_t publish_asked_us; /* lag.h; before it closes */
     };
     uint32_t created_s;      /* monotonic */
-    uint32_t repl_ticket;    /* SESSION_WROTE: the low half of that of its last record */
+    uint32_t repl_seq;       /* SESSION_WROTE: the low half of its last bundle's number */
     uint64_t last_active_us : 48; /* session_active_us() */
     uint64_t database : 16;       /* SELECT */
     /* Its user: his row in the table of common/users/users.h, and a version of that under which he
@@ -201,11 +201,11 @@ void session_reset(struct session *s);
 /* Invariants of all sessions of a worker, for tests and fuzzers: between bursts. */
 void session_validate(const struct worker *w);
 
-/* Its last command has this ticket of the replication log. */
-static inline void session_wrote(struct session *s, uint64_t ticket)
+/* Its last command is in this bundle of the replication log. */
+static inline void session_wrote(struct session *s, uint64_t seq)
 {
     s->flags |= SESSION_WROTE;
-    s->repl_ticket = (uint32_t)ticket;
+    s->repl_seq = (uint32_t)seq;
 }
 
 /* ---- session_user.c ---- */
