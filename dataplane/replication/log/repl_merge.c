@@ -358,7 +358,7 @@ static bool append_directly(struct repl_log *l, uint64_t seq, struct slice raw, 
 static struct repl_part *raw_part_new(uint64_t seq, struct slice raw, uint16_t database)
 {
     struct repl_part *part = malloc(sizeof(*part) + raw.len);
-    if (likely_false(!part))
+    if (!part)
         return NULL;
     *part = (struct repl_part){.seq = seq,
                                .len = raw.len,
