@@ -58,7 +58,7 @@ struct port_info {
 };
 
 #define RSS_KEY_SIZE 40
-#define RSS_ENTRIES_MAX 128
+#define RSS_ENTRIES_MAX 4096
 
 struct port_queue {
     /* At most n frames into/from pkts; how many. tx takes ownership of those that it counts. */

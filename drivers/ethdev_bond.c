@@ -164,9 +164,17 @@ bool ethdev_bond_started(struct ethdev_port *port, char *err)
 bool ethdev_bond_set_reta(struct ethdev_port *port)
 {
     struct ethdev_port *first = port->bond->member[0].port, *second = port->bond->member[1].port;
-    if (!ethdev_rss_set_reta(first) || !ethdev_rss_set_reta(second) ||
-        first->info.rss_entries != second->info.rss_entries)
+    if (!ethdev_rss_set_reta(first))
         return false;
+    /* The member with the longer table repeats the other one's. */
+    second->info.rss_entries = first->info.rss_entries;
+    if (!ethdev_rss_set_reta(second))
+        return false;
+    if (second->info.rss_entries < first->info.rss_entries) {
+        first->info.rss_entries = second->info.rss_entries;
+        if (!ethdev_rss_set_reta(first))
+            return false;
+    }
     port->info.rss_entries = first->info.rss_entries;
     return true;
 }

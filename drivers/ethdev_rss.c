@@ -5,7 +5,6 @@
 #include "rss_hash.h"
 
 #define RSS_TCP (RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP)
-#define RETA_MAX 2048
 /* frames needed to conclude that a queue's hashes match ours or are absent */
 #define VERIFY_FRAMES 64
 
@@ -29,13 +28,13 @@ bool ethdev_rss_configure(struct ethdev_port *port, const struct rte_eth_dev_inf
  * it repeats the stack's table; if it is shorter, the stack repeats it. */
 bool ethdev_rss_set_reta(struct ethdev_port *port)
 {
-    struct rte_eth_rss_reta_entry64 reta[RETA_MAX / RTE_ETH_RETA_GROUP_SIZE];
+    struct rte_eth_rss_reta_entry64 reta[RSS_ENTRIES_MAX / RTE_ETH_RETA_GROUP_SIZE];
     struct rte_eth_dev_info dev; /* vmxnet3 reports its RETA size only after the start */
     if (rte_eth_dev_info_get(port->port_id, &dev) != 0)
         return false;
     unsigned size = dev.reta_size;
-    unsigned entries = RTE_MIN(size, (unsigned)RSS_ENTRIES_MAX);
-    if (!rte_is_power_of_2(size) || size > RETA_MAX || entries < (unsigned)port->queue_count)
+    unsigned entries = RTE_MIN(size, (unsigned)port->info.rss_entries);
+    if (!rte_is_power_of_2(size) || size > RSS_ENTRIES_MAX || entries < (unsigned)port->queue_count)
         return false;
     memset(reta, 0, sizeof(reta));
     for (unsigned i = 0; i < size; i++) {

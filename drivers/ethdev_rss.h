@@ -12,8 +12,8 @@
  * support it. */
 bool ethdev_rss_configure(struct ethdev_port *port, const struct rte_eth_dev_info *dev,
                           struct rte_eth_conf *conf);
-/* Programs the redirection table (RETA) of a started device that has RSS enabled, and sets
- * info.rss_entries. Returns false on failure; the device's steering is then unknown. */
+/* Programs the redirection table (RETA) of a started device that has RSS enabled, and lowers
+ * info.rss_entries to its size. Returns false on failure; the device's steering is then unknown. */
 bool ethdev_rss_set_reta(struct ethdev_port *port);
 /* Verifies the hashes of received frames, and clears the hash flag if the device uses another key.
  * Returns false once the queue needs no further calls. Runs on the queue's lcore. */

@@ -31,6 +31,7 @@ static const struct nic_model {
     {{.like = "X550", .key_size = 40, .reta_size = 512}, true, true},
     {{.like = "X550 VF", .key_size = 40, .reta_size = 64}, true, true},
     {{.like = "XL710, E810", .key_size = 52, .reta_size = 512}, true, true},
+    {{.like = "E810 PF", .key_size = 52, .reta_size = 2048}, true, true},
     {{.like = "their VFs", .key_size = 52, .reta_size = 64}, true, true},
     {{.like = "vmxnet3", .reta_size = 64, .reta_late = true}, true, true},
     {{.like = "two entries", .key_size = 40, .reta_size = 2}, true, false},
@@ -129,6 +130,8 @@ static void model_check(const struct nic_model *model, int lcores)
     if (!!(info->caps & PORT_RX_HASH) != model->hashes ||
         !!(info->caps & PORT_RX_STEERED) != spreads)
         fail_msg("%s, %d lcores: caps %x", model->is.like, lcores, info->caps);
+    if (spreads)
+        assert_int_equal(info->rss_entries, model->is.reta_size);
     for (int i = 0; spreads && i < lcores; i++)
         assert_true(seen[i] > FLOWS / LCORES / 4);
     port_end(NULL);

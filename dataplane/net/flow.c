@@ -13,7 +13,7 @@ static uint32_t key_window(const uint8_t key[40], unsigned at)
 
 void flow_init(struct flow_steering *f, const uint8_t key[40], uint16_t lcore_count)
 {
-    CHECK(lcore_count > 0);
+    CHECK(lcore_count > 0 && lcore_count <= UINT8_MAX);
     memcpy(f->key, key, sizeof f->key);
     f->lcore_count = lcore_count;
     flow_follow_port(f, FLOW_TABLE_SIZE);
@@ -33,7 +33,7 @@ void flow_follow_port(struct flow_steering *f, uint16_t rss_entries)
 {
     CHECK(rss_entries > 0 && FLOW_TABLE_SIZE % rss_entries == 0);
     for (unsigned i = 0; i < FLOW_TABLE_SIZE; i++)
-        f->lcore[i] = (uint16_t)(i % rss_entries % f->lcore_count);
+        f->lcore[i] = (uint8_t)(i % rss_entries % f->lcore_count);
 }
 
 static inline uint32_t hash_bytes(const uint32_t (*lookup)[256], const uint8_t *bytes, unsigned len)

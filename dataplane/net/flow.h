@@ -22,7 +22,7 @@ struct flow_tuple {
 struct flow_steering {
     uint8_t key[40];
     uint32_t lookup[36][256]; /* Toeplitz by bytes: 36 input bytes at most (IPv6 4-tuple) */
-    uint16_t lcore[FLOW_TABLE_SIZE];
+    uint8_t lcore[FLOW_TABLE_SIZE];
     uint16_t lcore_count;
 };
 

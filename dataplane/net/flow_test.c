@@ -86,8 +86,14 @@ static void agrees_with_rte_softrss(void **state)
 static void table_spreads_round_robin(void **state)
 {
     flow_init(&steering, rss_key, 3);
-    for (uint32_t hash = 0; hash < 1000; hash++)
-        assert_int_equal(flow_owner_of_hash(&steering, hash), hash % 128 % 3);
+    for (uint32_t hash = 0; hash < 10000; hash++)
+        assert_int_equal(flow_owner_of_hash(&steering, hash), hash % 4096 % 3);
+    /* The busiest of 62 lcores gets at most 2% more than the mean. */
+    unsigned flows = 0;
+    flow_init(&steering, rss_key, 62);
+    for (uint32_t hash = 0; hash < 62 * 4096; hash++)
+        flows += flow_owner_of_hash(&steering, hash) == 0;
+    assert_in_range(flows, 4096, 4096 * 102 / 100);
 }
 
 /* Three lcores are where the two tables would differ. */
