@@ -8,6 +8,7 @@
 #include "clock.h"
 #include "command.h"
 #include "config_lease.h"
+#include "config_tcp.h"
 #include "control.h"
 #include "defrag_status.h"
 #include "free_pages.h"
@@ -181,7 +182,7 @@ static struct lcore_config machine_lcore_config(struct machine *m, unsigned id,
         .tcp = {.conns_max = conns_max(c),
                 .backlog = (uint32_t)c->tcp_backlog,
                 .keepalive_s = (uint32_t)c->tcp_keepalive_s,
-                .rx_memory_bytes = c->tcp_memory_bytes / m->lcore_count,
+                .rx_memory_bytes = config_tcp_memory_share(c->tcp_memory_bytes, m->lcore_count),
                 .cc = (enum tcp_cc)c->tcp_congestion_control,
                 .lcore = (uint16_t)id,
                 .pool = reset_guard_pool(id)},

@@ -164,7 +164,7 @@ static struct lcore *lcore_build(struct engine_node *n, unsigned lcore)
                              .tcp = {.conns_max = (uint32_t)(config_get()->maxclients + 1024) * 2,
                                      .backlog = CLIENTS_MAX,
                                      .keepalive_s = 300,
-                                     .rx_memory_bytes = config_get()->tcp_memory_bytes,
+                                     .rx_memory_bytes = 256u << 20,
                                      .cc = TCP_CC_CUBIC,
                                      .lcore = (uint16_t)lcore,
                                      .steering = steering},

@@ -6,6 +6,7 @@
 #include "check.h"
 #include "compat.h"
 #include "config_table.h"
+#include "config_tcp.h"
 #include "name_lookup.h"
 #include "networks.h"
 #include "numbers.h"
@@ -174,6 +175,8 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
                  "'-' or '_'");
     else if (config->sync_replication && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
+    else if (config->tcp_memory_bytes != 0 && config->tcp_memory_bytes < CONFIG_TCP_MEMORY_MIN)
+        snprintf(err, CONFIG_ERROR_SIZE, "tcp-memory must be at least 1mb, or 0 for the default");
     return err[0] == '\0' && networks_parse(config, &networks, err) &&
            floating_ip_fits(config, &networks, err);
 }

@@ -1,4 +1,5 @@
 /* Receive window autotuning (tcp_window.h), segment by segment. */
+#include "config_tcp.h"
 #include "tcp_test.h"
 
 #define MSS 1448u
@@ -54,6 +55,8 @@ static void test_grows_to_twice_of_a_round_trip(void **state)
 static void test_grows_where_a_fast_sender_waits_for_it(void **state)
 {
     open_long();
+    /* The default must suffice with the largest number of lcores. */
+    T.tcp->config.rx_memory_bytes = config_tcp_memory_share(0, 62);
     struct tcp_conn *c = tcp_test_conn();
     for (uint32_t i = 0; i < 8; i++) {
         uint32_t edge = next + c->rcv_edge - c->rcv_nxt;
@@ -71,6 +74,14 @@ static void test_grows_where_a_fast_sender_waits_for_it(void **state)
         tcp_test_drop_sent();
     }
     assert_int_equal(INFO().rcv_wnd, TCP_RX_WINDOW_MAX);
+    assert_in_range(c->rcv_edge - c->rcv_nxt, TCP_RX_WINDOW_MAX - TCP_RX_WINDOW, TCP_RX_WINDOW_MAX);
+}
+
+static void test_tcp_memory_is_divided_among_the_lcores(void **state)
+{
+    assert_int_equal(config_tcp_memory_share(0, 1), 256 << 20);
+    assert_int_equal(config_tcp_memory_share(0, 4), 64 << 20);
+    assert_int_equal(config_tcp_memory_share(256 << 20, 32), 8 << 20);
 }
 
 static void test_slow_sender_earns_nothing_by_old_echoes(void **state)
@@ -155,6 +166,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TCP_TEST(test_grows_to_twice_of_a_round_trip),
         TCP_TEST(test_grows_where_a_fast_sender_waits_for_it),
+        cmocka_unit_test(test_tcp_memory_is_divided_among_the_lcores),
         TCP_TEST(test_slow_sender_earns_nothing_by_old_echoes),
         TCP_TEST(test_no_growth_without_reads),
         TCP_TEST(test_memory_of_all_decides),
