@@ -45,8 +45,39 @@ static void test_not_on_the_lcore(void **state)
     assert_true(sigismember(&blocked, SIGTERM));
 }
 
+static pthread_barrier_t confined;
+static cpu_set_t widened;
+
+static void *early_run(void *arg)
+{
+    pthread_barrier_wait(&confined);
+    sched_getaffinity(0, sizeof(beside), &beside);
+    beside_use_all_cpus();
+    sched_getaffinity(0, sizeof(widened), &widened);
+    return NULL;
+}
+
+static void test_existing_threads_are_confined(void **state)
+{
+    pthread_t early;
+    cpu_set_t spare, own;
+    assert_int_equal(sched_getaffinity(0, sizeof(first), &first), 0);
+    CPU_ZERO(&spare);
+    CPU_SET(sched_getcpu(), &spare);
+    pthread_barrier_init(&confined, NULL, 2);
+    assert_int_equal(pthread_create(&early, NULL, early_run, NULL), 0);
+    beside_confine(&first, &spare);
+    pthread_barrier_wait(&confined);
+    assert_int_equal(pthread_join(early, NULL), 0);
+    pthread_barrier_destroy(&confined);
+    assert_int_equal(sched_getaffinity(0, sizeof(own), &own), 0);
+    assert_true(CPU_EQUAL(&own, &spare) && CPU_EQUAL(&beside, &spare));
+    assert_true(CPU_EQUAL(&widened, &first));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_not_on_the_lcore)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_not_on_the_lcore),
+                                       cmocka_unit_test(test_existing_threads_are_confined)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -82,6 +82,8 @@ static void eal_plan(const struct eal_options *options, const struct eal_machine
     eal->data_room_bytes = eal_data_room_bytes(options->nic, options->mtu);
     eal->hugepage_size_bytes = machine->hugepage_size_bytes;
     eal->dpdk_nodes = machine->dpdk_nodes;
+    eal->given_cpus = eal_spare_cpus(machine, cpus, 0);
+    eal->spare_cpus = eal_spare_cpus(machine, cpus, eal->lcore_count);
     for (int i = 0; i < eal->lcore_count; i++) {
         eal->lcore[i].lcore_id = (unsigned)i + 1;
         eal->lcore[i].cpu = cpus[i];

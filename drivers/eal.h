@@ -1,10 +1,11 @@
 /* EAL: DPDK's process-wide set-up, from the node's configuration. One per process, never restarted.
  *
- * The calling thread becomes the control thread: EAL's main lcore, not bound to any lcore's CPU.
+ * The calling thread becomes the control thread: EAL's main lcore, which runs on the spare CPUs.
  * The workers are the node's lcores, index 0 ... lcore_count - 1, each bound to one CPU; several
  * may share one. Everything here belongs to the control thread. DPDK's own messages go to the
  * node's log. */
 #pragma once
+#include <sched.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -35,6 +36,9 @@ struct eal_lcore {
 struct eal {
     int lcore_count;
     struct eal_lcore lcore[EAL_LCORES_MAX];
+    /* The CPUs that the process was given, and those of them that have no lcore. If all have one,
+     * all count as spare. */
+    cpu_set_t given_cpus, spare_cpus;
     bool capture_secondary;
     bool hugepages; /* what auto came to */
     size_t hugepage_size_bytes;

@@ -52,6 +52,10 @@ void eal_nodes_set(struct eal_machine *machine, const struct doctor_machine *has
     for (int i = 0; i < has->node_count; i++)
         machine->hugepages[i] =
             (struct eal_hugepages){.all = has->node[i].pages, .free = has->node[i].pages_free};
+    for (int node = 0; node < has->node_count; node++)
+        for (unsigned cpu = 0; cpu < EAL_CPUS_MAX; cpu++)
+            if (doctor_cpus_have(&has->node[node].cpus, cpu))
+                machine->node_of_cpu[cpu] = (uint8_t)node;
     if (near >= 0 && near < has->node_count)
         cpus_prefer(machine, &has->node[near].cpus);
 }
@@ -147,6 +151,18 @@ int eal_lcores_parse(const char *spec, const struct eal_machine *machine, int *c
     for (int i = 0; i < count; i++)
         cpus[i] = machine->cpu[i % machine->cpu_count];
     return (int)count;
+}
+
+cpu_set_t eal_spare_cpus(const struct eal_machine *machine, const int *cpus, int lcore_count)
+{
+    cpu_set_t given, spare;
+    CPU_ZERO(&given);
+    for (int i = 0; i < machine->cpu_count; i++)
+        CPU_SET(machine->cpu[i], &given);
+    spare = given;
+    for (int i = 0; i < lcore_count; i++)
+        CPU_CLR(cpus[i], &spare);
+    return CPU_COUNT(&spare) > 0 ? spare : given;
 }
 
 uint16_t eal_data_room_bytes(const char *nic, uint16_t mtu)
@@ -320,15 +336,30 @@ static void arg_add(struct eal_args *args, const char *format, ...)
     args->text_len += (size_t)len + 1;
 }
 
-/* Lcore 0 is the control thread, free to run on every CPU; 1 ... are the node's lcores. */
+/* DPDK starts its own threads on the CPUs of its main lcore. If those are all on one NUMA node, it
+ * also requires hugepages there. Rather than that, it is given all CPUs, and beside_confine() moves
+ * the threads afterwards. */
+static cpu_set_t main_lcore_cpus(const struct eal *eal, const struct eal_machine *machine,
+                                 const int *cpus)
+{
+    cpu_set_t spare = eal_spare_cpus(machine, cpus, eal->lcore_count);
+    for (int cpu = 0; cpu < EAL_CPUS_MAX; cpu++)
+        if (CPU_ISSET(cpu, &spare) && eal_node_memory_bytes(eal, machine->node_of_cpu[cpu]) > 0)
+            return spare;
+    return eal_spare_cpus(machine, cpus, 0);
+}
+
+/* Lcore 0 is the control thread; 1 ... are the node's lcores. */
 static void args_lcores(struct eal_args *args, const struct eal *eal,
                         const struct eal_machine *machine, const int *cpus)
 {
     char map[EAL_ARG_SIZE / 2];
     size_t len = 0;
+    cpu_set_t control = main_lcore_cpus(eal, machine, cpus);
     for (int i = 0; i < machine->cpu_count; i++)
-        len += (size_t)snprintf(map + len, sizeof(map) - len, "%s%d", i == 0 ? "0@(" : ",",
-                                machine->cpu[i]);
+        if (CPU_ISSET(machine->cpu[i], &control))
+            len += (size_t)snprintf(map + len, sizeof(map) - len, "%s%d", len == 0 ? "0@(" : ",",
+                                    machine->cpu[i]);
     len += (size_t)snprintf(map + len, sizeof(map) - len, ")");
     for (int i = 0; i < eal->lcore_count; i++)
         len += (size_t)snprintf(map + len, sizeof(map) - len, ",%d@%d", i + 1, cpus[i]);

@@ -24,6 +24,7 @@ struct eal_machine {
     /* Others that it may run on, when it says so: set apart by isolcpus, or left out by taskset. */
     int apart_count;
     int apart[EAL_CPUS_MAX];
+    uint8_t node_of_cpu[EAL_CPUS_MAX];
     size_t hugepage_size_bytes;
     int node_count; /* of NUMA */
     /* Nodes on which DPDK insists to keep data of its own, a bit each: where the control thread
@@ -53,6 +54,8 @@ void eal_nodes_add_device(struct eal_machine *machine, int node);
  * there are fewer; a list may also name those set apart. */
 int eal_lcores_parse(const char *spec, const struct eal_machine *machine, int *cpus,
                      char err[EAL_ERROR_SIZE]);
+/* Returns the given CPUs that are not among the lcores' cpus, or all of them if none is left. */
+cpu_set_t eal_spare_cpus(const struct eal_machine *machine, const int *cpus, int lcore_count);
 /* Bytes of one buffer's data room for frames of that MTU on that kind of port. */
 uint16_t eal_data_room_bytes(const char *nic, uint16_t mtu);
 /* Memory that pools and queues need in pages of that size, whole megabytes. */

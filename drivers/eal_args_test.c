@@ -253,6 +253,30 @@ static void test_pool_cache(void **state)
             assert_true((uint32_t)lcores * eal_pool_cache(lcores, buffers) * 3 / 2 <= buffers / 4);
 }
 
+static void test_cpus_of_the_control_thread(void **state)
+{
+    static const struct doctor_machine two = {.node_count = 2,
+                                              .node = {{.cpus.bits = {3}}, {.cpus.bits = {12}}}};
+    static struct eal_machine machine = {.cpu_count = 4, .cpu = {0, 1, 2, 3}};
+    static struct eal_args args;
+    struct eal_options options = {.nic = "tap:sw0"};
+    struct eal eal = {.lcore_count = 3, .memory_bytes = 96 << 20};
+    eal_args_build(&args, &options, &eal, &four, (int[]){0, 2, 3});
+    assert_true(has(&args, "--lcores=0@(0,2,3),1@0,2@2,3@3"));
+    /* The lcores fill the second NUMA node. The first one must not need hugepages. */
+    eal_nodes_set(&machine, &two, -1, false);
+    eal.lcore_count = 2;
+    eal.lcore[0].numa_node = eal.lcore[1].numa_node = 1;
+    const int cpus[] = {2, 3};
+    eal_args_build(&args, &options, &eal, &machine, cpus);
+    assert_true(has(&args, "--lcores=0@(0,1,2,3),1@2,2@3"));
+    cpu_set_t spare = eal_spare_cpus(&machine, cpus, 2);
+    assert_true(CPU_COUNT(&spare) == 2 && CPU_ISSET(0, &spare) && CPU_ISSET(1, &spare));
+    eal.lcore_count = 1;
+    eal_args_build(&args, &options, &eal, &machine, cpus);
+    assert_true(has(&args, "--lcores=0@(0,1,3),1@2"));
+}
+
 static void test_args(void **state)
 {
     static struct eal_args args;
@@ -260,7 +284,7 @@ static void test_args(void **state)
     struct eal eal = {.lcore_count = 2, .memory_bytes = 64 << 20, .file_prefix = "sw7"};
     const int cpus[] = {2, 2};
     eal_args_build(&args, &options, &eal, &four, cpus);
-    assert_true(has(&args, "--lcores=0@(0,2,3),1@2,2@2"));
+    assert_true(has(&args, "--lcores=0@(0,3),1@2,2@2"));
     assert_true(has(&args, "--main-lcore=0"));
     assert_true(has(&args, "--file-prefix=sw7"));
     assert_true(has(&args, "--no-huge"));
@@ -373,7 +397,7 @@ int main(void)
         cmocka_unit_test(test_memory),        cmocka_unit_test(test_numa),
         cmocka_unit_test(test_pool_cache),    cmocka_unit_test(test_devices),
         cmocka_unit_test(test_companions),    cmocka_unit_test(test_lcores_next_to_the_port),
-        cmocka_unit_test(test_nodes_of_dpdk),
+        cmocka_unit_test(test_nodes_of_dpdk), cmocka_unit_test(test_cpus_of_the_control_thread),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

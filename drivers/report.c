@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include "doctor_cpus.h"
 #include "port_open.h"
 
 static void report_port(const struct port_info *info, const struct port_queue *queue, FILE *out)
@@ -43,6 +44,20 @@ static void report_memory(const struct eal *eal, FILE *out)
             eal->packet_buffers, eal->data_room_bytes);
 }
 
+static void report_helpers(const struct eal *eal, FILE *out)
+{
+    struct doctor_cpus spare = {0};
+    char list[DOCTOR_CPUS_TEXT];
+    for (unsigned cpu = 0; cpu < DOCTOR_CPUS_MAX; cpu++)
+        if (CPU_ISSET(cpu, &eal->spare_cpus))
+            doctor_cpus_add(&spare, cpu);
+    bool shared = false;
+    for (int i = 0; i < eal->lcore_count; i++)
+        shared |= doctor_cpus_have(&spare, (unsigned)eal->lcore[i].cpu);
+    fprintf(out, "other threads: on CPUs %s%s\n", doctor_cpus_write(&spare, list),
+            shared ? ", shared with the lcores" : "");
+}
+
 void report_write(struct port *port, const struct eal *eal, FILE *out)
 {
     const struct port_info *info = port_info_get(port);
@@ -57,4 +72,5 @@ void report_write(struct port *port, const struct eal *eal, FILE *out)
     for (int i = 0; i < eal->lcore_count; i++)
         fprintf(out, " lcore %d on CPU %d (NUMA node %d)%s", i, eal->lcore[i].cpu,
                 eal->lcore[i].numa_node, i + 1 < eal->lcore_count ? "," : "\n");
+    report_helpers(eal, out);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "allocator.h"
+#include "beside.h"
 #include "bus_codec.h"
 #include "capturer.h"
 #include "clock.h"
@@ -343,6 +344,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     machine_name_node(m);
     if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
         return false;
+    beside_confine(&m->eal.given_cpus, &m->eal.spare_cpus);
     m->lcore_count = (unsigned)m->eal.lcore_count;
     m->capturer = machine_capturer_new(m);
     if (m->capturer == NULL) {

@@ -41,7 +41,8 @@ static unsigned helpers_max(void)
     if (max > 0)
         return max;
     cpu_set_t cpus;
-    int count = sched_getaffinity(getpid(), sizeof(cpus), &cpus) == 0 ? CPU_COUNT(&cpus) / 2 : 1;
+    int count = sched_getaffinity(getpid(), sizeof(cpus), &cpus) == 0 ? CPU_COUNT(&cpus) : 1;
+    count = (count + 1) / 2;
     max = count < 1 ? 1 : count > TLS_HELPERS_MAX ? TLS_HELPERS_MAX : (unsigned)count;
     atomic_store_explicit(&known, max, memory_order_relaxed);
     return max;

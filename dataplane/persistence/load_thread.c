@@ -257,6 +257,8 @@ static void loader_run(struct loader *t)
 static void *helper_main(void *arg)
 {
     struct loader *t = arg;
+    if (t->load->options.lcores_idle)
+        beside_use_all_cpus();
     qsbr_register();
     loader_run(t);
     qsbr_unregister();
@@ -376,6 +378,8 @@ static void load_end(struct load *l)
 static void *thread_main(void *arg)
 {
     struct load *l = arg;
+    if (l->options.lcores_idle)
+        beside_use_all_cpus();
     qsbr_register();
     load_begin(l);
     loader_run(l->loaders[0]);
