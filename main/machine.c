@@ -24,6 +24,7 @@
 #include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "machine_info.h"
+#include "numa_policy.h"
 #include "object.h"
 #include "port_privileges.h"
 #include "port_probe.h"
@@ -332,6 +333,14 @@ bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
     return good;
 }
 
+static uint64_t lcore_nodes(const struct eal *eal)
+{
+    uint64_t nodes = 0;
+    for (int i = 0; i < eal->lcore_count; i++)
+        nodes |= (uint64_t)1 << eal->lcore[i].numa_node;
+    return nodes;
+}
+
 bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_ERROR_SIZE])
 {
     const struct config *c = config_get();
@@ -362,6 +371,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     users_file_apply(&users, c->requirepass);
     if (c->aclfile[0] != '\0')
         users_warn_open(c);
+    numa_policy_set(numa_policy_probe(lcore_nodes(&m->eal)));
     m->keyspace = keyspace_new_configured(object_ops, c);
     if (m->keyspace == NULL) {
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");

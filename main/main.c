@@ -34,6 +34,7 @@
 #include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "metrics.h"
+#include "numa_policy.h"
 #include "persistence_worker.h"
 #include "process.h"
 #include "qsbr.h"
@@ -338,6 +339,7 @@ static void report(struct machine *m)
     if (out == NULL)
         return;
     report_write(m->port, &m->eal, out);
+    fprintf(out, "keyspace: %s\n", numa_policy_describe((char[NUMA_POLICY_TEXT_SIZE]){0}));
     fclose(out);
     bool has_file = config_get()->logfile[0] != '\0';
     if (has_file || !log_is_structured()) {

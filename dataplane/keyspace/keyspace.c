@@ -5,6 +5,7 @@
 #include "hash_slots.h"
 #include "ks_internal.h"
 #include "reservation.h"
+#include "numa_policy.h"
 #include "s3fifo.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
@@ -28,6 +29,7 @@ static bool slots_new(struct keyspace *k)
     k->slot_pages = pages_new(k->slot_pages_bytes);
     if (!k->slot_pages)
         return false;
+    numa_policy_apply(k->slot_pages, k->slot_pages_bytes);
     char *first = k->slot_pages + (-(uintptr_t)k->slot_pages & (HUGE_PAGE - 1));
     (void)madvise(first, HUGE_PAGE, MADV_HUGEPAGE);
     k->reads = (struct slot_read *)first;

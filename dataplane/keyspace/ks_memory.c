@@ -5,6 +5,7 @@
 #include "hot.h"
 #include "huge_pages.h"
 #include "metrics.h"
+#include "numa_policy.h"
 #include "reserve.h"
 
 #define STEPS (KS_MEM_SMALL_MAX / 8 + 1)
@@ -283,6 +284,8 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
         return NULL;
     }
     void *extent = arenas.plain->alloc(hooks, address, size, alignment, zero, commit, arena);
+    if (extent)
+        numa_policy_apply(extent, size);
     if (extent && (in_bulk || (grown && address)))
         (void)madvise(extent, size, MADV_HUGEPAGE);
     else if (extent && grown)
