@@ -23,6 +23,14 @@ expect OK cli 2 set k v2
 expect v1 cli 1 get k
 expect v2 cli 2 get k
 
+echo "only the lcore runs on its CPU, if there is another CPU"
+python3 - "$(lab node 1 pid)" << 'END'
+import os, sys
+masks = sorted((os.sched_getaffinity(int(tid)) for tid in os.listdir(f"/proc/{sys.argv[1]}/task")), key=len)
+alone = [mask for mask in masks if sum(bool(mask & other) for other in masks) == 1]
+assert len(alone) == 1 or len(os.sched_getaffinity(0)) == 1, masks
+END
+
 echo "the kernel pings both nodes, IPv4 and IPv6"
 pings 10.77.0.1
 pings 10.77.0.2
