@@ -1,25 +1,8 @@
 #include "cluster_reply.h"
 #include <stdlib.h>
 #include <string.h>
+#include "numbers.h"
 #include "reserve.h"
-
-void cluster_reply_array(struct cluster_reply *r, size_t count)
-{
-    cluster_print(&r->text, "*%zu\r\n", count);
-}
-
-void cluster_reply_map(struct cluster_reply *r, size_t pairs)
-{
-    if (r->resp3)
-        cluster_print(&r->text, "%%%zu\r\n", pairs);
-    else
-        cluster_reply_array(r, 2 * pairs);
-}
-
-void cluster_reply_integer(struct cluster_reply *r, int64_t value)
-{
-    cluster_print(&r->text, ":%lld\r\n", (long long)value);
-}
 
 static void append(struct nodes_text *text, struct slice bytes)
 {
@@ -29,9 +12,36 @@ static void append(struct nodes_text *text, struct slice bytes)
     text->len += bytes.len;
 }
 
+/* printf() would take most of the time of a large reply. */
+static void number_line(struct cluster_reply *r, char type, int64_t number)
+{
+    if (!cluster_text_grow(&r->text, 1 + NUMBER_TEXT_SIZE + 2))
+        return;
+    char *line = r->text.data + r->text.len;
+    line[0] = type;
+    size_t len = 1 + format_i64(line + 1, number);
+    memcpy(line + len, "\r\n", 2);
+    r->text.len += len + 2;
+}
+
+void cluster_reply_array(struct cluster_reply *r, size_t count)
+{
+    number_line(r, '*', (int64_t)count);
+}
+
+void cluster_reply_map(struct cluster_reply *r, size_t pairs)
+{
+    number_line(r, r->resp3 ? '%' : '*', (int64_t)(r->resp3 ? pairs : 2 * pairs));
+}
+
+void cluster_reply_integer(struct cluster_reply *r, int64_t value)
+{
+    number_line(r, ':', value);
+}
+
 void cluster_reply_bulk(struct cluster_reply *r, struct slice text)
 {
-    cluster_print(&r->text, "$%zu\r\n", text.len);
+    number_line(r, '$', (int64_t)text.len);
     append(&r->text, text);
     append(&r->text, slice_str("\r\n"));
 }
@@ -55,6 +65,57 @@ void cluster_reply_verbatim(struct cluster_reply *r, struct slice text)
     cluster_print(&r->text, "=%zu\r\ntxt:", text.len + 4);
     append(&r->text, text);
     append(&r->text, slice_str("\r\n"));
+}
+
+/* ---- an index of the node table and the slot table ---- */
+
+/* By handle. The lists are in the order of the tables, and handle 0 ends them. */
+struct node_links {
+    uint16_t first_replica, next_replica;
+    uint16_t first_former, next_former; /* the other primaries that SHARDS lists in its shard */
+    uint16_t first_range, range_count;
+    bool is_head; /* of a shard */
+};
+
+struct reply_index {
+    uint16_t next_range[SLOTS]; /* by the first slot of a range: that of its owner's next range */
+    size_t range_count;
+    struct node_links of[];
+};
+
+/* Returns NULL, and fails the reply, if memory is short. */
+static struct reply_index *index_new(const struct cluster *c, struct cluster_reply *r)
+{
+    struct reply_index *x = calloc(1, sizeof(*x) + c->handle_size * sizeof(x->of[0]));
+    if (!x) {
+        r->text.failed = true;
+        return NULL;
+    }
+    for (uint32_t i = c->node_count; i-- > 0;) {
+        const struct cluster_node *n = c->nodes[i];
+        if (!n->primary)
+            continue;
+        x->of[n->handle].next_replica = x->of[n->primary->handle].first_replica;
+        x->of[n->primary->handle].first_replica = n->handle;
+    }
+    for (unsigned slot = SLOTS; slot-- > 0;) {
+        if (!c->slots[slot] || (slot > 0 && c->slots[slot - 1] == c->slots[slot]))
+            continue;
+        struct node_links *owner = &x->of[c->slots[slot]];
+        x->next_range[slot] = owner->first_range;
+        owner->first_range = (uint16_t)slot;
+        owner->range_count++;
+        x->range_count++;
+    }
+    return x;
+}
+
+static unsigned range_last(const struct cluster *c, unsigned first)
+{
+    unsigned last = first;
+    while (last + 1 < SLOTS && c->slots[last + 1] == c->slots[first])
+        last++;
+    return last;
 }
 
 /* ---- SLOTS ---- */
@@ -118,36 +179,33 @@ static bool replica_is_useful(const struct cluster *c, const struct cluster_node
 }
 
 static void slots_range(const struct cluster *c, struct cluster_reply *r,
-                        const struct cluster_node *owner, unsigned first, unsigned last)
+                        const struct reply_index *x, unsigned first, unsigned last)
 {
-    const struct cluster_node *replica;
+    const struct cluster_node *owner = cluster_slot_node(c, first);
     size_t count = 0;
-    uint32_t i = 0;
-    while (owner->replica_count > 0 && (replica = cluster_replica_next(c, owner, &i)))
-        count += replica_is_useful(c, replica);
+    for (uint16_t h = x->of[owner->handle].first_replica; h; h = x->of[h].next_replica)
+        count += replica_is_useful(c, c->handles[h]);
     cluster_reply_array(r, 3 + count);
     cluster_reply_integer(r, first);
     cluster_reply_integer(r, last);
     slots_node(c, r, owner);
-    i = 0;
-    while (count > 0 && (replica = cluster_replica_next(c, owner, &i)))
-        if (replica_is_useful(c, replica))
-            slots_node(c, r, replica);
+    for (uint16_t h = x->of[owner->handle].first_replica; h; h = x->of[h].next_replica)
+        if (replica_is_useful(c, c->handles[h]))
+            slots_node(c, r, c->handles[h]);
 }
 
 void cluster_reply_slots(const struct cluster *c, struct cluster_reply *r)
 {
-    size_t ranges = 0;
-    for (unsigned slot = 0; slot < SLOTS; slot++)
-        ranges += c->slots[slot] && (slot == 0 || c->slots[slot] != c->slots[slot - 1]);
-    cluster_reply_array(r, ranges);
-    for (unsigned first = 0, slot = 1; slot <= SLOTS; slot++) {
-        if (slot < SLOTS && c->slots[slot] == c->slots[first])
-            continue;
+    struct reply_index *x = index_new(c, r);
+    if (!x)
+        return;
+    cluster_reply_array(r, x->range_count);
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        last = range_last(c, first);
         if (c->slots[first])
-            slots_range(c, r, cluster_slot_node(c, first), first, slot - 1);
-        first = slot;
+            slots_range(c, r, x, first, last);
     }
+    free(x);
 }
 
 /* ---- SHARDS ---- */
@@ -198,19 +256,14 @@ static void shards_node(const struct cluster *c, struct cluster_reply *r,
 }
 
 static void shards_slots(const struct cluster *c, struct cluster_reply *r,
-                         const struct cluster_node *n)
+                         const struct reply_index *x, const struct cluster_node *n)
 {
-    size_t ranges = 0;
-    for (unsigned slot = 0; n->slot_count > 0 && slot < SLOTS; slot++)
-        ranges += c->slots[slot] == n->handle && (slot == 0 || c->slots[slot - 1] != n->handle);
-    cluster_reply_array(r, 2 * ranges);
-    for (unsigned slot = 0; ranges > 0 && slot < SLOTS; slot++) {
-        if (c->slots[slot] != n->handle)
-            continue;
-        if (slot == 0 || c->slots[slot - 1] != n->handle)
-            cluster_reply_integer(r, slot);
-        if (slot == SLOTS - 1 || c->slots[slot + 1] != n->handle)
-            cluster_reply_integer(r, slot);
+    const struct node_links *links = &x->of[n->handle];
+    cluster_reply_array(r, 2 * (size_t)links->range_count);
+    for (unsigned i = 0, first = links->first_range; i < links->range_count; i++) {
+        cluster_reply_integer(r, first);
+        cluster_reply_integer(r, range_last(c, first));
+        first = x->next_range[first];
     }
 }
 
@@ -227,43 +280,51 @@ static const struct cluster_node *shard_head(const struct cluster *c, const stru
 }
 
 static void shards_primary(const struct cluster *c, struct cluster_reply *r,
-                           const struct cluster_node *n)
+                           const struct reply_index *x, const struct cluster_node *n)
 {
-    const struct cluster_node *replica;
-    uint32_t at = 0;
     shards_node(c, r, n);
-    while (n->replica_count > 0 && (replica = cluster_replica_next(c, n, &at)))
-        shards_node(c, r, replica);
+    for (uint16_t h = x->of[n->handle].first_replica; h; h = x->of[h].next_replica)
+        shards_node(c, r, c->handles[h]);
+}
+
+static void shards_shard(const struct cluster *c, struct cluster_reply *r,
+                         const struct reply_index *x, const struct cluster_node *head)
+{
+    size_t members = 1 + (size_t)head->replica_count;
+    for (uint16_t h = x->of[head->handle].first_former; h; h = x->of[h].next_former)
+        members += 1 + (size_t)c->handles[h]->replica_count;
+    cluster_reply_map(r, 2);
+    cluster_reply_word(r, "slots");
+    shards_slots(c, r, x, head);
+    cluster_reply_word(r, "nodes");
+    cluster_reply_array(r, members);
+    shards_primary(c, r, x, head);
+    for (uint16_t h = x->of[head->handle].first_former; h; h = x->of[h].next_former)
+        shards_primary(c, r, x, c->handles[h]);
 }
 
 void cluster_reply_shards(const struct cluster *c, struct cluster_reply *r)
 {
-    const struct cluster_node **heads = must_calloc(c->node_count, sizeof(*heads));
+    struct reply_index *x = index_new(c, r);
+    if (!x)
+        return;
     size_t shards = 0;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        heads[i] = node_is_primary(c->nodes[i]) ? shard_head(c, c->nodes[i]) : NULL;
-        shards += heads[i] == c->nodes[i];
+    for (uint32_t i = c->node_count; i-- > 0;) {
+        const struct cluster_node *n = c->nodes[i];
+        const struct cluster_node *head = node_is_primary(n) ? shard_head(c, n) : NULL;
+        if (head == n) {
+            x->of[n->handle].is_head = true;
+            shards++;
+        } else if (head) {
+            x->of[n->handle].next_former = x->of[head->handle].first_former;
+            x->of[head->handle].first_former = n->handle;
+        }
     }
     cluster_reply_array(r, shards);
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (heads[i] != n)
-            continue;
-        size_t members = 0;
-        for (uint32_t j = 0; j < c->node_count; j++)
-            if (heads[j] == n)
-                members += 1 + (size_t)c->nodes[j]->replica_count;
-        cluster_reply_map(r, 2);
-        cluster_reply_word(r, "slots");
-        shards_slots(c, r, n);
-        cluster_reply_word(r, "nodes");
-        cluster_reply_array(r, members);
-        shards_primary(c, r, n);
-        for (uint32_t j = 0; j < c->node_count; j++)
-            if (heads[j] == n && j != i)
-                shards_primary(c, r, c->nodes[j]);
-    }
-    free(heads);
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (x->of[c->nodes[i]->handle].is_head)
+            shards_shard(c, r, x, c->nodes[i]);
+    free(x);
 }
 
 /* ---- LINKS ---- */
