@@ -3,6 +3,30 @@
 #include "check.h"
 #include "reserve.h"
 
+struct admin_text *admin_text_new(char *data, size_t len)
+{
+    struct admin_text *text = must_malloc(sizeof(*text));
+    atomic_init(&text->refs, 1);
+    text->data = data;
+    text->len = len;
+    return text;
+}
+
+struct admin_text *admin_text_get(struct admin_text *text)
+{
+    atomic_fetch_add_explicit(&text->refs, 1, memory_order_relaxed);
+    return text;
+}
+
+void admin_text_put(void *arg)
+{
+    struct admin_text *text = arg;
+    if (!text || atomic_fetch_sub_explicit(&text->refs, 1, memory_order_acq_rel) != 1)
+        return;
+    free(text->data);
+    free(text);
+}
+
 struct admin_request *admin_request_new(enum admin_kind kind, const struct slice *words,
                                         uint32_t word_count)
 {
@@ -30,6 +54,7 @@ struct admin_request *admin_request_new(enum admin_kind kind, const struct slice
 void admin_request_free(struct admin_request *request)
 {
     free(request->text);
+    admin_text_put(request->shared);
     free(request);
 }
 

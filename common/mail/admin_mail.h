@@ -4,6 +4,7 @@
  * One per parked session, so their number is bounded by the clients. Whoever holds the mail owns
  * the request; the client may be gone when the answer arrives. */
 #pragma once
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include "mailbox.h"
@@ -16,7 +17,7 @@ enum admin_kind {
     ADMIN_SHUTDOWN, /* words: "abort"; or "save" or "nosave" or neither, "force", "now" */
     ADMIN_MEMORY_PURGE,
     ADMIN_MALLOC_STATS, /* text: the allocator's report */
-    ADMIN_CLUSTER,      /* words: CLUSTER without that word; text: the reply as RESP, always */
+    ADMIN_CLUSTER,      /* words: CLUSTER without that word; text or shared: the reply as RESP */
     /* words: address and port, or "no" and "one"; text: as above */
     ADMIN_REPLICAOF,
     ADMIN_REPLICA_SPOILT, /* as replication_shell.h has it */
@@ -34,6 +35,21 @@ enum admin_kind {
 };
 
 #define ADMIN_ERROR_SIZE 512
+
+/* A reply in RESP that several requests share. It never changes. The count is decremented with
+ * acquire and release, so that all reads precede the free. */
+struct admin_text {
+    _Atomic(size_t) refs;
+    char *data; /* malloc */
+    size_t len;
+};
+
+/* Takes data over. The result has one reference. */
+struct admin_text *admin_text_new(char *data, size_t len);
+/* Adds a reference to a text of which the caller has one. Returns text. Any thread. */
+struct admin_text *admin_text_get(struct admin_text *text);
+/* Drops a reference to a struct admin_text, which may be NULL. Any thread. */
+void admin_text_put(void *text);
 
 struct command;
 
@@ -62,6 +78,7 @@ struct admin_request {
     char error[ADMIN_ERROR_SIZE]; /* out: the error reply ("ERR …"), empty when done */
     char *text;                   /* out: malloc, the reply instead of OK; freed with the request */
     size_t text_len;
+    struct admin_text *shared; /* out: instead of text; one reference */
 };
 
 enum admin_outcome {

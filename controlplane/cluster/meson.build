@@ -4,7 +4,7 @@ cluster_sources = files(
   'cluster.c', 'cluster_actions.c', 'cluster_admin.c', 'cluster_admin_nodes.c',
   'cluster_admin_slots.c', 'cluster_build.c', 'cluster_claim.c', 'cluster_concurrent.c', 'cluster_config.c', 'cluster_death.c',
   'cluster_diverged.c', 'cluster_election.c', 'cluster_epoch.c', 'cluster_failure.c', 'cluster_forget.c',
-  'cluster_frame.c', 'cluster_gossip.c', 'cluster_handshake.c', 'cluster_health.c',
+  'cluster_fingerprint.c', 'cluster_frame.c', 'cluster_gossip.c', 'cluster_handshake.c', 'cluster_health.c',
   'cluster_links.c', 'cluster_manual.c', 'cluster_map.c', 'cluster_migration.c', 'cluster_nodes.c',
   'cluster_ping.c', 'cluster_print.c', 'cluster_probe.c',
   'cluster_reply.c', 'cluster_save.c', 'cluster_self.c',
@@ -42,7 +42,7 @@ if cmocka.found()
   foreach name : ['cluster_join', 'cluster_death', 'cluster_failure', 'cluster_slots', 'cluster_admin',
                   'cluster_input', 'cluster_election', 'cluster_trouble', 'cluster_vote',
                   'cluster_manual', 'cluster_migration', 'cluster_ports', 'slot_jobs', 'cluster_probe',
-                  'slot_handover', 'sync_slots', 'open_slots', 'sync', 'sync_operator']
+                  'cluster_fingerprint', 'slot_handover', 'sync_slots', 'open_slots', 'sync', 'sync_operator']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),

@@ -171,6 +171,11 @@ static void answer(struct cluster_shell *s, struct cluster_action *a)
                         (int)a->reply.len - 3, a->reply.text + 1);
         return;
     }
+    if (a->reply.id == REPLY_CACHE_REQUEST) {
+        s->reply_cache.built = admin_text_new(a->reply.text, a->reply.len);
+        a->reply.text = NULL;
+        return;
+    }
     struct admin_request **at = request_place(s, a->reply.id), *request = *at;
     CHECK(request != NULL);
     *at = request->next;
@@ -299,6 +304,7 @@ void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event)
     event->wall_ms = (uint64_t)clock_wall_refresh_ms();
     CHECK(!s->stepping);
     s->stepping = true;
+    s->steps++;
     cluster_step(s->cluster, event, &s->actions);
     sync_shell_stepped(s);
     for (size_t i = 0; i < s->actions.count; i++)
@@ -415,6 +421,8 @@ static void on_saved(void *arg, uint64_t ticket, bool ok, const char *error)
 
 enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_request *request)
 {
+    if (reply_cache_serve(s, request))
+        return ADMIN_LATER;
     request->server_id = ++s->request_id;
     request->next = s->waiting;
     s->waiting = request;
@@ -513,6 +521,16 @@ static void take_over(struct cluster_shell *s)
     cluster_shell_step(s, &event);
 }
 
+static void tick(struct cluster_shell *s, uint64_t now_us)
+{
+    cluster_shell_configure(s);
+    if (s->handover.yield.on)
+        yield_tick(s, now_us);
+    struct cluster_event event = {.kind = CLUSTER_EVENT_TICK};
+    cluster_shell_step(s, &event);
+    s->tick_due_us = cluster_next_us(s->cluster);
+}
+
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
 {
     bus_port_tick(s->port, now_us);
@@ -531,14 +549,9 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     }
     if (cluster_shell_succeeds(s, now_us))
         take_over(s);
-    if (now_us < s->tick_due_us)
-        return;
-    cluster_shell_configure(s);
-    if (s->handover.yield.on)
-        yield_tick(s, now_us);
-    struct cluster_event event = {.kind = CLUSTER_EVENT_TICK};
-    cluster_shell_step(s, &event);
-    s->tick_due_us = cluster_next_us(s->cluster);
+    if (now_us >= s->tick_due_us)
+        tick(s, now_us);
+    reply_cache_round(s, now_us); /* last, so that it delays nothing that is due */
 }
 
 void cluster_shell_loading(struct cluster_shell *s)
@@ -571,6 +584,8 @@ void cluster_shell_loaded(struct cluster_shell *s, const char *replid, int64_t o
 uint64_t cluster_shell_next_us(struct cluster_shell *s)
 {
     uint64_t next_us = cluster_next_us(s->cluster);
+    if (reply_cache_next_us(&s->reply_cache) < next_us)
+        next_us = reply_cache_next_us(&s->reply_cache);
     if (s->messages.out != NULL && !bus_port_is_behind(s->port))
         return 0;
     if (s->messages.in != NULL)
@@ -671,6 +686,7 @@ void cluster_shell_stop(struct cluster_shell *s)
     if (s->writer != NULL)
         nodes_writer_stop(s->writer);
     role_reply_stop(s);
+    reply_cache_clear(&s->reply_cache);
     struct admin_request *request;
     while ((request = s->waiting) != NULL) {
         s->waiting = request->next;

@@ -7,6 +7,7 @@
 #include "cluster_shell.h"
 #include "cluster_step_down.h"
 #include "migration_shell.h"
+#include "reply_cache.h"
 #include "role_reply.h"
 #include "sync_shell.h"
 
@@ -25,6 +26,8 @@ struct cluster_shell {
     struct retired *retired, **retired_end; /* oldest first */
     struct admin_request *waiting;          /* requests that the state has not answered */
     struct role_reply role_reply;
+    struct reply_cache reply_cache;
+    uint64_t steps; /* of the state machine so far */
     struct cluster_messages messages;
     struct bus_frame *frame; /* of this step */
     uint64_t request_id;

@@ -41,10 +41,24 @@ static bool answers_in_resp(enum admin_kind kind)
     return kind == ADMIN_CLUSTER || kind == ADMIN_REPLICAOF || kind == ADMIN_USERS_DELETE;
 }
 
+/* Queues a large text by reference, so that a storm of CLUSTER SLOTS copies nothing. Its last line
+ * end is copied, as after any other reference in a reply. */
+static void reply_shared(struct reply *r, struct admin_text *text)
+{
+    enum { REFERENCE_BYTES_MIN = 16384 };
+    size_t referenced = r->muted || text->len < REFERENCE_BYTES_MIN ? 0 : text->len - 2;
+    if (referenced > 0)
+        outbuf_append_ref(r->out, (const uint8_t *)text->data, referenced, admin_text_put,
+                          admin_text_get(text));
+    reply_raw(r, slice_from(text->data + referenced, text->len - referenced));
+}
+
 static void ask_answer(struct reply *r, const struct admin_request *request)
 {
     if (request->error[0])
         reply_error(r, request->error);
+    else if (request->shared)
+        reply_shared(r, request->shared);
     else if (request->text && answers_in_resp(request->kind))
         reply_raw(r, slice_from(request->text, request->text_len));
     else if (request->text)
