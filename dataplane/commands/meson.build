@@ -23,7 +23,7 @@ command_rooms = {
     'keys/migrate_replicas.c', 'keys/migrate_transfer.c', 'keys/object_cmd.c', 'keys/propagate_stored.c',
     'keys/scan.c', 'keys/scan_elements.c', 'keys/sort.c', 'keys/sort_args.c', 'keys/sort_order.c'),
   'hashes': files('hashes/field_args.c', 'hashes/field_ttl.c', 'hashes/field_values.c', 'hashes/hash.c'),
-  'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c'),
+  'lists': files('lists/list.c', 'lists/list_block.c', 'lists/list_index.c', 'lists/list_reserve.c'),
   'sets': files('sets/set.c', 'sets/set_algebra.c', 'sets/set_random.c'),
   'streams': files('streams/stream.c', 'streams/stream_args.c', 'streams/stream_delete.c', 'streams/stream_group.c', 'streams/stream_info.c',
     'streams/stream_pending.c', 'streams/stream_read.c', 'streams/stream_reclaim.c', 'streams/stream_says.c',

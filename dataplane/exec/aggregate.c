@@ -77,7 +77,7 @@ bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type ty
     return find(c, key, type, 0, a);
 }
 
-/* Returns an empty hash, set or sorted set in a's scratch space. */
+/* Returns an empty hash, list, set or sorted set in a's scratch space. */
 static void *scratch_object(struct aggregate *a)
 {
     uint8_t *block = embedded_init(a->scratch, 0, sizeof(a->scratch));
@@ -98,8 +98,7 @@ bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, s
     if (a->object)
         return true;
     a->fresh = true;
-    bool embeds = type == OBJ_HASH || type == OBJ_SET || type == OBJ_ZSET;
-    a->object = embeds ? scratch_object(a) : aggregate_object_new(type);
+    a->object = type != OBJ_STREAM ? scratch_object(a) : aggregate_object_new(type);
     if (!a->object)
         reply_error(c->reply, REPLY_OOM);
     return a->object;
@@ -148,6 +147,8 @@ static void refit(struct call *c, struct aggregate *a)
 {
     struct embedding value;
     a->object = embedded_resolve(a->object);
+    if (a->type == OBJ_LIST && !list_should_refit(a->object))
+        return;
     if (is_embedded(a->object) && !entry_is_oversized(a->entry))
         return;
     void *moved =

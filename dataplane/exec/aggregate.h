@@ -8,6 +8,7 @@
 #include "notify.h"
 #include "object.h"
 #include "handler.h"
+#include "list.h"
 
 struct aggregate {
     const struct key *key;
@@ -16,7 +17,8 @@ struct aggregate {
     bool fresh; /* made by aggregate_open(), not stored yet */
     size_t mem_bytes_before;
     const struct entry *entry; /* that holds the object; not set while it is fresh */
-    /* A fresh hash, set or sorted set is built here, so that its entry is its only allocation. */
+    struct list_view list;
+    /* A fresh object other than a stream is built here, so that its entry is its only allocation. */
     _Alignas(8) uint8_t scratch[EMBEDDED_BYTES_MAX];
 };
 

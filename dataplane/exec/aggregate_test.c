@@ -2,6 +2,7 @@
  * key is what the object says, and nothing is left once the keys are gone. */
 #include "check.h"
 #include "hash.h"
+#include "list.h"
 #include "object.h"
 #include "one_client.h"
 #include "set.h"
@@ -166,6 +167,100 @@ static void small_values_are_one_allocation(void **state)
         grow_and_shrink(&shapes[i], used_bytes());
 }
 
+/* Checks the only list like check_stored(), and returns its entry. */
+static const struct entry *check_list(size_t count, uint64_t empty)
+{
+    struct ks *ks = test_worker(node, 0)->ks;
+    struct key key = key_of(slice_str("k"));
+    ks_lock(ks, key.slot);
+    const struct entry *e = ks_find(ks, &key, 0);
+    assert_non_null(e);
+    const void *object = entry_object(e);
+    list_validate(object);
+    ks_validate_slot(ks, key.slot);
+    assert_int_equal(list_count(object), count);
+    assert_int_equal(entry_encoding(e), list_encoding(object));
+    assert_int_equal(used_bytes(), empty + entry_mem_bytes(e) + list_mem_bytes(object));
+    assert_true(entry_is_embedded(e) || entry_mem_bytes(e) <= 48);
+    ks_unlock(ks, key.slot);
+    return e;
+}
+
+static void a_list_moves_out_of_its_entry_and_back(void **state)
+{
+    enum { COUNT = 130, EMBEDDED_MOST = 110, EMBEDDED_AGAIN = 27 }; /* of 18 bytes each */
+    static const char *const adds[] = {"rpush k element%09u", "lpush k element%09u",
+                                       "linsert k after element000000001 element%09u"};
+    static const char *const removals[] = {"lpop k", "rpop k 1", "ltrim k 1 -1"};
+    char command[128];
+    run("set {k}neighbour x");
+    uint64_t empty = used_bytes();
+    for (unsigned count = 1; count <= COUNT; count++) {
+        snprintf(command, sizeof(command), adds[count % 3], count);
+        run(command);
+        const struct entry *e = check_list(count, empty);
+        assert_int_equal(entry_is_embedded(e), count <= EMBEDDED_MOST);
+        assert_false(entry_is_oversized(e));
+        run(count % 2 ? "expire k 1000" : "persist k");
+    }
+    for (unsigned count = COUNT - 1; count > 0; count--) {
+        run(removals[count % 3]);
+        assert_int_equal(entry_is_embedded(check_list(count, empty)), count <= EMBEDDED_AGAIN);
+    }
+    assert_in_range(used_bytes() - empty, 1, 256);
+    run("lpop k");
+    assert_int_equal(used_bytes(), empty);
+}
+
+static void a_queue_keeps_its_entry(void **state)
+{
+    run("set {k}neighbour x");
+    uint64_t empty = used_bytes();
+    run("rpush k a b c");
+    assert_in_range(used_bytes() - empty, 1, 32);
+    for (unsigned count = 4; count < 150; count++) {
+        run("lpush k " TEN "abcdef");
+        const struct entry *e = check_list(count, empty);
+        uint64_t used = used_bytes();
+        run("rpop k");
+        assert_ptr_equal(check_list(count - 1, empty), e);
+        assert_true(!entry_is_embedded(e) || used_bytes() == used);
+        run("lpush k " TEN "abcdef");
+    }
+}
+
+/* These commands make room, and then find that they have nothing to do. */
+static void room_for_a_list_is_accounted_without_a_change(void **state)
+{
+    char command[3100];
+    run("set {k}neighbour x");
+    uint64_t empty = used_bytes();
+    run("rpush k a b");
+    for (int len = 100; len <= 3000; len += 2900) {
+        snprintf(command, sizeof(command), "linsert k before none x%0*d", len, 0);
+        run(command);
+        assert_int_equal(entry_is_embedded(check_list(2, empty)), len == 100);
+    }
+    run("lset k 0 c");
+    assert_true(entry_is_embedded(check_list(2, empty)));
+    test_node_config(node, "list-max-listpack-size", "2");
+    run("linsert k before none d");
+    assert_int_equal(entry_encoding(check_list(2, empty)), ENC_QUICKLIST);
+}
+
+static void copies_of_a_small_list_are_embedded(void **state)
+{
+    run("set {k}neighbour x");
+    run("rpush {k}source 3 1 2");
+    uint64_t empty = used_bytes();
+    run("copy {k}source k");
+    assert_true(entry_is_embedded(check_list(3, empty)));
+    run("sort k store k");
+    assert_true(entry_is_embedded(check_list(3, empty)));
+    run("lmove k k left right");
+    TEST_SAYS(client, "lrange k 0 -1\r\n", "*3\r\n$1\r\n2\r\n$1\r\n3\r\n$1\r\n1\r\n");
+}
+
 static void field_ttls_move_a_hash_out_and_back(void **state)
 {
     run("set {k}neighbour x");
@@ -241,6 +336,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(changes_are_accounted),
         TEST(small_values_are_one_allocation),
+        TEST(a_list_moves_out_of_its_entry_and_back),
+        TEST(a_queue_keeps_its_entry),
+        TEST(room_for_a_list_is_accounted_without_a_change),
+        TEST(copies_of_a_small_list_are_embedded),
         TEST(field_ttls_move_a_hash_out_and_back),
         TEST(results_cost_what_they_hold),
         TEST(only_reads_count_as_hits_and_misses),

@@ -201,6 +201,31 @@ static void a_write_barrier_is_reached(void **state)
     assert_true(n > 1);
 }
 
+static void growth_begin(void)
+{
+    char text[4096];
+    ask(client, "DEL k\r\nRPUSH k a b\r\n");
+    /* The first element needs a larger entry, and the second a quicklist. */
+    snprintf(text, sizeof(text), "RPUSH k x%0100d\r\nLINSERT k AFTER b x%03000d\r\n", 0, 0);
+    push(client, text);
+}
+
+static void growth_check(void)
+{
+    char length[16];
+    const char *replies = test_replies(client, NULL);
+    int added = (replies[0] == ':') + (strstr(replies, "\n:") != NULL);
+    snprintf(length, sizeof(length), ":%d\r\n", 2 + added);
+    if (!test_is_closed(client))
+        assert_string_equal(ask(other, "LLEN k\r\n"), length);
+    TEST_SAYS(other, "LRANGE k 0 1\r\n", "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+}
+
+static void an_embedded_list_grows_or_stays(void **state)
+{
+    fail_each(growth_begin, growth_check);
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -208,6 +233,7 @@ int main(void)
         WITH_NODE(a_script_is_undone),
         WITH_NODE(exec_ends_its_transaction),
         WITH_NODE(a_blocked_client_is_served),
+        WITH_NODE(an_embedded_list_grows_or_stays),
         WITH_NODE(a_write_barrier_is_reached),
     };
     return cmocka_run_group_tests_name("failed_allocation", tests, NULL, NULL);

@@ -110,16 +110,17 @@ struct embedding {
     enum obj_encoding encoding;
     unsigned form;
     struct slice block;
+    size_t spare_bytes; /* room for the block to grow into */
+    void *outside;      /* with the form EMBEDDED_FORWARDED: the object, instead of a block */
 };
 
 /* Like ks_entry_object(), with a copy of the block in the entry. */
 struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const struct embedding *value,
                                 int64_t expiry_ms);
 /* [locked] Replaces the key's entry by one of the right size that embeds a copy of value, the
- * current contents of the key. Call it after ks_changed(); it is not a change itself. The old entry
- * is retired with its object. Returns the new object, or NULL if memory is short, which is
- * harmless.
- */
+ * current contents of the key. Call it before a change or after ks_changed(); it is not a change
+ * itself. The old entry is retired with its object. The memory of an outside object is not
+ * accounted. Returns the new object, or NULL, with the old entry in place, if memory is short. */
 void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *value);
 
 /* Returns true if e is an aggregate with no memory outside the entry. */
@@ -130,4 +131,4 @@ bool entry_is_oversized(const struct entry *e);
 void entry_object_set(struct entry *e, const void *object);
 /* Like entry_new() for an aggregate, with a copy of spec->value as its block. */
 struct entry_spec;
-struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form);
+struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form, size_t spare_bytes);

@@ -100,10 +100,10 @@ static inline struct entry *entry_begin(const struct entry_spec *spec, size_t by
     return e;
 }
 
-struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form)
+struct entry *entry_new_embedded(const struct entry_spec *spec, unsigned form, size_t spare_bytes)
 {
     size_t area = spec_value_offset(spec);
-    size_t bytes = aggregate_entry_bytes(embedded_offset(area), spec->value.len);
+    size_t bytes = aggregate_entry_bytes(embedded_offset(area), spec->value.len + spare_bytes);
     struct entry *e = entry_begin(spec, bytes);
     if (!e)
         return NULL;
@@ -122,9 +122,9 @@ static struct entry *entry_new_aggregate(struct entry_spec spec)
     spec.pointer = embedded_resolve(spec.pointer);
     spec.value = slice_from(spec.pointer, 0);
     if (!is_embedded(spec.pointer))
-        return entry_new_embedded(&spec, EMBEDDED_FORWARDED);
+        return entry_new_embedded(&spec, EMBEDDED_FORWARDED, 0);
     spec.value.len = embedded_bytes(spec.pointer);
-    return entry_new_embedded(&spec, embedded_form(spec.pointer));
+    return entry_new_embedded(&spec, embedded_form(spec.pointer), 0);
 }
 
 struct entry *entry_new(const struct entry_spec *spec)

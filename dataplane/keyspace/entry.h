@@ -1,7 +1,7 @@
 /* One key with its value, as every lcore sees it.
  *
  * A small string is one immutable allocation: header (at most 6 bytes), expiry if any (8), key,
- * value; a write replaces it. A small hash, set or sorted set is also in the entry (embedded.h).
+ * value; a write replaces it. A small aggregate is also in the entry (embedded.h).
  * Large strings (over ENTRY_EMBED_MAX) and other aggregates hang off a pointer that a replacement
  * entry takes over. An entry that a reader found lives until the reader's next quiescent state.
  * Aggregates change in place, under the slot's lock only, and are read under it only. */

@@ -103,7 +103,8 @@ static struct entry_spec embedding_spec(const struct key *key, const struct embe
                                .type = value->type,
                                .enc_stored = value->encoding,
                                .expiry_ms = expiry_ms,
-                               .value = value->block};
+                               .value = value->block,
+                               .pointer = value->outside};
 }
 
 struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const struct embedding *value,
@@ -113,7 +114,7 @@ struct entry *ks_entry_embedded(struct ks *ks, const struct key *key, const stru
         return NULL;
     struct entry_spec spec = embedding_spec(key, value, expiry_ms);
     spec.clock = entry_clock_new(ks_now(ks));
-    struct entry *e = entry_new_embedded(&spec, value->form);
+    struct entry *e = entry_new_embedded(&spec, value->form, value->spare_bytes);
     if (!e)
         stock_release(&ks->p->stock);
     return e;
@@ -127,7 +128,7 @@ void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *val
     CHECK(old && entry_encoding(old) == value->encoding);
     struct entry_spec spec = embedding_spec(key, value, entry_expiry_ms(old));
     spec.clock = entry_head(old) >> HEAD_CLOCK_SHIFT;
-    struct entry *e = entry_new_embedded(&spec, value->form);
+    struct entry *e = entry_new_embedded(&spec, value->form, value->spare_bytes);
     if (e) {
         ks_used_add(ks, (int64_t)entry_mem_bytes(e));
         index_replace(&place, key->hash, e);

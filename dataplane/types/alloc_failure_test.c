@@ -235,12 +235,13 @@ static const struct change changes[] = {
     {OBJ_SET, 130, set_copies, 0},
 };
 
-/* Moves an object into a buffer with less than 8 spare bytes, if an entry could embed it. */
+/* Moves an object into a buffer with less than 8 spare bytes, if an entry could embed it. A list
+ * is moved out by its command instead (exec/failed_allocation_test.c). */
 static void *embedded_if_possible(enum obj_type type, void *object)
 {
     static _Alignas(8) uint8_t entry[EMBEDDED_ROOM_MAX];
     struct embedding value;
-    if (!object_embedding(type, object, &value))
+    if (type == OBJ_LIST || !object_embedding(type, object, &value))
         return object;
     uint8_t *block = embedded_init(entry, 0, (embedded_offset(0) + value.block.len + 7) / 8 * 8);
     embedded_set(block, value.form, value.block.len);

@@ -110,12 +110,13 @@ static void mix_string(struct digester *dg, struct digest *d, const struct entry
     digest_mix_hash(dg, d, &hash);
 }
 
-static void mix_list(struct digester *dg, struct digest *d, const struct list *l,
+static void mix_list(struct digester *dg, struct digest *d, const void *list,
                      const struct pace *pace)
 {
     char text[NUMBER_TEXT_SIZE];
-    for (struct quicklist_pos at = quicklist_seek(&l->elements, 0); at.node;
-         at = quicklist_next(at)) {
+    struct list_view view;
+    const struct quicklist *q = list_elements(list, &view);
+    for (struct quicklist_pos at = quicklist_seek(q, 0); at.node; at = quicklist_next(at)) {
         digest_mix(dg, d, quicklist_get(at, text));
         pace_step(pace, SHA1_ELEMENTS);
     }

@@ -29,7 +29,7 @@ static struct frozen_mark *mark_of(enum obj_type type, const void *object)
 {
     void *value = (void *)(uintptr_t)object; // NOLINT(performance-no-int-to-ptr)
     if (type == OBJ_LIST)
-        return &((struct list *)value)->elements.mark;
+        return is_embedded(value) ? NULL : &((struct list *)value)->elements.mark;
     if (type == OBJ_STREAM)
         return &((struct xstream *)value)->mark;
     struct container c = container_get(object);
@@ -206,6 +206,8 @@ static void copy_begin(struct frozen *f, const void *object)
         hash_iter_init(&f->fields, copy);
     else if (f->info.type == OBJ_SET)
         set_iter_init(&f->members, copy);
+    else if (f->info.type == OBJ_LIST)
+        f->info.items = f->left = 1;
     else
         zset_iter_init(&f->scores, copy, 0, false);
     bytes_update(f);
@@ -260,6 +262,14 @@ const struct frozen_info *frozen_info(const struct frozen *f)
 static bool copy_next(struct frozen *f, struct frozen_item *item)
 {
     *item = (struct frozen_item){0};
+    if (f->info.type == OBJ_LIST) {
+        if (f->left == 0)
+            return false;
+        const struct quicklist_node *n = ((struct list *)f->info.copy)->elements.head;
+        item->name = slice_from(n->data, n->bytes);
+        f->left = 0;
+        return true;
+    }
     if (f->info.type == OBJ_SET)
         return set_iter_next(&f->members, &item->name);
     if (f->info.type == OBJ_ZSET) {

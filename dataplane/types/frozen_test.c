@@ -367,11 +367,32 @@ static void test_memory_does_not_grow_with_the_writes(void **state)
     test_node_free(f.node);
 }
 
+static void test_an_embedded_list_is_copied(void **state)
+{
+    struct reader *r = &f.readers[0];
+    struct frozen_item item;
+    node_open();
+    command_run("RPUSH k a b");
+    reader_open(r);
+    command_run("LSET k 0 c");
+    command_run("RPUSH k ~");
+    assert_int_equal(frozen_info(r->view)->items, 1);
+    assert_int_equal(frozen_next(r->view, &item), FROZEN_ITEM);
+    assert_int_equal(listpack_count(item.name.data), 2);
+    assert_int_equal(frozen_next(r->view, &item), FROZEN_END);
+    assert_true(rdb_encoder_step(&r->encoder, &(struct rdb_writer){.out = &r->out}, INT64_MAX));
+    assert_int_equal(checksum_of(&r->out, r->type), r->checksum);
+    reader_close(r, f.ks);
+    assert_int_equal(f.account, 0);
+    test_node_free(f.node);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reads_between_commands),
         cmocka_unit_test(test_reads_on_another_thread),
+        cmocka_unit_test(test_an_embedded_list_is_copied),
         cmocka_unit_test(test_memory_does_not_grow_with_the_writes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

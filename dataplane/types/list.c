@@ -4,6 +4,10 @@
 #include "mem.h"
 #include "undo_log.h"
 
+/* About what the allocations of a struct list add to its listpack. */
+#define SPARE_BYTES_KEPT 128
+#define REFIT_BYTES_MAX (EMBEDDED_BYTES_MAX / 4)
+
 struct list *list_new(void)
 {
     struct list *l = malloc(sizeof(*l));
@@ -12,8 +16,11 @@ struct list *list_new(void)
     return l;
 }
 
-bool list_free_some(struct list *l, uint32_t budget)
+bool list_free_some(void *object, uint32_t budget)
 {
+    if (is_embedded(object))
+        return true;
+    struct list *l = object;
     if (!quicklist_clear_some(&l->elements, budget))
         return false;
     free(l);
@@ -25,31 +32,53 @@ void list_free(struct list *l)
     CHECK(list_free_some(l, UINT32_MAX));
 }
 
-size_t list_count(const struct list *l)
+size_t list_node_count(const void *object)
 {
-    return l->elements.count;
+    return is_embedded(object) ? 1 : ((const struct list *)object)->elements.node_count;
 }
 
-size_t list_node_count(const struct list *l)
+size_t list_mem_bytes(const void *object)
 {
-    return l->elements.node_count;
-}
-
-size_t list_mem_bytes(const struct list *l)
-{
+    if (is_embedded(object))
+        return 0;
+    const struct list *l = object;
     return mem_class_bytes(sizeof(*l)) + l->elements.mem_bytes;
 }
 
-struct list *list_copy(const struct list *l, const struct pace *pace)
+struct list *list_copy(const void *object, const struct pace *pace)
 {
+    struct list_view view;
+    const struct quicklist *q = list_elements(object, &view);
     struct list *copy = list_new();
-    if (copy && !quicklist_copy(&l->elements, &copy->elements, pace)) {
+    if (copy && q->count > 0 && !quicklist_copy(q, &copy->elements, pace)) {
         list_free(copy);
         return NULL;
     }
     if (copy)
-        copy->elements.outgrown = l->elements.outgrown;
+        copy->elements.outgrown = q->outgrown;
     return copy;
+}
+
+static bool is_one_listpack(const struct quicklist *q)
+{
+    return q->node_count == 1 && !q->head->plain;
+}
+
+const uint8_t *list_listpack(const void *object)
+{
+    if (is_embedded(object))
+        return object;
+    const struct quicklist *q = &((const struct list *)object)->elements;
+    return !q->outgrown && is_one_listpack(q) ? q->head->data : NULL;
+}
+
+bool list_should_refit(const void *object)
+{
+    if (is_embedded(object))
+        return embedded_room(object) > 2 * embedded_bytes(object) + SPARE_BYTES_KEPT;
+    /* An undo log follows the list by its address. */
+    const uint8_t *lp = list_listpack(object);
+    return lp && listpack_bytes(lp) <= REFIT_BYTES_MAX && !undo_log_of(object);
 }
 
 static void outgrown_undo(void *object, const struct undo_step *step,
@@ -82,13 +111,11 @@ void list_encoding_grow(struct list *l, const struct slice *values, size_t count
         outgrown_set(l, true);
 }
 
-static bool is_one_listpack(const struct quicklist *q)
+void list_encoding_shrink(void *object, int fill)
 {
-    return q->node_count == 1 && !q->head->plain;
-}
-
-void list_encoding_shrink(struct list *l, int fill)
-{
+    if (is_embedded(object))
+        return;
+    struct list *l = object;
     const struct quicklist *q = &l->elements;
     if (!q->outgrown || q->node_count > 1)
         return;
@@ -103,4 +130,13 @@ void list_encoding_select(struct list *l, int fill)
 {
     l->elements.outgrown = !is_one_listpack(&l->elements);
     list_encoding_grow(l, NULL, 0, fill);
+}
+
+void list_validate(const void *object)
+{
+    if (is_embedded(object))
+        CHECK(embedded_form(object) != EMBEDDED_FORWARDED &&
+              listpack_validate(slice_from(object, embedded_bytes(object)), NULL));
+    else
+        quicklist_validate(&((const struct list *)object)->elements);
 }

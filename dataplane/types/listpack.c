@@ -333,6 +333,11 @@ size_t listpack_entry_bytes(struct slice value)
     return body + backlen_size(body);
 }
 
+size_t listpack_encoded_bytes(struct slice value)
+{
+    return encode(value).size;
+}
+
 const uint8_t *listpack_first(const uint8_t *lp)
 {
     const uint8_t *p = lp + LISTPACK_HEADER_BYTES;

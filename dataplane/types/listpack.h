@@ -40,6 +40,8 @@ static inline unsigned listpack_count_up_to(const uint8_t *lp)
 }
 /* Bytes that an element takes, at most (exact for strings). */
 size_t listpack_entry_bytes(struct slice value);
+/* Returns the exact size, for which it may have to parse the value. */
+size_t listpack_encoded_bytes(struct slice value);
 static inline bool listpack_fits(const uint8_t *lp, size_t added_bytes)
 {
     return added_bytes <= LISTPACK_BYTES_MAX &&

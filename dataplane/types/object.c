@@ -199,13 +199,20 @@ void object_free(enum obj_type type, void *object)
 
 bool object_embedding(enum obj_type type, const void *object, struct embedding *value)
 {
-    if (type != OBJ_HASH && type != OBJ_SET && type != OBJ_ZSET)
+    struct container c;
+    if (type == OBJ_HASH || type == OBJ_SET || type == OBJ_ZSET)
+        c = container_get(object);
+    else if (type == OBJ_LIST && list_listpack(object))
+        c = (struct container){.body = (void *)list_listpack(object), .form = FORM_LISTPACK};
+    else
         return false;
-    struct container c = container_get(object);
     if (c.form == FORM_TABLE || c.times_at != 0)
         return false;
     size_t bytes = c.form == FORM_INTSET ? intset_bytes(c.body) : listpack_bytes(c.body);
-    *value = (struct embedding){type, object_encoding(type, object), c.form, {c.body, bytes}};
+    *value = (struct embedding){.type = type,
+                                .encoding = object_encoding(type, object),
+                                .form = c.form,
+                                .block = {c.body, bytes}};
     return bytes <= EMBEDDED_BYTES_MAX;
 }
 

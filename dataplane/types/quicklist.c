@@ -1,6 +1,7 @@
 #include "quicklist.h"
 #include <stdlib.h>
 #include "check.h"
+#include "embedded.h"
 #include "frozen_hooks.h"
 #include "mem.h"
 #include "object.h"
@@ -446,7 +447,10 @@ bool quicklist_insert(struct quicklist *q, struct quicklist_pos at, struct slice
 static void node_delete(struct quicklist *q, struct quicklist_node *n)
 {
     node_unlink(q, n);
-    node_free(n);
+    if (is_embedded(n->data)) /* the node of a struct list_view */
+        listpack_delete(&n->data, listpack_first(n->data), n->count);
+    else
+        node_free(n);
 }
 
 /* Takes the element at `at` out and puts a node of its own in its place. */

@@ -1,5 +1,5 @@
 /* Quicklist: a doubly linked list of listpacks of bounded size, the representation of every list
- * (Redis 7.0).
+ * that is not embedded in its entry (list.h).
  *
  * A node's limit is list-max-listpack-size: positive counts elements (and 8 KB), -1 … -5 stand for
  * 4 to 64 KB. An element larger than a node's limit lives alone in a plain node, as bare bytes. No

@@ -146,9 +146,15 @@ static void list_node_push(struct rdb_encoder *e, struct rdb_writer *w, struct s
 
 static bool list_next(struct rdb_encoder *e, struct rdb_writer *w)
 {
-    const struct quicklist *q = &((const struct list *)e->value.object)->elements;
+    const void *object = e->value.object;
     if (!e->started)
-        rdb_write_length(w, q->node_count);
+        rdb_write_length(w, list_node_count(object));
+    if (is_embedded(object)) {
+        if (!e->started)
+            list_node_push(e, w, slice_from(object, listpack_bytes(object)), false);
+        return !e->started;
+    }
+    const struct quicklist *q = &((const struct list *)object)->elements;
     e->node = e->started ? e->node->next : q->head;
     if (e->node)
         list_node_push(e, w, slice_from(e->node->data, e->node->bytes), e->node->plain);

@@ -7,11 +7,12 @@
 /* Elements per command. Their texts are on the stack, so that no allocation can fail. */
 #define BATCH 32
 
-static void propagate_list(struct call *c, const struct key *key, const struct list *l)
+static void propagate_list(struct call *c, const struct key *key, const void *list)
 {
     struct slice argv[2 + BATCH] = {SAY("RPUSH"), key->name};
     char texts[BATCH][NUMBER_TEXT_SIZE];
-    struct quicklist_pos at = quicklist_seek(&l->elements, 0);
+    struct list_view view;
+    struct quicklist_pos at = quicklist_seek(list_elements(list, &view), 0);
     while (at.node) {
         uint32_t count = 0;
         for (; count < BATCH && at.node; count++, at = quicklist_next(at))

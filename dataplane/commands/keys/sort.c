@@ -156,10 +156,10 @@ static bool goes_back(const struct sorting *w)
 static void load_list(struct sorting *w, size_t first, size_t end)
 {
     char text[NUMBER_TEXT_SIZE];
-    const struct list *l = w->source;
+    struct list_view view;
+    const struct quicklist *q = list_elements(w->source, &view);
     bool back = goes_back(w);
-    struct quicklist_pos at =
-        quicklist_seek(&l->elements, back ? -(int64_t)first - 1 : (int64_t)first);
+    struct quicklist_pos at = quicklist_seek(q, back ? -(int64_t)first - 1 : (int64_t)first);
     for (size_t i = first; i < end; i++, at = back ? quicklist_prev(at) : quicklist_next(at))
         item_add(w, quicklist_get(at, text), text);
 }

@@ -21,13 +21,13 @@ static const char *pop_event(bool at_head)
 static void push_all(struct call *c, struct aggregate *a, bool at_head)
 {
     int fill = list_fill(c);
-    bool pushed = true;
-    list_encoding_grow(a->object, c->argv + 2, c->argc - 2, fill);
+    bool pushed = list_grow(c, a, c->argv + 2, c->argc - 2, 0);
+    struct quicklist *q = elements_of(a);
     for (uint32_t i = 2; i < c->argc && pushed; i++) {
-        pushed = quicklist_push(elements_of(a), c->argv[i], at_head, fill);
+        pushed = quicklist_push(q, c->argv[i], at_head, fill);
         call_pace(c, work_cost(c->argv[i].len));
     }
-    int64_t length = length_of(a);
+    int64_t length = (int64_t)q->count;
     if (!aggregate_close_event(c, a, true, NOTIFY_LIST, push_event(at_head)))
         return;
     if (pushed)
@@ -78,7 +78,7 @@ void cmd_rpushx(struct call *c)
 
 static uint64_t pop_count(const struct aggregate *a, uint64_t count)
 {
-    return count < elements_of(a)->count ? count : elements_of(a)->count;
+    return count < list_count(a->object) ? count : list_count(a->object);
 }
 
 void list_pop_many(struct call *c, struct aggregate *a, bool at_head, uint64_t count)
@@ -227,6 +227,8 @@ static void remove_end(struct quicklist *q, bool at_head)
 static bool rotate(struct call *c, struct aggregate *a, struct slice value, bool from_head,
                    bool to_head)
 {
+    if (is_embedded(a->object) && !list_reserve(c, a, &value, 1, 0))
+        return false;
     struct quicklist *q = elements_of(a);
     /* Pushed first, so that nothing is lost without memory. */
     if (!quicklist_push(q, value, to_head, list_fill(c)))
@@ -249,8 +251,8 @@ static bool move_across(struct call *c, struct aggregate *from, struct slice val
     struct aggregate to;
     if (!aggregate_open(c, &c->keys[1], OBJ_LIST, &to))
         return true;
-    list_encoding_grow(to.object, &value, 1, list_fill(c));
-    bool pushed = quicklist_push(elements_of(&to), value, to_head, list_fill(c));
+    bool pushed = list_grow(c, &to, &value, 1, 0) &&
+                  quicklist_push(elements_of(&to), value, to_head, list_fill(c));
     if (!pushed)
         aggregate_converted(c, &to);
     if (!aggregate_close_event(c, &to, pushed, NOTIFY_LIST, push_event(to_head)))

@@ -10,19 +10,36 @@ static inline bool list_find(struct call *c, const struct key *key, struct aggre
     return aggregate_find(c, key, OBJ_LIST, a);
 }
 
-static inline struct quicklist *elements_of(const struct aggregate *a)
+static inline struct quicklist *elements_of(struct aggregate *a)
 {
-    return &((struct list *)a->object)->elements;
+    return list_elements(a->object, &a->list);
 }
 
 static inline int64_t length_of(const struct aggregate *a)
 {
-    return a->object ? (int64_t)elements_of(a)->count : 0;
+    return a->object ? (int64_t)list_count(a->object) : 0;
 }
 
 static inline int list_fill(const struct call *c)
 {
     return (int)c->worker->config->list_max_listpack_size;
+}
+
+/* Makes sure that an embedded list can take count values, which replace replaced_bytes of it. It
+ * gets a larger entry, or becomes a struct list; all positions in it are then invalid. Returns
+ * false, with no change, when out of memory. */
+bool list_reserve(struct call *c, struct aggregate *a, const struct slice *values, size_t count,
+                  size_t replaced_bytes);
+
+/* Prepares the list and its encoding for count more values, like list_reserve(). */
+static inline bool list_grow(struct call *c, struct aggregate *a, const struct slice *values,
+                             size_t count, size_t replaced_bytes)
+{
+    if (is_embedded(a->object) && !list_reserve(c, a, values, count, replaced_bytes))
+        return false;
+    if (!is_embedded(a->object)) /* a list that stays embedded is too small to outgrow a node */
+        list_encoding_grow(a->object, values, count, list_fill(c));
+    return true;
 }
 
 /* Like aggregate_close_event(), after elements were removed. */

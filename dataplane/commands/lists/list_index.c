@@ -81,7 +81,14 @@ void cmd_lset(struct call *c)
     if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(elements_of(&a), index)))
         return;
     struct quicklist_pos at = list_seek(c, elements_of(&a), index);
-    list_encoding_grow(a.object, &c->argv[3], 1, list_fill(c));
+    bool embedded = is_embedded(a.object);
+    size_t replaced_bytes = embedded && at.node ? (size_t)(listpack_skip(at.p) - at.p) : 0;
+    if (!list_grow(c, &a, &c->argv[3], 1, replaced_bytes)) {
+        reply_error(c->reply, REPLY_OOM);
+        return;
+    }
+    if (embedded)
+        at = quicklist_seek(elements_of(&a), index);
     aggregate_converted(c, &a);
     if (!at.node) {
         reply_error(c->reply, REPLY_OUT_OF_RANGE);
@@ -209,7 +216,10 @@ void cmd_linsert(struct call *c)
     }
     if (call_is_long(c, (uint64_t)length_of(&a)))
         return;
-    list_encoding_grow(a.object, &c->argv[4], 1, list_fill(c));
+    if (!list_grow(c, &a, &c->argv[4], 1, 0)) {
+        reply_error(c->reply, REPLY_OOM);
+        return;
+    }
     aggregate_converted(c, &a);
     struct listpack_needle needle = listpack_needle(c->argv[3]);
     struct quicklist_pos at = quicklist_seek(elements_of(&a), 0);

@@ -309,7 +309,7 @@ static void validate(struct fixture *f)
     else if (entry_type(e) == OBJ_STREAM)
         xstream_validate(object);
     else if (entry_type(e) == OBJ_LIST)
-        quicklist_validate(&((struct list *)object)->elements);
+        list_validate(object);
     ks_validate_slot(ks, key.slot);
     ks_unlock(ks, key.slot);
 }
@@ -408,6 +408,16 @@ static void small_values_have_their_elements_again(void **state)
                                       "SPOP @",    "long",       NULL};
     undo_all(*state, "HSET k f0 value", hash);
     undo_all(*state, "SADD k 0", set);
+}
+
+/* The first list is embedded and copied. The second has an undo log, and must not be embedded when
+ * it becomes small. */
+static void lists_are_restored_across_the_limit_of_embedding(void **state)
+{
+    static const char *const list[] = {"RPUSH @ x%0100d", "LTRIM @ 0 3",   "LPOP @ %d", "LPUSH @ a",
+                                       "RPOP @",         "LSET @ -1 x%d", "long",      NULL};
+    undo_all(*state, "RPUSH k %u", list);
+    undo_all(*state, "RPUSH k element-%09u", list);
 }
 
 /* An entry that a run replaced under locks may be reclaimed once the run yields, long before it
@@ -560,6 +570,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(strings_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(large_strings_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(small_values_have_their_elements_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(lists_are_restored_across_the_limit_of_embedding, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(old_values_are_kept_while_others_run, setup, teardown),
         cmocka_unit_test_setup_teardown(hashes_have_their_fields_again, setup, teardown),
         cmocka_unit_test_setup_teardown(sets_have_their_members_again, setup, teardown),

@@ -69,7 +69,7 @@ static void value_validate(void *arg, const struct entry *e)
         hash_validate(entry_object(e));
         break;
     case OBJ_LIST:
-        quicklist_validate(&((struct list *)entry_object(e))->elements);
+        list_validate(entry_object(e));
         break;
     case OBJ_SET:
         set_validate(entry_object(e));
@@ -127,7 +127,7 @@ static const struct {
     {"SADD k %u", NULL, 1, true},
     {"SADD k m%u", NULL, 1, true},
     {"ZADD k 1 m%u", NULL, 2, true},
-    {"RPUSH k a b c %u", NULL, 2, false},
+    {"RPUSH k a b c %u", NULL, 2, true},
     {"XADD k %u-1 f v", "XREADGROUP GROUP g c%u STREAMS k >", 1, false},
     {"SETRANGE k %u0000 x", NULL, 0, false},
 };

@@ -120,10 +120,12 @@ static void add_string(struct chain *c, const struct entry *e)
 
 /* ---- aggregates ---- */
 
-static void add_list(struct chain *c, const struct list *l)
+static void add_list(struct chain *c, const void *list)
 {
     char text[NUMBER_TEXT_SIZE];
-    for (struct quicklist_pos at = quicklist_seek(&l->elements, 0); at.node && !c->abandoned;
+    struct list_view view;
+    const struct quicklist *q = list_elements(list, &view);
+    for (struct quicklist_pos at = quicklist_seek(q, 0); at.node && !c->abandoned;
          at = quicklist_next(at))
         add_bytes(c, quicklist_get(at, text));
 }
