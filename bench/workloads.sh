@@ -6,6 +6,9 @@
 # CONFIGS lists "plain", "production" (cluster, one replica, AOF, maxmemory, a restricted user) or both.
 # AGAINST is a second slotwire binary to measure. VALKEY is the path of valkey-server, or "no" to skip it; by default it
 # is taken from PATH or installed from conda-forge with micromamba.
+# OTHER is the executable of a further server that speaks RESP. It runs like Valkey, but only in the plain configuration
+# and not in replica-get. Use ONLY to select the rows whose commands it has. It gets a Redis configuration file, unless
+# OTHER_ARGS gives its arguments, in which {ip}, {port} and {maxmemory} are replaced. It then needs no INFO command.
 # POLICY is the eviction policy of cache-aside and inserts. KEYS replaces each workload's number of keys.
 # With several ROUNDS, each figure is from the round with the median CPU time.
 # EXTRA holds further directives for slotwire, separated by ';'.
@@ -16,22 +19,23 @@
 
 only=${ONLY:-.} configs=${CONFIGS:-plain production} seconds=${SECONDS_PER_RUN:-1.5} rounds=${ROUNDS:-1} keys=${KEYS:-0}
 against=${AGAINST:-} valkey=${VALKEY:-} policy=${POLICY:-allkeys-lru} extra=${EXTRA:-}
-profile=${PROFILE:-}
+profile=${PROFILE:-} other=${OTHER:-} other_args=${OTHER_ARGS:-}
 client=$build_dir/bench/workloads/slotwire-workload
 rows=(get replica-get set incr sessions mget cache-aside cache-aside-s3fifo inserts inserts-s3fifo memtier-1 memtier-10
   ycsb-a ycsb-b)
 ns=swbench-$$
 in_ns() { ip netns exec "$ns" "$@"; }
 cli() { in_ns redis-cli -h "10.79.0.$1" "${@:2}"; }
+is_slotwire() { [[ ${nodes[$1]% *} =~ ^(slotwire|against)$ ]]; }
 
-# The client's namespace has a bridge. slotwire joins it with a TAP device, Valkey with a veth pair.
+# The client's namespace has a bridge. slotwire joins it with a TAP device, each other server with a veth pair.
 network_up() {
   ip netns add "$ns"
   namespaces+=("$ns")
   ip -n "$ns" link add br0 address 02:00:00:00:79:fe up type bridge forward_delay 0
   ip -n "$ns" addr add 10.79.0.254/24 dev br0
   for i in "${!nodes[@]}"; do
-    [ "${nodes[i]% *}" = valkey ] || continue
+    ! is_slotwire "$i" || continue
     ip netns add "$ns-$i"
     namespaces+=("$ns-$i")
     ip -n "$ns" link add "veth$i" up master br0 type veth peer name eth0 netns "$ns-$i"
@@ -50,6 +54,15 @@ await() {
   done
 }
 
+# other_start I CPU: starts the server OTHER. Only a row that evicts limits its memory to less than 8 GB.
+other_start() {
+  local dir=$work/server-$1 maxmemory words args
+  maxmemory=$(awk '$1 == "maxmemory" {last = $2} END {print last}' "$dir/conf")
+  words=${other_args//\{ip\}/10.79.0.$1} words=${words//\{port\}/6379} words=${words//\{maxmemory\}/${maxmemory:-8gb}}
+  read -r -a args <<< "$words"
+  start "$dir/log" ip netns exec "$ns-$1" env -C "$dir" taskset -c "$2" "$other" "${args[@]:-$dir/conf}"
+}
+
 # node_start I CPU DIRECTIVE...: starts node I at 10.79.0.I and sets pids[I].
 node_start() {
   local i=$1 cpu=$2 server=${nodes[$1]% *} dir=$work/server-$1
@@ -57,6 +70,8 @@ node_start() {
   printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' 'shutdown-timeout 0' "${@:3}" > "$dir/conf"
   if [ "$server" = valkey ]; then
     start "$dir/log" ip netns exec "$ns-$i" taskset -c "$cpu" "$valkey" "$dir/conf"
+  elif [ "$server" = other ]; then
+    other_start "$i" "$cpu"
   else
     printf '%s\n' "nic tap:sw$i" "ip 10.79.0.$i/24" "lcores $cpu-$cpu" 'packet-buffers 32768' 'idle adaptive' \
       "${extra//;/$'\n'}" >> "$dir/conf"
@@ -88,7 +103,7 @@ pair_start() {
       'user app on >secret ~key:* +@read +@write +@connection -@dangerous')
   fi
   case $row in cache-aside* | inserts*) directives+=('maxmemory 128mb' "maxmemory-policy $policy") ;; esac
-  [[ $row != *-s3fifo || ${nodes[i]} = valkey* ]] || directives+=('maxmemory-policy allkeys-s3fifo')
+  if [[ $row = *-s3fifo ]] && is_slotwire "$i"; then directives+=('maxmemory-policy allkeys-s3fifo'); fi
   [ "$row" != replica-get ] || cpu=1
   node_start "$i" $cpu "${directives[@]}"
   if is_production "$i"; then
@@ -119,6 +134,7 @@ client_run() {
     target=$i
     [ "$row" != replica-get ] || target=$((i + 1))
     run+=(--server "10.79.0.$target" --pid "${pids[target]}")
+    if [[ ${nodes[i]} = other* && -n $other_args ]]; then run+=(--no-info); fi
     if [ "$target" = "$i" ] && has_replica "$i"; then run+=(--wait); fi
     if is_production "$i"; then run+=(--cluster --setup 'AUTH app secret'); fi
     if is_production "$i" && [ "$target" != "$i" ]; then run+=(--setup READONLY); fi
@@ -146,7 +162,8 @@ measure() {
 
 # measure_group GROUP: a group is one row, or both memtier rows, which share their large data set.
 measure_group() {
-  local i row
+  local i row primaries=("${primaries[@]}")
+  [[ -z $other || $1 != replica-get ]] || unset 'primaries[-1]'
   for i in "${primaries[@]}"; do pair_start "$i" "$1"; done
   for i in "${primaries[@]}"; do pair_await "$i"; done
   case $1 in
@@ -183,6 +200,12 @@ for config in $configs; do
     primaries+=("$i") nodes[i]="$server $config" nodes[i + 1]="$server $config"
   done
 done
+if [ -n "$other" ]; then
+  other=$(realpath -es "$(command -v "$other")" 2> /dev/null) || die "OTHER is not an executable"
+  [[ $configs = *plain* ]] || die "OTHER needs the configuration 'plain' in CONFIGS"
+  i=$((${#nodes[@]} + 1))
+  primaries+=("$i") nodes[i]="other plain"
+fi
 network_up
 for ((round = 0; round < rounds; round++)); do
   for group in $(printf '%s\n' "${rows[@]/#memtier-*/memtier}" | uniq); do measure_group "$group"; done

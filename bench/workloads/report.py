@@ -35,7 +35,7 @@ def print_table(results: Results) -> None:
     for (config, row, server), ours in results.items():
         if server != "slotwire":
             continue
-        for name in ("slotwire", "against", "valkey"):
+        for name in ("slotwire", "against", "valkey", "other"):
             r = results.get((config, row, name))
             if r is None:
                 continue
@@ -53,6 +53,9 @@ def print_figures(results: Results) -> None:
         valkey = results.get((config, row, "valkey"))
         if server == "slotwire" and valkey:
             print(f"workloads ratio_{row}_{config} {valkey.ns / r.ns:.2f} x")
+        other = results.get((config, row, "other"))
+        if server == "slotwire" and other:
+            print(f"workloads other_ratio_{row}_{config} {other.ns / r.ns:.2f} x")
 
 
 def draw(path: str, results: Results) -> None:

@@ -35,6 +35,7 @@ static const char usage[] =
     "Each SERVER is --server IP, followed by its own options:\n"
     "  --pid PID        the server's process (required)\n"
     "  --cluster        give the keys of one request a common hash tag\n"
+    "  --no-info        the server has no INFO command, so its evictions are not checked\n"
     "  --setup COMMAND  inline command for each new connection, such as AUTH; can be repeated\n"
     "  --wait           wait for the server's replica after the fill and after each turn\n"
     "  --samples FILE   append the addresses of the samples to FILE, for stages.py\n";
@@ -43,7 +44,7 @@ struct server {
     const char *address, *setup[4];
     unsigned setups;
     pid_t pid;
-    bool cluster, wait;
+    bool cluster, wait, no_info;
     FILE *samples;
 };
 
@@ -135,7 +136,7 @@ static double info_field(const char *info, const char *name)
 
 static struct reading take_reading(const struct client *c)
 {
-    const char *info = query(c->admin_fd, "INFO slotwire");
+    const char *info = c->server->no_info ? "" : query(c->admin_fd, "INFO slotwire");
     return (struct reading){user_time_now(&c->user_time),
                             info_field(info, "\nlcore_loops:") -
                                 info_field(info, "\nlcore_busy_loops:")};
@@ -259,6 +260,8 @@ static void server_option(struct server *server, int option)
         server->pid = atoi(optarg);
     else if (option == 'c')
         server->cluster = true;
+    else if (option == 'i')
+        server->no_info = true;
     else if (option == 'w')
         server->wait = true;
     else if (option == 'a' && server->setups < sizeof(server->setup) / sizeof(*server->setup))
@@ -278,6 +281,7 @@ static struct settings parse(int argc, char **argv)
                                             {"keys", 1, NULL, 'k'},
                                             {"no-fill", 0, NULL, 'n'},
                                             {"cluster", 0, NULL, 'c'},
+                                            {"no-info", 0, NULL, 'i'},
                                             {"setup", 1, NULL, 'a'},
                                             {"wait", 0, NULL, 'w'},
                                             {"samples", 1, NULL, 'f'},
@@ -325,7 +329,7 @@ static void client_start(struct client *c, const struct settings *s, const struc
     if (!s->no_fill)
         run(c, 1e9);
     replica_wait(c);
-    if (workload_evicts(c->workload) &&
+    if (workload_evicts(c->workload) && !server->no_info &&
         info_field(query(c->admin_fd, "INFO stats"), "\nevicted_keys:") == 0)
         errx(1, "%s has evicted no keys during the fill; check its maxmemory", server->address);
     if (s->seconds > 0 && !user_time_start(&c->user_time, server->pid))
