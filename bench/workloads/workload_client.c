@@ -274,18 +274,11 @@ static void server_option(struct server *server, int option)
 
 static struct settings parse(int argc, char **argv)
 {
-    static const struct option options[] = {{"server", 1, NULL, 'h'},
-                                            {"pid", 1, NULL, 'p'},
-                                            {"pipeline", 1, NULL, 'P'},
-                                            {"seconds", 1, NULL, 's'},
-                                            {"keys", 1, NULL, 'k'},
-                                            {"no-fill", 0, NULL, 'n'},
-                                            {"cluster", 0, NULL, 'c'},
-                                            {"no-info", 0, NULL, 'i'},
-                                            {"setup", 1, NULL, 'a'},
-                                            {"wait", 0, NULL, 'w'},
-                                            {"samples", 1, NULL, 'f'},
-                                            {0}};
+    static const struct option options[] = {
+        {"server", 1, NULL, 'h'},  {"pid", 1, NULL, 'p'},     {"pipeline", 1, NULL, 'P'},
+        {"seconds", 1, NULL, 's'}, {"keys", 1, NULL, 'k'},    {"no-fill", 0, NULL, 'n'},
+        {"cluster", 0, NULL, 'c'}, {"no-info", 0, NULL, 'i'}, {"setup", 1, NULL, 'a'},
+        {"wait", 0, NULL, 'w'},    {"samples", 1, NULL, 'f'}, {0}};
     struct settings s = {.workload = {.connections = CONNECTIONS, .pipeline = 32, .seed = 1},
                          .seconds = 1.5};
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {

@@ -18,7 +18,7 @@ struct aggregate {
     size_t mem_bytes_before;
     const struct entry *entry; /* that holds the object; not set while it is fresh */
     struct list_view list;
-    /* A fresh object other than a stream is built here, so that its entry is its only allocation. */
+    /* A fresh object, except a stream, is built here, so that its entry is its only allocation. */
     _Alignas(8) uint8_t scratch[EMBEDDED_BYTES_MAX];
 };
 

@@ -230,10 +230,8 @@ int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        WITH_NODE(a_script_is_undone),
-        WITH_NODE(exec_ends_its_transaction),
-        WITH_NODE(a_blocked_client_is_served),
-        WITH_NODE(an_embedded_list_grows_or_stays),
+        WITH_NODE(a_script_is_undone),         WITH_NODE(exec_ends_its_transaction),
+        WITH_NODE(a_blocked_client_is_served), WITH_NODE(an_embedded_list_grows_or_stays),
         WITH_NODE(a_write_barrier_is_reached),
     };
     return cmocka_run_group_tests_name("failed_allocation", tests, NULL, NULL);

@@ -39,8 +39,8 @@ struct reply_cache {
     struct admin_text *built; /* the reply to REPLY_CACHE_REQUEST, during its step */
 };
 
-/* Takes the request and answers it now or in a later round. Returns false, without taking it, if it is another
- * subcommand. Not from within a step. */
+/* Takes the request and answers it now or in a later round. Returns false, without taking it, if it
+ * is another subcommand. Not from within a step. */
 bool reply_cache_serve(struct cluster_shell *s, struct admin_request *request);
 /* Serves one entry that has waiting requests, unless it pauses. Not from within a step. */
 void reply_cache_round(struct cluster_shell *s, uint64_t now_us);

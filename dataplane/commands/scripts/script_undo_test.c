@@ -415,7 +415,7 @@ static void small_values_have_their_elements_again(void **state)
 static void lists_are_restored_across_the_limit_of_embedding(void **state)
 {
     static const char *const list[] = {"RPUSH @ x%0100d", "LTRIM @ 0 3",   "LPOP @ %d", "LPUSH @ a",
-                                       "RPOP @",         "LSET @ -1 x%d", "long",      NULL};
+                                       "RPOP @",          "LSET @ -1 x%d", "long",      NULL};
     undo_all(*state, "RPUSH k %u", list);
     undo_all(*state, "RPUSH k element-%09u", list);
 }
