@@ -324,7 +324,8 @@ static size_t no_bytes(const void *object, enum obj_encoding enc, uint32_t sampl
 static void setup_copy(void)
 {
     static const struct object_ops ops = {.mem_bytes = no_bytes};
-    struct embedding value = {OBJ_HASH, ENC_LISTPACK, 1, slice_str("o")};
+    struct embedding value = {
+        .type = OBJ_HASH, .encoding = ENC_LISTPACK, .form = 1, .block = slice_str("o")};
     enum ks_copy_state state = KS_COPY_NONE;
     setup();
     first->shared->ops[OBJ_HASH] = &ops;
