@@ -2,6 +2,7 @@
 #include <stdatomic.h>
 #include <string.h>
 #include <sys/mman.h>
+#include "numa_policy.h"
 
 #define WAYS 16
 #define PAGE_BYTES 4096u
@@ -48,6 +49,7 @@ bool ghost_map(struct ghost *g, uint64_t keys)
     void *sets = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (sets == MAP_FAILED)
         return false;
+    numa_policy_apply(sets, bytes);
     /* Clearing a huge page would take longer than a time slice. */
     (void)madvise(sets, bytes, MADV_NOHUGEPAGE);
     *g = (struct ghost){.sets = sets, .bytes = bytes, .capacity = capacity};

@@ -4,8 +4,8 @@
 #include "config.h"
 #include "hash_slots.h"
 #include "ks_internal.h"
-#include "reservation.h"
 #include "numa_policy.h"
+#include "reservation.h"
 #include "s3fifo.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
