@@ -520,14 +520,17 @@ void repl_record(struct worker *w, uint16_t database, const struct slice *argv, 
     unit_finish(w->repl, &unit);
 }
 
-/* [locked] Logs a change of the key, which is about to happen, in a record of its own. */
+/* Logs a change of the key, which is about to happen, in a record of its own. Under a claim the
+ * slot may not be locked, so a plain store of the stamp could lower it. */
 static void key_record(struct worker *w, const struct key *key, const struct slice *argv,
                        uint32_t argc)
 {
     uint16_t database = (uint16_t)ks_database_of(w->ks->shared, key->slot);
     if (!repl_log_on(w->repl->log))
         return;
-    open_for_slot(w, key->slot, database);
+    uint64_t stamp = atomic_load_explicit(ks_stamp(w->ks->shared, key->slot), memory_order_relaxed);
+    open_after(w->repl, stamp, database);
+    repl_pending_stamp(w, key->slot, w->repl->open.seq);
     open_add(w->repl, database, argv, argc);
 }
 
