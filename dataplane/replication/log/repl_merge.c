@@ -382,7 +382,9 @@ void repl_log_append(struct repl_log *l, struct slice raw, uint16_t database)
         atomic_fetch_add_explicit(&l->allocated_bytes, raw.len, memory_order_relaxed);
         repl_log_submit(l, part);
     }
-    (void)repl_log_merge(l);
+    /* The caller may not be an lcore, and then does not come back for the rest. */
+    if (repl_log_merge(l) && l->appended)
+        l->appended(l->appended_arg);
 }
 
 /* ---- inside a write barrier ---- */
