@@ -19,6 +19,7 @@ struct write_barrier {
     void *arg;
     bool ends; /* as soon as it is held */
     bool still;
+    uint64_t last_seq; /* of the bundles that were open after the visits */
     _Atomic(uint32_t) visits_left; /* release by each lcore, acquire by the last */
     struct visit visits[];
 };
@@ -35,7 +36,7 @@ static void mail_still(struct mail *mail, void *receiver)
     struct write_barrier *p = container_from(mail, struct write_barrier, mail);
     struct repl_log *l = p->worker->node->repl_log;
     (void)repl_log_merge(l);
-    if (!repl_log_settled(l)) { /* another lcore is merging */
+    if (repl_log_merged(l) < p->last_seq) { /* another lcore is merging */
         mail_post(&p->worker->mailbox, mail);
         return;
     }
@@ -45,6 +46,16 @@ static void mail_still(struct mail *mail, void *receiver)
         p->held(p->arg, repl_log_end(l));
     else
         barrier_free(p);
+}
+
+/* Later bundles hold only messages, which the claim does not stop. Waiting for them too might never
+ * end. */
+static void mail_visited(struct mail *mail, void *receiver)
+{
+    struct write_barrier *p = container_from(mail, struct write_barrier, mail);
+    p->last_seq = repl_log_taken(p->worker->node->repl_log);
+    mail->run = mail_still;
+    mail_still(mail, receiver);
 }
 
 /* On each lcore, between two commands. */
@@ -62,7 +73,7 @@ static void lcores_visit(struct write_barrier *p)
 {
     const struct node *node = p->worker->node;
     atomic_store_explicit(&p->visits_left, node->lcore_count, memory_order_relaxed);
-    p->mail.run = mail_still;
+    p->mail.run = mail_visited;
     for (unsigned i = 0; i < node->lcore_count; i++) {
         p->visits[i] = (struct visit){.mail.run = mail_visit, .barrier = p};
         mail_post(&node->workers[i]->mailbox, &p->visits[i].mail);

@@ -248,10 +248,56 @@ static void test_nothing_changes_behind_the_barrier(void **state)
     config_unpublish();
 }
 
+static void on_reached(void *arg, uint64_t log_end)
+{
+    *(bool *)arg = true;
+}
+
+static void mails_run(struct worker *w)
+{
+    for (int i = 0; i < 8; i++)
+        (void)mailbox_run(&w->mailbox, w, 1);
+}
+
+/* Publishers keep opening bundles, so there may be no instant at which all are merged. */
+static void test_later_bundles_do_not_delay_it(void **state)
+{
+    static struct node node;
+    static struct worker w;
+    bool reached = false;
+    config_publish(config_new());
+    qsbr_register();
+    struct keyspace *keyspace = keyspace_new((const struct object_ops *const[OBJ_TYPES]){0}, 1);
+    struct repl_log *log = node.repl_log = repl_log_new(keyspace);
+    node.lcore_count = 1;
+    node.workers[0] = &w;
+    w.node = &node;
+    w.ks = ks_new(keyspace, 0, 1);
+    assert_true(mailbox_init(&w.mailbox));
+
+    uint64_t earlier = repl_log_take(log);
+    write_barrier(&w, on_reached, &reached);
+    mails_run(&w);
+    assert_false(reached);
+    uint64_t later = repl_log_take(log);
+    repl_log_submit_gap(log, earlier, 0);
+    mails_run(&w);
+    assert_true(reached);
+
+    repl_log_submit_gap(log, later, 0);
+    mailbox_fini(&w.mailbox);
+    ks_free(w.ks);
+    qsbr_unregister();
+    repl_log_free(log);
+    keyspace_free(keyspace);
+    config_unpublish();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_nothing_changes_behind_the_barrier),
+        cmocka_unit_test(test_later_bundles_do_not_delay_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
