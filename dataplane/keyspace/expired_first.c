@@ -9,6 +9,8 @@
 #define CREDIT_MAX 16384
 #define STEPS_PER_CHAIN 8
 #define STEPS_PER_GROUP 8
+/* An lcore may pause its search for long. The rest of a large slot stays visible to the others. */
+#define LARGE_SLOT_DEPTH 8
 
 /* Bounds are stored as INT64_MAX minus the time, so that untouched memory means "never". */
 struct expired_first {
@@ -134,6 +136,8 @@ static void chain_search(struct ks *ks, struct expired_first *x, struct expired_
     l->searching = l->prefix != 0;
     if (!l->searching)
         slot_advance(x, l);
+    else if (found.deleted > 0 && depth >= LARGE_SLOT_DEPTH)
+        slot_note(x, l->slot, ks_now(ks) - 1);
 }
 
 static bool search_step(struct ks *ks, struct expired_first *x, struct expired_first_lcore *l)
