@@ -255,12 +255,17 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
                : NULL;
 }
 
-static bool is_declared(const struct call *c, const struct key *key)
+static enum script_reach reach_of(const struct call *c, const struct key *key)
 {
-    for (uint32_t i = 0; i < c->key_count; i++)
-        if (c->keys[i].hash == key->hash && c->keys[i].slot == key->slot)
-            return true;
-    return false;
+    enum script_reach reach = REACH_ANY;
+    for (uint32_t i = 0; i < c->key_count; i++) {
+        if (c->keys[i].slot != key->slot)
+            continue;
+        if (c->keys[i].hash == key->hash)
+            return REACH_KEYS;
+        reach = REACH_SLOTS;
+    }
+    return reach;
 }
 
 /* Builds the key for name. Most scripts work on their first declared key, whose hash and slot are
@@ -284,9 +289,18 @@ static bool is_long(struct call *call)
            (call->key_count == 0 && !(call->command->flags & CMD_FAST));
 }
 
-static bool holds_key(const struct ks *ks, const struct key *key, bool writes)
+/* A slot's lock covers all its keys, but dispatch has checked only the declared ones for other
+ * commands' claims. If one is in the way, the restart waits for it with a claim on the slots. */
+static bool holds_key(struct script_run *run, const struct key *key, enum script_reach reach,
+                      bool writes)
 {
-    return ks_holds(ks, key->slot) || ks_claim_covers(ks, key, writes);
+    struct ks *ks = run->call->ks;
+    if (reach == REACH_ANY)
+        return false;
+    if (!ks_holds(ks, key->slot))
+        return ks_claim_covers(ks, key, writes);
+    run->waits = reach == REACH_SLOTS && !ks_claim_allows(ks, key, writes);
+    return !run->waits;
 }
 
 /* PFCOUNT of one key is a read that stores its result in the value. */
@@ -297,7 +311,7 @@ static bool changes_keys(const struct call *call)
 }
 
 /* Checks that the run holds every key of the call, and saves the old values of those that the call
- * may change. Returns SCRIPT_NOT_KEPT if the run needs the whole keyspace. */
+ * may change. Returns SCRIPT_NOT_KEPT if the run must be restarted. */
 static enum script_kept claim_keys(struct script_run *run, struct call *call)
 {
     struct ks *ks = call->ks;
@@ -309,15 +323,17 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
         some = call->key_count > 1 && call->key_count <= KS_LOCK_MANY_MAX;
     if (writes && some)
         command_keys_written(call->command, call->argv, call->argc, written, call->key_count);
-    run->reached |= any;
+    if (any)
+        run->reach = REACH_ANY;
     if ((any || run->monitor_lines.len > SCRIPT_SHOWN_BYTES_MAX) && !whole)
         return SCRIPT_NOT_KEPT;
     for (uint32_t i = 0; i < call->key_count; i++) {
         const struct key *key = &call->keys[i];
-        bool declared = is_declared(run->call, key);
+        enum script_reach reach = reach_of(run->call, key);
         enum script_kept kept = SCRIPT_KEPT;
-        run->reached |= !declared;
-        if (!whole && (!declared || !holds_key(ks, key, writes)))
+        if (reach > run->reach)
+            run->reach = (uint8_t)reach;
+        if (!whole && !holds_key(run, key, reach, writes))
             return SCRIPT_NOT_KEPT;
         if (whole) /* also waits for an earlier holder of the slot's lock */
             kept = ks_claim_open_slot(ks, key->slot) ? SCRIPT_KEPT : SCRIPT_NO_MEMORY;

@@ -259,11 +259,10 @@ static void replies_end(struct script_run *run)
 
 static void note_keys(const struct script_run *run)
 {
-    struct script *script = run->script;
-    _Atomic(bool) *known = run->reached ? &script->reaches : &script->clean;
-    if ((run->reached || run->end == SCRIPT_CONTINUES) &&
-        !atomic_load_explicit(known, memory_order_relaxed)) /* keeps the cache line shared */
-        atomic_store_explicit(known, true, memory_order_relaxed);
+    _Atomic(uint8_t) *known = &run->script->reach;
+    if ((run->reach > REACH_KEYS || run->end == SCRIPT_CONTINUES) &&
+        run->reach > atomic_load_explicit(known, memory_order_relaxed))
+        atomic_store_explicit(known, run->reach, memory_order_relaxed);
 }
 
 static void report_failure(struct script_run *run)
@@ -340,6 +339,7 @@ static struct script_run run_new(const struct arguments *a)
         .script = script,
         .database = c->database,
         .read_only = a->read_only,
+        .reach = REACH_KEYS,
         .settled = c->key_count > 0 && redirect_owns(c, c->keys, true),
         .running = {.function = script->flags & SCRIPT_FUNCTION, .applied = call_is_applied(c)},
     };

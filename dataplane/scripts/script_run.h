@@ -1,13 +1,14 @@
 /* One run of a script or function, from EVAL or FCALL to the reply.
  *
  * A script's first run is time-sliced, under a claim on the whole keyspace (exec/jobs/work.h). If
- * it accessed only its declared keys, later runs start immediately, on a fiber, under the slot
- * locks of those keys. If such a run takes long, its locks are converted to a claim on the keys,
- * and it continues in time slices. In every case, other clients see its changes atomically.
+ * it stayed within the slots of its declared keys, later runs start immediately, on a fiber, under
+ * the locks of those slots. If such a run takes long, its locks are converted to a claim, and it
+ * continues in time slices. The claim covers the declared keys, or their slots if the script is
+ * known to use other keys there. In every case, other clients see its changes atomically.
  *
- * A run that holds only its keys and accesses an undeclared one is rolled back (script_undo.h) and
- * restarted with the whole keyspace. A run therefore never waits for a claim while it holds
- * another, so scripts cannot deadlock.
+ * A run that accesses a key which it does not hold is rolled back (script_undo.h) and restarted
+ * with a wider claim. A run therefore never waits for a claim while it holds another, so scripts
+ * cannot deadlock.
  *
  * Owner: the lcore of the client. */
 #pragma once
@@ -49,8 +50,8 @@ struct script_run {
     struct script_running running;
     bool muted; /* redis.set_repl() has turned propagation off */
     bool read_only;
-    bool reached;          /* accessed an undeclared key */
-    bool waits;            /* the restart claims only its keys, not the whole keyspace */
+    uint8_t reach;         /* enum script_reach, of this run */
+    bool waits;            /* the restart claims only its keys or slots */
     uint8_t end;           /* enum script_end */
     uint32_t steps;        /* not yet passed to call_pace(); under locks, the total so far */
     int64_t time_us;       /* script_time.h; 0 until the script calls TIME */
@@ -58,6 +59,7 @@ struct script_run {
     struct outbuf own_out; /* its buffer, if another run has borrowed the state's */
     struct lua_result result;
     struct script_undo *undo;
+    uint32_t undo_count;
     struct scratch undo_scratch; /* memory of the undo records */
     struct deferred_messages deferred;
     struct text monitor_lines; /* MONITOR lines, deferred because the run may be restarted */

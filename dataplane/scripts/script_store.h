@@ -40,6 +40,14 @@ enum script_kind {
     SCRIPT_KINDS,
 };
 
+/* The keys that a script accesses, which decide what its next run holds. */
+enum script_reach {
+    REACH_UNKNOWN, /* no run has finished */
+    REACH_KEYS,    /* its declared keys */
+    REACH_SLOTS,   /* other keys too, but only in the slots of those */
+    REACH_ANY,
+};
+
 struct script {
     struct chain_node node;
     struct script *older, *newer; /* the queue of its kind; under the store's lock */
@@ -50,10 +58,9 @@ struct script {
     _Atomic(uint32_t) users;      /* reference count: the store, compiled copies, runs */
     char sha[SCRIPT_SHA_LEN + 1];
     uint32_t flags; /* enum script_flags */
-    /* clean: a run has finished and accessed only declared keys. reaches: a run has accessed an
-     * undeclared key, which overrides clean. Neither is ever cleared. Both are relaxed hints: a run
-     * checks each access anyway. */
-    _Atomic(bool) clean, reaches;
+    /* enum script_reach: the widest of its runs so far. A relaxed hint, because a run checks each
+     * access anyway. */
+    _Atomic(uint8_t) reach;
     uint32_t body_at; /* offset of the code, after the "#!lua …" line */
     size_t len;
     char text[]; /* NUL-terminated; len excludes the NUL */

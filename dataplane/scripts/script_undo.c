@@ -17,6 +17,8 @@
 #define COPY_WHOLE_BYTES_MAX 32768
 /* Limit of one key's undo log. A run that exceeds it restarts with the whole keyspace. */
 #define LOG_BYTES_MAX (64u << 20)
+/* The same for the number of changed keys, whose records are searched linearly. */
+#define KEYS_MAX 1024
 
 /* The undo record of one key. */
 struct script_undo {
@@ -169,6 +171,7 @@ static struct script_undo *undo_new(struct script_run *run, const struct key *ke
     if (key->name.len > 0)
         memcpy(u->name, key->name.data, key->name.len);
     run->undo = u;
+    run->undo_count++;
     return u;
 }
 
@@ -230,6 +233,8 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
     struct entry *e = ks_find(run->call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     if (u)
         return watch(u, call, e);
+    if (run->undo_count == KEYS_MAX)
+        return SCRIPT_NOT_KEPT;
     if (!e || entry_type(e) == OBJ_STRING) {
         keep_entry(run, key, e, NULL);
         return SCRIPT_KEPT;

@@ -57,7 +57,9 @@ void script_run_long(struct script_run *run, lua_State *L)
 {
     if (run->call->paced || !run->may_move)
         return;
-    if (!call_may_continue(run->call)) {
+    bool slots = run->reach == REACH_SLOTS ||
+                 atomic_load_explicit(&run->script->reach, memory_order_relaxed) == REACH_SLOTS;
+    if (!call_may_continue(run->call, slots)) {
         run->waits = true;
         run->end = SCRIPT_NEEDS_WHOLE;
         script_run_check(run, L);

@@ -27,35 +27,40 @@ static const struct compiled_script *compiled_of(const struct call *c)
                                             : script_compiled_text(state, c->argv[1]);
 }
 
-/* Returns true if the script is known to access only its declared keys, and so needs only those.
- * Any other script needs the whole keyspace. */
-static bool is_known_clean(struct call *c)
+/* Returns REACH_ANY for a script that is not known yet. */
+static enum script_reach known_reach(struct call *c)
 {
     if (!c->worker->scripts || c->argc < 3)
-        return false;
+        return REACH_ANY;
     if (c->argv[1].len > WORK_BYTES_MAX) /* hashing or comparing it would take too long */
-        return false;
+        return REACH_ANY;
     const struct compiled_script *s = compiled_of(c);
-    return s && atomic_load_explicit(&s->script->clean, memory_order_relaxed) &&
-           !atomic_load_explicit(&s->script->reaches, memory_order_relaxed);
+    enum script_reach reach =
+        s ? atomic_load_explicit(&s->script->reach, memory_order_relaxed) : REACH_UNKNOWN;
+    return reach == REACH_UNKNOWN ? REACH_ANY : reach;
 }
 
 bool eval_keys_suffice(struct call *c)
 {
-    return is_known_clean(c);
+    return known_reach(c) != REACH_ANY;
 }
 
 static struct claim *claim_make(struct call *c, bool *whole)
 {
     struct key storage[COMMAND_KEYS_INLINE], *allocated = NULL;
-    *whole = !is_known_clean(c);
+    enum script_reach reach = known_reach(c);
+    *whole = reach == REACH_ANY;
     if (!*whole) {
         command_keys_find(c, storage, &allocated);
         *whole = c->key_count > KS_LOCK_MANY_MAX;
     }
     struct claim *claim = claim_new(*whole ? 1 : c->key_count);
-    for (uint32_t i = 0; claim && !*whole && i < c->key_count; i++)
-        claim_add_key(claim, &c->keys[i], true);
+    for (uint32_t i = 0; claim && !*whole && i < c->key_count; i++) {
+        if (reach == REACH_SLOTS)
+            claim_add_slot(claim, c->keys[i].slot, true);
+        else
+            claim_add_key(claim, &c->keys[i], true);
+    }
     if (claim && *whole)
         claim_add_all(claim, true);
     if (claim)

@@ -26,6 +26,11 @@
     "add(KEYS[1], -1) for i = 1, ARGV[#ARGV] do end add(KEYS[2] or ARGV[1], 1) return 1\" %s " \
     "%u\r\n"
 
+/* In the second set, most undeclared accounts are in the slot of the declared one. */
+static const char *const apart[] = {"a0", "a1", "a2", "a3"};
+static const char *const tagged[] = {"a0", "{t}1", "{t}2", "{t}3"};
+static const char *const *accounts;
+
 struct racer {
     unsigned lcore;
     struct test_client *client;
@@ -37,7 +42,8 @@ static void move(struct racer *r, struct rng *rng, unsigned script, bool declare
     unsigned from = (unsigned)rng_below(rng, ACCOUNTS);
     unsigned to = (from + 1 + (unsigned)rng_below(rng, ACCOUNTS - 1)) % ACCOUNTS;
     unsigned steps = rng_below(rng, 4) ? 10 : 40000;
-    snprintf(keys, sizeof(keys), declares_both ? "2 a%u a%u" : "1 a%u a%u", from, to);
+    snprintf(keys, sizeof(keys), declares_both ? "2 %s %s" : "1 %s %s", accounts[from],
+             accounts[to]);
     snprintf(text, sizeof(text), MOVE, script, keys, steps);
     test_push(r->client, text);
     char *reply = test_await(r->client);
@@ -49,7 +55,10 @@ static void move(struct racer *r, struct rng *rng, unsigned script, bool declare
 
 static void check_total(struct racer *r)
 {
-    test_push(r->client, "MULTI\r\nMGET a0 a1\r\nHGET a2 n\r\nHGET a3 n\r\nEXEC\r\n");
+    char text[128];
+    snprintf(text, sizeof(text), "MULTI\r\nMGET %s %s\r\nHGET %s n\r\nHGET %s n\r\nEXEC\r\n",
+             accounts[0], accounts[1], accounts[2], accounts[3]);
+    test_push(r->client, text);
     char *reply = test_await(r->client);
     long sum = 0;
     for (const char *at = reply; (at = strchr(at, '$'));) {
@@ -76,8 +85,10 @@ static void racer_run(void *arg)
     }
 }
 
-static void the_total_is_constant(void **state)
+static void race(const char *const *names)
 {
+    char text[256];
+    accounts = names;
     struct test_node *node = test_node_new(LCORES);
     struct racer racers[LCORES] = {0};
     test_node_job_budget(node, 0);
@@ -85,20 +96,35 @@ static void the_total_is_constant(void **state)
         racers[i] = (struct racer){.lcore = i};
         racers[i].client = test_connect(node, i);
     }
-    TEST_SAYS(racers[0].client, "MSET a0 1000 a1 1000\r\n", "+OK\r\n");
-    TEST_SAYS(racers[0].client,
-              "EVAL \"for _, key in ipairs(KEYS) do redis.call('HSET', key, 'n', 1000) "
-              "for i = 1, 400 do redis.call('HSET', key, i, 'some longer value') end end\" "
-              "2 a2 a3\r\n",
-              "$-1\r\n");
+    snprintf(text, sizeof(text),
+             "MSET %s 1000 %s 1000\r\n"
+             "EVAL \"for _, key in ipairs(KEYS) do redis.call('HSET', key, 'n', 1000) "
+             "for i = 1, 400 do redis.call('HSET', key, i, 'some longer value') end end\" "
+             "2 %s %s\r\n",
+             names[0], names[1], names[2], names[3]);
+    test_send(racers[0].client, text, strlen(text));
+    assert_string_equal(test_replies(racers[0].client, NULL), "+OK\r\n$-1\r\n");
     test_race(node, LCORES, racer_run, racers, sizeof(racers[0]));
     check_total(&racers[0]);
     ks_claims_validate(test_worker(node, 0)->ks->shared);
     test_node_free(node);
 }
 
+static void the_total_is_constant(void **state)
+{
+    race(apart);
+}
+
+static void the_total_is_constant_within_a_hash_tag(void **state)
+{
+    race(tagged);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_total_is_constant)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_total_is_constant),
+        cmocka_unit_test(the_total_is_constant_within_a_hash_tag),
+    };
     return cmocka_run_group_tests_name("script_race", tests, NULL, NULL);
 }

@@ -6,8 +6,8 @@
  * time slice. The reply is built in a separate buffer and sent when it is complete, so the whole
  * command is atomic for other clients.
  *
- * A script that accesses undeclared keys claims the whole keyspace. If that claim is granted
- * immediately, the script starts inline, and its client is parked only if it runs long.
+ * A script that leaves the slots of its declared keys claims the whole keyspace. If that claim is
+ * granted immediately, the script starts inline, and its client is parked only if it runs long.
  *
  * Owner: the client's lcore. Bounds: one command per parked session, and JOB_FIBERS_MAX fibers per
  * lcore; further commands wait for a fiber. If a client disconnects, its waiting command is
@@ -59,10 +59,10 @@ struct call_stack {
     void *arg;
     struct work *work; /* set by call_may_continue() */
 };
-/* [locked] Called on that fiber before it first yields; claims the locked keys. Returns false if a
- * conflicting claim has been granted since and waits for the locks, if FLUSHALL has run, or when
- * out of memory. The handler must then undo its changes and finish with CALL_LONG. */
-bool call_may_continue(struct call *c);
+/* [locked] Called on that fiber before it first yields; claims the locked keys, or their whole
+ * slots. Returns false if a conflicting claim has been granted, if FLUSHALL has run, or when out of
+ * memory. The handler must then undo its changes and finish with CALL_LONG. */
+bool call_may_continue(struct call *c, bool slots);
 /* [locked] For dispatch: takes over a call that returned CALL_CONTINUES and has set
  * worker->exec->stack. */
 void work_take_over(struct call *c);

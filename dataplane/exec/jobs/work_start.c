@@ -262,13 +262,17 @@ void work_follow_busy(struct worker *w)
 }
 
 /* Returns NULL if the keys cannot be claimed immediately, or memory is short. */
-static struct claim *claim_locked_keys(struct call *c)
+static struct claim *claim_locked_keys(struct call *c, bool slots)
 {
     struct claim *claim = claim_new(c->key_count);
     if (!claim)
         return NULL;
-    for (uint32_t i = 0; i < c->key_count; i++)
-        claim_add_key(claim, &c->keys[i], true);
+    for (uint32_t i = 0; i < c->key_count; i++) {
+        if (slots)
+            claim_add_slot(claim, c->keys[i].slot, true);
+        else
+            claim_add_key(claim, &c->keys[i], true);
+    }
     claim_show(claim);
     claim_go_ahead(claim);
     if (ks_claim_at_once(c->ks, claim))
@@ -278,9 +282,9 @@ static struct claim *claim_locked_keys(struct call *c)
 }
 
 /* Everything that work_take_over() needs is allocated here, where the call can still be undone. */
-bool call_may_continue(struct call *c)
+bool call_may_continue(struct call *c, bool slots)
 {
-    struct claim *claim = claim_locked_keys(c);
+    struct claim *claim = claim_locked_keys(c, slots);
     if (!claim)
         return false;
     struct work *w = calloc(1, sizeof(*w));
