@@ -1,6 +1,5 @@
 #include "cluster_host.h"
 #include "aof_rewrite.h"
-#include "clock.h"
 #include "control.h"
 #include "export.h"
 #include "hash_slots.h"
@@ -10,7 +9,6 @@
 #include "repl_log.h"
 #include "scrub.h"
 #include "slot_drop.h"
-#include "subscribe.h"
 
 /* The keys of an unfinished atomic import do not count: the data plane deletes them itself. */
 static uint64_t slot_key_count(void *arg, unsigned slot)
@@ -69,14 +67,6 @@ static void refuse(void *arg, bool refuses)
     load_state_set(&seat->machine->node.load, refuses ? LOAD_ALL : LOAD_NONE);
 }
 
-static bool deliver(void *arg, const struct cluster_publish *message, uint64_t *asked_us)
-{
-    const struct cluster_seat *seat = arg;
-    const struct publication pub = {
-        .channel = message->channel, .message = message->message, .sharded = message->sharded};
-    return publish_from_cluster(&seat->machine->node, &pub, clock_now_us(), asked_us);
-}
-
 static struct data_files files(void *arg)
 {
     const struct node *node = &((const struct cluster_seat *)arg)->machine->node;
@@ -119,8 +109,7 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
                                  .refuse = refuse,
                                  .files = files,
                                  .aof_vouch = vouch,
-                                 .diverged = diverged,
-                                 .deliver = deliver};
+                                 .diverged = diverged};
 }
 
 void cluster_seat_connect(struct cluster_seat *seat, struct control *control)

@@ -102,6 +102,8 @@ struct cluster_pong {
     uint8_t *plain, *full, *valkey; /* in this object's memory */
 };
 
+#define CLUSTER_SHARD_DIRECT (UINT64_C(1) << 63)
+
 /* One per process, in the control thread's hands. */
 struct cluster_shared {
     _Atomic(struct cluster_view *) view; /* w: control (release), r: lcores (acquire); NULL: none */
@@ -120,6 +122,12 @@ struct cluster_shared {
     struct sync_acks sync_acks; /* w: lcores, r: any */
     /* The INFO fields about the in-sync set, as text. Published like the view; NULL: none. */
     _Atomic(char *) sync_info;
+    /* For SPUBLISH: a bit for each lcore that has a link to another node of this shard, and
+     * CLUSTER_SHARD_DIRECT if no such link is missing. Without that flag, messages go through the
+     * control thread. w: control (release), after the version; r: lcores (acquire). */
+    _Atomic(uint64_t) shard_route;
+    /* Changes after in_shard of some link has (bus_mail.h). The same ordering. */
+    _Atomic(uint64_t) shard_version;
 };
 
 static inline const struct cluster_view *cluster_view_get(struct cluster_shared *shared)

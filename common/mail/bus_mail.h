@@ -3,7 +3,8 @@
  * validated on the lcore: what arrives here are whole, valid messages with the time of their
  * arrival, what leaves are whole frames. Everything goes by mail, first-in first-out per sender, so
  * the messages of a link arrive in their order; of what control sends, the messages of clients wait
- * for all else.
+ * for all else. Clients' messages mostly bypass the control thread: the lcore delivers those that
+ * arrive once control has accepted their sender, and builds the frames of SPUBLISH itself.
  *
  * Who owns what:
  *
@@ -34,6 +35,19 @@
 #include "mailbox.h"
 #include "stream.h"
 
+#define BUS_PORT_QUEUE_MAX (64u << 20)
+#define BUS_PORT_QUEUE_LEAST 65536 /* a lower limit would cut links that only gossip */
+/* A link that has taken nothing for so long, while its lcore ran, is not waited for. */
+#define BUS_PORT_PATIENCE_US 2000000
+
+/* Returns the limit of a link's send queue for this cluster-link-sendbuf-limit. */
+static inline uint64_t bus_queue_max(uint64_t limit)
+{
+    if (limit == 0)
+        return BUS_PORT_QUEUE_MAX;
+    return limit > BUS_PORT_QUEUE_LEAST ? limit : BUS_PORT_QUEUE_LEAST;
+}
+
 struct bus_link;
 struct bus_frame;
 struct bus_send;
@@ -43,12 +57,16 @@ struct bus_link_mail {
     struct bus_link *link;
 };
 
-/* The two ends, one path per lcore: set up before either runs, then read-only but for ran_us. What
- * each function is called with last is its end's own. */
+/* The two ends, one path per lcore: set up before either runs, then read-only but for the atomics.
+ * What each function is called with last is its end's own. */
 struct bus_path {
     /* w: lcore, r: control; relaxed. How long the lcore has run: the clock by which peers are
      * judged, since nobody hears them while something else has its CPU. */
     _Alignas(64) _Atomic(uint64_t) ran_us;
+    /* Clients' messages that bypassed control, which takes these counts and resets them. Relaxed.
+     */
+    _Atomic(uint64_t) shard_sent, shard_received, publish_received, lost;
+    _Atomic(uint64_t) shard_bytes; /* the sum of its links' */
     struct mailbox *control, *lcore;
     void *control_end, *lcore_end;
     /* Run on the control thread. */
@@ -78,6 +96,8 @@ struct bus_link {
     /* w: lcore, 0: never. When the peer took bytes while more were waiting, by path->ran_us; when
      * bytes of a message came that is not complete yet, from a known node. */
     _Atomic(uint64_t) taken_ran_us, heard_us;
+    _Atomic(bool) in_shard;        /* it carries SPUBLISH; w: control, see cluster_shared */
+    _Atomic(uint64_t) shard_bytes; /* queued frames that the lcore built; w: lcore, relaxed */
     void *lcore_state;   /* w, r: lcore */
     void *control_state; /* w, r: control */
 };
@@ -92,12 +112,12 @@ struct bus_frame {
      * may send more, and stay when they are silent. */
     bool known;
     struct bus_message message; /* its views are in bytes */
-    /* Control's, while it keeps the frame until lcores can deliver its message. */
-    bool kept;
-    uint64_t asked_us;
-    struct bus_frame *behind;
+    /* w: control, the same: it is a client's message, to be delivered; its sender must not use
+     * this link. */
+    bool accepted, refused;
     /* The lcore's. */
     struct bus_frame *next, *prev;
+    struct bus_frame *behind; /* among those that wait for delivery */
     bool large;
     uint8_t *bytes; /* memory, or an allocation of its own */
     uint8_t memory[];
@@ -110,6 +130,7 @@ struct bus_send {
     uint32_t len;
     bool from_client;      /* a message of PUBLISH: what is sent later may overtake it */
     bool dropped;          /* w: lcore: the link had ended */
+    bool own;              /* the lcore made it, and frees it */
     struct bus_send *next; /* the lcore's */
     void *owner;           /* control's */
 };

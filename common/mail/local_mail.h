@@ -20,6 +20,7 @@ struct local_socket {
     struct mailbox *control;
     int fd; /* non-blocking */
     bool tls;
+    uint64_t accepted_us;       /* monotonic */
     char name[LOCAL_NAME_SIZE]; /* the Unix socket's path, or the listener's address and port */
     char peer[LOCAL_NAME_SIZE]; /* the client's address and port; empty on the Unix socket */
 };

@@ -60,15 +60,39 @@ static void first_step(struct cluster *c)
             c->nodes[i]->fail_us = c->now_us;
 }
 
+/* Of a sharded channel only our shard has subscribers. */
+static bool hears(const struct cluster *c, const struct cluster_node *n, bool sharded)
+{
+    const struct cluster_node *primary = c->self->primary ? c->self->primary : c->self;
+    return (!sharded || n == primary || n->primary == primary) && n != c->self &&
+           !node_has(n, BUS_NODE_HANDSHAKE);
+}
+
+bool cluster_shard_links(const struct cluster *c, cluster_link_id *ids, unsigned max,
+                         unsigned *count)
+{
+    bool complete = true;
+    *count = 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (!hears(c, n, true))
+            continue;
+        if (!n->link || !n->link->up)
+            complete &= node_has(n, BUS_NODE_FAIL | BUS_NODE_NOADDR);
+        else if (*count < max)
+            ids[(*count)++] = n->link->id;
+        else
+            complete = false;
+    }
+    return complete;
+}
+
 static void publish_out(struct cluster *c, const struct cluster_publish *publish)
 {
     struct cluster_frame *frame = cluster_build_publish(c, publish);
-    /* Of a sharded channel only our shard has subscribers. */
-    const struct cluster_node *primary = c->self->primary ? c->self->primary : c->self;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        bool hears = !publish->sharded || n == primary || n->primary == primary;
-        if (!hears || n == c->self || node_has(n, BUS_NODE_HANDSHAKE))
+        if (!hears(c, n, publish->sharded))
             continue;
         if (frame && n->link && n->link->up)
             cluster_send(c, n->link->id, frame);
@@ -282,4 +306,12 @@ uint32_t cluster_migration_count(const struct cluster *c)
 const struct cluster_counts *cluster_counts_get(const struct cluster *c)
 {
     return &c->counts;
+}
+
+void cluster_counts_add(struct cluster *c, const uint64_t *sent, const uint64_t *received)
+{
+    for (unsigned type = 0; type < BUS_TYPE_COUNT; type++) {
+        c->counts.sent[type] += sent[type];
+        c->counts.received[type] += received[type];
+    }
 }

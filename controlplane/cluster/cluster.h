@@ -355,3 +355,10 @@ struct cluster_counts {
     uint64_t elections_started, elections_won, votes_given;
 };
 const struct cluster_counts *cluster_counts_get(const struct cluster *c);
+/* Adds messages that the shell has sent or received without an event. Both are indexed by type. */
+void cluster_counts_add(struct cluster *c, const uint64_t *sent, const uint64_t *received);
+
+/* Lists the links on which an SPUBLISH is sent, at most max, and sets *count. Returns false if
+ * there are more, or if a working node of the shard has no link. */
+bool cluster_shard_links(const struct cluster *c, cluster_link_id *ids, unsigned max,
+                         unsigned *count);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "config.h"
+#include "clock.h"
 #include "log.h"
 #include "loopback.h"
 #include "metrics.h"
@@ -75,7 +76,8 @@ static bool client_new(struct acceptor *p, int fd)
                                           .released.run = client_released,
                                           .control = p->control,
                                           .fd = fd,
-                                          .tls = p->tls},
+                                          .tls = p->tls,
+                                          .accepted_us = clock_now_us()},
                                .acceptor = p,
                                .next = p->clients};
     if (p->clients)

@@ -53,6 +53,8 @@ struct bus_port {
     TAILQ_HEAD(, bus_conn) behind; /* with half of their limit queued, and maybe less by now */
     uint64_t lost, lost_logged_us; /* clients' messages since that line of the log */
     bool stopped;
+    cluster_link_id shard[BUS_PORT_SHARD_MAX]; /* the links with in_shard set */
+    unsigned shard_count;
     struct bus_conn *table[TABLE_SIZE];
 };
 
@@ -194,8 +196,7 @@ static void on_frame(struct bus_frame *frame, void *control_end)
     struct bus_conn *c = frame->link->control_state;
     if (c->state == CONN_UP && !p->stopped)
         frame->known = p->user->frame(p->arg, c->id, frame);
-    if (!frame->kept)
-        bus_frame_give_back(frame);
+    bus_frame_give_back(frame);
 }
 
 void bus_port_lost(struct bus_port *p, uint64_t messages)
@@ -338,10 +339,7 @@ void bus_port_close(struct bus_port *p, cluster_link_id id)
 
 static uint64_t queue_max(void)
 {
-    uint64_t limit = config_get()->cluster_link_sendbuf_limit_bytes;
-    if (limit == 0)
-        return BUS_PORT_QUEUE_MAX;
-    return limit > BUS_PORT_QUEUE_LEAST ? limit : BUS_PORT_QUEUE_LEAST;
+    return bus_queue_max(config_get()->cluster_link_sendbuf_limit_bytes);
 }
 
 void bus_port_moved(const struct bus_port *p, cluster_link_id id, uint64_t *taken_us,
@@ -428,13 +426,66 @@ void bus_port_send(struct bus_port *p, cluster_link_id id, struct cluster_frame 
     bus_send_post(&send->send);
 }
 
+static bool shard_has(const cluster_link_id *ids, unsigned count, cluster_link_id id)
+{
+    while (count > 0 && ids[count - 1] != id)
+        count--;
+    return count > 0;
+}
+
+void bus_port_shard_set(struct bus_port *p, struct cluster_shared *shared,
+                        const cluster_link_id *ids, unsigned count, bool complete)
+{
+    uint64_t route = complete ? CLUSTER_SHARD_DIRECT : 0;
+    for (unsigned i = 0; i < p->shard_count; i++) {
+        const struct bus_conn *c = conn_get(p, p->shard[i]);
+        if (c != NULL && c->link != NULL && !shard_has(ids, count, c->id))
+            atomic_store_explicit(&c->link->in_shard, false, memory_order_relaxed);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        const struct bus_conn *c = conn_get(p, ids[i]);
+        if (c == NULL || c->state != CONN_UP) {
+            route &= ~CLUSTER_SHARD_DIRECT;
+            continue;
+        }
+        atomic_store_explicit(&c->link->in_shard, true, memory_order_relaxed);
+        route |= UINT64_C(1) << (c->link->path - p->paths);
+    }
+    if (count != p->shard_count || memcmp(ids, p->shard, count * sizeof(*ids)) != 0)
+        atomic_fetch_add_explicit(&shared->shard_version, 1, memory_order_release);
+    memcpy(p->shard, ids, count * sizeof(*ids));
+    p->shard_count = count;
+    if (route != atomic_load_explicit(&shared->shard_route, memory_order_relaxed))
+        atomic_store_explicit(&shared->shard_route, route, memory_order_release);
+}
+
+static uint64_t count_take(_Atomic(uint64_t) *count)
+{
+    return atomic_exchange_explicit(count, 0, memory_order_relaxed);
+}
+
+void bus_port_counts_take(struct bus_port *p, uint64_t *sent, uint64_t *received)
+{
+    for (struct bus_path *path = p->paths; path < p->paths + p->lcore_count; path++) {
+        sent[BUS_PUBLISHSHARD] += count_take(&path->shard_sent);
+        received[BUS_PUBLISHSHARD] += count_take(&path->shard_received);
+        received[BUS_PUBLISH] += count_take(&path->publish_received);
+        bus_port_lost(p, count_take(&path->lost));
+    }
+}
+
 uint64_t bus_port_queued(const struct bus_port *p, cluster_link_id id)
 {
     const struct bus_conn *c = conn_get(p, id);
-    return c != NULL ? c->queued_bytes : 0;
+    if (c == NULL || c->link == NULL)
+        return 0;
+    return c->queued_bytes + atomic_load_explicit(&c->link->shard_bytes, memory_order_relaxed);
 }
 
 uint64_t bus_port_queued_all(const struct bus_port *p)
 {
-    return p->queued_bytes;
+    uint64_t bytes = p->queued_bytes;
+    for (unsigned i = 0; i < p->lcore_count; i++)
+        bytes += atomic_load_explicit(&p->paths[i].shard_bytes, memory_order_relaxed);
+    return bytes;
 }

@@ -14,10 +14,7 @@
 #include "bus_mail.h"
 #include "cluster.h"
 
-#define BUS_PORT_QUEUE_MAX (64u << 20)
-#define BUS_PORT_QUEUE_LEAST 65536 /* a lower limit would cut links that only gossip */
-/* A link that has taken nothing for so long, while its lcore ran, is not waited for. */
-#define BUS_PORT_PATIENCE_US 2000000
+#define BUS_PORT_SHARD_MAX 64 /* links that SPUBLISH can use without the control thread */
 
 struct bus_port;
 
@@ -29,7 +26,7 @@ struct bus_port_user {
     void (*failed)(void *arg, cluster_link_id id);
     /* It ended; nothing more of it comes. died: with its peer's process (STREAM_END_DIED). */
     void (*down)(void *arg, cluster_link_id id, bool died);
-    /* The message lives for the call, or until the user gives the frame back where it sets kept.
+    /* The message lives for the call, which may set the frame's accepted or refused.
      * True: its sender is a node of the cluster. */
     bool (*frame)(void *arg, cluster_link_id id, struct bus_frame *frame);
 };
@@ -55,6 +52,13 @@ void bus_port_close(struct bus_port *p, cluster_link_id id);
 void bus_port_send(struct bus_port *p, cluster_link_id id, struct cluster_frame *frame);
 /* Clients' messages that no link could take are told with those that are lost with one. */
 void bus_port_lost(struct bus_port *p, uint64_t messages);
+/* Tells the lcores which links lead to the other nodes of the shard, so that they send SPUBLISH
+ * there themselves. Unless the list is complete, they leave that to the control thread. */
+void bus_port_shard_set(struct bus_port *p, struct cluster_shared *shared,
+                        const cluster_link_id *ids, unsigned count, bool complete);
+/* Adds the messages that have bypassed the control thread since the last call to sent and received,
+ * which are indexed by type. */
+void bus_port_counts_take(struct bus_port *p, uint64_t *sent, uint64_t *received);
 /* Some link is half full, and moves: clients' messages wait until it has room. */
 bool bus_port_is_behind(struct bus_port *p);
 /* When the peer last took bytes with more behind them (as if the link's lcore had run ever since),

@@ -1,4 +1,4 @@
-/* Private to bus_link.c, bus_read.c and bus_write.c: one link's end on its lcore. */
+/* Private to this directory: one link's end on its lcore. */
 #pragma once
 #include <sys/queue.h>
 #include "bus_link.h"
@@ -13,7 +13,7 @@ struct bus_end {
     struct bus_link *link;
     struct bus_links *all;
     struct stream *stream; /* NULL: not opened, or ended */
-    TAILQ_ENTRY(bus_end) in_all, in_ready, in_starved, in_strangers;
+    TAILQ_ENTRY(bus_end) in_all, in_ready, in_starved, in_strangers, in_shard_list;
     bool connecting, known, eof, end_seen;
     bool ready, starved; /* in these lists */
     bool stranger;
@@ -26,7 +26,12 @@ struct bus_end {
     uint32_t lent_count;
     uint32_t waiting_count;
     struct bus_frame *waiting[BUS_WAITING_MAX];
+    uint32_t asked_count; /* clients' messages that control has */
+    bool trusted;         /* control has accepted a client's message from sender */
+    uint8_t sender[BUS_NAME_SIZE];
     /* Out. */
+    bool in_shard;
+    uint64_t half_full_ran_us; /* the queue of SPUBLISH frames was at most half full until then */
     struct bus_send *sending;         /* partly in the stream; NULL: none */
     uint32_t send_pos;                /* that many bytes of it */
     struct bus_queue frames, clients; /* not begun yet; clients' messages go last */
@@ -38,7 +43,12 @@ TAILQ_HEAD(bus_end_list, bus_end);
 
 struct bus_links {
     struct bus_links_config config;
-    struct bus_end_list all, ready, starved, strangers;
+    struct bus_end_list all, ready, starved, strangers, shard;
+    uint64_t shard_version; /* of that list */
+    /* The charge of sent messages, kept while a link is behind so that publishers wait. */
+    size_t withheld_bytes;
+    _Atomic(size_t) *withheld_from;
+    struct bus_frame *inbox, *inbox_last; /* lent messages that wait for delivery */
     uint32_t inbound_count, stranger_count;
     size_t bytes;           /* of framers and frames, but for large ones */
     struct bus_end *large;  /* whose framer is above BUS_FRAME_MAX */
@@ -74,6 +84,13 @@ void bus_frame_back(struct bus_frame *frame, void *links);
 /* The stream is gone: what waits goes to control (deliver) or is dropped, parts of frames go. */
 void bus_end_read_end(struct bus_end *e, bool deliver);
 void bus_frame_free(struct bus_links *l, struct bus_frame *frame);
+
+/* ---- bus_shard.c ---- */
+void bus_shard_leave(struct bus_end *e);
+/* Frees a frame that the lcore has built, when it is in the stream or dropped. */
+void bus_shard_sent(struct bus_end *e, struct bus_send *send);
+/* Lets publishers go on, unless a link is half full and moves. */
+void bus_shard_release(struct bus_links *l);
 
 /* ---- bus_write.c ---- */
 void bus_send_take(struct bus_send *send, void *links);

@@ -4,6 +4,8 @@
 #include "check.h"
 #include "metrics.h"
 
+#define DELIVER_AGAIN_US 100
+
 /* ---- lists ---- */
 
 void bus_end_ready(struct bus_end *e)
@@ -106,6 +108,7 @@ static void end_detach(struct bus_end *e, bool deliver)
     e->ready = false;
     unstarve(e);
     stranger_remove(e);
+    bus_shard_leave(e);
     bus_end_write_end(e);
     bus_end_read_end(e, deliver);
 }
@@ -275,6 +278,7 @@ struct bus_links *bus_links_new(const struct bus_links_config *config)
     TAILQ_INIT(&l->ready);
     TAILQ_INIT(&l->starved);
     TAILQ_INIT(&l->strangers);
+    TAILQ_INIT(&l->shard);
     return l;
 }
 
@@ -310,6 +314,7 @@ bool bus_links_run(struct bus_links *l)
     uint32_t steps = BUS_ROUND_STEPS;
     ran_note(l);
     strangers_cut(l);
+    bus_shard_release(l);
     for (struct bus_end *e; steps > 0 && (e = TAILQ_FIRST(&l->ready)) != NULL;) {
         TAILQ_REMOVE(&l->ready, e, in_ready);
         e->ready = false;
@@ -329,6 +334,8 @@ bool bus_links_answered(struct bus_links *l)
 uint64_t bus_links_deadline_us(const struct bus_links *l)
 {
     const struct bus_end *e = TAILQ_FIRST(&l->strangers);
+    if (l->inbox)
+        return l->round_us + DELIVER_AGAIN_US;
     return e ? e->silent_until_us : UINT64_MAX;
 }
 
@@ -341,6 +348,7 @@ void bus_links_end(struct bus_links *l)
         if (e->stream)
             bus_end_reset(e, STREAM_END_ABORTED);
     }
+    (void)bus_links_deliver(l);
 }
 
 void bus_links_free(struct bus_links *l)

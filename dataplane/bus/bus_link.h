@@ -11,6 +11,11 @@
  * frame that is on its way. So do control's own frames: clients' messages go when nothing else is
  * to be sent, so that neither a PING nor a vote waits behind a burst of them.
  *
+ * Clients' messages: control is asked about the first that arrive on a link. Once it has accepted
+ * one, further messages of that sender are delivered without it, until it refuses any frame of the
+ * link. Messages that wait for delivery count as not given back. Frames of SPUBLISH are built here,
+ * under the rules for send queues in controlplane/links/bus_port.h.
+ *
  * Bounds. A link whose messages control has not given back (BUS_LINK_LENT_MAX bytes) keeps two more
  * here, of successive PINGs only the newest (the others are answered all the same); then it is not
  * read until some come back. A link whose peer takes no PONGs (BUS_LINK_OUT_MAX bytes queued) is
@@ -21,6 +26,7 @@
  * BUS_STRANGER_FRAME_MAX bytes. */
 #pragma once
 #include "bus_mail.h"
+#include "cluster_mail.h"
 #include "cluster_view.h"
 #include "worker.h"
 
@@ -46,6 +52,8 @@ struct bus_links_config {
     struct stream *(*connect)(void *ctx, const uint8_t address[BUS_ADDRESS_SIZE], uint16_t port,
                               const struct stream_user_ops *user_ops, void *user);
     uint64_t (*offset)(void *ctx); /* of replication, as of now */
+    /* Delivers another node's message. Returns false if it must be offered again later. */
+    bool (*deliver)(void *ctx, const struct bus_message *m, uint64_t arrived_us);
     void *ctx;
 };
 
@@ -58,6 +66,11 @@ bool bus_links_accept(void *links, struct stream *s);
 /* Once per round of the loop, before commands: reads what has arrived, within the round's share.
  * True: something is left that needs no event. */
 bool bus_links_run(struct bus_links *l);
+/* Once per round, after commands: delivers the messages of other nodes' clients. Returns true if it
+ * has delivered any. */
+bool bus_links_deliver(struct bus_links *l);
+/* Sends an SPUBLISH on this lcore's links to the shard, and frees it. */
+void bus_links_publish(struct bus_links *l, struct cluster_publication *p);
 /* PONGs were queued since the last call: they need not wait for the end of the round. */
 bool bus_links_answered(struct bus_links *l);
 /* When bus_links_run() has to be called though nothing has arrived; UINT64_MAX: never. */

@@ -51,6 +51,9 @@ static bool may_read(struct bus_end *e)
     if (!e->stream || e->connecting || e->waiting_count == BUS_WAITING_MAX ||
         (e->undecided && e->lent_count > 0))
         return false;
+    /* Messages bypass control only when it has none of the link's, so let it catch up. */
+    if (e->trusted && e->asked_count > 0)
+        return false;
     /* While control sends, PONGs are put together and add nothing. */
     if (e->stream->out.len >= BUS_LINK_OUT_MAX && !bus_end_sends(e))
         return false;
@@ -103,6 +106,28 @@ void bus_frame_free(struct bus_links *l, struct bus_frame *frame)
     bus_ends_feed(l);
 }
 
+static void inbox_put(struct bus_links *l, struct bus_frame *frame)
+{
+    frame->behind = NULL;
+    *(l->inbox ? &l->inbox_last->behind : &l->inbox) = frame;
+    l->inbox_last = frame;
+}
+
+/* Takes a client's message for delivery, if control need not be asked about it. */
+static bool bypasses_control(struct bus_end *e, struct bus_frame *frame)
+{
+    struct bus_path *path = e->all->config.path;
+    const struct bus_header *h = &frame->message.header;
+    if (!e->trusted || e->asked_count > 0 || memcmp(h->sender, e->sender, BUS_NAME_SIZE) != 0)
+        return false;
+    atomic_fetch_add_explicit(h->type == BUS_PUBLISH ? &path->publish_received
+                                                     : &path->shard_received,
+                              1, memory_order_relaxed);
+    atomic_store_explicit(&e->link->heard_us, frame->arrived_us, memory_order_relaxed);
+    inbox_put(e->all, frame);
+    return true;
+}
+
 static void frame_lend(struct bus_end *e, struct bus_frame *frame)
 {
     struct bus_links *l = e->all;
@@ -113,6 +138,10 @@ static void frame_lend(struct bus_end *e, struct bus_frame *frame)
     if (frame->next)
         frame->next->prev = frame;
     l->lent = frame;
+    bool from_client = bus_type_is_publish(frame->message.header.type);
+    if (from_client && bypasses_control(e, frame))
+        return;
+    e->asked_count += from_client;
     bus_frame_post(frame);
 }
 
@@ -151,11 +180,10 @@ static void frame_accept(struct bus_end *e, struct bus_frame *frame)
     waiting_lend(e);
 }
 
-void bus_frame_back(struct bus_frame *frame, void *links)
+/* Ends the loan, and frees the frame. */
+static void frame_done(struct bus_links *l, struct bus_frame *frame)
 {
-    struct bus_links *l = links;
     struct bus_end *e = frame->link->lcore_state;
-    CHECK(e);
     if (frame->prev)
         frame->prev->next = frame->next;
     else
@@ -164,12 +192,43 @@ void bus_frame_back(struct bus_frame *frame, void *links)
         frame->next->prev = frame->prev;
     e->lent_count--;
     e->lent_bytes -= frame->message.frame.len;
-    if (frame->known && !e->known)
-        bus_end_known(e);
     bus_frame_free(l, frame);
     waiting_lend(e);
     bus_end_ready(e);
     bus_end_release(e);
+}
+
+void bus_frame_back(struct bus_frame *frame, void *links)
+{
+    struct bus_links *l = links;
+    struct bus_end *e = frame->link->lcore_state;
+    CHECK(e);
+    e->asked_count -= bus_type_is_publish(frame->message.header.type);
+    if (frame->known && !e->known)
+        bus_end_known(e);
+    if (!frame->known || frame->refused)
+        e->trusted = false;
+    if (!frame->accepted || l->ended) {
+        frame_done(l, frame);
+        return;
+    }
+    e->trusted = true;
+    memcpy(e->sender, frame->message.header.sender, BUS_NAME_SIZE);
+    inbox_put(l, frame);
+}
+
+bool bus_links_deliver(struct bus_links *l)
+{
+    const struct bus_links_config *config = &l->config;
+    unsigned count = 0;
+    for (struct bus_frame *frame; (frame = l->inbox) != NULL; count++) {
+        if (!l->ended && (count == BUS_ROUND_STEPS ||
+                          !config->deliver(config->ctx, &frame->message, frame->arrived_us)))
+            break;
+        l->inbox = frame->behind;
+        frame_done(l, frame);
+    }
+    return count > 0;
 }
 
 /* ---- what is not to be believed ---- */

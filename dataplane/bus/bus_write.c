@@ -86,7 +86,10 @@ static void send_finish(struct bus_end *e, bool dropped)
     e->sending = NULL;
     e->send_pos = 0;
     send->dropped = dropped;
-    bus_send_give_back(send);
+    if (send->own)
+        bus_shard_sent(e, send);
+    else
+        bus_send_give_back(send);
 }
 
 void bus_end_flush(struct bus_end *e)

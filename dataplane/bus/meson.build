@@ -1,6 +1,6 @@
 inc_bus = include_directories('.')
 
-bus_lib = static_library('bus', 'bus_link.c', 'bus_read.c', 'bus_write.c',
+bus_lib = static_library('bus', 'bus_link.c', 'bus_read.c', 'bus_shard.c', 'bus_write.c',
   include_directories: inc_bus,
   dependencies: session_dep)
 
@@ -17,7 +17,7 @@ bus_peers_dep = declare_dependency(link_with: [bus_peers_lib, test_stream_lib],
   dependencies: bus_dep)
 
 if cmocka.found()
-  foreach name : ['bus_life', 'bus_link']
+  foreach name : ['bus_life', 'bus_link', 'bus_publish']
     test('bus/' + name,
       executable(name + '_test', name + '_test.c', 'testing/bus_bench.c',
                  link_with: test_stream_lib,

@@ -81,6 +81,7 @@ node_race_tests += {
   'strings/string_race': files('strings/string_race_test.c'),
   'streams/stream_race': files('streams/stream_race_test.c'),
   'scripts/function_race': files('scripts/function_race_test.c'),
+  'sessions/catch_up_race': files('sessions/catch_up_race_test.c'),
   'scripts/script_race': files('scripts/script_race_test.c'),
   'scripts/script_end_race': files('scripts/script_end_race_test.c'),
   'sessions/session_race': files('sessions/session_race_test.c'),

@@ -56,7 +56,6 @@ static inline bool batch_lets_run(struct batch *b, struct batch_item *item)
     if (likely_false(item->input->held || flags & over))
         return false;
     if (likely_false(flags & (SESSION_PARKED | SESSION_PAUSED) || b->late)) {
-        b->has_deferred |= b->late;
         batch_hold(item->input, item->start);
         return false;
     }
@@ -301,7 +300,7 @@ uint32_t batch_run(struct lcore *l)
     if (!b->cut)
         b->commands_left = BATCH_ROUND_COMMANDS;
     b->cut = false;
-    b->late = b->has_deferred = false;
+    b->late = false;
     BATCH_STAGE(BATCH_BEGIN);
     for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
         struct session *s = session_queue_take(&l->ready);
@@ -318,9 +317,6 @@ uint32_t batch_run(struct lcore *l)
     b->cut = b->cut && waiting > 0 && executed < b->commands_left && !b->late;
     if (b->cut)
         b->commands_left -= executed;
-    else
-        atomic_store_explicit(&l->worker.lag.has_deferred, waiting > 0 || b->has_deferred,
-                              memory_order_relaxed);
     batch_ahead_set(b, b->late ? executed : BATCH_COMMANDS);
     return executed;
 }

@@ -41,7 +41,6 @@ struct batch {
     /* the last session that ran a command outside the GET and SET fast paths */
     const struct session *other;
     bool late; /* until_tsc has passed: the remaining commands wait for the next iteration */
-    bool has_deferred; /* some commands were deferred for that reason */
     uint32_t ahead;    /* commands parsed before they are executed; at most BATCH_COMMANDS */
 };
 

@@ -38,7 +38,6 @@ struct idle *idle_new(struct lcore *l)
         idle_free(i);
         return NULL;
     }
-    l->worker.lag.wake_fd = i->epoll_fd;
     return i;
 }
 
@@ -74,16 +73,30 @@ static void idle_follow_port(struct idle *i)
     }
 }
 
+/* The epoll set is also readable for mail, which is no input, so the port's descriptor is better.
+ */
+int idle_input_fd(const struct idle *i)
+{
+    const struct lcore *l = i->lcore;
+    if (l->local.count == 0)
+        return l->config.queue->wake_fd;
+    return i->port_fd >= 0 ? i->epoll_fd : -1;
+}
+
 static void idle_wait(const struct idle *i, uint64_t timeout_us, bool port_wakes)
 {
     struct lag *lag = &i->lcore->worker.lag;
     struct timespec t = {(time_t)(timeout_us / 1000000), (long)(timeout_us % 1000000) * 1000};
     struct pollfd any = {.fd = i->epoll_fd, .events = POLLIN};
     qsbr_offline();
+    if (port_wakes)
+        lag_rest(lag, idle_input_fd(i));
+    if (lag->unprobed)
+        lag_probe(&i->lcore->worker, clock_now_us());
     /* Not epoll_pwait2(): older kernels and containers' filters do not have it. */
-    atomic_store(&lag->asleep, port_wakes);
     (void)ppoll(&any, 1, &t, NULL);
-    atomic_store(&lag->asleep, false);
+    if (!(i->lcore->config.queue->info->caps & PORT_SLOW))
+        lag_wake(lag); /* the descriptor is about to be disarmed */
     lcore_online(i->lcore);
 }
 

@@ -21,6 +21,9 @@ struct idle *idle_new(struct lcore *l); /* NULL: no epoll to be had */
 void idle_free(struct idle *i);
 /* Returns the epoll set on which the lcore sleeps. Any event in it ends the sleep. */
 int idle_epoll_fd(const struct idle *i);
+/* Returns a descriptor that is readable while packets or local clients' requests wait, or -1. Only
+ * a PORT_SLOW port's descriptor works without being armed. */
+int idle_input_fd(const struct idle *i);
 /* Called after a round; had_work = it did something. May sleep, at most until lcore_deadline_us().
  */
 void idle_step(struct idle *i, bool had_work);

@@ -7,6 +7,7 @@
 #include "addresses.h"
 #include "batch.h"
 #include "bus_link.h"
+#include "clock.h"
 #include "check.h"
 #include "export.h"
 #include "idle.h"
@@ -20,6 +21,7 @@
 #include "repl_log.h"
 #include "session.h"
 #include "steer.h"
+#include "subscribe.h"
 #include "slot_drop.h"
 #include "tls_stream.h"
 #include "worker_tables.h"
@@ -104,6 +106,20 @@ static uint64_t bus_offset(void *ctx)
     return repl_log_end(node->repl_log);
 }
 
+static bool bus_deliver(void *ctx, const struct bus_message *m, uint64_t arrived_us)
+{
+    const struct publication pub = {.channel = m->publish.channel,
+                                    .message = m->publish.message,
+                                    .sharded = m->header.type == BUS_PUBLISHSHARD};
+    return publish_from_cluster(&((struct lcore *)ctx)->worker, &pub, arrived_us);
+}
+
+static void shard_publish(struct mail *mail, void *worker)
+{
+    bus_links_publish(container_from(worker, struct lcore, worker)->bus,
+                      container_from(mail, struct cluster_publication, mail));
+}
+
 static bool lcore_build_bus(struct lcore *l)
 {
     const struct lcore_config *c = &l->config;
@@ -115,7 +131,9 @@ static bool lcore_build_bus(struct lcore *l)
                                    .publish_max = c->bus_publish_max,
                                    .connect = bus_connect,
                                    .offset = bus_offset,
+                                   .deliver = bus_deliver,
                                    .ctx = l};
+    c->node->shard_publish = shard_publish;
     l->bus = bus_links_new(&bus);
     if (l->bus == NULL)
         return false;
@@ -153,6 +171,9 @@ static bool lcore_build_worker(struct lcore *l)
     w->id = l->config.id;
     w->node = l->config.node;
     w->config = config_get();
+    CHECK(w->id < BACKLOG_CLUSTER);
+    if (w->node->lcore_count > 1)
+        w->recent.clock = clock_now_us;
     rng_seed(&w->rng, l->config.seed);
     w->ks = ks_new(l->config.keyspace, w->id, l->config.seed ^ 0x9e3779b97f4a7c15u);
     if (w->ks != NULL)

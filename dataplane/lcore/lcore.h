@@ -55,7 +55,6 @@ struct lcore {
     struct batch *batch;
     struct idle *idle;
     struct session_queue ready;       /* sessions with bytes to parse */
-    uint64_t turn_us;                 /* when the round began that batch_run() is at */
     struct link_stream *link_streams; /* link_stream.h: all of this lcore */
     struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */

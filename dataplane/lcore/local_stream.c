@@ -415,6 +415,7 @@ void local_streams_add(struct local_streams *set, struct local_socket *socket)
     list_init(&ls->to_write);
     list_append(&set->open, &ls->in_set);
     set->active_us = set->worker->now_us;
+    lag_forwarded(&set->worker->lag, set->worker->now_us, socket->accepted_us);
     if (set->count++ == 0)
         set->polled_us = set->sweep_us = set->served_us = set->worker->now_us;
     struct stream *stream = stream_watch(ls, EPOLL_CTL_ADD, false) ? stream_secure(ls) : NULL;

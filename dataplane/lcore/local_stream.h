@@ -75,7 +75,7 @@ static inline bool local_streams_pending(const struct local_streams *set)
             set->writing.next != &set->writing);
 }
 
-/* Limits a time for lag_served() to the time up to which local input has been read. */
+/* Limits a time for lag_turn_begin() to the time up to which local input has been read. */
 static inline uint64_t local_streams_served_us(const struct local_streams *set, uint64_t round_us)
 {
     return set->count > 0 && set->served_us < round_us ? set->served_us : round_us;

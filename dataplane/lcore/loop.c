@@ -37,6 +37,7 @@
 #include "slot_stats.h"
 #include "snapshot.h"
 #include "steer.h"
+#include "subscribe.h"
 #include "tcp_orphan.h"
 #include "tls_stream.h"
 #include "work.h"
@@ -127,12 +128,14 @@ static uint16_t lcore_receive_burst(struct lcore *l)
 static bool lcore_receive(struct lcore *l)
 {
     struct rte_mbuf *frames[RX_BURST];
+    lag_wake(&l->worker.lag);
     uint16_t received = lcore_receive_burst(l);
     for (unsigned i = 1; l->bus != NULL && received == rx_burst(l) && i < RX_BURSTS_BUS; i++)
         received = lcore_receive_burst(l);
     uint16_t steered = steer_receive(l, frames, RX_BURST);
     if (steered > 0)
         netif_input(l->net, frames, steered);
+    lag_received(&l->worker.lag, l->worker.now_us, received < rx_burst(l) && steered < RX_BURST);
     return received + steered > 0;
 }
 
@@ -152,6 +155,8 @@ static bool lcore_send(struct lcore *l, bool work)
 {
     uint64_t bytes_out = tcp_stats(l->tcp)->bytes_out;
     uint64_t frames = l->net->stats->tx_frames; /* tcp_flush() may transmit, too */
+    if (likely_false(l->worker.lag.unprobed) && l->worker.now_us >= l->worker.lag.probe_due_us)
+        lag_probe(&l->worker, clock_now_us());
     aof_wait(&l->worker);
     if (likely_false(l->worker.tls_waits))
         tls_flush(l->worker.tls);
@@ -246,6 +251,7 @@ static bool lcore_cron(struct lcore *l)
     work_follow_busy(&l->worker);
     slot_stats_follow(&l->worker);
     hotkeys_cron(&l->worker);
+    recent_trim(&l->worker);
     defrag_cycle_cron(&l->defrag, l->worker.ks, l->config.id, l->worker.now_us);
     if (!paused &&
         !atomic_load_explicit(&l->worker.node->active_expire_off, memory_order_relaxed)) {
@@ -328,6 +334,26 @@ static bool lcore_defrag(struct lcore *l)
     return !paused;
 }
 
+/* A turn of the clients takes several iterations if their batch is cut. */
+static bool lcore_commands(struct lcore *l)
+{
+    struct worker *w = &l->worker;
+    if (!batch_is_cut(l->batch))
+        lag_turn_begin(&w->lag, local_streams_served_us(&l->local, w->now_us));
+    bool work = batch_run(l) > 0;
+    w->publisher = 0;
+    if (likely_false(w->new_subscriptions))
+        subscriptions_catch_up(w);
+    if (batch_is_cut(l->batch))
+        return work;
+    bool deferred = session_queue_count(&l->ready) > 0;
+    lag_turn_end(&w->lag, w->now_us, deferred);
+    /* Behind a kernel port, sending a reply often hands the CPU to the client. */
+    if (l->config.queue->info->caps & PORT_SLOW && !deferred && !local_streams_pending(&l->local))
+        lag_rest(&w->lag, idle_input_fd(l->idle));
+    return work;
+}
+
 bool lcore_round(struct lcore *l)
 {
     uint64_t start = l->stage_tsc = clock_tsc();
@@ -349,12 +375,10 @@ bool lcore_round(struct lcore *l)
         if (bus_links_answered(l->bus))
             work |= lcore_send(l, work);
     }
-    if (!batch_is_cut(l->batch))
-        l->turn_us = local_streams_served_us(&l->local, l->worker.now_us);
-    bool served = batch_run(l) > 0;
+    bool served = lcore_commands(l);
     work |= served;
-    if (!batch_is_cut(l->batch))
-        lag_served(&l->worker.lag, l->turn_us);
+    if (l->bus != NULL) /* after the commands: an earlier SUBSCRIBE gets these messages */
+        work |= bus_links_deliver(l->bus);
     blocking_run(&l->worker);
     if (l->worker.follower != NULL)
         work |= follower_run(&l->worker);

@@ -5,12 +5,14 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "backlog.h"
 #include "config.h"
 #include "keyspace.h"
 #include "lag.h"
 #include "load_progress.h"
 #include "mailbox.h"
 #include "metrics.h"
+#include "recent.h"
 #include "replication_shared.h"
 #include "rng.h"
 
@@ -69,8 +71,8 @@ struct node {
     struct load_progress load;
     /* A client's PUBLISH for the other nodes; runs on the control thread; set with cluster. */
     void (*cluster_publish)(struct mail *mail, void *control);
-    _Atomic(size_t) cluster_in_flight_bytes; /* of such mail */
-    struct lag_wait cluster_lag;    /* of the control thread, for messages of other nodes */
+    /* An SPUBLISH; runs on an lcore that has a link to the shard. */
+    void (*shard_publish)(struct mail *mail, void *worker);
     struct cluster_shared *cluster; /* cluster_view.h; NULL: cluster-enabled no */
     struct repl_shared repl;        /* common/replication_shared.h */
     /* Mail of a replica's seat; runs on the control thread. */
@@ -84,6 +86,10 @@ struct node {
     struct script_store *scripts;         /* scripts/script_store.h */
     _Atomic(uint32_t) exports;            /* slot migrations that read the replication log */
     _Atomic(uint32_t) slot_drops[SLOTS];  /* unfinished orders: exec/jobs/slot_drop.h */
+    /* Of messages for other nodes (common/mail/cluster_mail.h): how many are at the control thread,
+     * by a hash of their publisher's ID, and the bytes of all. */
+    _Atomic(uint32_t) cluster_at_control[256];
+    _Atomic(size_t) cluster_in_flight_bytes;
 };
 
 enum node_holds {
@@ -150,6 +156,10 @@ struct worker {
     /* Messages in the mailbox; w: publishers, any lcore. */
     _Alignas(64) _Atomic(size_t) publish_in_flight_bytes;
     struct lag lag;
+    struct recent recent;
+    struct backlog backlog;
+    uint64_t publisher;     /* the ID of the client whose command may publish now; 0: none */
+    bool new_subscriptions; /* subscriptions_catch_up() has something to do */
     /* Like connect, but tls-replication decides about TLS. */
     struct stream *(*connect_replication)(struct worker *w, const uint8_t address[16],
                                           uint16_t port, const struct stream_user_ops *user_ops,

@@ -117,6 +117,24 @@ def bursts(ours, redis, pairs):
         expect("messages of %r that were lost" % node, lost(node), 0)
 
 
+def shard_messages_are_counted_and_ordered(sender, receiver):
+    """PUBLISH passes the control thread and SPUBLISH does not, yet a client's messages stay in order."""
+    channel = channel_of(sender)
+    expect("shard messages sent", sender.info()["cluster_stats_messages_publishshard_sent"], str(len(BURST)))
+    expect("shard messages received", receiver.info()["cluster_stats_messages_publishshard_received"], str(len(BURST)))
+    subscriber, publisher = (Client(n.host, n.port, timeout=60) for n in (receiver, sender))
+    subscriber.call("SUBSCRIBE", channel)
+    subscriber.call("SSUBSCRIBE", channel)
+    commands = ["SPUBLISH", "PUBLISH", "SPUBLISH"]
+    for _ in range(20):
+        publisher.send_raw(b"".join(encode((command, channel, m)) for command, m in zip(commands, BURST)))
+        for _ in commands:
+            publisher.read()
+        expect("mixed messages", [subscriber.read()[2] for _ in commands], BURST[:len(commands)])
+    subscriber.close()
+    publisher.close()
+
+
 def one_node_stalls(ours, redis):
     publisher, stalled = ours[0], ours[3]
     others = [n for n in ours + redis if n is not stalled]
@@ -139,6 +157,7 @@ def main():
         try:
             pairs = shards(ours, redis)
             bursts(ours, redis, pairs)
+            shard_messages_are_counted_and_ordered(*pairs[1])
             one_node_stalls(ours, redis)
         finally:
             end_stock(redis)

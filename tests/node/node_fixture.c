@@ -44,6 +44,7 @@ struct quiet_queue {
 
 struct node_fixture {
     struct node node;
+    bool stalled[NODE_LCORES_MAX];
     struct mailbox control;
     struct port_memory *port;
     struct flow_steering steering;
@@ -244,7 +245,13 @@ static void node_round(struct node_fixture *f)
     if (f->behind.carry != NULL)
         f->behind.carry(port_memory_queue(f->port, 0, 0));
     for (unsigned i = 0; i < f->lcore_count; i++)
-        (void)lcore_round(f->lcores[i]);
+        if (!f->stalled[i])
+            (void)lcore_round(f->lcores[i]);
+}
+
+void node_stall(struct node_fixture *f, unsigned lcore, bool stalled)
+{
+    f->stalled[lcore] = stalled;
 }
 
 struct worker *node_worker(struct node_fixture *f, unsigned lcore)

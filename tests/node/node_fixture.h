@@ -30,6 +30,8 @@ extern const uint8_t node_rss_key[40];
 /* Has that lcore open a connection to the clients' side: whether it was answered. */
 bool node_connects(struct node_fixture *f, unsigned lcore);
 struct worker *node_worker(struct node_fixture *f, unsigned lcore);
+/* While it is stalled, the rounds leave that lcore out. */
+void node_stall(struct node_fixture *f, unsigned lcore, bool stalled);
 /* What main/ does when the lcores have left. */
 void node_read_last_mail(struct node_fixture *f);
 /* Connections that clients opened and that the lcore took. */

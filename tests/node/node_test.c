@@ -21,6 +21,11 @@
 #include "qsbr.h"
 #include "test_eal.h"
 
+static bool is_behind(const struct worker *w)
+{
+    return lag_horizon_us(&w->lag) < w->now_us;
+}
+
 static void test_ping(void **state)
 {
     struct peer *p = peer_open(*state);
@@ -110,19 +115,50 @@ static void test_who_had_no_turn_is_told_of(void **state)
     }
     for (int i = 0; i < PEERS; i++)
         peers[i] = peer_open(*state);
-    assert_false(atomic_load(&w->lag.has_deferred));
+    assert_false(is_behind(w));
     for (int i = 0; i < PEERS; i++)
         peer_send(peers[i], request, sizeof(request) - 1);
     for (int i = 0; i < 10; i++) {
         peer_rounds(peers[0], 1);
-        told |= atomic_load(&w->lag.has_deferred);
+        told |= is_behind(w);
     }
     assert_true(told);
     for (int i = 0; i < PEERS; i++)
         peer_expect(peers[i], reply);
-    assert_false(atomic_load(&w->lag.has_deferred));
+    assert_false(is_behind(w));
     for (int i = 0; i < PEERS; i++)
         peer_close(peers[i]);
+}
+
+static struct peer *peer_open_on(struct node_fixture *f, unsigned lcore)
+{
+    for (;;) {
+        uint64_t before = node_accepted(f, lcore);
+        struct peer *p = peer_open(f);
+        PEER_SAYS(p, "PING\r\n", "+PONG\r\n");
+        if (node_accepted(f, lcore) > before)
+            return p;
+        peer_close(p);
+    }
+}
+
+/* The SUBSCRIBE waits in the stalled lcore's ring. */
+static void test_publishers_do_not_wait_for_a_stalled_lcore(void **state)
+{
+    struct peer *publisher = peer_open_on(*state, 0), *subscriber = peer_open_on(*state, 1);
+    PEER_SAYS(publisher, "PUBLISH x early\r\n", ":0\r\n");
+    peer_rounds(publisher, 2);
+    node_stall(*state, 1, true);
+    peer_send(subscriber, "SUBSCRIBE x\r\n", 13);
+    peer_rounds(publisher, 2);
+    PEER_SAYS(publisher, "PUBLISH x 1\r\nEVAL \"return redis.call('PUBLISH', 'x', 2)\" 0\r\n",
+              ":0\r\n:0\r\n");
+    node_stall(*state, 1, false);
+    peer_expect(subscriber, "*3\r\n$9\r\nsubscribe\r\n$1\r\nx\r\n:1\r\n"
+                            "*3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$1\r\n1\r\n"
+                            "*3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$1\r\n2\r\n");
+    peer_close(publisher);
+    peer_close(subscriber);
 }
 
 /* Values larger than any window, both ways. */
@@ -366,6 +402,8 @@ int main(void)
         cmocka_unit_test(test_configuration_behind_a_wait),
         /* Two lcores behind one queue that steers nothing: half of the flows go over the ring. */
         cmocka_unit_test_setup_teardown(test_ping, node_setup_two, node_teardown),
+        cmocka_unit_test_setup_teardown(test_publishers_do_not_wait_for_a_stalled_lcore,
+                                        node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_large_values, node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_mail_to_an_lcore_that_has_left, node_setup_two,
                                         node_teardown),

@@ -7,7 +7,6 @@
 #include "check.h"
 #include "clock.h"
 #include "cluster_handover.h"
-#include "cluster_messages.h"
 #include "cluster_view_ack.h"
 #include "cluster_settings.h"
 #include "cluster_shell_private.h"
@@ -27,7 +26,6 @@
 #define SLOW_SAVE_US 200000    /* from here on, a save of nodes.conf is logged */
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
-#define DELIVER_AGAIN_US 20    /* those that lcores are not ready for */
 
 /* What was published before and may still be read. */
 struct retired {
@@ -252,7 +250,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         repl_shell_empty(s->replication, s->host.delete_all, s->host.arg);
         return;
     case CLUSTER_ACTION_DELIVER:
-        cluster_messages_received(&s->messages, s->frame);
+        s->frame->accepted = true;
         return;
     case CLUSTER_ACTION_LOG:
         tell(a);
@@ -296,6 +294,31 @@ static void lease_renew(struct cluster_shell *s, enum cluster_event_kind kind, u
     atomic_store_explicit(&s->host.shared->lease_until_us, s->lease_until_us, memory_order_relaxed);
 }
 
+/* Takes the counts of the clients' messages that the lcores have sent and received themselves. */
+static void counts_take(struct cluster_shell *s)
+{
+    uint64_t sent[BUS_TYPE_COUNT] = {0}, received[BUS_TYPE_COUNT] = {0};
+    bus_port_counts_take(s->port, sent, received);
+    cluster_counts_add(s->cluster, sent, received);
+}
+
+/* Listing the shard's links takes a pass over all nodes, so the frequent events cause it only if
+ * they publish a view. Any other change is found by the next tick, or before a client can learn of
+ * it. A node that yields has no PONG, from which the lcores would take the header. */
+static void shard_follow(struct cluster_shell *s, enum cluster_event_kind kind)
+{
+    cluster_link_id ids[BUS_PORT_SHARD_MAX];
+    unsigned count;
+    bool due = kind != CLUSTER_EVENT_FRAME && kind != CLUSTER_EVENT_PUBLISH;
+    for (size_t i = 0; i < s->actions.count && !due; i++)
+        due = s->actions.items[i].kind == CLUSTER_ACTION_VIEW;
+    if (!due)
+        return;
+    bool complete = cluster_shard_links(s->cluster, ids, BUS_PORT_SHARD_MAX, &count);
+    bus_port_shard_set(s->port, s->host.shared, ids, count,
+                       complete && cluster_pong_get(s->host.shared) != NULL);
+}
+
 void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event)
 {
     uint64_t now_us = clock_now_us();
@@ -305,7 +328,10 @@ void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event)
     CHECK(!s->stepping);
     s->stepping = true;
     s->steps++;
+    if (event->kind == CLUSTER_EVENT_TICK || event->kind == CLUSTER_EVENT_ADMIN)
+        counts_take(s);
     cluster_step(s->cluster, event, &s->actions);
+    shard_follow(s, event->kind);
     sync_shell_stepped(s);
     for (size_t i = 0; i < s->actions.count; i++)
         act(s, &s->actions.items[i], now_us);
@@ -394,7 +420,9 @@ static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)
         .now_us = needs_exact_time(&frame->message) ? 0 : frame->arrived_us,
         .frame = {.link = id, .message = &frame->message, .answered = frame->answered}};
     s->frame = frame;
+    uint64_t refused = cluster_counts_get(s->cluster)->frames_refused;
     cluster_shell_step(s, &event);
+    frame->refused = cluster_counts_get(s->cluster)->frames_refused != refused;
     catch_up(s, &frame->message.header, frame->arrived_us);
     struct cluster_peer peer;
     const uint8_t *sender = frame->message.header.sender;
@@ -440,15 +468,23 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
 
 void cluster_shell_publish(struct cluster_shell *s, struct cluster_publication *p)
 {
-    cluster_messages_put(&s->messages, p);
+    p->next = NULL;
+    *(s->messages != NULL ? &s->messages_last->next : &s->messages) = p;
+    s->messages_last = p;
+}
+
+static struct cluster_publication *message_pop(struct cluster_shell *s)
+{
+    struct cluster_publication *p = s->messages;
+    s->messages = p->next;
+    return p;
 }
 
 /* As fast as the links carry them: those that wait hold the publishers back. */
 static void publish(struct cluster_shell *s)
 {
-    for (unsigned i = 0; i < PUBLISH_BURST && s->messages.out && !bus_port_is_behind(s->port);
-         i++) {
-        struct cluster_publication *p = cluster_messages_pop(&s->messages);
+    for (unsigned i = 0; i < PUBLISH_BURST && s->messages && !bus_port_is_behind(s->port); i++) {
+        struct cluster_publication *p = message_pop(s);
         struct cluster_event event = {
             .kind = CLUSTER_EVENT_PUBLISH,
             .publish = {.channel = p->channel, .message = p->message, .sharded = p->sharded}};
@@ -534,9 +570,7 @@ static void tick(struct cluster_shell *s, uint64_t now_us)
 void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
 {
     bus_port_tick(s->port, now_us);
-    s->round_us = now_us;
     publish(s);
-    cluster_messages_deliver(&s->messages);
     atomic_store_explicit(&s->host.shared->links_bytes, bus_port_queued_all(s->port),
                           memory_order_relaxed);
     owed_settle(s);
@@ -586,10 +620,8 @@ uint64_t cluster_shell_next_us(struct cluster_shell *s)
     uint64_t next_us = cluster_next_us(s->cluster);
     if (reply_cache_next_us(&s->reply_cache) < next_us)
         next_us = reply_cache_next_us(&s->reply_cache);
-    if (s->messages.out != NULL && !bus_port_is_behind(s->port))
+    if (s->messages != NULL && !bus_port_is_behind(s->port))
         return 0;
-    if (s->messages.in != NULL)
-        return s->round_us + DELIVER_AGAIN_US;
     if (s->catches_up_until_us > s->standing_due_us && s->standing_due_us < next_us)
         next_us = s->standing_due_us;
     return next_us;
@@ -620,7 +652,6 @@ struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct 
     s->host = *host;
     s->control = control;
     s->retired_end = &s->retired;
-    cluster_messages_init(&s->messages, host->deliver, host->arg);
     cluster_actions_init(&s->actions);
     s->port = bus_port_new(control, &bus_user, s);
     s->seen = cluster_view_ack_new(control, on_seen, s);
@@ -681,7 +712,8 @@ void cluster_shell_stop(struct cluster_shell *s)
     migration_shell_stop(s);
     replica_query_cancel(&s->handover.query);
     cluster_step_down_end(&s->step_down);
-    cluster_messages_drop(&s->messages);
+    while (s->messages != NULL)
+        cluster_publication_free(message_pop(s));
     cluster_view_ack_stop(s->seen);
     if (s->writer != NULL)
         nodes_writer_stop(s->writer);

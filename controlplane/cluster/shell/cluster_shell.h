@@ -41,8 +41,6 @@ struct cluster_host {
     void (*aof_vouch)(void *arg, bool vouched, int position_fd);
     /* As in struct cluster_env. May be NULL. */
     bool (*diverged)(void *arg, const char *ip, unsigned port);
-    /* A message of another node, for the clients of this one: as in cluster_messages.h. Copied. */
-    bool (*deliver)(void *arg, const struct cluster_publish *message, uint64_t *asked_us);
 };
 
 #define CLUSTER_SHELL_ERROR_SIZE 768

@@ -2,7 +2,7 @@
 #pragma once
 #include "bus_port.h"
 #include "cluster_handover.h"
-#include "cluster_messages.h"
+#include "cluster_mail.h"
 #include "cluster_settings.h"
 #include "cluster_shell.h"
 #include "cluster_step_down.h"
@@ -28,10 +28,11 @@ struct cluster_shell {
     struct role_reply role_reply;
     struct reply_cache reply_cache;
     uint64_t steps; /* of the state machine so far */
-    struct cluster_messages messages;
+    /* Clients' messages that wait for room on the links, oldest first. Bound: cluster_mail.h. */
+    struct cluster_publication *messages, *messages_last;
     struct bus_frame *frame; /* of this step */
     uint64_t request_id;
-    uint64_t tick_due_us, round_us;
+    uint64_t tick_due_us;
     struct repl_shell *replication; /* NULL: none, in tests */
     char following_id[BUS_NAME_SIZE + 1];
     struct cluster_replication standing; /* as the state knows it */

@@ -1,6 +1,6 @@
 inc_cluster_shell = include_directories('.')
 
-cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'cluster_messages.c', 'cluster_view_ack.c',
+cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'cluster_view_ack.c',
   'cluster_settings.c', 'cluster_shell.c', 'cluster_shell_shutdown.c', 'cluster_step_down.c',
   'cluster_yield.c', 'migration_shell.c', 'replica_query.c', 'cluster_shell_state.c',
   'incarnation.c', 'incarnation_file.c', 'reply_cache.c', 'role_reply.c', 'sync_shell.c',
@@ -11,7 +11,7 @@ cluster_shell_dep = declare_dependency(include_directories: inc_cluster_shell, l
   dependencies: replication_shell_dep)
 
 if cmocka.found()
-  foreach name : ['cluster_messages', 'cluster_view_ack', 'cluster_yield']
+  foreach name : ['cluster_view_ack', 'cluster_yield']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', dependencies: [cluster_shell_dep, cmocka]),
       suite: 'unit')

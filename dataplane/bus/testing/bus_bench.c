@@ -32,6 +32,7 @@ static void on_frame(struct bus_frame *frame, void *control_end)
     bench.seen[bench.frame_count++] = (struct bus_seen){h->type, frame->answered, frame->arrived_us,
                                                         h->current_epoch, frame->message.frame.len};
     frame->known = bench.known;
+    frame->accepted = bench.accepts && bus_type_is_publish(h->type);
     if (bench.hold)
         bench.held[bench.held_count++] = frame;
     else
@@ -56,6 +57,7 @@ void bench_run(void)
     while (more) {
         bench_run_mail();
         more = bus_links_run(bench.links);
+        more |= bus_links_deliver(bench.links);
         bus_links_validate(bench.links);
     }
     bench_run_mail();
@@ -101,6 +103,15 @@ static uint64_t offset_now(void *ctx)
     return bench.offset;
 }
 
+static bool deliver(void *ctx, const struct bus_message *m, uint64_t arrived_us)
+{
+    size_t count = strlen(bench.delivered);
+    CHECK(count + 1 < sizeof(bench.delivered));
+    if (!bench.subscribers_full)
+        bench.delivered[count] = (char)('0' + m->publish.message.len);
+    return !bench.subscribers_full;
+}
+
 /* The PONG of ours: plain with epoch 1, full with epoch 2. */
 static void pong_publish(void)
 {
@@ -139,7 +150,8 @@ int bench_set_up(void **state)
                                       .shared = &bench.shared,
                                       .publish_max = 8u << 20,
                                       .connect = connect_to,
-                                      .offset = offset_now};
+                                      .offset = offset_now,
+                                      .deliver = deliver};
     bench.links = bus_links_new(&config);
     CHECK(bench.links);
     bus_links_path(bench.links, &bench.path);

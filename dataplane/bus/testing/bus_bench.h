@@ -26,9 +26,12 @@ extern struct bus_bench {
     unsigned stream_count;
     bool refuse_connect;
     uint64_t offset;
+    bool subscribers_full; /* messages cannot be delivered */
+    char delivered[64];    /* the length of each delivered message, as a digit */
     /* What control does and has seen. */
     bool hold;             /* it keeps the frames */
     bool known;            /* it calls their senders known */
+    bool accepts;          /* it accepts clients' messages */
     struct bus_link *link; /* the last that connected */
     unsigned connected, gone, released, sent, dropped;
     enum stream_end why;

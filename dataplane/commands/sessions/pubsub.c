@@ -156,10 +156,8 @@ static void publish_slowly(struct call *c, const struct publication *pub, const 
  * committed. */
 static bool publish_later(struct call *c, const struct publication *pub)
 {
-    if (call_defers_publish(c, pub)) {
-        c->worker->lag.script_published_us = c->worker->now_us;
+    if (call_defers_publish(c, pub))
         return true;
-    }
     if (!gate_holds(c->worker))
         return false;
     if (!call_is_nested(c))
@@ -170,8 +168,7 @@ static bool publish_later(struct call *c, const struct publication *pub)
 
 static void publish_as(struct call *c, bool sharded)
 {
-    const struct publication pub = {
-        .channel = c->argv[1], .message = c->argv[2], .sharded = sharded};
+    struct publication pub = {.channel = c->argv[1], .message = c->argv[2], .sharded = sharded};
     struct audience a;
     if (!c->worker->node->cluster) {
         call_says_always(c);
@@ -179,8 +176,11 @@ static void publish_as(struct call *c, bool sharded)
         reply_error(c->reply, "ERR Publish message is too large for the cluster bus");
         return;
     }
+    bool later = publish_later(c, &pub);
+    if (!later)
+        publish_begin(c->worker, &pub);
     audience_begin(&a, c->worker->node, &pub);
-    if (publish_later(c, &pub)) {
+    if (later) {
         while (!audience_go_on(&a, &pub))
             continue;
         reply_i64(c->reply, (int64_t)a.receivers);

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <cmocka.h>
 #include "channels.h"
+#include "cluster_mail.h"
+#include "cluster_view.h"
 #include "delivery.h"
 #include "subscribe.h"
 #include "test_node.h"
@@ -306,8 +308,8 @@ static void publishers_may_leave_meanwhile(void **state)
     assert_int_equal(crowd_has(), CROWD);
 }
 
-/* Transactions cannot wait; the next one can. */
-static void a_backlog_holds_publishers_back(void **state)
+/* A transaction cannot wait for the delivery. */
+static void transactions_reply_before_the_delivery(void **state)
 {
     crowd_subscribes(0);
     PUSH(b, "MULTI\r\nPUBLISH x hi\r\nEXEC\r\n");
@@ -315,47 +317,117 @@ static void a_backlog_holds_publishers_back(void **state)
     assert_string_equal(test_replies(b, NULL), "+OK\r\n+QUEUED\r\n*1\r\n:2000\r\n");
     test_node_run(node);
     assert_int_equal(crowd_has(), CROWD);
-    atomic_fetch_add(&test_worker(node, 2)->publish_in_flight_bytes, PUBLISH_IN_FLIGHT_MAX + 1);
-    PUSH(b, "PING\r\nPUBLISH x hi\r\n");
-    PUSH(far, "MULTI\r\nPING\r\nEXEC\r\n");
-    round_of_all();
-    round_of_all();
-    assert_string_equal(test_replies(b, NULL), "+PONG\r\n");
-    assert_string_equal(test_replies(far, NULL), "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n");
-    atomic_fetch_sub(&test_worker(node, 2)->publish_in_flight_bytes, PUBLISH_IN_FLIGHT_MAX + 1);
-    test_node_run(node);
-    assert_string_equal(test_replies(b, NULL), ":2000\r\n");
 }
 
-static bool comes_from_cluster(uint64_t now_us, uint64_t *asked_us)
+/* Publishes in a transaction, which cannot wait, while only the client's lcore runs. Returns false
+ * if the transaction is held back. */
+static bool publishes_megabyte(struct test_client *c)
 {
-    const struct publication pub = {.channel = slice_str("x"), .message = slice_str("hi")};
-    return publish_from_cluster(test_node_shared(node), &pub, now_us, asked_us);
+    static char text[(1 << 20) + 128];
+    int len = snprintf(
+        text, sizeof(text),
+        "MULTI\r\n*3\r\n$7\r\nPUBLISH\r\n$1\r\nx\r\n$1048576\r\n%01048576d\r\nEXEC\r\n", 1);
+    test_stream_push(c->stream, text, (size_t)len);
+    for (int i = 0; i < 50; i++)
+        test_lcore_run(node, c->lcore);
+    return strstr(test_replies(c, NULL), "*1\r\n:") != NULL;
+}
+
+static void says_on_its_lcore(struct test_client *c, const char *request, const char *reply)
+{
+    test_stream_push(c->stream, request, strlen(request));
+    test_lcore_run(node, c->lcore);
+    assert_string_equal(test_replies(c, NULL), reply);
+}
+
+static void a_stalled_lcore_holds_only_its_publishers_back(void **state)
+{
+    struct test_client *others[6];
+    for (size_t i = 0; i < count_of(others); i++)
+        others[i] = test_connect(node, 0);
+    test_node_config(node, "client-output-buffer-limit", "pubsub 0 0 0");
+    TEST_SEND(far, "SUBSCRIBE x\r\n");
+    for (int i = 0; i < PUBLISH_IN_FLIGHT_MAX >> 20; i++)
+        assert_true(publishes_megabyte(b));
+    says_on_its_lcore(b, "PING\r\nPUBLISH x hi\r\n", "+PONG\r\n");
+    says_on_its_lcore(a, "PUBLISH y hi\r\nEVAL \"return 1\" 0\r\n", ":0\r\n:1\r\n");
+    /* New clients cannot add to the backlog without end. */
+    for (size_t i = 0; i < count_of(others); i++)
+        assert_int_equal(publishes_megabyte(others[i]), i < BACKLOG_EXCESS_MAX >> 20);
+    says_on_its_lcore(a, "MULTI\r\nPING\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n");
+    test_node_run(node);
+    assert_string_equal(test_replies(b, NULL), ":1\r\n");
+}
+
+static bool comes_from_cluster(const char *channel, uint64_t waited_us)
+{
+    const struct publication pub = {.channel = slice_str(channel), .message = slice_str("hi")};
+    struct worker *w = test_worker(node, 1);
+    return publish_from_cluster(w, &pub, w->now_us - waited_us);
 }
 
 /* A message of another node waits, but not for ever. */
 static void a_backlog_holds_other_nodes_back(void **state)
 {
-    uint64_t asked_us = 0;
-    _Atomic(size_t) *in_flight = &test_worker(node, 2)->publish_in_flight_bytes;
     TEST_SEND(a, "SUBSCRIBE x\r\n");
     TEST_SEND(far, "SUBSCRIBE x\r\n");
     test_replies(a, NULL);
     test_replies(far, NULL);
-    atomic_fetch_add(in_flight, PUBLISH_IN_FLIGHT_MAX + 1);
-    assert_false(comes_from_cluster(1000, &asked_us));
-    assert_false(comes_from_cluster(1000 + PUBLISH_ROOM_US, &asked_us));
+    size_t charge = backlog_charge(test_worker(node, 1), 2, PUBLISH_IN_FLIGHT_MAX + 1);
+    assert_false(comes_from_cluster("x", 0));
+    assert_false(comes_from_cluster("x", PUBLISH_ROOM_US));
+    assert_true(comes_from_cluster("y", 0));
     test_node_run(node);
     assert_string_equal(test_replies(a, NULL), "");
-    assert_true(comes_from_cluster(1001 + PUBLISH_ROOM_US, &asked_us));
+    assert_true(comes_from_cluster("x", PUBLISH_ROOM_US + 1));
     test_node_run(node);
     assert_string_equal(test_replies(a, NULL), MESSAGE("x", "hi"));
     assert_string_equal(test_replies(far, NULL), "");
-    atomic_fetch_sub(in_flight, PUBLISH_IN_FLIGHT_MAX + 1);
-    asked_us = 0;
-    assert_true(comes_from_cluster(1000, &asked_us));
+    backlog_discharge(test_worker(node, 2), charge);
+    assert_true(comes_from_cluster("x", 0));
     test_node_run(node);
     assert_string_equal(test_replies(far, NULL), MESSAGE("x", "hi"));
+}
+
+static char routes[8]; /* c: by the control thread; the lcore's ID: directly */
+
+static void route_note(struct mail *mail, void *receiver)
+{
+    const struct worker *w = receiver;
+    routes[strlen(routes)] = w ? (char)('0' + w->id) : 'c';
+    cluster_publication_free(container_from(mail, struct cluster_publication, mail));
+}
+
+static void shard_messages_bypass_control_but_keep_their_order(void **state)
+{
+    const struct publication plain = {.channel = slice_str("x"), .message = slice_str("")};
+    struct publication sharded = plain;
+    struct cluster_shared cluster = {.shard_route = CLUSTER_SHARD_DIRECT | 1 << 2};
+    struct node *shared = test_node_shared(node);
+    struct mailbox control, *old_control = shared->control;
+    struct worker *w = test_worker(node, 0), *link = test_worker(node, 2);
+    assert_true(mailbox_init(&control));
+    sharded.sharded = true;
+    shared->control = &control;
+    shared->cluster = &cluster;
+    shared->cluster_publish = shared->shard_publish = route_note;
+    w->publisher = 1;
+    publish_to_cluster(w, &plain);
+    publish_to_cluster(w, &sharded);
+    w->publisher = 2;
+    publish_to_cluster(w, &sharded);
+    mailbox_run(&link->mailbox, link, 8);
+    mailbox_run(&control, NULL, 8);
+    w->publisher = 1;
+    publish_to_cluster(w, &sharded);
+    cluster.shard_route = 1 << 2; /* a link is missing */
+    publish_to_cluster(w, &sharded);
+    mailbox_run(&link->mailbox, link, 8);
+    mailbox_run(&control, NULL, 8);
+    shared->control = old_control;
+    shared->cluster = NULL;
+    mailbox_fini(&control);
+    assert_string_equal(routes, "2cc2c");
 }
 
 /* Many patterns count as work, too. */
@@ -572,7 +644,9 @@ int main(void)
         WITH_NODE(crowds_may_change_meanwhile),
         WITH_NODE(crowds_may_leave_meanwhile),
         WITH_NODE(publishers_may_leave_meanwhile),
-        WITH_NODE(a_backlog_holds_publishers_back),
+        WITH_NODE(transactions_reply_before_the_delivery),
+        WITH_NODE(a_stalled_lcore_holds_only_its_publishers_back),
+        WITH_NODE(shard_messages_bypass_control_but_keep_their_order),
         WITH_NODE(a_backlog_holds_other_nodes_back),
         WITH_NODE(patterns_are_looked_at_in_pieces),
         WITH_NODE(many_subscriptions_come_and_go_in_pieces),

@@ -353,35 +353,16 @@ static enum admit_result check_log(struct call *c)
     return holds && may_log(c, effective_flags(c)) ? hold(c) : ADMIT_RUN;
 }
 
-/* It tells subscribers something; of scripts that is only known when others have done so lately. */
-static bool publishes_surely(const struct call *c)
-{
-    return c->command->acl & ACL_PUBSUB || c->command->flags & CMD_EXEC ||
-           (c->command->acl & ACL_SCRIPTING && lag_scripts_publish(c->worker));
-}
-
 /* Messages, events or lines for MONITOR pile up faster than they are delivered. */
 static enum admit_result check_publish(struct call *c)
 {
-    const struct node *node = c->worker->node;
-    bool events = c->worker->config->notify_events != 0;
-    bool shown = atomic_load_explicit(&node->monitor_lcores, memory_order_relaxed) != 0;
-    uint32_t publishes = CMD_MAY_REPLICATE | (events ? CMD_WRITE : 0u);
-    bool held = publish_is_behind(node) && (shown || effective_flags(c) & publishes);
-    if (!held && publish_to_cluster_is_behind(node))
-        held = effective_flags(c) & CMD_MAY_REPLICATE && publishes_surely(c);
-    if (!held)
+    struct worker *w = c->worker;
+    w->publisher = c->session->id;
+    if (likely_true(w->backlog.full == 0))
         return ADMIT_RUN;
-    session_hold(c->session);
-    return ADMIT_DONE;
-}
-
-/* Somebody may have subscribed already, and an lcore has not seen it yet. */
-static enum admit_result check_subscribers(struct call *c)
-{
-    uint32_t tells = CMD_MAY_REPLICATE | (c->worker->config->notify_events ? CMD_WRITE : 0u);
-    if (!(effective_flags(c) & tells) ||
-        !lag_holds(c->worker, &c->session->publish_asked_us, publishes_surely(c)))
+    bool shown = atomic_load_explicit(&w->node->monitor_lcores, memory_order_relaxed) != 0;
+    uint32_t publishes = CMD_MAY_REPLICATE | (w->config->notify_events != 0 ? CMD_WRITE : 0u);
+    if (!backlog_holds(c->session) || !(shown || effective_flags(c) & publishes))
         return ADMIT_RUN;
     session_hold(c->session);
     return ADMIT_DONE;
@@ -774,11 +755,8 @@ enum admit_result admit(struct call *c)
                      (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR | SESSION_NO_TOUCH)))
         TRY(check_unusual(c));
     if (likely_false(c->command->flags & (CMD_MAY_REPLICATE | CMD_EXEC) ||
-                     admit_applies(w, ADMIT_CHECK_EVENTS) ||
-                     admit_applies(w, ADMIT_CHECK_MONITOR))) {
+                     admit_applies(w, ADMIT_CHECK_EVENTS) || admit_applies(w, ADMIT_CHECK_MONITOR)))
         TRY(check_publish(c));
-        TRY(check_subscribers(c));
-    }
     if (likely_false(admit_applies(w, ADMIT_CHECK_LOADING)))
         TRY(check_loading(c));
     if (likely_false(admit_applies(w, ADMIT_CHECK_PAUSE)))

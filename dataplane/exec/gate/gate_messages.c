@@ -23,6 +23,7 @@ struct held_message {
     struct publication pub; /* points into bytes */
     enum message_kind kind;
     uint64_t dependency, tenure;
+    uint64_t publisher; /* as in struct worker */
     uint8_t bytes[];
 };
 
@@ -65,6 +66,7 @@ static struct slice copied(uint8_t *to, struct slice from)
 
 static void message_post(struct worker *w, const struct publication *pub, enum message_kind kind)
 {
+    subscriptions_catch_up(w); /* as in publish_begin() */
     struct held_message *m = malloc(message_bytes(pub));
     if (!m) {
         metric_inc(sync_messages_dropped);
@@ -73,6 +75,7 @@ static void message_post(struct worker *w, const struct publication *pub, enum m
     *m = (struct held_message){.mail.run = message_arrived,
                                .pub = {.sharded = pub->sharded, .lost = pub->lost},
                                .kind = kind,
+                               .publisher = w->publisher,
                                .dependency = kind == MESSAGE_QUEUED ? 0 : repl_depends_on_unit(w),
                                .tenure = w->exec->gate->policy.tenure};
     m->pub.channel = copied(m->bytes, pub->channel);
@@ -88,7 +91,8 @@ void gate_hold_event(struct worker *w, const struct publication *pub)
 {
     struct audience audience;
     audience_begin(&audience, w->node, pub);
-    if (audience_go_on(&audience, pub) && audience.lcores == 0)
+    /* With several lcores, one of them may have a SUBSCRIBE that it has not executed yet. */
+    if (!w->recent.clock && audience_go_on(&audience, pub) && audience.lcores == 0)
         return;
     if (queued_bytes(w) > EVENT_BYTES_MAX)
         metric_inc(sync_messages_dropped);
@@ -146,13 +150,14 @@ bool gate_messages_run(struct worker *w)
     for (struct held_message *m; (m = g->messages_first) && done < PUBLISHED_MAX; done++) {
         if (is_void(g, m)) {
             metric_inc(sync_messages_dropped);
-        } else if (!is_committed(w, m) || publish_is_behind(w->node) ||
-                   publish_to_cluster_is_behind(w->node)) {
+        } else if (!is_committed(w, m) || backlog_is_full(w)) {
             break;
         } else {
+            w->publisher = m->publisher;
             if (m->kind != MESSAGE_EVENT)
                 publish_to_cluster(w, &m->pub);
             publish_own(w, &m->pub);
+            w->publisher = 0;
         }
         first_free(g);
     }

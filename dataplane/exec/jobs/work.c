@@ -206,6 +206,7 @@ static bool work_run_slice(struct work *w)
     bool applying = c->ks->applying;
     c->ks->applying = c->session && c->session->flags & SESSION_PRIMARY;
     c->ks->keeps_clocks = c->session && c->session->flags & SESSION_NO_TOUCH;
+    worker->publisher = c->session ? c->session->id : 0;
     tracked_changes_begin(c);
     bool ended = fiber_resume(w->fiber);
     tracked_changes_end(c);

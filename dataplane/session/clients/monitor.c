@@ -13,6 +13,7 @@ struct monitors {
 /* One line for one lcore. */
 struct monitor_mail {
     struct mail mail;
+    size_t charge; /* backlog.h */
     size_t len;
     uint8_t bytes[];
 };
@@ -83,8 +84,7 @@ static void mail_arrived(struct mail *mail, void *receiver)
         outbuf_append(s->reply.out, m->bytes, m->len);
         session_flush(s);
     }
-    atomic_fetch_sub_explicit(&w->publish_in_flight_bytes, sizeof(*m) + m->len,
-                              memory_order_relaxed);
+    backlog_discharge(w, m->charge);
     free(m);
 }
 
@@ -102,8 +102,7 @@ void monitor_tell(struct worker *w, struct slice line)
         m->mail.run = mail_arrived;
         m->len = len;
         memcpy(m->bytes, line.data, len);
-        atomic_fetch_add_explicit(&to->publish_in_flight_bytes, sizeof(*m) + m->len,
-                                  memory_order_relaxed);
+        m->charge = backlog_charge(w, i, sizeof(*m) + len);
         mail_post(&to->mailbox, &m->mail);
     }
 }

@@ -89,7 +89,7 @@ struct session {
     struct session *next, *prev; /* all sessions of the worker */
     union {
         struct session *closing_next;
-        uint64_t publish_asked_us; /* lag.h; before it closes */
+        uint64_t full_targets; /* backlog.h; before it closes */
     };
     uint32_t created_s;      /* monotonic */
     uint32_t repl_seq;       /* SESSION_WROTE: the low half of its last bundle's number */

@@ -80,8 +80,9 @@ static void round_begin(struct worker *w, struct deliveries *all)
     all->units_left = DELIVERY_PIECE;
 }
 
-void delivery_put_off(const struct worker *w, struct delivery *d)
+void delivery_put_off(struct worker *w, struct delivery *d)
 {
+    subscriptions_catch_up(w);
     d->sequence = deliveries_of(w)->sequence + 1;
 }
 

@@ -3,7 +3,7 @@
  *
  * Owner: the lcore. Deliveries are done one after the other in the order in which they came, so
  * that every subscriber gets its messages in that order; a round of the loop does DELIVERY_PIECE
- * units of work. Nobody gets what was published before he subscribed. */
+ * units of work. A subscription gets no delivery that was queued before it, but see catch_up.h. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -13,6 +13,7 @@
 #include "slice.h"
 #include "subscribe.h"
 
+struct catch_up;
 struct session;
 struct subscription;
 struct topic;
@@ -28,6 +29,10 @@ struct delivery {
     struct delivery *next;
     struct publication pub;
     uint64_t sequence; /* subscriptions as young as this are passed over */
+    /* Of a fetched message: it is only for the subscriptions that share this record, and not for
+     * the client with the ID publisher. NULL: it is for all. */
+    struct catch_up *catch_up;
+    uint64_t publisher;
     /* Finished, or the lcore has ended (w NULL): frees it. */
     void (*done)(struct delivery *d, struct worker *w);
 };
@@ -49,7 +54,7 @@ struct deliveries {
  * before). True: nothing is left but to free pub. */
 bool delivery_begin(struct worker *w, struct delivery *d);
 /* Delivers nothing yet: d goes to delivery_wait(). */
-void delivery_put_off(const struct worker *w, struct delivery *d);
+void delivery_put_off(struct worker *w, struct delivery *d);
 /* Takes over d, whose bytes live until done(): it goes on in the next rounds. */
 void delivery_wait(struct worker *w, struct delivery *d);
 void deliveries_init(struct deliveries *all);
@@ -63,6 +68,11 @@ void publication_free(struct publication *pub);
 void publication_pattern(struct publication *pub, struct slice pattern);
 /* Units that it took. */
 uint32_t publication_send(struct publication *pub, struct session *s);
+
+/* ---- publish.c ---- */
+/* Queues a copy of a message that catch_up_run() has fetched, and takes a reference to c. */
+void publish_fetched(struct worker *w, const struct publication *pub, uint64_t publisher,
+                     struct catch_up *c);
 
 /* ---- subscribe.c ---- */
 struct deliveries *deliveries_of(const struct worker *w);

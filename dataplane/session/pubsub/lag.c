@@ -2,120 +2,67 @@
 #include <poll.h>
 #include "worker.h"
 
-/* Returns true if the lcore has no pending input and was asleep both before and after that
- * check. */
-static bool is_idle(struct lag *lag)
+void lag_forwarded(struct lag *own, uint64_t round_us, uint64_t since_us)
 {
-    struct pollfd wake = {.fd = lag->wake_fd, .events = POLLIN};
-    return atomic_load(&lag->asleep) && poll(&wake, 1, 0) == 0 && atomic_load(&lag->asleep);
+    struct lag_forwarded *newer = &own->forwarded[0];
+    if (since_us != 0 && (newer->since_us == 0 || since_us < newer->since_us))
+        newer->since_us = since_us;
+    newer->round_us = round_us;
 }
 
-/* The waiting thread: an lcore or the control thread. */
-struct waiter {
-    const struct node *node;
-    struct lag_wait *wait;
-    unsigned id; /* LCORES_MAX: the control thread */
-    uint64_t now_us;
-};
-
-/* Returns true if some lcore has not served all input that arrived before mark_us. own includes the
- * calling lcore. */
-static bool any_lagging(const struct waiter *a, uint64_t mark_us, bool own)
+void lag_turn_end(struct lag *own, uint64_t round_us, bool deferred)
 {
-    for (unsigned i = 0; i < a->node->lcore_count; i++) {
-        struct lag *lag = &a->node->workers[i]->lag;
-        uint64_t served_us = atomic_load_explicit(&lag->served_us, memory_order_acquire);
-        bool counts = served_us != 0 && (own || i != a->id);
-        if (counts && served_us < mark_us && !(i != a->id && is_idle(lag)))
-            return true;
+    uint64_t horizon_us = deferred ? own->last_turn_us : own->turn_us;
+    atomic_store_explicit(&own->served_us, round_us, memory_order_relaxed);
+    atomic_store_explicit(&own->horizon_us, horizon_us, memory_order_release);
+    /* With one generation, steady forwarding would keep the earliest time for ever. */
+    struct lag_forwarded *newer = &own->forwarded[0], *older = &own->forwarded[1];
+    if (older->round_us <= horizon_us) {
+        *older = newer->round_us <= horizon_us ? (struct lag_forwarded){0} : *newer;
+        *newer = (struct lag_forwarded){0};
     }
-    return false;
 }
 
-/* Returns true if some lcore may leave input to a later iteration, by forwarding packets or
- * deferring clients. */
-static bool any_defers_input(const struct node *node)
+void lag_probe(struct worker *w, uint64_t now_us)
 {
-    for (unsigned i = 0; i < node->lcore_count; i++) {
-        const struct lag *lag = &node->workers[i]->lag;
-        if (atomic_load_explicit(&lag->hands_on, memory_order_relaxed) ||
-            atomic_load_explicit(&lag->has_deferred, memory_order_relaxed))
-            return true;
+    struct pollfd inputs[LCORES_MAX];
+    struct lag *resting[LCORES_MAX];
+    nfds_t count = 0;
+    w->lag.unprobed = false;
+    w->lag.probe_due_us = now_us + (uint64_t)LAG_PROBE_US * w->node->lcore_count;
+    /* The caller is included: it may forward a SUBSCRIBE that follows its reply. */
+    for (unsigned i = 0; i < w->node->lcore_count; i++) {
+        struct lag *lag = &w->node->workers[i]->lag;
+        int fd = atomic_load_explicit(&lag->input_fd, memory_order_acquire) - 1;
+        if (fd < 0)
+            continue;
+        resting[count] = lag;
+        inputs[count++] = (struct pollfd){.fd = fd, .events = POLLIN};
     }
-    return false;
-}
-
-static void wait_begin(struct lag_wait *wait, uint64_t now_us)
-{
-    wait->since_us = now_us;
-    wait->mark_us = now_us + LAG_RECEIVE_US;
-    wait->handed_us = 0;
-}
-
-/* Starts a second wait. The other lcores have finished an iteration, but may have left input to the
- * next one. */
-static void wait_again(struct lag_wait *wait, uint64_t now_us)
-{
-    wait->handed_us = now_us;
-    wait->mark_us = UINT64_MAX;
-}
-
-/* Returns true if all lcores have served the input that arrived before asked_us. One wait covers
- * all requests made before it began. */
-static bool all_served(const struct waiter *a, uint64_t asked_us)
-{
-    struct lag_wait *wait = a->wait;
-    while (wait->proven_us < asked_us) {
-        if (wait->since_us == 0)
-            wait_begin(wait, a->now_us);
-        if (wait->mark_us == UINT64_MAX && wait->handed_us != a->now_us)
-            wait->mark_us = a->now_us;
-        if (any_lagging(a, wait->mark_us, wait->handed_us != 0))
-            return false;
-        if (wait->handed_us == 0 && any_defers_input(a->node)) {
-            wait_again(wait, a->now_us);
-            return false;
-        }
-        wait->proven_us = wait->since_us;
-        wait->since_us = 0;
+    if (count == 0 || poll(inputs, count, 0) < 0)
+        return;
+    atomic_thread_fence(memory_order_acquire);
+    for (nfds_t i = 0; i < count; i++) {
+        int fd = atomic_load_explicit(&resting[i]->input_fd, memory_order_acquire) - 1;
+        if (inputs[i].revents == 0 && fd == inputs[i].fd)
+            atomic_store_explicit(&resting[i]->idle_us, now_us, memory_order_relaxed);
     }
-    return true;
 }
 
-static bool holds(const struct waiter *a, uint64_t *asked_us, bool surely)
+uint64_t lag_horizon_us(const struct lag *lag)
 {
-    if (*asked_us == 0) {
-        if (!surely && !any_lagging(a, a->now_us - LAG_US, false))
-            return false;
-        *asked_us = a->now_us;
+    uint64_t horizon_us = atomic_load_explicit(&lag->horizon_us, memory_order_relaxed);
+    uint64_t idle_us = atomic_load_explicit(&lag->idle_us, memory_order_relaxed);
+    return idle_us > horizon_us ? idle_us : horizon_us;
+}
+
+uint64_t lag_forwarded_us(const struct lag *own)
+{
+    uint64_t since_us = UINT64_MAX;
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t us = own->forwarded[i].since_us;
+        if (us != 0 && us < since_us)
+            since_us = us;
     }
-    return a->now_us - *asked_us <= LAG_MAX_US && !all_served(a, *asked_us);
-}
-
-bool lag_holds(struct worker *w, uint64_t *asked_us, bool surely)
-{
-    struct lag *own = &w->lag;
-    const struct waiter a = {w->node, &own->wait, w->id, w->now_us};
-    if (w->node->lcore_count == 1 || (own->passed == asked_us && own->passed_us == w->now_us))
-        return false;
-    if (holds(&a, asked_us, surely))
-        return true;
-    if (*asked_us == 0)
-        return false;
-    *asked_us = 0;
-    own->passed = asked_us;
-    own->passed_us = w->now_us;
-    return false;
-}
-
-bool lag_holds_cluster(struct node *node, uint64_t now_us, uint64_t *asked_us)
-{
-    const struct waiter a = {node, &node->cluster_lag, LCORES_MAX, now_us};
-    return holds(&a, asked_us, false);
-}
-
-bool lag_scripts_publish(const struct worker *w)
-{
-    uint64_t at_us = w->lag.script_published_us;
-    return at_us != 0 && w->now_us - at_us < LAG_SCRIPTS_US;
+    return since_us;
 }

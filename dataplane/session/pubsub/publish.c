@@ -1,6 +1,8 @@
 #include <stdlib.h>
+#include "catch_up.h"
 #include "check.h"
 #include "cluster_mail.h"
+#include "cluster_view.h"
 #include "delivery.h"
 #include "reserve.h"
 #include "session.h"
@@ -20,7 +22,8 @@ struct publish_mail {
     struct worker *to;
     struct worker *from;
     struct publish_wait *wait;
-    size_t len; /* of channel and message, which follow */
+    size_t charge; /* backlog.h */
+    size_t len;    /* of channel and message, which follow */
     uint8_t bytes[];
 };
 
@@ -39,28 +42,18 @@ static struct publish_mail *mail_new(struct worker *from, struct worker *to,
     memcpy(m->bytes, channel.data, channel.len);
     memcpy(m->bytes + channel.len, message.data, message.len);
     m->delivery.pub.sharded = pub->sharded;
+    m->delivery.pub.origin = pub->origin;
+    m->delivery.pub.sequence = pub->sequence;
     m->delivery.pub.channel = slice_from(m->bytes, channel.len);
     m->delivery.pub.message = slice_from(m->bytes + channel.len, message.len);
     return m;
 }
 
-static size_t mail_bytes(const struct publish_mail *m)
-{
-    return sizeof(*m) + m->len;
-}
-
-/* True: more than enough is on its way to that lcore. */
+/* Returns true if the receiving lcore is full. */
 static bool mail_charge(struct publish_mail *m)
 {
-    size_t bytes = mail_bytes(m);
-    size_t before =
-        atomic_fetch_add_explicit(&m->to->publish_in_flight_bytes, bytes, memory_order_relaxed);
-    return before + bytes > PUBLISH_IN_FLIGHT_MAX;
-}
-
-static void mail_discharge(const struct publish_mail *m)
-{
-    atomic_fetch_sub_explicit(&m->to->publish_in_flight_bytes, mail_bytes(m), memory_order_relaxed);
+    m->charge = backlog_charge(m->from, m->to->id, sizeof(*m) + m->len);
+    return m->from->backlog.full >> m->to->id & 1;
 }
 
 /* ---- the publisher's lcore again ---- */
@@ -92,7 +85,8 @@ static void mail_delivered(struct delivery *d, struct worker *w)
 {
     struct publish_mail *m = container_from(d, struct publish_mail, delivery);
     if (w)
-        mail_discharge(m);
+        backlog_discharge(w, m->charge);
+    catch_up_release(d->catch_up);
     if (m->wait && w && m->from != w) {
         m->mail.run = mail_came_back;
         mail_post(&m->from->mailbox, &m->mail);
@@ -116,28 +110,20 @@ static void mail_arrived(struct mail *mail, void *receiver)
     mail_delivered(&m->delivery, w);
 }
 
+void publish_fetched(struct worker *w, const struct publication *pub, uint64_t publisher,
+                     struct catch_up *c)
+{
+    struct publish_mail *m = mail_new(w, w, pub);
+    c->references++;
+    m->delivery.catch_up = c;
+    m->delivery.publisher = publisher;
+    m->delivery.done = mail_delivered;
+    (void)mail_charge(m);
+    delivery_put_off(w, &m->delivery);
+    delivery_wait(w, &m->delivery);
+}
+
 /* ---- publishing ---- */
-
-bool publish_to_cluster_is_behind(const struct node *node)
-{
-    return atomic_load_explicit(&node->cluster_in_flight_bytes, memory_order_relaxed) >
-           PUBLISH_IN_FLIGHT_MAX;
-}
-
-static bool has_no_room(const struct worker *w)
-{
-    return atomic_load_explicit(&w->publish_in_flight_bytes, memory_order_relaxed) >
-           PUBLISH_IN_FLIGHT_MAX;
-}
-
-bool publish_is_behind(const struct node *node)
-{
-    for (unsigned i = 0; i < node->lcore_count; i++) {
-        if (has_no_room(node->workers[i]))
-            return true;
-    }
-    return false;
-}
 
 /* The publisher waits, once for all lcores that are behind. */
 static void publisher_wait(struct session *publisher, struct publish_wait **wait,
@@ -218,6 +204,12 @@ static uint64_t lcores_to_ask(const struct node *node, const struct publication 
     return audience_go_on(&a, pub) ? a.lcores : UINT64_MAX >> (64 - node->lcore_count);
 }
 
+void publish_begin(struct worker *w, struct publication *pub)
+{
+    subscriptions_catch_up(w); /* a client's own messages must not be fetched after its SUBSCRIBE */
+    recent_add(w, pub);
+}
+
 bool publish(struct session *publisher, const struct publication *pub, const struct audience *a,
              bool may_park)
 {
@@ -244,50 +236,85 @@ bool publish(struct session *publisher, const struct publication *pub, const str
     return wait != NULL;
 }
 
-void publish_own(struct worker *w, const struct publication *pub)
+/* Mails the message to its subscribers' lcores, except to those in skipped. */
+static void publish_by_mail(struct worker *w, struct publication pub, uint64_t skipped)
 {
-    uint64_t lcores = lcores_to_ask(w->node, pub);
+    publish_begin(w, &pub);
+    uint64_t lcores = lcores_to_ask(w->node, &pub);
     for (unsigned i = 0; lcores >> i; i++) {
         if (!(lcores >> i & 1))
             continue;
-        struct publish_mail *m = mail_new(w, w->node->workers[i], pub);
+        if (skipped >> i & 1) {
+            metric_inc(bus_publish_drops);
+            continue;
+        }
+        struct publish_mail *m = mail_new(w, w->node->workers[i], &pub);
         m->mail.run = mail_arrived;
         (void)mail_charge(m);
         mail_post(&m->to->mailbox, &m->mail);
     }
 }
 
+void publish_own(struct worker *w, const struct publication *pub)
+{
+    publish_by_mail(w, *pub, 0);
+}
+
 /* ---- the cluster ---- */
+
+/* Returns NULL if there is no memory. */
+static struct cluster_publication *for_cluster(struct worker *w, const struct publication *pub)
+{
+    struct cluster_publication *p =
+        cluster_publication_new(pub->channel, pub->message, pub->sharded);
+    if (!p)
+        return NULL;
+    p->in_flight_bytes = backlog_counter(w->node, BACKLOG_CLUSTER);
+    p->charge =
+        backlog_charge(w, BACKLOG_CLUSTER, sizeof(*p) + pub->channel.len + pub->message.len);
+    return p;
+}
+
+static void publish_to_shard(struct worker *w, const struct publication *pub, uint64_t lcores)
+{
+    for (; lcores != 0; lcores &= lcores - 1) {
+        struct cluster_publication *p = for_cluster(w, pub);
+        if (!p)
+            continue;
+        p->mail.run = w->node->shard_publish;
+        mail_post(&w->node->workers[__builtin_ctzll(lcores)]->mailbox, &p->mail);
+    }
+}
 
 void publish_to_cluster(struct worker *w, const struct publication *pub)
 {
     struct node *node = w->node;
-    if (node->cluster != NULL)
-        cluster_publication_post(node->control, node->cluster_publish, pub->channel, pub->message,
-                                 pub->sharded, &node->cluster_in_flight_bytes);
+    if (node->cluster == NULL)
+        return;
+    _Atomic(uint32_t) *at_control =
+        &node->cluster_at_control[w->publisher % count_of(node->cluster_at_control)];
+    uint64_t route = atomic_load_explicit(&node->cluster->shard_route, memory_order_acquire);
+    /* It must not overtake its publisher's messages that the control thread still has. */
+    if (pub->sharded && route & CLUSTER_SHARD_DIRECT &&
+        atomic_load_explicit(at_control, memory_order_acquire) == 0) {
+        publish_to_shard(w, pub, route & ~CLUSTER_SHARD_DIRECT);
+        return;
+    }
+    struct cluster_publication *p = for_cluster(w, pub);
+    if (!p)
+        return;
+    p->mail.run = node->cluster_publish;
+    p->at_control = at_control;
+    atomic_fetch_add_explicit(at_control, 1, memory_order_relaxed);
+    mail_post(node->control, &p->mail);
 }
 
-bool publish_from_cluster(struct node *node, const struct publication *pub, uint64_t now_us,
-                          uint64_t *asked_us)
+bool publish_from_cluster(struct worker *w, const struct publication *pub, uint64_t arrived_us)
 {
-    if (lag_holds_cluster(node, now_us, asked_us))
+    uint64_t full = backlog_is_full(w) ? w->backlog.full & ~(UINT64_C(1) << BACKLOG_CLUSTER) : 0;
+    if (full != 0 && w->now_us - arrived_us <= PUBLISH_ROOM_US &&
+        (lcores_to_ask(w->node, pub) & full) != 0)
         return false;
-    if (*asked_us == 0)
-        *asked_us = now_us;
-    if (publish_is_behind(node) && now_us - *asked_us <= PUBLISH_ROOM_US)
-        return false;
-    uint64_t lcores = lcores_to_ask(node, pub);
-    for (unsigned i = 0; lcores >> i; i++) {
-        if (!(lcores >> i & 1))
-            continue;
-        if (has_no_room(node->workers[i])) {
-            metric_inc(bus_publish_drops);
-            continue;
-        }
-        struct publish_mail *m = mail_new(NULL, node->workers[i], pub);
-        m->mail.run = mail_arrived;
-        (void)mail_charge(m);
-        mail_post(&node->workers[i]->mailbox, &m->mail);
-    }
+    publish_by_mail(w, *pub, full);
     return true;
 }

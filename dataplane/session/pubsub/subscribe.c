@@ -1,5 +1,6 @@
 #include "subscribe.h"
 #include <stdlib.h>
+#include "catch_up.h"
 #include "chain_table.h"
 #include "check.h"
 #include "keyhash.h"
@@ -25,6 +26,8 @@ struct subscription {
     uint64_t born; /* deliveries->sequence when it was made */
     struct subscription *topic_next, *topic_prev;
     struct subscription *session_next, *session_prev;
+    struct subscription *new_next, **new_from; /* in pubsub->new; new_from NULL: it has caught up */
+    struct catch_up *catch_up;                 /* NULL: nothing was fetched for it */
 };
 
 struct pubsub {
@@ -32,6 +35,7 @@ struct pubsub {
     struct chain_table topics[CHANNEL_KINDS];
     struct topic *all[CHANNEL_KINDS];
     struct chain_table subscriptions;
+    struct subscription *new[CHANNEL_KINDS]; /* those that have not caught up */
     struct deliveries deliveries;
 };
 
@@ -55,6 +59,7 @@ void pubsub_free(struct pubsub *p)
         return;
     CHECK(p->subscriptions.count == 0);
     deliveries_end(&p->deliveries);
+    recent_free(&p->worker->recent);
     free(p);
 }
 
@@ -155,6 +160,64 @@ static void subscription_unlink(struct subscription *sub, enum channel_kind kind
     of->count[kind]--;
 }
 
+static void new_add(struct pubsub *p, struct subscription *sub, enum channel_kind kind)
+{
+    sub->new_from = &p->new[kind];
+    sub->new_next = p->new[kind];
+    if (sub->new_next)
+        sub->new_next->new_from = &sub->new_next;
+    p->new[kind] = sub;
+    p->worker->new_subscriptions = true;
+}
+
+static void new_remove(struct subscription *sub)
+{
+    if (!sub->new_from)
+        return;
+    *sub->new_from = sub->new_next;
+    if (sub->new_next)
+        sub->new_next->new_from = sub->new_from;
+    sub->new_from = NULL;
+}
+
+#define WANTED_STEPS 1024
+
+/* Returns true if a new subscription may match. The delivery decides where patterns are slow. */
+static bool is_wanted(const struct worker *w, const struct publication *pub)
+{
+    const struct pubsub *p = w->pubsub;
+    enum channel_kind kind = pub->sharded ? CHANNEL_SHARD : CHANNEL_NAME;
+    const struct topic *t =
+        p->new[kind] ? topic_find(p, kind, key_hash(pub->channel), pub->channel) : NULL;
+    if (t && t->first->new_from) /* a topic's newest subscription is its first */
+        return true;
+    size_t steps = WANTED_STEPS;
+    const struct subscription *sub = pub->sharded ? NULL : p->new[CHANNEL_PATTERN];
+    for (; sub; sub = sub->new_next) {
+        struct glob glob = {.pattern = sub->topic->name, .text = pub->channel};
+        if (glob_step(&glob, &steps) != GLOB_NO || steps-- <= 1)
+            return true;
+    }
+    return false;
+}
+
+void subscriptions_catch_up(struct worker *w)
+{
+    struct pubsub *p = w->pubsub;
+    if (!w->new_subscriptions)
+        return;
+    w->new_subscriptions = false;
+    struct catch_up *c = catch_up_run(w, is_wanted);
+    for (int k = 0; k < CHANNEL_KINDS; k++) {
+        for (struct subscription *sub; (sub = p->new[k]) != NULL; new_remove(sub)) {
+            sub->catch_up = c;
+            if (c)
+                c->references++;
+        }
+    }
+    catch_up_release(c);
+}
+
 bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice name)
 {
     struct pubsub *p = s->worker->pubsub;
@@ -177,6 +240,8 @@ bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice n
     sub->node.hash = subscription_hash(t, s);
     MUST(chain_table_add(&p->subscriptions, &sub->node));
     subscription_link(sub, kind);
+    if (s->worker->recent.clock)
+        new_add(p, sub, kind);
     channels_add(s->worker->node->channels, kind, name, s->worker->id);
     if (!(s->flags & SESSION_PUBSUB))
         session_count_add(&s->worker->sessions->subscribers, 1);
@@ -194,6 +259,8 @@ static void subscription_remove(struct subscription *sub, enum channel_kind kind
         p->deliveries.at = sub->topic_next;
     chain_table_remove(&p->subscriptions, &sub->node);
     subscription_unlink(sub, kind);
+    new_remove(sub);
+    catch_up_release(sub->catch_up);
     free(sub);
     channels_remove(s->worker->node->channels, kind, t->name, s->worker->id);
     if (!t->first)
@@ -347,6 +414,17 @@ static void pattern_compare(struct deliveries *all, struct delivery *d, size_t *
     }
 }
 
+static bool receives(const struct subscription *sub, const struct delivery *d)
+{
+    if (sub->born >= d->sequence)
+        return false;
+    /* A client's own message is known to have come before its SUBSCRIBE. */
+    if (d->catch_up)
+        return sub->catch_up == d->catch_up && sub->session->id != d->publisher;
+    return !sub->catch_up || d->pub.sequence == 0 ||
+           d->pub.sequence > sub->catch_up->fetched[d->pub.origin];
+}
+
 uint32_t cursor_step(struct worker *w, struct delivery *d)
 {
     struct deliveries *all = deliveries_of(w);
@@ -354,7 +432,7 @@ uint32_t cursor_step(struct worker *w, struct delivery *d)
     size_t steps = STEPS_AT_ONCE;
     if (sub) {
         all->at = sub->topic_next;
-        return sub->born < d->sequence ? publication_send(&d->pub, sub->session) : 1;
+        return receives(sub, d) ? publication_send(&d->pub, sub->session) : 1;
     }
     if (!all->pattern)
         return 0;

@@ -5,12 +5,13 @@
  * what its own lcore cannot deliver at once, unless it has subscriptions itself: then its reply
  * comes before the message. Bound: bytes that are not delivered yet, per lcore;
  * beyond it the publisher waits for the other lcores, too (inside a transaction, which cannot wait,
- * it is only counted; the next one is held back while publish_is_behind()). What was delivered is
+ * it is only counted; the next one is held back: backlog.h). What was delivered is
  * charged to the subscriber's output limit. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "backlog.h"
 #include "channels.h"
 #include "slice.h"
 
@@ -19,13 +20,16 @@ struct session;
 struct worker;
 struct pubsub;
 
-#define PUBLISH_IN_FLIGHT_MAX (16 * 1024 * 1024)
 #define PUBLISH_ROOM_US 1000000
 
 /* w->node->channels is set. */
 struct pubsub *pubsub_new(struct worker *w);
 /* No session of the worker is left. */
 void pubsub_free(struct pubsub *p);
+
+/* Queues the messages that the lcore's new subscriptions have missed (catch_up.h). Call it before
+ * the lcore's horizon moves on. */
+void subscriptions_catch_up(struct worker *w);
 
 /* False: it was (was not) subscribed already. */
 bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice name);
@@ -53,6 +57,8 @@ struct publication {
     struct slice channel, message;
     bool sharded;
     bool lost;            /* there was no memory for message: its subscribers are closed instead */
+    uint8_t origin;       /* the lcore that keeps a copy (recent.h) */
+    uint64_t sequence;    /* its number there; 0: there is no copy */
     struct slice pattern; /* delivery: NULL data: to the channel itself */
     uint8_t *rendered[2]; /* delivery: RESP2, RESP3; made when first needed */
     size_t rendered_len[2];
@@ -69,6 +75,9 @@ void audience_begin(struct audience *a, const struct node *node, const struct pu
 /* pub is the same, but may have moved. True: it is complete. */
 bool audience_go_on(struct audience *a, const struct publication *pub);
 
+/* Keeps the message for subscriptions that have not been executed yet. Call it before the
+ * audience_begin() whose result is passed to publish(). */
+void publish_begin(struct worker *w, struct publication *pub);
 /* Sends it to its audience, wherever they are. True: publisher is parked (may_park allows it; it
  * may have been before) and gets the number of receivers as its reply later; false: the caller
  * replies it. */
@@ -76,17 +85,10 @@ bool publish(struct session *publisher, const struct publication *pub, const str
              bool may_park);
 /* A message of the node itself (keyspace events): always by mail, also to this lcore's own
  * subscribers, so that messages of several lcores arrive in the order of the calls; may be called
- * under a slot's lock. Nobody waits: it is only counted, see publish_is_behind(). */
+ * under a slot's lock. Nobody waits: it is only counted, see backlog.h. */
 void publish_own(struct worker *w, const struct publication *pub);
 /* To the other nodes of the cluster, where there is one. Not counted among the receivers. */
 void publish_to_cluster(struct worker *w, const struct publication *pub);
-/* What another node published, to all subscribers here. Control thread, an online reader. False:
- * not yet, because lcores lag (lag.h) or have more to deliver than the bound: to be tried again,
- * with the same *asked_us, 0 at first, or since when it has waited. After PUBLISH_ROOM_US it passes
- * an lcore by that still has no room. */
-bool publish_from_cluster(struct node *node, const struct publication *pub, uint64_t now_us,
-                          uint64_t *asked_us);
-/* Some lcore, or the way to the other nodes, has more to deliver than the bound. Any lcore. What
- * the node itself publishes does not go to others. */
-bool publish_is_behind(const struct node *node);
-bool publish_to_cluster_is_behind(const struct node *node);
+/* Sends another node's message to all subscribers here. Returns false if one of their lcores is
+ * full (backlog.h); call it again later. PUBLISH_ROOM_US after arrived_us, it skips such lcores. */
+bool publish_from_cluster(struct worker *w, const struct publication *pub, uint64_t arrived_us);

@@ -1,0 +1,33 @@
+/* Gives new subscriptions the messages that were published while their SUBSCRIBE waited in a queue
+ * (ADR 36).
+ *
+ * Many client libraries do not wait for the reply to SUBSCRIBE. Their next request, on another
+ * connection and possibly another lcore, may trigger the message that they expect, or report that
+ * it is still to come (as with Celery's results). The publisher cannot see that subscription and
+ * does not wait for it. Instead it keeps its recent messages (recent.h), and the subscriber's lcore
+ * fetches those that are newer than its horizon (lag.h).
+ *
+ * The new subscriptions of a loop iteration catch up together, before any other message is
+ * delivered on their lcore. A message may both be fetched and arrive by mail, so they remember the
+ * last message that was fetched from each lcore.
+ *
+ * Private to session/. Owner: the subscribers' lcore. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+
+struct publication;
+struct worker;
+
+/* Shared by the subscriptions that caught up together, and by the deliveries for them. */
+struct catch_up {
+    uint64_t references;
+    uint64_t fetched[]; /* by lcore: the sequence number of the last message; 0: none */
+};
+
+/* Queues a delivery for each recent message that wants() accepts. Returns the record for the new
+ * subscriptions, with one reference, or NULL if there was no such message. */
+struct catch_up *catch_up_run(struct worker *w,
+                              bool (*wants)(const struct worker *w, const struct publication *pub));
+/* Drops a reference. Accepts NULL. */
+void catch_up_release(struct catch_up *c);
