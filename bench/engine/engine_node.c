@@ -239,6 +239,7 @@ static bool lcores_build(struct engine_node *n)
     if (o->cluster) {
         cluster_begin(&n->cluster, o->sync);
         n->node.cluster = &n->cluster;
+        n->cluster.shard_route = CLUSTER_SHARD_DIRECT; /* as on a node without bus links */
     }
     steering_init(&n->steering, o->lcores);
     CHECK(mailbox_init(&n->control));
