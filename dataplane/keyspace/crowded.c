@@ -31,8 +31,10 @@ bool retired_over(const struct ks *ks, enum retired_share share)
     const struct keyspace *k = ks->shared;
     int64_t mine = atomic_load_explicit(&ks->p->share->retired_bytes, memory_order_relaxed);
     uint64_t max = config_get()->maxmemory_bytes;
-    uint64_t bound = retired_cap(k, max) / (unsigned)share;
-    if (likely_true(mine <= lcore_share(k, bound)))
+    /* Every write comes here, so there is no division. */
+    uint64_t bound = retired_cap(k, max) >> (share == RETIRED_HALF);
+    if (likely_true(mine * atomic_load_explicit(&k->lcores, memory_order_relaxed) <=
+                    (int64_t)bound))
         return false;
     uint64_t retired = ks_retired_bytes(k);
     if (retired <= bound)

@@ -338,7 +338,7 @@ void slot_count_add(struct ks *ks, uint16_t slot, int delta)
     share_add(&ks->p->tallies[slot_range(k, slot)].count, delta);
     if (value == 0)
         bitmap_clear(k->occupied, slot);
-    else
+    else if (value == (uint32_t)delta)
         bitmap_set(k->occupied, slot);
 }
 
@@ -358,7 +358,7 @@ void slot_expiring_add(struct ks *ks, uint16_t slot, int delta)
     share_add(&ks->p->tallies[slot_range(k, slot)].expiring, delta);
     if (value == 0)
         bitmap_clear(k->volatiles, slot);
-    else
+    else if (value == (uint32_t)delta)
         bitmap_set(k->volatiles, slot);
 }
 
