@@ -46,6 +46,7 @@ struct burst {
     unsigned owner;                  /* the view's entry for the slots that may be served */
     uint32_t clock;                  /* ks_clock_now() */
     bool fresh;                      /* the current client has run only GETs since the prefetch */
+    bool unedited;                   /* no string has changed inside its entry since then */
     bool logs;                       /* SETs go to the replication log */
     bool large_prefetched;           /* burst_prefetch_large() has run in this burst */
     bool amid_batch;                 /* the prefetch may have seen a part of an apply batch */

@@ -55,6 +55,20 @@ bool ks_edit_begin(struct ks *ks, const struct key *key, struct ks_edit *edit)
     return true;
 }
 
+bool ks_edit_integer(struct ks *ks, const struct key *key, struct entry *e, struct slice digits)
+{
+    if (!ks->p->alone || ks->p->held != key->slot || cut_lives(ks->shared))
+        return false;
+    struct entry_parts parts = entry_split(e);
+    if (!head_is_inline(parts.head) || head_enc(parts.head) != ENC_INT ||
+        parts.value_len != digits.len)
+        return false;
+    section_change(ks, key->slot);
+    bytes_copy(e->rest + (parts.value - e->rest), digits.data, digits.len);
+    watch_touch(ks, key, WATCH_CHANGED);
+    return true;
+}
+
 /* Returns the chunk at offset if it exists and no other version can reach it. */
 static struct part *own_chunk(const struct bigstr *b, size_t offset)
 {

@@ -202,6 +202,23 @@ static void test_inside_the_entry_with_one_lcore(void **state)
     test_node_free(node);
 }
 
+static void test_a_counter_with_one_lcore(void **state)
+{
+    node = test_node_new(1);
+    client = test_connect(node, 0);
+    ks = test_worker(node, 0)->ks;
+    run("SET k 97 EX 100\r\nWATCH k");
+    const struct entry *e = entry();
+    assert_string_equal(run("INCR k\r\nGET k\r\nTTL k"), ":98\r\n$2\r\n98\r\n:100\r\n");
+    assert_ptr_equal(entry(), e);
+    assert_string_equal(run("MULTI\r\nEXEC"), "+OK\r\n*-1\r\n");
+    assert_string_equal(run("DECRBY k 99\r\nGET k"), ":-1\r\n$2\r\n-1\r\n");
+    assert_string_equal(run("INCRBY k 101\r\nGET k\r\nTTL k"), ":100\r\n$3\r\n100\r\n:100\r\n");
+    run("APPEND k 0\r\nINCR k");
+    assert_string_equal(run("OBJECT ENCODING k"), "$3\r\nint\r\n");
+    test_node_free(node);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +227,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_an_edit_is_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_edits, setup, teardown),
         cmocka_unit_test(test_inside_the_entry_with_one_lcore),
+        cmocka_unit_test(test_a_counter_with_one_lcore),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

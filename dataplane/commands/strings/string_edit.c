@@ -1,6 +1,7 @@
 /* Commands that look at or change a string in part, and counters. */
 #include <math.h>
 #include "aggregate.h"
+#include "exec_worker.h"
 #include "families.h"
 #include "hot.h"
 #include "numbers.h"
@@ -145,40 +146,55 @@ void cmd_setrange(struct call *c)
 
 /* ---- counters ---- */
 
-struct counter {
-    int64_t by;
-    int64_t value; /* out */
-};
-
-static struct entry *counter_build(struct call *c, const struct entry *old, void *arg)
+/* [locked] Returns false after an error reply. */
+static bool counter_sum(struct call *c, const struct entry *old, int64_t by, int64_t *sum)
 {
-    struct counter *counter = arg;
     int64_t value = 0;
-    if (!string_check_type(c, old))
-        return NULL;
     struct slice stored;
+    if (!string_check_type(c, old))
+        return false;
     if (old && !(entry_string_inside(old, &stored) && parse_i64(stored, &value))) {
         reply_error(c->reply, REPLY_NOT_INTEGER);
-        return NULL;
+        return false;
     }
-    if (__builtin_add_overflow(value, counter->by, &counter->value)) {
-        reply_error(c->reply, "ERR increment or decrement would overflow");
-        return NULL;
+    if (!__builtin_add_overflow(value, by, sum))
+        return true;
+    reply_error(c->reply, "ERR increment or decrement would overflow");
+    return false;
+}
+
+/* [locked] Returns false after an error reply. */
+static bool counter_store(struct call *c, struct entry *old, struct slice digits)
+{
+    const struct key *key = &c->keys[0];
+    /* The rollback of a script needs the old entry. */
+    if (old && !call_is_nested(c) && ks_edit_integer(c->ks, key, old, digits)) {
+        c->worker->exec->burst.unedited = false;
+        return true;
     }
-    char text[NUMBER_TEXT_SIZE];
-    struct slice digits = slice_from(text, format_i64(text, counter->value));
-    struct entry *e = ks_entry_string_as(c->ks, &c->keys[0], digits,
-                                         old ? entry_expiry_ms(old) : EXPIRY_NONE, ENC_INT);
-    if (!e)
+    struct entry *e =
+        ks_entry_string_as(c->ks, key, digits, old ? entry_expiry_ms(old) : EXPIRY_NONE, ENC_INT);
+    if (e)
+        ks_put(c->ks, key, e);
+    else
         reply_error(c->reply, REPLY_OOM);
-    return e;
+    return e != NULL;
 }
 
 static hot_flatten void counter_add(struct call *c, int64_t by)
 {
-    struct counter counter = {.by = by};
-    if (string_update_locked(c, &c->keys[0], "incrby", counter_build, &counter))
-        reply_i64(c->reply, counter.value);
+    char text[NUMBER_TEXT_SIZE];
+    int64_t sum = 0;
+    if (!call_enter(c))
+        return;
+    struct entry *old = ks_find(c->ks, &c->keys[0], KS_READ_NO_STATS);
+    bool stored = counter_sum(c, old, by, &sum) &&
+                  counter_store(c, old, slice_from(text, format_i64(text, sum)));
+    if (stored)
+        call_notify(c, NOTIFY_STRING, "incrby", &c->keys[0]);
+    call_leave(c);
+    if (stored)
+        reply_i64(c->reply, sum);
 }
 
 void cmd_incr(struct call *c)

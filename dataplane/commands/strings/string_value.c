@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "aggregate.h"
 #include "bigstr.h"
+#include "exec_worker.h"
 #include "notify.h"
 #include "numbers.h"
 
@@ -245,8 +246,8 @@ static void update_put(struct call *c, const struct key *key, struct entry *e, c
         call_notify(c, NOTIFY_STRING, event, key);
 }
 
-bool string_update_locked(struct call *c, const struct key *key, const char *event,
-                          string_build build, void *arg)
+static bool string_update_locked(struct call *c, const struct key *key, const char *event,
+                                 string_build build, void *arg)
 {
     if (!call_enter(c))
         return false;
@@ -298,8 +299,10 @@ enum edit_result string_edit(struct call *c, const char *event, string_editor ed
     /* The rollback of a script needs the old entry. It has sealed a large string itself. */
     bool begun = ks_edit_begin(c->ks, key, &string) && (string.big || !call_is_of_script(c));
     enum edit_result result = begun ? editor(c, &string, arg) : EDIT_DECLINED;
-    if (result == EDIT_CHANGED)
+    if (result == EDIT_CHANGED) {
         ks_edit_end(&string, key);
+        c->worker->exec->burst.unedited &= string.big != NULL;
+    }
     if (!held)
         ks_unlock(c->ks, key->slot);
     if (result == EDIT_CHANGED)

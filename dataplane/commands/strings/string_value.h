@@ -65,10 +65,6 @@ typedef struct entry *(*string_build)(struct call *c, const struct entry *old, v
  * old entry stays readable until the end of the command. */
 bool string_update(struct call *c, const struct key *key, const char *event, string_build build,
                    void *arg);
-/* As string_update(), but builds under the lock from the start, which saves a lookup. For a build()
- * that is always short. */
-bool string_update_locked(struct call *c, const struct key *key, const char *event,
-                          string_build build, void *arg);
 
 enum edit_result {
     EDIT_DECLINED, /* nothing has happened; use string_update() */

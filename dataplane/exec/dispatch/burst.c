@@ -94,7 +94,7 @@ void command_burst_begin(struct worker *w)
     b->open = key_costs_sinks(w) == 0 && w->config->fast_paths;
     b->reader = b->writer = NULL;
     b->fast_path_ok = b->set_fast_path_ok = false;
-    b->fresh = true;
+    b->fresh = b->unedited = true;
     b->large_prefetched = false;
     repl_burst_begin(w);
 }

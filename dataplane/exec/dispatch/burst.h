@@ -111,10 +111,11 @@ static inline const struct ks_lookup *burst_lookup_after(const struct command_hi
 
 /* Called when the burst moves on to a client that has run no command since the prefetch. Its GETs
  * may use the prefetched entries and so miss writes that other clients have made since. This is
- * linearizable: the GETs arrived before those writes were acknowledged. */
+ * linearizable: the GETs arrived before those writes were acknowledged. They must miss all of
+ * those writes or none, and an edit in place would show through a prefetched entry. */
 static inline void burst_switch_client(struct worker *w)
 {
-    w->exec->burst.fresh = true;
+    w->exec->burst.fresh = w->exec->burst.unedited;
 }
 
 /* Repeats the lookup for this GET and the client's consecutive GETs after it, because the client

@@ -376,6 +376,38 @@ static void later_reads_see_nothing_older(void **state)
     test_node_free(two);
 }
 
+/* In one burst, a client replaces one key and then edits another in place. The next client must not
+ * see the edit without the earlier write. */
+static void an_edit_in_place_shows_the_writes_before_it(void **state)
+{
+    const struct slice edits[][4] = {
+        {slice_str("INCRBY"), slice_str("counter"), slice_str("1")},
+        {slice_str("SETRANGE"), slice_str("long"), slice_str("0"), slice_str("x")},
+    };
+    const struct slice set[] = {slice_str("SET"), slice_str("k"), slice_str("new")};
+    const struct slice get[] = {slice_str("GET"), slice_str("k")};
+    struct test_client *writes = test_connect(node, 0);
+    struct session *s = client->stream->stream.user;
+    TEST_SAYS(writes, "SET counter 1\r\nSETRANGE long 299 x\r\n", "+OK\r\n:300\r\n");
+    for (uint32_t i = 0; i < count_of(edits); i++) {
+        const struct slice get_edited[] = {slice_str("GET"), edits[i][1]};
+        struct command_hint hints[] = {{.session = s, .argv = get_edited, .argc = 2},
+                                       {.session = s, .argv = get, .argc = 2}};
+        TEST_SAYS(client, "SET k old\r\n", "+OK\r\n");
+        command_prefetch(hints, 2, sizeof(hints[0]));
+        command_burst_begin(s->worker);
+        command_execute(writes->stream->stream.user, set, 3, NULL);
+        command_execute(writes->stream->stream.user, edits[i], 3 + i, NULL);
+        burst_switch_client(s->worker);
+        burst_execute(&hints[0]);
+        burst_execute(&hints[1]);
+        command_burst_end(s->worker);
+        session_flush(s);
+        test_node_run(node);
+        assert_non_null(strstr(test_replies(client, NULL), "\r\n$3\r\nnew\r\n"));
+    }
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -395,6 +427,7 @@ int main(void)
         WITH_NODE(a_new_session_flag_turns_fast_paths_off),
         WITH_NODE(subscribers_differ_by_their_protocol),
         cmocka_unit_test(later_reads_see_nothing_older),
+        WITH_NODE(an_edit_in_place_shows_the_writes_before_it),
     };
     return cmocka_run_group_tests_name("burst", tests, NULL, NULL);
 }
