@@ -202,7 +202,8 @@ static void view_load(struct ks *ks, struct view *v, const unsigned evicted[QUEU
     const struct ghost *ghost = atomic_load_explicit(&s->ghost, memory_order_acquire);
     if (ghost) {
         v->ghost = *ghost;
-    } else if (evicted[ROUTE_SMALL] + evicted[ROUTE_MAIN] > 0) {
+    } else if (evicted[ROUTE_SMALL] + evicted[ROUTE_MAIN] > 0 &&
+               !atomic_load_explicit(&s->wants_ghost, memory_order_relaxed)) {
         atomic_store_explicit(&s->wants_ghost, true, memory_order_relaxed);
         v->l->upkeep_due = true;
     }

@@ -128,7 +128,7 @@ static bool ghost_resize_some(struct ks *ks, struct s3fifo *s, uint64_t records)
     struct s3fifo_upkeep *u = &s->upkeep;
     struct ghost *g = atomic_load_explicit(&s->ghost, memory_order_relaxed);
     bool wanted = atomic_load_explicit(&s->wants_ghost, memory_order_relaxed);
-    if (wanted)
+    if (wanted && !u->rising) /* every insert reads this line */
         atomic_store_explicit(&s->wants_ghost, false, memory_order_relaxed);
     if (u->rising) { /* counted page by page, so that eviction keeps up */
         size_t before = u->rising->touched_bytes;
