@@ -404,7 +404,9 @@ static void an_edit_in_place_shows_the_writes_before_it(void **state)
         command_burst_end(s->worker);
         session_flush(s);
         test_node_run(node);
-        assert_non_null(strstr(test_replies(client, NULL), "\r\n$3\r\nnew\r\n"));
+        size_t len;
+        const char *replies = test_replies(client, &len);
+        assert_string_equal(replies + len - strlen("new\r\n"), "new\r\n");
     }
 }
 
