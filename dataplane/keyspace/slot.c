@@ -7,8 +7,8 @@
 /* A slot is hot if an lcore finds its lock taken again within so many of its own changes. */
 #define HOT_CHANGES 128
 #define BACKOFF_NS_MIN 250
-#define BACKOFF_NS_PER_LCORE 2000
-#define BACKOFF_NS_MAX 32000
+#define BACKOFF_NS_PER_LCORE 4000
+#define BACKOFF_NS_MAX 128000
 #define BACKOFF_TRIES 3
 
 bool slot_set_has(const struct slot_set *set, uint16_t slot)
