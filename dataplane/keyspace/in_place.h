@@ -24,8 +24,8 @@ void bigstr_seal(struct bigstr *b);
  * released, or after a further command on the key. */
 struct entry *ks_find_open(struct ks *ks, const struct key *key, unsigned flags);
 
-/* [locked] Overwrites the digits of e, the key's entry, if the node has one lcore and e is an integer
- * of the same length. Returns false, with no change, otherwise. */
+/* [locked] Overwrites the digits of e, the key's entry, if the node has one lcore and e is an
+ * integer of the same length. Returns false, with no change, otherwise. */
 bool ks_edit_integer(struct ks *ks, const struct key *key, struct entry *e, struct slice digits);
 
 /* One edit of a string. */
