@@ -1,4 +1,5 @@
 """The features that one round of the combination test turns on, and what they mean for servers and clients."""
+import os
 import random
 
 from resp import Client, Error, Push
@@ -58,7 +59,7 @@ class Mix:
         if self.aof:
             lines += [("appendonly", "yes"), ("appendfsync", self.fsync)]
         if self.lcores:  # with SLOTWIRE_APPLY_FORCE, which Server.start() sets, even a few commands form a batch
-            lines += [("lcores", "4" if is_replica else "2")]
+            lines += [("lcores", os.environ.get("SLOTWIRE_LAB_LCORES") or ("4" if is_replica else "2"))]
         if self.general_paths:
             lines += [("fast-paths", "no")]
         if self.defrag:  # with SLOTWIRE_DEFRAG_FORCE, which Server.start() sets, every block moves in each pass
