@@ -4,6 +4,7 @@
 #include "ks_internal.h"
 #include "plain.h"
 #include "reserve.h"
+#include "s3fifo.h"
 
 static struct entry *entry_make(struct ks *ks, struct entry_spec *spec)
 {
@@ -131,6 +132,9 @@ void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *val
     struct entry *e = entry_new_embedded(&spec, value->form, value->spare_bytes);
     if (e) {
         ks_used_add(ks, (int64_t)entry_mem_bytes(e));
+        if (likely_false(s3fifo_is_on(ks->shared)))
+            s3fifo_resized(ks, (int64_t)entry_alloc_bytes(e) - (int64_t)entry_alloc_bytes(old) -
+                                   entry_object_bytes(old));
         index_replace(&place, key->hash, e);
         ks->p->found.entry = NULL;
         retire_item(ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)old, 0,

@@ -1,5 +1,6 @@
 /* The S3-FIFO policies: which keys they evict, and the upkeep of their queues. */
 #include "claim.h"
+#include "embedded.h"
 #include "ks_test.h"
 #include "s3fifo_queues.h"
 
@@ -194,6 +195,29 @@ static void test_tiny_hot_keys_outlast_huge_keys(void **state)
 static void test_tiny_hot_keys_outlast_growing_strings(void **state)
 {
     assert_true(hot_hit_ratio(state, KEYS, string_grown_to, 200000) > 0.99);
+}
+
+/* A small list gets a larger entry, and then moves out of it. */
+static void test_growth_within_the_entry_is_counted(void **state)
+{
+    struct ks *ks = start(state, "allkeys-s3fifo");
+    struct key key = key_at(0);
+    struct embedding value = {
+        .type = OBJ_LIST, .encoding = ENC_LISTPACK, .form = 1, .block = slice_str("element")};
+    const int64_t *added = &ks->p->s3fifo->added_bytes;
+    ks_lock(ks, key.slot);
+    ks_put(ks, &key, ks_entry_embedded(ks, &key, &value, EXPIRY_NONE));
+    value.spare_bytes = 1500;
+    assert_non_null(ks_embed(ks, &key, &value));
+    assert_in_range(*added, 1500, 2100);
+    value.form = EMBEDDED_FORWARDED;
+    value.block = slice_str("");
+    value.spare_bytes = 0;
+    value.outside = toy_new(0);
+    assert_non_null(ks_embed(ks, &key, &value));
+    ks_converted(ks, &key, ENC_LISTPACK, 3000);
+    assert_in_range(*added, 3000, 3100);
+    ks_unlock(ks, key.slot);
 }
 
 static void test_tiny_hot_keys_outlast_growing_hashes(void **state)
@@ -690,6 +714,7 @@ int main(void)
         TEST(test_tiny_hot_keys_outlast_huge_keys),
         TEST(test_tiny_hot_keys_outlast_growing_strings),
         TEST(test_tiny_hot_keys_outlast_growing_hashes),
+        TEST(test_growth_within_the_entry_is_counted),
         TEST(test_many_hot_keys_outlast_large_keys),
         TEST(test_a_scan_of_tiny_keys_leaves_the_used_large_keys),
         TEST(test_an_overwrite_keeps_record_and_frequency),

@@ -419,6 +419,8 @@ void ks_converted(struct ks *ks, const struct key *key, enum obj_encoding enc, i
     encoding_change(ks, key->slot, e, enc);
     entry_object_bytes_set(e, entry_object_bytes(e) + mem_delta);
     ks_used_add(ks, mem_delta);
+    if (likely_false(s3fifo_is_on(ks->shared)))
+        s3fifo_resized(ks, mem_delta);
     section_end(ks, key->slot, begun);
 }
 

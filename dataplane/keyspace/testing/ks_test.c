@@ -3,6 +3,7 @@
 #include <sched.h>
 #include <stdatomic.h>
 #include <unistd.h>
+#include "embedded.h"
 #include "metrics.h"
 
 int toys_alive;
@@ -30,6 +31,8 @@ static bool toy_free_some(void *object, enum obj_encoding enc, uint32_t budget)
 
 static size_t toy_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
 {
+    if (is_embedded(object))
+        return 0;
     return sizeof(struct toy) + ((const struct toy *)object)->count * 16;
 }
 
