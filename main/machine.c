@@ -351,6 +351,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     eal.lcores = resources_claim_cpus(c->lcores, c->nic);
     resources_check_maxmemory(c->maxmemory_bytes);
     machine_name_node(m);
+    struct numa_facts numa = numa_policy_probe();
     if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
         return false;
     beside_confine(&m->eal.given_cpus, &m->eal.spare_cpus);
@@ -371,7 +372,8 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     users_file_apply(&users, c->requirepass);
     if (c->aclfile[0] != '\0')
         users_warn_open(c);
-    numa_policy_set(numa_policy_probe(lcore_nodes(&m->eal)));
+    numa.lcore_nodes = lcore_nodes(&m->eal);
+    numa_policy_set(numa_policy_choose(&numa));
     m->keyspace = keyspace_new_configured(object_ops, c);
     if (m->keyspace == NULL) {
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");

@@ -18,6 +18,8 @@ static bool is_single(uint64_t nodes)
 
 struct numa_policy numa_policy_choose(const struct numa_facts *facts)
 {
+    if (facts->error != 0)
+        return (struct numa_policy){.mode = NUMA_REFUSED, .error = facts->error};
     if (facts->inherited)
         return (struct numa_policy){.mode = NUMA_INHERITED};
     if (is_single(facts->allowed_nodes))
@@ -29,17 +31,15 @@ struct numa_policy numa_policy_choose(const struct numa_facts *facts)
                                 .nodes = nodes};
 }
 
-struct numa_policy numa_policy_probe(uint64_t lcore_nodes)
+struct numa_facts numa_policy_probe(void)
 {
     uint64_t allowed[KERNEL_NODES_MAX / 64] = {0};
     int mode = MPOL_DEFAULT;
     if (syscall(SYS_get_mempolicy, &mode, NULL, 0UL, NULL, 0UL) != 0 ||
         syscall(SYS_get_mempolicy, NULL, allowed, KERNEL_NODES_MAX, NULL,
                 (unsigned long)MPOL_F_MEMS_ALLOWED) != 0)
-        return (struct numa_policy){.mode = NUMA_REFUSED, .error = errno};
-    return numa_policy_choose(&(struct numa_facts){.lcore_nodes = lcore_nodes,
-                                                   .allowed_nodes = allowed[0],
-                                                   .inherited = mode != MPOL_DEFAULT});
+        return (struct numa_facts){.error = errno};
+    return (struct numa_facts){.allowed_nodes = allowed[0], .inherited = mode != MPOL_DEFAULT};
 }
 
 /* Returns false, with errno set, if the kernel refuses. */

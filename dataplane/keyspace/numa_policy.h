@@ -18,6 +18,7 @@ struct numa_facts {
     uint64_t lcore_nodes;
     uint64_t allowed_nodes; /* those with memory that the cpuset allows */
     bool inherited;         /* the process has a memory policy */
+    int error;              /* errno, if the kernel does not tell */
 };
 
 struct numa_policy {
@@ -34,8 +35,9 @@ struct numa_policy {
 
 /* Pure. */
 struct numa_policy numa_policy_choose(const struct numa_facts *facts);
-/* Chooses the policy for this process, without setting it. */
-struct numa_policy numa_policy_probe(uint64_t lcore_nodes);
+/* Returns the facts of this process, except lcore_nodes. Call it before EAL starts: when DPDK
+ * allocates hugepages, it replaces the thread's default policy by MPOL_LOCAL. */
+struct numa_facts numa_policy_probe(void);
 /* Sets the policy for numa_policy_apply(), or NUMA_REFUSED if the kernel rejects it. */
 void numa_policy_set(struct numa_policy policy);
 /* Applies the policy to a page-aligned mapping that has not been touched. Any thread. */

@@ -23,14 +23,14 @@ static void expect(struct numa_facts facts, enum numa_mode mode, uint64_t nodes)
 
 static void test_choice(void **state)
 {
-    expect((struct numa_facts){0x1, 0x1, false}, NUMA_ONE_NODE, 0);
-    expect((struct numa_facts){0x2, 0x3, false}, NUMA_PREFERRED, 0x2);
-    expect((struct numa_facts){0x5, 0xf, false}, NUMA_INTERLEAVED, 0x5);
-    expect((struct numa_facts){0x5, 0xf, true}, NUMA_INHERITED, 0);
+    expect((struct numa_facts){0x1, 0x1, false, 0}, NUMA_ONE_NODE, 0);
+    expect((struct numa_facts){0x2, 0x3, false, 0}, NUMA_PREFERRED, 0x2);
+    expect((struct numa_facts){0x5, 0xf, false, 0}, NUMA_INTERLEAVED, 0x5);
+    expect((struct numa_facts){0x5, 0xf, true, 0}, NUMA_INHERITED, 0);
     /* The cpuset excludes some or all of the lcores' nodes. */
-    expect((struct numa_facts){0x3, 0x2, false}, NUMA_ONE_NODE, 0);
-    expect((struct numa_facts){0x3, 0x6, false}, NUMA_PREFERRED, 0x2);
-    expect((struct numa_facts){0x1, 0x6, false}, NUMA_INTERLEAVED, 0x6);
+    expect((struct numa_facts){0x3, 0x2, false, 0}, NUMA_ONE_NODE, 0);
+    expect((struct numa_facts){0x3, 0x6, false, 0}, NUMA_PREFERRED, 0x2);
+    expect((struct numa_facts){0x1, 0x6, false, 0}, NUMA_INTERLEAVED, 0x6);
 }
 
 /* Returns the lowest allowed node as a set, or skips the test if the kernel has no policies. */
@@ -84,7 +84,8 @@ static void *probe_under_numactl(void *arg)
     struct numa_policy *policy = arg;
     if (syscall(SYS_set_mempolicy, (long)MPOL_BIND, &policy->nodes, 65UL) != 0)
         return NULL;
-    *policy = numa_policy_probe(1);
+    struct numa_facts facts = numa_policy_probe();
+    *policy = numa_policy_choose(&facts);
     return policy;
 }
 
@@ -108,7 +109,8 @@ static void *set_in_a_container(void *arg)
     if (prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 ||
         prctl(PR_SET_SECCOMP, (long)SECCOMP_MODE_FILTER, &filter) != 0)
         return NULL;
-    *(struct numa_policy *)arg = numa_policy_probe(1);
+    struct numa_facts facts = numa_policy_probe();
+    *(struct numa_policy *)arg = numa_policy_choose(&facts);
     numa_policy_set((struct numa_policy){.mode = NUMA_PREFERRED, .nodes = 1});
     return arg;
 }
