@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static cpu_set_t all_cpus; /* empty until beside_confine() */
+/* Empty until beside_confine(). The isolated CPUs are the lcores' that are not among the given. */
+static cpu_set_t given_cpus, isolated_cpus;
 
 bool beside_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
 {
@@ -25,28 +26,49 @@ bool beside_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
     return started;
 }
 
-static void thread_confine(pid_t thread, const cpu_set_t *spare)
+static void thread_confine(pid_t thread, const cpu_set_t *control, const cpu_set_t *spare)
 {
     cpu_set_t cpus;
-    if (sched_getaffinity(thread, sizeof(cpus), &cpus) == 0 && CPU_EQUAL(&cpus, &all_cpus))
+    if (sched_getaffinity(thread, sizeof(cpus), &cpus) == 0 &&
+        (CPU_EQUAL(&cpus, &given_cpus) || CPU_EQUAL(&cpus, control)))
         (void)sched_setaffinity(thread, sizeof(*spare), spare);
 }
 
-void beside_confine(const cpu_set_t *given, const cpu_set_t *spare)
+void beside_confine(const cpu_set_t *given, const cpu_set_t *spare, const cpu_set_t *lcores)
 {
-    all_cpus = *given;
-    thread_confine(0, spare);
+    cpu_set_t control = *given;
+    given_cpus = *given;
+    CPU_OR(&isolated_cpus, given, lcores);
+    CPU_XOR(&isolated_cpus, &isolated_cpus, given);
+    (void)sched_getaffinity(0, sizeof(control), &control);
+    thread_confine(0, &control, spare);
     DIR *threads = opendir("/proc/self/task");
     if (threads == NULL)
         return;
     for (const struct dirent *e; (e = readdir(threads)) != NULL;)
         if (e->d_name[0] != '.')
-            thread_confine(atoi(e->d_name), spare);
+            thread_confine(atoi(e->d_name), &control, spare);
     closedir(threads);
 }
 
-void beside_use_all_cpus(void)
+unsigned beside_spread(unsigned index, unsigned count)
 {
-    if (CPU_COUNT(&all_cpus) > 0)
-        (void)sched_setaffinity(0, sizeof(all_cpus), &all_cpus);
+    cpu_set_t cpus;
+    if (sched_getaffinity(0, sizeof(cpus), &cpus) != 0 || (unsigned)CPU_COUNT(&cpus) >= count)
+        return count;
+    if (CPU_COUNT(&given_cpus) > 0)
+        cpus = given_cpus;
+    unsigned placed = (unsigned)CPU_COUNT(&cpus);
+    /* The kernel does not balance threads across isolated CPUs, so each further helper is pinned to
+     * one. With a real-time policy, a polling lcore would never let it run there. */
+    int policy = sched_getscheduler(0) & ~SCHED_RESET_ON_FORK;
+    bool may_pin = policy != SCHED_FIFO && policy != SCHED_RR;
+    for (int cpu = 0; may_pin && cpu < CPU_SETSIZE; cpu++) {
+        if (CPU_ISSET(cpu, &isolated_cpus) && placed++ == index) {
+            CPU_ZERO(&cpus);
+            CPU_SET(cpu, &cpus);
+        }
+    }
+    (void)sched_setaffinity(0, sizeof(cpus), &cpus);
+    return placed < count ? placed : count;
 }

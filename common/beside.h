@@ -9,10 +9,10 @@
 /* Starts a helper, which is detached if thread is NULL. Returns false on failure. Any thread. */
 bool beside_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 
-/* Moves every thread that may run on exactly the CPUs in given to those in spare, including the
- * threads of libraries. Pinned threads are left alone. Call it once, on the control thread, before
- * the lcores run. */
-void beside_confine(const cpu_set_t *given, const cpu_set_t *spare);
-/* Lets the calling helper use all given CPUs again. This is for work during which the lcores have
- * no clients to serve. */
-void beside_use_all_cpus(void);
+/* Moves every thread that may run on exactly the CPUs in given, or on those of the caller, to the
+ * CPUs in spare, including the threads of libraries. The lcores stay on theirs, which need not be
+ * among the given ones. Call it once, on the control thread, before the lcores run. */
+void beside_confine(const cpu_set_t *given, const cpu_set_t *spare, const cpu_set_t *lcores);
+/* Places the calling helper as number index of count helpers that each need a CPU. If the spare
+ * CPUs are too few, they also use those of the lcores. Returns how many helpers have a CPU. */
+unsigned beside_spread(unsigned index, unsigned count);

@@ -16,13 +16,18 @@ static struct flock byte_of(int cpu, short type)
     return (struct flock){.l_type = type, .l_whence = SEEK_SET, .l_start = cpu, .l_len = 1};
 }
 
+bool cpu_claims_is_free(int fd, int cpu)
+{
+    struct flock other = byte_of(cpu, F_WRLCK);
+    return fcntl(fd, F_OFD_GETLK, &other) != 0 || other.l_type == F_UNLCK;
+}
+
 /* The file is read-only, which rules out exclusive locks. Locking before testing ensures that two
  * nodes that start concurrently cannot both find the CPU free. */
 bool cpu_claims_take(int fd, int cpu)
 {
-    struct flock own = byte_of(cpu, F_RDLCK), other = byte_of(cpu, F_WRLCK);
-    return fcntl(fd, F_OFD_SETLK, &own) != 0 || fcntl(fd, F_OFD_GETLK, &other) != 0 ||
-           other.l_type == F_UNLCK;
+    struct flock own = byte_of(cpu, F_RDLCK);
+    return fcntl(fd, F_OFD_SETLK, &own) != 0 || cpu_claims_is_free(fd, cpu);
 }
 
 static bool contains(const int *cpus, int count, int cpu)

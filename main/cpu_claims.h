@@ -6,6 +6,8 @@
 
 /* Opens the host's file. Returns -1 on failure; all CPUs then appear to be free. */
 int cpu_claims_open(void);
+/* Returns false if another descriptor has claimed the CPU. */
+bool cpu_claims_is_free(int fd, int cpu);
 /* Claims the CPU in any case. Returns false if another descriptor has claimed it too. */
 bool cpu_claims_take(int fd, int cpu);
 /* Claims `count` of the candidates, preferring free ones and otherwise earlier ones, and stores

@@ -341,6 +341,17 @@ static uint64_t lcore_nodes(const struct eal *eal)
     return nodes;
 }
 
+static void helpers_confine(struct eal *eal)
+{
+    cpu_set_t lcores;
+    CPU_ZERO(&lcores);
+    for (int i = 0; i < eal->lcore_count; i++)
+        CPU_SET(eal->lcore[i].cpu, &lcores);
+    if (!resources_drop_claimed_cpus(&eal->spare_cpus))
+        eal->spare_cpus = eal->given_cpus;
+    beside_confine(&eal->given_cpus, &eal->spare_cpus, &lcores);
+}
+
 bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_ERROR_SIZE])
 {
     const struct config *c = config_get();
@@ -354,7 +365,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     struct numa_facts numa = numa_policy_probe();
     if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
         return false;
-    beside_confine(&m->eal.given_cpus, &m->eal.spare_cpus);
+    helpers_confine(&m->eal);
     m->lcore_count = (unsigned)m->eal.lcore_count;
     m->capturer = machine_capturer_new(m);
     if (m->capturer == NULL) {

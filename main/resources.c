@@ -58,6 +58,17 @@ const char *resources_claim_cpus(const char *lcores, const char *nic)
     return lcores;
 }
 
+bool resources_drop_claimed_cpus(cpu_set_t *cpus)
+{
+    int claims = cpu_claims_open();
+    for (int cpu = 0; cpu < CPU_SETSIZE; cpu++)
+        if (CPU_ISSET(cpu, cpus) && !cpu_claims_is_free(claims, cpu))
+            CPU_CLR(cpu, cpus);
+    if (claims >= 0)
+        close(claims);
+    return CPU_COUNT(cpus) > 0;
+}
+
 void resources_check_maxmemory(uint64_t maxmemory_bytes)
 {
     static uint64_t checked_bytes = UINT64_MAX;

@@ -54,7 +54,9 @@ static void test_host_file_supports_claims(void **state)
 {
     int cpu = 100000 + getpid(); /* beyond those of real nodes and of concurrent tests */
     int first = cpu_claims_open(), second = cpu_claims_open();
+    assert_true(cpu_claims_is_free(second, cpu));
     assert_true(cpu_claims_take(first, cpu));
+    assert_false(cpu_claims_is_free(second, cpu));
     assert_false(cpu_claims_take(second, cpu));
     close(first);
     assert_true(cpu_claims_take(second, cpu));

@@ -126,7 +126,6 @@ static bool file_load(struct boot_load *b)
     struct load_options options = {.fd = b->fd,
                                    .size = b->size,
                                    .threads = b->node->lcore_count,
-                                   .lcores_idle = true,
                                    .keep_expired = b->base_fd >= 0, /* until the rest is there */
                                    .progress = &b->node->load,
                                    .mailbox = b->control,

@@ -1,7 +1,6 @@
 #include "load_thread.h"
 #include <errno.h>
 #include <pthread.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -257,8 +256,7 @@ static void loader_run(struct loader *t)
 static void *helper_main(void *arg)
 {
     struct loader *t = arg;
-    if (t->load->options.lcores_idle)
-        beside_use_all_cpus();
+    (void)beside_spread(t->index, t->load->threads);
     qsbr_register();
     loader_run(t);
     qsbr_unregister();
@@ -312,14 +310,12 @@ static void helper_start(struct load *l, unsigned index)
     free(t);
 }
 
-/* key-load-delay is meant to make the load slow. */
+/* Also places the first thread. key-load-delay is meant to make the load slow. */
 static unsigned threads_choose(const struct load *l, const struct config *config)
 {
-    cpu_set_t cpus;
-    unsigned threads = l->options.threads;
-    if (sched_getaffinity(0, sizeof(cpus), &cpus) == 0 && (unsigned)CPU_COUNT(&cpus) < threads)
-        threads = (unsigned)CPU_COUNT(&cpus);
-    return threads == 0 || config->key_load_delay_us > 0 ? 1 : threads;
+    if (l->options.threads == 0 || config->key_load_delay_us > 0)
+        return 1;
+    return beside_spread(0, l->options.threads);
 }
 
 static void load_begin(struct load *l)
@@ -378,8 +374,6 @@ static void load_end(struct load *l)
 static void *thread_main(void *arg)
 {
     struct load *l = arg;
-    if (l->options.lcores_idle)
-        beside_use_all_cpus();
     qsbr_register();
     load_begin(l);
     loader_run(l->loaders[0]);

@@ -41,7 +41,6 @@ struct load_options {
     int fd;           /* read from where it stands on; stays the caller's */
     uint64_t size;    /* that is to come; 0: unknown */
     unsigned threads; /* at most; 0: one */
-    bool lcores_idle; /* they serve no data meanwhile, so the threads may use their CPUs */
     bool check_only;
     /* Whose place the data set is to take: databases that were swapped lie as there. NULL: none
      * was. */

@@ -1,8 +1,11 @@
 /* Several threads load one file, and the result is that of a single thread. */
+#include <dirent.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
 #include "test_cmocka.h"
+#include "beside.h"
 #include "config.h"
 #include "load_thread.h"
 #include "qsbr.h"
@@ -74,6 +77,14 @@ static void on_ended(void *arg, struct load *l)
     *(bool *)arg = true;
 }
 
+static void end_await(struct mailbox *mailbox, const bool *ended)
+{
+    qsbr_offline();
+    while (mailbox_run(mailbox, NULL, 1), !*ended)
+        usleep(1000);
+    qsbr_online();
+}
+
 static struct load *load_with(unsigned threads, bool check_only)
 {
     struct mailbox mailbox;
@@ -88,10 +99,7 @@ static struct load *load_with(unsigned threads, bool check_only)
                                                      .ended = on_ended,
                                                      .arg = &ended});
     assert_non_null(l);
-    qsbr_offline();
-    while (mailbox_run(&mailbox, NULL, 1), !ended)
-        usleep(1000);
-    qsbr_online();
+    end_await(&mailbox, &ended);
     mailbox_fini(&mailbox);
     close(fd);
     return l;
@@ -147,12 +155,56 @@ static void a_duplicate_in_another_buffer_is_found(void **state)
     load_free(l);
 }
 
+static unsigned threads_on(const cpu_set_t *wanted)
+{
+    unsigned count = 0;
+    cpu_set_t cpus;
+    DIR *threads = opendir("/proc/self/task");
+    assert_non_null(threads);
+    for (const struct dirent *e; (e = readdir(threads)) != NULL;)
+        count += e->d_name[0] != '.' &&
+                 sched_getaffinity(atoi(e->d_name), sizeof(cpus), &cpus) == 0 &&
+                 CPU_EQUAL(&cpus, wanted);
+    closedir(threads);
+    return count;
+}
+
+/* The threads wait for an empty pipe, so they can be counted. */
+static void one_spare_cpu_does_not_limit_the_threads(void **state)
+{
+    cpu_set_t given, spare;
+    struct mailbox mailbox;
+    bool ended = false;
+    int ends[2];
+    assert_int_equal(sched_getaffinity(0, sizeof(given), &given), 0);
+    if (CPU_COUNT(&given) < 2)
+        skip();
+    CPU_ZERO(&spare);
+    CPU_SET(sched_getcpu(), &spare);
+    beside_confine(&given, &spare, &given);
+    assert_int_equal(pipe(ends), 0);
+    assert_true(mailbox_init(&mailbox));
+    struct load *l = load_new(&(struct load_options){
+        .fd = ends[0], .threads = 2, .mailbox = &mailbox, .ended = on_ended, .arg = &ended});
+    assert_non_null(l);
+    for (int waited_ms = 0; threads_on(&given) < 2 && waited_ms < 20000; waited_ms++)
+        usleep(1000);
+    unsigned threads = threads_on(&given);
+    close(ends[1]);
+    end_await(&mailbox, &ended);
+    load_free(l);
+    mailbox_fini(&mailbox);
+    close(ends[0]);
+    assert_int_equal(threads, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(all_keys_arrive_in_their_databases, file_make),
         cmocka_unit_test_setup(the_first_error_is_reported, file_make),
         cmocka_unit_test_setup(a_duplicate_in_another_buffer_is_found, file_make),
+        cmocka_unit_test(one_spare_cpu_does_not_limit_the_threads),
     };
     qsbr_register();
     config_publish(config_new());

@@ -23,12 +23,20 @@ expect OK cli 2 set k v2
 expect v1 cli 1 get k
 expect v2 cli 2 get k
 
-echo "only the lcore runs on its CPU, if there is another CPU"
-python3 - "$(lab node 1 pid)" << 'END'
+echo "only the lcore runs on its CPU, unless the nodes of the host leave no CPU spare"
+python3 - "$(lab node 1 pid)" "$(lab node 2 pid)" << 'END'
 import os, sys
-masks = sorted((os.sched_getaffinity(int(tid)) for tid in os.listdir(f"/proc/{sys.argv[1]}/task")), key=len)
-alone = [mask for mask in masks if sum(bool(mask & other) for other in masks) == 1]
-assert len(alone) == 1 or len(os.sched_getaffinity(0)) == 1, masks
+given, nodes = os.sched_getaffinity(0), []
+for pid in sys.argv[1:]:
+    spare = os.sched_getaffinity(int(pid))
+    masks = [os.sched_getaffinity(int(tid)) for tid in os.listdir(f"/proc/{pid}/task")]
+    pinned = [mask for mask in masks if mask != spare]
+    assert len(pinned) == 1 or len(given) == 1, masks
+    nodes.append((set().union(*pinned), spare))
+    assert spare == given or not spare & pinned[0], masks
+# The node that started later knows both lcores.
+lcores = nodes[0][0] | nodes[1][0]
+assert any(spare == given or not spare & lcores for _, spare in nodes), nodes
 END
 
 echo "the kernel pings both nodes, IPv4 and IPv6"
@@ -70,7 +78,7 @@ for mtu in 1000 9000 1500; do
   lab node 1 stop
   echo "mtu $mtu" >> "$conf"
   lab node 1 start
-  lab exec ping -M do -s $((mtu - 28)) -c 1 -W 5 -q 10.77.0.1 | grep ' 0% packet loss' > /dev/null
+  lab exec ping -M 'do' -s $((mtu - 28)) -c 1 -W 5 -q 10.77.0.1 | grep ' 0% packet loss' > /dev/null
   cli 1 -x set value < "$value" | grep -qx OK
   cli 1 --raw get value | cmp -n "$(stat -c %s "$value")" - "$value"
 done

@@ -160,7 +160,6 @@ static void load_begin(struct reload *r)
         const struct load_options options = {.fd = r->fd,
                                              .size = (uint64_t)stat.st_size,
                                              .threads = r->job.worker->node->lcore_count,
-                                             .lcores_idle = true,
                                              .place_of = r->job.worker->ks->shared,
                                              .keep_expired = follows,
                                              .mailbox = &r->job.worker->mailbox,

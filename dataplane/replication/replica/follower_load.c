@@ -147,8 +147,6 @@ static bool load_start(struct follower *f, int fd)
         .size =
             l->file >= 0 && fstat(l->file, &file) == 0 ? (uint64_t)file.st_size : l->payload.size,
         .threads = f->worker->node->lcore_count,
-        .lcores_idle = load_state_empty(load_state_get(&f->worker->node->load)) ||
-                       ks_count(f->worker->ks->shared) == 0,
         .check_only = l->stage == STAGE_CHECK,
         .place_of = f->worker->ks->shared,
         .keep_expired = true,
