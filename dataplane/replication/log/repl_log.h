@@ -88,7 +88,7 @@ static inline bool repl_log_on(const struct repl_log *l)
 }
 
 /* ---- inside a write barrier only ---- */
-/* Merges until repl_log_settled(). */
+/* Merges all bundles that have been opened so far. */
 void repl_log_settle(struct repl_log *l);
 void repl_log_switch(struct repl_log *l, bool on);
 /* Forgets all bytes; the next has this offset. The stream is in that database there; a command of

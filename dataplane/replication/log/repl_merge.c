@@ -389,10 +389,11 @@ void repl_log_append(struct repl_log *l, struct slice raw, uint16_t database)
 
 /* ---- inside a write barrier ---- */
 
-/* No command is running, but the control thread may be appending a PING. */
+/* A write barrier stops neither PUBLISH nor the control thread's PING, so waiting for later bundles
+ * too might never end. */
 void repl_log_settle(struct repl_log *l)
 {
-    while (!repl_log_settled(l)) {
+    for (uint64_t last = repl_log_taken(l); repl_log_merged(l) < last;) {
         (void)repl_log_merge(l);
         sched_yield();
     }
@@ -408,7 +409,7 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database)
             sched_yield();
             continue;
         }
-        done = l->spans_published == l->spans_placed;
+        done = l->spans_published == l->spans_placed && l->part_done == 0;
         if (done) {
             repl_log_chain_replace(l, chain, offset);
             database_follow(l, database);
