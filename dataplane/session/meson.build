@@ -8,7 +8,7 @@ session_sources = files(
   'clients/held_replies.c', 'clients/monitor.c',
   'clients/session.c', 'clients/session_input.c', 'clients/session_limits.c', 'clients/session_user.c',
   'clients/transaction.c', 'clients/validate.c',
-  'pubsub/backlog.c', 'pubsub/catch_up.c', 'pubsub/channels.c', 'pubsub/delivery.c', 'pubsub/lag.c', 'pubsub/publish.c',
+  'pubsub/backlog.c', 'pubsub/catch_up.c', 'pubsub/ended.c', 'pubsub/channels.c', 'pubsub/delivery.c', 'pubsub/lag.c', 'pubsub/publish.c',
   'pubsub/recent.c', 'pubsub/subscribe.c',
   'tracking/invalidate.c', 'tracking/tracked_keys.c', 'tracking/tracked_prefixes.c', 'tracking/tracking.c')
 session_lib = static_library('session', session_sources,

@@ -16,6 +16,7 @@
 enum { LCORES = 3, LATE = 2 };
 
 #define CONFIRMED(channel, count) "*3\r\n$9\r\nsubscribe\r\n$1\r\n" channel "\r\n:" count "\r\n"
+#define ENDED(channel, count) "*3\r\n$11\r\nunsubscribe\r\n$1\r\n" channel "\r\n:" count "\r\n"
 #define MESSAGE(channel, text) "*3\r\n$7\r\nmessage\r\n$1\r\n" channel "\r\n$1\r\n" text "\r\n"
 
 static struct test_node *node;
@@ -132,6 +133,23 @@ static void only_forwarded_requests_catch_up_with_their_own_lcore(void **state)
     has_received(late, CONFIRMED("y", "2") MESSAGE("y", "2"));
 }
 
+static void a_publish_may_overtake_a_subscribe_on_their_lcore(void **state)
+{
+    struct worker *w = test_worker(node, LATE);
+    struct test_client *neighbour = test_connect(node, LATE);
+    uint64_t since_us = tick();
+    lag_forwarded(&w->lag, tick(), since_us);
+    says(neighbour, "PUBLISH x 1\r\n", ":0\r\n");
+    test_push(late, "SUBSCRIBE x\r\n");
+    has_received(late, CONFIRMED("x", "1") MESSAGE("x", "1"));
+
+    /* Neither is forwarded, but they are in the same iteration. */
+    w->now_us = tick();
+    test_push(neighbour, "PUBLISH y 2\r\n");
+    test_push(late, "SUBSCRIBE y\r\n");
+    has_received(late, CONFIRMED("y", "2") MESSAGE("y", "2"));
+}
+
 static void a_client_gets_only_its_own_later_messages(void **state)
 {
     TEST_SEND(late, "HELLO 3\r\n");
@@ -143,13 +161,42 @@ static void a_client_gets_only_its_own_later_messages(void **state)
                        ">3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$1\r\n2\r\n");
 }
 
-static void a_subscription_may_end_before_it_has_caught_up(void **state)
+static void a_subscription_catches_up_before_it_ends(void **state)
 {
     test_push(late, "SUBSCRIBE x y\r\nUNSUBSCRIBE y\r\n");
     says(first, "PUBLISH y 1\r\nPUBLISH x 2\r\n", ":0\r\n:0\r\n");
-    has_received(late,
-                 CONFIRMED("x", "1") CONFIRMED(
-                     "y", "2") "*3\r\n$11\r\nunsubscribe\r\n$1\r\ny\r\n:1\r\n" MESSAGE("x", "2"));
+    has_received(late, CONFIRMED("x", "1") CONFIRMED("y", "2") MESSAGE("y", "1") MESSAGE("x", "2")
+                           ENDED("y", "1"));
+    test_push(late, "SUBSCRIBE z\r\nRESET\r\n");
+    says(first, "PUBLISH z 3\r\n", ":0\r\n");
+    has_received(late, CONFIRMED("z", "2") MESSAGE("z", "3") "+RESET\r\n");
+}
+
+static void a_subscribe_behind_a_postponed_command_catches_up(void **state)
+{
+    test_push(late, "SUBSCRIBE x\r\nUNSUBSCRIBE x\r\nSUBSCRIBE x y\r\n");
+    says(first, "PUBLISH y 1\r\nPUBLISH x 2\r\n", ":0\r\n:0\r\n");
+    has_received(late, CONFIRMED("x", "1") MESSAGE("x", "2") ENDED("x", "0") CONFIRMED("x", "1")
+                           CONFIRMED("y", "2") MESSAGE("y", "1"));
+}
+
+static void a_resubscribe_gets_each_message_once(void **state)
+{
+    struct test_client *neighbour = test_connect(node, LATE);
+    says(late, "SUBSCRIBE x\r\n", CONFIRMED("x", "1"));
+    test_push(late, "UNSUBSCRIBE x\r\nSUBSCRIBE x y\r\n");
+    test_push(neighbour, "SUBSCRIBE x\r\n");
+    says(first, "PUBLISH y 1\r\nPUBLISH x 2\r\n", ":0\r\n:1\r\n");
+    has_received(late, MESSAGE("x", "2") ENDED("x", "0") CONFIRMED("x", "1") CONFIRMED("y", "2")
+                           MESSAGE("y", "1"));
+    has_received(neighbour, CONFIRMED("x", "1") MESSAGE("x", "2"));
+
+    /* This time the mail comes after the commands. */
+    struct session *s = late->stream->stream.user;
+    says(first, "PUBLISH x 3\r\n", ":2\r\n");
+    assert_true(subscriptions_remove(s, CHANNEL_NAME, slice_str("x")));
+    assert_true(subscriptions_add(s, CHANNEL_NAME, slice_str("x")));
+    has_received(late, MESSAGE("x", "3"));
 }
 
 static void kept_messages_are_bounded_and_freed(void **state)
@@ -218,7 +265,9 @@ static void subscribe_once(struct test_client *c)
         free(text);
     }
     test_push(c, "UNSUBSCRIBE\r\n");
-    turn(LATE);
+    const struct session *s = c->stream->stream.user;
+    while (s->flags & SESSION_PUBSUB)
+        turn(LATE);
     free(test_stream_take(c->stream, NULL));
 }
 
@@ -248,8 +297,11 @@ int main(void)
         TEST(patterns_shard_channels_and_events_catch_up),
         TEST(a_message_that_is_also_mailed_arrives_once),
         TEST(only_forwarded_requests_catch_up_with_their_own_lcore),
+        TEST(a_publish_may_overtake_a_subscribe_on_their_lcore),
         TEST(a_client_gets_only_its_own_later_messages),
-        TEST(a_subscription_may_end_before_it_has_caught_up),
+        TEST(a_subscription_catches_up_before_it_ends),
+        TEST(a_subscribe_behind_a_postponed_command_catches_up),
+        TEST(a_resubscribe_gets_each_message_once),
         TEST(kept_messages_are_bounded_and_freed),
         TEST(subscribers_race_with_publishers),
     };

@@ -373,6 +373,7 @@ static void a_backlog_holds_other_nodes_back(void **state)
     TEST_SEND(far, "SUBSCRIBE x\r\n");
     test_replies(a, NULL);
     test_replies(far, NULL);
+    test_worker(node, 1)->lag.horizon_us = test_worker(node, 1)->now_us;
     size_t charge = backlog_charge(test_worker(node, 1), 2, PUBLISH_IN_FLIGHT_MAX + 1);
     assert_false(comes_from_cluster("x", 0));
     assert_false(comes_from_cluster("x", PUBLISH_ROOM_US));
@@ -387,6 +388,22 @@ static void a_backlog_holds_other_nodes_back(void **state)
     assert_true(comes_from_cluster("x", 0));
     test_node_run(node);
     assert_string_equal(test_replies(far, NULL), MESSAGE("x", "hi"));
+}
+
+static void other_nodes_wait_for_earlier_input(void **state)
+{
+    struct worker *w = test_worker(node, 1);
+    struct test_client *middle = test_connect(node, 1);
+    w->lag.horizon_us = w->now_us - 1;
+    assert_false(comes_from_cluster("x", 0));
+    TEST_SEND(middle, "SUBSCRIBE x\r\n");
+    test_replies(middle, NULL);
+    w->lag.horizon_us = w->now_us;
+    assert_true(comes_from_cluster("x", 0));
+    w->lag.horizon_us = 0;
+    assert_true(comes_from_cluster("x", PUBLISH_ROOM_US + 1));
+    test_node_run(node);
+    assert_string_equal(test_replies(middle, NULL), MESSAGE("x", "hi") MESSAGE("x", "hi"));
 }
 
 static char routes[8]; /* c: by the control thread; the lcore's ID: directly */
@@ -648,6 +665,7 @@ int main(void)
         WITH_NODE(a_stalled_lcore_holds_only_its_publishers_back),
         WITH_NODE(shard_messages_bypass_control_but_keep_their_order),
         WITH_NODE(a_backlog_holds_other_nodes_back),
+        WITH_NODE(other_nodes_wait_for_earlier_input),
         WITH_NODE(patterns_are_looked_at_in_pieces),
         WITH_NODE(many_subscriptions_come_and_go_in_pieces),
         WITH_NODE(messages_follow_their_confirmation),

@@ -497,9 +497,20 @@ static enum admit_result check_good_replicas(struct call *c)
                                                                       : refuse(c, REPLY_NOREPLICAS);
 }
 
+/* The UNSUBSCRIBE commands, RESET, QUIT, and EXEC, which may contain them. */
+static bool may_unsubscribe(const struct command *cmd)
+{
+    return cmd->flags & CMD_EXEC ||
+           (cmd->flags & CMD_SUBSCRIBER && !cmd->channels && cmd->role != ROLE_PING);
+}
+
 static enum admit_result check_subscriber(struct call *c)
 {
     char text[192];
+    if (may_unsubscribe(c->command) && subscriptions_must_stay(c->session)) {
+        session_hold(c->session);
+        return ADMIT_DONE;
+    }
     if (c->session->reply.protocol != 2 || c->command->flags & CMD_SUBSCRIBER)
         return ADMIT_RUN;
     snprintf(

@@ -1,4 +1,5 @@
 /* Expiry, keyspace events, messages and invalidations while replies are held. */
+#include "clock.h"
 #include "cluster_mail.h"
 #include "gated_node.h"
 #include "snapshot.h"
@@ -167,6 +168,20 @@ static void test_events_keep_their_order(void **state)
     expect_held(subscriber, "", EVENT("del"));
 }
 
+/* The horizons stand still here, so the SUBSCRIBE counts as older than the event. */
+static void test_queued_subscribe_gets_events(void **state)
+{
+    struct test_client *subscriber = test_connect(node, 0), *writer = test_connect(node, 1);
+    for (unsigned i = 0; i < test_node_shared(node)->lcore_count; i++)
+        test_worker(node, i)->recent.clock = clock_now_us;
+    test_node_config(node, "notify-keyspace-events", "KA");
+    expect_held(writer, "SET a 1\r\n", OK);
+    send_text(subscriber, "SUBSCRIBE __keyspace@0__:a\r\n");
+    subscriptions_catch_up(test_worker(node, 0));
+    run();
+    REPLIES(subscriber, "*3\r\n$9\r\nsubscribe\r\n$16\r\n__keyspace@0__:a\r\n:1\r\n" EVENT("set"));
+}
+
 static void test_publish_waits_for_its_transaction(void **state)
 {
     static const char *const requests[] = {
@@ -303,6 +318,7 @@ int main(void)
         GATED_TEST(test_expired_field_does_not_wait_for_a_whole_snapshot),
         GATED_TEST(test_snapshot_fails_while_it_writes_such_a_hash),
         GATED_TEST(test_events_keep_their_order),
+        GATED_TEST(test_queued_subscribe_gets_events),
         GATED_TEST(test_publish_waits_for_its_transaction),
         GATED_TEST(test_plain_publish_does_not_wait),
         GATED_TEST(test_new_tenure_drops_messages),

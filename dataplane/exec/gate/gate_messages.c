@@ -156,7 +156,7 @@ bool gate_messages_run(struct worker *w)
             w->publisher = m->publisher;
             if (m->kind != MESSAGE_EVENT)
                 publish_to_cluster(w, &m->pub);
-            publish_own(w, &m->pub);
+            publish_relayed(w, &m->pub);
             w->publisher = 0;
         }
         first_free(g);

@@ -25,9 +25,14 @@ void catch_up_release(struct catch_up *c)
         free(c);
 }
 
-static void sources_open(struct sources *sources, struct worker *w)
+static void sources_open(struct sources *sources, struct worker *w, uint64_t postponed_us)
 {
     uint64_t horizon_us = lag_horizon_us(&w->lag), forwarded_us = lag_forwarded_us(&w->lag);
+    if (postponed_us < forwarded_us)
+        forwarded_us = postponed_us;
+    /* A request from this lcore's own queues is overtaken only by those of the same iteration, and
+     * by relayed messages. */
+    uint64_t own_us = deliveries_of(w)->relayed_us > horizon_us ? horizon_us : w->now_us;
     bool incomplete = false;
     sources->count = 0;
     sources->until_us = 0;
@@ -40,8 +45,9 @@ static void sources_open(struct sources *sources, struct worker *w)
     }
     for (unsigned i = 0; i < w->node->lcore_count; i++) {
         struct recent *recent = &w->node->workers[i]->recent;
-        /* This lcore executes the requests from its own queues in the order of their arrival. */
-        uint64_t since_us = i == w->id || forwarded_us < horizon_us ? forwarded_us : horizon_us;
+        uint64_t since_us = i == w->id ? own_us : horizon_us;
+        if (forwarded_us < since_us)
+            since_us = forwarded_us;
         if (atomic_load_explicit(&recent->newest_us, memory_order_acquire) > since_us) {
             struct source *s = &sources->all[sources->count++];
             s->lcore = i;
@@ -86,12 +92,12 @@ static void source_seek(struct source *s, const struct recent_message *m, uint64
     }
 }
 
-struct catch_up *catch_up_run(struct worker *w,
+struct catch_up *catch_up_run(struct worker *w, uint64_t postponed_us,
                               bool (*wants)(const struct worker *w, const struct publication *pub))
 {
     struct sources sources;
     struct catch_up *c = NULL;
-    sources_open(&sources, w);
+    sources_open(&sources, w, postponed_us);
     for (unsigned i = 0; i < sources.count; i++)
         source_seek(&sources.all[i], sources.all[i].next, sources.until_us, w, wants);
     for (struct source *s; (s = sources_oldest(&sources)) != NULL;) {
@@ -99,8 +105,9 @@ struct catch_up *catch_up_run(struct worker *w,
             c = must_calloc(1, sizeof(*c) + w->node->lcore_count * sizeof(c->fetched[0]));
             c->references = 1;
         }
-        const struct publication pub = publication_of(s->next);
-        c->fetched[s->lcore] = s->next->sequence;
+        struct publication pub = publication_of(s->next);
+        pub.origin = (uint8_t)s->lcore;
+        pub.sequence = c->fetched[s->lcore] = s->next->sequence;
         publish_fetched(w, &pub, s->next->publisher, c);
         source_seek(s, recent_next(&s->reader), sources.until_us, w, wants);
     }

@@ -9,7 +9,8 @@
  *
  * The new subscriptions of a loop iteration catch up together, before any other message is
  * delivered on their lcore. A message may both be fetched and arrive by mail, so they remember the
- * last message that was fetched from each lcore.
+ * last message that was fetched from each lcore. A client that subscribes again does not get what
+ * its ended subscription has received (ended.h).
  *
  * Private to session/. Owner: the subscribers' lcore. */
 #pragma once
@@ -26,8 +27,9 @@ struct catch_up {
 };
 
 /* Queues a delivery for each recent message that wants() accepts. Returns the record for the new
- * subscriptions, with one reference, or NULL if there was no such message. */
-struct catch_up *catch_up_run(struct worker *w,
+ * subscriptions, with one reference, or NULL if there was no such message. If a SUBSCRIBE was
+ * postponed, postponed_us is the horizon from before that; otherwise it is UINT64_MAX. */
+struct catch_up *catch_up_run(struct worker *w, uint64_t postponed_us,
                               bool (*wants)(const struct worker *w, const struct publication *pub));
 /* Drops a reference. Accepts NULL. */
 void catch_up_release(struct catch_up *c);

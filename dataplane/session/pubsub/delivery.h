@@ -47,6 +47,8 @@ struct deliveries {
     uint64_t sequence;             /* of the newest delivery that had to wait */
     uint64_t round;                /* of the loop … */
     uint32_t units_left;           /* … and what it may still do */
+    uint64_t last_fetched;         /* the sequence of the newest fetched delivery */
+    uint64_t relayed_us;           /* of the last message that came through another lcore */
     struct mail turn;              /* to itself, while some wait */
 };
 

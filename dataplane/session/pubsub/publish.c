@@ -121,6 +121,7 @@ void publish_fetched(struct worker *w, const struct publication *pub, uint64_t p
     (void)mail_charge(m);
     delivery_put_off(w, &m->delivery);
     delivery_wait(w, &m->delivery);
+    deliveries_of(w)->last_fetched = m->delivery.sequence;
 }
 
 /* ---- publishing ---- */
@@ -204,10 +205,17 @@ static uint64_t lcores_to_ask(const struct node *node, const struct publication 
     return audience_go_on(&a, pub) ? a.lcores : UINT64_MAX >> (64 - node->lcore_count);
 }
 
+static void relayed_note(struct worker *w)
+{
+    deliveries_of(w)->relayed_us = atomic_load_explicit(&w->recent.newest_us, memory_order_relaxed);
+}
+
 void publish_begin(struct worker *w, struct publication *pub)
 {
     subscriptions_catch_up(w); /* a client's own messages must not be fetched after its SUBSCRIBE */
     recent_add(w, pub);
+    if (pub->sequence != 0 && lag_forwarded_us(&w->lag) != UINT64_MAX)
+        relayed_note(w); /* a forwarded request may have overtaken this lcore's receive queue */
 }
 
 bool publish(struct session *publisher, const struct publication *pub, const struct audience *a,
@@ -258,6 +266,12 @@ static void publish_by_mail(struct worker *w, struct publication pub, uint64_t s
 void publish_own(struct worker *w, const struct publication *pub)
 {
     publish_by_mail(w, *pub, 0);
+}
+
+void publish_relayed(struct worker *w, const struct publication *pub)
+{
+    publish_by_mail(w, *pub, 0);
+    relayed_note(w);
 }
 
 /* ---- the cluster ---- */
@@ -311,9 +325,11 @@ void publish_to_cluster(struct worker *w, const struct publication *pub)
 
 bool publish_from_cluster(struct worker *w, const struct publication *pub, uint64_t arrived_us)
 {
+    bool may_wait = w->now_us - arrived_us <= PUBLISH_ROOM_US;
+    if (may_wait && lag_horizon_us(&w->lag) < arrived_us)
+        return false;
     uint64_t full = backlog_is_full(w) ? w->backlog.full & ~(UINT64_C(1) << BACKLOG_CLUSTER) : 0;
-    if (full != 0 && w->now_us - arrived_us <= PUBLISH_ROOM_US &&
-        (lcores_to_ask(w->node, pub) & full) != 0)
+    if (full != 0 && may_wait && (lcores_to_ask(w->node, pub) & full) != 0)
         return false;
     publish_by_mail(w, *pub, full);
     return true;

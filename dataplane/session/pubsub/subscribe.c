@@ -5,6 +5,7 @@
 #include "check.h"
 #include "keyhash.h"
 #include "delivery.h"
+#include "ended.h"
 #include "numbers.h"
 #include "out_of_memory.h"
 #include "reserve.h"
@@ -28,6 +29,8 @@ struct subscription {
     struct subscription *session_next, *session_prev;
     struct subscription *new_next, **new_from; /* in pubsub->new; new_from NULL: it has caught up */
     struct catch_up *catch_up;                 /* NULL: nothing was fetched for it */
+    struct ended *previous;                    /* the client's last one to this topic, or NULL */
+    bool has_received;
 };
 
 struct pubsub {
@@ -36,20 +39,32 @@ struct pubsub {
     struct topic *all[CHANNEL_KINDS];
     struct chain_table subscriptions;
     struct subscription *new[CHANNEL_KINDS]; /* those that have not caught up */
+    uint64_t postponed_us;                   /* for their catch_up_run() */
+    /* The last client that subscriptions_must_stay() has released, and since when it had waited. */
+    struct {
+        uint64_t session_id, round, since_us;
+    } released;
     struct deliveries deliveries;
+    struct ended_table ended;
+    uint64_t delivered[LCORES_MAX]; /* by origin: the newest message that was not fetched */
 };
 
 /* Hangs off a session that has subscriptions. */
 struct subscriptions {
     struct subscription *first[CHANNEL_KINDS];
     uint32_t count[CHANNEL_KINDS];
+    /* While a command is postponed: the delivery that it waits for (0: none), and the horizon of
+     * the client's input. */
+    uint64_t awaited, since_us;
 };
 
 struct pubsub *pubsub_new(struct worker *w)
 {
     struct pubsub *p = must_calloc(1, sizeof(*p));
     p->worker = w;
+    p->postponed_us = UINT64_MAX;
     deliveries_init(&p->deliveries);
+    ended_init(&p->ended);
     return p;
 }
 
@@ -59,6 +74,7 @@ void pubsub_free(struct pubsub *p)
         return;
     CHECK(p->subscriptions.count == 0);
     deliveries_end(&p->deliveries);
+    ended_clear(&p->ended);
     recent_free(&p->worker->recent);
     free(p);
 }
@@ -160,8 +176,43 @@ static void subscription_unlink(struct subscription *sub, enum channel_kind kind
     of->count[kind]--;
 }
 
+static uint64_t earlier(uint64_t a_us, uint64_t b_us)
+{
+    return a_us < b_us ? a_us : b_us;
+}
+
+/* Returns the horizon of the client's input if that has just been postponed, else UINT64_MAX. */
+static uint64_t postponed_since_us(const struct pubsub *p, const struct session *s)
+{
+    bool released =
+        p->released.session_id == s->id && p->released.round == s->worker->sessions->rounds;
+    return released ? p->released.since_us : UINT64_MAX;
+}
+
+static struct ended_key ended_key_of(const struct subscription *sub, enum channel_kind kind)
+{
+    return (struct ended_key){sub->session->id, sub->topic->node.hash, kind};
+}
+
+static void received_remember(struct pubsub *p, const struct subscription *sub,
+                              enum channel_kind kind)
+{
+    if (!(sub->has_received || sub->previous) || sub->session->flags & SESSION_CLOSING)
+        return;
+    struct ended *e = ended_add(&p->ended, p->worker, ended_key_of(sub, kind));
+    for (unsigned i = 0; e && i < p->worker->node->lcore_count; i++) {
+        e->received[i] = sub->has_received ? p->delivered[i] : 0;
+        if (sub->catch_up && sub->catch_up->fetched[i] > e->received[i])
+            e->received[i] = sub->catch_up->fetched[i];
+        if (sub->previous && sub->previous->received[i] > e->received[i])
+            e->received[i] = sub->previous->received[i];
+    }
+}
+
 static void new_add(struct pubsub *p, struct subscription *sub, enum channel_kind kind)
 {
+    sub->previous = ended_take(&p->ended, ended_key_of(sub, kind));
+    p->postponed_us = earlier(p->postponed_us, postponed_since_us(p, sub->session));
     sub->new_from = &p->new[kind];
     sub->new_next = p->new[kind];
     if (sub->new_next)
@@ -207,7 +258,8 @@ void subscriptions_catch_up(struct worker *w)
     if (!w->new_subscriptions)
         return;
     w->new_subscriptions = false;
-    struct catch_up *c = catch_up_run(w, is_wanted);
+    struct catch_up *c = catch_up_run(w, p->postponed_us, is_wanted);
+    p->postponed_us = UINT64_MAX;
     for (int k = 0; k < CHANNEL_KINDS; k++) {
         for (struct subscription *sub; (sub = p->new[k]) != NULL; new_remove(sub)) {
             sub->catch_up = c;
@@ -216,6 +268,31 @@ void subscriptions_catch_up(struct worker *w)
         }
     }
     catch_up_release(c);
+}
+
+/* It waits only for the deliveries that were queued at first, so other clients cannot starve it. */
+bool subscriptions_must_stay(struct session *s)
+{
+    struct worker *w = s->worker;
+    struct pubsub *p = w->pubsub;
+    struct subscriptions *of = s->subscriptions;
+    subscriptions_catch_up(w);
+    const struct delivery *first = p->deliveries.first;
+    if (of->awaited == 0) {
+        if (!first || first->sequence > p->deliveries.last_fetched)
+            return false;
+        of->awaited = p->deliveries.sequence;
+        of->since_us = earlier(earlier(lag_horizon_us(&w->lag), lag_forwarded_us(&w->lag)),
+                               postponed_since_us(p, s));
+    }
+    if (first && first->sequence <= of->awaited)
+        return true;
+    /* The lcore's horizon has moved on, and a SUBSCRIBE may follow in the client's input. */
+    of->awaited = 0;
+    p->released.session_id = s->id;
+    p->released.round = w->sessions->rounds;
+    p->released.since_us = of->since_us;
+    return false;
 }
 
 bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice name)
@@ -260,6 +337,8 @@ static void subscription_remove(struct subscription *sub, enum channel_kind kind
     chain_table_remove(&p->subscriptions, &sub->node);
     subscription_unlink(sub, kind);
     new_remove(sub);
+    received_remember(p, sub, kind);
+    free(sub->previous);
     catch_up_release(sub->catch_up);
     free(sub);
     channels_remove(s->worker->node->channels, kind, t->name, s->worker->id);
@@ -418,6 +497,9 @@ static bool receives(const struct subscription *sub, const struct delivery *d)
 {
     if (sub->born >= d->sequence)
         return false;
+    if (sub->previous && d->pub.sequence != 0 &&
+        d->pub.sequence <= sub->previous->received[d->pub.origin])
+        return false;
     /* A client's own message is known to have come before its SUBSCRIBE. */
     if (d->catch_up)
         return sub->catch_up == d->catch_up && sub->session->id != d->publisher;
@@ -432,7 +514,13 @@ uint32_t cursor_step(struct worker *w, struct delivery *d)
     size_t steps = STEPS_AT_ONCE;
     if (sub) {
         all->at = sub->topic_next;
-        return receives(sub, d) ? publication_send(&d->pub, sub->session) : 1;
+        if (!receives(sub, d))
+            return 1;
+        uint64_t *delivered = &w->pubsub->delivered[d->pub.origin];
+        if (!d->catch_up && d->pub.sequence > *delivered)
+            *delivered = d->pub.sequence;
+        sub->has_received |= d->pub.sequence != 0;
+        return publication_send(&d->pub, sub->session);
     }
     if (!all->pattern)
         return 0;

@@ -30,6 +30,9 @@ void pubsub_free(struct pubsub *p);
 /* Queues the messages that the lcore's new subscriptions have missed (catch_up.h). Call it before
  * the lcore's horizon moves on. */
 void subscriptions_catch_up(struct worker *w);
+/* Returns true if a command that may end subscriptions of s must wait for fetched messages. Ask
+ * again in the next iteration. s has subscriptions. */
+bool subscriptions_must_stay(struct session *s);
 
 /* False: it was (was not) subscribed already. */
 bool subscriptions_add(struct session *s, enum channel_kind kind, struct slice name);
@@ -87,8 +90,12 @@ bool publish(struct session *publisher, const struct publication *pub, const str
  * subscribers, so that messages of several lcores arrive in the order of the calls; may be called
  * under a slot's lock. Nobody waits: it is only counted, see backlog.h. */
 void publish_own(struct worker *w, const struct publication *pub);
+/* The same for a message that may come from a client of another lcore, so that a SUBSCRIBE in this
+ * lcore's queue may be older. */
+void publish_relayed(struct worker *w, const struct publication *pub);
 /* To the other nodes of the cluster, where there is one. Not counted among the receivers. */
 void publish_to_cluster(struct worker *w, const struct publication *pub);
 /* Sends another node's message to all subscribers here. Returns false if one of their lcores is
- * full (backlog.h); call it again later. PUBLISH_ROOM_US after arrived_us, it skips such lcores. */
+ * full (backlog.h), or if this lcore has unserved input from before arrived_us; call it again
+ * later. PUBLISH_ROOM_US after arrived_us, it waits no longer and skips full lcores. */
 bool publish_from_cluster(struct worker *w, const struct publication *pub, uint64_t arrived_us);
