@@ -176,9 +176,11 @@ class ShardPublisher(Worker):
 class ShardListener(Worker):
     """SSUBSCRIBE where the slot is; told that it left, it follows."""
 
-    def __init__(self, channel):
+    def __init__(self, publisher):
         super().__init__()
-        self.channel, self.got, self.followed = channel, [], 0
+        self.channel, self.got, self.followed = publisher.channel, [], 0
+        # SPUBLISH need not count the messages that it sent before the subscription was confirmed.
+        self.publisher, self.confirmed_at, self.early = publisher, 0, set()
         self.connection = None
 
     def subscribe(self):
@@ -193,6 +195,7 @@ class ShardListener(Worker):
             self.client._where(reply, 0)
             return False
         expect("SSUBSCRIBE", reply, [b"ssubscribe", self.channel, 1])
+        self.confirmed_at = self.publisher.steps
         self.connection = c
         return True
 
@@ -206,6 +209,8 @@ class ShardListener(Worker):
         kind, _, payload = c.read()
         if kind == b"smessage":
             self.got.append(int(payload))
+            if int(payload) <= self.confirmed_at:
+                self.early.add(int(payload))
             return
         expect("what ends it", kind, b"sunsubscribe")
         self.connection.close()
@@ -245,7 +250,8 @@ def run(nodes):
     on_owners(nodes, [(k, "SET", k, k) for k in fillers])
     channel = b"shard:{%s}" % TAGS[0]
     listeners = [Listener(n) for n in nodes]
-    publisher, shard_publisher, shard_listener = Publisher(nodes), ShardPublisher(channel), ShardListener(channel)
+    publisher, shard_publisher = Publisher(nodes), ShardPublisher(channel)
+    shard_listener = ShardListener(shard_publisher)
     writers = [Singles(), Pipelines(), Transactions(), Scripts()]
     workers = writers + [publisher, shard_publisher, shard_listener]
     for w in workers:
@@ -267,7 +273,7 @@ def run(nodes):
     # What is under way is read before the end.
     within(30, "the last message", lambda: shard_publisher.heard[-1] in shard_listener.got)
     shard_listener.finish()
-    expect("sharded messages", shard_listener.got, shard_publisher.heard)
+    expect("sharded messages", shard_listener.got, sorted(shard_listener.early.union(shard_publisher.heard)))
     expect("the subscriber followed", shard_listener.followed >= len(nodes), True)
     for listener in listeners:
         listener.verify(len(nodes), publisher.steps)

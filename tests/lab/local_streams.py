@@ -137,8 +137,11 @@ def subscribe_precedes_publish_on_another_lcore(kind: str) -> None:
     assert subscriber.call("PING") == publisher.call("PING") == b"PONG"
     for number in range(100):
         subscriber.send("SUBSCRIBE", number)
-        assert publisher.call("PUBLISH", number, "x") == 1, number
-        assert [subscriber.read()[0], subscriber.read()[0]] == [b"subscribe", b"message"]
+        assert publisher.call("PUBLISH", number, "x") in (0, 1), number  # a queued SUBSCRIBE is not counted
+        assert subscriber.read()[0] == b"subscribe"
+        assert publisher.call("PUBLISH", number, "y") == 1, number
+        for text in b"x", b"y":
+            assert subscriber.read() == [b"message", b"%d" % number, text], number
     subscriber.close()
     publisher.close()
 

@@ -25,7 +25,7 @@ def busy(seconds):
 
 
 def busy_publisher(address, seconds):
-    """Publishes concurrently; each publisher waits for a different set of pending requests."""
+    """Publishes concurrently, so that new subscriptions have other messages to skip."""
     client, until = Client(*address), time.monotonic() + seconds
     while time.monotonic() < until:
         client.call("PUBLISH", "noise", "x")
@@ -52,8 +52,6 @@ def missed(address, way):
     subscribers = [Client(*address) for _ in range(CONNECTIONS)]
     others = [Client(*address) for _ in range(CONNECTIONS)]
     count = 0
-    for other in others:  # a client's scripts wait for other lcores only after one has published
-        way(other, "nobody's")
     for n in range(TIMES):
         subscriber, other = subscribers[n % CONNECTIONS], others[n // CONNECTIONS % CONNECTIONS]
         channel = "channel-%d" % n
@@ -63,8 +61,17 @@ def missed(address, way):
         received = [subscriber.read()[0]]
         while received[-1] != b"unsubscribe":
             received.append(subscriber.read()[0])
-        assert received == [b"subscribe"] + receivers * [b"message"] + [b"unsubscribe"], (receivers, received)
-        count += receivers != 1
+        delivered = received == [b"subscribe", b"message", b"unsubscribe"]
+        # PUBLISH does not count a SUBSCRIBE that is still queued on another lcore.
+        assert receivers in (0, 1), receivers
+        assert delivered or (receivers, received) == (0, [b"subscribe", b"unsubscribe"]), (receivers, received)
+        count += not delivered
+    confirmed = "confirmed-%d" % time.monotonic_ns()
+    for subscriber in subscribers:
+        assert subscriber.call("SUBSCRIBE", confirmed)[0] == b"subscribe"
+    for other in others:
+        assert way(other, confirmed) == CONNECTIONS
+        assert [subscriber.read()[0] for subscriber in subscribers] == CONNECTIONS * [b"message"]
     for client in subscribers + others:
         client.close()
     return count
