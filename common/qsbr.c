@@ -6,8 +6,11 @@
 #include "check.h"
 #include "reserve.h"
 
+#define SCAN_READERS_MAX 8 /* qsbr_grace_poll() always scans up to this many readers */
+
 struct qsbr_grace {
     uint64_t number;
+    unsigned polls; /* qsbr_grace_poll() calls that have not scanned the readers */
 };
 
 struct reader {
@@ -20,9 +23,12 @@ static _Atomic(unsigned) readers_top; /* one above the highest ever taken */
 static struct reader nobody;          /* of threads that are not registered: no one looks at it */
 static _Thread_local struct reader *mine = &nobody;
 
-static _Alignas(CACHE_LINE) _Atomic(uint64_t) last_number = 1; /* begun; read by all readers */
-/* What somebody has found out already. w: any (release), r: any (acquire) */
-static _Alignas(CACHE_LINE) _Atomic(uint64_t) passed_number;
+/* In a structure, so that no other variable shares their cache lines. */
+static struct {
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) last; /* begun; read by all readers */
+    /* The result of the latest scan. w: any (release), r: any (acquire) */
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) passed;
+} numbers = {.last = 1};
 
 /* ThreadSanitizer does not know fences: there an atomic change of one word does the same. */
 static void fence(void)
@@ -87,7 +93,7 @@ void qsbr_unregister(void)
 
 void qsbr_quiescent(void)
 {
-    uint64_t number = atomic_load_explicit(&last_number, memory_order_acquire);
+    uint64_t number = atomic_load_explicit(&numbers.last, memory_order_acquire);
     if (atomic_load_explicit(&mine->seen, memory_order_relaxed) != number)
         atomic_store_explicit(&mine->seen, number, memory_order_release);
     order_say();
@@ -105,7 +111,7 @@ void qsbr_offline(void)
 void qsbr_online(void)
 {
     urcu_qsbr_thread_online();
-    atomic_store_explicit(&mine->seen, atomic_load_explicit(&last_number, memory_order_acquire),
+    atomic_store_explicit(&mine->seen, atomic_load_explicit(&numbers.last, memory_order_acquire),
                           memory_order_release);
     fence();
 }
@@ -114,22 +120,29 @@ void qsbr_online(void)
 
 static uint64_t number_next(void)
 {
-    return 1 + atomic_fetch_add_explicit(&last_number, 1, memory_order_acq_rel);
+    return 1 + atomic_fetch_add_explicit(&numbers.last, 1, memory_order_acq_rel);
+}
+
+static bool number_known_passed(uint64_t number)
+{
+    return atomic_load_explicit(&numbers.passed, memory_order_acquire) >= number;
 }
 
 static bool number_passed(uint64_t number)
 {
-    if (atomic_load_explicit(&passed_number, memory_order_acquire) >= number)
+    if (number_known_passed(number))
         return true;
-    uint64_t least = atomic_load_explicit(&last_number, memory_order_acquire);
+    uint64_t least = atomic_load_explicit(&numbers.last, memory_order_acquire);
     fence();
     unsigned top = atomic_load_explicit(&readers_top, memory_order_acquire);
     for (unsigned i = 0; i < top; i++) {
         uint64_t seen = atomic_load_explicit(&readers[i].seen, memory_order_acquire);
+        if (seen != 0 && seen < number) /* each further reader would cost a cache miss */
+            return false;
         if (seen != 0 && seen < least)
             least = seen;
     }
-    raise_to(&passed_number, least);
+    raise_to(&numbers.passed, least);
     return least >= number;
 }
 
@@ -148,13 +161,22 @@ void qsbr_synchronize(void)
 struct qsbr_grace *qsbr_grace_begin(void)
 {
     struct qsbr_grace *grace = must_malloc(sizeof(*grace));
-    grace->number = number_next();
+    *grace = (struct qsbr_grace){.number = number_next()};
     return grace;
 }
 
 bool qsbr_grace_passed(const struct qsbr_grace *grace)
 {
     return number_passed(grace->number);
+}
+
+bool qsbr_grace_poll(struct qsbr_grace *grace)
+{
+    if (atomic_load_explicit(&readers_top, memory_order_relaxed) <= SCAN_READERS_MAX ||
+        grace->polls == QSBR_POLLS_DEFERRED)
+        return number_passed(grace->number);
+    grace->polls++;
+    return number_known_passed(grace->number);
 }
 
 void qsbr_grace_free(struct qsbr_grace *grace)

@@ -39,5 +39,10 @@ struct qsbr_grace *qsbr_grace_begin(void);
 /* Acquire: every reader that was online at qsbr_grace_begin() has been quiescent since, and what
  * was unlinked before may be freed. A reader that asks again and again must be quiescent itself. */
 bool qsbr_grace_passed(const struct qsbr_grace *grace);
+/* Like qsbr_grace_passed(), for an lcore that polls in every loop iteration. With many readers, the
+ * first QSBR_POLLS_DEFERRED calls for a grace period only use the results of other threads' scans.
+ * The lcores then share about one scan per iteration, instead of each reading all readers' words. */
+#define QSBR_POLLS_DEFERRED 3
+bool qsbr_grace_poll(struct qsbr_grace *grace);
 /* At any time. */
 void qsbr_grace_free(struct qsbr_grace *grace);

@@ -116,6 +116,46 @@ static void test_a_reader_polls(void **state)
     qsbr_unregister();
 }
 
+#define MANY_READERS 16
+
+static void *offline_reader(void *barrier)
+{
+    qsbr_register();
+    qsbr_offline();
+    pthread_barrier_wait(barrier);
+    qsbr_unregister();
+    return NULL;
+}
+
+static void test_polls_share_scans_among_many_readers(void **state)
+{
+    pthread_t threads[MANY_READERS];
+    pthread_barrier_t barrier;
+    pthread_barrier_init(&barrier, NULL, MANY_READERS);
+    for (unsigned i = 0; i < MANY_READERS; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, offline_reader, &barrier), 0);
+    for (unsigned i = 0; i < MANY_READERS; i++)
+        pthread_join(threads[i], NULL);
+    pthread_barrier_destroy(&barrier);
+
+    qsbr_register();
+    struct qsbr_grace *first = qsbr_grace_begin(), *second = qsbr_grace_begin();
+    qsbr_quiescent();
+    struct qsbr_grace *blocked = qsbr_grace_begin();
+    for (unsigned i = 0; i < QSBR_POLLS_DEFERRED; i++)
+        assert_false(qsbr_grace_poll(first));
+    assert_true(qsbr_grace_poll(first));
+    assert_true(qsbr_grace_poll(second));
+    for (unsigned i = 0; i < 2 * QSBR_POLLS_DEFERRED; i++)
+        assert_false(qsbr_grace_poll(blocked));
+    qsbr_quiescent();
+    assert_true(qsbr_grace_poll(blocked));
+    qsbr_unregister();
+    qsbr_grace_free(first);
+    qsbr_grace_free(second);
+    qsbr_grace_free(blocked);
+}
+
 static void test_registered_caller_does_not_wait_for_itself(void **state)
 {
     qsbr_register();
@@ -191,6 +231,7 @@ int main(void)
         cmocka_unit_test(test_grace_waits_for_reader),
         cmocka_unit_test(test_grace_passes_without_readers),
         cmocka_unit_test(test_a_reader_polls),
+        cmocka_unit_test(test_polls_share_scans_among_many_readers),
         cmocka_unit_test(test_registered_caller_does_not_wait_for_itself),
         cmocka_unit_test(test_race_of_replacing_and_reading),
     };

@@ -98,6 +98,12 @@ bool qsbr_grace_passed(const struct qsbr_grace *grace)
     return atomic_load_explicit(&rounds, memory_order_relaxed) >= grace->until;
 }
 
+bool qsbr_grace_poll(struct qsbr_grace *grace); /* for --against with a tree that lacks it */
+bool qsbr_grace_poll(struct qsbr_grace *grace)
+{
+    return qsbr_grace_passed(grace);
+}
+
 void qsbr_grace_free(struct qsbr_grace *grace)
 {
     free(grace);

@@ -87,13 +87,14 @@ static void wait_end(struct ks *ks, struct recycle *r)
 
 void recycle_end(struct ks *ks, struct recycle *r)
 {
-    if (r->waiting != 0 && qsbr_grace_passed(r->grace))
+    if (r->waiting != 0 && qsbr_grace_poll(r->grace))
         wait_end(ks, r);
 }
 
 bool recycle_run_slow(struct ks *ks, struct recycle *r, bool idle)
 {
-    recycle_end(ks, r);
+    if (r->waiting != 0 && (idle ? qsbr_grace_passed(r->grace) : qsbr_grace_poll(r->grace)))
+        wait_end(ks, r);
     if (r->waiting == 0 && r->used != 0 && (idle || is_ready(ks, r)))
         wait_begin(ks, r);
     return (r->used | r->waiting) != 0;

@@ -380,7 +380,8 @@ enum ks_reclaimed retire_run(struct ks *ks, bool idle, uint32_t budget)
     batches_hand_over(ks, idle);
     while (retire->first) {
         struct retire_batch *batch = retire->first;
-        if (!batch->grace || !qsbr_grace_passed(batch->grace))
+        if (!batch->grace ||
+            !(idle ? qsbr_grace_passed(batch->grace) : qsbr_grace_poll(batch->grace)))
             return KS_RECLAIM_WAITS;
         if (budget == 0 || !batch_free_some(ks, batch, &budget, &until_tsc))
             return KS_RECLAIM_MORE;

@@ -136,7 +136,7 @@ const struct model_scenario qsbr_scenarios[] = {
     {"register", setup, .threads = {unlink_and_free, register_and_use}, .mutants = {"fence fence"}},
     {"cached_result", setup_online,
      .threads = {unlink_and_free, poll_other_grace_period, use_in_two_iterations},
-     .mutants = {"raise_to rmw", "number_passed load passed_number"}},
+     .mutants = {"raise_to rmw", "number_known_passed load"}},
     {"channel_hold", setup_channels, .threads = {unsubscribe, walk_in_next_iteration},
      .mutants = {"retired_advance store", "channels_hold load", "retired_advance load",
                  "channels_release rmw"}},
