@@ -117,17 +117,29 @@ static bool slot_expire(struct ks *ks, uint16_t slot, uint32_t *budget, uint32_t
     return false;
 }
 
+/* Takes the next bitmap word that has slots with TTLs. Empty words are skipped without a write to
+ * the cursor, which all lcores share. Returns false if there is none. */
 static bool slots_take(struct ks *ks)
 {
     struct keyspace *k = ks->shared;
     struct ks_private *p = ks->p;
     uint32_t words = k->slots / 64;
-    for (unsigned i = 0; i < words && !p->expire_slots; i++) {
-        p->expire_word =
-            atomic_fetch_add_explicit(&k->expire_next, 1, memory_order_relaxed) % words;
-        p->expire_slots = atomic_load_explicit(&k->volatiles[p->expire_word], memory_order_relaxed);
+    while (!p->expire_slots) {
+        uint32_t next = atomic_load_explicit(&k->expire_next, memory_order_relaxed), word = 0;
+        uint64_t slots = 0;
+        for (uint32_t i = 0; i < words && !slots; i++) {
+            word = (next + i) % words;
+            slots = atomic_load_explicit(&k->volatiles[word], memory_order_relaxed);
+        }
+        if (!slots)
+            return false;
+        if (atomic_compare_exchange_strong_explicit(&k->expire_next, &next, word + 1,
+                                                    memory_order_relaxed, memory_order_relaxed)) {
+            p->expire_word = word;
+            p->expire_slots = slots;
+        }
     }
-    return p->expire_slots != 0;
+    return true;
 }
 
 /* ---- for INFO ---- */
