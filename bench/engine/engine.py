@@ -32,6 +32,7 @@ class Sample(NamedTuple):
     port: float  # cycles per request of the port, not included in cycles
     hertz: float
     stages: dict[str, float]  # cycles per request, if they were counted
+    serial: float  # cycles of the log's sequencer per logged command; 0 if there was none
 
 
 class Size(NamedTuple):
@@ -59,7 +60,9 @@ def sample_read(line: str) -> Sample:
         raise SystemExit("scripts/bench engine --help lists the options")
     port = float(words[5])
     stages = {name: float(cycles) for name, _, cycles in (word.partition("=") for word in words[7:])}
-    return Sample(f"{words[1]}_p{words[2]}", int(words[3]), float(words[4]) - port, port, float(words[6]) * 1e6, stages)
+    serial = stages.pop("serial", 0)
+    return Sample(f"{words[1]}_p{words[2]}", int(words[3]), float(words[4]) - port, port, float(words[6]) * 1e6, stages,
+                  serial)
 
 
 def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:

@@ -32,6 +32,7 @@ int main(int argc, char **argv)
         n.idle_args[i] = &samples.lcores[i];
     if (!engine_node_build(&n))
         return EXIT_FAILURE;
+    samples.log = n.node.repl_log;
     for (unsigned i = 0; i < o.lcores; i++) {
         samples.lcores[i].port = n.ports[i];
         eal_lcore_launch(&n.eal, (int)i, lcore_run, n.lcores[i]);

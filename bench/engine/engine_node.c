@@ -239,7 +239,9 @@ static bool lcores_build(struct engine_node *n)
     if (o->cluster) {
         cluster_begin(&n->cluster, o->sync);
         n->node.cluster = &n->cluster;
+#if __has_include("catch_up.h") /* --against also builds this file in older trees */
         n->cluster.shard_route = CLUSTER_SHARD_DIRECT; /* as on a node without bus links */
+#endif
     }
     steering_init(&n->steering, o->lcores);
     CHECK(mailbox_init(&n->control));

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "clock.h"
 #include "qsbr.h"
+#include "repl_log.h"
 
 #define SETTLE_REQUESTS 4000
 #define TRAIL_REQUESTS 500
@@ -57,9 +58,33 @@ static void barrier_wait(struct engine_lcore *s)
     qsbr_online();
 }
 
+/* Returns true once all lcores are idle. Until then this one must stay in its loop instead of
+ * blocking at the barrier, because the others' commands may wait for it. */
+static bool all_are_idle(struct engine_lcore *s)
+{
+    if (!s->waits) {
+        s->meetings++;
+        atomic_fetch_add(&s->all->arrived, 1);
+    }
+    s->waits = atomic_load(&s->all->arrived) < s->meetings * s->all->options->lcores;
+    return !s->waits;
+}
+
 /* ---- lcore 0, while the others wait ---- */
 
-static void sample_print(const struct engine_samples *p, unsigned sample)
+static void serial_print(struct engine_samples *p)
+{
+#if __has_include("repl_bundle.h") /* --against also builds this file in older trees */
+    struct repl_sequencer_stats now = repl_log_sequencer_stats(p->log);
+    if (now.commands > p->serial_commands)
+        printf(" serial=%.1f", (double)(now.cycles - p->serial_cycles) /
+                                   (double)(now.commands - p->serial_commands));
+    p->serial_cycles = now.cycles;
+    p->serial_commands = now.commands;
+#endif
+}
+
+static void sample_print(struct engine_samples *p, unsigned sample)
 {
     const struct request_kinds *kinds = &p->options->kinds;
     unsigned kind = sample % request_kinds_count(kinds);
@@ -76,6 +101,7 @@ static void sample_print(const struct engine_samples *p, unsigned sample)
     printf("engine %s %u %lu %.1f %.1f %lu", name, request_kinds_plan(kinds, kind).pipeline,
            sum.requests, (double)sum.cpu_ns * (double)clock_tsc_hz() / 1e9 / (double)sum.requests,
            (double)sum.port_cycles / (double)sum.requests, clock_tsc_hz() / 1000000);
+    serial_print(p);
     for (unsigned i = 0; i < ENGINE_STAGES && engine_batch_cycles.last > 0; i++)
         printf(" %s=%.1f", engine_stage_name(i), (double)sum.stages[i] / (double)sum.requests);
     putchar('\n');
@@ -148,6 +174,8 @@ static void plan_sample(const struct engine_lcore *s, uint64_t requests)
 /* Starts the warm-up of the next sample, or disconnects the clients after the last one. */
 static void next_sample(struct engine_lcore *s)
 {
+    if (!all_are_idle(s))
+        return;
     barrier_wait(s);
     if (s->lcore == 0)
         between_samples(s->all, s->sample);
@@ -178,6 +206,8 @@ void engine_lcore_idle(void *arg)
         next_sample(s);
         break;
     case ENGINE_STAGE_SETTLED:
+        if (!all_are_idle(s))
+            break;
         s->stage = ENGINE_STAGE_MEASURING;
         plan_sample(s, o->requests);
         barrier_wait(s);

@@ -2,11 +2,12 @@
  * lcore that has finished its sample keeps sending until all have, so every measurement runs under
  * the load of the other lcores. Prints one line per sample:
  *
- *   engine MIX PIPELINE REQUESTS CYCLES PORT_CYCLES TSC_MHZ [STAGE=CYCLES...]
+ *   engine MIX PIPELINE REQUESTS CYCLES PORT_CYCLES TSC_MHZ [serial=CYCLES] [STAGE=CYCLES...]
  *
  * CYCLES is the lcores' CPU time per request in TSC cycles, and PORT_CYCLES the part of it spent in
  * the ports. MIX ends in _zipf for the Zipf distribution. Only a build that counts stages
- * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles.
+ * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles. "serial" is
+ * the time of the log's sequencer for each logged command.
  *
  * Owner: each struct engine_lcore belongs to its lcore; the barrier and the counters are shared. */
 #pragma once
@@ -16,6 +17,8 @@
 #include "engine_options.h"
 #include "engine_port.h"
 #include "engine_stages.h"
+
+struct repl_log;
 
 enum engine_stage {
     ENGINE_STAGE_NEW,
@@ -36,15 +39,20 @@ struct engine_lcore {
     unsigned lcore;
     struct engine_port *port;
     enum engine_stage stage;
-    unsigned sample; /* request_kinds_count() of them make a round */
+    unsigned sample;   /* request_kinds_count() of them make a round */
+    unsigned meetings; /* barriers that this lcore has announced in `arrived` */
+    bool waits;        /* for the other lcores to reach that barrier */
     struct engine_cost cost;
 } __attribute__((aligned(128)));
 
 struct engine_samples {
     const struct engine_options *options;
     struct engine_lcore *lcores;
+    const struct repl_log *log;              /* set by the caller */
+    uint64_t serial_cycles, serial_commands; /* its totals when the last sample was printed */
     pthread_barrier_t barrier;
     _Atomic(unsigned) measured; /* finished samples, summed over the lcores */
+    _Atomic(unsigned) arrived;  /* meetings, summed over the lcores */
     bool ended;                 /* written by lcore 0 between two barriers */
     sem_t done;                 /* posted by each lcore */
 };

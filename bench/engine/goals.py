@@ -15,6 +15,7 @@ import engine
 COMMON = ["--cluster", "--log"]
 UNREACHED = ["--maxmemory", "4gb"]
 GOAL = 0.9
+UNITS = {"one": "M/s", "two": "M/s", "sequencer": "ns"}
 GOAL_ROWS = {
     "set": ["--workload", "set", *UNREACHED],
     "incr": ["--workload", "incr", *UNREACHED],
@@ -30,7 +31,8 @@ ONE, TWO, APART = SIZES = [engine.Size(1, 0, 16), engine.Size(2, 0, 16), engine.
 
 
 def measure(rounds: int, binary: str, row: str) -> dict[str, float]:
-    """Returns a row's figures: rates in million requests per second, and ratios of rates."""
+    """Returns a row's figures: rates in million requests per second, their ratios, and the nanoseconds of the log's
+    sequencer for each logged command with two lcores."""
     command = [binary, *COMMON, *ROWS[row], "--step", "--rounds", str(rounds)]
     found = engine.measure(rounds, [engine.engine_start(size.commands(command)) for size in SIZES])
     one, two, apart = (next(iter(samples.values())) for samples in found)
@@ -38,7 +40,8 @@ def measure(rounds: int, binary: str, row: str) -> dict[str, float]:
             "two": statistics.median(engine.rate(sample, TWO) for sample in two),
             "two_to_one": engine.ratio_of(two, TWO, one, ONE),
             "control_to_one": engine.ratio_of(apart, APART, one, ONE),
-            "two_to_control": engine.ratio_of(two, TWO, apart, APART)}
+            "two_to_control": engine.ratio_of(two, TWO, apart, APART),
+            "sequencer": statistics.median(sample.serial / sample.hertz * 1e9 for sample in two)}
 
 
 def main() -> None:
@@ -47,14 +50,15 @@ def main() -> None:
     if not set(rows) <= set(ROWS):
         raise SystemExit("--goals accepts all, or some of " + ", ".join(ROWS))
     engine.cpus_check(SIZES)
-    print(f"\n{'measured':<16}{'1 lcore, M/s':>14}{'2 lcores, M/s':>15}{'2 to 1':>8}{'control to 1':>14}{'2 to control':>14}")
+    print(f"\n{'measured':<16}{'1 lcore, M/s':>14}{'2 lcores, M/s':>15}{'2 to 1':>8}{'control to 1':>14}{'2 to control':>14}"
+          f"{'sequencer, ns':>15}")
     lines = []
     for row in rows:
         f = measure(int(rounds), binary, row)
         verdict = f"  below {GOAL}" if row in GOAL_ROWS and f["two_to_control"] < GOAL else ""
         print(f"{row:<16}{f['one']:>14.2f}{f['two']:>15.2f}{f['two_to_one']:>8.2f}{f['control_to_one']:>14.2f}"
-              f"{f['two_to_control']:>14.2f}{verdict}", flush=True)
-        lines += [f"engine {name}_{row} {value:.3f} {'x' if '_to_' in name else 'M/s'}" for name, value in f.items()]
+              f"{f['two_to_control']:>14.2f}{f['sequencer']:>15.1f}{verdict}", flush=True)
+        lines += [f"engine {name}_{row} {value:.3f} {UNITS.get(name, 'x')}" for name, value in f.items()]
     print("", *lines, sep="\n")
 
 
