@@ -11,15 +11,14 @@ from pathlib import Path
 
 COMMON = ["--cluster", "--log"]
 UNREACHED = ["--maxmemory", "4gb"]
-# The caches are a sixteenth of those of the measured workloads, so that they fill quickly.
 WORKLOADS = {
     "get": ["--workload", "get", *UNREACHED],
     "set": ["--workload", "set", *UNREACHED],
     "incr": ["--workload", "incr", *UNREACHED],
-    "sessions": ["--workload", "sessions", "--keys", "32000", *UNREACHED],
-    "cache-aside": ["--workload", "cache-aside", "--keys", "400000", "--maxmemory", "16mb"],
-    "inserts-lru": ["--workload", "inserts", "--keys", "80000", "--maxmemory", "16mb"],
-    "inserts-s3fifo": ["--workload", "inserts", "--keys", "80000", "--maxmemory", "16mb", "--policy", "allkeys-s3fifo"],
+    "sessions": ["--workload", "sessions", *UNREACHED],
+    "cache-aside": ["--workload", "cache-aside"],
+    "inserts-lru": ["--workload", "inserts"],
+    "inserts-s3fifo": ["--workload", "inserts", "--policy", "allkeys-s3fifo"],
     **{name: ["--workload", name, *UNREACHED] for name in (
         "script", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish")},
 }

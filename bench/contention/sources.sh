@@ -1,9 +1,13 @@
 #!/bin/sh
 # Lists the sources that the contention model instruments, relative to the repository. The others are linked as they are,
-# and their memory accesses are invisible. Whole directories are listed where lcores share state, so that a new file is
-# included; elsewhere only the files on the workloads' paths, since each one is compiled a second time.
+# and their memory accesses are invisible. Each file is compiled a second time, so only the workloads' paths are listed.
+# Where lcores share state, a pattern includes new files, and $unused removes those that no workload executes.
 export LC_ALL=C
 cd "$(dirname "$0")/../.." || exit
+unused='keyspace/(bigstr.*|cut.*|defrag.*|directory_shrink|fill|free_pages|huge_pages|mover|scan|slot_walk|validate)'
+unused="$unused|exec/(entry_copy|text_reply)|dispatch/(acl_.*|apply_batch|primary_redirect|transaction_run)"
+unused="$unused|jobs/(admin_ask|call_gather|each_lcore|slot_drop)|log/barrier.*|session/visit|clients/session_user"
+unused="$unused|scripts/script_(flags|header|libraries)|.*_test"
 printf '%s\n' \
   common/byte_chain.c common/chain_table.c common/clock.c common/outbuf.c common/qsbr.c common/mail/cluster_mail.c \
   common/mail/mailbox.c common/bus/cluster_view.c common/config/config.c \
@@ -18,5 +22,5 @@ printf '%s\n' \
   dataplane/commands/keys/expire.c dataplane/commands/keys/generic.c dataplane/commands/zsets/zset.c \
   dataplane/commands/zsets/zset_range_cmd.c dataplane/commands/sessions/pubsub.c \
   dataplane/lcore/batch*.c dataplane/lcore/loop.c dataplane/lcore/low_memory.c dataplane/lcore/steer.c \
-  dataplane/net/eth.c dataplane/tcp/tcp_engine.c dataplane/tcp/tcp_fast_path.c dataplane/tcp/tcp_output.c |
-  grep -v '_test\.c$'
+  dataplane/net/eth.c dataplane/tcp/tcp_engine.c dataplane/tcp/tcp_fast_path.c |
+  grep -Ev "($unused)\.c$"

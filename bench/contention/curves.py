@@ -1,0 +1,92 @@
+#!/usr/bin/env python3
+"""curves.py BEFORE AFTER SVG: draws modelled throughput over the number of lcores from two outputs of sweep.py, and
+prints the figures. docs/performance/contention.md explains the formula."""
+from __future__ import annotations
+
+import json
+import math
+import sys
+from pathlib import Path
+from typing import Any
+
+from hit_ratio.plot import HEIGHT, LEFT, STYLES, TOP, line, text
+
+WIDTH, GAP = 270, 55
+LINE_M_PER_S = 10  # transfers of one cache line
+PORT_M_BYTES_PER_S = 25e3 / 8 * 1448 / 1538  # TCP payload in full segments
+PANELS = {"set": ("SET", 73), "inserts-s3fifo": ("Inserts into a full cache, S3-FIFO", 260),
+          "script": ("A short script", 92)}  # title and bytes of a request
+COLOURS = {"before": STYLES[3][0], "after": STYLES[0][0]}
+RATES = (0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200)
+
+Curve = dict[int, float]  # million requests per second by the number of lcores
+
+
+def throughput(data: dict[str, Any]) -> Curve:
+    """Adds the time that the model loses to other lcores to the measured time of one lcore."""
+    alone_ns = 1000 / data["measured"]["1"] - data["modelled"]["1"]["lcore_ns"]
+    return {int(n): min(int(n) * 1000 / (alone_ns + m["lcore_ns"]), LINE_M_PER_S / max(m["hottest"], 1e-9))
+            for n, m in data["modelled"].items()}
+
+
+def lcores_for(curve: Curve, rate: float) -> int | None:
+    """Returns the number of lcores that reach the rate, by linear interpolation."""
+    points = list(curve.items())
+    return next((math.ceil(n + (m - n) * (rate - low) / (high - low))
+                 for (n, low), (m, high) in zip(points, points[1:]) if low < rate <= high), None)
+
+
+def dot(x: float, y: float, colour: str) -> str:
+    return f'<circle cx="{x:.1f}" cy="{y:.1f}" r="4" fill="#fff" stroke="{colour}" stroke-width="2"/>'
+
+
+def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
+    title, request_bytes = PANELS[workload]
+
+    def place(lcores: int, rate: float) -> tuple[float, float]:
+        return (left + WIDTH * math.log(lcores) / math.log(62),
+                TOP + HEIGHT * math.log(RATES[-1] / rate) / math.log(RATES[-1] / RATES[0]))
+
+    parts = [text(left + WIDTH / 2, TOP - 14, title), text(left + WIDTH / 2, TOP + HEIGHT + 36, "lcores")]
+    for rate in RATES:
+        parts += [line([place(1, rate), place(62, rate)], "#ddd", width=1),
+                  text(left - 8, place(1, rate)[1] + 4, str(rate), "end")]
+    parts += [text(place(int(n), 1)[0], TOP + HEIGHT + 18, n) for n in versions["after"]["modelled"]]
+    port = PORT_M_BYTES_PER_S / request_bytes
+    parts.append(line([place(1, port), place(62, port)], "#000", "6 4", 1))
+    for name, data in versions.items():
+        curve = throughput(data)
+        parts.append(line([place(n, rate) for n, rate in curve.items()], COLOURS[name]))
+        parts += [dot(*place(int(n), rate), COLOURS[name]) for n, rate in data["measured"].items()]
+        print(f"{workload:<16}{name:<8}" + "".join(f"{rate:>7.1f}" for rate in curve.values())
+              + f"{port:>7.1f}{lcores_for(curve, port) or '-':>12}")
+    return parts
+
+
+def legend() -> list[str]:
+    y = TOP + HEIGHT + 58
+    parts = [text(LEFT - 35, y + 4, "Million requests per second:", "start"),
+             dot(LEFT + 652, y, "#000"), text(LEFT + 664, y + 4, "measured", "start")]
+    for x, label, colour, dashes in ((170, "modelled, with tickets", COLOURS["before"], ""),
+                                     (360, "modelled, current", COLOURS["after"], ""), (530, "25G port", "#000", "6 4")):
+        parts += [line([(LEFT + x, y), (LEFT + x + 24, y)], colour, dashes, 1 if dashes else 2),
+                  text(LEFT + x + 30, y + 4, label, "start")]
+    return parts
+
+
+def main() -> None:
+    *inputs, output = map(Path, sys.argv[1:])
+    versions = {name: json.loads(path.read_text(encoding="ascii")) for name, path in zip(COLOURS, inputs)}
+    parts = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{LEFT + len(PANELS) * (WIDTH + GAP)}" '
+             f'height="{TOP + HEIGHT + 75}" font-family="sans-serif" font-size="12">',
+             '<rect width="100%" height="100%" fill="#fff"/>']
+    print(f"{'modelled M/s by lcores':<24}" + "".join(f"{n:>7}" for n in versions["after"]["set"]["modelled"])
+          + f"{'25G':>7}{'to fill it':>12}")
+    for i, workload in enumerate(PANELS):
+        parts += panel(LEFT + i * (WIDTH + GAP), workload, {name: data[workload] for name, data in versions.items()})
+    output.write_text("\n".join([*parts, *legend(), "</svg>", ""]), encoding="ascii")
+    print(f"The plot is {output}")
+
+
+if __name__ == "__main__":
+    main()

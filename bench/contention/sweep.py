@@ -1,0 +1,38 @@
+#!/usr/bin/env python3
+"""sweep.py MODEL ENGINE_BENCH: prints the data for curves.py as JSON: the model from 1 to 62 lcores, and the measured
+rates of one and two."""
+from __future__ import annotations
+
+import json
+import sys
+
+import goals
+import model
+
+WORKLOADS = ("set", "inserts-s3fifo", "script")
+LCORES = (1, 2, 4, 8, 16, 32, 62)
+ROUNDS = 15
+
+
+def measured(binary: str, workload: str) -> dict[int, float]:
+    """Returns million requests per second by the number of lcores."""
+    figures = goals.measure(ROUNDS, binary, workload)
+    return {1: round(figures["one"], 3), 2: round(figures["one"] * figures["two_to_one"], 3)}
+
+
+def modelled(binary: str, workload: str, lcores: int) -> dict[str, float]:
+    print(f"{workload} on {lcores} lcores", file=sys.stderr, flush=True)
+    r = model.run(binary, workload, lcores, ["--requests", str(max(1500, 16000 // lcores))])
+    return {"lcore_ns": round(r.nanoseconds * lcores / r.requests), "hottest": round(r.hottest, 4)}
+
+
+def main() -> None:
+    model_binary, engine_binary = sys.argv[1:]
+    json.dump({workload: {"measured": measured(engine_binary, workload),
+                          "modelled": {n: modelled(model_binary, workload, n) for n in LCORES}}
+               for workload in WORKLOADS}, sys.stdout, indent=1)
+    print()
+
+
+if __name__ == "__main__":
+    main()
