@@ -24,7 +24,7 @@ of cache lines between the cores. The results are modelled, not measured; see do
   --pipeline, --connections, --keys, --maxmemory, --policy, --sync   as in scripts/bench engine
 
   --plot            model 1 to 62 lcores, measure one and two, and write contention.json and contention.svg to the build
-                    directory; takes about three minutes
+                    directory; takes about five minutes
   --check           compare a short run with bench/contention/limits.json, as the test bench/contention does
   --check --update  rewrite that file from the run
 

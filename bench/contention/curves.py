@@ -25,7 +25,8 @@ Curve = dict[int, float]  # million requests per second by the number of lcores
 def throughput(data: dict[str, Any]) -> Curve:
     """Adds the time that the model loses to other lcores to the measured time of one lcore."""
     alone_ns = 1000 / data["measured"]["1"] - data["modelled"]["1"]["lcore_ns"]
-    return {int(n): min(int(n) * 1000 / (alone_ns + m["lcore_ns"]), LINE_M_PER_S / max(m["hottest"], 1e-9))
+    serial = 1000 / data["sequencer_ns"] if data.get("sequencer_ns") else math.inf
+    return {int(n): min(int(n) * 1000 / (alone_ns + m["lcore_ns"]), LINE_M_PER_S / max(m["hottest"], 1e-9), serial)
             for n, m in data["modelled"].items()}
 
 

@@ -14,10 +14,11 @@ LCORES = (1, 2, 4, 8, 16, 32, 62)
 ROUNDS = 15
 
 
-def measured(binary: str, workload: str) -> dict[int, float]:
-    """Returns million requests per second by the number of lcores."""
+def measured(binary: str, workload: str) -> dict[str, object]:
+    """Returns million requests per second by the number of lcores, and the sequencer's time for a command."""
     figures = goals.measure(ROUNDS, binary, workload)
-    return {1: round(figures["one"], 3), 2: round(figures["one"] * figures["two_to_one"], 3)}
+    return {"measured": {1: round(figures["one"], 3), 2: round(figures["one"] * figures["two_to_one"], 3)},
+            "sequencer_ns": round(figures["sequencer"], 1)}
 
 
 def modelled(binary: str, workload: str, lcores: int) -> dict[str, float]:
@@ -28,7 +29,7 @@ def modelled(binary: str, workload: str, lcores: int) -> dict[str, float]:
 
 def main() -> None:
     model_binary, engine_binary = sys.argv[1:]
-    json.dump({workload: {"measured": measured(engine_binary, workload),
+    json.dump({workload: {**measured(engine_binary, workload),
                           "modelled": {n: modelled(model_binary, workload, n) for n in LCORES}}
                for workload in WORKLOADS}, sys.stdout, indent=1)
     print()
