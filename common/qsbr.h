@@ -41,7 +41,7 @@ struct qsbr_grace *qsbr_grace_begin(void);
 bool qsbr_grace_passed(const struct qsbr_grace *grace);
 /* Like qsbr_grace_passed(), for an lcore that polls in every loop iteration. With many readers, the
  * first QSBR_POLLS_DEFERRED calls for a grace period only use the results of other threads' scans.
- * The lcores then share about one scan per iteration, instead of each reading all readers' words. */
+ * The lcores then share about one scan per iteration, instead of each scanning on its own. */
 #define QSBR_POLLS_DEFERRED 3
 bool qsbr_grace_poll(struct qsbr_grace *grace);
 /* At any time. */
