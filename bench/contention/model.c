@@ -21,6 +21,9 @@
 #define STALL_NS 100000000 /* without a command, the run has failed */
 #define WARM_NS 1200000    /* until the caches are in a steady state */
 #define WARM_REQUESTS 1024 /* for each lcore */
+/* A script's first runs on each lcore claim the whole keyspace, and more lcores queue for longer.
+ */
+#define WARM_REQUESTS_ABOVE_32_LCORES 3072
 #define REQUEST_NS_MAX \
     2500 /* limits a phase if the lcores mostly wait, which is slow to simulate */
 #define REPORTED_ONE_IN 2000 /* a line is reported from one transfer in this many requests */
@@ -162,7 +165,7 @@ int main(int argc, char **argv)
     for (unsigned i = 0; i < options.lcores; i++)
         lcores[i].start = core_self->now + rng_next(&rng) % (STAGGER_NS * TICKS_PER_NS);
     lines_track();
-    phase_run(WARM_REQUESTS, WARM_NS);
+    phase_run(options.lcores > 32 ? WARM_REQUESTS_ABOVE_32_LCORES : WARM_REQUESTS, WARM_NS);
     lines_count();
     uint64_t first = requests_executed(), start_ns = now_ns();
     phase_run(options.requests, 0);
