@@ -1,4 +1,4 @@
-/* The NUMA placement of the keyspace's memory (ADR 38).
+/* The NUMA placement of the keyspace's memory (ADR 36).
  *
  * Any lcore reads any key, so no node is local to a key. If the lcores are on one NUMA node, the
  * memory prefers that node. Otherwise it is interleaved over the lcores' nodes. Both fall back to

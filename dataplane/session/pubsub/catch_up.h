@@ -1,5 +1,5 @@
 /* Gives new subscriptions the messages that were published while their SUBSCRIBE waited in a queue
- * (ADR 36).
+ * (ADR 35).
  *
  * Many client libraries do not wait for the reply to SUBSCRIBE. Their next request, on another
  * connection and possibly another lcore, may trigger the message that they expect, or report that
