@@ -40,8 +40,8 @@ struct batch {
     bool cut; /* ended at BATCH_ROUND_CHANGES; the next iteration continues it */
     /* the last session that ran a command outside the GET and SET fast paths */
     const struct session *other;
-    bool late; /* until_tsc has passed: the remaining commands wait for the next iteration */
-    uint32_t ahead;    /* commands parsed before they are executed; at most BATCH_COMMANDS */
+    bool late;      /* until_tsc has passed: the remaining commands wait for the next iteration */
+    uint32_t ahead; /* commands parsed before they are executed; at most BATCH_COMMANDS */
 };
 
 /* again: as in struct command_hint. */

@@ -19,7 +19,7 @@ struct write_barrier {
     void *arg;
     bool ends; /* as soon as it is held */
     bool still;
-    uint64_t last_seq; /* of the bundles that were open after the visits */
+    uint64_t last_seq;             /* of the bundles that were open after the visits */
     _Atomic(uint32_t) visits_left; /* release by each lcore, acquire by the last */
     struct visit visits[];
 };

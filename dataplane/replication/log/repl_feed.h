@@ -68,8 +68,9 @@ struct repl_feed {
     struct repl_unit unit;
     struct repl_part *spare; /* the memory of an earlier unit's record, or NULL */
     size_t spare_size;
-    /* Where the log may grow to, for the replicas of this lcore (replication/primary/replica_limits.h); w: the
-     * lcore, r: any, where pacing_lcores has its bit */
+    /* Where the log may grow to, for the replicas of this lcore
+     * (replication/primary/replica_limits.h); w: the lcore, r: any, where pacing_lcores has its bit
+     */
     _Atomic(uint64_t) may_end;
     /* For repl_pending.h. */
     bool gated; /* synchronous replication holds this lcore's replies */

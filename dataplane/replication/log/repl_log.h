@@ -101,8 +101,8 @@ static inline uint64_t repl_log_restarts(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->restarts, memory_order_acquire);
 }
-/* Advances whenever the log may miss changes: at a restart or gap, and when it is switched on or off.
- * A replica that has acknowledged an offset of an earlier epoch may lack them. */
+/* Advances whenever the log may miss changes: at a restart or gap, and when it is switched on or
+ * off. A replica that has acknowledged an offset of an earlier epoch may lack them. */
 static inline uint64_t repl_log_epoch(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->epoch, memory_order_acquire);
