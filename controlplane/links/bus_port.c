@@ -41,6 +41,8 @@ struct bus_conn {
     uint64_t behind_ran_us; /* … since then, by its lcore's time */
 };
 
+TAILQ_HEAD(bus_conn_queue, bus_conn);
+
 struct bus_port {
     const struct bus_port_user *user;
     void *arg;
@@ -50,7 +52,7 @@ struct bus_port {
     uint64_t now_us;               /* of this round */
     uint64_t queued_bytes;         /* of all links */
     unsigned cut_count;            /* connections in state CUT */
-    TAILQ_HEAD(, bus_conn) behind; /* with half of their limit queued, and maybe less by now */
+    struct bus_conn_queue behind;  /* with half of their limit queued, and maybe less by now */
     uint64_t lost, lost_logged_us; /* clients' messages since that line of the log */
     bool stopped;
     cluster_link_id shard[BUS_PORT_SHARD_MAX]; /* the links with in_shard set */

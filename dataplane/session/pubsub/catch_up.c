@@ -1,6 +1,7 @@
 #include "catch_up.h"
 #include <stdlib.h>
 #include "delivery.h"
+#include "hot.h"
 #include "recent.h"
 #include "reserve.h"
 #include "worker.h"
@@ -25,7 +26,9 @@ void catch_up_release(struct catch_up *c)
         free(c);
 }
 
-static void sources_open(struct sources *sources, struct worker *w, uint64_t postponed_us)
+/* Not inlined, because gcc rejects an inlined fence under ThreadSanitizer. */
+static hot_noinline void sources_open(struct sources *sources, struct worker *w,
+                                      uint64_t postponed_us)
 {
     uint64_t horizon_us = lag_horizon_us(&w->lag), forwarded_us = lag_forwarded_us(&w->lag);
     if (postponed_us < forwarded_us)
