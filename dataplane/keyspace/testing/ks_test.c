@@ -38,7 +38,7 @@ static size_t toy_mem_bytes(const void *object, enum obj_encoding enc, uint32_t 
 
 static size_t toy_count(const void *object, enum obj_encoding enc)
 {
-    return ((const struct toy *)object)->count;
+    return is_embedded(object) ? 1 : ((const struct toy *)object)->count;
 }
 
 static const struct object_ops ops = {toy_free_some, toy_mem_bytes, toy_count, NULL};
