@@ -10,6 +10,7 @@
 #include <cmocka.h>
 #include "bits.h"
 #include "clock.h"
+#include "exec_worker.h"
 #include "families.h"
 #include "hll.h"
 #include "object.h"
@@ -30,6 +31,7 @@ static struct node node; /* a primary */
 struct lcore {
     unsigned id;
     struct worker worker;
+    struct exec_worker exec;
     struct ks *ks;
     struct outbuf out;
     struct reply reply;
@@ -61,6 +63,7 @@ static void lcore_begin(struct lcore *l)
     l->ks->master = true;
     l->ks->now_ms = 1700000000000;
     l->worker = (struct worker){.id = l->id, .node = &node, .ks = l->ks, .config = config_get()};
+    l->worker.exec = &l->exec;
     outbuf_init(&l->out);
     l->reply = (struct reply){.out = &l->out, .protocol = 2};
 }
