@@ -64,6 +64,7 @@ struct lcore {
     struct defrag_cycle defrag;
     uint64_t cron_due_us;
     bool cron_goes_on; /* with the sessions of this background round */
+    uint32_t turn_rounds; /* for which deferred input has prolonged the turn of the clients */
     uint64_t wall_read_us;
     uint64_t keepalive_s;   /* as last told to TCP */
     uint64_t expire_due_us; /* the next piece of expiry; UINT64_MAX: the next background round */

@@ -334,11 +334,12 @@ static bool lcore_defrag(struct lcore *l)
     return !paused;
 }
 
-/* A turn of the clients takes several iterations if their batch is cut. */
+/* A turn of the clients takes several iterations if their batch is cut, or if input is deferred. A
+ * slow iteration may serve a single client, so one more is not enough to reach all of them. */
 static bool lcore_commands(struct lcore *l)
 {
     struct worker *w = &l->worker;
-    if (!batch_is_cut(l->batch))
+    if (!batch_is_cut(l->batch) && l->turn_rounds == 0)
         lag_turn_begin(&w->lag, local_streams_served_us(&l->local, w->now_us));
     bool work = batch_run(l) > 0;
     w->publisher = 0;
@@ -347,6 +348,9 @@ static bool lcore_commands(struct lcore *l)
     if (batch_is_cut(l->batch))
         return work;
     bool deferred = session_queue_count(&l->ready) > 0;
+    if (deferred && ++l->turn_rounds < LAG_QUEUE_ROUNDS)
+        return work;
+    l->turn_rounds = 0;
     lag_turn_end(&w->lag, w->now_us, deferred);
     /* Behind a kernel port, sending a reply often hands the CPU to the client. */
     if (l->config.queue->info->caps & PORT_SLOW && !deferred && !local_streams_pending(&l->local))

@@ -26,6 +26,17 @@ void catch_up_release(struct catch_up *c)
         free(c);
 }
 
+/* A request from this lcore's own queues is overtaken only by relayed messages, and by requests of
+ * the turns in which it has waited. */
+static uint64_t own_since_us(const struct worker *w, uint64_t horizon_us)
+{
+    if (deliveries_of(w)->relayed_us > horizon_us)
+        return horizon_us;
+    if (horizon_us < w->lag.last_turn_us)
+        return w->lag.last_turn_us; /* that turn has deferred input */
+    return w->lag.turn_us != 0 ? w->lag.turn_us : w->now_us;
+}
+
 /* Not inlined, because gcc rejects an inlined fence under ThreadSanitizer. */
 static hot_noinline void sources_open(struct sources *sources, struct worker *w,
                                       uint64_t postponed_us)
@@ -33,9 +44,7 @@ static hot_noinline void sources_open(struct sources *sources, struct worker *w,
     uint64_t horizon_us = lag_horizon_us(&w->lag), forwarded_us = lag_forwarded_us(&w->lag);
     if (postponed_us < forwarded_us)
         forwarded_us = postponed_us;
-    /* A request from this lcore's own queues is overtaken only by those of the same iteration, and
-     * by relayed messages. */
-    uint64_t own_us = deliveries_of(w)->relayed_us > horizon_us ? horizon_us : w->now_us;
+    uint64_t own_us = own_since_us(w, horizon_us);
     bool incomplete = false;
     sources->count = 0;
     sources->until_us = 0;
