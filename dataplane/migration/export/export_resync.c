@@ -23,7 +23,7 @@
 #define PROGRESS_US 5000000
 /* While clients keep the lcore busy, the walk gets one part in so many of the time of all lcores.
  * Transmitting its output can cost as much again. */
-#define WALK_PARTS 6
+#define WALK_PARTS 8
 
 struct resync {
     struct export export;
