@@ -117,7 +117,7 @@ struct bus_frame {
     bool accepted, refused;
     /* The lcore's. */
     struct bus_frame *next, *prev;
-    struct bus_frame *behind; /* among those that wait for delivery */
+    struct bus_frame *inbox_next; /* among those that wait for delivery */
     bool large;
     uint8_t *bytes; /* memory, or an allocation of its own */
     uint8_t memory[];

@@ -108,8 +108,8 @@ void bus_frame_free(struct bus_links *l, struct bus_frame *frame)
 
 static void inbox_put(struct bus_links *l, struct bus_frame *frame)
 {
-    frame->behind = NULL;
-    *(l->inbox ? &l->inbox_last->behind : &l->inbox) = frame;
+    frame->inbox_next = NULL;
+    *(l->inbox ? &l->inbox_last->inbox_next : &l->inbox) = frame;
     l->inbox_last = frame;
 }
 
@@ -225,7 +225,7 @@ bool bus_links_deliver(struct bus_links *l)
         if (!l->ended && (count == BUS_ROUND_STEPS ||
                           !config->deliver(config->ctx, &frame->message, frame->arrived_us)))
             break;
-        l->inbox = frame->behind;
+        l->inbox = frame->inbox_next;
         frame_done(l, frame);
     }
     return count > 0;
