@@ -6,6 +6,8 @@ same row. "name/*" is one layer: the directory and its direct subdirectories may
 with sources is in the drawing and has a table row, and every source file that the page or the glossary names exists.
 Tests, benchmarks and testing/ directories may include anything, and the node includes nothing from them.
 
+Calls follow the same order, whichever header declares the function. The exceptions are declared in *_upcalls.h.
+
 A command handler must not inspect how it is run: dataplane/exec has functions for that.
 """
 import re
@@ -20,6 +22,9 @@ NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|_test\.c$")
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"')
+DEFINITION = re.compile(r"^(\w[\w *\n]*?)\b(\w+)\([^;{}]*\)\n\{", re.MULTILINE)
+# Comments, strings, and the keywords that look like calls.
+NOT_CODE = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|_Atomic\([^()]*\)|__attribute__\(\(.*?\)\)+', re.DOTALL)
 
 
 class Place(NamedTuple):
@@ -78,6 +83,25 @@ def check_layers(drawn: Mapping[str, Place], sources: Mapping[str, str]) -> Iter
                 continue
             if target not in drawn or not drawn[layer].is_above(drawn[target]):
                 yield f"{path}:{line}: {layer} includes {name} of {target}, which is not below it in {PAGE}"
+
+
+def check_calls(drawn: Mapping[str, Place], sources: Mapping[str, str]) -> Iterator[str]:
+    """Yields each call of a function that is defined in a layer which is not below the caller's."""
+    code = {path: NOT_CODE.sub("_", text) for path, text in sources.items() if not NOT_PRODUCT.search(path)}
+    layers = {path: layer_of(drawn, str(PurePath(path).parent)) for path in code}
+    homes = {name: layers[path] for path, text in code.items() if path.endswith(".c")
+             for prefix, name in DEFINITION.findall(text) if "static" not in prefix}
+    for path, text in code.items():
+        for name in re.findall(r"(\w+)\(", text) if path.endswith("_upcalls.h") else []:
+            homes.pop(name, None)
+    for path, text in code.items():
+        layer = layers[path]
+        own = {name for _, name in DEFINITION.findall(text)}
+        bodies = "\n".join(re.findall(r"^\{$.*?^\}$", text, re.MULTILINE | re.DOTALL))
+        for name in sorted(set(re.findall(r"(?<![.>\w])(\w+)\(", bodies)) - own):
+            home = homes.get(name, layer)
+            if home != layer and {home, layer} <= set(drawn) and not drawn[layer].is_above(drawn[home]):
+                yield f"{path}: {layer} calls {name}() of {home}, which is not below it in {PAGE}"
 
 
 def check_table(page: str, paths: set[str]) -> Iterator[str]:
@@ -143,6 +167,9 @@ def self_test() -> None:
     assert len(list(check_layers(drawn, good | bad))) == len(bad)
     assert "data/a/up.c:2: data/a includes top.h of data/top" in "\n".join(check_layers(drawn, good | bad))
     assert len(list(check_layers(drawn | {"gone": Place(1, 0, 9)}, good))) == 1
+    calls = {"main/m.c": "int up(void)\n{\n    down();\n}\n", "common/x.c": "void down(void)\n{\n    up();\n}\n"}
+    assert [finding.split(",")[0] for finding in check_calls(drawn, calls)] == ["common/x.c: common calls up() of main"]
+    assert list(check_calls(drawn, calls | {"common/x_upcalls.h": "int up(void);"})) == []
     assert list(check_handlers({"dataplane/exec/x.c": "c->held", "dataplane/commands/x_test.c": "c->held",
                                 "dataplane/commands/x.c": "c->keys, c->worker->exec"})) == []
     assert len(list(check_handlers({"dataplane/commands/keys/x.c": "if (c->held)\nif (w->call->work)\nc->workers"}))) == 2
@@ -163,7 +190,8 @@ def main() -> int:
     sources = {str(path.relative_to(root)): path.read_text(encoding="utf-8")
                for directory in built
                for path in (root / directory).rglob("*.*") if path.suffix in (".c", ".h", ".def")}
-    findings = [*check_layers(read_drawing(drawing[1]), sources), *check_table(page, set(sources)),
+    drawn = read_drawing(drawing[1])
+    findings = [*check_layers(drawn, sources), *check_calls(drawn, sources), *check_table(page, set(sources)),
                 *check_names(PAGE, page, set(sources)),
                 *check_names(GLOSSARY, (root / GLOSSARY).read_text(encoding="utf-8"), set(sources)),
                 *check_handlers(sources)]
