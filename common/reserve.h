@@ -2,7 +2,7 @@
  * overcommit). The last part of what the process may map is kept from the data set:
  *
  *   - An lcore's arena grows only while RESERVE_DATA_HEADROOM stays available
- *     (keyspace/ks_memory.h).
+ *     (ks_memory.h).
  *   - An lcore whose arena is exhausted refuses commands that add data, and serves the others from
  *     an arena that leaves RESERVE_LAST_HEADROOM (lcore/low_memory.h).
  *   - The rest is for the other threads, for thread and fiber stacks, and for the functions below.

@@ -390,7 +390,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");
         return false;
     }
-    huge_pages_defer(m->keyspace);
+    ks_huge_pages_defer(m->keyspace);
     struct slice primary;
     uint16_t primary_port;
     if (config_primary(c, &primary, &primary_port) || m->begins_as_replica)
@@ -452,7 +452,7 @@ static void memory_watch(struct machine *m, uint64_t now_us)
     qsbr_offline();
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
     defrag_status_watch(now_us, purge);
-    huge_pages_watch(m->keyspace);
+    huge_pages_watch(ks_used_bytes(m->keyspace));
     qsbr_online();
 }
 

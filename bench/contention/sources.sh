@@ -4,14 +4,15 @@
 # Where lcores share state, a pattern includes new files, and $unused removes those that no workload executes.
 export LC_ALL=C
 cd "$(dirname "$0")/../.." || exit
-unused='keyspace/(bigstr.*|cut.*|defrag.*|directory_shrink|fill|free_pages|huge_pages|mover|scan|slot_walk|validate)'
+unused='keyspace/[a-z]*/(bigstr.*|cut.*|defrag.*|directory_shrink|fill|free_pages|huge_pages|mover|scan|slot_walk|validate)|keyspace/testing/.*'
 unused="$unused|exec/(entry_copy|text_reply)|dispatch/(acl_.*|apply_batch|primary_redirect|transaction_run)"
 unused="$unused|jobs/(admin_ask|call_gather|each_lcore|slot_drop)|log/barrier.*|session/visit|clients/session_user"
 unused="$unused|scripts/script_(flags|header|libraries)|.*_test"
 printf '%s\n' \
   common/byte_chain.c common/chain_table.c common/clock.c common/outbuf.c common/qsbr.c common/mail/cluster_mail.c \
   common/mail/mailbox.c common/bus/cluster_view.c common/config/config.c \
-  dataplane/keyspace/*.c dataplane/replication/log/*.c dataplane/replication/primary/replica_link.c \
+  dataplane/keyspace/key.c dataplane/keyspace/*/*.c \
+  dataplane/replication/log/*.c dataplane/replication/primary/replica_link.c \
   dataplane/session/*.c dataplane/session/pubsub/*.c dataplane/session/clients/session*.c \
   dataplane/session/clients/client_memory.c dataplane/resp/reply.c \
   dataplane/exec/*.c dataplane/exec/dispatch/*.c dataplane/exec/effects/*.c dataplane/exec/jobs/*.c \

@@ -23,10 +23,10 @@ SYSCALL_INSTRUCTION = b"\x0f\x05"
 RULES = [
     ("System calls", r":syscall return$"),
     ("libc", r"/libc\.so"),
-    ("Allocation", r"libjemalloc|keyspace/(ks_memory|retire|recycle|stock|crowded)\.|qsbr|liburcu"),
-    ("Eviction", r"keyspace/(evict|s3fifo|sample|ghost|expire|record_queue|reservation|due)"),
+    ("Allocation", r"libjemalloc|keyspace/\w+/(ks_memory|retire|reclaim|recycle|stock|crowded)\.|qsbr|liburcu"),
+    ("Eviction", r"keyspace/\w+/(evict|s3fifo|sample|slot_pick|ghost|expire|record_queue|reservation|due)"),
     ("Log", r"dataplane/(replication|persistence)/.*\.c:|byte_chain|effects/propagate\.c"),
-    ("Lookup", r"keyspace/(prefetch|read)\.c|keyhash|xxhash|command_prefetch\.c"),
+    ("Lookup", r"keyspace/(key|access/prefetch|access/read)\.c|keyhash|xxhash|command_prefetch\.c"),
     ("Parsing", r"resp/(parse|short_command)|batch_parse"),
     ("Reply", r"resp/reply|outbuf\.c"),
     ("Command", r"dataplane/(commands|types|keyspace)/.*\.c:|exec/(aggregate|handler)\.c|exec/effects/.*\.c:"),

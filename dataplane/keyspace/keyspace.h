@@ -74,6 +74,8 @@ bool ks_deletes_expired(const struct ks *ks);
 
 /* databases: 1 to KS_DATABASES_MAX. */
 struct keyspace *keyspace_new(const struct object_ops *const ops[OBJ_TYPES], unsigned databases);
+/* Calls huge_pages_defer() with the slot tables of k. */
+void ks_huge_pages_defer(struct keyspace *k);
 /* No reader or writer may be left. Frees everything. */
 void keyspace_free(struct keyspace *k);
 

@@ -1,11 +1,27 @@
-inc_keyspace = include_directories('.')
+# One library. The layers of its directories are in docs/internals/architecture.md.
+inc_keyspace = include_directories('.', 'access', 'defrag', 'entries', 'eviction', 'expiry', 'index', 'lifecycle',
+  'locks', 'memory', 'observers', 'reclaim', 'scan', 'segments', 'state')
 
-keyspace_sources = files(
-  'bigstr.c', 'bigstr_read.c', 'claim.c', 'claim_queue.c', 'crowded.c', 'cut.c', 'cut_set.c', 'directory.c', 'directory_shrink.c', 'due.c', 'entry.c', 'entry_make.c', 'evict.c',
-  'evict_pool.c', 'expire.c', 'expired_first.c', 'fill.c', 'flush.c', 'ghost.c', 'in_place.c', 'hash_slots.c', 'record_queue.c', 's3fifo.c', 's3fifo_queues.c', 's3fifo_route.c', 's3fifo_upkeep.c',
-  'keyspace.c', 'ks_memory.c', 'lent.c', 'prefetch.c', 'read.c', 'read_copy.c', 'reservation.c', 'recycle.c', 'replace.c', 'retire.c', 'sample.c', 'scan.c', 'segment.c', 'shield.c',
-  'slot.c', 'slot_lock.c', 'slot_walk.c', 'stamp.c', 'stock.c', 'track.c', 'validate.c', 'waiting.c', 'watch.c', 'write.c',
-  'bigstr_defrag.c', 'defrag.c', 'defrag_status.c', 'free_pages.c', 'huge_pages.c', 'mover.c', 'numa_policy.c')
+keyspace_sources = files('key.c',
+  'access/entry_make.c', 'access/flush.c', 'access/in_place.c', 'access/prefetch.c', 'access/read.c',
+  'access/read_copy.c', 'access/replace.c', 'access/shield.c', 'access/write.c',
+  'defrag/bigstr_defrag.c', 'defrag/defrag.c', 'defrag/defrag_status.c',
+  'entries/bigstr.c', 'entries/bigstr_read.c', 'entries/entry.c',
+  'eviction/evict.c', 'eviction/evict_pool.c', 'eviction/expired_first.c', 'eviction/ghost.c',
+  'eviction/record_queue.c', 'eviction/s3fifo.c', 'eviction/s3fifo_queues.c', 'eviction/s3fifo_route.c',
+  'eviction/s3fifo_upkeep.c',
+  'expiry/due.c', 'expiry/expire.c',
+  'index/directory.c', 'index/directory_shrink.c',
+  'lifecycle/fill.c', 'lifecycle/keyspace.c', 'lifecycle/validate.c',
+  'locks/claim.c', 'locks/slot.c', 'locks/stamp.c',
+  'memory/free_pages.c', 'memory/huge_pages.c', 'memory/ks_memory.c', 'memory/lent.c', 'memory/mover.c',
+  'memory/numa_policy.c',
+  'observers/cut.c', 'observers/cut_set.c', 'observers/track.c', 'observers/waiting.c', 'observers/watch.c',
+  'reclaim/crowded.c', 'reclaim/reclaim.c',
+  'scan/sample.c', 'scan/scan.c', 'scan/slot_walk.c',
+  'segments/segment.c', 'segments/stock.c',
+  'state/claim_queue.c', 'state/hash_slots.c', 'state/ownership.c', 'state/recycle.c', 'state/reservation.c',
+  'state/retire.c', 'state/slot_lock.c', 'state/slot_pick.c', 'state/totals.c')
 keyspace_lib = static_library('keyspace', keyspace_sources,
   include_directories: inc_keyspace,
   dependencies: common_dep)
@@ -17,15 +33,19 @@ keyspace_dep = declare_dependency(
 
 if cmocka.found()
   ks_test_lib = static_library('ks_test', 'testing/ks_test.c', dependencies: [keyspace_dep, cmocka])
-  foreach name : ['bigstr', 'claim', 'cut', 'databases', 'directory', 'due', 'entry', 'evict', 'expired', 'fill', 'free_pages', 'prefetched_value', 'hash_slots', 'huge_pages', 'prefetch', 'keyspace_model', 'ks_memory', 'keyspace_race', 'replace', 'replace_race', 'reservation', 'retire', 's3fifo', 's3fifo_race', 'scan', 'slot', 'track', 'track_race', 'waiting', 'write']
+  with_threads = ['claim', 'defrag', 'due', 'keyspace_race', 'replace_race', 'retire', 's3fifo_race', 'slot', 'track_race']
+  foreach path : [
+    'access/prefetch', 'access/prefetched_value', 'access/replace', 'access/replace_race', 'access/write',
+    'defrag/defrag', 'entries/bigstr', 'entries/entry', 'eviction/evict', 'eviction/s3fifo', 'eviction/s3fifo_race',
+    'expiry/due', 'expiry/expired', 'index/directory', 'lifecycle/databases', 'lifecycle/fill',
+    'lifecycle/keyspace_model', 'lifecycle/keyspace_race', 'locks/claim', 'locks/slot', 'memory/free_pages',
+    'memory/huge_pages', 'memory/ks_memory', 'observers/cut', 'observers/track', 'observers/track_race',
+    'observers/waiting', 'reclaim/retire', 'scan/scan', 'state/hash_slots', 'state/reservation']
+    name = path.split('/')[1]
     test('keyspace/' + name,
-      executable(name + '_test', name + '_test.c', link_with: ks_test_lib,
-        dependencies: [keyspace_dep, cmocka]),
-      suite: name in ['claim', 'due', 'keyspace_race', 'replace_race', 'retire', 's3fifo_race', 'slot', 'track_race'] ? ['unit', 'race-tsan'] : 'unit', timeout: 120)
+      executable(name + '_test', path + '_test.c', link_with: ks_test_lib, dependencies: [keyspace_dep, cmocka]),
+      suite: name in with_threads ? ['unit', 'race-tsan'] : 'unit', timeout: 120)
   endforeach
   test('keyspace/numa_policy',
-    executable('numa_policy_test', 'numa_policy_test.c', dependencies: [keyspace_dep, cmocka]), suite: 'unit')
-  test('keyspace/defrag',
-    executable('defrag_test', 'defrag_test.c', link_with: ks_test_lib, dependencies: [keyspace_dep, cmocka]),
-    suite: ['unit', 'race-tsan'], timeout: 120)
+    executable('numa_policy_test', 'memory/numa_policy_test.c', dependencies: [keyspace_dep, cmocka]), suite: 'unit')
 endif

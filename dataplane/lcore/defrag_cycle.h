@@ -1,4 +1,4 @@
-/* Decides when an lcore runs passes of active defragmentation (keyspace/defrag.h), and gives them
+/* Decides when an lcore runs passes of active defragmentation (defrag.h), and gives them
  * their share of its time, according to the active-defrag-* directives.
  *
  * Waste is the free space in the allocator's slabs, as last sampled by the control thread. Not all

@@ -2,7 +2,7 @@
  * without a fork (docs/internals/cluster-rules.md, 14 to 18). BGSAVE and full synchronisations read
  * the same.
  *
- * After the cut, made in a write barrier, every lcore walks slots (keyspace/cut.h) in short pieces,
+ * After the cut, made in a write barrier, every lcore walks slots (cut.h) in short pieces,
  * one per round of its loop, and encodes what it meets; writers that come first keep what was
  * there; of a large aggregate, that is a frozen view (types/frozen.h), so they do not wait for it.
  * All add to one chain in portions of whole records, so keys come in any order. A value of

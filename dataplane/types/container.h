@@ -1,7 +1,7 @@
 /* The representation that hashes, sets and sorted sets share (ADR 20).
  *
  * A pointer to one of them is either an allocated struct container, or a block that is embedded in
- * the key's entry (keyspace/embedded.h). An embedded block that outgrows its room, becomes a table
+ * the key's entry (embedded.h). An embedded block that outgrows its room, becomes a table
  * or gets field TTLs moves out to a container and leaves a forwarding pointer. The object pointer
  * therefore stays valid across all changes.
  *

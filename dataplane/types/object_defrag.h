@@ -1,4 +1,4 @@
-/* Defragmentation of aggregates (keyspace/defrag.h), and of the encodings that they are built from.
+/* Defragmentation of aggregates (defrag.h), and of the encodings that they are built from.
  *
  * Each function moves blocks while the mover's budget lasts, makes some progress even without
  * budget, and returns true when it is done. The structure may change between two calls. Walks run

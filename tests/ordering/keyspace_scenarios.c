@@ -4,10 +4,11 @@
 #include "claim.h"
 #include "config.h"
 #include "embedded.h"
-#include "ks_internal.h"
+#include "ks_access.h"
 #include "model.h"
 #include "prefetch.h"
 #include "qsbr.h"
+#include "read_copy.h"
 #include "record_queue.h"
 #include "replace.h"
 

@@ -1,5 +1,5 @@
 /* Runs read-only commands on a hot, small hash, set, sorted set or list from the lcore's private
- * copy of it (keyspace/read_copy.h).
+ * copy of it (read_copy.h).
  *
  * Owner: the lcore of the call. */
 #pragma once

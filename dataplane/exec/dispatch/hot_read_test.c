@@ -11,6 +11,7 @@
 #include "hot_read.h"
 #include "ks_internal.h"
 #include "qsbr.h"
+#include "read_copy.h"
 #include "test_node.h"
 #include "test_size.h"
 

@@ -12,7 +12,7 @@
  * Order. A unit joins the lcore's open bundle unless it could depend on a newer one. Otherwise the
  * lcore submits that bundle and opens another, whose number is greater than all so far.
  *
- *   - A unit under slot locks compares the stamps of those slots (keyspace/stamp.h) with the
+ *   - A unit under slot locks compares the stamps of those slots (stamp.h) with the
  *     bundle's number, and then stores that number as their stamp.
  *   - Any other unit opens a bundle and raises the log's fence, which acts as a stamp on all slots.
  *   - A bundle stays open only during one burst, whose requests had all arrived before it began.

@@ -1,0 +1,60 @@
+/* Reading and changing entries, as the higher layers of the keyspace do it. Owner: the lcore of ks.
+ */
+#pragma once
+#include "directory.h"
+#include "observers.h"
+#include "section.h"
+
+/* ---- write.c ---- */
+/* Why an entry goes. */
+enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED, DROP_EVICTED_SHIELDED };
+/* [locked] Unlinks the entry at place; tells the hook and the watchers; retires. False: it has
+ * expired or is to be evicted, but somebody works under a claim of it. */
+bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason);
+/* What an entry that is stored in slot adds to the used bytes; and to what is due there. */
+void entry_account(struct ks *ks, uint16_t slot, struct entry *e);
+
+/* ---- entry_make.c ---- */
+/* A copy of e with another expiry, that takes over its value; NULL: no memory. */
+struct entry *entry_with_expiry(struct ks *ks, const struct entry *e, int64_t expiry_ms);
+
+/* ---- read.c ---- */
+static inline void miss_count(struct ks *ks, const struct key *key)
+{
+    metric_inc(keyspace_misses);
+    if (ks->on_miss && !ks->met_claim)
+        ks->on_miss(ks->hook_arg, key);
+}
+/* Before a look without a lock: others see by now what this lcore has changed. A processor stores
+ * late, and giving up a lock does not wait for it. So of two lcores that each change a key and then
+ * read the other's, both could find the old value. */
+void changes_show_slowly(const struct ks *ks);
+static inline void changes_show(const struct ks *ks)
+{
+    int64_t changes = atomic_load_explicit(&ks->p->share->changes, memory_order_relaxed);
+    if (likely_false(changes != ks->p->changes_shown) && !ks->p->alone)
+        changes_show_slowly(ks);
+}
+/* Records an access in the entry's clock, as the eviction policy requires. */
+void entry_touch(struct ks *ks, struct entry *e);
+uint32_t entry_clock_new(int64_t now_ms);
+/* Counts a lookup that has found e, or NULL, in the statistics and in the entry's clock. */
+static inline void lookup_count(struct ks *ks, const struct key *key, struct entry *e,
+                                unsigned flags)
+{
+    if (!(flags & KS_READ_NO_STATS)) {
+        if (e)
+            metric_inc(keyspace_hits);
+        else
+            miss_count(ks, key);
+    }
+    if (e && !(flags & KS_READ_NO_TOUCH))
+        entry_touch(ks, e);
+}
+/* One lock-free lookup, which also finds an expired entry. Returns false if a write disturbed it.
+ */
+bool read_unlocked(struct ks *ks, const struct key *key, struct entry **found);
+
+/* ---- flush.c ---- */
+/* At most budget slots; true: more is left. */
+bool flush_walk(struct ks *ks, uint32_t budget);
