@@ -1,13 +1,12 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
-foreach name : ['acl', 'bonding', 'caching', 'client-caching', 'cluster', 'configuration', 'containers', 'dhcp', 'floating-ips', 'install',
+foreach name : ['acl', 'bonding', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install',
   'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
   'sync-replication', 'tls']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach
-foreach name : ['adding-a-shard', 'backup-and-restore', 'hot-keys-and-clients', 'logging',
-  'monitoring', 'packet-capture', 'replacing-a-machine', 'scrub',
-  'sizing-and-tuning', 'troubleshooting', 'upgrading']
+foreach name : ['adding-a-shard', 'backup-and-restore', 'deploying', 'monitoring', 'packet-capture',
+  'replacing-a-machine', 'scrub', 'sizing-and-tuning', 'upgrading']
   example_pages += 'docs/operations/' + name + '.md'
 endforeach
 

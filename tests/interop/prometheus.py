@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Prometheus scrapes a cluster of two primaries and a replica, with the configuration and the queries of the
-monitoring guide, and promtool accepts the metrics. Runs in a lab of three cluster nodes."""
+manual, and promtool accepts the metrics. Runs in a lab of three cluster nodes."""
 import os
 import re
 import subprocess
@@ -14,6 +14,8 @@ NODES = [Ours(1), Ours(2), Ours(3)]
 PATIENCE_S = 60
 with open(os.path.join(ROOT, "docs", "operations", "monitoring.md")) as page:
     GUIDE = page.read()
+with open(os.path.join(ROOT, "docs", "operations", "deploying.md")) as page:
+    CONFIG = re.search(r"```yaml\n(.*?)```", page.read(), re.S)[1]
 
 
 def await_ready(node, status, body):
@@ -40,10 +42,12 @@ def traffic():
 
 
 def main():
-    config = re.search(r"```yaml\n(.*?)```", GUIDE, re.S)[1].replace("10.1.0.", "10.77.0.")
+    # The page's configuration, for three nodes and with the rules of the source tree.
+    config = re.sub(r', "10.77.0.[456]:9121"', "", CONFIG).replace("15s", "500ms")
+    config = config.replace("/etc/prometheus/slotwire-alerts.yml", os.path.join(ROOT, "configs/monitoring/alerts.yml"))
     queries = re.findall(r"^\|[^|]*\| `(.*(?:rate|time)\(.*)` \|$", GUIDE, re.M)
     expect("the guide has queries", len(queries) >= 4, True)
-    with Prometheus(os.environ["LAB_DIR"], "global: {scrape_interval: 500ms}\n" + config) as prometheus:
+    with Prometheus(os.environ["LAB_DIR"], config) as prometheus:
         def await_values(expression, wanted):
             within(PATIENCE_S, "%s is %s" % (expression, wanted),
                    lambda: [value for _, value in prometheus.query(expression)] == wanted)

@@ -133,7 +133,7 @@ def check_cache_refused():
     except redis.ConnectionError as error:
         assert "supported by Redis 7.4 or later" in str(error), error
         return
-    sys.exit("redis-py keeps a cache at level 7.0: docs/guide/client-caching.md says that it refuses")
+    sys.exit("redis-py keeps a cache at level 7.0: docs/guide/caching.md says that it refuses")
 
 
 def check_cache(writer):

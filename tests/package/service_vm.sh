@@ -31,9 +31,10 @@ finish() {
 }
 trap finish EXIT
 
-# Runs the commands of the manual's section "A PCI NIC" for the guest's device.
+# Runs the commands of the manual's section "Give the service the NIC" for the guest's device.
 grant_device() {
-  sed -n '/^### A PCI NIC/,/^## /p' "$root/docs/guide/service.md" | sed -n '/^```sh/,/^```$/{/^```/!p}' |
+  sed -n '/^## .* Give the service the NIC/,/^## /p' "$root/docs/operations/deploying.md" |
+    sed -n '/^```sh/,/^```$/{/^```/!p}' |
     sed "s/0000:3b:00.0/$device/" | on_system sh -e
 }
 

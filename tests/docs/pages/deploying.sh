@@ -1,0 +1,18 @@
+# shellcheck shell=bash disable=SC2034,SC2154
+# before: --test-config
+start_deployed 6
+systemctl stop slotwire
+# before: export REDISCLI_AUTH
+unset REDISCLI_AUTH
+# before: /readyz
+await_cluster 1 2 3 4 5 6
+await_link 4 5 6
+# before: GET user:2
+lab node 2 kill
+await 1 alice -c GET user:2
+# before: CLUSTER FAILOVER
+lab node 2 start
+await_link 2
+for viewer in 1 3 4 5 6; do await_listed "$viewer" 2 slave; done
+# before: grep role
+await 2 role:master INFO replication
