@@ -22,6 +22,7 @@
 #include "dpdk_log.h"
 #include "eal_args.h"
 #include "eal_folders.h"
+#include "host_lock.h"
 #include "log.h"
 #include "port_probe.h"
 
@@ -177,13 +178,10 @@ bool eal_prefix_check(const char *prefix, char err[EAL_ERROR_SIZE])
 }
 
 /* Of nodes that start at once, each has its hugepages before the next one looks how many are free.
- * Nobody waits long for one that is stopped just then. Not a file of sysfs or procfs: containers
- * have others; but hardly one has a time namespace of its own, or on older kernels one of users. */
+ * Nobody waits long for one that is stopped just then. */
 static int hugepages_lock(void)
 {
-    int fd = open("/proc/self/ns/time", O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        fd = open("/proc/self/ns/user", O_RDONLY | O_CLOEXEC);
+    int fd = host_lock_open();
     for (int waited_ms = 0; fd >= 0 && waited_ms < LOCK_WAIT_MS; waited_ms += 10) {
         if (flock(fd, LOCK_EX | LOCK_NB) == 0)
             break;
@@ -199,7 +197,7 @@ static bool eal_begin(const struct eal_options *options, struct eal *eal, char e
     int cpus[EAL_LCORES_MAX];
     (void)eal_hugetlbfs_each(eal_pages_sweep, options->file_prefix);
     eal_machine_look(&machine, options->nic);
-    machine.runtime_dir_denied = eal_folders_denied();
+    machine.runtime_dir_denied = options->relay || eal_folders_denied();
     machine.companion_count = eal_devices_choose(options->nic, machine.companion);
     eal->lcore_count = eal_lcores_parse(options->lcores, &machine, cpus, err);
     if (eal->lcore_count == 0)
@@ -220,14 +218,15 @@ bool eal_start(const struct eal_options *options, struct eal *eal, char err[EAL_
     memset(eal, 0, sizeof(*eal));
     if (!eal_prefix_check(options->file_prefix, err))
         return false;
-    if (port_spec_parse(options->nic, &nic, (char[PORT_SPEC_ERROR_SIZE]){0}))
+    if (!options->relay && port_spec_parse(options->nic, &nic, (char[PORT_SPEC_ERROR_SIZE]){0}))
         port_await(&nic);
-    int lock = hugepages_lock();
+    int lock = options->relay && options->hugepages == HUGEPAGES_NO ? -1 : hugepages_lock();
     bool begun = eal_begin(options, eal, err);
     if (lock >= 0)
         close(lock);
     if (!begun)
         return false;
+    eal->physical_addresses = rte_eal_iova_mode() == RTE_IOVA_PA;
     eal_folders_sweep();
     if (options->capture_secondary && rte_pdump_init() != 0) {
         snprintf(err, EAL_ERROR_SIZE, "capture-secondary yes: cannot initialize DPDK's pdump: %s",

@@ -24,6 +24,7 @@ struct eal_options {
     uint16_t mtu;
     bool capture_secondary;  /* share memory with secondary processes (dpdk-dumpcap) */
     const char *file_prefix; /* "": one of its own per process */
+    bool relay;              /* for port_relay.h: no telemetry, and no waiting for the port */
 };
 
 struct eal_lcore {
@@ -40,7 +41,8 @@ struct eal {
      * all count as spare. */
     cpu_set_t given_cpus, spare_cpus;
     bool capture_secondary;
-    bool hugepages; /* what auto came to */
+    bool hugepages;          /* what auto came to */
+    bool physical_addresses; /* devices use them for DMA, which needs hugepages */
     size_t hugepage_size_bytes;
     size_t memory_bytes; /* asked of EAL for pools and queues */
     uint32_t dpdk_nodes; /* as in struct eal_machine */

@@ -11,7 +11,7 @@ if dpdk.version().version_compare('<24.07')
   dpdk_wraps += 'xsk_umem__create'
 endif
 
-drivers_lib = static_library('drivers', dpdk_workarounds,
+drivers_lib = static_library('drivers', dpdk_workarounds, 'port_claim.c', 'port_relay.c',
   'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'dpdk_bond.c', 'ethdev_bond.c', 'ethdev_bond_link.c', 'ethdev_bond_queue.c',

@@ -22,6 +22,7 @@
 #include "doctor_arguments.h"
 #include "doctor_report.h"
 #include "startup_retry.h"
+#include "port_claim.h"
 #include "port_device.h"
 #include "port_privileges.h"
 #include "port_standby.h"
@@ -261,11 +262,21 @@ static bool is_in_use(const struct port_spec *spec)
     return spec->server && doctor_socket_used(spec->target);
 }
 
+bool port_is_in_use(const struct port_spec *spec)
+{
+    for (int i = 0; i < port_spec_member_count(spec); i++) {
+        const struct port_spec member = port_spec_member(spec, i);
+        if (is_in_use(&member))
+            return true;
+    }
+    return false;
+}
+
 static bool device_await(const struct port_spec *spec)
 {
     unsigned waited_ms = 0;
     port_standby_dismiss(spec);
-    while (is_in_use(spec)) {
+    while (port_claim_exists(spec, PORT_CLAIM_RELAY, -1) || is_in_use(spec)) {
         if (!startup_retry_wait(&waited_ms))
             return false;
         port_standby_dismiss(spec);

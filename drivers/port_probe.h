@@ -10,6 +10,8 @@
  * hugepages are not free before, and EAL takes PCI devices itself. So before EAL starts. Returns
  * false if the port is still in use. */
 bool port_await(const struct port_spec *spec);
+/* Returns true if another process has the port, or a member of the bond, for itself. */
+bool port_is_in_use(const struct port_spec *spec);
 /* mtu: the one wanted. A socket path that a dead process left is removed. False: err. */
 bool port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE]);
 /* Why DPDK cannot open a device that the node is to have for itself, with the commands that help; ""

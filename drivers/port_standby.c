@@ -14,6 +14,7 @@
 #include <sys/uio.h>
 #include <sys/un.h>
 #include <unistd.h>
+#include "port_relay.h"
 #include "port_tap.h"
 
 #define DISMISS_WAIT_S 1
@@ -36,12 +37,10 @@ static int packet_open(const char *name)
 int port_standby_open(const struct port_spec *spec)
 {
     port_standby_dismiss(spec); /* the guard of a node that died while this one was starting */
-    /* The guard can neither follow a failover nor speak LACP. */
-    if (spec->bond != PORT_BOND_NONE)
+    if (port_relay_is_needed(spec))
         return -1;
-    if (spec->kind == PORT_KIND_TAP)
-        return tap_open_detached(spec->target, true);
-    return port_kind_get(spec->kind)->netdev ? packet_open(spec->target) : -1;
+    return spec->kind == PORT_KIND_TAP ? tap_open_detached(spec->target, true)
+                                       : packet_open(spec->target);
 }
 
 int port_standby_node_queues(const struct port_spec *spec, int fds[PORT_TAP_QUEUES_MAX])
@@ -100,6 +99,10 @@ void port_standby_send(const struct port_standby *standby, const uint8_t *frame,
 void port_standby_send_tagged(const struct port_standby *standby, const uint8_t *frame, size_t len,
                               uint16_t control)
 {
+    if (standby->relay != NULL) {
+        port_relay_send(standby->relay, frame, len, control);
+        return;
+    }
     uint8_t prefix[TAP_PREFIX_BYTES_MAX] = {0};
     uint8_t tag[TAG_BYTES] = {0x81, 0x00, (uint8_t)(control >> 8), (uint8_t)control};
     uint8_t *bytes = (void *)(uintptr_t)frame;
@@ -156,6 +159,8 @@ size_t port_standby_receive_any(const struct port_standby *standby, uint8_t *fra
                                 uint16_t *vlan)
 {
     *vlan = 0;
+    if (standby->relay != NULL)
+        return port_relay_receive(standby->relay, frame, size, vlan);
     ssize_t len = standby->is_tap ? tap_read(standby, frame, size)
                                   : packet_read(standby->fd, frame, size, vlan);
     return len <= 0 ? 0 : tag_take(frame, (size_t)len, vlan);
@@ -176,6 +181,8 @@ bool port_standby_exists(const struct port_standby *standby)
     struct ifreq request = {0};
     struct sockaddr_ll at;
     socklen_t len = sizeof(at);
+    if (standby->relay != NULL)
+        return port_relay_works(standby->relay);
     if (standby->is_tap)
         return ioctl(standby->fd, TUNGETIFF, &request) == 0;
     return getsockname(standby->fd, (struct sockaddr *)&at, &len) == 0 && at.sll_ifindex > 0;

@@ -4,7 +4,7 @@
  * nothing.
  *
  * The node opens the descriptor and passes it to the guard; a dead node leaves nothing else on the
- * port. */
+ * port. Other ports cannot be shared, so the guard reopens them through a relay (port_relay.h). */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -21,8 +21,11 @@ int port_standby_node_queues(const struct port_spec *spec, int fds[PORT_TAP_QUEU
 
 /* ---- the guard process ---- */
 
+struct port_relay;
+
 struct port_standby {
     int fd;
+    struct port_relay *relay; /* set by the caller, with fd, instead of port_standby_take() */
     bool is_tap;
     size_t prefix_bytes; /* before each frame */
     uint16_t vlan;       /* the node's VLAN or 0; set by the caller, whose frames are untagged */
@@ -42,7 +45,7 @@ void port_standby_send_tagged(const struct port_standby *standby, const uint8_t 
                               uint16_t control);
 size_t port_standby_receive_any(const struct port_standby *standby, uint8_t *frame, size_t size,
                                 uint16_t *vlan);
-/* Returns false if the interface has been deleted. */
+/* Returns false if the interface has been deleted, or the relay no longer works. */
 bool port_standby_exists(const struct port_standby *standby);
 
 /* Returns a listening socket that becomes readable when a new node requests the port, or -1 on

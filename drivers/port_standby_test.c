@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include "port_claim.h"
 #include "port_standby.h"
 #include "test_netns.h"
 
@@ -188,6 +189,26 @@ static void test_other_ports_have_no_standby(void **state)
     assert_int_equal(port_standby_open(&pci), -1);
 }
 
+static void test_claims_cover_the_same_device_only(void **state)
+{
+    const struct port_spec bond = {.kind = PORT_KIND_AF_PACKET,
+                                   .bond = PORT_BOND_LACP,
+                                   .target = "first",
+                                   .second_target = "second"};
+    const struct port_spec member = {.kind = PORT_KIND_AF_XDP, .target = "second"};
+    int dead = port_claim_take(&bond, PORT_CLAIM_NODE);
+    assert_true(dead >= 0);
+    assert_false(port_claim_exists(&bond, PORT_CLAIM_NODE, dead));
+    assert_true(port_claim_exists(&member, PORT_CLAIM_NODE, -1));
+    assert_false(port_claim_exists(&member, PORT_CLAIM_RELAY, -1));
+    assert_false(port_claim_exists(&packet, PORT_CLAIM_NODE, -1));
+    int next = port_claim_take(&member, PORT_CLAIM_NODE);
+    assert_true(port_claim_exists(&bond, PORT_CLAIM_NODE, dead));
+    close(next);
+    assert_false(port_claim_exists(&bond, PORT_CLAIM_NODE, dead));
+    close(dead);
+}
+
 int main(void)
 {
     test_netns_enter();
@@ -198,6 +219,7 @@ int main(void)
         cmocka_unit_test(test_a_vlan),
         cmocka_unit_test(test_the_next_node_gets_the_port),
         cmocka_unit_test(test_other_ports_have_no_standby),
+        cmocka_unit_test(test_claims_cover_the_same_device_only),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -229,7 +229,7 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
 
 void machine_guard(const struct config *c)
 {
-    struct reset_guard_options options = {.conns_max = conns_max(c)};
+    struct reset_guard_options options = {.config = c, .conns_max = conns_max(c)};
     char ignored[MACHINE_ERROR_SIZE];
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
@@ -246,7 +246,7 @@ static void machine_arm_guard(const struct machine *m)
     struct responder_host host = {0};
     netif_addresses(net, host.address);
     memcpy(host.mac, net->config.mac, sizeof(host.mac));
-    reset_guard_arm(&host);
+    reset_guard_arm(&host, &m->eal);
 }
 
 static bool lcores_check(const struct config *c, const struct port_spec *nic,

@@ -280,6 +280,7 @@ static void leave(void)
 static void on_left(void *arg, const char *why)
 {
     log_warning("Received %s while starting, exiting...", why);
+    reset_guard_stopping();
     leave();
 }
 

@@ -14,10 +14,14 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include "answer_filter.h"
 #include "capabilities.h"
+#include "check.h"
 #include "clock.h"
+#include "guard_reopen.h"
 #include "orphan_file.h"
 #include "log.h"
+#include "port_claim.h"
 #include "port_standby.h"
 #include "tcp_orphan.h"
 #include "trunk.h"
@@ -25,14 +29,21 @@
 #define NAME "slotwire-guard"
 #define FRAME_SIZE 65536
 
-/* Times after the crash at which the RSTs are sent. They are repeated because they can be lost and
- * are not acknowledged. Linux sends at most two challenge ACKs per second and connection. */
-static const uint16_t reset_times_ms[] = {0, 100, 700, 1400};
+/* Times at which the RSTs are sent, after the crash or after a reopened port's link has come up.
+ * They are repeated because they can be lost and are not acknowledged. Linux sends at most two
+ * challenge ACKs per second and connection. The steps after RESET_STEPS are for a reopened port: a
+ * switch may discard frames for a while after the link is up, with spanning tree for 30 s. */
+static const uint16_t reset_times_ms[] = {0,    100,  700,  1400,  2200,  3000, 4000,
+                                          5000, 7000, 9000, 12000, 20000, 32000};
+#define RESET_STEPS 4
 /* ECHO_MS: how long frames sent by the crashed node may still arrive. PROBE_MS: interval at which
- * the guard probes for another host with the node's address. */
+ * the guard probes for another host with the node's address. PROBE_WAIT_MS: time for that host to
+ * answer. REPLACED_MS: how long the guard goes on with its RSTs on a reopened port if it does. */
 #define ECHO_MS 1000
 #define PROBE_MS 10000
-#define RESET_STEPS (sizeof(reset_times_ms) / sizeof(reset_times_ms[0]))
+#define PROBE_WAIT_MS 300
+#define REPLACED_MS 1500
+#define BURST 256 /* frames or connections between two checks for a successor */
 
 /* Shared by both processes. The connection pools of the TCP engines follow, each page-aligned. */
 struct guard_memory {
@@ -42,6 +53,8 @@ struct guard_memory {
     pthread_mutex_t node_lives;
     struct responder_host host;
     uint64_t lease_expire_us; /* of host.address[LEASED]; 0: there is no lease */
+    bool hugepages, physical_addresses; /* as in struct eal */
+    int cpu;                            /* of the first lcore */
 };
 
 /* With DHCP, the list of addresses has one entry fewer, so its last place is free. */
@@ -54,7 +67,9 @@ static struct {
     size_t pool_bytes;
     int socket; /* this process's end of the socket pair */
     pid_t pid;
-} guard = {.socket = -1};
+    int claim;    /* the node's claim on its port, which it shares with a guard that reopens it */
+    int listener; /* in the guard: for the next node's request for the port */
+} guard = {.socket = -1, .claim = -1, .listener = -1};
 
 static size_t pages(size_t bytes)
 {
@@ -72,18 +87,19 @@ void *reset_guard_pool(unsigned engine)
 /* ---- in the guard ---- */
 
 /* The guard parses frames from the network, and needs no capability for the descriptors that the
- * node passes. Only root's access to a `dir` of another user is kept, for the orphan file. */
+ * node passes. Only root's access to a `dir` of another user is kept, for the orphan file. A guard
+ * that reopens the port drops its capabilities only after that, before it reads a frame. */
 static void privileges_drop(void)
 {
     char dir[PATH_MAX];
     bool writable = getcwd(dir, sizeof(dir)) != NULL && capabilities_needless_for_writing(dir);
     (void)capabilities_keep(writable ? 0 : CAPABILITY(CAP_DAC_OVERRIDE));
-    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
 }
 
 /* Detaches from the node's terminal, log, listening sockets and working directory. */
 static void detach(void)
 {
+    log_close();
     int null = open("/dev/null", O_RDWR);
     for (int fd = 0; fd <= STDERR_FILENO; fd++)
         dup2(null, fd);
@@ -110,7 +126,7 @@ static void name_set(void)
 }
 
 /* Descriptors that the node passes once it is ready: one for access to its port, then its TAP
- * queues. */
+ * queues. For a port that the guard reopens, the only one is the node's claim. */
 #define HANDED_MAX (1 + PORT_TAP_QUEUES_MAX)
 
 union handed {
@@ -118,7 +134,7 @@ union handed {
     char bytes[CMSG_SPACE(HANDED_MAX * sizeof(int))];
 };
 
-/* Waits for the node's descriptors and returns their count, which is 0 if no other process can use
+/* Waits for the node's descriptors and returns their count, which is 0 if the guard cannot use
  * the port. Returns -1 if the node exited before it was ready. */
 static int handover_await(int fds[HANDED_MAX])
 {
@@ -181,37 +197,99 @@ static size_t frame_receive(const struct port_standby *port, uint8_t *frame, siz
     }
 }
 
+/* Returns true once a new node wants the port. Versions without claims only send the request. */
+static bool has_successor(void)
+{
+    static bool found;
+    found = found || port_standby_accept(guard.listener) ||
+            (guard.claim >= 0 &&
+             port_claim_exists(&guard.options.port, PORT_CLAIM_NODE, guard.claim));
+    return found;
+}
+
 static void resets_send(const struct port_standby *port)
 {
     uint8_t frame[RESPONDER_FRAME_MAX];
     struct tcp_orphan left;
     struct walk walk = {0};
-    while (orphan_next(&walk, &left)) {
+    for (unsigned count = 1; orphan_next(&walk, &left); count++) {
         const struct responder_host *host = &guard.memory->host;
         if (left.snd_una != left.snd_nxt)
             frame_send(port, frame, responder_reset(host, &left, left.snd_una, frame));
         frame_send(port, frame, responder_reset(host, &left, left.snd_nxt, frame));
+        /* The successor finds the rest in the orphan file. */
+        if (port->relay != NULL && count % BURST == 0 && has_successor())
+            return;
     }
 }
 
-/* Answers the pending frames. Returns false if another host now has the address. */
-static bool frames_answer(const struct port_standby *port, uint64_t dead_ms)
+static void probes_send(const struct port_standby *port)
+{
+    uint8_t frame[RESPONDER_FRAME_MAX];
+    for (int i = 0; i < RESPONDER_ADDRESSES; i++) {
+        size_t len = responder_probe_address(&guard.memory->host, i, frame);
+        if (len > 0)
+            frame_send(port, frame, len);
+    }
+}
+
+/* The guard's work after the crash. Times are in ms since the crash. */
+struct response {
+    struct port_standby port;
+    uint64_t crash_us, now_ms, end_ms;
+    uint64_t start_ms, next_ms; /* of the timer's first and next step */
+    unsigned step;
+    /* For a reopened port only. */
+    enum link_state { LINK_DOWN, LINK_UP, LINK_FORWARDING } link;
+    bool received; /* a frame has arrived since the link came up */
+    struct answer_filter filter;
+};
+
+/* Answers a burst of frames. Returns false if the guard must exit, because another host now has the
+ * address. */
+static bool frames_answer(struct response *r)
 {
     static uint8_t frame[FRAME_SIZE];
+    const bool reopened = r->port.relay != NULL;
     struct responder_frame answer;
     size_t len;
-    while ((len = frame_receive(port, frame, sizeof(frame))) > 0) {
+    for (int i = 0; i < BURST && (len = frame_receive(&r->port, frame, sizeof(frame))) > 0; i++) {
         enum responder_result result = responder_input(&guard.memory->host, frame, len, &answer);
-        if (result == RESPONDER_REPLACED || (result == RESPONDER_ECHO && dead_ms > ECHO_MS))
+        r->received = true;
+        if ((result == RESPONDER_REPLACED && !reopened) ||
+            (result == RESPONDER_ECHO && r->now_ms > ECHO_MS))
             return false;
-        if (result == RESPONDER_ANSWER)
-            frame_send(port, answer.bytes, answer.len);
+        /* An ARP proxy may answer the very first probe, when the peers still need their RSTs. */
+        if (result == RESPONDER_REPLACED && r->filter.refuses) {
+            r->filter.refuses = r->filter.resolves = false;
+            r->end_ms = r->now_ms + REPLACED_MS;
+        }
+        if (result == RESPONDER_ANSWER && (!reopened || answer_filter_permits(&r->filter, &answer)))
+            frame_send(&r->port, answer.bytes, answer.len);
     }
     return true;
 }
 
-/* Allows SIGTERM once the peers have been notified. A service manager kills the remaining processes
- * of the node before it starts the next one. */
+/* Restarts the timer when a reopened port's link comes up, and again when the first frame shows
+ * that the switch is forwarding. Only then can the probes find another owner of the address. */
+static void link_follow(struct response *r)
+{
+    r->received &= r->port.relay->link_up;
+    enum link_state link = r->received              ? LINK_FORWARDING
+                           : r->port.relay->link_up ? LINK_UP
+                                                    : LINK_DOWN;
+    if (link != r->link) {
+        r->link = link;
+        r->step = 0;
+        r->start_ms = r->now_ms;
+        r->next_ms = link == LINK_DOWN ? r->end_ms : r->now_ms;
+    }
+    r->filter.resolves = r->filter.refuses && link == LINK_FORWARDING && r->step > 0 &&
+                         r->now_ms >= r->start_ms + PROBE_WAIT_MS;
+}
+
+/* Allows SIGTERM once the peers have been notified, or the orphan file has been written. A service
+ * manager kills the remaining processes of the node before it starts the next one. */
 static void signals_allow(void)
 {
     sigset_t set;
@@ -221,64 +299,119 @@ static void signals_allow(void)
 }
 
 /* Sends the packets of this timer step: RSTs at first, later a probe for another owner of the
- * address. Returns the time of the next step in ms since the crash, or 0 if the interface has been
- * removed. */
-static uint64_t timer_step(const struct port_standby *port, unsigned step)
+ * address. Returns false if the port is gone. */
+static bool timer_step(struct response *r)
 {
+    const bool reopened = r->port.relay != NULL;
+    const unsigned reset_steps = reopened ? count_of(reset_times_ms) : RESET_STEPS;
     uint8_t frame[RESPONDER_FRAME_MAX];
     size_t len;
-    if (step >= RESET_STEPS) {
-        if (!port_standby_exists(port))
-            return 0;
-        if ((len = responder_probe(&guard.memory->host, frame)) > 0)
-            frame_send(port, frame, len);
-        return (step - RESET_STEPS + 2) * (uint64_t)PROBE_MS;
+    if (r->step < reset_steps) {
+        if (reopened && r->filter.refuses)
+            probes_send(&r->port);
+        resets_send(&r->port);
+        signals_allow();
+    } else if (!port_standby_exists(&r->port)) {
+        return false;
+    } else if ((len = responder_probe(&guard.memory->host, frame)) > 0) {
+        frame_send(&r->port, frame, len);
     }
-    resets_send(port);
-    signals_allow();
-    return step + 1 < RESET_STEPS ? reset_times_ms[step + 1] : PROBE_MS;
+    r->step++;
+    r->next_ms =
+        r->step < reset_steps ? r->start_ms + reset_times_ms[r->step] : r->now_ms + PROBE_MS;
+    return true;
 }
 
-static void respond(const struct port_standby *port)
+static void respond(struct response *r)
 {
-    uint64_t begin_us = clock_now_us(), next_ms = 0;
-    struct pollfd fds[] = {{.fd = port->fd, .events = POLLIN},
-                           {.fd = port_standby_listen(&guard.options.port), .events = POLLIN}};
-    for (unsigned step = 0;;) {
-        uint64_t now_ms = (clock_now_us() - begin_us) / 1000;
+    const bool reopened = r->port.relay != NULL;
+    struct pollfd fds[] = {{.fd = r->port.fd, .events = POLLIN},
+                           {.fd = guard.listener, .events = POLLIN}};
+    while ((r->now_ms = (clock_now_us() - r->crash_us) / 1000) < r->end_ms) {
         if (guard.memory->lease_expire_us != 0 && clock_now_us() >= guard.memory->lease_expire_us)
             guard.memory->host.address[LEASED] = (struct ip_addr){0};
-        if (now_ms >= next_ms && (next_ms = timer_step(port, step++)) == 0)
+        if ((r->now_ms >= r->next_ms && !timer_step(r)) || !frames_answer(r))
             return;
-        if (now_ms >= GUARD_RESPONDS_MS || !frames_answer(port, now_ms))
+        if (reopened)
+            link_follow(r);
+        int wait_ms = r->next_ms > r->now_ms ? (int)(r->next_ms - r->now_ms) : 0;
+        (void)poll(fds, 2, reopened && wait_ms > 0 ? GUARD_SUCCESSOR_POLL_MS : wait_ms);
+        bool suspect = reopened || (fds[0].revents & POLLERR) != 0;
+        if ((suspect && !port_standby_exists(&r->port)) || has_successor())
             return;
-        (void)poll(fds, 2, next_ms > now_ms ? (int)(next_ms - now_ms) : 0);
-        if ((fds[0].revents & POLLERR) != 0 && !port_standby_exists(port))
-            return;
-        if ((fds[1].revents & POLLIN) != 0 && port_standby_accept(fds[1].fd)) {
-            close(port->fd); /* before the next node sees this process exit */
-            return;
-        }
     }
+}
+
+/* Without memory, the filter knows no connection, and only the timer's RSTs are sent. */
+static void filter_fill(struct answer_filter *filter)
+{
+    struct tcp_orphan left;
+    size_t count = 0;
+    for (struct walk walk = {0}; orphan_next(&walk, &left);)
+        count++;
+    *filter = (struct answer_filter){.orphans = calloc(count, sizeof(left)), .refuses = true};
+    for (struct walk walk = {0};
+         filter->orphans != NULL && filter->count < count && orphan_next(&walk, &left);)
+        filter->orphans[filter->count++] = left;
+    answer_filter_prepare(filter);
+}
+
+/* Returns false if the port cannot be reopened, or if no crash has left a peer to notify. */
+static bool port_reopen(struct response *r)
+{
+    static struct port_relay relay;
+    struct guard_reopen plan = {.relay = {.config = guard.options.config,
+                                          .spec = guard.options.port,
+                                          .lcore_count = (int)guard.options.engines,
+                                          .cpu = guard.memory->cpu,
+                                          .hugepages = guard.memory->hugepages,
+                                          .node_claim = guard.claim},
+                                .needs_hugepages = guard.memory->physical_addresses,
+                                .node_socket = guard.socket,
+                                .end_us = r->crash_us + r->end_ms * 1000,
+                                .has_successor = has_successor};
+    memcpy(plan.relay.mac, guard.memory->host.mac, sizeof(plan.relay.mac));
+    if (guard.memory->host.stopped || !orphan_next(&(struct walk){0}, &(struct tcp_orphan){0}))
+        return false;
+    signals_allow();
+    if (!guard_reopen(&plan, &relay))
+        return false;
+    (void)capabilities_keep(0);
+    r->port.fd = relay.fd;
+    r->port.relay = &relay;
+    r->next_ms = r->end_ms;
+    filter_fill(&r->filter);
+    return true;
 }
 
 static _Noreturn void guard_run(void)
 {
+    const bool reopens = port_relay_is_needed(&guard.options.port);
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    privileges_drop();
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    if (!reopens)
+        privileges_drop();
     detach();
     name_set();
     int fds[HANDED_MAX], count = handover_await(fds);
-    struct port_standby port = {.vlan = guard.options.networks.network[0].vlan};
     if (count < 0 || pthread_mutex_lock(&guard.memory->node_lives) != EOWNERDEAD)
         _exit(EXIT_SUCCESS);
+    struct response r = {.port.vlan = guard.options.networks.network[0].vlan,
+                         .crash_us = clock_now_us(),
+                         .end_ms = GUARD_RESPONDS_MS};
+    guard.claim = reopens && count > 0 ? fds[0] : -1;
+    guard.listener = port_standby_listen(&guard.options.port);
     port_standby_silence(fds + 1, count - 1);
-    if (count > 0 && port_standby_take(&port, fds[0]))
-        respond(&port);
-    else
+    bool shared = !reopens && count > 0 && port_standby_take(&r.port, fds[0]);
+    /* The next node may arrive before the port is reopened, and then sends the RSTs itself. */
+    if (!shared)
         orphan_file_write(guard.orphan_file, orphan_next, &(struct walk){0});
+    if (shared || (guard.claim >= 0 && port_reopen(&r))) {
+        respond(&r);
+        close(r.port.fd); /* before the next node sees this process exit */
+    }
     _exit(EXIT_SUCCESS);
 }
 
@@ -313,6 +446,7 @@ void reset_guard_begin(const struct reset_guard_options *options)
     int ends[2] = {-1, -1};
     signal(SIGCHLD, SIG_DFL); /* if SIG_IGN was inherited, an exited guard's PID could be reused */
     guard.options = *options;
+    guard.claim = port_claim_take(&options->port, PORT_CLAIM_NODE);
     if (getcwd(guard.orphan_file, sizeof(guard.orphan_file) - sizeof("/" ORPHAN_FILE)) != NULL)
         strcat(guard.orphan_file, "/" ORPHAN_FILE);
     guard.pool_bytes = pages(tcp_pool_bytes(options->conns_max));
@@ -332,7 +466,7 @@ void reset_guard_begin(const struct reset_guard_options *options)
     guard.socket = ends[0];
 }
 
-void reset_guard_arm(const struct responder_host *host)
+void reset_guard_arm(const struct responder_host *host, const struct eal *eal)
 {
     union handed control = {.header = {.cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
     struct iovec data = {"", 1};
@@ -341,8 +475,12 @@ void reset_guard_arm(const struct responder_host *host)
     if (guard.pid <= 0)
         return;
     guard.memory->host = *host;
+    guard.memory->hugepages = eal->hugepages;
+    guard.memory->physical_addresses = eal->physical_addresses;
+    guard.memory->cpu = eal->lcore[0].cpu;
     int queues = port_standby_node_queues(&guard.options.port, fds + 1);
-    fds[0] = port_standby_open(&guard.options.port);
+    fds[0] = port_relay_is_needed(&guard.options.port) ? dup(guard.claim)
+                                                       : port_standby_open(&guard.options.port);
     if (fds[0] >= 0) {
         size_t bytes = (size_t)(1 + queues) * sizeof(int);
         memcpy(CMSG_DATA(&control.header), fds, bytes);

@@ -53,6 +53,7 @@ lab_tests = {
   'autoconf': [files('lab/autoconf.sh')],
   'keepalived': [files('lab/keepalived.sh')],
   'responder': [files('lab/responder.sh')],
+  'reopen': [files('lab/reopen.sh')],
   'orphan_connections': [files('lab/orphan_connections.sh')],
   'save': [files('lab/save.sh')],
   'bad_bus': [files('lab/bad_bus.sh')],
@@ -84,10 +85,10 @@ lab_tests = {
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',
   'dead_process', 'floating', 'follower', 'responder', 'peers', 'save', 'sentinel', 'sync_kill']
 # What one node shows of its port: a virtual machine has one that the node can take.
-lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links']
+lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links', 'reopen']
 # These run first. The broadcasts of other tests pile up in front of qemu's idle multi-queue NICs, and after such a
 # backlog, qemu 7.2 with software RSS appears to stop reading one of the host's queues.
-lab_first = ['nics', 'pci_links']
+lab_first = ['nics', 'pci_links', 'reopen']
 foreach name, command : lab_tests
   priority = name in lab_long ? 10 : 0
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,

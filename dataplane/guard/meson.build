@@ -1,5 +1,5 @@
 inc_guard = include_directories('.')
-guard_lib = static_library('guard', 'responder.c', dependencies: [common_dep, net_dep, tcp_dep])
+guard_lib = static_library('guard', 'answer_filter.c', 'responder.c', dependencies: [common_dep, net_dep, tcp_dep])
 guard_dep = declare_dependency(include_directories: inc_guard, link_with: guard_lib,
   dependencies: [common_dep, net_dep, tcp_dep])
 

@@ -139,14 +139,40 @@ static enum responder_result handle_tcp(const struct responder_host *host, struc
     return RESPONDER_ANSWER;
 }
 
+static size_t probe6_put(const struct responder_host *host, const struct ip_addr *address,
+                         uint8_t *frame)
+{
+    const struct ip_addr group = ip6_solicited_node(address);
+    struct ip6_send send = {.src = &unspecified,
+                            .dst = &group,
+                            .proto = PROTO_ICMP6,
+                            .hop_limit = 255,
+                            .l4_len = ND_BARE_LEN};
+    uint8_t mac[6];
+    ip6_group_mac(&group, mac);
+    struct wire_nd *probe =
+        (struct wire_nd *)ip6_header_put(eth_put(host, frame, mac, WIRE_TYPE_IP6), &send);
+    *probe = (struct wire_nd){.icmp.type = WIRE_ICMP6_SOLICITATION};
+    memcpy(probe->target, address->b, sizeof(probe->target));
+    icmp6_checksum_put((uint8_t *)probe, ND_BARE_LEN, &unspecified, &group);
+    return (size_t)((uint8_t *)probe + ND_BARE_LEN - frame);
+}
+
 size_t responder_probe(const struct responder_host *host, uint8_t *frame)
 {
-    static const uint8_t broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
     int at = 0;
     while (at < RESPONDER_ADDRESSES && !ip_addr_is4(&host->address[at]))
         at++;
-    if (at == RESPONDER_ADDRESSES)
+    return at == RESPONDER_ADDRESSES ? 0 : responder_probe_address(host, at, frame);
+}
+
+size_t responder_probe_address(const struct responder_host *host, int at, uint8_t *frame)
+{
+    static const uint8_t broadcast[6] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+    if (ip_addr_equal(&host->address[at], &unspecified))
         return 0;
+    if (!ip_addr_is4(&host->address[at]))
+        return probe6_put(host, &host->address[at], frame);
     struct wire_arp *arp = (struct wire_arp *)eth_put(host, frame, broadcast, WIRE_TYPE_ARP);
     *arp = (struct wire_arp){.hardware = wire16(1),
                              .protocol = wire16(WIRE_TYPE_IP4),
@@ -257,6 +283,7 @@ static enum responder_result handle_echo(const struct responder_host *host, cons
     const struct wire_eth *eth = (const struct wire_eth *)frame;
     const struct wire_ip4 *four = (const struct wire_ip4 *)(eth + 1);
     const struct wire_ip6 *six = (const struct wire_ip6 *)(eth + 1);
+    const struct wire_arp *arp = (const struct wire_arp *)(eth + 1);
     size_t ip_len = len - sizeof(*eth);
     struct ip_addr src = {0};
     if (eth->type == wire16(WIRE_TYPE_IP4) && ip_len >= sizeof(*four) &&
@@ -265,6 +292,9 @@ static enum responder_result handle_echo(const struct responder_host *host, cons
     else if (eth->type == wire16(WIRE_TYPE_IP6) && ip_len >= sizeof(*six) &&
              ip_len - sizeof(*six) >= wire16(six->payload_len))
         memcpy(src.b, six->src, sizeof(src.b));
+    else if (eth->type == wire16(WIRE_TYPE_ARP) && ip_len >= sizeof(*arp) &&
+             arp->op == wire16(ARP_REQUEST))
+        src = ip_addr_from4(arp->sender);
     return is_ours(host, &src) ? RESPONDER_ECHO : RESPONDER_NOTHING;
 }
 

@@ -30,6 +30,8 @@ size_t responder_reset(const struct responder_host *host, const struct tcp_orpha
  * RESPONDER_REPLACED. The probe is needed because, unlike in IPv6, a host may take an IPv4 address
  * without announcing it. */
 size_t responder_probe(const struct responder_host *host, uint8_t *frame);
+/* The same for host->address[at], of either family. Returns 0 if that entry is unused. */
+size_t responder_probe_address(const struct responder_host *host, int at, uint8_t *frame);
 
 /* Recomputes a generated frame's IPv4 header checksum, if it has one, after a change of DSCP. */
 void responder_checksum_update(uint8_t *frame);
@@ -38,7 +40,7 @@ enum responder_result {
     RESPONDER_NOTHING, /* not addressed to the node, or needs no reply */
     RESPONDER_ANSWER,  /* out contains the reply */
     /* sent from the node's own MAC and address: either one of the node's last frames, or the kernel
-     * now uses them */
+     * or another machine now uses them */
     RESPONDER_ECHO,
     RESPONDER_REPLACED, /* another host has one of the addresses: stop responding */
 };

@@ -1,5 +1,6 @@
 #include "responder.h"
 #include <stdlib.h>
+#include "answer_filter.h"
 #include "tcp_test.h"
 
 static const uint8_t mac_stranger[6] = {2, 0x77, 0, 0, 0, 9};
@@ -215,6 +216,90 @@ static void test_neighbour_discovery_is_answered(void **state)
                      RESPONDER_REPLACED);
 }
 
+static void test_every_address_can_be_probed(void **state)
+{
+    uint8_t probe[RESPONDER_FRAME_MAX];
+    const struct ip_addr none = {0}, group = test_ip("ff02::1:ff00:1");
+    assert_int_equal(responder_probe_address(&host, 0, probe), 42);
+    assert_int_equal(responder_probe_address(&host, 3, probe), 0);
+    assert_int_equal(responder_probe_address(&host, 1, probe), 78);
+    assert_memory_equal(probe, "\x33\x33\xff\x00\x00\x01", 6);
+    assert_memory_equal(probe + 22, none.b, 16);
+    assert_memory_equal(probe + 38, group.b, 16);
+    assert_int_equal(probe[54], 135);
+    assert_memory_equal(probe + 62, T.net.config.ip6.b, 16);
+    assert_int_equal(test_l4_checksum(&none, &group, 58, probe + 54, 24), 0);
+    assert_int_equal(responder_input(&host, probe, 78, &answer), RESPONDER_NOTHING); /* reflected */
+}
+
+static void test_a_twin_is_recognized_by_its_arp_requests(void **state)
+{
+    struct test_arp arp = {.op = 1, .sender = T.net.config.ip4, .target = test_ip("10.77.0.2")};
+    memcpy(arp.sender_mac, test_mac_us, 6);
+    memset(arp.dst_mac, 0xff, 6);
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_ECHO);
+    arp.sender = test_ip("0.0.0.0"); /* the guard's own probe, reflected */
+    arp.target = T.net.config.ip4;
+    assert_int_equal(input(test_frame_arp(&T.net.port, &arp)), RESPONDER_NOTHING);
+}
+
+static bool is_answered(const struct answer_filter *filter, const struct tcp_orphan *from,
+                        uint8_t flags)
+{
+    struct test_tcp segment = {.src = from->remote,
+                               .dst = from->local,
+                               .src_port = from->remote_port,
+                               .dst_port = from->local_port,
+                               .flags = flags};
+    memcpy(segment.src_mac, test_mac_peer, 6);
+    memcpy(segment.dst_mac, test_mac_us, 6);
+    assert_int_equal(input(test_frame_tcp(&T.net.port, &segment)), RESPONDER_ANSWER);
+    return answer_filter_permits(filter, &answer);
+}
+
+static void test_the_filter_resets_only_the_dead_nodes_connections(void **state)
+{
+    struct tcp_orphan orphans[8];
+    struct answer_filter filter = {.orphans = orphans, .count = 8};
+    for (uint16_t i = 0; i < 8; i++)
+        orphans[i] = (struct tcp_orphan){.remote = test_ip(i % 2 ? "fd77::2" : "10.77.0.2"),
+                                         .local = host.address[i % 2],
+                                         .remote_port = (uint16_t)(40000 - i),
+                                         .local_port = 6379};
+    answer_filter_prepare(&filter);
+    for (int i = 0; i < 8; i++) {
+        struct tcp_orphan other[] = {orphans[i], orphans[i], orphans[i]};
+        other[0].remote_port += 100;
+        other[1].local_port++;
+        other[2].remote.b[15]++;
+        assert_true(is_answered(&filter, &orphans[i], ACK));
+        for (int j = 0; j < 3; j++) {
+            assert_false(is_answered(&filter, &other[j], ACK));
+            filter.refuses = j == 0;
+            assert_int_equal(is_answered(&filter, &other[j], SYN), filter.refuses);
+        }
+    }
+    assert_false(is_answered(&(struct answer_filter){0}, &orphans[0], ACK));
+}
+
+static void test_the_filter_withholds_address_resolution(void **state)
+{
+    const struct answer_filter before = {.refuses = true}, after = {.resolves = true};
+    struct test_arp arp = {.op = 1, .sender = test_ip("10.77.0.2"), .target = T.net.config.ip4};
+    const struct test_ip_header h = {
+        .src = test_ip("fd77::2"), .dst = T.net.config.ip6, .proto = 58, .ttl = 255};
+    uint8_t body[20] = {0};
+    memcpy(arp.sender_mac, test_mac_peer, 6);
+    memcpy(body + 4, T.net.config.ip6.b, 16);
+    for (int six = 0; six < 2; six++) {
+        struct rte_mbuf *request = six ? test_frame_icmp(&T.net.port, &h, 135, 0, body, 20)
+                                       : test_frame_arp(&T.net.port, &arp);
+        assert_int_equal(input(request), RESPONDER_ANSWER);
+        assert_false(answer_filter_permits(&before, &answer));
+        assert_true(answer_filter_permits(&after, &answer));
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -228,6 +313,10 @@ int main(void)
         TEST(test_arp_probe),
         TEST(test_own_frames_are_recognized),
         TEST(test_neighbour_discovery_is_answered),
+        TEST(test_every_address_can_be_probed),
+        TEST(test_a_twin_is_recognized_by_its_arp_requests),
+        TEST(test_the_filter_resets_only_the_dead_nodes_connections),
+        TEST(test_the_filter_withholds_address_resolution),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,7 +28,22 @@ inside ovs-vsctl --timeout=120 add-br switch -- set bridge switch datapath_type=
 inside ip addr add 10.88.0.254/24 dev switch
 inside ip link set switch up
 
-node_start "$netns" --nic bond:af_packet:member0,af_packet:member1,mode=lacp --ip 10.88.0.1/24 --vlan 7 --lcores 2 \
-  --bind 127.0.0.1 --metrics-port 9121 --hz 1
+options=(--nic "bond:af_packet:member0,af_packet:member1,mode=lacp" --ip 10.88.0.1/24 --vlan 7 --lcores 2 --bind 127.0.0.1)
+node_start "$netns" "${options[@]}" --metrics-port 9121 --hz 1
 inside python3 "$root/tests/interop/lacp.py" "$work/node.log"
 node_stop
+
+echo "the guard of a killed node negotiates LACP to reset the connections"
+inside ovs-vsctl --timeout=120 del-br other -- del-port cable0 -- add-bond switch channel cable0 cable1 lacp=active
+node_start "$netns" "${options[@]}"
+answers() { [ "$(inside timeout 5 redis-cli -h 10.88.0.1 ping 2> /dev/null)" = PONG ]; }
+for _ in $(seq 60); do ! answers || break; sleep 0.5; done
+inside timeout 120 redis-cli -h 10.88.0.1 blpop queue 0 > /dev/null 2>&1 &
+client=$!
+is_blocked() { [[ $(inside redis-cli info clients) = *blocked_clients:1* ]]; }
+for _ in $(seq 300); do ! is_blocked || break; sleep 0.1; done
+is_blocked || fail "the client has not connected"
+kill -KILL "$node"
+node='' code=0
+wait "$client" || code=$?
+[ $code = 1 ] || fail "the client's connection was not reset: $code"

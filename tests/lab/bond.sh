@@ -38,21 +38,22 @@ node_start "$netns" --nic "$nic" --ip 10.88.0.1/24 --lcores 2 --bind 127.0.0.1 -
 inside python3 "$root/tests/lab/bond.py" "$work/node.log"
 [ "$(interfaces)" = "$before" ] || fail "the interfaces have changed: $(interfaces)"
 
-echo "the next node resets the connections of a killed one; it starts without the first link, and with CAP_NET_RAW only"
+echo "a node and its guard work without the first link, and with CAP_NET_RAW only"
+node_stop
+inside ip link set cable0 down
+printf '#!/bin/sh\nexec setpriv --bounding-set -all,+net_raw,+ipc_lock,+dac_override %q "$@"\n' "$binary" > "$work/limited"
+chmod +x "$work/limited"
+binary=$work/limited node_start "$netns" --nic "$nic" --ip 10.88.0.1/24 --bind 127.0.0.1
 inside timeout 60 redis-cli -h 10.88.0.1 blpop queue 0 > /dev/null 2>&1 &
 client=$!
 for _ in $(seq 300); do [[ $(inside redis-cli info clients) != *blocked_clients:1* ]] || break; sleep 0.1; done
 kill -KILL "$node"
 wait "$node" || true
-for _ in $(seq 300); do [ ! -s "$work/connections.left" ] || break; sleep 0.1; done
-rm "$work/node.log"
-inside ip link set cable0 down
-printf '#!/bin/sh\nexec setpriv --bounding-set -all,+net_raw,+ipc_lock,+dac_override %q "$@"\n' "$binary" > "$work/limited"
-chmod +x "$work/limited"
-binary=$work/limited node_start "$netns" --nic "$nic" --ip 10.88.0.1/24
 code=0
 wait "$client" || code=$?
 [ $code = 1 ] || fail "the client's connection was not reset: $code"
+rm "$work/node.log"
+binary=$work/limited node_start "$netns" --nic "$nic" --ip 10.88.0.1/24
 [ "$(inside timeout 60 redis-cli -h 10.88.0.1 ping)" = PONG ] || fail "no answer on the second link"
 node_stop
 [ "$(interfaces)" = "$before" ] || fail "the interfaces have changed: $(interfaces)"
