@@ -94,6 +94,22 @@ drivers_dep = declare_dependency(
   link_with: drivers_lib,
   dependencies: common_dep)
 
+# The mock NIC (testing/mock_nic.h), and the functions that it replaces in main/slotwire-mock.
+mock_nic_sources = files('testing/mock_control.c', 'testing/mock_device.c', 'testing/mock_frame.c', 'testing/mock_link.c',
+  'testing/mock_profile.c', 'testing/mock_rx.c', 'testing/mock_tx.c')
+mock_nic_link_args = []
+foreach name : ['eal_buffers_used', 'eal_lcore_launch', 'eal_lcores_join', 'port_arguments_check', 'port_probe', 'readlink',
+                'rte_eal_init']
+  mock_nic_link_args += '-Wl,--wrap=' + name
+endforeach
+foreach name : ['allmulticast_enable', 'dev_adjust_nb_rx_tx_desc', 'dev_configure', 'dev_default_mac_addr_set',
+                'dev_get_port_by_name', 'dev_info_get', 'dev_reset', 'dev_rss_reta_update', 'dev_rx_intr_ctl_q_get_fd',
+                'dev_rx_intr_disable', 'dev_rx_intr_enable', 'dev_set_mc_addr_list', 'dev_set_mtu', 'dev_start', 'dev_stop',
+                'dev_vlan_filter', 'macaddr_get', 'promiscuous_enable', 'rx_queue_setup', 'stats_get', 'tx_done_cleanup',
+                'tx_queue_setup', 'xstats_get', 'xstats_get_names']
+  mock_nic_link_args += '-Wl,--wrap=rte_eth_' + name
+endforeach
+
 if cmocka.found()
   # EAL keeps much of its memory until the process ends.
   drivers_test_env = environment({'LSAN_OPTIONS': 'detect_leaks=0'})
