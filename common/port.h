@@ -79,4 +79,7 @@ struct port_queue {
     struct rte_mempool *pool; /* receive and transmit buffers of this lcore */
     uint16_t id;              /* queue number */
     bool link_up;             /* followed by drivers/ */
+    /* Reports packets that arrived while the queue was armed, and that wake_fd did not announce.
+     * NULL unless wake_fd follows a NIC's interrupt; may change in wake_arm(). */
+    void (*wake_missed)(struct port_queue *q);
 };

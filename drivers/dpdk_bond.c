@@ -11,7 +11,7 @@ int rte_eth_dev_callback_process(struct rte_eth_dev *dev, enum rte_eth_event_typ
 int __real_rte_eth_link_get_nowait(uint16_t port_id, struct rte_eth_link *link);
 int __wrap_rte_eth_link_get_nowait(uint16_t port_id, struct rte_eth_link *link);
 
-/* Written by the control thread, read by the interrupt thread too. Relaxed accesses to `link`
+/* Written by the monitor thread, read by the interrupt thread too. Relaxed accesses to `link`
  * suffice, because the lock of EAL's alarm list orders a store before the event that follows it. */
 static struct record {
     uint64_t link; /* a struct rte_eth_link */

@@ -1,9 +1,9 @@
-/* Makes the control thread the only source of link state for DPDK's bonding driver, because the
+/* Makes the monitor thread the only source of link state for DPDK's bonding driver, because the
  * members' own reports are unreliable: net_af_packet claims a link that is always up, and a device
  * whose link interrupt does not arrive keeps its last state forever. The linker routes the
  * program's rte_eth_link_get_nowait() calls through this module (--wrap).
  *
- * Control thread. */
+ * The thread that opens, polls or closes the port. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,12 +4,14 @@
 #include <string.h>
 #include <unistd.h>
 #include <rte_ethdev.h>
+#include "check.h"
 #include "dpdk_bond.h"
 #include "dpdk_ioctl.h"
 #include "ethdev_error.h"
 #include "ethdev_filters.h"
 #include "ethdev_rss.h"
 #include "ethdev_setup.h"
+#include "log.h"
 #include "port_device.h"
 
 /* ethdev_bond_poll() reports link changes to the driver. The driver's own polling, every 10 ms by
@@ -26,7 +28,7 @@ static void member_interrupts_request(struct ethdev_port *member)
     member->wakes = member->kind->wake == PORT_WAKE_INTERRUPT &&
                     rte_eth_dev_info_get(member->port_id, &dev) == 0 &&
                     queues <= dev.max_rx_queues &&
-                    port_device_wakes(&member->spec, dev.driver_name) &&
+                    !member->quirks.unreliable_interrupts && port_device_wakes(&member->spec) &&
                     rte_eth_dev_configure(member->port_id, queues, queues, &conf) == 0;
 }
 
@@ -39,6 +41,7 @@ static bool members_plug(struct ethdev_port *port, const struct port_options *op
         if (members[i].port == NULL || !ethdev_plug(members[i].port, err))
             return false;
         member_interrupts_request(members[i].port);
+        nic_quirks_add(&port->quirks, members[i].port->info.driver);
     }
     snprintf(port->info.name, sizeof(port->info.name), "bond:%.28s,%.28s",
              members[0].port->info.name, members[1].port->info.name);
@@ -129,6 +132,9 @@ bool ethdev_bond_plug(struct ethdev_port *port, const struct port_options *optio
            (!port->kind->netdev || interfaces_prepare(port, err)) && device_create(port, err);
 }
 
+static const enum rte_eth_event_type failure_events[] = {
+    RTE_ETH_EVENT_INTR_RESET, RTE_ETH_EVENT_RECOVERY_FAILED, RTE_ETH_EVENT_INTR_RMV};
+
 static int reset_event(uint16_t port_id, enum rte_eth_event_type type, void *arg, void *ret)
 {
     struct ethdev_port *member = arg;
@@ -154,8 +160,8 @@ bool ethdev_bond_started(struct ethdev_port *port, char *err)
     }
     for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
         struct ethdev_port *member = port->bond->member[i].port;
-        rte_eth_dev_callback_register(member->port_id, RTE_ETH_EVENT_INTR_RESET, reset_event,
-                                      member);
+        for (size_t e = 0; e < count_of(failure_events); e++)
+            rte_eth_dev_callback_register(member->port_id, failure_events[e], reset_event, member);
     }
     return true;
 }
@@ -177,6 +183,37 @@ bool ethdev_bond_set_reta(struct ethdev_port *port)
     }
     port->info.rss_entries = first->info.rss_entries;
     return true;
+}
+
+/* The member keeps its configuration, so the bonding driver need not know. The queues of a member
+ * that does not start stay paused. */
+static void member_restart(struct ethdev_port *member)
+{
+    char err[PORT_ERROR_SIZE];
+    for (int i = 0; i < member->queue_count; i++)
+        ethdev_queue_pause(&member->queue[i]);
+    int code = rte_eth_dev_stop(member->port_id);
+    if (code == 0)
+        code = rte_eth_dev_start(member->port_id);
+    if (code != 0)
+        ethdev_fail_code(member, err, "cannot restart the device", code);
+    if (code != 0 || !ethdev_filters_set(member, err)) {
+        log_warning("%s", err);
+        __atomic_store_n(&member->reset_asked, true, __ATOMIC_RELAXED);
+        return;
+    }
+    for (int i = 0; i < member->queue_count; i++)
+        ethdev_queue_resume(&member->queue[i]);
+}
+
+void ethdev_bond_restart(struct ethdev_port *port, unsigned members)
+{
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++)
+        if (members >> i & 1)
+            member_restart(port->bond->member[i].port);
+    if (port->rss)
+        (void)ethdev_bond_set_reta(port); /* otherwise the lcores forward the packets */
+    ethdev_bond_poll(port);
 }
 
 static void device_remove(struct ethdev_port *port)
@@ -201,7 +238,8 @@ void ethdev_bond_close(struct ethdev_port *port)
     for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
         struct ethdev_port *member = port->bond->member[i].port;
         if (member != NULL && member->plugged) {
-            ethdev_callback_remove(member, RTE_ETH_EVENT_INTR_RESET, reset_event);
+            for (size_t e = 0; e < count_of(failure_events); e++)
+                ethdev_callback_remove(member, failure_events[e], reset_event);
             dpdk_bond_link_forget(member->port_id);
         }
         ethdev_close(member);

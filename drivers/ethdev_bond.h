@@ -5,13 +5,14 @@
  * pass on: RX interrupts, the RETA, receive filters and the true link state.
  *
  * ethdev_bond.c opens and closes the bond, ethdev_bond_link.c follows its members, and
- * ethdev_bond_queue.c has the calls of the lcores. Control thread, unless stated otherwise. */
+ * ethdev_bond_queue.c has the calls of the lcores. Unless stated otherwise, the control thread
+ * opens and closes, and the monitor thread does the rest. */
 #pragma once
 #include "port_ethdev.h"
 
 struct bond_member {
     struct ethdev_port *port;
-    /* Written by the control thread, read by any thread; atomic, relaxed. */
+    /* Written by the monitor thread, read by any thread; atomic, relaxed. */
     enum port_member_state state;
     uint32_t speed_mbps;
     uint64_t rx_packets, tx_packets;
@@ -35,6 +36,8 @@ bool ethdev_bond_plug(struct ethdev_port *port, const struct port_options *optio
 bool ethdev_bond_started(struct ethdev_port *port, char *err);
 /* Like ethdev_rss_set_reta(). Returns true if both members steer flows alike. */
 bool ethdev_bond_set_reta(struct ethdev_port *port);
+/* Restarts the members in the mask, while the bond's queues are paused. */
+void ethdev_bond_restart(struct ethdev_port *port, unsigned members);
 /* Removes the bonding device and closes the members, also after a failed ethdev_bond_plug(). */
 void ethdev_bond_close(struct ethdev_port *port);
 
@@ -42,6 +45,9 @@ void ethdev_bond_close(struct ethdev_port *port);
 void ethdev_bond_links_begin(struct ethdev_port *port);
 /* Follows the members and logs their changes. Its interval bounds the failover time. */
 void ethdev_bond_poll(struct ethdev_port *port);
+/* Takes the members in the mask out of service. Returns false, and does nothing, unless another one
+ * can carry the traffic. */
+bool ethdev_bond_retire(struct ethdev_port *port, unsigned members);
 /* Returns true if a member is active or backup. Any thread. */
 bool ethdev_bond_is_up(const struct ethdev_port *port);
 /* Any thread. */

@@ -87,8 +87,8 @@ static const char *outage_cause(const struct ethdev_port *member, enum port_memb
     if (member->removed)
         return "has lost its interface";
     if (state == PORT_MEMBER_FAILED)
-        return "is out of service, because the device requested a reset. Restart the node to use "
-               "it again";
+        return "is out of service, because the device requested a reset or keeps stalling. "
+               "Restart the node to use it again";
     if (state == PORT_MEMBER_NEGOTIATING)
         return "has a link, but no LACP partner. Check the port channel on the switch";
     return "has no link";
@@ -172,6 +172,17 @@ void ethdev_bond_poll(struct ethdev_port *port)
         counters_sample(&bond->member[i]);
     if (port->spec.bond == PORT_BOND_LACP)
         partners_check(port);
+}
+
+bool ethdev_bond_retire(struct ethdev_port *port, unsigned members)
+{
+    bool has_spare = false;
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++)
+        has_spare |= !(members >> i & 1) && is_usable(port->bond->member[i].state);
+    for (int i = 0; has_spare && i < PORT_BOND_MEMBERS; i++)
+        if (members >> i & 1)
+            STORE(port->bond->member[i].port->reset_asked, true);
+    return has_spare;
 }
 
 /* A backup counts, because the poll that finds the active member down may precede the failover. */

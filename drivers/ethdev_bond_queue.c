@@ -4,7 +4,9 @@
 #include "check.h"
 #include "dpdk_bond.h"
 #include "ethdev_bond.h"
+#include "ethdev_fallback.h"
 #include "ethdev_setup.h"
+#include "ethdev_watchdog.h"
 
 #define RETRY_US 500      /* longest sleep while frames wait for a TX descriptor */
 #define LACP_TX_US 100000 /* the driver sends LACPDUs only within a TX burst */
@@ -50,10 +52,17 @@ void ethdev_bond_serve(struct ethdev_queue *q)
     }
 }
 
+/* Such a member may be stopped. */
+static bool has_failed(const struct ethdev_queue *q, int index)
+{
+    return __atomic_load_n(&q->port->bond->member[index].state, __ATOMIC_RELAXED) ==
+           PORT_MEMBER_FAILED;
+}
+
 static bool is_refused(const struct ethdev_queue *q, struct rte_mbuf *frame)
 {
     for (int i = 0; i < PORT_BOND_MEMBERS; i++)
-        if (rte_eth_tx_prepare(member_id(q, i), q->base.id, &frame, 1) == 0)
+        if (!has_failed(q, i) && rte_eth_tx_prepare(member_id(q, i), q->base.id, &frame, 1) == 0)
             return true;
     return false;
 }
@@ -64,16 +73,17 @@ static uint16_t frames_send(void *arg, struct rte_mbuf **frames, uint16_t count)
 {
     struct ethdev_queue *q = arg;
     uint16_t sent = rte_eth_tx_burst(q->port->port_id, q->base.id, frames, count);
+    ethdev_watchdog_sent(q, sent);
     if (likely(sent == count))
         return count;
     if (!ethdev_bond_is_up(q->port)) {
         rte_pktmbuf_free_bulk(frames + sent, (unsigned)(count - sent));
         return count;
     }
-    if (is_refused(q, frames[sent])) {
-        q->stage.offload.dropped++;
-        rte_pktmbuf_free(frames[sent++]);
-    }
+    if (is_refused(q, frames[sent]))
+        ethdev_fallback_resend(q, frames[sent++]);
+    else if (ethdev_watchdog_blocked(q, frames[sent]))
+        sent++;
     return sent;
 }
 
@@ -82,7 +92,8 @@ static void tx_flush(struct port_queue *base)
     struct ethdev_queue *q = queue_of(base);
     tx_stage_retry(&q->stage);
     for (int i = 0; i < PORT_BOND_MEMBERS; i++)
-        rte_eth_tx_done_cleanup(member_id(q, i), base->id, 0);
+        if (!has_failed(q, i))
+            ethdev_tx_reclaim(q->port->bond->member[i].port, base->id);
 }
 
 /* Every lcore sends LACPDUs while it runs, but only the first one wakes up for them. */
@@ -92,7 +103,7 @@ static bool wake_arm(struct port_queue *base)
     uint32_t limit_us = UINT32_MAX;
     if (q->port->spec.bond == PORT_BOND_LACP && base->id == 0)
         limit_us = LACP_TX_US;
-    if (q->stage.count > 0)
+    if (q->stage.count > 0 || q->uses_timer)
         limit_us = RETRY_US;
     for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
         struct port_queue *member = member_queue(q, i);
@@ -126,6 +137,8 @@ bool ethdev_bond_wake_open(struct ethdev_queue *q)
     }
     if (!wakes)
         return true;
+    if (q->port->kind->vdev == NULL)
+        q->base.wake_missed = ethdev_wake_missed;
     q->base.wake_fd = epoll_create1(EPOLL_CLOEXEC);
     for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
         struct epoll_event event = {.events = EPOLLIN};

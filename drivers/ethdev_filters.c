@@ -101,7 +101,9 @@ static void groups_join(struct ethdev_port *port)
      * 2.7.1). */
     memcpy(groups[0].addr_bytes + 3, port->info.mac + 3, 3);
     int listed = rte_eth_dev_set_mc_addr_list(port->port_id, groups, port->group_count);
-    if (rte_eth_allmulticast_enable(port->port_id) != 0 && listed != 0)
+    int all = rte_eth_allmulticast_enable(port->port_id);
+    bool has_filter = listed != -ENOTSUP || all != -ENOTSUP; /* cloud NICs have none */
+    if (has_filter && listed != 0 && all != 0)
         log_warning("port %s: cannot enable multicast reception (%s): IPv6 neighbour discovery "
                     "will not find this node",
                     port->info.name, strerror(-listed));
@@ -139,8 +141,10 @@ bool ethdev_filters_set(struct ethdev_port *port, char *err)
         return false;
     if (differs && rte_eth_dev_default_mac_addr_set(port->port_id, &mac) == 0)
         port->promiscuous = false;
-    if (port->promiscuous)
-        rte_eth_promiscuous_enable(port->port_id);
+    if (port->promiscuous && rte_eth_promiscuous_enable(port->port_id) != 0)
+        log_warning("port %s: the device accepts neither another MAC address nor promiscuous "
+                    "mode, so the node may receive nothing. Remove the mac directive",
+                    port->info.name);
     groups_join(port);
     return true;
 }

@@ -1,4 +1,4 @@
-/* RX filters of a port: the node's MAC, multicast groups and VLAN. Control thread only. */
+/* RX filters of a port: the node's MAC, multicast groups and VLAN. These calls can block. */
 #pragma once
 #include <stdbool.h>
 #include "port_ethdev.h"

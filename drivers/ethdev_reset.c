@@ -3,6 +3,7 @@
 #include <rte_ethdev.h>
 #include "check.h"
 #include "dpdk_log.h"
+#include "ethdev_bond.h"
 #include "ethdev_error.h"
 #include "ethdev_setup.h"
 #include "log.h"
@@ -13,11 +14,11 @@ void ethdev_reset_request(struct ethdev_port *port)
     __atomic_store_n(&port->reset_asked, true, __ATOMIC_RELEASE);
 }
 
-static bool set_up(struct ethdev_port *port)
+static bool set_up(struct ethdev_port *port, bool thorough)
 {
     char err[PORT_ERROR_SIZE];
     dpdk_log_collect();
-    int code = rte_eth_dev_reset(port->port_id);
+    int code = thorough ? rte_eth_dev_reset(port->port_id) : -ENOTSUP;
     if (code == -ENOTSUP)
         code = rte_eth_dev_stop(port->port_id);
     bool done = code == 0 && ethdev_start(port, err);
@@ -30,16 +31,17 @@ static bool set_up(struct ethdev_port *port)
     return done;
 }
 
-void ethdev_reset_run(struct ethdev_port *port)
+void ethdev_reset(struct ethdev_port *port, unsigned members, bool thorough)
 {
-    if (likely_true(!__atomic_exchange_n(&port->reset_asked, false, __ATOMIC_ACQUIRE)))
-        return;
-    if (!port->reset_failed)
-        log_warning("port %s: the device requested a reset", port->info.name);
     for (int i = 0; i < port->queue_count; i++)
         ethdev_queue_pause(&port->queue[i]);
     qsbr_synchronize(); /* wait until no lcore is inside the driver */
-    if (!set_up(port)) {
+    /* Staged packets may use offloads that the device no longer has. */
+    for (int i = 0; i < port->queue_count; i++)
+        tx_stage_drop(&port->queue[i].stage);
+    if (port->bond != NULL) {
+        ethdev_bond_restart(port, members);
+    } else if (!set_up(port, thorough)) {
         ethdev_reset_request(port);
         return;
     }
@@ -50,5 +52,15 @@ void ethdev_reset_run(struct ethdev_port *port)
     qsbr_synchronize();
     for (int i = 0; i < port->queue_count; i++)
         ethdev_queue_resume(&port->queue[i]);
+    __atomic_fetch_add(&port->resets, 1, __ATOMIC_RELAXED);
     log_notice("port %s: device reset complete; connections were kept", port->info.name);
+}
+
+void ethdev_reset_run(struct ethdev_port *port)
+{
+    if (likely_true(!__atomic_exchange_n(&port->reset_asked, false, __ATOMIC_ACQUIRE)))
+        return;
+    if (!port->reset_failed)
+        log_warning("port %s: the device requested a reset", port->info.name);
+    ethdev_reset(port, 0, true);
 }

@@ -183,6 +183,11 @@ bool ethdev_plug(struct ethdev_port *port, char *err)
     if (!privileges_suffice(port, err) || !port_probe(&port->spec, port->info.mtu, err) ||
         !plug(port, err))
         return false;
+    struct rte_eth_dev_info dev;
+    if (rte_eth_dev_info_get(port->port_id, &dev) == 0) {
+        snprintf(port->info.driver, sizeof(port->info.driver), "%s", dev.driver_name);
+        nic_quirks_add(&port->quirks, dev.driver_name);
+    }
     port->info.numa_node = rte_eth_dev_socket_id(port->port_id);
     return true;
 }
@@ -229,6 +234,7 @@ struct ethdev_port *ethdev_new(const struct port_options *options, const struct 
     port->kind = port_kind_get(spec->kind);
     port->control_fd = -1;
     pthread_mutex_init(&port->device_lock, NULL);
+    pthread_mutex_init(&port->watchdog.lock, NULL);
     port->link = -1;
     port->eal = *eal;
     port->queue_count = eal->lcore_count;

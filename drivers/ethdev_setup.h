@@ -20,7 +20,11 @@ void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_
 bool ethdev_start(struct ethdev_port *port, char *err);
 /* After the device has started. False: no descriptors left. */
 bool ethdev_wake_open(struct ethdev_queue *q);
-/* Control thread: from the next round on the lcore gets no frames and can send none, without a call
+/* Handles a missed RX interrupt, as wake_missed in struct port_queue. */
+void ethdev_wake_missed(struct port_queue *base);
+/* Makes a single device free the mbufs that it has sent, if it can. The queue's lcore. */
+void ethdev_tx_reclaim(const struct ethdev_port *port, uint16_t queue);
+/* Monitor thread: from the next round on the lcore gets no frames and can send none, without a call
  * of the driver; and as before, on a device that has started again. */
 void ethdev_queue_pause(struct ethdev_queue *q);
 void ethdev_queue_resume(struct ethdev_queue *q);

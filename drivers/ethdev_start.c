@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <rte_ethdev.h>
 #include <rte_mbuf.h>
+#include "check.h"
 #include "dpdk_log.h"
 #include "ethdev_bond.h"
 #include "ethdev_error.h"
@@ -21,6 +22,10 @@
 #define AF_XDP_BUFFERS_MIN 8000 /* twice what the fill, RX and TX rings hold */
 #define INDIRECT_BUFFERS 2047
 #define FRAME_OVERHEAD_BYTES 18 /* Ethernet header and one VLAN tag */
+#define RX_PREFIX_BYTES 64      /* some NICs store metadata before the frame */
+/* For a NIC that reports no limit. net_bnxt has 32 descriptors per packet, and uses one itself. */
+#define TX_SEGMENTS_DEFAULT 31
+#define TX_CHECKSUMS (RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM)
 #define LRO_BYTES_MAX 65535u
 /* mlx5 reserves the descriptors of the largest packet for every packet: four mbufs at this size. */
 #define LRO_FIXED_BYTES_MAX 8000u
@@ -33,7 +38,8 @@ static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
         wanted |= RTE_ETH_RX_OFFLOAD_IPV4_CKSUM | RTE_ETH_RX_OFFLOAD_TCP_CKSUM;
     if (port_vlan_used(&port->vlan) && port->kind->vdev == NULL)
         wanted |= RTE_ETH_RX_OFFLOAD_VLAN_STRIP | RTE_ETH_RX_OFFLOAD_VLAN_FILTER;
-    if ((uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES > port->eal.data_room_bytes)
+    uint32_t prefix = port->kind->vdev == NULL ? RX_PREFIX_BYTES : 0;
+    if (prefix + port->info.mtu + FRAME_OVERHEAD_BYTES > port->eal.data_room_bytes)
         wanted |= RTE_ETH_RX_OFFLOAD_SCATTER;
     return wanted;
 }
@@ -53,31 +59,35 @@ static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offer
 /* A driver that reports no limit accepts only the default, which is 0. */
 static uint32_t lro_bytes_max(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
-    bool fixed_chains = strncmp(port->info.driver, "mlx5", 4) == 0;
-    return RTE_MIN(dev->max_lro_pkt_size, fixed_chains ? LRO_FIXED_BYTES_MAX : LRO_BYTES_MAX);
+    return RTE_MIN(dev->max_lro_pkt_size,
+                   port->quirks.fixed_rx_chains ? LRO_FIXED_BYTES_MAX : LRO_BYTES_MAX);
 }
 
-static uint64_t tx_offloads_wanted(const struct ethdev_port *port)
+/* MBUF_FAST_FREE is not among them, because it excludes chains. */
+static uint64_t tx_offloads_choose(const struct ethdev_port *port, uint64_t offered)
 {
-    uint64_t wanted = RTE_ETH_TX_OFFLOAD_MULTI_SEGS | RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE;
-    if (!port->kind->software_tx)
-        wanted |= RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM |
-                  RTE_ETH_TX_OFFLOAD_TCP_TSO;
+    uint64_t wanted = RTE_ETH_TX_OFFLOAD_MULTI_SEGS;
+    if (!port->kind->software_tx && !port->offloads_refused)
+        wanted |= TX_CHECKSUMS | RTE_ETH_TX_OFFLOAD_TCP_TSO;
     if (port_vlan_used(&port->vlan) && port->kind->vdev == NULL)
         wanted |= RTE_ETH_TX_OFFLOAD_VLAN_INSERT;
-    /* LACPDUs come from a pool of the bonding driver. */
-    if (port->spec.bond == PORT_BOND_LACP)
-        wanted &= ~RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE;
-    return wanted;
+    if (!(offered & RTE_ETH_TX_OFFLOAD_TCP_CKSUM)) /* net_ice in safe mode still offers TSO */
+        wanted &= ~RTE_ETH_TX_OFFLOAD_TCP_TSO;
+    return wanted & offered & ~port->quirks.broken_tx_offloads;
 }
 
 /* Lowers the MTU to the device's limit. Drivers report the maximum frame length, the maximum MTU,
- * or both. */
+ * or both. Without chains, a frame must also fit into one mbuf. */
 static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     uint32_t most = dev->max_mtu;
     if (most == UINT16_MAX && dev->max_rx_pktlen > FRAME_OVERHEAD_BYTES)
         most = dev->max_rx_pktlen - FRAME_OVERHEAD_BYTES;
+    bool chains =
+        (dev->rx_offload_capa & RTE_ETH_RX_OFFLOAD_SCATTER) &&
+        (tx_offloads_choose(port, dev->tx_offload_capa) & RTE_ETH_TX_OFFLOAD_MULTI_SEGS);
+    if (!chains)
+        most = RTE_MIN(most, (uint32_t)port->eal.data_room_bytes - FRAME_OVERHEAD_BYTES);
     if (port->info.mtu <= most)
         return;
     log_warning("port %s: using the device's maximum MTU of %u instead of the configured %u",
@@ -85,12 +95,28 @@ static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *d
     port->info.mtu = (uint16_t)most;
 }
 
-/* Returns the maximum number of mbufs per TX packet; drivers without a limit report 0 or
- * UINT16_MAX. netvsc does not report its limit: a packet may span 32 pages, the driver needs one of
- * them, and an mbuf may span two. */
+/* Returns the maximum number of mbufs per TX packet. A driver that reports no limit gives 0 or
+ * UINT16_MAX. The bonding driver reports the lower value of its members, which hides that. */
 static uint16_t tx_segments(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
-    return port->spec.kind == PORT_KIND_VMBUS ? 15 : dev->tx_desc_lim.nb_seg_max;
+    uint16_t most = port->quirks.tx_segments != 0 ? port->quirks.tx_segments : TX_SEGMENTS_DEFAULT;
+    uint16_t reported = dev->tx_desc_lim.nb_seg_max;
+    bool is_known = reported != 0 && reported != UINT16_MAX && port->bond == NULL;
+    if (port->kind->vdev != NULL || is_known)
+        return reported;
+    return reported != 0 && reported < most ? reported : most;
+}
+
+/* Some drivers (net_ena, net_gve) ignore the MTU of the configuration. The bonding driver sets its
+ * members' MTU itself. */
+static void mtu_set(const struct ethdev_port *port)
+{
+    if (port->kind->vdev != NULL || port->bond != NULL)
+        return;
+    int code = rte_eth_dev_set_mtu(port->port_id, port->info.mtu);
+    if (code != 0 && code != -ENOTSUP)
+        log_warning("port %s: cannot set the device's MTU to %u: %s", port->info.name,
+                    port->info.mtu, strerror(-code));
 }
 
 static bool configure(struct ethdev_port *port, char *err)
@@ -115,7 +141,7 @@ static bool configure(struct ethdev_port *port, char *err)
     conf.rxmode.offloads |= rx_offloads_large(port, dev.rx_offload_capa);
     if (port->spec.lro && (conf.rxmode.offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
         conf.rxmode.max_lro_pkt_size = lro_bytes_max(port, &dev);
-    conf.txmode.offloads = tx_offloads_wanted(port) & dev.tx_offload_capa;
+    conf.txmode.offloads = tx_offloads_choose(port, dev.tx_offload_capa);
     port->rss =
         !port->kind->software_tx && !port->rss_refused && ethdev_rss_configure(port, &dev, &conf);
     if (!port->rss)
@@ -135,8 +161,8 @@ static bool configure(struct ethdev_port *port, char *err)
         return ethdev_fail(port, err, "too few packet buffers (af_xdp reserves 2048 for RX)", why);
     }
     conf.intr_conf.rxq = port->kind->wake != PORT_WAKE_NONE &&
-                         port->kind->wake != PORT_WAKE_SOCKET &&
-                         port_device_wakes(&port->spec, port->info.driver);
+                         port->kind->wake != PORT_WAKE_SOCKET && !port->interrupts_refused &&
+                         !port->quirks.unreliable_interrupts && port_device_wakes(&port->spec);
     code = rte_eth_dev_configure(port->port_id, queues, queues, &conf);
     if (code != 0 && conf.intr_conf.rxq) {
         conf.intr_conf.rxq = 0;
@@ -144,6 +170,7 @@ static bool configure(struct ethdev_port *port, char *err)
     }
     if (code != 0)
         return ethdev_fail_code(port, err, "cannot configure the device", code);
+    mtu_set(port);
     port->wakes = conf.intr_conf.rxq != 0;
     port->rx_offloads = conf.rxmode.offloads;
     port->tx_offloads = conf.txmode.offloads;
@@ -151,9 +178,19 @@ static bool configure(struct ethdev_port *port, char *err)
     return true;
 }
 
-static uint16_t descriptors(const struct ethdev_port *port)
+/* Returns the descriptors that each received packet occupies, whatever its length. */
+static uint32_t rx_descriptors_per_packet(const struct ethdev_port *port)
 {
-    uint32_t count = DESCRIPTORS;
+    uint32_t bytes = (uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES;
+    uint32_t room = port->eal.data_room_bytes;
+    if (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO)
+        bytes = LRO_FIXED_BYTES_MAX;
+    return port->quirks.fixed_rx_chains ? rte_align32pow2((bytes + room - 1) / room) : 1;
+}
+
+static uint16_t descriptors(const struct ethdev_port *port, uint32_t per_packet)
+{
+    uint32_t count = DESCRIPTORS * per_packet;
     if (port->spec.kind == PORT_KIND_TAP)
         return TAP_SEGMENTS;
     /* The mbufs in a ring are unavailable for other uses, so limit a ring to a quarter of the
@@ -169,8 +206,8 @@ static bool queue_setup(struct ethdev_port *port, int index, char *err)
     struct ethdev_queue *q = &port->queue[index];
     const struct eal_lcore *lcore = &port->eal.lcore[index];
     unsigned node = (unsigned)lcore->numa_node;
-    uint16_t rx_count = descriptors(port);
-    uint16_t tx_count = rx_count;
+    uint16_t rx_count = descriptors(port, rx_descriptors_per_packet(port));
+    uint16_t tx_count = descriptors(port, 1);
     char name[RTE_MEMPOOL_NAMESIZE];
     q->base.pool = lcore->pool;
     q->stage.offload.pool = lcore->pool;
@@ -185,6 +222,10 @@ static bool queue_setup(struct ethdev_port *port, int index, char *err)
     int code = rte_eth_dev_info_get(port->port_id, &dev);
     if (code == 0)
         code = rte_eth_dev_adjust_nb_rx_tx_desc(port->port_id, &rx_count, &tx_count);
+    if (code == 0 && index == 0 && (uint32_t)rx_count + tx_count > port->eal.packet_buffers / 2)
+        log_warning("port %s: the device's rings can hold %u of an lcore's %u packet buffers: "
+                    "raise packet-buffers",
+                    port->info.name, rx_count + tx_count, port->eal.packet_buffers);
     /* Without rx_drop_en, one full RX ring blocks all other queues. */
     dev.default_rxconf.rx_drop_en = port->kind->vdev == NULL;
     if (code == 0)
@@ -230,7 +271,7 @@ static void offload_init(struct ethdev_port *port, struct offload *offload)
         offload->hardware = 0;
     if (tx & RTE_ETH_TX_OFFLOAD_IPV4_CKSUM)
         offload->hardware |= RTE_MBUF_F_TX_IP_CKSUM;
-    offload->own_buffers = (tx & RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE) != 0;
+    offload->refused |= port->quirks.refused;
     /* On vhost, checksum offload depends on the features that the peer negotiates. */
     if ((tx & RTE_ETH_TX_OFFLOAD_TCP_CKSUM) && port->spec.kind != PORT_KIND_VHOST)
         offload->hardware |= RTE_MBUF_F_TX_TCP_CKSUM;
@@ -265,25 +306,56 @@ static bool start(struct ethdev_port *port, char *err)
     return code == 0 || ethdev_fail_code(port, err, "cannot start the device", code);
 }
 
-/* Retries without RSS, because a device or its hypervisor may reject RSS although the driver
- * advertises it. */
-static bool start_without_rss(struct ethdev_port *port, char *err)
+/* A device or its hypervisor may reject a feature although the driver advertises it. */
+static const struct start_fallback {
+    bool rss, interrupts, offloads;
+    const char *text;
+} start_fallbacks[] = {
+    {.rss = true, .text = "RSS instead, with software flow steering"},
+    {.interrupts = true, .text = "RX interrupts instead"},
+    {.offloads = true, .text = "checksum offload and TSO instead"},
+    {true, true, true, "RSS, RX interrupts, checksum offload and TSO instead"},
+};
+
+static bool start_without(struct ethdev_port *port, const struct start_fallback *without, char *err)
+{
+    const struct start_fallback before = {port->rss_refused, port->interrupts_refused,
+                                          port->offloads_refused, NULL};
+    port->rss_refused |= without->rss;
+    port->interrupts_refused |= without->interrupts;
+    port->offloads_refused |= without->offloads;
+    dpdk_log_collect();
+    if (start(port, err))
+        return true;
+    port->rss_refused = before.rss;
+    port->interrupts_refused = before.interrupts;
+    port->offloads_refused = before.offloads;
+    return false;
+}
+
+static bool start_with_less(struct ethdev_port *port, char *err)
 {
     char why[PORT_ERROR_SIZE];
-    if (!port->rss)
-        return false;
+    size_t count = port->kind->vdev == NULL ? count_of(start_fallbacks) : 1;
+    bool had_interrupts = port->wakes;
     memcpy(why, err, sizeof(why));
-    port->rss_refused = true;
-    dpdk_log_collect();
-    if (!start(port, err))
-        return false;
-    log_notice("%s; started without RSS instead, with software flow steering", why);
-    return true;
+    for (size_t i = port->rss ? 0 : 1; i < count; i++) {
+        const struct start_fallback *without = &start_fallbacks[i];
+        if (!start_without(port, without, err))
+            continue;
+        log_notice("%s; started without %s", why, without->text);
+        if (without->interrupts && had_interrupts && port->link < 0) /* later, the lcores count */
+            port->interrupt_fallbacks = (uint32_t)port->queue_count;
+        if (without->offloads)
+            __atomic_fetch_or(&port->refused, OFFLOAD_TSO | OFFLOAD_CHECKSUMS, __ATOMIC_RELAXED);
+        return true;
+    }
+    return false;
 }
 
 bool ethdev_start(struct ethdev_port *port, char *err)
 {
-    if (!start(port, err) && !start_without_rss(port, err))
+    if (!start(port, err) && !start_with_less(port, err))
         return false;
     if (!(port->bond != NULL ? ethdev_bond_started(port, err) : ethdev_filters_set(port, err)))
         return false;

@@ -9,11 +9,14 @@
 #include <unistd.h>
 #include <rte_ethdev.h>
 #include "check.h"
+#include "clock.h"
 #include "ethdev_setup.h"
 #include "log.h"
 
 #define IDLE_MAX_US 500              /* longest sleep without RX interrupts */
 #define IDLE_MAX_WAKEABLE_US 1000000 /* with RX interrupts, in case a driver loses one */
+#define MISSES_MAX 3                 /* an interrupt may also be merely late */
+#define MISSES_WINDOW_US 600000000
 
 static struct ethdev_queue *queue_of(struct port_queue *q)
 {
@@ -56,7 +59,30 @@ static bool wake_interrupt_arm(struct port_queue *base)
     pthread_mutex_lock(arm_lock(q));
     rte_eth_dev_rx_intr_enable(q->port->port_id, base->id);
     pthread_mutex_unlock(arm_lock(q));
-    return true;
+    /* No interrupt announces room in the TX ring. */
+    bool polls = q->uses_timer ||
+                 (q->stage.count > 0 && __atomic_load_n(&base->link_up, __ATOMIC_RELAXED));
+    __atomic_store_n(&base->idle_max_us, polls ? IDLE_MAX_US : IDLE_MAX_WAKEABLE_US,
+                     __ATOMIC_RELAXED);
+    return !polls;
+}
+
+void ethdev_wake_missed(struct port_queue *base)
+{
+    struct ethdev_queue *q = queue_of(base);
+    uint64_t now_us = clock_now_us();
+    if (q->missed_interrupts == 0 || now_us - q->first_miss_us > MISSES_WINDOW_US) {
+        q->first_miss_us = now_us;
+        q->missed_interrupts = 0;
+    }
+    if (++q->missed_interrupts < MISSES_MAX)
+        return;
+    q->uses_timer = true;
+    base->wake_missed = NULL;
+    __atomic_fetch_add(&q->port->interrupt_fallbacks, 1, __ATOMIC_RELAXED);
+    log_warning("port %s: queue %u receives packets without an RX interrupt. Its lcore now polls "
+                "every %d us when it is idle",
+                q->port->info.name, base->id, IDLE_MAX_US);
 }
 
 static void wake_interrupt_disarm(struct port_queue *base)
@@ -87,7 +113,9 @@ static bool wake_epoll_open(struct ethdev_queue *q, int driver_fd)
  * first queue uses it and the others poll. */
 static bool device_wakes(const struct ethdev_queue *q, int fd)
 {
-    uint16_t port = q->port->port_id;
+    uint16_t port = q->port->port_id, armable = q->port->quirks.interrupt_queues;
+    if (armable != 0 && q->base.id >= armable)
+        return false;
     for (uint16_t i = 0; i < q->base.id; i++)
         if (rte_eth_dev_rx_intr_ctl_q_get_fd(port, i) == fd)
             return false;
@@ -135,6 +163,8 @@ bool ethdev_wake_open(struct ethdev_queue *q)
     q->base.idle_max_us = IDLE_MAX_WAKEABLE_US;
     q->base.wake_arm = wake_interrupt_arm;
     q->base.wake_disarm = wake_interrupt_disarm;
+    if (port->kind->vdev == NULL)
+        q->base.wake_missed = ethdev_wake_missed;
     return wake_epoll_open(q, fd);
 }
 
@@ -175,4 +205,7 @@ void ethdev_queue_resume(struct ethdev_queue *q)
         log_warning("port %s: cannot re-arm the RX interrupt of queue %u: %s", q->port->info.name,
                     q->base.id, strerror(errno));
     calls_set(&q->base, &q->before);
+    /* The reset has disarmed the interrupt, on which the lcore may be sleeping. */
+    if (q->poke_fd >= 0)
+        (void)eventfd_write(q->poke_fd, 1);
 }

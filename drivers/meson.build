@@ -15,6 +15,7 @@ drivers_lib = static_library('drivers', dpdk_workarounds, 'port_claim.c', 'port_
   'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
   'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
   'dpdk_bond.c', 'ethdev_bond.c', 'ethdev_bond_link.c', 'ethdev_bond_queue.c',
+  'ethdev_fallback.c', 'ethdev_watchdog.c', 'nic_quirks.c', 'port_monitor.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
   'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c',

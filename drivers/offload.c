@@ -1,4 +1,5 @@
 #include "offload.h"
+#include <stdio.h>
 #include <string.h>
 #include <rte_ethdev.h>
 #include <rte_gso.h>
@@ -140,15 +141,6 @@ static struct rte_mbuf *flatten(struct offload *offload, struct rte_mbuf *frame)
     return flat;
 }
 
-/* Every segment is pool's own and nobody else's. */
-static bool buffers_own(const struct offload *offload, const struct rte_mbuf *frame)
-{
-    for (const struct rte_mbuf *seg = frame; seg != NULL; seg = seg->next)
-        if (seg->pool != offload->pool || !RTE_MBUF_DIRECT(seg) || rte_mbuf_refcnt_read(seg) != 1)
-            return false;
-    return true;
-}
-
 static struct rte_mbuf *copy_own(struct offload *offload, struct rte_mbuf *frame)
 {
     struct rte_mbuf *copy = rte_pktmbuf_copy(frame, offload->pool, 0, UINT32_MAX);
@@ -164,8 +156,6 @@ static struct rte_mbuf *finish(struct offload *offload, struct rte_mbuf *frame)
     struct rte_mbuf *done = too_long ? NULL : frame;
     if (done != NULL && done->nb_segs > 1 && !offload->multi_seg)
         done = flatten(offload, done);
-    else if (done != NULL && offload->own_buffers && !buffers_own(offload, done))
-        done = copy_own(offload, done);
     if (done == NULL) {
         offload->dropped++;
         rte_pktmbuf_free(frame);
@@ -299,7 +289,8 @@ static uint16_t cut(struct offload *offload, struct rte_mbuf *frame, struct rte_
     return (uint16_t)count;
 }
 
-uint16_t offload_frame(struct offload *offload, struct rte_mbuf *frame, struct rte_mbuf **out)
+static inline uint16_t convert(struct offload *offload, struct rte_mbuf *frame,
+                               struct rte_mbuf **out)
 {
     if (!header_whole(frame)) {
         offload->dropped++;
@@ -318,6 +309,52 @@ uint16_t offload_frame(struct offload *offload, struct rte_mbuf *frame, struct r
             out[good++] = done;
     }
     return good;
+}
+
+__attribute__((noinline)) uint16_t offload_frame_without(struct offload *offload, uint32_t kinds,
+                                                         struct rte_mbuf *frame,
+                                                         struct rte_mbuf **out)
+{
+    struct offload less = {.hardware = __atomic_load_n(&offload->hardware, __ATOMIC_RELAXED),
+                           .multi_seg = offload->multi_seg,
+                           .prepare = offload->prepare,
+                           .frame_bytes = offload->frame_bytes,
+                           .pool = offload->pool,
+                           .indirect = offload->indirect};
+    bool ip6 = (frame->ol_flags & RTE_MBUF_F_TX_IPV6) != 0;
+    if (kinds & (ip6 ? OFFLOAD_TSO6 : OFFLOAD_TSO4))
+        less.hardware &= ~RTE_MBUF_F_TX_TCP_SEG;
+    if (kinds & (ip6 ? OFFLOAD_CHECKSUM6 : OFFLOAD_CHECKSUM4))
+        less.hardware = 0;
+    if ((kinds & OFFLOAD_VLAN) && (frame->ol_flags & RTE_MBUF_F_TX_VLAN))
+        (void)rte_vlan_insert(&frame); /* the stack's frames are unshared and have headroom */
+    uint32_t longest = is_tso(frame) ? header_bytes(frame) + frame->tso_segsz : frame->pkt_len;
+    if ((kinds & OFFLOAD_MULTI_SEGMENT) &&
+        longest + RTE_PKTMBUF_HEADROOM <= rte_pktmbuf_data_room_size(less.pool))
+        less.multi_seg = false;
+    uint16_t count = convert(&less, frame, out);
+    offload->dropped += less.dropped;
+    return count;
+}
+
+uint16_t offload_frame(struct offload *offload, struct rte_mbuf *frame, struct rte_mbuf **out)
+{
+    uint32_t refused = __atomic_load_n(&offload->refused, __ATOMIC_RELAXED);
+    if (unlikely(refused != 0))
+        return offload_frame_without(offload, refused, frame, out);
+    return convert(offload, frame, out);
+}
+
+void offload_kinds_format(uint32_t kinds, char text[OFFLOAD_NAMES_SIZE])
+{
+    static const char *const names[] = {"tso4",      "tso6", "checksum4",
+                                        "checksum6", "vlan", "multi-segment"};
+    size_t len = 0;
+    text[0] = '\0';
+    for (size_t i = 0; i < count_of(names); i++)
+        if (kinds >> i & 1)
+            len += (size_t)snprintf(text + len, OFFLOAD_NAMES_SIZE - len, "%s%s",
+                                    len == 0 ? "" : ",", names[i]);
 }
 
 void offload_sums_fill(struct rte_mbuf *frame)

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <rte_ether.h>
 #include <rte_ip.h>
+#include <rte_ether.h>
 #include <rte_mbuf.h>
 #include <rte_tcp.h>
 #include "check.h"
@@ -127,32 +128,31 @@ static void test_flatten(void **state)
     baseline_check();
 }
 
-/* A port with mbuf fast-free puts what it sent into one pool without a look. */
-static void test_own_buffers(void **state)
+static void test_refused_offloads(void **state)
 {
+    const uint64_t checksums = RTE_MBUF_F_TX_IP_CKSUM | RTE_MBUF_F_TX_TCP_CKSUM;
     struct offload offload = software();
     struct test_frame options = {.pool = pool, .payload_len = 300, .cuts = {101, 33}};
-    offload.own_buffers = true;
-    struct rte_mbuf *own = test_frame_new(&options);
-    assert_ptr_equal(one(&offload, own), own);
-    rte_pktmbuf_free(own);
+    offload.hardware = checksums;
+    offload.refused = OFFLOAD_CHECKSUM6;
+    struct rte_mbuf *frame = one(&offload, test_frame_new(&options));
+    assert_int_equal(frame->ol_flags & checksums, checksums);
+    assert_int_equal(frame->nb_segs, 3);
+    rte_pktmbuf_free(frame);
 
-    struct rte_mbuf *shared = test_frame_new(&options);
-    rte_mbuf_refcnt_update(shared->next, 1);
-    struct rte_mbuf *held = shared->next;
-    struct rte_mbuf *copy = one(&offload, shared);
-    assert_ptr_not_equal(copy, shared);
-    assert_true(test_frame_valid(copy));
-    rte_pktmbuf_free(copy);
-    rte_pktmbuf_free_seg(held);
-
-    struct rte_mempool *other = rte_pktmbuf_pool_create("other", 63, 0, 0, 2176, SOCKET_ID_ANY);
-    options.pool = other;
-    copy = one(&offload, test_frame_new(&options));
-    assert_ptr_equal(copy->pool, pool);
-    assert_true(test_frame_valid(copy));
-    rte_pktmbuf_free(copy);
-    rte_mempool_free(other);
+    options.ip6 = true;
+    offload.refused = OFFLOAD_ALL;
+    frame = test_frame_new(&options);
+    vlan_set(frame);
+    frame = one(&offload, frame);
+    assert_int_equal(frame->ol_flags & (checksums | RTE_MBUF_F_TX_VLAN), 0);
+    assert_int_equal(frame->nb_segs, 1);
+    frame->vlan_tci = 0;
+    assert_int_equal(rte_vlan_strip(frame), 0);
+    assert_int_equal(frame->vlan_tci, 100);
+    frame->l2_len = RTE_ETHER_HDR_LEN;
+    assert_true(test_frame_valid(frame));
+    rte_pktmbuf_free(frame);
     baseline_check();
 }
 
@@ -281,7 +281,7 @@ int main(void)
         cmocka_unit_test(test_not_asked_not_touched),
         cmocka_unit_test(test_hardware),
         cmocka_unit_test(test_flatten),
-        cmocka_unit_test(test_own_buffers),
+        cmocka_unit_test(test_refused_offloads),
         cmocka_unit_test(test_refused),
         cmocka_unit_test(test_cut),
         cmocka_unit_test(test_cut_too_many),

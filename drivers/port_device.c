@@ -8,14 +8,6 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#include "check.h"
-
-/* Drivers whose RX interrupts are unreliable for waking an lcore:
- * - net_e1000_em has a single interrupt for RX, link changes and everything else;
- * - net_i40e holds back a single frame while the interrupt is disabled, until three more arrive;
- * - net_i40e and net_ice may share one interrupt among several queues, so disabling it for one
- *   queue disables it for all. */
-static const char *const unreliable_interrupts[] = {"net_e1000_em", "net_i40e", "net_ice"};
 
 static bool sysfs_path(const struct port_spec *spec, char path[PATH_MAX])
 {
@@ -73,14 +65,11 @@ bool port_device_group(const struct port_spec *spec, char group[PORT_DEVICE_GROU
     return number[0] != '\0';
 }
 
-bool port_device_wakes(const struct port_spec *spec, const char *driver)
+bool port_device_wakes(const struct port_spec *spec)
 {
     char kernel_driver[32];
     if (spec->kind != PORT_KIND_PCI)
         return true;
-    for (size_t i = 0; i < count_of(unreliable_interrupts); i++)
-        if (strcmp(driver, unreliable_interrupts[i]) == 0)
-            return false;
     /* Other kernel drivers provide only one interrupt for all queues. */
     port_device_driver(spec, kernel_driver, sizeof(kernel_driver));
     return strcmp(kernel_driver, "vfio-pci") == 0 || strncmp(kernel_driver, "mlx", 3) == 0;

@@ -6,9 +6,9 @@
 
 /* Returns the device's NUMA node, or -1 if it is unknown or the port has no device. */
 int port_device_node(const struct port_spec *spec);
-/* Returns true if an lcore can rely on the device's RX interrupt to wake it. driver is the name of
- * the DPDK driver. Always true for ports other than PCI. */
-bool port_device_wakes(const struct port_spec *spec, const char *driver);
+/* Returns true if the device's kernel driver gives each RX queue its own interrupt. Always true for
+ * ports other than PCI. */
+bool port_device_wakes(const struct port_spec *spec);
 /* Stores the name of the device's kernel driver in name, or "" if there is none. */
 void port_device_driver(const struct port_spec *spec, char *name, size_t size);
 #define PORT_DEVICE_GROUP_SIZE 48

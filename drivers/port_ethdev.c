@@ -20,10 +20,12 @@
 #include <rte_vhost.h>
 #include "check.h"
 #include "ethdev_bond.h"
+#include "ethdev_fallback.h"
 #include "ethdev_reset.h"
 #include "ethdev_rss.h"
 #include "ethdev_setup.h"
 #include "ethdev_tap.h"
+#include "ethdev_watchdog.h"
 #include "log.h"
 #include "port_device.h"
 
@@ -47,13 +49,14 @@ static uint16_t frames_send(void *arg, struct rte_mbuf **frames, uint16_t count)
         uint16_t ready = rte_eth_tx_prepare(port, id, frames + done, (uint16_t)(count - done));
         uint16_t sent = ready == 0 ? 0 : rte_eth_tx_burst(port, id, frames + done, ready);
         done = (uint16_t)(done + sent);
-        if (sent < ready)
+        ethdev_watchdog_sent(q, sent);
+        if (likely(done == count))
             break;
-        if (done < count) {
-            /* The driver refuses this one for good. */
-            q->stage.offload.dropped++;
-            rte_pktmbuf_free(frames[done++]);
-        }
+        if (sent == ready)
+            ethdev_fallback_resend(q, frames[done]);
+        else if (!ethdev_watchdog_blocked(q, frames[done]))
+            break;
+        done++;
     }
     return done;
 }
@@ -151,15 +154,24 @@ static uint16_t ethdev_tx_vlan(struct port_queue *base, struct rte_mbuf **pkts, 
     return taken;
 }
 
+/* Of the drivers that have no cleanup function, net_af_xdp and several NICs free sent mbufs in any
+ * burst, and mlx5 when it is asked for the status of a descriptor. */
+void ethdev_tx_reclaim(const struct ethdev_port *port, uint16_t queue)
+{
+    bool is_nic = port->kind->vdev == NULL;
+    if (rte_eth_tx_done_cleanup(port->port_id, queue, 0) != -ENOTSUP)
+        return;
+    if (is_nic || port->spec.kind == PORT_KIND_AF_XDP)
+        rte_eth_tx_burst(port->port_id, queue, NULL, 0);
+    if (is_nic)
+        rte_eth_tx_descriptor_status(port->port_id, queue, 0);
+}
+
 static void ethdev_tx_flush(struct port_queue *base)
 {
     struct ethdev_queue *q = queue_of(base);
     tx_stage_retry(&q->stage);
-    /* net_af_xdp has no function for that: it looks for what has left whenever it is to send. */
-    if (q->port->spec.kind == PORT_KIND_AF_XDP)
-        rte_eth_tx_burst(q->port->port_id, base->id, NULL, 0);
-    else
-        rte_eth_tx_done_cleanup(q->port->port_id, base->id, 0);
+    ethdev_tx_reclaim(q->port, base->id);
 }
 
 void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_t id)
@@ -205,7 +217,7 @@ static bool interface_is_gone(const struct ethdev_port *port)
 
 void ethdev_removal_follow(struct ethdev_port *port)
 {
-    if (port->removed || !interface_is_gone(port))
+    if (__atomic_load_n(&port->removed, __ATOMIC_RELAXED) || !interface_is_gone(port))
         return;
     __atomic_store_n(&port->removed, true, __ATOMIC_RELAXED);
     log_warning("port %s: the interface has been removed, and the node cannot attach to a new one. "
@@ -219,6 +231,7 @@ bool ethdev_link_read(const struct ethdev_port *port)
     struct rte_eth_link link = {0};
     struct ifreq request = {0};
     if (__atomic_load_n(&port->reset_failed, __ATOMIC_RELAXED) ||
+        __atomic_load_n(&port->recovering, __ATOMIC_RELAXED) ||
         __atomic_load_n(&port->removed, __ATOMIC_RELAXED))
         return false;
     if (!port->kind->netdev)
@@ -295,7 +308,7 @@ static void link_follow(struct ethdev_port *port)
     for (int i = 0; i < port->queue_count; i++)
         __atomic_store_n(&port->queue[i].base.link_up, up, __ATOMIC_RELAXED);
     /* The kernel is asked only at startup: an ethtool request can wait for the RTNL lock, which
-     * would delay the cluster's gossip. */
+     * would delay the next poll. */
     if (port->bond == NULL && (speed_is_from_kernel(port) ? before < 0 : up))
         __atomic_store_n(&port->link_speed_mbps, ethdev_link_speed_read(port), __ATOMIC_RELAXED);
     if (before >= 0) {
@@ -321,6 +334,8 @@ void ethdev_poll(struct ethdev_port *port)
     else
         ethdev_removal_follow(port);
     link_follow(port);
+    if (port->kind->vdev == NULL)
+        ethdev_watchdog_poll(port);
 }
 
 /* A vhost peer came, went, or switched a queue on or off; on the driver's thread. Taking each
@@ -351,6 +366,23 @@ static int reset_event(uint16_t port_id, enum rte_eth_event_type type, void *arg
     return 0;
 }
 
+static int recovery_event(uint16_t port_id, enum rte_eth_event_type type, void *arg, void *ret)
+{
+    struct ethdev_port *port = arg;
+    __atomic_store_n(&port->recovering, type == RTE_ETH_EVENT_ERR_RECOVERING, __ATOMIC_RELAXED);
+    return 0;
+}
+
+static int loss_event(uint16_t port_id, enum rte_eth_event_type type, void *arg, void *ret)
+{
+    struct ethdev_port *port = arg;
+    if (!__atomic_exchange_n(&port->removed, true, __ATOMIC_RELAXED))
+        log_warning("port %s: the device has been removed or has failed. Restart the node once it "
+                    "works again",
+                    port->info.name);
+    return 0;
+}
+
 #define EVENT_ENDS_US 100
 
 /* DPDK keeps a callback that is running on its own thread. Later ones would tell of a port that its
@@ -369,7 +401,11 @@ void ethdev_callbacks_set(struct ethdev_port *port, bool on)
         rte_eth_dev_cb_fn call;
     } events[] = {{RTE_ETH_EVENT_INTR_LSC, link_event},
                   {RTE_ETH_EVENT_QUEUE_STATE, link_event},
-                  {RTE_ETH_EVENT_INTR_RESET, reset_event}};
+                  {RTE_ETH_EVENT_INTR_RESET, reset_event},
+                  {RTE_ETH_EVENT_ERR_RECOVERING, recovery_event},
+                  {RTE_ETH_EVENT_RECOVERY_SUCCESS, recovery_event},
+                  {RTE_ETH_EVENT_RECOVERY_FAILED, loss_event},
+                  {RTE_ETH_EVENT_INTR_RMV, loss_event}};
     for (size_t i = 0; i < count_of(events); i++) {
         if (on)
             rte_eth_dev_callback_register(port->port_id, events[i].type, events[i].call, port);
@@ -379,20 +415,20 @@ void ethdev_callbacks_set(struct ethdev_port *port, bool on)
     port->callbacks = on;
 }
 
-bool ethdev_stats(const struct ethdev_port *port, struct port_stats *stats)
+bool ethdev_stats(struct ethdev_port *port, struct port_stats *stats)
 {
     struct rte_eth_stats s;
-    memset(stats, 0, sizeof(*stats));
-    if (rte_eth_stats_get(port->port_id, &s) != 0)
-        return false;
-    *stats = (struct port_stats){.rx_packets = s.ipackets,
-                                 .rx_bytes = s.ibytes,
-                                 .rx_missed = s.imissed,
-                                 .rx_errors = s.ierrors,
-                                 .rx_no_buffer = s.rx_nombuf,
-                                 .tx_packets = s.opackets,
-                                 .tx_bytes = s.obytes,
-                                 .tx_errors = s.oerrors};
+    bool known = !port->reset_failed && rte_eth_stats_get(port->port_id, &s) == 0;
+    if (known)
+        port->driver_stats = (struct port_stats){.rx_packets = s.ipackets,
+                                                 .rx_bytes = s.ibytes,
+                                                 .rx_missed = s.imissed,
+                                                 .rx_errors = s.ierrors,
+                                                 .rx_no_buffer = s.rx_nombuf,
+                                                 .tx_packets = s.opackets,
+                                                 .tx_bytes = s.obytes,
+                                                 .tx_errors = s.oerrors};
+    *stats = port->driver_stats;
     for (int i = 0; i < port->queue_count; i++) {
         const struct ethdev_queue *q = &port->queue[i];
         stats->rx_packets += q->tap.rx.packets;
@@ -403,7 +439,27 @@ bool ethdev_stats(const struct ethdev_port *port, struct port_stats *stats)
         stats->tx_bytes += q->tap.tx.bytes;
         stats->tx_errors += q->tap.tx.errors + q->stage.offload.dropped;
     }
-    return true;
+    return known;
+}
+
+void ethdev_xstats_each(uint16_t port_id, void (*each)(void *arg, const char *name, uint64_t value),
+                        void *arg)
+{
+    int size = rte_eth_xstats_get_names(port_id, NULL, 0);
+    if (size <= 0)
+        return;
+    struct rte_eth_xstat_name *names = calloc((size_t)size, sizeof(*names));
+    struct rte_eth_xstat *values = calloc((size_t)size, sizeof(*values));
+    if (names != NULL && values != NULL &&
+        rte_eth_xstats_get_names(port_id, names, (unsigned)size) == size) {
+        int count = rte_eth_xstats_get(port_id, values, (unsigned)size);
+        for (int i = 0; i < count && count <= size; i++) {
+            if (values[i].id < (uint64_t)size)
+                each(arg, names[values[i].id].name, values[i].value);
+        }
+    }
+    free(names);
+    free(values);
 }
 
 static void queue_close(struct ethdev_queue *q)
@@ -477,6 +533,7 @@ void ethdev_close(struct ethdev_port *port)
         queue_close(&port->queue[i]);
     if (port->control_fd >= 0)
         close(port->control_fd);
+    pthread_mutex_destroy(&port->watchdog.lock);
     pthread_mutex_destroy(&port->device_lock);
     free(port->queue);
     free(port);

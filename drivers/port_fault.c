@@ -221,6 +221,12 @@ static uint64_t next_due_us(const struct direction *d)
     return next;
 }
 
+static void fault_wake_missed(struct port_queue *base)
+{
+    struct port_queue *inner = fault_of(base)->inner;
+    inner->wake_missed(inner);
+}
+
 /* Nothing wakes the lcore when a frame's time comes: while one waits, the answer is no, and
  * idle_max_us the time left. The port's own wake-up is armed all the same. */
 static bool fault_wake_arm(struct port_queue *base)
@@ -238,6 +244,8 @@ static bool fault_wake_arm(struct port_queue *base)
         if (left < base->idle_max_us)
             base->idle_max_us = (uint32_t)left;
     }
+    /* A delayed frame appears without an interrupt. */
+    base->wake_missed = armed && f->inner->wake_missed != NULL ? fault_wake_missed : NULL;
     return armed;
 }
 

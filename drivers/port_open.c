@@ -153,22 +153,21 @@ static bool xstats_are_readable(const struct ethdev_port *port)
 void port_xstats_each(const struct port *port,
                       void (*each)(void *arg, const char *name, uint64_t value), void *arg)
 {
-    uint16_t id = port->ethdev->port_id;
-    int size = xstats_are_readable(port->ethdev) ? rte_eth_xstats_get_names(id, NULL, 0) : 0;
-    if (size <= 0)
-        return;
-    struct rte_eth_xstat_name *names = calloc((size_t)size, sizeof(*names));
-    struct rte_eth_xstat *values = calloc((size_t)size, sizeof(*values));
-    if (names != NULL && values != NULL &&
-        rte_eth_xstats_get_names(id, names, (unsigned)size) == size) {
-        int count = rte_eth_xstats_get(id, values, (unsigned)size);
-        for (int i = 0; i < count && count <= size; i++) {
-            if (values[i].id < (uint64_t)size)
-                each(arg, names[values[i].id].name, values[i].value);
-        }
-    }
-    free(names);
-    free(values);
+    if (xstats_are_readable(port->ethdev))
+        ethdev_xstats_each(port->ethdev->port_id, each, arg);
+}
+
+struct port_health port_health_get(const struct port *port)
+{
+    const struct ethdev_port *e = port->ethdev;
+    uint32_t refused = __atomic_load_n(&e->refused, __ATOMIC_RELAXED);
+    struct port_health health = {
+        .tx_stalls = __atomic_load_n(&e->tx_stalls, __ATOMIC_RELAXED),
+        .resets = __atomic_load_n(&e->resets, __ATOMIC_RELAXED),
+        .offload_fallbacks = (uint32_t)__builtin_popcount(refused),
+        .interrupt_fallbacks = __atomic_load_n(&e->interrupt_fallbacks, __ATOMIC_RELAXED)};
+    offload_kinds_format(refused, health.offloads_refused);
+    return health;
 }
 
 void port_close(struct port *port)

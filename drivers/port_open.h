@@ -1,6 +1,7 @@
 /* Opening the node's port: one line of configuration to one struct port_queue (port.h) per lcore.
  *
  * Owner: the control thread, save for the calls inside struct port_queue, which are each lcore's.
+ * Functions marked as blocking call the driver. In a running node, only port_monitor.h calls them.
  */
 #pragma once
 #include <stdbool.h>
@@ -9,6 +10,7 @@
 #include "config.h"
 #include "eal.h"
 #include "networks.h"
+#include "offload.h"
 #include "port.h"
 #include "port_spec.h"
 
@@ -49,7 +51,8 @@ struct capture_hook *port_capture_hook(struct port *port, int index);
 /* DPDK's number of the port. */
 uint16_t port_device_id(const struct port *port);
 const struct port_info *port_info_get(const struct port *port);
-/* Follows the link: sets link_up of every queue, logs each change. A few times per second. */
+/* Follows the link, sets link_up of every queue, and resets a device that has stalled or asks for
+ * it. Call it a few times per second. Blocking. */
 void port_poll(struct port *port);
 
 struct port_link {
@@ -62,7 +65,7 @@ struct port_link port_link_get(const struct port *port);
 
 enum port_member_state {
     PORT_MEMBER_DOWN,        /* no link */
-    PORT_MEMBER_FAILED,      /* out of service, because its device has requested a reset */
+    PORT_MEMBER_FAILED,      /* out of service, because its device has requested a reset or hangs */
     PORT_MEMBER_NEGOTIATING, /* has a link, but no LACP agreement with the switch */
     PORT_MEMBER_BACKUP,      /* can take over */
     PORT_MEMBER_ACTIVE,      /* carries traffic */
@@ -85,19 +88,31 @@ struct port_bond {
 bool port_bond_get(const struct port *port, struct port_bond *bond);
 const char *port_member_state_name(enum port_member_state state);
 
-/* The node has these addresses now beside its own, as floating-ip names them. */
+/* The node has these addresses now beside its own, as floating-ip names them. Blocking. */
 void port_floating_follow(struct port *port, const char *floating_ip);
 
 struct port_stats {
     uint64_t rx_packets, rx_bytes, rx_missed, rx_errors, rx_no_buffer;
     uint64_t tx_packets, tx_bytes, tx_errors;
 };
-/* The driver's own counters; false: it has none. */
+/* Returns false if the driver's counters cannot be read; stats then has their last values, plus the
+ * node's own drops. Blocking. */
 bool port_stats_get(const struct port *port, struct port_stats *stats);
 /* Calls each() for every extended statistic of the driver. TAP and vhost ports have none, nor has a
- * device whose reset has failed. Control thread. */
+ * device whose reset has failed. Blocking. */
 void port_xstats_each(const struct port *port,
                       void (*each)(void *arg, const char *name, uint64_t value), void *arg);
+
+/* What the node has had to do about its driver since the port was opened. */
+struct port_health {
+    uint32_t tx_stalls, resets;
+    uint32_t offload_fallbacks;   /* offloads that have moved to software */
+    uint32_t interrupt_fallbacks; /* lcores that have switched to the timer */
+    char offloads_refused[OFFLOAD_NAMES_SIZE];
+};
+/* Any thread. */
+struct port_health port_health_get(const struct port *port);
+
 /* After the lcores have returned. */
 void port_close(struct port *port);
 

@@ -42,5 +42,7 @@ uint16_t tx_stage_take(struct tx_stage *stage, struct rte_mbuf **pkts, uint16_t 
 void tx_stage_drop(struct tx_stage *stage)
 {
     rte_pktmbuf_free_bulk(stage->waiting + stage->first, stage->count);
+    if (capture_on(&stage->capture))
+        capture_tx_taken(&stage->capture, stage->count);
     stage->count = 0;
 }

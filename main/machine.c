@@ -352,6 +352,19 @@ static void helpers_confine(struct eal *eal)
     beside_confine(&eal->given_cpus, &eal->spare_cpus, &lcores);
 }
 
+static bool monitor_begin(struct machine *m, char err[MACHINE_ERROR_SIZE])
+{
+    m->monitor = port_monitor_new(&(struct port_monitor_options){
+        .port = m->port,
+        .xstats = config_get()->metrics_port != 0,
+        .polled = machine_bond_watch,
+        .arg = m,
+    });
+    if (m->monitor == NULL)
+        snprintf(err, MACHINE_ERROR_SIZE, "cannot start the port's monitor thread: out of memory");
+    return m->monitor != NULL;
+}
+
 bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_ERROR_SIZE])
 {
     const struct config *c = config_get();
@@ -402,7 +415,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         return false;
     }
     machine_arm_guard(m);
-    return true;
+    return monitor_begin(m, err);
 }
 
 void machine_launch(struct machine *m)
@@ -423,6 +436,7 @@ static void machine_read_last_mail(struct machine *m, struct control *control)
 
 void machine_halt(struct machine *m, struct control *control)
 {
+    port_monitor_stop(m->monitor);
     for (unsigned i = 0; i < m->lcore_count; i++)
         lcore_stop(m->lcores[i]);
     eal_lcores_join(&m->eal);
@@ -431,6 +445,9 @@ void machine_halt(struct machine *m, struct control *control)
 
 void machine_destroy(struct machine *m)
 {
+    qsbr_offline();
+    port_monitor_free(m->monitor);
+    qsbr_online();
     for (unsigned i = 0; i < m->lcore_count && m->lcores[i] != NULL; i++)
         lcore_free(m->lcores[i]);
     free(m->left);
@@ -458,8 +475,6 @@ static void memory_watch(struct machine *m, uint64_t now_us)
 
 void machine_watch(struct machine *m, uint64_t now_us)
 {
-    port_poll(m->port);
-    machine_bond_watch(m, now_us);
     machine_info_sample(m, now_us);
     rates_sample(now_us);
     machine_autoconf_tick(m, now_us);

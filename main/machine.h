@@ -8,7 +8,7 @@
 #include "lcore.h"
 #include "machine_bond.h"
 #include "machine_info.h"
-#include "port_open.h"
+#include "port_monitor.h"
 #include "worker.h"
 
 #define MACHINE_ERROR_SIZE 768
@@ -33,6 +33,7 @@ struct machine {
     struct machine_sample sample;
     struct machine_bond bond;
     uint64_t claim_told_us; /* machine_addresses.c */
+    struct port_monitor *monitor;
     struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */
 };
 
@@ -54,6 +55,6 @@ void machine_launch(struct machine *m);
  * control gets by it. Behind control_run(). */
 void machine_halt(struct machine *m, struct control *control);
 void machine_destroy(struct machine *m);
-/* Control thread, ten times a second: link state, counters for INFO, lcores whose heart has stopped
+/* Control thread, ten times a second: counters for INFO, lcores whose heart has stopped
  * (logged). The call is a quiescent state (common/qsbr.h). */
 void machine_watch(struct machine *m, uint64_t now_us);

@@ -12,7 +12,7 @@
 
 void machine_addresses_follow(struct machine *m)
 {
-    port_floating_follow(m->port, config_get()->floating_ip);
+    port_monitor_floating_set(m->monitor, config_get()->floating_ip);
     for (unsigned i = 0; i < m->lcore_count; i++)
         addresses_follow(m->lcores[i]);
 }

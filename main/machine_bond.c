@@ -16,8 +16,9 @@ static void announce(struct mail *mail, void *worker)
     free(mail);
 }
 
-void machine_bond_watch(struct machine *m, uint64_t now_us)
+void machine_bond_watch(void *machine, uint64_t now_us)
 {
+    struct machine *m = machine;
     struct machine_bond *seen = &m->bond;
     struct port_bond bond;
     if (!port_bond_get(m->port, &bond))

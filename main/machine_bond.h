@@ -5,7 +5,7 @@
 
 struct machine;
 
-/* Control thread only. */
+/* Monitor thread only. */
 struct machine_bond {
     uint32_t changes; /* as last seen in struct port_bond */
     unsigned announcements_left;
@@ -13,7 +13,7 @@ struct machine_bond {
 };
 
 /* After a member has changed its state, has lcore 0 announce the node's addresses, so that the
- * switches learn the new path. Control thread, after port_poll(). */
-void machine_bond_watch(struct machine *m, uint64_t now_us);
+ * switches learn the new path. Monitor thread, after port_poll(). */
+void machine_bond_watch(void *machine, uint64_t now_us);
 /* Writes the bond's INFO fields, or nothing if the port is no bond. Any thread. */
 void machine_bond_info(const struct machine *m, FILE *out);

@@ -10,7 +10,6 @@
 #include "reserve.h"
 #include "tcp_report.h"
 
-#define PORT_EVERY_US 1000000
 #define TCP_EVERY_US 60000000
 
 static void set(_Atomic(uint64_t) *value, uint64_t to)
@@ -53,18 +52,13 @@ static void tcp_tell(struct machine *m, uint64_t now_us)
 void machine_info_sample(struct machine *m, uint64_t now_us)
 {
     struct machine_sample *sample = &m->sample;
-    struct port_stats port;
+    const struct port_stats port = port_monitor_stats(m->monitor);
     set(&sample->buffers_used, eal_buffers_used(&m->eal));
     tcp_tell(m, now_us);
-    if (now_us < sample->port_due_us)
-        return;
-    sample->port_due_us = now_us + PORT_EVERY_US;
-    if (!port_stats_get(m->port, &port))
-        return;
     set(&sample->rx_missed, port.rx_missed);
     set(&sample->rx_no_buffer, port.rx_no_buffer);
     set(&sample->tx_errors, port.tx_errors);
-    atomic_store_explicit(&sample->has_port, true, memory_order_relaxed);
+    set(&sample->driver_blocked_ms, port_monitor_blocked_ms(m->monitor, now_us));
 }
 
 static void info_port(FILE *out, const struct machine *m)
@@ -83,9 +77,14 @@ static void info_port(FILE *out, const struct machine *m)
             atomic_load_explicit(&m->lcores[0]->net->conflicts->confirmed, memory_order_relaxed));
     fprintf(out, "packet_buffers:%u\r\npacket_buffers_used:%lu\r\n",
             m->eal.packet_buffers * m->lcore_count, of(&s->buffers_used));
-    if (atomic_load_explicit(&s->has_port, memory_order_relaxed))
-        fprintf(out, "port_rx_missed:%lu\r\nport_rx_no_buffer:%lu\r\nport_tx_errors:%lu\r\n",
-                of(&s->rx_missed), of(&s->rx_no_buffer), of(&s->tx_errors));
+    fprintf(out, "port_rx_missed:%lu\r\nport_rx_no_buffer:%lu\r\nport_tx_errors:%lu\r\n",
+            of(&s->rx_missed), of(&s->rx_no_buffer), of(&s->tx_errors));
+    const struct port_health health = port_health_get(m->port);
+    fprintf(out, "port_tx_stalls:%u\r\nport_resets:%u\r\n", health.tx_stalls, health.resets);
+    fprintf(out, "port_offload_fallbacks:%u\r\nport_offloads_refused:%s\r\n",
+            health.offload_fallbacks, health.offloads_refused);
+    fprintf(out, "port_interrupt_fallbacks:%u\r\nport_driver_blocked_ms:%lu\r\n",
+            health.interrupt_fallbacks, of(&s->driver_blocked_ms));
 }
 
 static void info_net_stats(FILE *out, const struct machine *m)

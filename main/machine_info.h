@@ -9,14 +9,11 @@
 struct machine;
 struct node;
 
-/* Counters that take long to read, or must not be read by two at once: some cards are asked through
- * another driver, which sleeps meanwhile. w: the control thread, r: any (relaxed: each stands
- * alone). */
+/* Counters that take long to read, or need a lock. w: the control thread, r: any (relaxed: each
+ * stands alone). */
 struct machine_sample {
     _Atomic(uint64_t) buffers_used;
-    _Atomic(uint64_t) rx_missed, rx_no_buffer, tx_errors;
-    _Atomic(bool) has_port; /* the last three are known */
-    uint64_t port_due_us;
+    _Atomic(uint64_t) rx_missed, rx_no_buffer, tx_errors, driver_blocked_ms;
     uint64_t tcp_due_us; /* the log tells what TCP had to send again since tcp_told */
     struct tcp_stats tcp_told;
 };

@@ -118,6 +118,10 @@ foreach name, stories : lab_aof
     timeout: 600, depends: slotwire, priority: 5)
 endforeach
 
+foreach part : ['profiles', 'faults']
+  test('lab/mock_nic_' + part, files('lab/mock_nics.sh'), args: part, suite: 'lab', env: tests_env, timeout: 900,
+    depends: [slotwire, slotwire_mock])
+endforeach
 test('lab/cluster_no_memory', files('lab/cluster_no_memory.sh'), args: failing_allocator, suite: 'lab',
   env: tests_env, timeout: 300, depends: slotwire)
 
@@ -321,7 +325,7 @@ test('interop/prometheus', files('interop/prometheus.sh'), suite: 'interop', env
   timeout: 300, depends: slotwire)
 foreach name : ['alerts', 'status_page']
   test('interop/' + name, files('interop' / name + '.sh'), suite: 'interop', env: tests_env,
-    timeout: 400, is_parallel: false, depends: slotwire)
+    timeout: 400, is_parallel: false, depends: [slotwire, slotwire_mock])
 endforeach
 test('interop/lacp', files('interop/lacp.sh'), suite: 'interop', env: tests_env, timeout: 400, depends: slotwire)
 test('lab/slot_import_round', files('lab/slot_import.sh'), args: 'round', suite: 'lab', env: tests_env, timeout: 600,

@@ -83,7 +83,8 @@ int idle_input_fd(const struct idle *i)
     return i->port_fd >= 0 ? i->epoll_fd : -1;
 }
 
-static void idle_wait(const struct idle *i, uint64_t timeout_us, bool port_wakes)
+/* Returns true if the time has run out. */
+static bool idle_wait(const struct idle *i, uint64_t timeout_us, bool port_wakes)
 {
     struct lag *lag = &i->lcore->worker.lag;
     struct timespec t = {(time_t)(timeout_us / 1000000), (long)(timeout_us % 1000000) * 1000};
@@ -94,10 +95,24 @@ static void idle_wait(const struct idle *i, uint64_t timeout_us, bool port_wakes
     if (lag->unprobed)
         lag_probe(&i->lcore->worker, clock_now_us());
     /* Not epoll_pwait2(): older kernels and containers' filters do not have it. */
-    (void)ppoll(&any, 1, &t, NULL);
+    bool timed_out = ppoll(&any, 1, &t, NULL) == 0;
     if (!(i->lcore->config.queue->info->caps & PORT_SLOW))
         lag_wake(lag); /* the descriptor is about to be disarmed */
     lcore_online(i->lcore);
+    return timed_out;
+}
+
+/* After a sleep that the timer has ended, with the port still armed. Packets that are waiting may
+ * have arrived just now, so their interrupt counts as missed only if it does not follow. */
+static void idle_interrupt_check(struct idle *i)
+{
+    struct lcore *l = i->lcore;
+    struct port_queue *q = l->config.queue;
+    uint64_t packets = atomic_load_explicit(&metrics_mine->rx_packets, memory_order_relaxed);
+    (void)lcore_round(l);
+    if (atomic_load_explicit(&metrics_mine->rx_packets, memory_order_relaxed) != packets &&
+        idle_wait(i, IDLE_INTERRUPT_LATE_US, false))
+        q->wake_missed(q);
 }
 
 static void idle_sleep(struct idle *i, uint64_t timeout_us)
@@ -121,11 +136,13 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     /* A frame may have come between the last poll and the arming: poll again. */
     if (rte_ring_empty(l->steered) && !lcore_round(l) && timeout_us > 0) {
         metric_inc(lcore_sleeps);
-        idle_wait(i, timeout_us, port_wakes);
+        bool timed_out = idle_wait(i, timeout_us, port_wakes);
         if (clock_now_us() - l->worker.now_us >= IDLE_SHORT_SLEEP_US)
             i->short_sleeps = 0;
         else if (i->short_sleeps < IDLE_SHORT_SLEEPS)
             i->short_sleeps++;
+        if (timed_out && q->wake_missed != NULL && timeout_us >= IDLE_SHORT_SLEEP_US)
+            idle_interrupt_check(i);
     }
     q->wake_disarm(q);
     mailbox_sleep_end(&l->worker.mailbox);

@@ -15,6 +15,7 @@
 #define IDLE_SHORT_SLEEP_US 1000
 #define IDLE_SHORT_SLEEPS 3
 #define IDLE_SLEEP_MAX_US 100000
+#define IDLE_INTERRUPT_LATE_US 5000 /* far more than a NIC's interrupt moderation */
 #define IDLE_HAND_OVER_US 50000 /* partial batches of retired memory go to RCU this often */
 
 struct idle *idle_new(struct lcore *l); /* NULL: no epoll to be had */

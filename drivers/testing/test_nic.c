@@ -18,6 +18,7 @@
 #define RX_VLAN_OFFLOADS (RTE_ETH_RX_OFFLOAD_VLAN_STRIP | RTE_ETH_RX_OFFLOAD_VLAN_FILTER)
 #define RX_LRO_OFFLOADS \
     (RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER)
+#define TX_TSO_OFFLOADS (RTE_ETH_TX_OFFLOAD_TCP_TSO | RTE_ETH_TX_OFFLOAD_TCP_CKSUM)
 #define TCP_HASHES (RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP)
 
 static struct {
@@ -266,7 +267,7 @@ int __wrap_rte_eth_dev_info_get(uint16_t id, struct rte_eth_dev_info *info)
         info->tx_offload_capa |= RTE_ETH_TX_OFFLOAD_VLAN_INSERT;
     }
     if (nic.is.tso_at_first && !nic.was_reset)
-        info->tx_offload_capa |= RTE_ETH_TX_OFFLOAD_TCP_TSO;
+        info->tx_offload_capa |= TX_TSO_OFFLOADS;
     if (nic.is.driver != NULL)
         info->driver_name = nic.is.driver;
     if (nic.is.lro) {
@@ -307,7 +308,7 @@ int __wrap_rte_eth_dev_configure(uint16_t id, uint16_t rx, uint16_t tx,
     nic.tx_offloads = conf->txmode.offloads;
     plain.rxmode.mq_mode = RTE_ETH_MQ_RX_NONE;
     plain.rxmode.offloads &= ~(RTE_ETH_RX_OFFLOAD_RSS_HASH | RX_VLAN_OFFLOADS | RX_LRO_OFFLOADS);
-    plain.txmode.offloads &= ~(RTE_ETH_TX_OFFLOAD_VLAN_INSERT | RTE_ETH_TX_OFFLOAD_TCP_TSO);
+    plain.txmode.offloads &= ~(RTE_ETH_TX_OFFLOAD_VLAN_INSERT | TX_TSO_OFFLOADS);
     memset(&plain.rx_adv_conf, 0, sizeof(plain.rx_adv_conf));
     return __real_rte_eth_dev_configure(id, rx, tx, &plain);
 }

@@ -1,0 +1,225 @@
+#include "ethdev_watchdog.h"
+#include <stdio.h>
+#include <string.h>
+#include <rte_ethdev.h>
+#include <rte_mbuf.h>
+#include "clock.h"
+#include "ethdev_bond.h"
+#include "ethdev_fallback.h"
+#include "ethdev_reset.h"
+#include "log.h"
+
+#define PROBE_AFTER_US 20000
+#define EXTRA_DESCRIPTORS 2 /* that a packet with offloads may need beyond its mbufs */
+#define STALL_US 3000000ull /* longer than the second between updates of some pause counters */
+#define BACKOFF_MAX 5       /* doublings of STALL_US, for a device that resets do not help */
+#define RECURRENCE_US 120000000
+#define SAMPLE_US 1000000
+#define UNSENT_PACKETS_MIN 8
+#define ERROR_SAMPLES 3
+
+/* ---- the lcore ---- */
+
+enum probe_result { PROBE_TAKES_NOTHING, PROBE_TAKES_SOME, PROBE_HAS_ROOM };
+
+/* The ring had room for the packet if it takes at least its bytes and its descriptors. The peer
+ * discards the duplicates. */
+static enum probe_result device_probe(struct ethdev_queue *q, uint16_t device,
+                                      const struct rte_mbuf *packet)
+{
+    unsigned mbufs = 0;
+    while (ethdev_plain_send(q, device, packet, &mbufs))
+        if (mbufs >= (unsigned)packet->nb_segs + EXTRA_DESCRIPTORS)
+            return PROBE_HAS_ROOM;
+    return mbufs > 0 ? PROBE_TAKES_SOME : PROBE_TAKES_NOTHING;
+}
+
+/* Returns the devices that carry traffic, as a mask of members. A single device is member 0. */
+static unsigned devices_active(const struct ethdev_port *port)
+{
+    unsigned mask = port->bond == NULL;
+    for (int i = 0; port->bond != NULL && i < PORT_BOND_MEMBERS; i++)
+        if (__atomic_load_n(&port->bond->member[i].state, __ATOMIC_RELAXED) == PORT_MEMBER_ACTIVE)
+            mask |= 1u << i;
+    return mask;
+}
+
+static uint16_t device_id(const struct ethdev_port *port, int member)
+{
+    return port->bond == NULL ? port->port_id : port->bond->member[member].port->port_id;
+}
+
+/* The lcore does not wait for the lock, because the next probe reports again. */
+static void stall_report(struct ethdev_queue *q, const struct rte_mbuf *packet, unsigned devices,
+                         uint64_t now_us)
+{
+    struct ethdev_watchdog *w = &q->port->watchdog;
+    char shape[ETHDEV_SHAPE_SIZE];
+    if (q->stalled_since_us == 0)
+        q->stalled_since_us = now_us;
+    ethdev_packet_describe(packet, shape);
+    if (pthread_mutex_trylock(&w->lock) != 0)
+        return;
+    if (w->report.devices == 0 || now_us - q->stalled_since_us > w->report.duration_us) {
+        w->report.devices = devices;
+        w->report.duration_us = now_us - q->stalled_since_us;
+        snprintf(w->report.text, sizeof(w->report.text),
+                 "TX queue %u is stalled, and does not take its next packet (%s)", q->base.id,
+                 shape);
+    }
+    pthread_mutex_unlock(&w->lock);
+}
+
+static void queue_probe(struct ethdev_queue *q, struct rte_mbuf *packet, uint64_t now_us)
+{
+    struct ethdev_port *port = q->port;
+    unsigned active = devices_active(port), stalled = 0;
+    bool has_room = active != 0;
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
+        if (!(active >> i & 1))
+            continue;
+        enum probe_result result = device_probe(q, device_id(port, i), packet);
+        has_room &= result == PROBE_HAS_ROOM;
+        stalled |= result == PROBE_TAKES_NOTHING ? 1u << i : 0;
+    }
+    if (stalled != 0)
+        stall_report(q, packet, stalled, now_us);
+    else
+        q->stalled_since_us = 0;
+    /* The ring may have drained just before the probe. */
+    if (has_room && rte_eth_tx_burst(port->port_id, q->base.id, &packet, 1) == 1)
+        return;
+    if (has_room && ethdev_fallback_blame(q, packet))
+        __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
+    q->stage.offload.dropped += !has_room;
+    rte_pktmbuf_free(packet);
+}
+
+bool ethdev_watchdog_blocked(struct ethdev_queue *q, struct rte_mbuf *packet)
+{
+    if (q->port->kind->vdev != NULL)
+        return false; /* the peer or the kernel sets the pace */
+    if (ethdev_fallback_covers(q, packet)) {
+        ethdev_fallback_resend(q, packet);
+        return true;
+    }
+    uint64_t now_us = clock_now_us();
+    if (q->tx_packets != q->blocked_at_packets || q->blocked_since_us == 0 ||
+        !__atomic_load_n(&q->base.link_up, __ATOMIC_RELAXED)) {
+        q->blocked_at_packets = q->tx_packets;
+        q->blocked_since_us = now_us;
+        q->stalled_since_us = 0;
+    }
+    if (now_us - q->blocked_since_us < PROBE_AFTER_US)
+        return false;
+    queue_probe(q, packet, now_us);
+    q->blocked_since_us = clock_now_us();
+    return true;
+}
+
+/* ---- the monitor thread ---- */
+
+static void pause_counter_add(void *sum, const char *name, uint64_t value)
+{
+    if (strncmp(name, "rx_", 3) == 0 &&
+        (strstr(name, "xoff") || strstr(name, "pause") || strstr(name, "pfc")))
+        *(uint64_t *)sum += value;
+}
+
+static uint64_t pause_frames_read(const struct ethdev_port *port)
+{
+    uint64_t sum = 0;
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++)
+        if (devices_active(port) >> i & 1)
+            ethdev_xstats_each(device_id(port, i), pause_counter_add, &sum);
+    return sum;
+}
+
+/* Some drivers free a TSO packet that they cannot send, and count only an error. */
+static void errors_follow(struct ethdev_port *port, uint64_t errors)
+{
+    struct ethdev_watchdog *w = &port->watchdog;
+    w->error_samples = errors > w->errors ? w->error_samples + 1 : 0;
+    w->errors = errors;
+    if (w->error_samples == ERROR_SAMPLES && (port->tx_offloads & RTE_ETH_TX_OFFLOAD_TCP_TSO))
+        (void)ethdev_fallback_set(port, OFFLOAD_TSO, "the driver keeps reporting TX errors");
+}
+
+/* Adds a report if the driver takes packets that the device does not send. Counters that have never
+ * advanced prove nothing, and others get twice the time, because they may be updated rarely. */
+static void counters_follow(struct ethdev_port *port, struct ethdev_stall *stall, uint64_t now_us)
+{
+    struct ethdev_watchdog *w = &port->watchdog;
+    struct rte_eth_stats stats;
+    uint64_t taken = 0;
+    for (int i = 0; i < port->queue_count; i++)
+        taken += __atomic_load_n(&port->queue[i].tx_packets, __ATOMIC_RELAXED);
+    if (now_us < w->sample_due_us || taken == w->taken)
+        return;
+    w->sample_due_us = now_us + SAMPLE_US;
+    if (rte_eth_stats_get(port->port_id, &stats) != 0)
+        return;
+    errors_follow(port, stats.oerrors);
+    if (stats.opackets + stats.oerrors != w->counted || stats.opackets == 0) {
+        w->counted = stats.opackets + stats.oerrors;
+        w->taken = taken;
+        w->unsent_since_us = 0;
+    }
+    if (taken - w->taken < UNSENT_PACKETS_MIN)
+        return;
+    if (w->unsent_since_us == 0)
+        w->unsent_since_us = now_us;
+    if (stall->devices != 0)
+        return;
+    stall->devices = devices_active(port);
+    stall->duration_us = (now_us - w->unsent_since_us) / 2;
+    snprintf(stall->text, sizeof(stall->text),
+             "the device is stalled, and has sent none of the last %lu packets", taken - w->taken);
+}
+
+/* If a reset has not helped, an offload may be what hangs the device. */
+static void recover(struct ethdev_port *port, const struct ethdev_stall *stall, uint64_t now_us)
+{
+    struct ethdev_watchdog *w = &port->watchdog;
+    bool recurs = w->recent_stalls++ > 0;
+    w->last_stall_us = now_us;
+    __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
+    log_warning("port %s: %s", port->info.name, stall->text);
+    if (recurs && port->bond != NULL && ethdev_bond_retire(port, stall->devices))
+        return;
+    if (recurs)
+        (void)ethdev_fallback_set(port, OFFLOAD_ALL, "the device has stalled again");
+    ethdev_reset(port, stall->devices, recurs);
+}
+
+void ethdev_watchdog_poll(struct ethdev_port *port)
+{
+    struct ethdev_watchdog *w = &port->watchdog;
+    uint64_t now_us = clock_now_us();
+    pthread_mutex_lock(&w->lock);
+    struct ethdev_stall stall = w->report;
+    w->report.devices = 0;
+    pthread_mutex_unlock(&w->lock);
+    if (__atomic_load_n(&port->link, __ATOMIC_RELAXED) <= 0) {
+        w->excused_us = now_us;
+        w->counted = w->error_samples = 0; /* the next sample starts afresh */
+        return;
+    }
+    counters_follow(port, &stall, now_us);
+    stall.devices &= devices_active(port);
+    if (stall.devices == 0)
+        return;
+    uint64_t pause_frames = pause_frames_read(port);
+    if (pause_frames != w->pause_frames)
+        w->excused_us = now_us;
+    w->pause_frames = pause_frames;
+    if (now_us - w->last_stall_us > RECURRENCE_US + (STALL_US << BACKOFF_MAX))
+        w->recent_stalls = 0;
+    unsigned doublings = w->recent_stalls > 1 ? w->recent_stalls - 1 : 0;
+    uint64_t timeout_us = STALL_US << (doublings < BACKOFF_MAX ? doublings : BACKOFF_MAX);
+    if (stall.duration_us < timeout_us || now_us - w->excused_us < timeout_us)
+        return;
+    recover(port, &stall, now_us);
+    w->excused_us = clock_now_us();
+    w->counted = 0;
+}

@@ -1,0 +1,50 @@
+#include "nic_quirks.h"
+#include <string.h>
+#include <rte_ethdev.h>
+#include "check.h"
+#include "offload.h"
+
+static const struct {
+    const char *driver; /* a prefix */
+    struct nic_quirks quirks;
+} table[] = {
+    {"mlx5", {.fixed_rx_chains = true}},
+    /* All queues of a BCM575xx share one interrupt, and the driver does not reveal the chip. */
+    {"net_bnxt", {.unreliable_interrupts = true}},
+    /* One interrupt serves RX, link changes and everything else. */
+    {"net_e1000_em", {.unreliable_interrupts = true}},
+    /* It advertises an offload that the device has for either IP family. */
+    {"net_ena", {.refused = OFFLOAD_TSO6 | OFFLOAD_CHECKSUM6}},
+    /* In the QPL format, a TSO packet that does not fit leaks FIFO space. In the RDA format, the
+     * first mbuf of a chain is sent with the wrong length. The driver does not reveal its format.
+     */
+    {"net_gve", {.broken_tx_offloads = RTE_ETH_TX_OFFLOAD_TCP_TSO | RTE_ETH_TX_OFFLOAD_MULTI_SEGS}},
+    /* Queues may share an interrupt, so disabling it for one disables it for all. While it is
+     * disabled, the device may also hold back a frame until three more arrive. */
+    {"net_i40e", {.unreliable_interrupts = true}},
+    {"net_iavf", {.unreliable_interrupts = true}},
+    {"net_ice", {.unreliable_interrupts = true}},
+    {"net_ixgbe", {.interrupt_queues = 16}},
+    /* A packet may span 32 pages. The driver needs one of them, and an mbuf may span two. */
+    {"net_netvsc", {.tx_segments = 15}},
+};
+
+static uint16_t stricter(uint16_t a, uint16_t b)
+{
+    return a == 0 || (b != 0 && b < a) ? b : a;
+}
+
+void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
+{
+    for (size_t i = 0; i < count_of(table); i++) {
+        const struct nic_quirks *more = &table[i].quirks;
+        if (strncmp(driver, table[i].driver, strlen(table[i].driver)) != 0)
+            continue;
+        quirks->broken_tx_offloads |= more->broken_tx_offloads;
+        quirks->refused |= more->refused;
+        quirks->tx_segments = stricter(quirks->tx_segments, more->tx_segments);
+        quirks->interrupt_queues = stricter(quirks->interrupt_queues, more->interrupt_queues);
+        quirks->unreliable_interrupts |= more->unreliable_interrupts;
+        quirks->fixed_rx_chains |= more->fixed_rx_chains;
+    }
+}
