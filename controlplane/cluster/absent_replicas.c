@@ -9,12 +9,12 @@
 #define REMIND_US SECOND
 #define OFFSET_AGE_US (200 * MS) /* this node's own offset is reported only every 100 ms */
 
-static void send_one(struct cluster *c, const struct cluster_node *to, enum absent_message type,
+static void send_one(struct cluster *c, const struct cluster_node *to, enum cluster_message type,
                      const struct cluster_node *n)
 {
     char text[21 + BUS_NAME_SIZE + 1];
     snprintf(text, sizeof(text), "%" PRIu64 " %s", n->handover.absent.round, n->id);
-    handover_send(c, to, type, slice_str(text));
+    cluster_message_send(c, to, type, slice_str(text));
 }
 
 static void mark(struct cluster *c, struct cluster_node *n, uint64_t round)
@@ -138,7 +138,7 @@ static void list_send(struct cluster *c)
         const struct cluster_node *n = c->nodes[i];
         if (n != c->self && !n->handover.absent.listed &&
             n->handover.absent.saved_round != set->round)
-            handover_send(c, n, ABSENT_MARK, slice_from(text.data, text.len));
+            cluster_message_send(c, n, ABSENT_MARK, slice_from(text.data, text.len));
     }
     free(text.data);
 }
@@ -200,7 +200,7 @@ static void list_acknowledge(struct cluster *c, struct cluster_node *primary)
     if (c->handovers.absences.ticket > c->ticket_durable)
         return;
     snprintf(text, sizeof(text), "%" PRIu64, primary->handover.absent.owed_round);
-    handover_send(c, primary, ABSENT_MARKED, slice_str(text));
+    cluster_message_send(c, primary, ABSENT_MARKED, slice_str(text));
     primary->handover.absent.owed_round = 0;
 }
 
@@ -258,8 +258,7 @@ void absent_message_take(struct cluster *c, struct cluster_node *sender,
     struct slice rest = m->module.payload;
     uint8_t type = m->module.type;
     uint64_t round;
-    if (type < ABSENT_MARK || type > ABSENT_UNMARK ||
-        !parse_u64(handover_field_take(&rest, ' '), &round) ||
+    if (!parse_u64(handover_field_take(&rest, ' '), &round) ||
         (type != ABSENT_MARKED && m->header.replica_of) ||
         (type == ABSENT_MARK && may_be_replaced(c, sender)))
         return;

@@ -7,16 +7,9 @@
  * replica has the records and the data again, its primary removes the mark. */
 #pragma once
 #include "cluster.h"
+#include "cluster_messages.h"
 
 struct cluster_node;
-
-/* Further message types of HANDOVER_MODULE_ID. The payload is a round and node IDs, separated by
- * spaces. A primary starts a new round whenever it adds a replica to its list. */
-enum absent_message {
-    ABSENT_MARK = 8, /* a primary to all nodes: its whole list */
-    ABSENT_MARKED,   /* to the primary: no ID once its list is saved, or one reachable replica */
-    ABSENT_UNMARK,   /* the primary to all nodes: removes a mark of this round */
-};
 
 /* Of this node. */
 struct absences {
@@ -45,6 +38,5 @@ bool absent_excused(const struct cluster *c, const struct cluster_node *n);
 void absent_need(struct cluster *c);
 /* This node's role or shard has changed. */
 void absent_role_changed(struct cluster *c);
-void absent_message_take(struct cluster *c, struct cluster_node *sender,
-                         const struct bus_message *m);
+cluster_message_handler absent_message_take;
 void absent_advance(struct cluster *c);

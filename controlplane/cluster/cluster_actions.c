@@ -112,6 +112,16 @@ void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluste
     frame->refs++;
 }
 
+void cluster_message_send(struct cluster *c, const struct cluster_node *to,
+                          enum cluster_message type, struct slice payload)
+{
+    if (!to->link || !to->link->up || to->handover.unable)
+        return;
+    struct cluster_frame *frame = cluster_build_module(c, type, payload);
+    cluster_send(c, to->link->id, frame);
+    cluster_frame_put(frame);
+}
+
 void cluster_held_release(struct cluster *c)
 {
     uint32_t kept = 0;

@@ -117,12 +117,12 @@ struct cluster_frame *cluster_build_update(struct cluster *c, const struct clust
     return frame_end(frame, &w);
 }
 
-struct cluster_frame *cluster_build_module(struct cluster *c, uint64_t id, uint8_t type,
+struct cluster_frame *cluster_build_module(struct cluster *c, enum cluster_message type,
                                            struct slice payload)
 {
     struct bus_writer w;
     struct cluster_frame *frame = frame_begin(c, &w, bus_module_size(payload), BUS_MODULE, 0);
-    bus_write_module(&w, id, type, payload);
+    bus_write_module(&w, CLUSTER_MODULE_ID, (uint8_t)type, payload);
     return frame_end(frame, &w);
 }
 

@@ -57,5 +57,5 @@ void election_withdraw(struct cluster *c, uint64_t epoch)
     snprintf(text, sizeof(text), "%" PRIu64, epoch);
     for (uint32_t i = 0; i < c->node_count; i++)
         if (node_votes(c->nodes[i]) && c->nodes[i]->election.concurrent)
-            handover_send(c, c->nodes[i], ELECTION_WITHDRAW, slice_str(text));
+            cluster_message_send(c, c->nodes[i], ELECTION_WITHDRAW, slice_str(text));
 }

@@ -21,15 +21,14 @@ void diverged_tick(struct cluster *c)
         bool found = scrub_has_found(c, n);
         n->election.diverged_us = found ? c->now_us : 0;
         for (uint32_t j = 0; found && (to = cluster_replica_next(c, c->self, &j));)
-            handover_send(c, to, ELECTION_DIVERGED, slice_from(n->id, BUS_NAME_SIZE));
+            cluster_message_send(c, to, ELECTION_DIVERGED, slice_from(n->id, BUS_NAME_SIZE));
     }
 }
 
-void diverged_message_take(struct cluster *c, const struct cluster_node *sender,
+void diverged_message_take(struct cluster *c, struct cluster_node *sender,
                            const struct bus_message *m)
 {
-    if (m->light || m->module.id != HANDOVER_MODULE_ID || m->module.type != ELECTION_DIVERGED ||
-        sender != c->self->primary || m->module.payload.len != BUS_NAME_SIZE)
+    if (sender != c->self->primary || m->module.payload.len != BUS_NAME_SIZE)
         return;
     struct cluster_node *n = cluster_node_find(c, m->module.payload.data);
     if (n)

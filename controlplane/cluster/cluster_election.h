@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "cluster.h"
+#include "cluster_messages.h"
 
 struct cluster_node;
 struct cluster_link;
@@ -37,11 +38,6 @@ enum pause_state {
     PAUSE_ENDING,   /* we are a primary no more: UNPAUSE when every lcore knows it */
 };
 
-/* The module message (slot_handover.h) by which a candidate gives back its votes. Its payload is
- * the election's epoch. */
-#define ELECTION_WITHDRAW 24
-/* The module message by which a primary names one of its replicas as diverged, to all of them. */
-#define ELECTION_DIVERGED 25
 #define ELECTION_VOTES_KEPT 64
 
 /* A vote that this node has given since it started. */
@@ -153,8 +149,7 @@ void election_validate(const struct cluster *c);
 bool election_may_be_succeeded(const struct cluster *c);
 void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
                               const struct bus_message *m);
-void election_on_module(struct cluster *c, const struct cluster_node *sender,
-                        const struct bus_message *m);
+cluster_message_handler election_withdraw_take;
 /* Frees the votes. From now on this node votes only in epochs after c->last_vote_epoch. */
 void election_votes_forget(struct cluster *c);
 
@@ -209,8 +204,7 @@ void manual_on_settled(struct cluster *c);
 
 /* cluster_diverged.c */
 void diverged_tick(struct cluster *c);
-void diverged_message_take(struct cluster *c, const struct cluster_node *sender,
-                           const struct bus_message *m);
+cluster_message_handler diverged_message_take;
 /* Returns true if the replica n of this shard had diverged when its primary was last heard. */
 bool diverged_is(const struct cluster *c, const struct cluster_node *n);
 

@@ -159,6 +159,21 @@ static void publish_take(struct cluster *c, const struct bus_message *m)
     action->deliver.sharded = m->header.type == BUS_PUBLISHSHARD;
 }
 
+static void module_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
+{
+    switch (m->module.type) {
+#define ROW(name, call)                                                 \
+    case name: {                                                        \
+        _Static_assert(name <= UINT8_MAX, #name " must fit in a byte"); \
+        call;                                                           \
+        break;                                                          \
+    }
+#define MESSAGE(name, number, handler) ROW(name, handler(c, sender, m))
+#define SYNC_MESSAGE(name, number, handler) ROW(name, sync_message_take(c, sender, m, handler))
+#include "cluster_messages.def"
+    }
+}
+
 static void type_take(struct cluster *c, struct cluster_node *sender,
                       const struct cluster_event_frame *event)
 {
@@ -188,11 +203,8 @@ static void type_take(struct cluster *c, struct cluster_node *sender,
         election_on_mfstart(c, sender, event->link);
         break;
     case BUS_MODULE:
-        handover_message_take(c, sender, m);
-        election_on_module(c, sender, m);
-        diverged_message_take(c, sender, m);
-        open_slots_message_take(c, sender, m);
-        sync_message_take(c, sender, m);
+        if (!m->light && m->module.id == CLUSTER_MODULE_ID)
+            module_take(c, sender, m);
         break;
     default:
         break;

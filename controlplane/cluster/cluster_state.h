@@ -314,6 +314,9 @@ void cluster_send(struct cluster *c, cluster_link_id link, struct cluster_frame 
 /* Once ticket is durable; dropped when the link ends or the disk fails before. */
 void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluster_frame *frame,
                           uint64_t ticket);
+/* Sends one of cluster_messages.def, unless the link is down or the node is not a slotwire node. */
+void cluster_message_send(struct cluster *c, const struct cluster_node *to,
+                          enum cluster_message type, struct slice payload);
 void cluster_held_release(struct cluster *c);
 void cluster_held_drop(struct cluster *c);
 void cluster_held_drop_link(struct cluster *c, cluster_link_id link);
@@ -485,7 +488,7 @@ struct cluster_frame *cluster_build_plain(struct cluster *c, unsigned type, unsi
 struct cluster_frame *cluster_build_vote(struct cluster *c, uint64_t epoch);
 struct cluster_frame *cluster_build_fail(struct cluster *c, const struct cluster_node *failed);
 struct cluster_frame *cluster_build_update(struct cluster *c, const struct cluster_node *about);
-struct cluster_frame *cluster_build_module(struct cluster *c, uint64_t id, uint8_t type,
+struct cluster_frame *cluster_build_module(struct cluster *c, enum cluster_message type,
                                            struct slice payload);
 /* Returns NULL if memory is short. */
 struct cluster_frame *cluster_build_publish(struct cluster *c, const struct cluster_publish *p);

@@ -213,12 +213,11 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     denial_log(c, sender, h->current_epoch, obstacle);
 }
 
-void election_on_module(struct cluster *c, const struct cluster_node *sender,
-                        const struct bus_message *m)
+void election_withdraw_take(struct cluster *c, struct cluster_node *sender,
+                            const struct bus_message *m)
 {
     uint64_t epoch;
-    if (m->light || m->module.id != HANDOVER_MODULE_ID || m->module.type != ELECTION_WITHDRAW ||
-        !sender->primary || !parse_u64(m->module.payload, &epoch))
+    if (!sender->primary || !parse_u64(m->module.payload, &epoch))
         return;
     struct election_node *shard = &sender->primary->election;
     if (strcmp(shard->voted_for, sender->id) == 0 && shard->voted_epoch <= epoch)

@@ -12,14 +12,11 @@
 #define SOURCES_US (60 * SECOND) /* plus the node timeouts that a slow failover can take */
 #define SOURCES_TIMEOUTS 10
 
-static void send_text(struct cluster *c, const struct cluster_node *to,
-                      enum open_slots_message type, struct slice text)
+static void send_text(struct cluster *c, const struct cluster_node *to, enum cluster_message type,
+                      struct slice text)
 {
-    if (!to->handover.able || !to->link || !to->link->up)
-        return;
-    struct cluster_frame *frame = cluster_build_module(c, HANDOVER_MODULE_ID, (uint8_t)type, text);
-    cluster_send(c, to->link->id, frame);
-    cluster_frame_put(frame);
+    if (to->handover.able)
+        cluster_message_send(c, to, type, text);
 }
 
 /* ---- the primary ---- */
@@ -322,9 +319,7 @@ void open_slots_message_take(struct cluster *c, struct cluster_node *sender,
     struct slice rest = m->module.payload;
     uint64_t incarnation, version;
     bool set = m->module.type == OPEN_SLOTS_SET;
-    if (m->module.id != HANDOVER_MODULE_ID || m->light ||
-        (!set && m->module.type != OPEN_SLOTS_ACK) ||
-        !parse_u64(handover_field_take(&rest, ' '), &incarnation) ||
+    if (!parse_u64(handover_field_take(&rest, ' '), &incarnation) ||
         !parse_u64(handover_field_take(&rest, ' '), &version))
         return;
     if (set && sender == c->self->primary && !m->header.replica_of)

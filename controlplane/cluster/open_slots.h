@@ -6,14 +6,9 @@
  * the former primary by the new one. */
 #pragma once
 #include "cluster.h"
+#include "cluster_messages.h"
 
 struct cluster_node;
-
-/* Further message types of HANDOVER_MODULE_ID. Their payload is words, separated by spaces. */
-enum open_slots_message {
-    OPEN_SLOTS_SET = 16, /* to replicas: incarnation, version, and FIRST:LAST:to|from:NODE each */
-    OPEN_SLOTS_ACK,      /* to the primary: incarnation and version */
-};
 
 #define OPEN_SLOTS_RANGES_MAX 1024 /* further ranges are not mirrored */
 #define OPEN_SLOTS_WAIT_MS 1000
@@ -62,8 +57,7 @@ void open_slots_imported(struct cluster *c, unsigned slot);
  * end. The slot must then be imported again, because its only keys are here. */
 bool open_slots_reclaimed(const struct cluster *c, unsigned slot,
                           const struct cluster_node *claimant);
-void open_slots_message_take(struct cluster *c, struct cluster_node *sender,
-                             const struct bus_message *m);
+cluster_message_handler open_slots_message_take;
 /* Called in each step, before and after cluster_self_flush() respectively. */
 void open_slots_advance(struct cluster *c);
 void open_slots_send(struct cluster *c);

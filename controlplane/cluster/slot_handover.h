@@ -22,20 +22,8 @@
 
 struct cluster_node;
 
-/* The module ID in bus messages of type MODULE, which other servers ignore. It reads the same in
- * both byte orders. */
-#define HANDOVER_MODULE_ID UINT64_C(0x736c6f74746f6c73)
-
 /* A replica with one of these flags is declared absent. NOADDR: another node has its address. */
 #define HANDOVER_EXCUSED (BUS_NODE_FAIL | BUS_NODE_NOADDR)
-
-/* The module message types. Their payload is words, separated by spaces. */
-enum handover_message {
-    HANDOVER_RECORDS = 1, /* primary to its shard: incarnation, version, time, records */
-    HANDOVER_ACK,         /* replica to primary: the head of RECORDS, led_epoch, offset_end */
-    HANDOVER_ASK,         /* to the nodes of the other shard: the job's name */
-    HANDOVER_ANSWER,      /* the job's name; the header shows the outcome, which is final */
-};
 
 struct handover {
     struct handover *next;
@@ -161,17 +149,14 @@ bool handover_has_acknowledged(const struct cluster *c, const struct cluster_nod
 void handover_candidate_note(struct cluster_node *n);
 /* Sends the records for another second, even if there are none. */
 void handover_keep_sending(struct cluster *c);
-/* Sends a message of HANDOVER_MODULE_ID, if the node takes part and its link is up. */
-void handover_send(struct cluster *c, const struct cluster_node *to, unsigned type,
-                   struct slice text);
 /* Returns the ID of a node of this shard that has yet to acknowledge the records, or NULL. */
 const char *handover_laggard(const struct cluster *c);
 bool handover_confirmed(const struct cluster *c);
 /* The set has changed, or must be confirmed again. */
 void handover_changed(struct cluster *c);
 /* Sends ASK or ANSWER to the nodes of the record's other shard. */
-void handover_tell_peers(struct cluster *c, enum handover_message type,
+void handover_tell_peers(struct cluster *c, enum cluster_message type,
                          const struct handover_record *record);
 void handover_mirror(struct cluster *c);
-void handover_message_take(struct cluster *c, struct cluster_node *sender,
-                           const struct bus_message *m);
+cluster_message_handler handover_records_take, handover_ack_take, handover_ask_take,
+    handover_answer_take;

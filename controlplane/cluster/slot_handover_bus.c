@@ -134,22 +134,12 @@ bool handover_confirmed(const struct cluster *c)
 
 /* ---- sending ---- */
 
-void handover_send(struct cluster *c, const struct cluster_node *to, unsigned type,
-                   struct slice text)
-{
-    if (!to->link || !to->link->up || to->handover.unable)
-        return;
-    struct cluster_frame *frame = cluster_build_module(c, HANDOVER_MODULE_ID, (uint8_t)type, text);
-    cluster_send(c, to->link->id, frame);
-    cluster_frame_put(frame);
-}
-
-void handover_tell_peers(struct cluster *c, enum handover_message type,
+void handover_tell_peers(struct cluster *c, enum cluster_message type,
                          const struct handover_record *record)
 {
     for (uint32_t i = 0; i < c->node_count; i++)
         if (c->nodes[i] != c->self && in_shard(c->nodes[i], record->peer_shard))
-            handover_send(c, c->nodes[i], type, slice_str(record->name));
+            cluster_message_send(c, c->nodes[i], type, slice_str(record->name));
 }
 
 void handover_keep_sending(struct cluster *c)
@@ -190,7 +180,7 @@ static void records_send(struct cluster *c)
     }
     for (uint32_t i = 0; i < c->node_count && !text.failed; i++)
         if (handover_is_member(c, c->nodes[i]))
-            handover_send(c, c->nodes[i], HANDOVER_RECORDS, slice_from(text.data, text.len));
+            cluster_message_send(c, c->nodes[i], HANDOVER_RECORDS, slice_from(text.data, text.len));
     free(text.data);
 }
 
@@ -252,7 +242,7 @@ static void acknowledge(struct cluster *c)
     snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
              set->incarnation, set->version, set->owed_us, led_epoch,
              c->replication.link_up && c->replication.synced ? c->replication.offset + 1 : 0);
-    handover_send(c, c->self->primary, HANDOVER_ACK, slice_str(text));
+    cluster_message_send(c, c->self->primary, HANDOVER_ACK, slice_str(text));
     set->owed_us = 0;
 }
 
@@ -278,7 +268,7 @@ void handover_mirror(struct cluster *c)
         if (cluster_sync_on(c) ? c->sync.phase == SYNC_LEADING : handover_leads(c))
             records_send(c);
         else if (c->self->primary)
-            handover_send(c, c->self->primary, HANDOVER_ACK, slice_str("0 0 0 0"));
+            cluster_message_send(c, c->self->primary, HANDOVER_ACK, slice_str("0 0 0 0"));
         set->send_us = c->now_us + (c->self->primary ? REMIND_US : RESEND_US);
     }
     slot_jobs_due(c, set->send_us);
@@ -367,8 +357,8 @@ static bool records_adopt(struct cluster *c, struct slice text)
     return true;
 }
 
-static void records_take(struct cluster *c, struct cluster_node *sender,
-                         const struct bus_message *m)
+void handover_records_take(struct cluster *c, struct cluster_node *sender,
+                           const struct bus_message *m)
 {
     struct handovers *set = &c->handovers;
     struct slice rest = m->module.payload;
@@ -397,8 +387,9 @@ static void records_take(struct cluster *c, struct cluster_node *sender,
     set->owed_us = stamp.sent_us;
 }
 
-static void ack_take(struct cluster *c, struct cluster_node *sender, struct slice text)
+void handover_ack_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
 {
+    struct slice text = m->module.payload;
     struct stamp stamp;
     uint64_t led_epoch;
     if (!node_is_primary(c->self) || !stamp_parse(&text, &stamp) ||
@@ -415,9 +406,19 @@ static void ack_take(struct cluster *c, struct cluster_node *sender, struct slic
     }
 }
 
-/* Answers once the outcome for this shard is final and shows in our headers. */
-static void ask_take(struct cluster *c, const struct cluster_node *sender, const char *name)
+/* Returns the job's name in a primary's ASK or ANSWER, or NULL if the message is invalid. */
+static const char *job_name(const struct bus_message *m)
 {
+    bool valid = m->module.payload.len == BUS_NAME_SIZE && !m->header.replica_of;
+    return valid ? (const char *)m->module.payload.data : NULL;
+}
+
+/* Answers once the outcome for this shard is final and shows in our headers. */
+void handover_ask_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
+{
+    const char *name = job_name(m);
+    if (!name)
+        return;
     if (!node_is_primary(c->self)) {
         c->handovers.asked_us = c->now_us;
         return;
@@ -430,24 +431,12 @@ static void ask_take(struct cluster *c, const struct cluster_node *sender, const
         c->shown.generation != c->generation || !handover_confirmed(c))
         return;
     sync_record_tell(c, sender, c->self); /* a target waits for one that omits the slots */
-    handover_send(c, sender, HANDOVER_ANSWER, slice_from(name, BUS_NAME_SIZE));
+    cluster_message_send(c, sender, HANDOVER_ANSWER, slice_from(name, BUS_NAME_SIZE));
 }
 
-void handover_message_take(struct cluster *c, struct cluster_node *sender,
-                           const struct bus_message *m)
+void handover_answer_take(struct cluster *c, struct cluster_node *sender,
+                          const struct bus_message *m)
 {
-    struct slice text = m->module.payload;
-    if (m->module.id != HANDOVER_MODULE_ID || m->light)
-        return;
-    bool named = text.len == BUS_NAME_SIZE && !m->header.replica_of;
-    if (m->module.type == HANDOVER_RECORDS)
-        records_take(c, sender, m);
-    else if (m->module.type == HANDOVER_ACK)
-        ack_take(c, sender, text);
-    else if (m->module.type == HANDOVER_ASK && named)
-        ask_take(c, sender, (const char *)text.data);
-    else if (m->module.type == HANDOVER_ANSWER && named && handover_leads(c))
-        handover_answered(c, sender, &m->header, (const char *)text.data);
-    else
-        absent_message_take(c, sender, m);
+    if (job_name(m) && handover_leads(c))
+        handover_answered(c, sender, &m->header, job_name(m));
 }

@@ -508,8 +508,8 @@ static void a_node_in_its_handshake_is_not_marked(void **state)
         if (!node_has(voter->nodes[i], BUS_NODE_HANDSHAKE))
             continue;
         snprintf(text, sizeof(text), "1 %s", voter->nodes[i]->id);
-        struct cluster_frame *frame = cluster_build_module(
-            test_net_node(net, 0), HANDOVER_MODULE_ID, ABSENT_MARK, slice_str(text));
+        struct cluster_frame *frame =
+            cluster_build_module(test_net_node(net, 0), ABSENT_MARK, slice_str(text));
         assert_true(test_net_inject(net, 0, 1, slice_from(frame->bytes, frame->len)));
         cluster_frame_put(frame);
     }

@@ -161,13 +161,22 @@ struct sync_peer {
 /* ---- sync.c: what the core calls ---- */
 /* Runs in every step, before the view is built. timed: the event was not a bus message. */
 void sync_advance(struct cluster *c, bool timed);
-void sync_message_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m);
 void sync_on_replication(struct cluster *c, const struct cluster_replication *replication);
 /* This node's role or primary has changed. */
 void sync_on_role(struct cluster *c);
 /* CLUSTER RESET. A node that keeps its ID keeps its registers. */
 void sync_reset(struct cluster *c, bool hard);
 void sync_validate(const struct cluster *c);
+
+/* ---- sync_bus.c, and the handlers that cluster_messages.def names ---- */
+typedef void sync_message_handler(struct cluster *c, struct cluster_node *sender,
+                                  const struct sync_message *m);
+/* Parses and checks the payload, learns the record in it, and calls the handler. */
+void sync_message_take(struct cluster *c, struct cluster_node *sender,
+                       const struct bus_message *bus, sync_message_handler *handler);
+/* sync_witness_take() also answers this node's own PREPARE or STORE. */
+sync_message_handler sync_witness_take, sync_answer_take, sync_lease_take, sync_lease_ack_take,
+    sync_release_take, sync_spread_take, sync_spread_ack_take, sync_yield_take;
 
 /* ---- sync_status.c: queries for the rest of the state machine ---- */
 /* Returns true if the mode is on in this node's shard, or this primary is configured for it. */

@@ -1,16 +1,16 @@
-/* Sends and dispatches the bus messages of synchronous replication. */
+/* Sends and receives the bus messages of synchronous replication. */
 #include <stdlib.h>
 #include "nodes_conf.h"
 #include "sync_private.h"
 
-struct sync_message sync_message_of(const struct cluster *c, enum sync_message_type type)
+struct sync_message sync_message_of(const struct cluster *c, enum cluster_message type)
 {
     struct sync_message m = {.type = type, .term = c->sync.term};
     memcpy(m.shard, c->self->shard_id, sizeof(m.shard));
     return m;
 }
 
-struct sync_message sync_answer_to(const struct sync_message *request, enum sync_message_type type)
+struct sync_message sync_answer_to(const struct sync_message *request, enum cluster_message type)
 {
     struct sync_message m = {.type = type, .term = request->term, .sequence = request->sequence};
     memcpy(m.shard, request->shard, sizeof(m.shard));
@@ -25,8 +25,7 @@ void sync_send(struct cluster *c, const struct cluster_node *to, const struct sy
         return;
     struct nodes_text text = {0};
     sync_message_print(&text, m);
-    struct cluster_frame *frame = cluster_build_module(c, HANDOVER_MODULE_ID, (uint8_t)m->type,
-                                                       slice_from(text.data, text.len));
+    struct cluster_frame *frame = cluster_build_module(c, m->type, slice_from(text.data, text.len));
     cluster_send_durable(c, link->id, frame, ticket);
     cluster_frame_put(frame);
     free(text.data);
@@ -39,55 +38,15 @@ void sync_send_to_replicas(struct cluster *c, const struct sync_message *m)
         sync_send(c, n, m, 0);
 }
 
-static void dispatch(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
-{
-    switch (m->type) {
-    case SYNC_PREPARE:
-    case SYNC_STORE:
-        sync_witness_take(c, sender, m);
-        break;
-    case SYNC_PROMISE:
-    case SYNC_STORED:
-        sync_answer_take(c, sender, m);
-        break;
-    case SYNC_LEASE:
-        sync_lease_take(c, sender, m);
-        break;
-    case SYNC_LEASE_ACK:
-        sync_lease_ack_take(c, sender, m);
-        break;
-    case SYNC_RELEASE:
-        sync_release_take(c, sender, m);
-        break;
-    case SYNC_SPREAD:
-        sync_spread_take(c, sender, m);
-        break;
-    case SYNC_SPREAD_ACK:
-        sender->sync.spread_generation = m->sequence;
-        break;
-    case SYNC_YIELD:
-        if (sender == c->self->primary) {
-            c->sync.follow.yield_us = c->now_us;
-            c->sync.follow.unlisted = false;
-        }
-        break;
-    case SYNC_MESSAGE_END:
-        break;
-    }
-}
-
-static bool speaks_for_term(enum sync_message_type type)
+static bool speaks_for_term(enum cluster_message type)
 {
     return type == SYNC_PREPARE || type == SYNC_STORE || type == SYNC_LEASE || type == SYNC_RELEASE;
 }
 
 void sync_message_take(struct cluster *c, struct cluster_node *sender,
-                       const struct bus_message *bus)
+                       const struct bus_message *bus, sync_message_handler *handler)
 {
     struct sync_message m;
-    if (bus->module.id != HANDOVER_MODULE_ID || bus->light || bus->module.type < SYNC_PREPARE ||
-        bus->module.type >= SYNC_MESSAGE_END)
-        return;
     if (!sync_message_parse(bus->module.type, bus->module.payload, &m) ||
         (speaks_for_term(m.type) && !sync_same_id(m.term.node, sender->id))) {
         c->counts.frames_refused++;
@@ -102,6 +61,6 @@ void sync_message_take(struct cluster *c, struct cluster_node *sender,
         sync_ownership_dispute(c, sender, m.shard,
                                m.type == SYNC_STORE ? m.record.slots : bus->header.slots);
     sync_restart_check(c);
-    dispatch(c, sender, &m);
+    handler(c, sender, &m);
     c->sync.poked |= sync_same_id(m.shard, c->self->shard_id);
 }

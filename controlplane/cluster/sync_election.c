@@ -53,6 +53,14 @@ bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64
     return true;
 }
 
+void sync_yield_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
+{
+    if (sender != c->self->primary)
+        return;
+    c->sync.follow.yield_us = c->now_us;
+    c->sync.follow.unlisted = false;
+}
+
 static bool follows_outsider(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;

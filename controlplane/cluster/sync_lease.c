@@ -253,8 +253,7 @@ void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struc
 }
 
 /* The primary has ended the term for good, so every promise up to that term is void. */
-void sync_release_take(struct cluster *c, const struct cluster_node *sender,
-                       const struct sync_message *m)
+void sync_release_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m)
 {
     struct sync_follow *f = &c->sync.follow;
     const struct sync_entry *e = followed_entry(c, sender, m);

@@ -34,10 +34,10 @@ static bool wait_set_parse(struct slice rest, struct sync_message *message)
 bool sync_message_parse(unsigned type, struct slice payload, struct sync_message *message)
 {
     uint64_t flags;
-    if (type < SYNC_PREPARE || type >= SYNC_MESSAGE_END)
+    if (!cluster_message_is_sync(type))
         return false;
     memset(message, 0, sizeof(*message));
-    message->type = (enum sync_message_type)type;
+    message->type = (enum cluster_message)type;
     if (!sync_name_parse(word_take(&payload), message->shard) ||
         !sync_term_parse(word_take(&payload), &message->term) ||
         !sync_term_parse(word_take(&payload), &message->promised) ||

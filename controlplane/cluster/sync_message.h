@@ -1,5 +1,5 @@
 /* The bus messages of synchronous replication (docs/internals/sync-replication.md). They are MODULE
- * messages with HANDOVER_MODULE_ID, sent only to nodes whose headers have BUS_MFLAG_SYNC. All types
+ * messages with CLUSTER_MODULE_ID, sent only to nodes whose headers have BUS_MFLAG_SYNC. All types
  * have the same payload, and a field that a type does not use is zero:
  *
  *   SHARD TERM PROMISED VERSION SEQUENCE INCARNATION LEASE_US FLAGS WAIT_SET RECORD
@@ -10,25 +10,11 @@
  *
  * Pure functions. */
 #pragma once
+#include "cluster_messages.h"
 #include "sync_record.h"
 
-/* The module message types. */
-enum sync_message_type {
-    SYNC_PREPARE = 32, /* candidate to witness */
-    SYNC_PROMISE,      /* the answer, also a refusal */
-    SYNC_STORE,        /* primary to witness */
-    SYNC_STORED,       /* the answer, also a refusal */
-    SYNC_LEASE,        /* primary to replica */
-    SYNC_LEASE_ACK,
-    SYNC_SPREAD, /* a record, for nodes that are not witnesses */
-    SYNC_SPREAD_ACK,
-    SYNC_RELEASE, /* primary to replica: the lease has been given up */
-    SYNC_YIELD,   /* primary to replica: the sender is not a member */
-    SYNC_MESSAGE_END,
-};
-
 struct sync_message {
-    enum sync_message_type type;
+    enum cluster_message type;
     char shard[BUS_NAME_SIZE + 1];
     struct sync_term term;     /* of the request, repeated in its answer */
     struct sync_term promised; /* the highest that the sender has promised or seen */

@@ -49,19 +49,14 @@ void sync_entries_collect(struct cluster *c);
 
 /* ---- sync_bus.c ---- */
 /* Returns a message about this node's shard and term. */
-struct sync_message sync_message_of(const struct cluster *c, enum sync_message_type type);
+struct sync_message sync_message_of(const struct cluster *c, enum cluster_message type);
 /* Returns an answer that repeats what identifies the request. */
-struct sync_message sync_answer_to(const struct sync_message *request, enum sync_message_type type);
+struct sync_message sync_answer_to(const struct sync_message *request, enum cluster_message type);
 /* Sends once the save `ticket` is durable (0: now). Does nothing if `to` does not know the protocol
  * or has no link. */
 void sync_send(struct cluster *c, const struct cluster_node *to, const struct sync_message *m,
                uint64_t ticket);
 void sync_send_to_replicas(struct cluster *c, const struct sync_message *m);
-
-/* ---- sync_witness.c ---- */
-/* Answers PREPARE or STORE, which may be this node's own. */
-void sync_witness_take(struct cluster *c, struct cluster_node *sender,
-                       const struct sync_message *m);
 
 /* ---- sync_quorum.c ---- */
 struct sync_voters {
@@ -91,8 +86,6 @@ void sync_term_advance(struct cluster *c);
 void sync_term_end(struct cluster *c, uint64_t retry_after_us);
 /* Another node has reported a term above this node's. */
 void sync_term_superseded(struct cluster *c, const struct sync_term *by, uint64_t retry_after_us);
-/* Takes PROMISE or STORED. */
-void sync_answer_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
 
 /* ---- sync_members.c ---- */
 struct sync_replica *sync_replica_find(struct cluster *c, const char *id);
@@ -122,17 +115,11 @@ void sync_lease_show(struct cluster *c, const struct cluster_node *to);
 /* Gives up the term for a replica's manual failover, once the held replies have been sent. */
 void sync_lease_hand_over(struct cluster *c);
 void sync_lease_release(struct cluster *c);
-void sync_lease_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
-void sync_lease_ack_take(struct cluster *c, struct cluster_node *sender,
-                         const struct sync_message *m);
-void sync_release_take(struct cluster *c, const struct cluster_node *sender,
-                       const struct sync_message *m);
 
 /* ---- sync_spread.c ---- */
 /* This primary has a new record for all nodes. */
 void sync_spread_restart(struct cluster *c);
 void sync_spread_advance(struct cluster *c);
-void sync_spread_take(struct cluster *c, struct cluster_node *sender, const struct sync_message *m);
 
 /* Sends a record to a node whose slots may conflict with it. A node with a newer one returns that.
  */

@@ -214,3 +214,9 @@ void sync_spread_advance(struct cluster *c)
         sync_record_refresh(c, former);
     sync_entries_collect(c);
 }
+
+void sync_spread_ack_take(struct cluster *c, struct cluster_node *sender,
+                          const struct sync_message *m)
+{
+    sender->sync.spread_generation = m->sequence;
+}

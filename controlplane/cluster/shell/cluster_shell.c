@@ -7,6 +7,7 @@
 #include "check.h"
 #include "clock.h"
 #include "cluster_handover.h"
+#include "cluster_messages.h"
 #include "cluster_view_ack.h"
 #include "cluster_settings.h"
 #include "cluster_shell_private.h"
@@ -17,7 +18,6 @@
 #include "qsbr.h"
 #include "replication_cluster.h"
 #include "reserve.h"
-#include "sync_message.h"
 
 #define REPLICATION_US 100000  /* how far it is, if nothing changes */
 #define CATCH_UP_US 1000       /* while our primary's writes stand still for us */
@@ -405,8 +405,7 @@ static void catch_up(struct cluster_shell *s, const struct bus_header *h, uint64
  * promise counts from the event's time, so these messages get the current time instead. */
 static bool needs_exact_time(const struct bus_message *m)
 {
-    return m->header.type == BUS_MODULE && m->module.type >= SYNC_PREPARE &&
-           m->module.type < SYNC_MESSAGE_END;
+    return m->header.type == BUS_MODULE && cluster_message_is_sync(m->module.type);
 }
 
 static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *frame)

@@ -150,7 +150,7 @@ static void handover_write(struct world *w, struct bus_writer *writer)
         snprintf(text, sizeof(text), "%s", w->name);
     struct slice payload = slice_str(text);
     payload.len -= take(&w->in) % 4 ? 0 : take(&w->in) % payload.len;
-    bus_write_module(writer, type ? HANDOVER_MODULE_ID : 1, (uint8_t)type, payload);
+    bus_write_module(writer, type ? CLUSTER_MODULE_ID : 1, (uint8_t)type, payload);
 }
 
 static void witnesses_fill(unsigned bits, struct sync_witnesses *witnesses)
@@ -183,7 +183,7 @@ static void record_fill(struct world *w, struct sync_message *m)
 /* An answer repeats the last request, because the state ignores any other. */
 static void sync_write(struct world *w, struct bus_writer *writer, const char *sender)
 {
-    unsigned type = SYNC_PREPARE + take(&w->in) % (SYNC_MESSAGE_END - SYNC_PREPARE);
+    unsigned type = SYNC_PREPARE + take(&w->in) % (SYNC_YIELD + 1 - SYNC_PREPARE);
     unsigned bits = take(&w->in);
     struct sync_message m = {.flags = take(&w->in),
                              .term.number = 1 + take(&w->in) % 8,
@@ -204,7 +204,7 @@ static void sync_write(struct world *w, struct bus_writer *writer, const char *s
     }
     struct nodes_text text = {0};
     sync_message_print(&text, &m);
-    bus_write_module(writer, HANDOVER_MODULE_ID, (uint8_t)type, slice_from(text.data, text.len));
+    bus_write_module(writer, CLUSTER_MODULE_ID, (uint8_t)type, slice_from(text.data, text.len));
     free(text.data);
 }
 

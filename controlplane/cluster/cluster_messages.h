@@ -1,0 +1,31 @@
+/* The names of the bus messages in cluster_messages.def. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Other servers ignore MODULE messages with this ID. It reads the same in both byte orders. */
+#define CLUSTER_MODULE_ID UINT64_C(0x736c6f74746f6c73)
+
+enum cluster_message {
+#define MESSAGE(name, number, handler) name = (number),
+#define SYNC_MESSAGE MESSAGE
+#include "cluster_messages.def"
+};
+
+struct bus_message;
+struct cluster;
+struct cluster_node;
+typedef void cluster_message_handler(struct cluster *c, struct cluster_node *sender,
+                                     const struct bus_message *m);
+
+static inline bool cluster_message_is_sync(unsigned type)
+{
+    switch (type) {
+#define MESSAGE(name, number, handler)
+#define SYNC_MESSAGE(name, number, handler) case name:
+#include "cluster_messages.def"
+        return true;
+    default:
+        return false;
+    }
+}
