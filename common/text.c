@@ -6,41 +6,69 @@
 #include "check.h"
 #include "reserve.h"
 
-static void text_room(struct text *t, size_t want)
+static bool text_grow(struct text *t, size_t want, bool may_fail)
 {
+    if (may_fail && t->failed)
+        return false;
     if (t->size - t->len > want)
-        return;
+        return true;
     size_t size = t->size ? 2 * t->size : 1024;
     while (size - t->len <= want)
         size *= 2;
-    t->data = must_realloc(t->data, size);
+    char *data = may_fail ? realloc(t->data, size) : must_realloc(t->data, size);
+    if (!data) {
+        t->failed = true;
+        return false;
+    }
+    t->data = data;
     t->size = size;
+    return true;
+}
+
+bool text_try_grow(struct text *t, size_t len)
+{
+    return text_grow(t, len, true);
 }
 
 void text_append(struct text *t, const char *data, size_t len)
 {
-    text_room(t, len);
+    text_grow(t, len, false);
     if (len > 0)
         memcpy(t->data + t->len, data, len);
     t->len += len;
     t->data[t->len] = '\0';
 }
 
+static void text_vprintf(struct text *t, bool may_fail, const char *format, va_list args)
+{
+    for (size_t want = 128; text_grow(t, want, may_fail);) {
+        va_list copy;
+        va_copy(copy, args);
+        int len = vsnprintf(t->data + t->len, t->size - t->len, format, copy);
+        va_end(copy);
+        CHECK(len >= 0);
+        want = (size_t)len;
+        if (want < t->size - t->len) {
+            t->len += want;
+            return;
+        }
+    }
+}
+
 void text_printf(struct text *t, const char *format, ...)
 {
     va_list args;
-    text_room(t, 128);
     va_start(args, format);
-    int len = vsnprintf(t->data + t->len, t->size - t->len, format, args);
+    text_vprintf(t, false, format, args);
     va_end(args);
-    CHECK(len >= 0);
-    if ((size_t)len >= t->size - t->len) {
-        text_room(t, (size_t)len);
-        va_start(args, format);
-        vsnprintf(t->data + t->len, t->size - t->len, format, args);
-        va_end(args);
-    }
-    t->len += (size_t)len;
+}
+
+void text_try_printf(struct text *t, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    text_vprintf(t, true, format, args);
+    va_end(args);
 }
 
 const char *text_size(char buf[TEXT_SIZE_ROOM], unsigned long long bytes)

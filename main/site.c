@@ -17,7 +17,7 @@
 void site_info(const struct site *site, struct text *out)
 {
     const struct cluster *cluster = control_cluster(site->control);
-    struct nodes_text text = {0};
+    struct text text = {0};
     info_write_everything(&site->machine->node, clock_now_us(), out);
     if (cluster == NULL)
         return;

@@ -16,13 +16,13 @@ enum http_status site_serve_nodes(void *arg, const struct http_request *request,
 {
     const struct site *site = arg;
     const struct cluster *cluster = control_cluster(site->control);
-    struct nodes_text text = {0};
+    struct text text = {0};
     if (cluster == NULL)
         return HTTP_OK;
     cluster_print_nodes(cluster, &text);
     for (uint32_t i = 0; i < cluster->node_count; i++) {
         const struct cluster_node *node = cluster->nodes[i];
-        cluster_print(&text, "offset %s %" PRIu64 "\n", node->id, node->offset);
+        text_try_printf(&text, "offset %s %" PRIu64 "\n", node->id, node->offset);
     }
     if (!text.failed)
         text_append(body, text.data, text.len);

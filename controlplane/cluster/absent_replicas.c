@@ -124,14 +124,14 @@ static void list_extend(struct cluster *c)
 static void list_send(struct cluster *c)
 {
     struct absences *set = &c->handovers.absences;
-    struct nodes_text text = {0};
+    struct text text = {0};
     bool listed = false;
     set->send_us = c->now_us + RESEND_US;
-    cluster_print(&text, "%" PRIu64, set->round);
+    text_try_printf(&text, "%" PRIu64, set->round);
     for (uint32_t i = 0; i < c->node_count; i++) {
         if (!c->nodes[i]->handover.absent.listed)
             continue;
-        cluster_print(&text, " %s", c->nodes[i]->id);
+        text_try_printf(&text, " %s", c->nodes[i]->id);
         listed = true;
     }
     for (uint32_t i = 0; i < c->node_count && listed && !text.failed; i++) {

@@ -154,10 +154,10 @@ void cluster_pending_settled(struct cluster *c)
 /* ---- what only reads ---- */
 
 static void verbatim(struct cluster *c, const struct cluster_admin *admin,
-                     void (*print)(const struct cluster *, struct nodes_text *))
+                     void (*print)(const struct cluster *, struct text *))
 {
     struct cluster_reply r = {.resp3 = admin->resp3};
-    struct nodes_text text = {0};
+    struct text text = {0};
     print(c, &text);
     r.text.failed = text.failed;
     cluster_reply_verbatim(&r, slice_from(text.data, text.len));

@@ -37,38 +37,40 @@ static uint32_t replica_count(const struct sync_record *record)
     return record->member_count > 0 ? record->member_count - 1 : 0;
 }
 
-void cluster_print_sync_info(const struct cluster *c, struct nodes_text *text)
+void cluster_print_sync_info(const struct cluster *c, struct text *text)
 {
     const struct sync_status status = status_get(c);
     const struct sync_record *record = status.record;
-    cluster_print(text,
-                  "sync_replication_enabled:%d\r\n"
-                  "sync_replication_state:%s\r\n"
-                  "sync_replication_reason:%.400s\r\n",
-                  status.on, state_names[status.state], status.reason);
-    cluster_print(text,
-                  "sync_replication_stopped:%d\r\n"
-                  "sync_replication_rejects_writes:%d\r\n"
-                  "sync_replication_term:%" PRIu64 "\r\n"
-                  "sync_replication_version:%" PRIu64 "\r\n"
-                  "sync_replication_member:%d\r\n"
-                  "sync_replication_replicas:%" PRIu32 "\r\n"
-                  "sync_replication_min_replicas:%" PRIu32 "\r\n"
-                  "sync_replication_members:",
-                  sync_refuses_reads(status.policy.refusal),
-                  status.policy.refusal != SYNC_REFUSAL_NONE, record->term.number, record->version,
-                  status.on && status.member, replica_count(record), record->minimum);
+    text_try_printf(text,
+                    "sync_replication_enabled:%d\r\n"
+                    "sync_replication_state:%s\r\n"
+                    "sync_replication_reason:%.400s\r\n",
+                    status.on, state_names[status.state], status.reason);
+    text_try_printf(text,
+                    "sync_replication_stopped:%d\r\n"
+                    "sync_replication_rejects_writes:%d\r\n"
+                    "sync_replication_term:%" PRIu64 "\r\n"
+                    "sync_replication_version:%" PRIu64 "\r\n"
+                    "sync_replication_member:%d\r\n"
+                    "sync_replication_replicas:%" PRIu32 "\r\n"
+                    "sync_replication_min_replicas:%" PRIu32 "\r\n"
+                    "sync_replication_members:",
+                    sync_refuses_reads(status.policy.refusal),
+                    status.policy.refusal != SYNC_REFUSAL_NONE, record->term.number,
+                    record->version, status.on && status.member, replica_count(record),
+                    record->minimum);
     for (uint32_t i = 0; i < record->member_count; i++)
-        cluster_print(text, "%s%s", i > 0 ? "," : "", record->members[i].id);
-    cluster_print(text,
-                  "\r\n"
-                  "sync_terms_won:%" PRIu64 "\r\n"
-                  "sync_terms_lost:%" PRIu64 "\r\n"
-                  "sync_replicas_joined:%" PRIu64 "\r\n"
-                  "sync_replicas_removed:%" PRIu64 "\r\n"
-                  "sync_losses_accepted:%" PRIu64 "\r\n",
-                  status.counts.terms_won, status.counts.terms_lost, status.counts.replicas_joined,
-                  status.counts.replicas_removed, status.counts.losses_accepted);
+        text_try_printf(text, "%s%s", i > 0 ? "," : "", record->members[i].id);
+    text_try_printf(text,
+                    "\r\n"
+                    "sync_terms_won:%" PRIu64 "\r\n"
+                    "sync_terms_lost:%" PRIu64 "\r\n"
+                    "sync_replicas_joined:%" PRIu64 "\r\n"
+                    "sync_replicas_removed:%" PRIu64 "\r\n"
+                    "sync_losses_accepted:%" PRIu64 "\r\n",
+                    status.counts.terms_won, status.counts.terms_lost,
+                    status.counts.replicas_joined, status.counts.replicas_removed,
+                    status.counts.losses_accepted);
 }
 
 static void number_field(struct cluster_reply *r, const char *name, uint64_t value)

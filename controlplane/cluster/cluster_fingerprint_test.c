@@ -12,12 +12,12 @@ enum { NODES = 6, LISTINGS = CLUSTER_LISTING_NODES + 1 };
 
 static struct seen {
     struct cluster_fingerprint fingerprint;
-    struct nodes_text text;
+    struct text text;
     unsigned changes;
 } seen[NODES][LISTINGS];
 
 /* Returns the replies for all kinds of clients. */
-static struct nodes_text replies(struct cluster *c, enum cluster_listing listing)
+static struct text replies(struct cluster *c, enum cluster_listing listing)
 {
     struct cluster_reply r = {0};
     for (unsigned asker = 0; asker < CLUSTER_ASKERS; asker++) {
@@ -41,7 +41,7 @@ static void check(struct cluster *c, unsigned node)
     for (enum cluster_listing listing = 0; listing <= CLUSTER_LISTING_NODES; listing++) {
         struct seen *s = &seen[node][listing];
         struct cluster_fingerprint fingerprint = cluster_fingerprint(c, listing);
-        struct nodes_text text = replies(c, listing);
+        struct text text = replies(c, listing);
         if (cluster_fingerprint_equal(fingerprint, s->fingerprint)) {
             assert_int_equal(text.len, s->text.len);
             assert_int_equal(memcmp(text.data, s->text.data, text.len), 0);

@@ -1,38 +1,10 @@
 #include "cluster_print.h"
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "reserve.h"
 
-#define PRINT_MAX 512
 #define CHAIN_MAX 16
-
-bool cluster_text_grow(struct nodes_text *text, size_t len)
-{
-    if (text->failed || text->size - text->len >= len)
-        return !text->failed;
-    size_t size = (text->len + len) * 2;
-    char *data = realloc(text->data, size);
-    text->failed = !data;
-    if (data) {
-        text->data = data;
-        text->size = size;
-    }
-    return !text->failed;
-}
-
-void cluster_print(struct nodes_text *text, const char *format, ...)
-{
-    if (!cluster_text_grow(text, PRINT_MAX))
-        return;
-    va_list args;
-    va_start(args, format);
-    int len = vsnprintf(text->data + text->len, PRINT_MAX, format, args);
-    va_end(args);
-    CHECK(len >= 0 && len < PRINT_MAX);
-    text->len += (size_t)len;
-}
 
 /* Every node's slots in one pass over the table: place[handle] counts from 1 in bits. */
 struct slot_sets {
@@ -132,7 +104,7 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
 }
 
 static void line_print(const struct cluster *c, const struct cluster_node *n,
-                       const struct slot_sets *sets, bool for_client, struct nodes_text *text)
+                       const struct slot_sets *sets, bool for_client, struct text *text)
 {
     struct nodes_conf_node line;
     struct nodes_conf_move *moves = NULL;
@@ -147,7 +119,7 @@ static void line_print(const struct cluster *c, const struct cluster_node *n,
     free(moves);
 }
 
-void cluster_print_nodes(const struct cluster *c, struct nodes_text *text)
+void cluster_print_nodes(const struct cluster *c, struct text *text)
 {
     struct slot_sets sets = slot_sets_make(c);
     for (uint32_t i = 0; i < c->node_count; i++)
@@ -162,7 +134,7 @@ void cluster_print_replicas(const struct cluster *c, const struct cluster_node *
     const struct cluster_node *n;
     uint32_t i = 0;
     while ((n = cluster_replica_next(c, primary, &i))) {
-        struct nodes_text text = {0};
+        struct text text = {0};
         line_print(c, n, &sets, true, &text);
         line(ctx, slice_from(text.data, text.len - 1));
         free(text.data);
@@ -170,7 +142,7 @@ void cluster_print_replicas(const struct cluster *c, const struct cluster_node *
     slot_sets_free(&sets);
 }
 
-void cluster_print_file(const struct cluster *c, struct nodes_text *text)
+void cluster_print_file(const struct cluster *c, struct text *text)
 {
     struct slot_sets sets = slot_sets_make(c);
     struct nodes_conf_node line;
@@ -210,38 +182,39 @@ static struct slot_counts slot_counts_make(const struct cluster *c)
     return counts;
 }
 
-static void messages_print(struct nodes_text *text, const uint64_t *counts, const char *direction)
+static void messages_print(struct text *text, const uint64_t *counts, const char *direction)
 {
     uint64_t total = 0;
     for (unsigned type = 0; type < BUS_TYPE_COUNT; type++) {
         total += counts[type];
         if (counts[type] > 0)
-            cluster_print(text, "cluster_stats_messages_%s_%s:%llu\r\n", bus_type_text(type),
-                          direction, (unsigned long long)counts[type]);
+            text_try_printf(text, "cluster_stats_messages_%s_%s:%llu\r\n", bus_type_text(type),
+                            direction, (unsigned long long)counts[type]);
     }
-    cluster_print(text, "cluster_stats_messages_%s:%llu\r\n", direction, (unsigned long long)total);
+    text_try_printf(text, "cluster_stats_messages_%s:%llu\r\n", direction,
+                    (unsigned long long)total);
 }
 
-void cluster_print_info(const struct cluster *c, struct nodes_text *text)
+void cluster_print_info(const struct cluster *c, struct text *text)
 {
     struct slot_counts slots = slot_counts_make(c);
-    cluster_print(text,
-                  "cluster_state:%s\r\n"
-                  "cluster_slots_assigned:%u\r\n"
-                  "cluster_slots_ok:%u\r\n"
-                  "cluster_slots_pfail:%u\r\n"
-                  "cluster_slots_fail:%u\r\n"
-                  "cluster_known_nodes:%u\r\n"
-                  "cluster_size:%u\r\n"
-                  "cluster_current_epoch:%llu\r\n"
-                  "cluster_my_epoch:%llu\r\n",
-                  c->ok ? "ok" : "fail", slots.assigned, slots.ok, slots.pfail, slots.fail,
-                  c->node_count, cluster_size(c), (unsigned long long)c->current_epoch,
-                  (unsigned long long)cluster_config_epoch(c));
+    text_try_printf(text,
+                    "cluster_state:%s\r\n"
+                    "cluster_slots_assigned:%u\r\n"
+                    "cluster_slots_ok:%u\r\n"
+                    "cluster_slots_pfail:%u\r\n"
+                    "cluster_slots_fail:%u\r\n"
+                    "cluster_known_nodes:%u\r\n"
+                    "cluster_size:%u\r\n"
+                    "cluster_current_epoch:%llu\r\n"
+                    "cluster_my_epoch:%llu\r\n",
+                    c->ok ? "ok" : "fail", slots.assigned, slots.ok, slots.pfail, slots.fail,
+                    c->node_count, cluster_size(c), (unsigned long long)c->current_epoch,
+                    (unsigned long long)cluster_config_epoch(c));
     messages_print(text, c->counts.sent, "sent");
     messages_print(text, c->counts.received, "received");
     uint64_t overrun = c->env.links_overrun ? c->env.links_overrun(c->env.ctx) : 0;
-    cluster_print(text, "total_cluster_links_buffer_limit_exceeded:%llu\r\n",
-                  (unsigned long long)overrun);
+    text_try_printf(text, "total_cluster_links_buffer_limit_exceeded:%llu\r\n",
+                    (unsigned long long)overrun);
     slot_jobs_print_info(c, text);
 }

@@ -4,17 +4,12 @@
 #include "nodes_conf.h"
 
 /* What CLUSTER NODES shows: all nodes, those in handshake too. */
-void cluster_print_nodes(const struct cluster *c, struct nodes_text *text);
+void cluster_print_nodes(const struct cluster *c, struct text *text);
 /* The replicas of one primary, a line each; calls line() with it, without its newline. */
 void cluster_print_replicas(const struct cluster *c, const struct cluster_node *primary,
                             void (*line)(void *ctx, struct slice text), void *ctx);
 /* The whole file. */
-void cluster_print_file(const struct cluster *c, struct nodes_text *text);
-void cluster_print_info(const struct cluster *c, struct nodes_text *text);
+void cluster_print_file(const struct cluster *c, struct text *text);
+void cluster_print_info(const struct cluster *c, struct text *text);
 /* The fields of INFO replication about the in-sync set (cluster_admin_sync.c). */
-void cluster_print_sync_info(const struct cluster *c, struct nodes_text *text);
-/* Makes room for len more bytes. Returns false and marks the text as failed if memory is short. */
-bool cluster_text_grow(struct nodes_text *text, size_t len);
-/* printf to the end of the text; at most 512 bytes each time. May mark the text as failed. */
-void cluster_print(struct nodes_text *text, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+void cluster_print_sync_info(const struct cluster *c, struct text *text);

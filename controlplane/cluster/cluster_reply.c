@@ -4,9 +4,9 @@
 #include "numbers.h"
 #include "reserve.h"
 
-static void append(struct nodes_text *text, struct slice bytes)
+static void append(struct text *text, struct slice bytes)
 {
-    if (bytes.len == 0 || !cluster_text_grow(text, bytes.len))
+    if (bytes.len == 0 || !text_try_grow(text, bytes.len))
         return;
     memcpy(text->data + text->len, bytes.data, bytes.len);
     text->len += bytes.len;
@@ -15,7 +15,7 @@ static void append(struct nodes_text *text, struct slice bytes)
 /* printf() would take most of the time of a large reply. */
 static void number_line(struct cluster_reply *r, char type, int64_t number)
 {
-    if (!cluster_text_grow(&r->text, 1 + NUMBER_TEXT_SIZE + 2))
+    if (!text_try_grow(&r->text, 1 + NUMBER_TEXT_SIZE + 2))
         return;
     char *line = r->text.data + r->text.len;
     line[0] = type;
@@ -62,7 +62,7 @@ void cluster_reply_verbatim(struct cluster_reply *r, struct slice text)
         cluster_reply_bulk(r, text);
         return;
     }
-    cluster_print(&r->text, "=%zu\r\ntxt:", text.len + 4);
+    text_try_printf(&r->text, "=%zu\r\ntxt:", text.len + 4);
     append(&r->text, text);
     append(&r->text, slice_str("\r\n"));
 }

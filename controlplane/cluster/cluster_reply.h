@@ -3,7 +3,7 @@
 #include "cluster_print.h"
 
 struct cluster_reply {
-    struct nodes_text text;
+    struct text text;
     bool resp3;
 };
 

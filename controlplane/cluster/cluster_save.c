@@ -7,7 +7,7 @@
 
 char *cluster_save_text(struct cluster *c, size_t *len)
 {
-    struct nodes_text text = {0};
+    struct text text = {0};
     cluster_print_file(c, &text);
     *len = text.len;
     return text.data;

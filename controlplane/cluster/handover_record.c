@@ -68,7 +68,7 @@ bool handover_record_parse(struct slice text, struct handover_record *record)
            slot_ranges_parse(text, record->slots);
 }
 
-static void append(struct nodes_text *out, const char *text, int len)
+static void append(struct text *out, const char *text, int len)
 {
     if (out->size - out->len < (size_t)len) {
         out->size = (out->len + (size_t)len) * 2;
@@ -78,7 +78,7 @@ static void append(struct nodes_text *out, const char *text, int len)
     out->len += (size_t)len;
 }
 
-void slot_ranges_print(struct nodes_text *out, const uint8_t *slots, char separator)
+void slot_ranges_print(struct text *out, const uint8_t *slots, char separator)
 {
     char text[32];
     unsigned first, end = 0;
@@ -90,7 +90,7 @@ void slot_ranges_print(struct nodes_text *out, const uint8_t *slots, char separa
     }
 }
 
-void handover_record_print(struct nodes_text *out, const struct handover_record *record)
+void handover_record_print(struct text *out, const struct handover_record *record)
 {
     char text[128];
     append(out, text,

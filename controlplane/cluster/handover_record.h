@@ -9,7 +9,7 @@
 #include "bus_wire.h"
 #include "slice.h"
 
-struct nodes_text;
+struct text;
 
 #define HANDOVER_RECORDS_MAX 256 /* of one node */
 
@@ -30,9 +30,9 @@ struct handover_record {
 /* Returns false if the text is not a record. */
 bool handover_record_parse(struct slice text, struct handover_record *record);
 /* Appends the text, without a separator. */
-void handover_record_print(struct nodes_text *out, const struct handover_record *record);
+void handover_record_print(struct text *out, const struct handover_record *record);
 /* Appends the slots as ranges, such as "100-199,300-300". */
-void slot_ranges_print(struct nodes_text *out, const uint8_t *slots, char separator);
+void slot_ranges_print(struct text *out, const uint8_t *slots, char separator);
 /* Adds ascending ranges, separated by commas, to slots. Returns false if the text is invalid. */
 bool slot_ranges_parse(struct slice text, uint8_t *slots);
 

@@ -30,6 +30,7 @@
 #include "handover_record.h"
 #include "slice.h"
 #include "sync_record.h"
+#include "text.h"
 
 #define NODES_CONF_SIZE_MAX (64u << 20)
 #define NODES_CONF_NODES_MAX 4096
@@ -83,31 +84,19 @@ void nodes_conf_free(struct nodes_conf *conf);
 
 /* ---- writing ---- */
 
-/* Text that grows. Start with {0}; the text is malloc's (NULL while len is 0), not
- * NUL-terminated. */
-struct nodes_text {
-    char *data;
-    size_t len, size;
-    bool failed; /* a reply only (cluster_print.h): an allocation failed; the text is incomplete */
-};
-
-/* Appends formatted text of less than 512 bytes. */
-void nodes_text_add(struct nodes_text *out, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-
 /* One line with its newline, as CLUSTER NODES shows it; aux: as 7.2 writes it to its file. */
-void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node *node, bool aux);
+void nodes_conf_print_node(struct text *out, const struct nodes_conf_node *node, bool aux);
 /* What follows the nodes' lines when they were printed without aux: the shard of one of them (none:
  * nothing is printed). */
-void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node *node);
+void nodes_conf_print_shard(struct text *out, const struct nodes_conf_node *node);
 /* The same for its other auxiliary fields. */
-void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node);
-void nodes_conf_print_handover(struct nodes_text *out, const struct handover_record *record);
-void nodes_conf_print_register(struct nodes_text *out, const struct sync_register *stored);
-void nodes_conf_print_absent(struct nodes_text *out, const char *id);
+void nodes_conf_print_fields(struct text *out, const struct nodes_conf_node *node);
+void nodes_conf_print_handover(struct text *out, const struct handover_record *record);
+void nodes_conf_print_register(struct text *out, const struct sync_register *stored);
+void nodes_conf_print_absent(struct text *out, const char *id);
 /* The last line; out holds the whole file before it. */
-void nodes_conf_print_vars(struct nodes_text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
+void nodes_conf_print_vars(struct text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);
 /* All of it, in the form that it was read in: the text that was parsed, but for blank lines,
  * variables unknown to us, and numbers and ranges that no node writes so. */
-void nodes_conf_print(struct nodes_text *out, const struct nodes_conf *conf);
+void nodes_conf_print(struct text *out, const struct nodes_conf *conf);

@@ -1,5 +1,4 @@
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,22 +7,6 @@
 #include "check.h"
 #include "nodes_conf_words.h"
 #include "reserve.h"
-
-#define PIECE_SIZE 512 /* what one nodes_text_add() adds at most */
-
-void nodes_text_add(struct nodes_text *out, const char *format, ...)
-{
-    if (out->size - out->len < PIECE_SIZE) {
-        out->size = out->size * 2 + PIECE_SIZE;
-        out->data = must_realloc(out->data, out->size);
-    }
-    va_list args;
-    va_start(args, format);
-    int len = vsnprintf(out->data + out->len, PIECE_SIZE, format, args);
-    va_end(args);
-    CHECK(len >= 0 && len < PIECE_SIZE);
-    out->len += (size_t)len;
-}
 
 #define VALUE_SIZE (BUS_EXT_TEXT_MAX + 1)
 
@@ -40,102 +23,102 @@ static bool field_format(const struct nodes_conf_node *node, const struct nodes_
     return value[0] != '\0';
 }
 
-static void print_address(struct nodes_text *out, const struct nodes_conf_node *node, bool aux)
+static void print_address(struct text *out, const struct nodes_conf_node *node, bool aux)
 {
     char value[VALUE_SIZE];
     bool has_aux = aux && node->shard_id[0] != '\0';
     for (size_t i = 0; aux && i < count_of(nodes_conf_fields); i++)
         has_aux |= field_format(node, &nodes_conf_fields[i], value);
-    nodes_text_add(out, "%s:%u@%u", node->ip, node->port, node->cport);
+    text_printf(out, "%s:%u@%u", node->ip, node->port, node->cport);
     if (node->hostname[0] != '\0' || has_aux)
-        nodes_text_add(out, ",%s", node->hostname);
+        text_printf(out, ",%s", node->hostname);
     for (size_t i = 0; has_aux && i < count_of(nodes_conf_fields); i++)
         if (field_format(node, &nodes_conf_fields[i], value))
-            nodes_text_add(out, ",%s=%s", nodes_conf_fields[i].name, value);
+            text_printf(out, ",%s=%s", nodes_conf_fields[i].name, value);
     if (has_aux && node->shard_id[0] != '\0')
-        nodes_text_add(out, ",shard-id=%s", node->shard_id);
+        text_printf(out, ",shard-id=%s", node->shard_id);
 }
 
-static void print_flags(struct nodes_text *out, uint16_t flags)
+static void print_flags(struct text *out, uint16_t flags)
 {
     const char *before = " ";
     for (size_t i = 0; i < count_of(nodes_conf_flags); i++) {
         if (!(flags & nodes_conf_flags[i].flag))
             continue;
-        nodes_text_add(out, "%s%s", before, nodes_conf_flags[i].word);
+        text_printf(out, "%s%s", before, nodes_conf_flags[i].word);
         before = ",";
     }
     if (*before == ' ')
-        nodes_text_add(out, " " NODES_CONF_NO_FLAGS);
+        text_printf(out, " " NODES_CONF_NO_FLAGS);
 }
 
-static void print_slots(struct nodes_text *out, const uint8_t *slots)
+static void print_slots(struct text *out, const uint8_t *slots)
 {
     for (unsigned first = 0, end; (first = bus_slot_next(slots, first, true)) < BUS_SLOTS;
          first = end) {
         end = bus_slot_next(slots, first, false);
         if (end - first > 1)
-            nodes_text_add(out, " %u-%u", first, end - 1);
+            text_printf(out, " %u-%u", first, end - 1);
         else
-            nodes_text_add(out, " %u", first);
+            text_printf(out, " %u", first);
     }
 }
 
-void nodes_conf_print_node(struct nodes_text *out, const struct nodes_conf_node *node, bool aux)
+void nodes_conf_print_node(struct text *out, const struct nodes_conf_node *node, bool aux)
 {
-    nodes_text_add(out, "%s ", node->id);
+    text_printf(out, "%s ", node->id);
     print_address(out, node, aux);
     print_flags(out, node->flags);
-    nodes_text_add(out, " %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
-             node->primary[0] != '\0' ? node->primary : "-", node->ping_sent_ms,
-             node->pong_received_ms, node->config_epoch,
-             node->connected ? "connected" : "disconnected");
+    text_printf(out, " %s %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
+                node->primary[0] != '\0' ? node->primary : "-", node->ping_sent_ms,
+                node->pong_received_ms, node->config_epoch,
+                node->connected ? "connected" : "disconnected");
     if (node->slots)
         print_slots(out, node->slots);
     for (uint32_t i = 0; i < node->move_count; i++) {
         const struct nodes_conf_move *move = &node->moves[i];
-        nodes_text_add(out, " [%u-%c-%s]", move->slot, move->importing ? '<' : '>', move->id);
+        text_printf(out, " [%u-%c-%s]", move->slot, move->importing ? '<' : '>', move->id);
     }
-    nodes_text_add(out, "\n");
+    text_printf(out, "\n");
 }
 
-void nodes_conf_print_shard(struct nodes_text *out, const struct nodes_conf_node *node)
+void nodes_conf_print_shard(struct text *out, const struct nodes_conf_node *node)
 {
     if (node->shard_id[0] != '\0')
-        nodes_text_add(out, "vars " NODES_CONF_SHARD_VAR "%s %s\n", node->id, node->shard_id);
+        text_printf(out, "vars " NODES_CONF_SHARD_VAR "%s %s\n", node->id, node->shard_id);
 }
 
-void nodes_conf_print_fields(struct nodes_text *out, const struct nodes_conf_node *node)
+void nodes_conf_print_fields(struct text *out, const struct nodes_conf_node *node)
 {
     char value[VALUE_SIZE];
     for (size_t i = 0; i < count_of(nodes_conf_fields); i++)
         if (field_format(node, &nodes_conf_fields[i], value))
-            nodes_text_add(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
+            text_printf(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
 }
 
-void nodes_conf_print_absent(struct nodes_text *out, const char *id)
+void nodes_conf_print_absent(struct text *out, const char *id)
 {
-    nodes_text_add(out, "vars missed-handover %s\n", id);
+    text_printf(out, "vars missed-handover %s\n", id);
 }
 
-void nodes_conf_print_handover(struct nodes_text *out, const struct handover_record *record)
+void nodes_conf_print_handover(struct text *out, const struct handover_record *record)
 {
-    nodes_text_add(out, "vars slot-handover ");
+    text_printf(out, "vars slot-handover ");
     handover_record_print(out, record);
-    nodes_text_add(out, "\n");
+    text_printf(out, "\n");
 }
 
-void nodes_conf_print_register(struct nodes_text *out, const struct sync_register *stored)
+void nodes_conf_print_register(struct text *out, const struct sync_register *stored)
 {
-    nodes_text_add(out, "vars sync-register ");
+    text_printf(out, "vars sync-register ");
     sync_register_print(out, stored);
     if (stored->record.has_holdings) {
-        nodes_text_add(out, "\nvars sync-holdings ");
+        text_printf(out, "\nvars sync-holdings ");
         sync_holdings_print(out, &stored->record);
     }
     if (stored->listed_as != 0)
-        nodes_text_add(out, "\nvars sync-listed %llu", (unsigned long long)stored->listed_as);
-    nodes_text_add(out, "\n");
+        text_printf(out, "\nvars sync-listed %llu", (unsigned long long)stored->listed_as);
+    text_printf(out, "\n");
 }
 
 /* The address in a line: from its first space to the colon before "port@busport". Empty: it has
@@ -165,20 +148,20 @@ uint64_t nodes_conf_checksum(struct slice text)
     return XXH64_digest(&sum);
 }
 
-void nodes_conf_print_vars(struct nodes_text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
+void nodes_conf_print_vars(struct text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum)
 {
-    nodes_text_add(out, "vars currentEpoch %" PRIu64 " lastVoteEpoch %" PRIu64, current_epoch,
-             last_vote_epoch);
+    text_printf(out, "vars currentEpoch %" PRIu64 " lastVoteEpoch %" PRIu64, current_epoch,
+                last_vote_epoch);
     if (checksum) {
-        nodes_text_add(out, " checksum ");
+        text_printf(out, " checksum ");
         uint64_t sum = nodes_conf_checksum(slice_from(out->data, out->len));
-        nodes_text_add(out, "%0*" PRIx64, NODES_CONF_CHECKSUM_DIGITS, sum);
+        text_printf(out, "%0*" PRIx64, NODES_CONF_CHECKSUM_DIGITS, sum);
     }
-    nodes_text_add(out, "\n");
+    text_printf(out, "\n");
 }
 
-void nodes_conf_print(struct nodes_text *out, const struct nodes_conf *conf)
+void nodes_conf_print(struct text *out, const struct nodes_conf *conf)
 {
     for (uint32_t i = 0; i < conf->node_count; i++)
         nodes_conf_print_node(out, &conf->nodes[i], conf->has_aux);

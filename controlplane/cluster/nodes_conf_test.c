@@ -41,9 +41,9 @@ static void expect_refused(const char *text, const char *why)
     assert_string_equal(err, why);
 }
 
-static struct nodes_text print(const struct nodes_conf *conf)
+static struct text print(const struct nodes_conf *conf)
 {
-    struct nodes_text out = {0};
+    struct text out = {0};
     nodes_conf_print(&out, conf);
     return out;
 }
@@ -53,7 +53,7 @@ static void expect_identity(const char *text)
     struct nodes_conf *conf = parse(text, strlen(text));
     if (!conf)
         fail_msg("%s", err);
-    struct nodes_text out = print(conf);
+    struct text out = print(conf);
     assert_int_equal(out.len, strlen(text));
     assert_memory_equal(out.data, text, out.len);
     free(out.data);
@@ -61,13 +61,13 @@ static void expect_identity(const char *text)
 }
 
 /* As we save it: with a checksum. */
-static struct nodes_text ours(const char *text)
+static struct text ours(const char *text)
 {
     struct nodes_conf *conf = parse(text, strlen(text));
     assert_non_null(conf);
     conf->has_checksum = true;
     conf->has_aux = false;
-    struct nodes_text out = print(conf);
+    struct text out = print(conf);
     nodes_conf_free(conf);
     return out;
 }
@@ -127,12 +127,12 @@ static void test_identity(void **state)
 
 static void test_ours_with_checksum(void **state)
 {
-    struct nodes_text out = ours(LINE_A "\nvars shard-id:" A " " S "\n" VARS "\n");
+    struct text out = ours(LINE_A "\nvars shard-id:" A " " S "\n" VARS "\n");
     struct nodes_conf *conf = parse(out.data, out.len);
     assert_non_null(conf);
     assert_true(conf->has_checksum);
     assert_string_equal(conf->nodes[0].shard_id, S);
-    struct nodes_text again = print(conf);
+    struct text again = print(conf);
     assert_int_equal(out.len, again.len);
     assert_memory_equal(out.data, again.data, out.len);
     free(again.data);
@@ -143,7 +143,7 @@ static void test_ours_with_checksum(void **state)
 /* Scripts put new addresses into the file before they start a node that has moved. */
 static void test_addresses_are_edited(void **state)
 {
-    struct nodes_text out = ours(STOCK);
+    struct text out = ours(STOCK);
     char text[1024], *at;
     assert_true(out.len < sizeof(text));
     memcpy(text, out.data, out.len);
@@ -344,13 +344,13 @@ static void test_nul_refused(void **state)
 }
 
 /* Refused, or the same content. */
-static void expect_no_change(const char *text, size_t len, const struct nodes_text *want)
+static void expect_no_change(const char *text, size_t len, const struct text *want)
 {
     struct nodes_conf *conf = parse(text, len);
     if (!conf)
         return;
     conf->has_checksum = true;
-    struct nodes_text out = print(conf);
+    struct text out = print(conf);
     assert_int_equal(out.len, want->len);
     assert_memory_equal(out.data, want->data, out.len);
     free(out.data);
@@ -359,7 +359,7 @@ static void expect_no_change(const char *text, size_t len, const struct nodes_te
 
 static void test_every_truncation(void **state)
 {
-    struct nodes_text want = ours(STOCK);
+    struct text want = ours(STOCK);
     for (size_t len = 0; len < want.len; len++)
         assert_null(parse(want.data, len));
     for (size_t len = 0; len < strlen(STOCK); len++)
@@ -370,7 +370,7 @@ static void test_every_truncation(void **state)
 static void test_every_bit_flip(void **state)
 {
     static const char ip[] = "127.0.0.1"; /* of both */
-    struct nodes_text want =
+    struct text want =
         ours(LINE_A " [1->-" B "]\n" LINE_B "\nvars shard-id:" A " " S "\n" VARS "\n");
     for (size_t bit = 0; bit < want.len * 8; bit++) {
         want.data[bit / 8] ^= (char)(1 << bit % 8);
@@ -385,7 +385,7 @@ static void test_every_bit_flip(void **state)
             strcpy(conf->nodes[1].ip, ip);
         }
         conf->has_checksum = true;
-        struct nodes_text out = print(conf);
+        struct text out = print(conf);
         expect_no_change(out.data, out.len, &want);
         assert_int_equal(out.len, want.len);
         assert_memory_equal(out.data, want.data, out.len);
@@ -401,7 +401,7 @@ static void test_large(void **state)
     enum { COUNT = NODES_CONF_NODES_MAX };
     static struct nodes_conf_node nodes[COUNT + 1];
     static uint8_t slots[COUNT][BUS_SLOTS_SIZE];
-    struct nodes_text text = {0};
+    struct text text = {0};
     for (unsigned i = 0; i <= COUNT; i++) {
         struct nodes_conf_node *n = &nodes[i];
         snprintf(n->id, sizeof(n->id), "%040u", i * 7919 % 100003);
@@ -417,7 +417,7 @@ static void test_large(void **state)
     nodes_conf_print_vars(&text, 5, 4, true);
     struct nodes_conf *conf = parse(text.data, text.len);
     assert_non_null(conf);
-    struct nodes_text out = print(conf);
+    struct text out = print(conf);
     assert_int_equal(out.len, text.len);
     assert_memory_equal(out.data, text.data, out.len);
     nodes_conf_free(conf);

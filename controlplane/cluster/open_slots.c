@@ -39,10 +39,10 @@ static bool slot_is_open(const struct cluster *c, unsigned slot)
     return (c->migrating && c->migrating[slot]) || (c->importing && c->importing[slot]);
 }
 
-static void set_print(const struct cluster *c, struct nodes_text *text)
+static void set_print(const struct cluster *c, struct text *text)
 {
     unsigned ranges = 0, left = c->moving_count;
-    cluster_print(text, "%" PRIu64 " %" PRIu64, c->open.incarnation, c->open.version);
+    text_try_printf(text, "%" PRIu64 " %" PRIu64, c->open.incarnation, c->open.version);
     for (unsigned slot = 0; slot < SLOTS && left > 0 && ranges < OPEN_SLOTS_RANGES_MAX; slot++) {
         if (!slot_is_open(c, slot))
             continue;
@@ -52,7 +52,7 @@ static void set_print(const struct cluster *c, struct nodes_text *text)
         while (slot + 1 < SLOTS && slot_peer(c, slot + 1) == peer &&
                cluster_slot_migrating(c, slot + 1) == to)
             slot++;
-        cluster_print(text, " %u:%u:%s:%s", first, slot, to ? "to" : "from", peer->id);
+        text_try_printf(text, " %u:%u:%s:%s", first, slot, to ? "to" : "from", peer->id);
         left -= slot + 1 - first;
         ranges++;
     }
@@ -66,7 +66,7 @@ static void set_send(struct cluster *c)
         return;
     if (c->open.incarnation == 0)
         c->open.incarnation = c->wall_ms + 1;
-    struct nodes_text text = {0};
+    struct text text = {0};
     const struct cluster_node *n;
     for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));) {
         if (!n->handover.able || (c->moving_count == 0 && n->open.version == c->open.version))

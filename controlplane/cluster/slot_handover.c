@@ -44,7 +44,7 @@ void handover_restore(struct cluster *c, const struct nodes_conf *saved)
 
 /* A restart may lose the keys. It therefore withdraws this node's own commit unless the same file
  * has the claim. An inherited commit stays, because the former primary may have claimed it. */
-void handover_save(const struct cluster *c, struct nodes_text *text)
+void handover_save(const struct cluster *c, struct text *text)
 {
     for (const struct handover *h = c->handovers.list; h; h = h->next) {
         struct handover_record record = h->record;

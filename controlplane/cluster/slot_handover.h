@@ -81,7 +81,7 @@ void handover_load(struct cluster *c, const struct handover_record *records, uin
 /* Restores the records and the marks of absent replicas from nodes.conf. */
 void handover_restore(struct cluster *c, const struct nodes_conf *saved);
 /* Appends the lines for nodes.conf. */
-void handover_save(const struct cluster *c, struct nodes_text *text);
+void handover_save(const struct cluster *c, struct text *text);
 /* Returns NULL if the node has too many records. */
 struct handover *handover_add(struct cluster *c, const struct handover_record *record);
 /* Turns a PREPARED record into a COMMITTED one. */

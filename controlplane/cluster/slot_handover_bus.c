@@ -169,13 +169,13 @@ void handover_changed(struct cluster *c)
 static void records_send(struct cluster *c)
 {
     struct handovers *set = &c->handovers;
-    struct nodes_text text = {0};
+    struct text text = {0};
     if (set->incarnation == 0)
         handover_changed(c);
-    cluster_print(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64, set->incarnation, set->version,
-                  c->now_us);
+    text_try_printf(&text, "%" PRIu64 " %" PRIu64 " %" PRIu64, set->incarnation, set->version,
+                    c->now_us);
     for (const struct handover *h = set->list; h; h = h->next) {
-        cluster_print(&text, " ");
+        text_try_printf(&text, " ");
         handover_record_print(&text, &h->record);
     }
     for (uint32_t i = 0; i < c->node_count && !text.failed; i++)

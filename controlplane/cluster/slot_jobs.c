@@ -31,7 +31,7 @@ struct slot_job *slot_job_new(struct cluster *c, enum slot_job_state state, cons
 {
     struct slot_jobs *jobs = &c->jobs;
     struct slot_job *job = must_calloc(1, sizeof(*job));
-    struct nodes_text ranges = {0};
+    struct text ranges = {0};
     job->id = ++jobs->last_id;
     job->importing = state >= JOB_QUEUED;
     memcpy(job->name, name, BUS_NAME_SIZE);
@@ -321,7 +321,7 @@ void slot_jobs_view(const struct cluster *c, struct cluster_view *view)
     }
 }
 
-void slot_jobs_print_info(const struct cluster *c, struct nodes_text *text)
+void slot_jobs_print_info(const struct cluster *c, struct text *text)
 {
     uint32_t in_doubt = 0;
     if (c->jobs.last_id == 0)
@@ -329,8 +329,8 @@ void slot_jobs_print_info(const struct cluster *c, struct nodes_text *text)
     for (const struct slot_job *job = c->jobs.active; job; job = job->next_active)
         if (job->state == JOB_IN_DOUBT)
             in_doubt += slots_owned(c, job->slots, c->self);
-    cluster_print(text, "cluster_slot_migrations_active:%u\r\ncluster_slots_in_doubt:%u\r\n",
-                  c->jobs.active_count, in_doubt);
+    text_try_printf(text, "cluster_slot_migrations_active:%u\r\ncluster_slots_in_doubt:%u\r\n",
+                    c->jobs.active_count, in_doubt);
 }
 
 void slot_jobs_free(struct cluster *c)

@@ -9,7 +9,7 @@
 #include "slot_handover.h"
 
 struct cluster_node;
-struct nodes_text;
+struct text;
 
 enum slot_job_state {
     /* Exports, in order. */
@@ -113,7 +113,7 @@ void slot_jobs_collect(struct cluster *c);
 void slot_jobs_advance(struct cluster *c);
 void slot_jobs_view(const struct cluster *c, struct cluster_view *view);
 /* Appends the fields of CLUSTER INFO, once the node has had a job. */
-void slot_jobs_print_info(const struct cluster *c, struct nodes_text *text);
+void slot_jobs_print_info(const struct cluster *c, struct text *text);
 void slot_jobs_free(struct cluster *c);
 
 /* ---- slot_export.c ---- */

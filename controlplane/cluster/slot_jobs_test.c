@@ -726,7 +726,7 @@ static void records_are_parsed_strictly(void **state)
                                       "1-2,", "1-2 ", "1-5,5-6", "3-4,1-2", "1-2-3", "1-2:3-4"};
     static const char good[] = "committed:" NAME ":" NAME ":0-0,63-64,16383-16383";
     struct handover_record record;
-    struct nodes_text text = {0};
+    struct text text = {0};
     char line[256];
     (void)state;
     assert_true(handover_record_parse(slice_str(good), &record));

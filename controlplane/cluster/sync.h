@@ -229,5 +229,5 @@ void sync_on_linked(struct cluster *c, struct cluster_node *n);
 /* ---- sync_registers.c ---- */
 void sync_load(struct cluster *c, const struct nodes_conf *saved);
 /* Appends the lines for nodes.conf. */
-void sync_save(const struct cluster *c, struct nodes_text *text);
+void sync_save(const struct cluster *c, struct text *text);
 void sync_free(struct cluster *c);

@@ -23,7 +23,7 @@ void sync_send(struct cluster *c, const struct cluster_node *to, const struct sy
     const struct cluster_link *link = to->link && to->link->up ? to->link : to->inbound;
     if (!to->sync.able || !link || !c->identity_durable)
         return;
-    struct nodes_text text = {0};
+    struct text text = {0};
     sync_message_print(&text, m);
     struct cluster_frame *frame = cluster_build_module(c, m->type, slice_from(text.data, text.len));
     cluster_send_durable(c, link->id, frame, ticket);

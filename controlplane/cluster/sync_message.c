@@ -59,24 +59,24 @@ bool sync_message_parse(unsigned type, struct slice payload, struct sync_message
            sync_holdings_parse(holdings, &message->record);
 }
 
-void sync_message_print(struct nodes_text *out, const struct sync_message *message)
+void sync_message_print(struct text *out, const struct sync_message *message)
 {
-    nodes_text_add(out, "%.40s ", message->shard);
+    text_printf(out, "%.40s ", message->shard);
     sync_term_print(out, &message->term);
-    nodes_text_add(out, " ");
+    text_printf(out, " ");
     sync_term_print(out, &message->promised);
-    nodes_text_add(out, " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 " ",
-                   message->version, message->sequence, message->incarnation, message->lease_us,
-                   message->flags);
+    text_printf(out, " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu32 " ",
+                message->version, message->sequence, message->incarnation, message->lease_us,
+                message->flags);
     for (uint32_t i = 0; i < message->wait_count; i++)
-        nodes_text_add(out, "%s%" PRIu64, i > 0 ? "," : "", message->wait_set[i]);
-    nodes_text_add(out, "%s ", message->wait_count == 0 ? "-" : "");
+        text_printf(out, "%s%" PRIu64, i > 0 ? "," : "", message->wait_set[i]);
+    text_printf(out, "%s ", message->wait_count == 0 ? "-" : "");
     if (message->record.term.number == 0)
-        nodes_text_add(out, "-");
+        text_printf(out, "-");
     else
         sync_record_print(out, &message->record);
     if (message->record.term.number != 0 && message->record.has_holdings) {
-        nodes_text_add(out, " holdings=");
+        text_printf(out, " holdings=");
         sync_holdings_print(out, &message->record);
     }
 }

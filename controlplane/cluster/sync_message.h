@@ -31,4 +31,4 @@ struct sync_message {
 /* Returns false if the type is not one of these or the payload is invalid. */
 bool sync_message_parse(unsigned type, struct slice payload, struct sync_message *message);
 /* Appends the payload. */
-void sync_message_print(struct nodes_text *out, const struct sync_message *message);
+void sync_message_print(struct text *out, const struct sync_message *message);

@@ -164,48 +164,48 @@ bool sync_holdings_parse(struct slice text, struct sync_record *record)
 
 /* ---- printing ---- */
 
-void sync_term_print(struct nodes_text *out, const struct sync_term *term)
+void sync_term_print(struct text *out, const struct sync_term *term)
 {
     if (term->number == 0)
-        nodes_text_add(out, "-");
+        text_printf(out, "-");
     else
-        nodes_text_add(out, "%" PRIu64 "/%.40s", term->number, term->node);
+        text_printf(out, "%" PRIu64 "/%.40s", term->number, term->node);
 }
 
-static void witnesses_print(struct nodes_text *out, const struct sync_witnesses *witnesses)
+static void witnesses_print(struct text *out, const struct sync_witnesses *witnesses)
 {
-    nodes_text_add(out, ":");
+    text_printf(out, ":");
     for (uint32_t i = 0; i < witnesses->count; i++)
-        nodes_text_add(out, "%s%.40s", i > 0 ? "," : "", witnesses->ids[i]);
+        text_printf(out, "%s%.40s", i > 0 ? "," : "", witnesses->ids[i]);
 }
 
-void sync_record_print(struct nodes_text *out, const struct sync_record *record)
+void sync_record_print(struct text *out, const struct sync_record *record)
 {
     const char *mode = record->closing ? "closing" : record->on ? "on" : "off";
-    nodes_text_add(out, "%.40s:", record->shard);
+    text_printf(out, "%.40s:", record->shard);
     sync_term_print(out, &record->term);
-    nodes_text_add(out, ":%" PRIu64 ":%s:%" PRIu32 ":", record->version, mode, record->minimum);
+    text_printf(out, ":%" PRIu64 ":%s:%" PRIu32 ":", record->version, mode, record->minimum);
     for (uint32_t i = 0; i < record->member_count; i++)
-        nodes_text_add(out, "%s%.40s/%" PRIu64, i > 0 ? "," : "", record->members[i].id,
-                       record->members[i].incarnation);
+        text_printf(out, "%s%.40s/%" PRIu64, i > 0 ? "," : "", record->members[i].id,
+                    record->members[i].incarnation);
     witnesses_print(out, &record->witnesses);
     witnesses_print(out, &record->former);
 }
 
-void sync_register_print(struct nodes_text *out, const struct sync_register *stored)
+void sync_register_print(struct text *out, const struct sync_register *stored)
 {
-    nodes_text_add(out, "%.40s:", stored->shard);
+    text_printf(out, "%.40s:", stored->shard);
     sync_term_print(out, &stored->promised);
     if (stored->record.term.number != 0) {
-        nodes_text_add(out, ":");
+        text_printf(out, ":");
         sync_record_print(out, &stored->record);
     }
 }
 
-void sync_holdings_print(struct nodes_text *out, const struct sync_record *record)
+void sync_holdings_print(struct text *out, const struct sync_record *record)
 {
     slot_ranges_print(out, record->slots, ',');
-    nodes_text_add(out, bus_slot_next(record->slots, 0, true) == BUS_SLOTS ? "-:" : ":");
+    text_printf(out, bus_slot_next(record->slots, 0, true) == BUS_SLOTS ? "-:" : ":");
     for (uint32_t i = 0; i < record->member_count; i++)
-        nodes_text_add(out, "%s%" PRIu64, i > 0 ? "," : "", record->members[i].progress);
+        text_printf(out, "%s%" PRIu64, i > 0 ? "," : "", record->members[i].progress);
 }

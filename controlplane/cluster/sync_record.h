@@ -19,7 +19,7 @@
 #include "slice.h"
 #include "sync_gate.h"
 
-struct nodes_text;
+struct text;
 
 #define SYNC_MEMBERS_MAX (SYNC_REPLICAS_MAX + 1)
 #define SYNC_WITNESSES_MAX 15
@@ -95,7 +95,7 @@ bool sync_register_parse(struct slice text, struct sync_register *stored);
 bool sync_holdings_parse(struct slice text, struct sync_record *record);
 
 /* Each appends the text, without a separator. */
-void sync_term_print(struct nodes_text *out, const struct sync_term *term);
-void sync_record_print(struct nodes_text *out, const struct sync_record *record);
-void sync_register_print(struct nodes_text *out, const struct sync_register *stored);
-void sync_holdings_print(struct nodes_text *out, const struct sync_record *record);
+void sync_term_print(struct text *out, const struct sync_term *term);
+void sync_record_print(struct text *out, const struct sync_record *record);
+void sync_register_print(struct text *out, const struct sync_register *stored);
+void sync_holdings_print(struct text *out, const struct sync_record *record);

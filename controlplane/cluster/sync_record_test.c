@@ -20,7 +20,7 @@
 #define NODE_LINE A " 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-5\n"
 #define LAST_LINE "vars currentEpoch 1 lastVoteEpoch 0\n"
 
-static void expect_text(struct nodes_text *text, const char *want)
+static void expect_text(struct text *text, const char *want)
 {
     assert_int_equal(text->len, strlen(want));
     assert_memory_equal(text->data, want, text->len);
@@ -30,7 +30,7 @@ static void expect_text(struct nodes_text *text, const char *want)
 static void test_record_fields(void **state)
 {
     struct sync_record record;
-    struct nodes_text text = {0};
+    struct text text = {0};
     assert_true(sync_record_parse(slice_str(RECORD), &record));
     assert_string_equal(record.shard, SHARD);
     assert_string_equal(record.term.node, A);
@@ -73,13 +73,13 @@ static void test_invalid_records(void **state)
 static bool parses_with(unsigned members, unsigned witnesses)
 {
     struct sync_record record;
-    struct nodes_text text = {0};
-    nodes_text_add(&text, HEAD);
+    struct text text = {0};
+    text_printf(&text, HEAD);
     for (unsigned i = 0; i < members; i++)
-        nodes_text_add(&text, "%s%040x/1", i > 0 ? "," : "", i);
+        text_printf(&text, "%s%040x/1", i > 0 ? "," : "", i);
     for (unsigned i = 0; i < witnesses; i++)
-        nodes_text_add(&text, "%c%040x", i > 0 ? ',' : ':', i);
-    nodes_text_add(&text, ":");
+        text_printf(&text, "%c%040x", i > 0 ? ',' : ':', i);
+    text_printf(&text, ":");
     bool parses = sync_record_parse(slice_from(text.data, text.len), &record);
     free(text.data);
     return parses;
@@ -132,7 +132,7 @@ static void test_messages(void **state)
     assert_false(sync_message_parse(SYNC_PREPARE - 1, slice_str(LEASE), &m));
     assert_false(sync_message_parse(SYNC_YIELD + 1, slice_str(LEASE), &m));
     for (size_t i = 0; i < count_of(valid); i++) {
-        struct nodes_text text = {0};
+        struct text text = {0};
         assert_true(sync_message_parse(SYNC_LEASE, slice_str(valid[i]), &m));
         sync_message_print(&text, &m);
         expect_text(&text, valid[i]);
@@ -156,7 +156,7 @@ static void test_nodes_conf(void **state)
                                          "vars sync-holdings 0-16383:9,8\n"
                                          "vars sync-register " C ":1/" B "\n" LAST_LINE;
     char err[NODES_CONF_ERROR_SIZE];
-    struct nodes_text text = {0};
+    struct text text = {0};
     struct nodes_conf *conf = nodes_conf_parse(slice_str(file), err);
     assert_non_null(conf);
     assert_int_equal(conf->register_count, 2);

@@ -147,7 +147,7 @@ void sync_load(struct cluster *c, const struct nodes_conf *saved)
     sync_ownership_update(c);
 }
 
-void sync_save(const struct cluster *c, struct nodes_text *text)
+void sync_save(const struct cluster *c, struct text *text)
 {
     for (uint32_t i = 0; i < c->sync.entry_count; i++)
         if (sync_entry_term(c->sync.entries[i])->number != 0)

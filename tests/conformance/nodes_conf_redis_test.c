@@ -109,7 +109,7 @@ static void expect_identity(const struct stock_node *n)
     size_t len;
     char *text = read_conf(n, &len);
     struct nodes_conf *conf = parse(text, len);
-    struct nodes_text out = {0};
+    struct text out = {0};
     nodes_conf_print(&out, conf);
     remove_unused_tls_ports(text, &len);
     assert_int_equal(out.len, len);
@@ -126,7 +126,7 @@ static void write_ours(const struct stock_node *n)
     size_t len;
     char *text = read_conf(n, &len);
     struct nodes_conf *conf = parse(text, len);
-    struct nodes_text out = {0};
+    struct text out = {0};
     conf->has_checksum = true;
     for (uint32_t i = 0; i < conf->node_count; i++)
         memset(conf->nodes[i].shard_id, 'a', BUS_NAME_SIZE);

@@ -54,7 +54,7 @@ static void line_fill(struct sim *sim, struct nodes_conf_node *line, unsigned i)
 
 static void file_write(struct sim *sim, struct nodes_conf *conf, unsigned i)
 {
-    struct nodes_text text = {0};
+    struct text text = {0};
     conf->myself = i;
     conf->nodes[i].flags |= BUS_NODE_MYSELF;
     nodes_conf_print(&text, conf);

@@ -408,7 +408,7 @@ static void check_servers(struct sim *sim, unsigned shard)
 /* Invariant 11: what is saved is what is loaded. */
 static void check_file(struct sim_node *node)
 {
-    struct nodes_text text = {0};
+    struct text text = {0};
     char err[NODES_CONF_ERROR_SIZE];
     if (!node->disk.text)
         return;

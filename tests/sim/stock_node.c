@@ -155,7 +155,7 @@ static void save(struct stock *s)
             conf.myself = conf.node_count;
         conf.node_count++;
     }
-    struct nodes_text text = {0};
+    struct text text = {0};
     nodes_conf_print(&text, &conf);
     struct cluster_action *action = stock_emit(s, CLUSTER_ACTION_PERSIST);
     action->persist.ticket = ++s->ticket;

@@ -274,12 +274,12 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
 
 static void info_publish(struct cluster_shell *s)
 {
-    struct nodes_text text = {0};
+    struct text text = {0};
     _Atomic(char *) *published = &s->host.shared->sync_info;
     char *old = atomic_load_explicit(published, memory_order_relaxed);
     cluster_print_sync_info(s->cluster, &text);
-    cluster_print(&text, "sync_replication_survives_crash:%d\r\n%c", s->sync.incarnation.aof_proven,
-                  '\0');
+    text_try_printf(&text, "sync_replication_survives_crash:%d\r\n%c",
+                    s->sync.incarnation.aof_proven, '\0');
     if (text.failed || (old != NULL && strcmp(old, text.data) == 0)) {
         free(text.data);
         return;

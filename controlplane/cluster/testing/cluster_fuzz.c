@@ -202,7 +202,7 @@ static void sync_write(struct world *w, struct bus_writer *writer, const char *s
         m.term = w->requests[type == SYNC_LEASE_ACK].term;
         m.sequence = w->requests[type == SYNC_LEASE_ACK].sequence;
     }
-    struct nodes_text text = {0};
+    struct text text = {0};
     sync_message_print(&text, &m);
     bus_write_module(writer, CLUSTER_MODULE_ID, (uint8_t)type, slice_from(text.data, text.len));
     free(text.data);

@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
     struct handover_record record, again;
-    struct nodes_text text = {0};
+    struct text text = {0};
     if (!handover_record_parse(slice_from(data, len), &record))
         return 0;
     handover_record_print(&text, &record);

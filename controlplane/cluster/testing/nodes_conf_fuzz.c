@@ -6,9 +6,9 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct nodes_text print_with(struct nodes_conf *conf, bool checksum)
+static struct text print_with(struct nodes_conf *conf, bool checksum)
 {
-    struct nodes_text out = {0};
+    struct text out = {0};
     conf->has_checksum = checksum;
     nodes_conf_print(&out, conf);
     return out;
@@ -23,11 +23,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     CHECK(conf->myself < conf->node_count);
     for (int checksum = 0; checksum < 2; checksum++) {
-        struct nodes_text one = print_with(conf, checksum);
+        struct text one = print_with(conf, checksum);
         struct nodes_conf *again = nodes_conf_parse(slice_from(one.data, one.len), err);
         CHECK(again);
         CHECK(again->has_checksum == checksum);
-        struct nodes_text two = print_with(again, checksum);
+        struct text two = print_with(again, checksum);
         CHECK(one.len == two.len);
         CHECK(memcmp(one.data, two.data, one.len) == 0);
         free(one.data);

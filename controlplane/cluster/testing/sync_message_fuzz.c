@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 static void message_check(struct slice input)
 {
     struct sync_message message, again;
-    struct nodes_text text = {0};
+    struct text text = {0};
     if (!sync_message_parse(SYNC_STORE, input, &message))
         return;
     sync_message_print(&text, &message);
@@ -22,7 +22,7 @@ static void message_check(struct slice input)
 static void register_check(struct slice input)
 {
     struct sync_register stored, again;
-    struct nodes_text text = {0};
+    struct text text = {0};
     if (!sync_register_parse(input, &stored))
         return;
     sync_register_print(&text, &stored);
