@@ -1,33 +1,40 @@
-inc_cluster = include_directories('.')
+# From the bottom up, as in docs/internals/architecture.md. A layer sees the headers of those before it.
+cluster_layers = {
+  'nodes_conf': ['handover_record', 'nodes_conf_parse', 'nodes_conf_print', 'nodes_file', 'nodes_writer',
+    'sync_record'],
+  'state': ['cluster_config'],
+  'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_health', 'cluster_links',
+    'cluster_nodes', 'cluster_probe', 'cluster_self', 'cluster_slots'],
+  'sync': ['sync', 'sync_bus', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
+    'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
+    'sync_term', 'sync_witness'],
+  'migration': ['absent_replicas', 'open_slots', 'slot_export', 'slot_handover', 'slot_handover_bus', 'slot_import',
+    'slot_jobs'],
+  'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',
+    'cluster_vote'],
+  'gossip': ['cluster_claim', 'cluster_failure', 'cluster_forget', 'cluster_gossip', 'cluster_handshake',
+    'cluster_ping'],
+  'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save'],
+  'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
+    'sync_loss'],
+  'step': ['cluster', 'cluster_frame', 'cluster_map', 'cluster_validate'],
+}
 
-cluster_sources = files(
-  'cluster.c', 'cluster_actions.c', 'cluster_admin.c', 'cluster_admin_nodes.c',
-  'cluster_admin_slots.c', 'cluster_build.c', 'cluster_claim.c', 'cluster_concurrent.c', 'cluster_config.c', 'cluster_death.c',
-  'cluster_diverged.c', 'cluster_election.c', 'cluster_epoch.c', 'cluster_failure.c', 'cluster_forget.c',
-  'cluster_fingerprint.c', 'cluster_frame.c', 'cluster_gossip.c', 'cluster_handshake.c', 'cluster_health.c',
-  'cluster_links.c', 'cluster_manual.c', 'cluster_map.c', 'cluster_migration.c', 'cluster_nodes.c',
-  'cluster_ping.c', 'cluster_print.c', 'cluster_probe.c',
-  'cluster_reply.c', 'cluster_save.c', 'cluster_self.c',
-  'cluster_slots.c', 'cluster_validate.c', 'cluster_vote.c', 'cluster_admin_jobs.c',
-  'cluster_admin_sync.c',
-  'handover_record.c', 'slot_export.c', 'slot_handover.c', 'slot_handover_bus.c', 'slot_import.c',
-  'slot_jobs.c', 'open_slots.c', 'absent_replicas.c', 'sync_slots.c',
-  'sync_loss.c', 'sync_ownership.c', 'sync_restart.c',
-  'sync.c', 'sync_bus.c', 'sync_election.c', 'sync_lease.c', 'sync_members.c', 'sync_propose.c',
-  'sync_quorum.c', 'sync_registers.c', 'sync_spread.c', 'sync_status.c', 'sync_term.c', 'sync_witness.c',
-  'nodes_conf_parse.c', 'nodes_conf_print.c', 'sync_message.c', 'sync_record.c', 'nodes_file.c', 'nodes_writer.c')
-
-cluster_lib = static_library('cluster', cluster_sources,
-  include_directories: inc_cluster,
-  dependencies: common_dep)
-
-cluster_dep = declare_dependency(include_directories: inc_cluster, link_with: cluster_lib,
-  dependencies: common_dep)
+cluster_dep = common_dep
+foreach layer, names : cluster_layers
+  cluster_sources = []
+  foreach name : names
+    cluster_sources += layer / name + '.c'
+  endforeach
+  cluster_dep = declare_dependency(include_directories: layer, dependencies: cluster_dep,
+    link_with: static_library('cluster_' + layer, cluster_sources, include_directories: layer,
+      dependencies: cluster_dep))
+endforeach
 
 if cmocka.found()
   foreach name : ['nodes_conf', 'nodes_file', 'nodes_writer', 'sync_record']
     test('cluster/' + name,
-      executable(name + '_test', name + '_test.c', link_with: test_folder_lib,
+      executable(name + '_test', 'nodes_conf' / name + '_test.c', link_with: test_folder_lib,
         dependencies: [cluster_dep, cmocka]),
       suite: name == 'nodes_writer' ? ['unit', 'race-tsan'] : 'unit')
   endforeach
@@ -36,21 +43,23 @@ endif
 # States in a network in virtual time, for tests here and elsewhere.
 cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 'testing/cluster_test_story.c',
   'testing/cluster_test_trace.c', 'testing/cluster_test_wire.c',
-  include_directories: inc_cluster, dependencies: common_dep, build_by_default: false)
+  dependencies: cluster_dep, build_by_default: false)
 
 if cmocka.found()
-  foreach name : ['cluster_join', 'cluster_death', 'cluster_failure', 'cluster_slots', 'cluster_admin',
-                  'cluster_input', 'cluster_election', 'cluster_trouble', 'cluster_vote',
-                  'cluster_manual', 'cluster_migration', 'cluster_ports', 'slot_jobs', 'cluster_probe',
-                  'cluster_fingerprint', 'slot_handover', 'sync_slots', 'open_slots', 'sync', 'sync_operator']
-    test('cluster/' + name,
-      executable(name + '_test', name + '_test.c', link_with: cluster_test_lib,
+  foreach path : ['admin/cluster_admin', 'admin/sync_operator', 'core/cluster_death', 'core/cluster_probe',
+                  'core/cluster_slots', 'election/cluster_election', 'election/cluster_manual',
+                  'election/cluster_migration', 'election/cluster_trouble', 'election/cluster_vote',
+                  'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',
+                  'migration/slot_jobs', 'print/cluster_fingerprint', 'print/cluster_ports', 'step/cluster_input',
+                  'sync/sync', 'sync/sync_slots']
+    test('cluster/' + fs.name(path),
+      executable(fs.name(path) + '_test', path + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),
       suite: 'unit', timeout: 120)
   endforeach
 
   test('cluster/stock',
-    executable('cluster_stock_test', 'cluster_stock_test.c', dependencies: cluster_dep),
+    executable('cluster_stock_test', 'step/cluster_stock_test.c', dependencies: cluster_dep),
     suite: 'interop', timeout: 300)
 endif
 

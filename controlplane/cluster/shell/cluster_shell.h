@@ -1,4 +1,4 @@
-/* The shell around the cluster's step function (controlplane/cluster/cluster.h): brings it clocks,
+/* The shell around the cluster's step function (controlplane/cluster/step/cluster.h): brings it clocks,
  * frames, requests and answers of the disk as events, and carries its actions out.
  *
  * Owner: the control thread. Views and PONGs are published by RCU and freed a grace period later;

@@ -8,7 +8,7 @@ import threading
 from cluster import Failed, Ours, within
 from shards import UNAVAILABLE, call, directory
 
-MEMBERS_FIELD = 7  # of a register; see controlplane/cluster/sync_record.h
+MEMBERS_FIELD = 7  # of a register; see controlplane/cluster/nodes_conf/sync_record.h
 SAVE_SECONDS = 5  # longer than any pause
 
 
