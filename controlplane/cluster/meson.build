@@ -2,9 +2,9 @@
 cluster_layers = {
   'nodes_conf': ['handover_record', 'nodes_conf_parse', 'nodes_conf_print', 'nodes_file', 'nodes_writer',
     'sync_record'],
-  'state': ['cluster_config'],
-  'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_health', 'cluster_links',
-    'cluster_nodes', 'cluster_probe', 'cluster_self', 'cluster_slots'],
+  'state': ['cluster_types'],
+  'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_handovers', 'cluster_health', 'cluster_links',
+    'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_self', 'cluster_slots'],
   'sync': ['sync', 'sync_bus', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
     'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
     'sync_term', 'sync_witness'],
@@ -17,7 +17,7 @@ cluster_layers = {
   'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save'],
   'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
     'sync_loss'],
-  'step': ['cluster', 'cluster_frame', 'cluster_map', 'cluster_validate'],
+  'step': ['cluster', 'cluster_flush', 'cluster_frame', 'cluster_map', 'cluster_validate'],
 }
 
 cluster_dep = common_dep

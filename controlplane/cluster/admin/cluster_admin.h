@@ -1,19 +1,16 @@
-/* Inside of the CLUSTER command: one function per subcommand. argv[0] is the subcommand. */
+/* The CLUSTER command: one function per subcommand. argv[0] is the subcommand. */
 #pragma once
-#include "cluster_state.h"
+#include "cluster_core.h"
+
+/* Runs a command. It gets exactly one REPLY action, in this step or a later one. */
+void cluster_admin_take(struct cluster *c, const struct cluster_admin *admin);
+/* The fields of INFO replication about the in-sync set (cluster_admin_sync.c). */
+void cluster_print_sync_info(const struct cluster *c, struct text *text);
 
 typedef void cluster_admin_run(struct cluster *c, const struct cluster_admin *admin);
 
 /* The node that argv[1] names; NULL: the error was sent ("Unknown node …"). */
 struct cluster_node *admin_node(struct cluster *c, const struct cluster_admin *admin, uint32_t arg);
-/* A reply other than +OK, as cluster_admin_ok_settled(). */
-void admin_reply_settled(struct cluster *c, const struct cluster_admin *admin, const char *format,
-                         ...) __attribute__((format(printf, 3, 4)));
-/* +OK once every lcore has seen what this step has decided; the disk has it later. */
-void admin_ok_seen(struct cluster *c, const struct cluster_admin *admin);
-/* The same, once the disk has what is decided of ourselves: what is of others, it has later. */
-void admin_ok_ours(struct cluster *c, const struct cluster_admin *admin);
-void admin_syntax_error(struct cluster *c, const struct cluster_admin *admin);
 
 /* cluster_admin_slots.c */
 cluster_admin_run admin_addslots, admin_delslots, admin_flushslots, admin_setslot;
@@ -30,3 +27,11 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
                              const struct cluster_node *next_primary);
 bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
                                const struct cluster_node *n);
+
+/* ---- sync_loss.c: CLUSTER SYNC ACCEPT-LOSS. Each returns NULL, or the reason for a refusal. ----
+ */
+/* This node leads its shard with the data that it has. A replica promotes itself. */
+const char *sync_accept_loss(struct cluster *c);
+/* This primary replaces a shard that has no working node. id names the shard or one of its nodes.
+ */
+const char *sync_accept_loss_of(struct cluster *c, struct slice id);

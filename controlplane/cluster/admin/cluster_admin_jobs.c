@@ -5,7 +5,9 @@
 #include "cluster_reply.h"
 #include "numbers.h"
 #include "reserve.h"
+#include "slot_jobs.h"
 #include "sync_slots.h"
+#include "sync_status.h"
 
 /* ---- MIGRATESLOTS ---- */
 

@@ -1,6 +1,10 @@
 #include <string.h>
 #include "cluster_admin.h"
+#include "cluster_election.h"
+#include "cluster_gossip.h"
 #include "numbers.h"
+#include "slot_handover.h"
+#include "sync.h"
 
 void admin_meet(struct cluster *c, const struct cluster_admin *admin)
 {

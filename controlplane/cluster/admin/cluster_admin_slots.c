@@ -1,6 +1,9 @@
 #include <string.h>
 #include "cluster_admin.h"
 #include "numbers.h"
+#include "open_slots.h"
+#include "slot_jobs.h"
+#include "sync_ownership.h"
 #include "sync_slots.h"
 
 #define SYNCHRONOUS                                                                               \

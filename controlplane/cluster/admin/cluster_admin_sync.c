@@ -5,6 +5,8 @@
 #include <string.h>
 #include "cluster_admin.h"
 #include "cluster_reply.h"
+#include "sync.h"
+#include "sync_ownership.h"
 
 static const char *const state_names[] = {
     [SYNC_STATE_OFF] = "off",

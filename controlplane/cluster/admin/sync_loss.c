@@ -1,6 +1,9 @@
 /* CLUSTER SYNC ACCEPT-LOSS: the operator gives up answered writes, so that slots are served again.
  * The node then wins a term without being a member, which also ends the terms of all others. */
-#include "sync_private.h"
+#include "cluster_admin.h"
+#include "slot_handover.h"
+#include "sync.h"
+#include "sync_ownership.h"
 
 #define ACCEPT_LOSS_US (30 * SECOND)
 #define ORPHANED_VALID_US (3 * SECOND)

@@ -1,6 +1,7 @@
 /* An operator's commands and files cannot take the slots or the data of a synchronous shard
  * (sync_ownership.h). Nodes 0, 1 and 2 are primaries with the replicas 3, 4 and 5; all have the
  * mode on. Node 6 has not joined. T = 1000 ms. */
+#include "cluster_messages.h"
 #include "cluster_state.h"
 #include "cluster_test_election.h"
 

@@ -2,38 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "reserve.h"
-
-void cluster_actions_init(struct cluster_actions *actions)
-{
-    memset(actions, 0, sizeof(*actions));
-}
-
-void cluster_actions_clear(struct cluster_actions *actions)
-{
-    for (size_t i = 0; i < actions->count; i++) {
-        struct cluster_action *a = &actions->items[i];
-        if (a->kind == CLUSTER_ACTION_SEND)
-            cluster_frame_put(a->send.frame);
-        else if (a->kind == CLUSTER_ACTION_PERSIST)
-            free(a->persist.text);
-        else if (a->kind == CLUSTER_ACTION_VIEW)
-            free(a->view);
-        else if (a->kind == CLUSTER_ACTION_PONG)
-            free(a->pong);
-        else if (a->kind == CLUSTER_ACTION_REPLY)
-            free(a->reply.text);
-    }
-    actions->count = 0;
-}
-
-void cluster_actions_free(struct cluster_actions *actions)
-{
-    cluster_actions_clear(actions);
-    free(actions->items);
-    memset(actions, 0, sizeof(*actions));
-}
 
 struct cluster_action *cluster_emit(struct cluster *c, enum cluster_action_kind kind)
 {
@@ -71,13 +41,6 @@ void cluster_alarm(struct cluster *c, const char *format, ...)
     va_start(args, format);
     log_emit(c, LOG_LEVEL_WARNING, true, format, args);
     va_end(args);
-}
-
-void cluster_frame_put(struct cluster_frame *frame)
-{
-    CHECK(frame->refs > 0);
-    if (--frame->refs == 0)
-        free(frame);
 }
 
 void cluster_send(struct cluster *c, cluster_link_id link, struct cluster_frame *frame)
@@ -153,4 +116,47 @@ void cluster_held_drop_link(struct cluster *c, cluster_link_id link)
             c->held[kept++] = c->held[i];
     }
     c->held_count = kept;
+}
+
+void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
+{
+    if (!n->link || !n->link->up)
+        return;
+    unsigned type = BUS_PING;
+    if (node_has(n, BUS_NODE_MEET) && !n->link->met) {
+        type = BUS_MEET;
+        n->link->met = true;
+    }
+    struct cluster_frame *frame = cluster_build_ping(c, type, n->dialect, random);
+    cluster_send(c, n->link->id, frame);
+    cluster_frame_put(frame);
+    if (n->ping_sent_us == 0)
+        n->ping_sent_us = cluster_probe_counts_from_us(c, n);
+}
+
+void cluster_broadcast(struct cluster *c, struct cluster_frame *frame)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n->link && n->link->up && !node_has(n, BUS_NODE_HANDSHAKE))
+            cluster_send(c, n->link->id, frame);
+    }
+}
+
+void cluster_broadcast_pong(struct cluster *c)
+{
+    if (c->config.spread == CLUSTER_SPREAD_RING)
+        return;
+    struct cluster_frame *frames[CLUSTER_DIALECTS] = {NULL};
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (!n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
+            continue;
+        if (!frames[n->dialect])
+            frames[n->dialect] = cluster_build_ping(c, BUS_PONG, n->dialect, CLUSTER_GOSSIP_USUAL);
+        cluster_send(c, n->link->id, frames[n->dialect]);
+    }
+    for (unsigned i = 0; i < count_of(frames); i++)
+        if (frames[i])
+            cluster_frame_put(frames[i]);
 }

@@ -2,7 +2,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "reserve.h"
 
 #define GOSSIP_MIN 3

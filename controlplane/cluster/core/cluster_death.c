@@ -5,7 +5,7 @@
  * The crashed node is pinged immediately, and any message from it clears the state. Otherwise it is
  * flagged PFAIL after the time that a restart takes, provided that a replica can replace it. From
  * there the failover proceeds as after a timeout. */
-#include "cluster_state.h"
+#include "cluster_core.h"
 
 /* Time allowed for a restart: the node timeout divided by RESTART_PART, but at least
  * RESTART_SHORTEST_US, which is twice the startup time on a busy machine. */

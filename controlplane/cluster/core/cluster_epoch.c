@@ -1,5 +1,5 @@
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 
 /* The decoder has refused epochs of 2^63 and above. */
 void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
@@ -48,30 +48,5 @@ void cluster_epoch_renew(struct cluster *c)
     c->self->config_epoch = c->current_epoch = cluster_epoch_max(c) + 1;
     cluster_self_changed(c);
     cluster_log(c, LOG_LEVEL_NOTICE, "configEpoch set to %llu after a slot migration",
-                (unsigned long long)c->self->config_epoch);
-}
-
-void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
-{
-    if (!node_is_primary(c->self) || !node_is_primary(sender) ||
-        sender->config_epoch != c->self->config_epoch)
-        return;
-    enum handover_tie tie = handover_tie(c, sender);
-    if (tie == HANDOVER_TIE_FOLLOW) {
-        cluster_log(c, LOG_LEVEL_WARNING,
-                    "Reconfiguring this node as a replica of %s, which was elected in this shard "
-                    "during a slot migration",
-                    sender->id);
-        cluster_self_follow(c, sender);
-    }
-    if (tie == HANDOVER_TIE_FOLLOW || tie == HANDOVER_TIE_WAIT)
-        return;
-    if (tie == HANDOVER_TIE_BY_ID && memcmp(sender->id, c->self->id, BUS_NAME_SIZE) <= 0)
-        return; /* the one with the smaller id moves on */
-    c->current_epoch++;
-    c->self->config_epoch = c->current_epoch;
-    cluster_self_changed(c);
-    cluster_log(c, LOG_LEVEL_VERBOSE,
-                "WARNING: configEpoch collision with node %s. configEpoch set to %llu", sender->id,
                 (unsigned long long)c->self->config_epoch);
 }

@@ -1,5 +1,5 @@
 /* cluster_state: whether this node serves clients. */
-#include "cluster_state.h"
+#include "cluster_core.h"
 
 /* A primary that has just started waits, so that the others can tell it what it has lost. */
 #define START_DELAY_US (2 * SECOND)
@@ -62,4 +62,10 @@ void cluster_health_update(struct cluster *c)
     c->view_want = CLUSTER_WANT_NOW;
     c->pong_want = CLUSTER_WANT_NOW;
     cluster_log(c, LOG_LEVEL_WARNING, "Cluster state changed: %s", ok ? "ok" : "fail");
+}
+
+bool cluster_may_be_succeeded(const struct cluster *c)
+{
+    return c->stalled || c->first_us == 0 || c->now_us - c->first_us < START_DELAY_US ||
+           (c->minority_us != 0 && c->now_us - c->minority_us < cluster_rejoin_us(c));
 }

@@ -1,7 +1,7 @@
 /* Two links to each node: the one that we open, on which we PING, and the one that it opens. */
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "reserve.h"
 
 #define LINKS_MAX (2 * CLUSTER_NODES_MAX + 1024)
@@ -117,7 +117,7 @@ void cluster_link_up(struct cluster *c, const struct cluster_event_link *event)
     link->node->open_backoff_ms = 0;
     cluster_ping(c, link->node, CLUSTER_GOSSIP_USUAL);
     if (!node_has(link->node, BUS_NODE_HANDSHAKE))
-        election_on_linked(c, link->node);
+        c->up->node_linked(c, link->node);
 }
 
 void cluster_link_down(struct cluster *c, const struct cluster_event_link *event)

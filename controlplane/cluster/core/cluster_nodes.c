@@ -1,7 +1,10 @@
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "reserve.h"
+
+#define CHAIN_MAX 16
+#define DIVERGED_VALID_US SECOND
 
 /* Orders as memcmp() does; nearly always enough to tell two ids apart, without touching the nodes.
  */
@@ -138,7 +141,7 @@ void cluster_node_remove(struct cluster *c, struct cluster_node *n)
 {
     CHECK(n != c->self);
     if (!node_has(n, BUS_NODE_HANDSHAKE))
-        election_on_gone(c, n);
+        c->up->node_gone(c, n);
     cluster_link_close_all(c, n);
     cluster_slots_take_all(c, n, NULL);
     cluster_slots_close_moves(c, n);
@@ -193,13 +196,11 @@ void cluster_node_set_shard_id(struct cluster *c, struct cluster_node *n, const 
     memcpy(n->shard_id, id, BUS_NAME_SIZE);
     if (n == c->self) {
         cluster_self_changed(c);
-        sync_ownership_update(c);
+        c->up->shard_changed(c);
     } else {
         cluster_persist_soon(c);
     }
 }
-
-const struct bus_announced cluster_nothing_announced;
 
 void cluster_node_set_announced(struct cluster *c, struct cluster_node *n,
                                 const struct bus_announced *announced)
@@ -291,4 +292,61 @@ struct cluster_node *cluster_replica_next(const struct cluster *c,
             return n;
     }
     return NULL;
+}
+
+bool cluster_report_remove(struct cluster_node *n, const struct cluster_node *by)
+{
+    for (uint32_t i = 0; i < n->report_count; i++)
+        if (n->reports[i].by == by) {
+            n->reports[i] = n->reports[--n->report_count];
+            return true;
+        }
+    return false;
+}
+
+void cluster_pfail_set(struct cluster *c, struct cluster_node *n, bool on)
+{
+    if (on == node_has(n, BUS_NODE_PFAIL))
+        return;
+    n->flags ^= BUS_NODE_PFAIL;
+    if (on)
+        c->pfail_count++;
+    else
+        c->pfail_count--;
+}
+
+uint32_t cluster_size(const struct cluster *c)
+{
+    uint32_t size = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (node_votes(c->nodes[i]))
+            size++;
+    return size;
+}
+
+uint32_t cluster_quorum(const struct cluster *c)
+{
+    return cluster_size(c) / 2 + 1;
+}
+
+const struct cluster_node *cluster_shard_of(const struct cluster_node *n)
+{
+    for (unsigned i = 0; i < CHAIN_MAX; i++) {
+        if (!n->primary)
+            return n;
+        n = n->primary;
+    }
+    const struct cluster_node *first = n;
+    for (unsigned i = 0; i < CHAIN_MAX; i++) {
+        n = n->primary;
+        if (memcmp(n->id, first->id, BUS_NAME_SIZE) < 0)
+            first = n;
+    }
+    return first;
+}
+
+bool node_has_diverged(const struct cluster *c, const struct cluster_node *n)
+{
+    uint64_t heard_us = c->self->primary ? c->self->primary->data_received_us : c->now_us;
+    return n->election.diverged_us != 0 && n->election.diverged_us + DIVERGED_VALID_US > heard_us;
 }

@@ -4,7 +4,7 @@
  * interval. A calm cluster probes less often. So that this delays no failover, the timeout then
  * counts from the moment at which the short interval would have sent the PING. */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 
 #define INTERVAL_PER_NODE_US (10 * MS)
 #define INTERVAL_SHORTEST_US (50 * MS)

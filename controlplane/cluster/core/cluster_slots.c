@@ -1,6 +1,6 @@
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "reserve.h"
 
 static void move_set(struct cluster *c, uint16_t **table, unsigned slot, struct cluster_node *n)
@@ -17,7 +17,7 @@ static void move_set(struct cluster *c, uint16_t **table, unsigned slot, struct 
     c->moving_count += handle != 0;
     c->moving_count -= *at != 0;
     *at = handle;
-    open_slots_changed(c, handle != 0);
+    c->up->open_slot_changed(c, handle != 0);
     c->view_want = CLUSTER_WANT_NOW;
     cluster_persist_soon(c);
 }
@@ -198,26 +198,20 @@ void cluster_slots_delete_lost(struct cluster *c)
     c->lost_version = 0;
 }
 
-void cluster_slots_loaded(struct cluster *c)
+unsigned slots_common(const uint8_t *a, const uint8_t *b)
 {
-    /* A synchronous shard moves no slot key by key, so such keys come from an outdated file. */
-    if (!node_is_primary(c->self) || cluster_sync_on(c))
-        return;
-    for (unsigned slot = 0; slot < SLOTS; slot++) {
-        struct cluster_node *owner = cluster_slot_node(c, slot);
-        if (owner == c->self || cluster_slot_importing(c, slot) || handover_covers(c, slot) ||
-            sync_ownership_record(c, slot) || c->env.slot_key_count(c->env.ctx, slot) == 0)
-            continue;
-        if (!owner) {
-            cluster_log(c, LOG_LEVEL_WARNING,
-                        "I have keys for unassigned slot %u. Taking responsibility for it.", slot);
-            cluster_slot_set(c, slot, c->self);
-        } else {
-            cluster_log(c, LOG_LEVEL_WARNING,
-                        "I have keys for slot %u, but the slot is assigned to another node. "
-                        "Setting it to importing state.",
-                        slot);
-            cluster_slot_set_importing(c, slot, owner);
-        }
+    for (unsigned i = 0; i < BUS_SLOTS_SIZE; i++)
+        if (a[i] & b[i])
+            return i * 8 + (unsigned)__builtin_ctz((unsigned)(a[i] & b[i]));
+    return SLOTS;
+}
+
+uint32_t slots_owned(const struct cluster *c, const uint8_t *slots, const struct cluster_node *n)
+{
+    uint32_t count = 0;
+    SLOTS_EACH(slot, slots)
+    {
+        count += c->slots[slot] == n->handle;
     }
+    return count;
 }

@@ -2,7 +2,7 @@
  * slotwire voters grant them in any order (cluster_vote.c), so all finish in one round trip. */
 #include <inttypes.h>
 #include <stdio.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
 
 static bool has_failed(const struct cluster_node *n)
 {

@@ -1,9 +1,8 @@
 /* A replica on which a scrub has found other data than on its primary ranks behind the intact ones
  * in an election. Only the primary knows the result, so it repeats it to its replicas. */
-#include "cluster_state.h"
+#include "cluster_election.h"
 
 #define REPEAT_US (200 * MS)
-#define VALID_US SECOND
 
 static bool scrub_has_found(const struct cluster *c, const struct cluster_node *n)
 {
@@ -33,10 +32,4 @@ void diverged_message_take(struct cluster *c, struct cluster_node *sender,
     struct cluster_node *n = cluster_node_find(c, m->module.payload.data);
     if (n)
         n->election.diverged_us = c->now_us;
-}
-
-bool diverged_is(const struct cluster *c, const struct cluster_node *n)
-{
-    uint64_t heard_us = c->self->primary ? c->self->primary->data_received_us : c->now_us;
-    return n->election.diverged_us != 0 && n->election.diverged_us + VALID_US > heard_us;
 }

@@ -7,7 +7,8 @@
  * each epoch, so several failed shards use distinct epochs (cluster_concurrent.c). If they need the
  * votes of Redis or Valkey nodes, they take turns instead, in the order of their primaries' ids. */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "sync.h"
 
 #define OFFSETS_WAIT_US (500 * MS)
 #define RANK_US SECOND          /* per sibling with a greater offset */
@@ -128,7 +129,7 @@ static struct rank rank_of(struct cluster *c)
         if (n->primary == primary && n != c->self && n->died_us == 0 &&
             !node_has(n, BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
             (!cluster_sync_on(c) || sync_is_member(c, n))) {
-            int damage = diverged_is(c, c->self) - diverged_is(c, n);
+            int damage = node_has_diverged(c, c->self) - node_has_diverged(c, n);
             rank.ahead += damage != 0 ? damage > 0 : n->offset > c->replication.offset;
             rank.ties += damage == 0 && n->offset == c->replication.offset && smaller;
         }
@@ -510,8 +511,8 @@ static void sibling_settle(struct cluster *c, const struct cluster_node *sibling
     struct election *e = &c->election;
     bool ahead = e->claim_offset > h->offset ||
                  (e->claim_offset == h->offset && strcmp(c->self->id, sibling->id) < 0);
-    if (diverged_is(c, c->self) != diverged_is(c, sibling))
-        ahead = diverged_is(c, sibling);
+    if (node_has_diverged(c, c->self) != node_has_diverged(c, sibling))
+        ahead = node_has_diverged(c, sibling);
     if (ahead) {
         if (can_ask(c, sibling))
             ask(c, sibling, NULL); /* it may have missed the request */

@@ -7,7 +7,8 @@
  * for votes meanwhile: it may have won and not been heard yet, so the primary waits for it, but
  * 10 s at most. One that was failed over resumes its clients when every lcore knows the new owner.
  */
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "sync.h"
 
 #define MANUAL_US (5 * SECOND)
 #define PAUSE_LONGEST_US (10 * SECOND)

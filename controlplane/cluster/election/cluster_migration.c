@@ -2,7 +2,9 @@
  * the primary that has the most. Redis 7.0's rules; but replicas that are FAIL are not waited for
  * when the one with the smallest id moves. */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "slot_handover.h"
+#include "sync.h"
 
 #define MIGRATION_LOOK_US (500 * MS)
 #define MIGRATION_DELAY_US (5 * SECOND)

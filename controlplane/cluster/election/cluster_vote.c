@@ -9,17 +9,11 @@
  * in that epoch. And the pause after a vote bars only the candidate's siblings, until it withdraws.
  */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
 #include "numbers.h"
+#include "sync.h"
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
-#define START_US (2 * SECOND)
-
-bool election_may_be_succeeded(const struct cluster *c)
-{
-    return c->stalled || c->first_us == 0 || c->now_us - c->first_us < START_US ||
-           (c->minority_us != 0 && c->now_us - c->minority_us < cluster_rejoin_us(c));
-}
 
 /* A sibling of the candidate lives and has data, which the candidate has not. */
 static bool sibling_has_data(const struct cluster *c, const struct cluster_node *candidate)
@@ -79,7 +73,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (h->current_epoch <= c->election.vote_floor ||
         vote_find(c, h->current_epoch) < ELECTION_VOTES_KEPT)
         return "already voted in this epoch";
-    if (election_may_be_succeeded(c))
+    if (cluster_may_be_succeeded(c))
         return "this node has just started, stalled or been in a minority, and may itself have "
                "been replaced";
     if (node_is_primary(sender))

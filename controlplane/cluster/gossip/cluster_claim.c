@@ -4,7 +4,11 @@
  * does not go down, but whoever claims it gets it, and UPDATE does not spread it. The record of a
  * shard with synchronous replication overrides the epochs (sync_ownership.h). */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_gossip.h"
+#include "open_slots.h"
+#include "slot_handover.h"
+#include "sync.h"
+#include "sync_ownership.h"
 
 struct claim {
     struct cluster_node *claimant, *our_primary; /* ourselves, or whom we follow */
@@ -129,5 +133,54 @@ void cluster_claim_correct(struct cluster *c, struct cluster_node *sender,
         cluster_send(c, sender->link->id, frame);
         cluster_frame_put(frame);
         return;
+    }
+}
+
+void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
+{
+    if (!node_is_primary(c->self) || !node_is_primary(sender) ||
+        sender->config_epoch != c->self->config_epoch)
+        return;
+    enum handover_tie tie = handover_tie(c, sender);
+    if (tie == HANDOVER_TIE_FOLLOW) {
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Reconfiguring this node as a replica of %s, which was elected in this shard "
+                    "during a slot migration",
+                    sender->id);
+        cluster_self_follow(c, sender);
+    }
+    if (tie == HANDOVER_TIE_FOLLOW || tie == HANDOVER_TIE_WAIT)
+        return;
+    if (tie == HANDOVER_TIE_BY_ID && memcmp(sender->id, c->self->id, BUS_NAME_SIZE) <= 0)
+        return; /* the one with the smaller id moves on */
+    c->current_epoch++;
+    c->self->config_epoch = c->current_epoch;
+    cluster_self_changed(c);
+    cluster_log(c, LOG_LEVEL_VERBOSE,
+                "WARNING: configEpoch collision with node %s. configEpoch set to %llu", sender->id,
+                (unsigned long long)c->self->config_epoch);
+}
+
+void cluster_slots_loaded(struct cluster *c)
+{
+    /* A synchronous shard moves no slot key by key, so such keys come from an outdated file. */
+    if (!node_is_primary(c->self) || cluster_sync_on(c))
+        return;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        struct cluster_node *owner = cluster_slot_node(c, slot);
+        if (owner == c->self || cluster_slot_importing(c, slot) || handover_covers(c, slot) ||
+            sync_ownership_record(c, slot) || c->env.slot_key_count(c->env.ctx, slot) == 0)
+            continue;
+        if (!owner) {
+            cluster_log(c, LOG_LEVEL_WARNING,
+                        "I have keys for unassigned slot %u. Taking responsibility for it.", slot);
+            cluster_slot_set(c, slot, c->self);
+        } else {
+            cluster_log(c, LOG_LEVEL_WARNING,
+                        "I have keys for slot %u, but the slot is assigned to another node. "
+                        "Setting it to importing state.",
+                        slot);
+            cluster_slot_set_importing(c, slot, owner);
+        }
     }
 }

@@ -3,7 +3,8 @@
  * without slots too; a majority of those who do not vote means nothing, so we do not. */
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "cluster_gossip.h"
 
 /* In node timeouts. */
 #define REPORT_VALIDITY 2
@@ -28,16 +29,6 @@ bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluste
     return true;
 }
 
-bool cluster_report_remove(struct cluster_node *n, const struct cluster_node *by)
-{
-    for (uint32_t i = 0; i < n->report_count; i++)
-        if (n->reports[i].by == by) {
-            n->reports[i] = n->reports[--n->report_count];
-            return true;
-        }
-    return false;
-}
-
 uint32_t cluster_report_count(const struct cluster *c, const struct cluster_node *n)
 {
     uint64_t valid_us = cluster_timeout_us(c) * REPORT_VALIDITY;
@@ -46,31 +37,6 @@ uint32_t cluster_report_count(const struct cluster *c, const struct cluster_node
         if (c->now_us - n->reports[i].at_us <= valid_us && node_votes(n->reports[i].by))
             count++;
     return count;
-}
-
-uint32_t cluster_size(const struct cluster *c)
-{
-    uint32_t size = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        if (node_votes(c->nodes[i]))
-            size++;
-    return size;
-}
-
-uint32_t cluster_quorum(const struct cluster *c)
-{
-    return cluster_size(c) / 2 + 1;
-}
-
-void cluster_pfail_set(struct cluster *c, struct cluster_node *n, bool on)
-{
-    if (on == node_has(n, BUS_NODE_PFAIL))
-        return;
-    n->flags ^= BUS_NODE_PFAIL;
-    if (on)
-        c->pfail_count++;
-    else
-        c->pfail_count--;
 }
 
 static void failed(struct cluster *c, struct cluster_node *n)

@@ -3,8 +3,9 @@
  * is passed on, so that it ends everywhere. */
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_gossip.h"
 #include "reserve.h"
+#include "sync_ownership.h"
 
 static struct cluster_forgotten *forgotten_find(const struct cluster *c, const void *id)
 {

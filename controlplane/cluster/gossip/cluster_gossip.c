@@ -1,5 +1,5 @@
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_gossip.h"
 
 #define FUTURE_MS 500 /* how far ahead another clock may be */
 

@@ -5,7 +5,9 @@
  * assertion. */
 #include <stdio.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "cluster_gossip.h"
+#include "sync_ownership.h"
 
 #define HANDSHAKE_SHORTEST_US SECOND
 

@@ -3,9 +3,8 @@
  * compares what it knows within nodes × interval whatever gossip spares. The oldest unanswered PING
  * counts: later ones never make a dead node look alive. */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_gossip.h"
 
-#define TICK_SHORTEST_US (10 * MS)
 #define RING_SHORTEST_US (100 * MS)
 #define RING_ROUND_US (60 * SECOND)
 #define SUSPICION_US (100 * MS) /* at least; and 1 ms per primary */
@@ -16,49 +15,6 @@ static void due(struct cluster *c, uint64_t at_us)
 {
     if (at_us < c->tick_next_us)
         c->tick_next_us = at_us;
-}
-
-void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
-{
-    if (!n->link || !n->link->up)
-        return;
-    unsigned type = BUS_PING;
-    if (node_has(n, BUS_NODE_MEET) && !n->link->met) {
-        type = BUS_MEET;
-        n->link->met = true;
-    }
-    struct cluster_frame *frame = cluster_build_ping(c, type, n->dialect, random);
-    cluster_send(c, n->link->id, frame);
-    cluster_frame_put(frame);
-    if (n->ping_sent_us == 0)
-        n->ping_sent_us = cluster_probe_counts_from_us(c, n);
-}
-
-void cluster_broadcast(struct cluster *c, struct cluster_frame *frame)
-{
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (n->link && n->link->up && !node_has(n, BUS_NODE_HANDSHAKE))
-            cluster_send(c, n->link->id, frame);
-    }
-}
-
-void cluster_broadcast_pong(struct cluster *c)
-{
-    if (c->config.spread == CLUSTER_SPREAD_RING)
-        return;
-    struct cluster_frame *frames[CLUSTER_DIALECTS] = {NULL};
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
-            continue;
-        if (!frames[n->dialect])
-            frames[n->dialect] = cluster_build_ping(c, BUS_PONG, n->dialect, CLUSTER_GOSSIP_USUAL);
-        cluster_send(c, n->link->id, frames[n->dialect]);
-    }
-    for (unsigned i = 0; i < count_of(frames); i++)
-        if (frames[i])
-            cluster_frame_put(frames[i]);
 }
 
 /* Our word counts, or we wait for the others' (a replica of the suspect). */
@@ -315,14 +271,17 @@ static void chain_tick(struct cluster *c)
     }
 }
 
-void cluster_tick(struct cluster *c)
+bool cluster_tick_begin(struct cluster *c)
 {
     stall_forgive(c);
     bool stalled_now = cluster_stall_pending(c);
     c->stall_noticed_us = 0;
     c->tick_next_us = c->now_us + CLUSTER_TICK_LONGEST_US;
-    cluster_self_speak(c);
-    cluster_self_tick(c); /* first: whether this node is a primary counts below */
+    return stalled_now;
+}
+
+void cluster_gossip_tick(struct cluster *c, bool stalled_now)
+{
     cluster_forgotten_expire(c);
     cluster_handshake_expire(c);
     if (c->identity_durable)
@@ -333,18 +292,4 @@ void cluster_tick(struct cluster *c)
     suspicion_tick(c);
     ring_tick(c);
     chain_tick(c);
-    election_tick(c);
-    due(c, election_next_us(c));
-    cluster_health_update(c);
-    if (c->view_want == CLUSTER_WANT_TICK)
-        c->view_want = CLUSTER_WANT_NOW;
-    /* Other nodes in the next answers, if there were any since. */
-    if (c->pong_used > 0 && c->now_us >= c->pong_turn_us) {
-        c->pong_want = CLUSTER_WANT_NOW;
-        c->pong_turn_us = c->now_us + CLUSTER_TICK_LONGEST_US;
-        c->pong_used = 0;
-    }
-    if (c->tick_next_us < c->now_us + TICK_SHORTEST_US)
-        c->tick_next_us = c->now_us + TICK_SHORTEST_US;
-    c->tick_due_us = c->tick_next_us;
 }

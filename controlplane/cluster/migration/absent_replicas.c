@@ -2,8 +2,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_print.h"
+#include "absent_replicas.h"
 #include "numbers.h"
+#include "slot_handover.h"
 
 #define RESEND_US (100 * MS)
 #define REMIND_US SECOND

@@ -6,31 +6,7 @@
  * continues once so many voters have saved the mark that the others are no majority. When the
  * replica has the records and the data again, its primary removes the mark. */
 #pragma once
-#include "cluster.h"
-#include "cluster_messages.h"
-
-struct cluster_node;
-
-/* Of this node. */
-struct absences {
-    bool any;         /* some node may have a mark, or be owed an acknowledgement */
-    uint64_t round;   /* of this primary's list; 0: it has had none */
-    uint64_t ticket;  /* the save that includes all marks */
-    uint64_t send_us; /* when to send MARK again */
-    uint64_t remind_us;
-    uint64_t needed_until_us; /* this primary needs a confirmed set although it has no record */
-    uint64_t import_offset;   /* of the replication log, after the last imported key */
-};
-
-/* Of another node. */
-struct absent_peer {
-    bool marked;
-    bool listed;            /* the mark is in this primary's list */
-    uint64_t round;         /* of the mark; 0 after a restart */
-    uint64_t back_us, goal; /* since when it is reachable; the offset_end that it must reach */
-    uint64_t saved_round;   /* of this primary's list, which it has saved */
-    uint64_t owed_round;    /* of its list, which this node has yet to acknowledge; 0: none */
-};
+#include "cluster_core.h"
 
 /* Returns true if a handover may proceed without this node of the shard. */
 bool absent_excused(const struct cluster *c, const struct cluster_node *n);

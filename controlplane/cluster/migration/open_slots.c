@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_print.h"
-#include "cluster_state.h"
 #include "numbers.h"
+#include "open_slots.h"
 #include "reserve.h"
+#include "slot_handover.h"
 
 #define RESEND_US (100 * MS)
 #define REMIND_US SECOND

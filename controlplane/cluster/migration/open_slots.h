@@ -5,42 +5,10 @@
  * and neither shows nor uses them until it is promoted. The other side of the move then replaces
  * the former primary by the new one. */
 #pragma once
-#include "cluster.h"
-#include "cluster_messages.h"
-
-struct cluster_node;
+#include "cluster_core.h"
 
 #define OPEN_SLOTS_RANGES_MAX 1024 /* further ranges are not mirrored */
 #define OPEN_SLOTS_WAIT_MS 1000
-
-struct open_range {
-    uint16_t first, last;
-    bool importing;
-    char peer[BUS_NAME_SIZE];
-};
-
-struct open_slots {
-    /* As a primary. */
-    uint64_t incarnation, version; /* version 0: no slot has been open in this process */
-    bool opened;                   /* a slot was opened since the set was last sent */
-    uint64_t send_us;              /* when to send the set, or a replica's reminder */
-    /* By slot, the handle of the node that it has recently been imported from; NULL: none has. */
-    uint16_t *sources;
-    uint64_t sources_until_us;
-    /* As a replica: the primary's set. */
-    struct {
-        struct open_range *ranges;
-        uint32_t count;
-        uint64_t incarnation, version;
-        char shard_id[BUS_NAME_SIZE];
-    } mirror;
-};
-
-/* What a primary knows about a replica. */
-struct open_slots_peer {
-    uint64_t version; /* of our set, which it has acknowledged */
-    bool late;        /* it let a wait expire, and is not waited for until it acknowledges */
-};
 
 /* One of this node's slots was opened, redirected or closed. */
 void open_slots_changed(struct cluster *c, bool opened);

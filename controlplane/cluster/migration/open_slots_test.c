@@ -1,5 +1,4 @@
 /* Slot 0 moves key by key from node 0 (replicas 3 and 6) to node 1 (replica 4). */
-#include "cluster_state.h"
 #include "cluster_test_election.h"
 #include "open_slots.h"
 

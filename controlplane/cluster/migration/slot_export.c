@@ -2,8 +2,9 @@
  * that, only the target's shard can end a fenced job. */
 #include <stdio.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "slot_jobs.h"
 #include "sync_slots.h"
+#include "sync_status.h"
 
 #define ACK_US SECOND
 #define PAUSE_US (10 * SECOND) /* Valkey's limit, as is the next one */

@@ -1,9 +1,12 @@
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
 #include "nodes_conf.h"
 #include "reserve.h"
+#include "slot_handover.h"
+#include "slot_jobs.h"
+#include "sync_ownership.h"
 #include "sync_slots.h"
+#include "sync_status.h"
 
 #define ASK_US (100 * MS)
 #define FIRST_ASK_US (5 * MS) /* after a claim: the source needs a moment to save its loss */
@@ -126,22 +129,6 @@ bool handover_named(const struct cluster *c, const char *name)
 {
     for (const struct handover *h = c->handovers.list; h; h = h->next)
         if (memcmp(h->record.name, name, BUS_NAME_SIZE) == 0)
-            return true;
-    return false;
-}
-
-const struct handover *handover_pins(const struct cluster *c, unsigned slot)
-{
-    for (const struct handover *h = c->handovers.list; h; h = h->next)
-        if (h->record.state != HANDOVER_RELEASED && bus_slot_get(h->record.slots, slot))
-            return h;
-    return NULL;
-}
-
-bool handover_covers(const struct cluster *c, unsigned slot)
-{
-    for (const struct handover *h = c->handovers.list; h; h = h->next)
-        if (bus_slot_get(h->record.slots, slot))
             return true;
     return false;
 }
@@ -433,23 +420,9 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
     /* The collision of two concurrent imports can outlast their commits. */
     uint32_t i = 0;
     bool replaceable = c->self->slot_count > 0 && cluster_replica_next(c, c->self, &i);
-    if (replaceable && !in_shard(other, c->self->shard_id) && election_may_be_succeeded(c))
+    if (replaceable && !in_shard(other, c->self->shard_id) && cluster_may_be_succeeded(c))
         return HANDOVER_TIE_WAIT;
     return HANDOVER_TIE_BY_ID;
-}
-
-bool handover_needs_primary(const struct cluster *c)
-{
-    uint64_t asked_us = c->handovers.asked_us;
-    if (asked_us != 0 && c->now_us - asked_us < cluster_timeout_us(c) + SECOND)
-        return true;
-    /* A primary outside the in-sync set can neither resolve records nor import slots. */
-    if (c->sync.follow.yield_us != 0 && c->now_us - c->sync.follow.yield_us < SECOND)
-        return true;
-    for (const struct handover *h = c->handovers.list; h; h = h->next)
-        if (h->record.state == HANDOVER_COMMITTED)
-            return true;
-    return false;
 }
 
 /* ---- both ---- */

@@ -17,64 +17,9 @@
  * docs/internals/slot-migration.md has the reasoning and the assumptions. */
 #pragma once
 #include "absent_replicas.h"
-#include "cluster.h"
-#include "handover_record.h"
-
-struct cluster_node;
 
 /* A replica with one of these flags is declared absent. NOADDR: another node has its address. */
 #define HANDOVER_EXCUSED (BUS_NODE_FAIL | BUS_NODE_NOADDR)
-
-struct handover {
-    struct handover *next;
-    struct handover_record record;
-    /* The rest is not mirrored or saved. */
-    /* FENCED, PREPARED: a running job is in charge. The view omits the slots of any other fence. */
-    bool served;
-    bool inherited; /* COMMITTED: this node has been promoted with the record */
-    bool claimed;   /* COMMITTED: this node has taken the slots */
-    bool contested; /* COMMITTED: the source's shard has shown an epoch that is not below ours */
-    bool announced; /* COMMITTED: the claim is in our headers */
-    uint64_t epoch; /* the current epoch when this node became responsible for it */
-    uint64_t delete_us; /* RELEASED: when the deletion may be ordered again */
-    uint64_t ticket;    /* FENCED, PREPARED: the save that includes it */
-    uint64_t version;   /* COMMITTED: the first version of the set with it; 0: not known */
-    uint64_t ask_us;    /* when to send the next ASK; 0: the record needs no answer now */
-    uint64_t empty_us;  /* RELEASED: since when this node has none of the keys; 0: it has some */
-    uint64_t offset;    /* RELEASED: an offset of the replication log after their deletion */
-    uint64_t look_us;   /* RELEASED: when to count the keys again */
-};
-
-struct handovers {
-    struct handover *list;
-    uint32_t count;
-    /* Identify the set: a primary's own, or the one that a replica has mirrored. */
-    uint64_t incarnation, version;
-    uint64_t send_us;         /* when to send RECORDS, or a replica's reminder */
-    uint64_t active_until_us; /* an empty set is sent until then */
-    uint64_t scan_us;         /* when to look for nodes of the shard that do not follow us */
-    uint64_t asked_us;        /* a replica: when another shard last asked for an answer */
-    uint64_t ticket;          /* a replica: the save that includes all fences and commits */
-    uint64_t set_ticket;      /* a replica: the save that includes the whole set */
-    uint64_t owed_us; /* a replica: the time in RECORDS that it has yet to acknowledge; 0: none */
-    bool primary;     /* the role that the fields above belong to */
-    char shard_id[BUS_NAME_SIZE + 1];
-    struct absences absences;
-};
-
-/* What a primary knows about another node. */
-struct handover_peer {
-    bool unable;         /* its headers lack BUS_MFLAG_HANDOVER */
-    bool able;           /* they have it; neither is set before the first header */
-    uint64_t version;    /* of our set, which it has acknowledged */
-    uint64_t fresh_us;   /* when we sent the message that it acknowledged */
-    uint64_t led_epoch;  /* the last epoch in which it acted as a primary, by its ACK */
-    uint64_t offset_end; /* one more than its offset, by its ACK; 0: it was not connected */
-    struct absent_peer absent;
-};
-
-#define SLOTS_EACH(slot, slots) \
-    for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
 
 /* ---- slot_handover.c: the records ---- */
 void handover_load(struct cluster *c, const struct handover_record *records, uint32_t count);
@@ -101,10 +46,6 @@ bool handover_abandon(struct cluster *c);
 bool handover_in_doubt(const struct cluster *c);
 /* Returns true if some record has this name. */
 bool handover_named(const struct cluster *c, const char *name);
-/* Returns the record with the slot, other than a RELEASED one, or NULL. */
-const struct handover *handover_pins(const struct cluster *c, unsigned slot);
-/* Returns true if the slot is in any record. */
-bool handover_covers(const struct cluster *c, unsigned slot);
 /* The slots are about to be imported: cancels pending deletions of their keys. */
 void handover_keep(struct cluster *c, const uint8_t *slots);
 /* Returns true if a claim for a slot of this shard must be ignored. */
@@ -121,8 +62,6 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
 /* The other shard has answered. */
 void handover_answered(struct cluster *c, struct cluster_node *sender, const struct bus_header *h,
                        const char *name);
-/* Returns true if this replica must stand for election although its primary has no slots. */
-bool handover_needs_primary(const struct cluster *c);
 /* Hides fenced slots, and fills in view->incoming and view->undecided. */
 void handover_view(const struct cluster *c, struct cluster_view *view);
 void handover_advance(struct cluster *c);
@@ -143,8 +82,6 @@ void handover_shard_leave(struct cluster *c, const struct cluster_node *primary)
 bool handover_leads(const struct cluster *c);
 /* Returns true if n is another slotwire node of this shard. */
 bool handover_is_member(const struct cluster *c, const struct cluster_node *n);
-/* Returns true if n has recently acknowledged the current records. */
-bool handover_has_acknowledged(const struct cluster *c, const struct cluster_node *n);
 /* The node has begun a failover, so its last acknowledgement no longer counts. */
 void handover_candidate_note(struct cluster_node *n);
 /* Sends the records for another second, even if there are none. */

@@ -4,15 +4,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_print.h"
 #include "numbers.h"
 #include "reserve.h"
+#include "slot_jobs.h"
+#include "sync.h"
 #include "sync_slots.h"
 
 #define RESEND_US (100 * MS)
 #define JOIN_US (10 * MS) /* a new primary waits for its replicas to join the in-sync set */
 #define REMIND_US SECOND
-#define FRESH_LEAST_US (300 * MS)
 
 /* ---- shards ---- */
 
@@ -99,14 +99,6 @@ bool handover_is_member(const struct cluster *c, const struct cluster_node *n)
         n->primary && n->primary->slot_count > 0 && !in_shard(n->primary, c->self->shard_id);
     return n != c->self && !n->handover.unable && !moved &&
            (n->primary == c->self || in_shard(n, c->self->shard_id));
-}
-
-/* An old acknowledgement does not show that its sender is still a replica. */
-bool handover_has_acknowledged(const struct cluster *c, const struct cluster_node *n)
-{
-    uint64_t age_us = c->now_us - n->handover.fresh_us;
-    return c->handovers.version != 0 && n->handover.version == c->handovers.version &&
-           (age_us <= FRESH_LEAST_US || age_us <= cluster_timeout_us(c) / 2);
 }
 
 void handover_candidate_note(struct cluster_node *n)
@@ -375,7 +367,7 @@ void handover_records_take(struct cluster *c, struct cluster_node *sender,
         return;
     /* The primary's claim must be known before its commit is dropped. */
     if (set->list && node_is_primary(sender) && m->header.config_epoch >= sender->config_epoch)
-        cluster_claim(c, sender, m->header.config_epoch, m->header.slots);
+        c->up->claim(c, sender, m->header.config_epoch, m->header.slots);
     if ((!same || stamp.version > set->version) && !records_adopt(c, rest))
         return;
     for (const struct handover *h = set->list; h; h = h->next)

@@ -2,7 +2,8 @@
  * that, it takes the slots. */
 #include <stdio.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "slot_jobs.h"
+#include "sync.h"
 #include "sync_slots.h"
 
 #define QUEUE_US SECOND         /* for news of an earlier migration of the same slots */

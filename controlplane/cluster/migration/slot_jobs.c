@@ -1,28 +1,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_print.h"
 #include "reserve.h"
+#include "slot_jobs.h"
 
 #define LOGGED_RANGES_MAX 48 /* characters */
-
-unsigned slots_common(const uint8_t *a, const uint8_t *b)
-{
-    for (unsigned i = 0; i < BUS_SLOTS_SIZE; i++)
-        if (a[i] & b[i])
-            return i * 8 + (unsigned)__builtin_ctz((unsigned)(a[i] & b[i]));
-    return SLOTS;
-}
-
-uint32_t slots_owned(const struct cluster *c, const uint8_t *slots, const struct cluster_node *n)
-{
-    uint32_t count = 0;
-    SLOTS_EACH(slot, slots)
-    {
-        count += c->slots[slot] == n->handle;
-    }
-    return count;
-}
 
 /* ---- one job ---- */
 
@@ -187,12 +169,6 @@ const char *slot_jobs_setslot_obstacle(const struct cluster *c, unsigned slot)
     if (!h)
         return NULL;
     return h->record.state == HANDOVER_FENCED ? exporting : importing;
-}
-
-void slot_jobs_due(struct cluster *c, uint64_t at_us)
-{
-    if (c->jobs.due_us == 0 || at_us < c->jobs.due_us)
-        c->jobs.due_us = at_us;
 }
 
 void slot_jobs_event(struct cluster *c, const struct migration_event *event)

@@ -8,75 +8,7 @@
 #pragma once
 #include "slot_handover.h"
 
-struct cluster_node;
-struct text;
-
-enum slot_job_state {
-    /* Exports, in order. */
-    JOB_CONNECTING,
-    JOB_ESTABLISHING,
-    JOB_SNAPSHOTTING,
-    JOB_REPLICATING, /* waits for REQUEST-PAUSE */
-    JOB_FENCING,     /* waits until the fence is saved and confirmed */
-    JOB_PAUSING,
-    JOB_PAUSED,   /* waits for REQUEST-FAILOVER */
-    JOB_GRANTING, /* waits until all lcores hold reads, too */
-    JOB_GRANTED,  /* waits for the target's claim */
-    JOB_IN_DOUBT, /* the slots are not served until the target's shard answers */
-    /* Imports, in order. */
-    JOB_QUEUED, /* waits a moment for an obstacle to go away; not listed */
-    JOB_AWAITING_ACK,
-    JOB_RECEIVING,
-    JOB_CATCHING_UP, /* waits until the replicas have the snapshot */
-    JOB_AWAITING_PAUSE,
-    JOB_CONFIRMING, /* waits until the replicas have all changes */
-    JOB_REQUESTED,  /* waits for FAILOVER-GRANTED */
-    JOB_CLAIMING,
-    /* Both. */
-    JOB_CLOSING, /* the outcome is decided; waits for the lcores */
-    JOB_SUCCESS,
-    JOB_FAILED,
-    JOB_CANCELLED,
-};
-
-struct slot_job {
-    struct slot_job *next;        /* among all jobs, newest first */
-    struct slot_job *next_active; /* among the active ones */
-    uint64_t id;
-    enum slot_job_state state, outcome;
-    bool importing;
-    bool fenced;   /* both sides are slotwire nodes */
-    bool attached; /* the data path has this job, and has not received its last order */
-    bool alarmed;  /* JOB_IN_DOUBT has been reported */
-    bool awaited;  /* an import: MIGRATION_ENDED is still to come */
-    char name[BUS_NAME_SIZE + 1], peer[BUS_NAME_SIZE + 1], peer_shard[BUS_NAME_SIZE + 1];
-    char ip[BUS_IP_SIZE];
-    char message[MIGRATION_TEXT_SIZE];
-    uint8_t *slots; /* freed in the step after the job has finished */
-    char *ranges;
-    size_t ranges_len;
-    uint64_t created_ms, updated_ms, acked_ms; /* wall clock */
-    uint64_t state_us, heard_us, ack_us, ping_us, paused_us, pause_length_us;
-    uint64_t doubted_us;       /* an export: since when the target's mode is in question */
-    uint64_t offset;           /* that the replicas must reach */
-    uint64_t view_version;     /* that all lcores must have */
-    uint64_t slots_generation; /* of the table when the slots' owner was last checked */
-    struct migration_progress progress;
-};
-
-struct slot_jobs {
-    struct slot_job *all, *active;
-    uint32_t count, active_count;
-    uint64_t last_id;
-    uint64_t due_us; /* of the next TICK that jobs or handovers need; 0: none */
-};
-
 /* ---- slot_jobs.c ---- */
-/* Returns the first slot that is in both sets, or SLOTS. */
-unsigned slots_common(const uint8_t *a, const uint8_t *b);
-/* Returns how many of the slots the node owns. */
-uint32_t slots_owned(const struct cluster *c, const uint8_t *slots, const struct cluster_node *n);
-
 /* The caller has checked MIGRATION_JOBS_MAX. peer may be NULL. */
 struct slot_job *slot_job_new(struct cluster *c, enum slot_job_state state, const char *name,
                               const struct cluster_node *peer, const uint8_t *slots);
@@ -106,7 +38,6 @@ const char *slot_jobs_setslot_obstacle(const struct cluster *c, unsigned slot);
 
 struct migration_order *slot_jobs_order(struct cluster *c, enum migration_order_kind kind,
                                         uint64_t id);
-void slot_jobs_due(struct cluster *c, uint64_t at_us);
 void slot_jobs_event(struct cluster *c, const struct migration_event *event);
 /* Called before and after each event. */
 void slot_jobs_collect(struct cluster *c);

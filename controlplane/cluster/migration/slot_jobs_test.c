@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "check.h"
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "cluster_test_net.h"
 #include "nodes_conf.h"
 

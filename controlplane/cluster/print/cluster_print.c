@@ -2,9 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_election.h"
 #include "reserve.h"
-
-#define CHAIN_MAX 16
+#include "slot_jobs.h"
+#include "sync.h"
 
 /* Every node's slots in one pass over the table: place[handle] counts from 1 in bits. */
 struct slot_sets {
@@ -63,22 +64,6 @@ static struct nodes_conf_move *moves_make(const struct cluster *c, uint32_t *cou
     return moves;
 }
 
-const struct cluster_node *cluster_shard_of(const struct cluster_node *n)
-{
-    for (unsigned i = 0; i < CHAIN_MAX; i++) {
-        if (!n->primary)
-            return n;
-        n = n->primary;
-    }
-    const struct cluster_node *first = n;
-    for (unsigned i = 0; i < CHAIN_MAX; i++) {
-        n = n->primary;
-        if (memcmp(n->id, first->id, BUS_NAME_SIZE) < 0)
-            first = n;
-    }
-    return first;
-}
-
 static void line_fill(const struct cluster *c, const struct cluster_node *n,
                       const struct slot_sets *sets, struct nodes_conf_node *line)
 {
@@ -97,7 +82,7 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
         memcpy(line->primary, n->primary->id, sizeof(line->primary));
     line->ping_sent_ms = wall_ms(c, n->ping_sent_us);
     line->pong_received_ms = wall_ms(c, n->pong_received_us);
-    line->config_epoch = n->primary ? n->primary->config_epoch : n->config_epoch;
+    line->config_epoch = node_shard_epoch(n);
     line->connected = n == c->self || (n->link && n->link->up);
     if (n->slot_count > 0)
         line->slots = sets->bits + (size_t)sets->place[n->handle] * BUS_SLOTS_SIZE;
@@ -210,7 +195,7 @@ void cluster_print_info(const struct cluster *c, struct text *text)
                     "cluster_my_epoch:%llu\r\n",
                     c->ok ? "ok" : "fail", slots.assigned, slots.ok, slots.pfail, slots.fail,
                     c->node_count, cluster_size(c), (unsigned long long)c->current_epoch,
-                    (unsigned long long)cluster_config_epoch(c));
+                    (unsigned long long)node_shard_epoch(c->self));
     messages_print(text, c->counts.sent, "sent");
     messages_print(text, c->counts.received, "received");
     uint64_t overrun = c->env.links_overrun ? c->env.links_overrun(c->env.ctx) : 0;

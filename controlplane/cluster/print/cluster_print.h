@@ -1,6 +1,6 @@
 /* The table as text: lines of CLUSTER NODES and of nodes.conf, CLUSTER INFO. */
 #pragma once
-#include "cluster_state.h"
+#include "cluster_core.h"
 #include "nodes_conf.h"
 
 /* What CLUSTER NODES shows: all nodes, those in handshake too. */
@@ -11,5 +11,7 @@ void cluster_print_replicas(const struct cluster *c, const struct cluster_node *
 /* The whole file. */
 void cluster_print_file(const struct cluster *c, struct text *text);
 void cluster_print_info(const struct cluster *c, struct text *text);
-/* The fields of INFO replication about the in-sync set (cluster_admin_sync.c). */
-void cluster_print_sync_info(const struct cluster *c, struct text *text);
+
+/* ---- cluster_save.c: nodes.conf ---- */
+char *cluster_save_text(struct cluster *c, size_t *len);
+bool cluster_load(struct cluster *c, const struct nodes_conf *saved);

@@ -3,7 +3,8 @@
 #include <string.h>
 #include "cluster_print.h"
 #include "nodes_conf.h"
-#include "cluster_state.h"
+#include "slot_handover.h"
+#include "sync.h"
 
 char *cluster_save_text(struct cluster *c, size_t *len)
 {

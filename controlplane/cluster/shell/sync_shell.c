@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 #include "clock.h"
-#include "cluster_print.h"
+#include "cluster_admin.h"
 #include "cluster_shell_private.h"
 #include "log.h"
 #include "replication_cluster.h"

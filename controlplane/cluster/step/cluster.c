@@ -1,8 +1,31 @@
 #include "cluster.h"
 #include <stdlib.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_admin.h"
+#include "cluster_election.h"
+#include "cluster_gossip.h"
+#include "cluster_print.h"
+#include "cluster_step.h"
+#include "open_slots.h"
 #include "reserve.h"
+#include "slot_jobs.h"
+#include "sync.h"
+#include "sync_ownership.h"
+
+#define TICK_SHORTEST_US (10 * MS)
+
+static const struct cluster_upcalls upcalls = {
+    .node_linked = election_on_linked,
+    .node_gone = election_on_gone,
+    .shard_changed = sync_ownership_update,
+    .role_changed = election_on_role,
+    .promoted = open_slots_inherit,
+    .open_slot_changed = open_slots_changed,
+    .term_won = election_advance,
+    .failover_force = manual_force,
+    .failover_abandon = election_abandon,
+    .claim = cluster_claim,
+};
 
 struct cluster *cluster_new(const struct cluster_config *config, const struct cluster_env *env,
                             const struct nodes_conf *saved, uint64_t seed)
@@ -10,6 +33,7 @@ struct cluster *cluster_new(const struct cluster_config *config, const struct cl
     struct cluster *c = must_calloc(1, sizeof(*c));
     c->config = *config;
     c->env = *env;
+    c->up = &upcalls;
     rng_seed(&c->rng, seed);
     char id[BUS_NAME_SIZE + 1];
     if (!saved) {
@@ -122,11 +146,34 @@ static void replication_take(struct cluster *c, const struct cluster_replication
     election_on_replication(c);
 }
 
+static void tick(struct cluster *c)
+{
+    bool stalled = cluster_tick_begin(c);
+    cluster_self_speak(c);
+    cluster_self_tick(c); /* first: whether this node is a primary counts below */
+    cluster_gossip_tick(c, stalled);
+    election_tick(c);
+    if (election_next_us(c) < c->tick_next_us)
+        c->tick_next_us = election_next_us(c);
+    cluster_health_update(c);
+    if (c->view_want == CLUSTER_WANT_TICK)
+        c->view_want = CLUSTER_WANT_NOW;
+    /* Other nodes in the next answers, if there were any since. */
+    if (c->pong_used > 0 && c->now_us >= c->pong_turn_us) {
+        c->pong_want = CLUSTER_WANT_NOW;
+        c->pong_turn_us = c->now_us + CLUSTER_TICK_LONGEST_US;
+        c->pong_used = 0;
+    }
+    if (c->tick_next_us < c->now_us + TICK_SHORTEST_US)
+        c->tick_next_us = c->now_us + TICK_SHORTEST_US;
+    c->tick_due_us = c->tick_next_us;
+}
+
 static void event_take(struct cluster *c, const struct cluster_event *event)
 {
     switch (event->kind) {
     case CLUSTER_EVENT_TICK:
-        cluster_tick(c);
+        tick(c);
         break;
     case CLUSTER_EVENT_LINK_UP:
         cluster_link_up(c, &event->link);
@@ -234,7 +281,7 @@ uint64_t cluster_current_epoch(const struct cluster *c)
 
 uint64_t cluster_config_epoch(const struct cluster *c)
 {
-    return c->self->primary ? c->self->primary->config_epoch : c->self->config_epoch;
+    return node_shard_epoch(c->self);
 }
 
 uint32_t cluster_node_count(const struct cluster *c)
@@ -288,7 +335,7 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
     while (node_votes(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
         bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
         works &= !cluster_sync_on(c) || sync_is_member(c, n);
-        int damage = best ? diverged_is(c, best) - diverged_is(c, n) : 1;
+        int damage = best ? node_has_diverged(c, best) - node_has_diverged(c, n) : 1;
         bool better = damage != 0 ? damage > 0 : n->offset > best->offset;
         if (works && !node_has(n, BUS_NODE_NOFAILOVER) && better)
             best = n;

@@ -1,7 +1,12 @@
 /* A frame came: what Redis 7.0 does with each type, in its order. The decoder has checked its form;
  * here is decided whom we believe what. */
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_election.h"
+#include "cluster_gossip.h"
+#include "cluster_step.h"
+#include "open_slots.h"
+#include "slot_handover.h"
+#include "sync.h"
 
 static void answer(struct cluster *c, const struct cluster_event_frame *event)
 {

@@ -2,7 +2,9 @@
  * durable, until then what it showed before; it loses them at once. */
 #include <stdio.h>
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster_step.h"
+#include "slot_jobs.h"
+#include "sync_ownership.h"
 
 #define REDIRECT_MAX (BUS_EXT_TEXT_MAX + 8)
 

@@ -1,5 +1,7 @@
 #include <string.h>
-#include "cluster_state.h"
+#include "cluster.h"
+#include "cluster_election.h"
+#include "sync.h"
 
 static void node_validate(const struct cluster *c, const struct cluster_node *n)
 {

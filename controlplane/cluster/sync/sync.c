@@ -1,4 +1,5 @@
 /* Advances synchronous replication in each step, and derives the policy for the lcores. */
+#include "sync.h"
 #include "sync_private.h"
 
 #define POSTPONE_US SECOND

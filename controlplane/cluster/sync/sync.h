@@ -5,14 +5,11 @@
  * witnesses that store the record. A member leads the shard only with a term, which a majority of
  * the witnesses promises as in Paxos. The primary makes replies wait for every replica that is in
  * the stored record or in a proposed one, and sends replies only while all of these have promised
- * not to seek a term. The core only zeroes struct sync and struct sync_peer. */
+ * not to seek a term. The state is in sync_state.h. */
 #pragma once
-#include "cluster.h"
+#include "cluster_core.h"
 #include "sync_message.h"
-#include "sync_ownership.h"
 #include "sync_status.h"
-
-struct cluster_node;
 
 /* The longest lease. A restarted node assumes that it has promised one. */
 #define SYNC_LEASE_LONGEST_US 1000000ull
@@ -30,135 +27,7 @@ enum sync_flag {
     SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
 };
 
-/* A register, and the save that includes its last change. */
-struct sync_entry {
-    struct sync_register stored;
-    uint64_t ticket;
-    uint64_t used_us;            /* when a known node was last in the shard */
-    uint64_t orphaned_us;        /* when another node last reported SYNC_ORPHANED; 0: never */
-    struct sync_term lease_term; /* of the newest LEASE that has updated stored.listed_as */
-    uint64_t lease_sequence;
-};
-
-enum sync_phase {
-    SYNC_IDLE,
-    SYNC_PREPARING,
-    SYNC_WON,     /* a term, but this node is not a primary yet */
-    SYNC_LEADING, /* a primary with a term */
-    SYNC_RESIGNED /* a primary that has given up its term for a manual failover */
-};
-
-/* A replica in the primary's wait set. */
-struct sync_replica {
-    char id[BUS_NAME_SIZE + 1];
-    uint64_t incarnation;
-    bool ready;    /* it has every answered write, and may be proposed */
-    bool leaving;  /* it stays in the wait set until no record has it */
-    bool informed; /* it has answered a LEASE that named it */
-    bool acknowledges;
-    uint64_t admitted_us;
-    uint64_t view_version; /* the first view with it */
-    uint64_t lease_until_us, answered_us;
-    uint64_t standing_us; /* since when it runs for election; 0: it does not */
-    uint64_t acknowledged;
-    uint64_t progress;      /* as in struct sync_member */
-    uint64_t mark, mark_us; /* the end of the log at a time, which it has to reach; 0: not taken */
-};
-
-/* The state of a primary during one term. */
-struct sync_lead {
-    struct sync_record stored; /* until established: the record that the term was won on */
-    struct sync_record proposal;
-    bool established, proposing;
-    bool open; /* it has begun to serve */
-    uint64_t since_us;
-    uint64_t proposal_ticket; /* the proposal is sent once this save is durable */
-    uint64_t proposed_us;
-    bool overdue; /* the witnesses have not stored the proposal within the node timeout */
-    struct sync_replica replicas[SYNC_REPLICAS_MAX];
-    uint32_t replica_count;
-    uint64_t view_version;  /* the first view of the term */
-    uint64_t fence_version; /* no replica leaves the wait set before this view is settled */
-    uint64_t drain_version; /* a manual failover: the view that stops reads; 0: none */
-    uint64_t committed_us;  /* a manual failover: when the whole log was committed; 0: not yet */
-    uint64_t lease_send_us, reviewed_us, witnesses_due_us, progress_due_us;
-};
-
-/* What a replica has promised its primary. */
-struct sync_follow {
-    struct sync_term term; /* of the newest LEASE or RELEASE */
-    uint64_t sequence, ticket;
-    uint64_t heard_us, promised_until_us;
-    bool unlisted;       /* that LEASE proves that no record has this node */
-    uint64_t yield_us;   /* when the primary last reported that it is not a member */
-    uint64_t replace_us; /* when to run for election in place of such a primary; 0: not planned */
-    uint64_t moved_us;   /* since when a former shard's record prevents a resync; 0: none does */
-    uint64_t leave_us;   /* when to ask a former shard's primary for its wait set again */
-};
-
-/* Whether the files that this process has loaded are as new as its incarnation implies. */
-struct sync_restart {
-    uint64_t progress, loaded_progress; /* as in struct cluster_replication */
-    bool reported;                      /* a record may have a progress of this process */
-    uint64_t revoked;                   /* an incarnation whose files have gone back in time */
-    uint64_t defers_until_us;           /* its files may be copies; 0: they are untouched */
-};
-
-struct sync {
-    struct sync_entry **entries; /* ascending by shard ID */
-    uint32_t entry_count;
-
-    /* From the last REPLICATION event. Unlike c->replication, they outlive a change of role. */
-    uint64_t incarnation;
-    bool wants_resync;
-    struct sync_restart restart;
-
-    enum sync_phase phase;
-    char shard[BUS_NAME_SIZE + 1]; /* the phase belongs to this shard and this incarnation */
-    uint64_t term_incarnation;
-    struct sync_term term;
-    uint64_t highest_number; /* of the terms that were used or seen */
-    bool first;              /* no record that is on is known to have been stored */
-    bool prepared_on;        /* the newest record was on when the attempt began */
-    bool new_witnesses;      /* those of lead.stored are asked, not those of the newest record */
-    bool few_voters;         /* the last attempt to switch the mode on found too few */
-    uint64_t round;          /* identifies the PREPARE or STORE that is in flight */
-    bool round_granted;      /* by some other node */
-    uint64_t self_ticket;    /* the save that includes this node's own answer to it */
-    uint64_t send_us, prepare_us, query_us, yield_send_us;
-    uint64_t accept_loss_until_us;
-
-    struct sync_lead lead;
-    struct sync_follow follow;
-    struct sync_ownership ownership;
-
-    uint64_t spread_generation, spread_us, scan_us;
-    uint64_t scanned_generation; /* of the slot table */
-    uint32_t spread_next;
-
-    struct sync_policy policy; /* for the next view */
-    uint64_t tenure;
-    uint64_t due_us; /* the next TICK that is wanted; 0: none */
-    bool poked;      /* a message has changed something that the next advance must review */
-    enum sync_state state;
-    uint64_t state_us; /* when it began */
-    struct sync_counts counts;
-};
-
-/* What is kept of each other node. */
-struct sync_peer {
-    bool able, unable;          /* its headers have, or lack, BUS_MFLAG_SYNC; neither before one */
-    bool awaited;               /* a new primary expects it to join */
-    bool barred;                /* a record has contradicted its claim since the last change */
-    uint8_t greetings;          /* how often it has been sent the records of other shards */
-    uint64_t round;             /* the last one that it has granted */
-    uint64_t spread_generation; /* of our record, which it has acknowledged */
-    uint64_t voted_us;      /* a primary: when this node last voted, even by force, to replace it */
-    uint64_t join_us;       /* a replica: it may not join before */
-    uint64_t mark, mark_us; /* a replica: the offset that shows that it has caught up */
-};
-
-/* ---- sync.c: what the core calls ---- */
+/* ---- sync.c: events ---- */
 /* Runs in every step, before the view is built. timed: the event was not a bus message. */
 void sync_advance(struct cluster *c, bool timed);
 void sync_on_replication(struct cluster *c, const struct cluster_replication *replication);
@@ -210,13 +79,29 @@ bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64
 /* Returns true if the set would fall below its minimum without this replica. */
 bool sync_needs_replica(const struct cluster *c);
 
-/* ---- sync_loss.c: CLUSTER SYNC ACCEPT-LOSS. Each returns NULL, or the reason for a refusal. ----
- */
-/* This node leads its shard with the data that it has. A replica promotes itself. */
-const char *sync_accept_loss(struct cluster *c);
-/* This primary replaces a shard that has no working node. id names the shard or one of its nodes.
- */
-const char *sync_accept_loss_of(struct cluster *c, struct slice id);
+/* ---- for CLUSTER SYNC ACCEPT-LOSS, and for the files of this layer ---- */
+struct sync_entry *sync_entry_find(const struct cluster *c, const char *shard);
+/* Returns the newest record of this node's shard if it is on, or NULL. */
+const struct sync_record *sync_own_record(const struct cluster *c);
+/* Selects the witnesses for this node's shard among the voters. */
+void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses *current,
+                           struct sync_witnesses *chosen);
+/* Returns true if the list is empty or a majority of it is linked and not suspected. */
+bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses);
+/* Ends the term or the attempt. Held replies are never sent. */
+void sync_term_end(struct cluster *c, uint64_t retry_after_us);
+/* Returns true if some node of the shard is neither suspected nor without an address. */
+bool sync_shard_works(const struct cluster *c, const char *shard);
+/* A replica that has moved may still be needed by the shard that it has left. Returns the record of
+ * that shard, or NULL. */
+const struct sync_record *sync_membership_elsewhere(const struct cluster *c);
+/* Returns true if this shard's record and another one list the same slot, outside a handover. */
+bool sync_ownership_is_contested(const struct cluster *c);
+
+static inline bool sync_same_id(const char *a, const char *b)
+{
+    return memcmp(a, b, BUS_NAME_SIZE) == 0;
+}
 
 /* ---- sync_restart.c ---- */
 /* Returns true while this member leaves the lead to the others, because its files may be copies. */

@@ -82,8 +82,8 @@ static uint32_t members_ahead(const struct cluster *c, const struct sync_record 
             node_has(n, BUS_NODE_NOFAILOVER))
             continue;
         uint64_t ours = cluster_offset_told(c);
-        if (diverged_is(c, n) != diverged_is(c, c->self))
-            count += diverged_is(c, c->self);
+        if (node_has_diverged(c, n) != node_has_diverged(c, c->self))
+            count += node_has_diverged(c, c->self);
         else
             count += n->offset > ours || (n->offset == ours && strcmp(n->id, c->self->id) < 0);
     }
@@ -106,7 +106,7 @@ static void replacement_advance(struct cluster *c, const struct sync_record *rec
     cluster_log(c, LOG_LEVEL_WARNING,
                 "Starting a forced failover: primary %s is not in the in-sync set",
                 c->self->primary->id);
-    manual_force(c);
+    c->up->failover_force(c);
 }
 
 /* A working primary removes a replica that has moved to another shard at once. If the record still
@@ -160,7 +160,7 @@ void sync_outsider_advance(struct cluster *c)
     if (!node_is_primary(c->self)) {
         /* Its requests for votes would delay a sibling that is a member. */
         if (c->election.state == ELECTION_ASKING && !c->election.forced && !sync_self_is_member(c))
-            election_abandon(c);
+            c->up->failover_abandon(c);
         replacement_advance(c, record);
     } else if (c->now_us >= s->yield_send_us && sync_state_of(c) == SYNC_STATE_NOT_MEMBER) {
         struct sync_message m = sync_message_of(c, SYNC_YIELD);

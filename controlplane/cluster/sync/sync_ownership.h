@@ -14,22 +14,7 @@
  * An outdated copy of a record can therefore delay a slot until a newer one has arrived, but it
  * cannot cause keys to be deleted. Records without holdings leave the decision to the epochs. */
 #pragma once
-#include "cluster.h"
-#include "handover_record.h"
-
-struct cluster_node;
-
-struct sync_ownership {
-    uint8_t foreign[BUS_SLOTS_SIZE]; /* listed by the records of other shards */
-    uint64_t generation;             /* counts the changes of any record's slots */
-    /* A primary with a term. */
-    uint8_t wanted[BUS_SLOTS_SIZE];       /* for the next record */
-    uint8_t tentative[BUS_SLOTS_SIZE];    /* listed, but given up if another record lists them */
-    uint64_t wanted_stamp, reclaim_stamp; /* of the inputs at the last computation; 0: outdated */
-    bool outbid; /* a claim that was ignored has a greater epoch than this node */
-    uint64_t refresh_us;
-    char heir[BUS_NAME_SIZE + 1]; /* to be followed once the record has no slots; empty: none */
-};
+#include "cluster_core.h"
 
 /* Call when this node's shard ID, or the slots or the mode of a record, have changed. */
 void sync_ownership_update(struct cluster *c);

@@ -1,18 +1,14 @@
 /* What the files of synchronous replication (sync.h) call in each other. */
 #pragma once
 #include <string.h>
-#include "cluster_state.h"
+#include "sync.h"
+#include "sync_ownership.h"
 
 #define SYNC_RESEND_US (100 * MS)
 #define SYNC_POLL_US (2 * MS) /* for acknowledgements, while clients wait for the outcome */
 /* A primary that has lost its term to a candidate gives the candidate this long to be elected. */
 #define SYNC_DEFER_US (500 * MS)
 #define SYNC_VOTERS_LEAST 3
-
-static inline bool sync_same_id(const char *a, const char *b)
-{
-    return memcmp(a, b, BUS_NAME_SIZE) == 0;
-}
 
 /* Asks for a TICK, for this step's state only. */
 static inline void sync_due(struct cluster *c, uint64_t at_us)
@@ -32,7 +28,6 @@ static inline uint64_t sync_log_end(const struct cluster *c)
 }
 
 /* ---- sync_registers.c ---- */
-struct sync_entry *sync_entry_find(const struct cluster *c, const char *shard);
 /* Finds or adds the entry. Returns NULL if the table is full or memory is short. */
 struct sync_entry *sync_entry_get(struct cluster *c, const char *shard);
 /* Returns the highest term that the entry has promised or has a record of. */
@@ -42,8 +37,6 @@ void sync_entry_learn(struct cluster *c, struct sync_entry *e, const struct sync
 void sync_entry_promise(struct cluster *c, struct sync_entry *e, const struct sync_term *term);
 /* Returns the save that includes the entry's last change, and starts it if necessary. */
 uint64_t sync_entry_ticket(struct cluster *c, const struct sync_entry *e);
-/* Returns the newest record of this node's shard if it is on, or NULL. */
-const struct sync_record *sync_own_record(const struct cluster *c);
 /* Drops the entries of shards that have long had no node. */
 void sync_entries_collect(struct cluster *c);
 
@@ -64,12 +57,7 @@ struct sync_voters {
 };
 struct sync_voters sync_voters_count(const struct cluster *c);
 bool sync_voters_suffice(struct sync_voters voters);
-/* Selects the witnesses for this node's shard among the voters. */
-void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses *current,
-                           struct sync_witnesses *chosen);
 bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b);
-/* Returns true if the list is empty or a majority of it is linked and not suspected. */
-bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses);
 void sync_round_begin(struct cluster *c);
 /* Sends the request, when it is due, to the witnesses of `electorate` that have not granted it.
  * This node answers it only with to_self, but then immediately. */
@@ -82,8 +70,6 @@ bool sync_round_granted(const struct cluster *c, const struct sync_record *elect
 bool sync_wanted(const struct cluster *c);
 bool sync_accepts_loss(const struct cluster *c);
 void sync_term_advance(struct cluster *c);
-/* Ends the term or the attempt. Held replies are never sent. */
-void sync_term_end(struct cluster *c, uint64_t retry_after_us);
 /* Another node has reported a term above this node's. */
 void sync_term_superseded(struct cluster *c, const struct sync_term *by, uint64_t retry_after_us);
 
@@ -139,8 +125,6 @@ void sync_ownership_stored(struct cluster *c);
 /* Shows `to` the records of other shards than `shard` that list one of the slots. */
 void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, const char *shard,
                             const uint8_t *slots);
-/* Returns true if this shard's record and another one list the same slot, outside a handover. */
-bool sync_ownership_is_contested(const struct cluster *c);
 
 /* ---- sync_restart.c ---- */
 void sync_restart_take(struct cluster *c, const struct cluster_replication *replication);
@@ -158,10 +142,5 @@ void sync_outsider_advance(struct cluster *c);
 
 /* ---- sync_status.c ---- */
 bool sync_shard_has_slots(const struct cluster *c, const char *shard);
-/* Returns true if some node of the shard is neither suspected nor without an address. */
-bool sync_shard_works(const struct cluster *c, const char *shard);
-/* A replica that has moved may still be needed by the shard that it has left. Returns the record of
- * that shard, or NULL. */
-const struct sync_record *sync_membership_elsewhere(const struct cluster *c);
 enum sync_state sync_state_of(const struct cluster *c);
 const char *sync_state_reason(const struct cluster *c, enum sync_state state);

@@ -4,9 +4,7 @@
  * its in-sync set has the confirmed handover records and the imported keys on the same terms as an
  * answered write, so the handover holds whichever member is elected. */
 #pragma once
-#include "cluster.h"
-
-struct cluster_node;
+#include "cluster_core.h"
 
 /* ---- the handover; only if cluster_sync_on() ---- */
 /* Returns true if this replica may take the handover records of its primary: one without the newest

@@ -1,5 +1,6 @@
 /* Answers questions about synchronous replication, and changes nothing. */
 #include "sync_private.h"
+#include "sync_status.h"
 
 bool cluster_sync_on(const struct cluster *c)
 {

@@ -1,28 +1,8 @@
 /* What the shell, the admin commands and the simulator read of synchronous replication
  * (docs/internals/sync-replication.md). Thread: that of cluster_step(), between steps. */
 #pragma once
+#include "cluster_types.h"
 #include "sync_record.h"
-
-struct cluster;
-
-enum sync_state {
-    SYNC_STATE_OFF,
-    /* A primary. */
-    SYNC_STATE_FEW_VOTERS, /* the mode is wanted, but cannot be switched on */
-    SYNC_STATE_NO_TERM,
-    SYNC_STATE_NOT_MEMBER,
-    SYNC_STATE_FEW_REPLICAS,
-    SYNC_STATE_SERVING,
-    /* A replica. */
-    SYNC_STATE_IN_SYNC,
-    SYNC_STATE_OUT_OF_SYNC,
-};
-
-struct sync_counts {
-    uint64_t terms_won, terms_lost;
-    uint64_t replicas_joined, replicas_removed;
-    uint64_t losses_accepted;
-};
 
 /* The pointers are valid until the next step. */
 struct sync_status {

@@ -168,7 +168,7 @@ static void prepare_advance(struct cluster *c, const struct sync_record *record)
     sync_entry_promise(c, e, &s->term);
     s->self_ticket = sync_entry_ticket(c, e);
     s->phase = SYNC_WON;
-    election_advance(c);
+    c->up->term_won(c);
 }
 
 /* Several lost shards are replaced one after the other, and each changes the voters. */

@@ -1,5 +1,7 @@
+#include <stdlib.h>
 #include <string.h>
-#include "cluster.h"
+#include "check.h"
+#include "cluster_types.h"
 #include "numbers.h"
 
 void cluster_config_defaults(struct cluster_config *config)
@@ -70,4 +72,41 @@ bool cluster_config_allow(struct cluster_config *config, struct slice text)
         }
     }
     return true;
+}
+
+void cluster_frame_put(struct cluster_frame *frame)
+{
+    CHECK(frame->refs > 0);
+    if (--frame->refs == 0)
+        free(frame);
+}
+
+void cluster_actions_init(struct cluster_actions *actions)
+{
+    memset(actions, 0, sizeof(*actions));
+}
+
+void cluster_actions_clear(struct cluster_actions *actions)
+{
+    for (size_t i = 0; i < actions->count; i++) {
+        struct cluster_action *a = &actions->items[i];
+        if (a->kind == CLUSTER_ACTION_SEND)
+            cluster_frame_put(a->send.frame);
+        else if (a->kind == CLUSTER_ACTION_PERSIST)
+            free(a->persist.text);
+        else if (a->kind == CLUSTER_ACTION_VIEW)
+            free(a->view);
+        else if (a->kind == CLUSTER_ACTION_PONG)
+            free(a->pong);
+        else if (a->kind == CLUSTER_ACTION_REPLY)
+            free(a->reply.text);
+    }
+    actions->count = 0;
+}
+
+void cluster_actions_free(struct cluster_actions *actions)
+{
+    cluster_actions_clear(actions);
+    free(actions->items);
+    memset(actions, 0, sizeof(*actions));
 }
