@@ -17,7 +17,7 @@ common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'file_line.c', 'glob.c', 'ip_addr.c', 'keyhash.c',
   'log.c', 'log_format.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
-  'rates.c', 'replication_shared.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
+  'rates.c', 'replication_shared.c', 'request.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c', 'bus/sync_acks.c',
   'config/config.c', 'config/config_floating.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
   'config/networks.c', 'config/networks_parse.c', 'config/config_lease.c', 'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',
@@ -61,7 +61,7 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'ip_addr', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'rng', 'scratch',
+  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'ip_addr', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'request', 'rng', 'scratch',
            'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'config/networks', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file',
            'log_format'],
   # With threads: again under ThreadSanitizer.

@@ -6,14 +6,14 @@
 #include "check.h"
 #include "reserve.h"
 
-static bool text_grow(struct text *t, size_t want, bool may_fail)
+bool text_grow(struct text *t, size_t len, bool may_fail)
 {
     if (may_fail && t->failed)
         return false;
-    if (t->size - t->len > want)
+    if (t->size - t->len > len)
         return true;
     size_t size = t->size ? 2 * t->size : 1024;
-    while (size - t->len <= want)
+    while (size - t->len <= len)
         size *= 2;
     char *data = may_fail ? realloc(t->data, size) : must_realloc(t->data, size);
     if (!data) {
@@ -23,11 +23,6 @@ static bool text_grow(struct text *t, size_t want, bool may_fail)
     t->data = data;
     t->size = size;
     return true;
-}
-
-bool text_try_grow(struct text *t, size_t len)
-{
-    return text_grow(t, len, true);
 }
 
 void text_append(struct text *t, const char *data, size_t len)

@@ -1,11 +1,9 @@
 #include "export_mail.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "request.h"
 #include "reserve.h"
-
-#define HEADER_SIZE 32 /* of an array or a bulk string, with both line ends */
 
 struct send_mail {
     struct export_mail head; /* first */
@@ -52,22 +50,10 @@ static void send_run(struct mail *mail, void *worker)
 
 bool export_send(struct export_job *job, const struct slice *argv, uint32_t argc)
 {
-    size_t size = HEADER_SIZE;
-    for (uint32_t i = 0; i < argc; i++)
-        size += HEADER_SIZE + argv[i].len;
-    struct send_mail *m = malloc(sizeof(*m) + size);
+    struct send_mail *m = malloc(sizeof(*m) + request_size_max(argv, argc));
     if (!m)
         return false;
-    size_t len = (size_t)snprintf(m->bytes, HEADER_SIZE, "*%u\r\n", argc);
-    for (uint32_t i = 0; i < argc; i++) {
-        len += (size_t)snprintf(m->bytes + len, HEADER_SIZE, "$%zu\r\n", argv[i].len);
-        if (argv[i].len > 0)
-            memcpy(m->bytes + len, argv[i].data, argv[i].len);
-        len += argv[i].len;
-        m->bytes[len++] = '\r';
-        m->bytes[len++] = '\n';
-    }
-    m->len = len;
+    m->len = request_print(m->bytes, argv, argc);
     m->head.job = job;
     m->head.mail.run = send_run;
     mail_post(job->lcore, &m->head.mail);

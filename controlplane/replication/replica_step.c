@@ -5,7 +5,7 @@
 #include <string.h>
 #include "check.h"
 #include "numbers.h"
-#include "replica_request.h"
+#include "request.h"
 #include "reserve.h"
 
 #define FAILURES_MAX 2
@@ -53,7 +53,7 @@ struct replica {
     uint64_t asked_offset;
     char line[REPLICA_LINE_MAX];
     size_t line_len;
-    struct replica_request request; /* what was sent last */
+    struct text request; /* what was sent last */
 };
 
 struct replica *replica_new(void)
@@ -101,7 +101,7 @@ static void add_capabilities(struct replica *r, const struct replica_settings *s
         words[count++] = slice_str("capa");
         words[count++] = slice_str(names[i]);
     }
-    replica_request_add(&r->request, words, count);
+    request_append(&r->request, words, count);
 }
 
 static void add_rdb_options(struct replica *r)
@@ -111,7 +111,7 @@ static void add_rdb_options(struct replica *r)
     struct slice words[count_of(texts)];
     for (size_t i = 0; i < count_of(texts); i++)
         words[i] = slice_str(texts[i]);
-    replica_request_add(&r->request, words, count_of(texts));
+    request_append(&r->request, words, count_of(texts));
 }
 
 /* All in one go, so that they cost one round trip. */
@@ -121,31 +121,26 @@ static void introduce(struct replica *r, const struct replica_settings *s,
     char port[8];
     struct slice replconf = request_begin(r);
     snprintf(port, sizeof(port), "%u", s->port);
-    r->has_password = s->password.len > 0;
+    struct auth_request auth = auth_request_configured(s->user, s->password);
+    r->has_password = auth.argc > 0;
     r->has_ip = s->announce_ip.len > 0;
-    if (r->has_password && s->user.len > 0)
-        replica_request_add(&r->request, (struct slice[]){slice_str("AUTH"), s->user, s->password},
-                            3);
-    else if (r->has_password)
-        replica_request_add(&r->request, (struct slice[]){slice_str("AUTH"), s->password}, 2);
-    replica_request_add(
-        &r->request, (struct slice[]){replconf, slice_str("listening-port"), slice_str(port)}, 3);
+    request_append(&r->request, auth.argv, auth.argc);
+    request_append(&r->request,
+                   (struct slice[]){replconf, slice_str("listening-port"), slice_str(port)}, 3);
     if (r->has_ip)
-        replica_request_add(&r->request,
-                            (struct slice[]){replconf, slice_str("ip-address"), s->announce_ip}, 3);
+        request_append(&r->request,
+                       (struct slice[]){replconf, slice_str("ip-address"), s->announce_ip}, 3);
     if (r->dual)
         add_rdb_options(r);
     else
         add_capabilities(r, s);
-    replica_request_add(&r->request,
-                        (struct slice[]){replconf, slice_str("version"), slice_str(VALKEY_VERSION)},
-                        3);
+    request_append(&r->request,
+                   (struct slice[]){replconf, slice_str("version"), slice_str(VALKEY_VERSION)}, 3);
     /* A Valkey primary needs the ID to name its successor in SHUTDOWN FAILOVER. */
     r->has_node_id = s->node_id.len > 0 && !r->dual;
     if (r->has_node_id)
-        replica_request_add(
-            &r->request, (struct slice[]){replconf, slice_str("set-cluster-node-id"), s->node_id},
-            3);
+        request_append(&r->request,
+                       (struct slice[]){replconf, slice_str("set-cluster-node-id"), s->node_id}, 3);
     r->phase = r->has_password ? PHASE_AUTH : PHASE_PORT;
     request_send(r, a);
 }
@@ -161,11 +156,10 @@ static void ask_sync(struct replica *r, const struct replica_event *e, struct re
         r->asked_offset = history->next_offset;
         snprintf(offset, sizeof(offset), "%llu", (unsigned long long)history->next_offset);
     }
-    replica_request_add(&r->request,
-                        (struct slice[]){slice_str("PSYNC"),
-                                         slice_str(r->asked ? r->asked_replid : "?"),
-                                         slice_str(offset), slice_str("FAILOVER")},
-                        e->settings->failover ? 4 : 3);
+    request_append(&r->request,
+                   (struct slice[]){slice_str("PSYNC"), slice_str(r->asked ? r->asked_replid : "?"),
+                                    slice_str(offset), slice_str("FAILOVER")},
+                   e->settings->failover ? 4 : 3);
     request_send(r, a);
 }
 
@@ -173,7 +167,7 @@ static void ask_snapshot(struct replica *r, struct replica_actions *a)
 {
     r->phase = PHASE_END_OFFSET;
     (void)request_begin(r);
-    replica_request_add(&r->request, (struct slice[]){slice_str("SYNC")}, 1);
+    request_append(&r->request, (struct slice[]){slice_str("SYNC")}, 1);
     request_send(r, a);
 }
 
@@ -242,7 +236,7 @@ static void on_up(struct replica *r, const struct replica_event *e, struct repli
     }
     r->phase = PHASE_PING;
     (void)request_begin(r);
-    replica_request_add(&r->request, (struct slice[]){slice_str("PING")}, 1);
+    request_append(&r->request, (struct slice[]){slice_str("PING")}, 1);
     request_send(r, a);
 }
 
@@ -407,8 +401,7 @@ static void reply_end_offset(struct replica *r, struct replica_actions *a)
     }
     r->phase = PHASE_RDB_ID;
     struct slice replconf = request_begin(r);
-    replica_request_add(&r->request, (struct slice[]){replconf, slice_str("set-rdb-client-id"), id},
-                        3);
+    request_append(&r->request, (struct slice[]){replconf, slice_str("set-rdb-client-id"), id}, 3);
     request_send(r, a);
 }
 
@@ -419,7 +412,7 @@ static void reply_rdb_id(struct replica *r, struct replica_actions *a)
     snprintf(offset, sizeof(offset), "%llu", (unsigned long long)r->asked_offset);
     r->phase = PHASE_CONTINUE;
     (void)request_begin(r);
-    replica_request_add(
+    request_append(
         &r->request,
         (struct slice[]){slice_str("PSYNC"), slice_str(r->asked_replid), slice_str(offset)}, 3);
     request_send(r, a);

@@ -1,7 +1,6 @@
 /* Orders of the lcore that rewrites (aof_rewrite.h): a new increment from the cut on, then the base
  * that it stands behind. The manifest names what is a data set, at any moment. */
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -11,6 +10,7 @@
 #include "clock.h"
 #include "log.h"
 #include "repl_log.h"
+#include "request.h"
 #include "reserve.h"
 
 struct cut {
@@ -77,10 +77,8 @@ static bool incr_begin_anew(struct aof *a)
 /* Each file is read by itself, from database 0 on. */
 static void select_write(struct aof *a, uint16_t database)
 {
-    char text[64], number[8];
-    int digits = snprintf(number, sizeof(number), "%u", database);
-    int len = snprintf(text, sizeof(text), "*2\r\n$6\r\nSELECT\r\n$%d\r\n%s\r\n", digits, number);
-    (void)aof_append_text(a, slice_from(text, (size_t)len));
+    char text[REQUEST_SELECT_SIZE];
+    (void)aof_append_text(a, slice_from(text, request_print_select(text, database)));
 }
 
 static void cut_run(struct mail *mail, void *receiver)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "request.h"
 #include "tool_terminal.h"
 
 /* ---- transport ---- */
@@ -191,44 +192,45 @@ void client_close(struct tool_client *c)
     c->ssl = NULL;
 }
 
-/* Sends an encoded command and frees it. A negative len means that encoding has failed. */
-static bool exchange(struct tool_client *c, char *encoded, int len)
+/* Sends a command and receives its reply. */
+static bool exchange(struct tool_client *c, const struct slice *argv, size_t argc)
 {
     freeReplyObject(c->reply);
     c->reply = NULL;
-    if (len < 0)
+    char *encoded = argv ? malloc(request_size_max(argv, argc)) : NULL;
+    if (!encoded)
         return failed(c, "Cannot send to", strerror(ENOMEM));
     ERR_clear_error();
-    bool ok = bytes_send(c, encoded, len) && reply_receive(c);
-    redisFreeCommand(encoded);
+    bool ok = bytes_send(c, encoded, (int)request_print(encoded, argv, argc)) && reply_receive(c);
+    free(encoded);
     return ok;
 }
 
-/* Returns the encoded length, or -1 when out of memory. */
-static int command_encode(char **encoded, const char *command)
+static bool exchange_words(struct tool_client *c, const char *command)
 {
-    char *copy = strdup(command);
-    const char **words = calloc(strlen(command) + 1, sizeof(*words));
-    int count = 0, len = -1;
-    if (copy && words) {
-        for (char *rest = copy; rest;)
-            words[count++] = strsep(&rest, " ");
-        len = (int)redisFormatCommandArgv(encoded, count, words, NULL);
+    struct slice *words = calloc(strlen(command) + 1, sizeof(*words));
+    size_t count = 0;
+    for (const char *at = command; words; at++) {
+        words[count] = slice_from(at, strcspn(at, " "));
+        at += words[count++].len;
+        if (*at == '\0')
+            break;
     }
+    bool ok = exchange(c, words, count);
     free(words);
-    free(copy);
-    return len;
+    return ok;
 }
 
 static bool authenticate(struct tool_client *c)
 {
     const char *user = c->options->user, *password = c->options->password;
-    char *encoded = NULL;
-    if (!user && (!password || !password[0]))
+    struct slice absent = {NULL, 0}, secret = slice_str(password ? password : "");
+    /* A user without a password is authenticated too: it may be nopass. */
+    struct auth_request auth =
+        user ? auth_request(slice_str(user), secret) : auth_request_configured(absent, secret);
+    if (auth.argc == 0)
         return true;
-    int len = user ? redisFormatCommand(&encoded, "AUTH %s %s", user, password ? password : "")
-                   : redisFormatCommand(&encoded, "AUTH %s", password);
-    if (!exchange(c, encoded, len))
+    if (!exchange(c, auth.argv, auth.argc))
         return false;
     return c->reply->type != REDIS_REPLY_ERROR ||
            failed(c, "Cannot authenticate to", c->reply->str);
@@ -253,14 +255,8 @@ void client_address_set(struct tool_client *c, const char *host, unsigned port)
 
 const redisReply *client_call(struct tool_client *c, int type, const char *command)
 {
-    char *encoded = NULL;
     c->refused = false;
-    bool ok = c->reader || client_open(c);
-    if (ok) {
-        int len = command_encode(&encoded, command);
-        ok = exchange(c, encoded, len);
-    }
-    if (!ok) {
+    if ((!c->reader && !client_open(c)) || !exchange_words(c, command)) {
         client_close(c);
         return NULL;
     }

@@ -6,7 +6,7 @@
 
 static void append(struct text *text, struct slice bytes)
 {
-    if (bytes.len == 0 || !text_try_grow(text, bytes.len))
+    if (bytes.len == 0 || !text_grow(text, bytes.len, true))
         return;
     memcpy(text->data + text->len, bytes.data, bytes.len);
     text->len += bytes.len;
@@ -15,7 +15,7 @@ static void append(struct text *text, struct slice bytes)
 /* printf() would take most of the time of a large reply. */
 static void number_line(struct cluster_reply *r, char type, int64_t number)
 {
-    if (!text_try_grow(&r->text, 1 + NUMBER_TEXT_SIZE + 2))
+    if (!text_grow(&r->text, 1 + NUMBER_TEXT_SIZE + 2, true))
         return;
     char *line = r->text.data + r->text.len;
     line[0] = type;

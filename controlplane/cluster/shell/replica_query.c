@@ -4,7 +4,7 @@
 #include <string.h>
 #include "config.h"
 #include "numbers.h"
-#include "replica_request.h"
+#include "request.h"
 
 #define TIMEOUT_US 3000000
 
@@ -27,20 +27,17 @@ static void on_connected(struct stream *stream)
 {
     struct replica_query *q = stream->user;
     const struct config *c = config_get();
-    const struct slice auth = slice_str("AUTH"), user = slice_str(c->masteruser);
+    struct auth_request auth = auth_request_configured(slice_str(c->masteruser), c->masterauth);
     const struct slice info[] = {slice_str("INFO")};
     const struct slice failover[] = {slice_str("CLUSTER"), slice_str("FAILOVER"),
                                      slice_str("FORCE")};
-    struct replica_request request = {0};
-    q->awaits_auth = c->masterauth.len > 0;
-    if (q->awaits_auth && user.len > 0)
-        replica_request_add(&request, (struct slice[]){auth, user, c->masterauth}, 3);
-    else if (q->awaits_auth)
-        replica_request_add(&request, (struct slice[]){auth, c->masterauth}, 2);
+    struct text request = {0};
+    q->awaits_auth = auth.argc > 0;
+    request_append(&request, auth.argv, auth.argc);
     if (q->command == REPLICA_QUERY_INFO)
-        replica_request_add(&request, info, 1);
+        request_append(&request, info, 1);
     else
-        replica_request_add(&request, failover, q->command == REPLICA_QUERY_FAILOVER_FORCE ? 3 : 2);
+        request_append(&request, failover, q->command == REPLICA_QUERY_FAILOVER_FORCE ? 3 : 2);
     link_deadline(stream, TIMEOUT_US);
     (void)link_send(stream, request.data, request.len); /* a failure ends in the timeout */
     free(request.data);

@@ -12,6 +12,7 @@
 #include "migrate.h"
 #include "migrate_names.h"
 #include "numbers.h"
+#include "request.h"
 
 #define NAME_POLL_US 1000
 
@@ -91,45 +92,22 @@ enum migrate_step migrate_connect(struct migrate *m)
 
 /* ---- sending ---- */
 
-static void put_count(struct outbuf *out, char kind, uint64_t count)
-{
-    char text[NUMBER_TEXT_SIZE + 3];
-    text[0] = kind;
-    size_t len = 1 + format_u64(text + 1, count);
-    text[len++] = '\r';
-    text[len++] = '\n';
-    outbuf_append(out, text, len);
-}
-
-static void put_word(struct outbuf *out, struct slice word)
-{
-    put_count(out, '$', word.len);
-    outbuf_append(out, word.data, word.len);
-    outbuf_append(out, "\r\n", 2);
-}
-
 static void put_number(struct outbuf *out, int64_t value)
 {
     char text[NUMBER_TEXT_SIZE];
-    put_word(out, slice_from(text, format_i64(text, value)));
+    request_put_word(out, slice_from(text, format_i64(text, value)));
 }
 
 static void send_greetings(struct migrate *m)
 {
     struct outbuf *out = &m->link->stream->out;
-    m->greetings_due = 0;
-    if (m->password.data) {
-        put_count(out, '*', m->user.data ? 3 : 2);
-        put_word(out, slice_str("AUTH"));
-        if (m->user.data)
-            put_word(out, m->user);
-        put_word(out, m->password);
-        m->greetings_due++;
-    }
+    struct auth_request auth = auth_request(m->user, m->password);
+    request_put(out, auth.argv, auth.argc);
+    m->greetings_due = auth.argc > 0;
     m->selects = m->link->database != m->database;
     if (m->selects) {
-        put_count(out, '*', 2);
-        put_word(out, slice_str("SELECT"));
+        request_put_head(out, '*', 2);
+        request_put_word(out, slice_str("SELECT"));
         put_number(out, m->database);
         m->greetings_due++;
     }
@@ -187,15 +165,15 @@ static void send_restore(struct migrate *m)
         ttl_ms = ttl_ms < 1 ? 1 : ttl_ms;
     }
     bool asking = m->job.worker->node->cluster != NULL;
-    put_count(out, '*', m->replace ? 5 : 4);
-    put_word(out, slice_str(asking ? "RESTORE-ASKING" : "RESTORE"));
-    put_word(out, k->key.name);
+    request_put_head(out, '*', m->replace ? 5 : 4);
+    request_put_word(out, slice_str(asking ? "RESTORE-ASKING" : "RESTORE"));
+    request_put_word(out, k->key.name);
     put_number(out, ttl_ms);
-    put_count(out, '$', m->payload.out.len);
+    request_put_head(out, '$', m->payload.out.len);
     outbuf_splice(out, &m->payload.out);
     outbuf_append(out, "\r\n", 2);
     if (m->replace)
-        put_word(out, slice_str("REPLACE"));
+        request_put_word(out, slice_str("REPLACE"));
     dump_payload_fini(&m->payload);
     m->encoding = false;
     k->state = MIGRATE_KEY_SENT;
@@ -207,12 +185,12 @@ static void send_restore(struct migrate *m)
 static void put_request(struct migrate *m, const struct key *key, const char *name, uint32_t more)
 {
     struct outbuf *out = &m->link->stream->out;
-    put_count(out, '*', 5 + more);
-    put_word(out, slice_str("RESTORE-ASKING"));
-    put_word(out, key->name);
+    request_put_head(out, '*', 5 + more);
+    request_put_word(out, slice_str("RESTORE-ASKING"));
+    request_put_word(out, key->name);
     put_number(out, 0);
-    put_word(out, slice_str(""));
-    put_word(out, slice_str(name));
+    request_put_word(out, slice_str(""));
+    request_put_word(out, slice_str(name));
     m->requests_due++;
 }
 

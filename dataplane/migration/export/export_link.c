@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 #include "export_private.h"
+#include "request.h"
 
 static const char *end_text(const struct export *x, enum stream_end why)
 {
@@ -30,14 +31,13 @@ static void on_connected(struct stream *s)
 {
     struct export *x = s->user;
     const struct config *config = x->worker->config;
-    if (config->masterauth.len == 0) {
+    struct auth_request auth =
+        auth_request_configured(slice_str(config->masteruser), config->masterauth);
+    if (auth.argc == 0) {
         link_opened(x);
         return;
     }
-    struct slice argv[3] = {slice_str("AUTH"), slice_str(config->masteruser)};
-    size_t argc = argv[1].len > 0 ? 3 : 2;
-    argv[argc - 1] = config->masterauth;
-    export_put_command(&s->out, argv, argc);
+    request_put(&s->out, auth.argv, auth.argc);
     s->ops->kick(s);
     x->link = LINK_AUTHENTICATING;
 }

@@ -8,6 +8,7 @@
 #include "import_private.h"
 #include "job.h"
 #include "log.h"
+#include "request.h"
 #include "reserve.h"
 #include "shield.h"
 #include "slot_drop.h"
@@ -96,14 +97,11 @@ void import_break(struct import *job, const char *format, ...)
 
 void import_send(struct import *job, const char *word)
 {
-    char text[IMPORT_TEXT_SIZE + 64];
     struct session *s = job->session;
     if (!s || !s->stream || s->flags & SESSION_CLOSING || job->phase != PHASE_RECEIVING)
         return;
-    int len =
-        snprintf(text, sizeof(text), "*3\r\n$7\r\nCLUSTER\r\n$9\r\nSYNCSLOTS\r\n$%zu\r\n%s\r\n",
-                 strlen(word), word);
-    outbuf_append(&s->stream->out, text, (size_t)len);
+    struct slice argv[] = {slice_str("CLUSTER"), slice_str("SYNCSLOTS"), slice_str(word)};
+    request_put(&s->stream->out, argv, count_of(argv));
     session_flush(s);
 }
 

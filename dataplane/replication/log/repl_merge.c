@@ -6,13 +6,13 @@
  *      copy later spans meanwhile.
  *   3. Publish: the sequencer advances the log's end over the spans that have been copied. */
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include "cpu.h"
 #include "hot.h"
 #include "log.h"
 #include "metrics.h"
 #include "repl_part.h"
+#include "request.h"
 #include "reserve.h"
 
 /* Limits of one call, which then takes about 50 us. */
@@ -21,8 +21,6 @@
 #define MERGE_TURNS_MAX 4
 /* repl_log_append() copies up to this many bytes in one step. */
 #define DIRECT_BYTES_MAX (2u << 20)
-
-#define SELECT_SIZE 48 /* "*2\r\n$6\r\nSELECT\r\n$3\r\n768\r\n" */
 
 struct copy {
     struct chain_space to;
@@ -196,10 +194,8 @@ static bool select_is_due(const struct repl_log *l, const struct repl_part *part
 static hot_noinline bool reserve_with_select(struct repl_log *l, uint16_t database, size_t len,
                                              struct chain_space *to)
 {
-    char text[SELECT_SIZE], number[8];
-    int digits = snprintf(number, sizeof(number), "%u", database);
-    size_t text_len =
-        (size_t)snprintf(text, sizeof(text), "*2\r\n$6\r\nSELECT\r\n$%d\r\n%s\r\n", digits, number);
+    char text[REQUEST_SELECT_SIZE];
+    size_t text_len = request_print_select(text, database);
     if (!byte_chain_reserve(l->chain, text_len + len, to))
         return false;
     chain_space_fill(to, text, text_len);

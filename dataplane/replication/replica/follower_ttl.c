@@ -1,13 +1,13 @@
 /* Primaries before Redis 7.0 propagate relative TTLs. This node forwards those commands unchanged
  * to its own replicas, as Redis does. An AOF, however, may be loaded much later, so after such a
  * command the AOF also records the key's absolute expiry time (aof_note()). */
-#include <stdio.h>
 #include <stdlib.h>
 #include "aof.h"
 #include "follower_private.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "rdb_read.h"
+#include "request.h"
 
 #define WORDS_MAX 64 /* arguments per inspected command; none with a relative TTL has more */
 
@@ -63,26 +63,6 @@ void follower_ttl_look(struct follower *f, const struct follower_command *c)
 
 /* ---- the note ---- */
 
-static size_t words_print(char *to, const struct slice *words, unsigned count)
-{
-    size_t len = (size_t)sprintf(to, "*%u\r\n", count);
-    for (unsigned i = 0; i < count; i++) {
-        len += (size_t)sprintf(to + len, "$%zu\r\n", words[i].len);
-        memcpy(to + len, words[i].data, words[i].len);
-        len += words[i].len;
-        memcpy(to + len, "\r\n", 2);
-        len += 2;
-    }
-    return len;
-}
-
-static size_t select_print(char *to, uint16_t database)
-{
-    char number[NUMBER_TEXT_SIZE];
-    size_t digits = format_u64(number, database);
-    return words_print(to, (struct slice[]){slice_str("SELECT"), slice_from(number, digits)}, 2);
-}
-
 /* Adds a PEXPIREAT note for the key, if it has a TTL. `after` is the database that the stream has
  * selected after the command. */
 static void note_add(struct follower *f, struct slice name, uint16_t database, uint16_t after,
@@ -97,11 +77,11 @@ static void note_add(struct follower *f, struct slice name, uint16_t database, u
     char number[NUMBER_TEXT_SIZE], *text = malloc(name.len + 256);
     if (text && expiry_ms != EXPIRY_NONE) {
         size_t digits = format_i64(number, expiry_ms);
-        size_t len = database != after ? select_print(text, database) : 0;
-        len += words_print(
+        size_t len = database != after ? request_print_select(text, database) : 0;
+        len += request_print(
             text + len, (struct slice[]){slice_str("PEXPIREAT"), name, slice_from(number, digits)},
             3);
-        len += database != after ? select_print(text + len, after) : 0;
+        len += database != after ? request_print_select(text + len, after) : 0;
         aof_note(w->node->persistence->aof, w->node->repl_log, f->offset + end,
                  slice_from(text, len));
     }
