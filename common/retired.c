@@ -1,4 +1,5 @@
 #include "retired.h"
+#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
 #include "check.h"
@@ -48,14 +49,28 @@ static void collected_free(struct retirement *all)
     all->collected_count = 0;
 }
 
-void retire(struct retirement *all, void *what, void (*free_it)(void *what))
+static void collect(struct retirement *all, void *what, void (*free_it)(void *what))
 {
     struct retired *retired = must_malloc(sizeof(*retired));
     *retired = (struct retired){all->collected, what, free_it};
     all->collected = retired;
-    if (++all->collected_count >= RETIRED_MAX)
+    all->collected_count++;
+}
+
+void retire(struct retirement *all, void *what, void (*free_it)(void *what))
+{
+    collect(all, what, free_it);
+    if (all->collected_count >= RETIRED_MAX)
         collected_free(all);
     retirement_poll(all);
+}
+
+void retire_nowait(struct retirement *all, const void *memory)
+{
+    if (memory)
+        collect(all, (void *)(uintptr_t)memory, free);
+    if (!all->grace)
+        retirement_poll(all);
 }
 
 void retirement_end(struct retirement *all)

@@ -20,6 +20,9 @@ struct retirement {
 /* Takes ownership of what, whose successor must already be published. Also calls
  * retirement_poll(). */
 void retire(struct retirement *all, void *what, void (*free_it)(void *what));
+/* The same for memory from malloc(), or NULL, but never blocks: the control thread must keep
+ * running while an lcore is stalled. */
+void retire_nowait(struct retirement *all, const void *memory);
 /* Frees the objects whose grace period has ended, and starts the next grace period. */
 void retirement_poll(struct retirement *all);
 /* Frees all objects. Call when no reader is left. */

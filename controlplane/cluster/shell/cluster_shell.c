@@ -15,7 +15,6 @@
 #include "log.h"
 #include "metrics.h"
 #include "nodes_writer.h"
-#include "qsbr.h"
 #include "replication_cluster.h"
 #include "reserve.h"
 
@@ -27,29 +26,14 @@
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 
-/* What was published before and may still be read. */
-struct retired {
-    struct retired *next;
-    struct qsbr_grace *grace;
-    void *memory;
-};
-
 /* ---- actions ---- */
-
-void cluster_shell_retire(struct cluster_shell *s, void *memory)
-{
-    struct retired *r = must_calloc(1, sizeof(*r));
-    *r = (struct retired){.grace = qsbr_grace_begin(), .memory = memory};
-    *s->retired_end = r;
-    s->retired_end = &r->next;
-}
 
 static void publish_view(struct cluster_shell *s, struct cluster_action *a)
 {
     uint64_t version = s->published_version = a->view->version;
     struct cluster_view *old = cluster_view_publish(s->host.shared, a->view);
     a->view = NULL;
-    cluster_shell_retire(s, old);
+    retire_nowait(&s->retired, old);
     cluster_view_ack_request(s->seen, version);
 }
 
@@ -64,7 +48,7 @@ static void publish_pong(struct cluster_shell *s, struct cluster_action *a)
     struct cluster_pong *old = cluster_pong_publish(s->host.shared, a->pong);
     a->pong = NULL;
     if (old != NULL)
-        cluster_shell_retire(s, old);
+        retire_nowait(&s->retired, old);
 }
 
 /* ---- a primary that has lost its data ---- */
@@ -92,7 +76,7 @@ static void yield_begin(struct cluster_shell *s, uint64_t offset)
     s->host.refuse(s->host.arg, true);
     struct cluster_pong *old = cluster_pong_publish(s->host.shared, NULL);
     if (old != NULL)
-        cluster_shell_retire(s, old);
+        retire_nowait(&s->retired, old);
 }
 
 static void yield_end(struct cluster_shell *s)
@@ -504,20 +488,6 @@ static void on_seen(void *arg, uint64_t version)
     cluster_shell_step(s, &event);
 }
 
-/* Frees what no lcore reads any more. */
-static void collect(struct cluster_shell *s)
-{
-    while (s->retired != NULL && qsbr_grace_passed(s->retired->grace)) {
-        struct retired *r = s->retired;
-        s->retired = r->next;
-        if (s->retired == NULL)
-            s->retired_end = &s->retired;
-        qsbr_grace_free(r->grace);
-        free(r->memory);
-        free(r);
-    }
-}
-
 void cluster_shell_configure(struct cluster_shell *s)
 {
     char err[CLUSTER_SHELL_ERROR_SIZE];
@@ -575,7 +545,7 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     owed_settle(s);
     role_reply_round(s);
     migration_shell_round(s);
-    collect(s);
+    retirement_poll(&s->retired);
     if (s->replication != NULL) {
         sync_shell_round(s, now_us);
         cluster_shell_standing_tell(s, now_us);
@@ -650,7 +620,6 @@ struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct 
     struct cluster_shell *s = must_calloc(1, sizeof(*s));
     s->host = *host;
     s->control = control;
-    s->retired_end = &s->retired;
     cluster_actions_init(&s->actions);
     s->port = bus_port_new(control, &bus_user, s);
     s->seen = cluster_view_ack_new(control, on_seen, s);
@@ -748,15 +717,7 @@ void cluster_shell_free(struct cluster_shell *s)
     cluster_view_ack_free(s->seen);
     if (s->file != NULL && ended)
         nodes_file_close(s->file);
-    while (s->retired != NULL) {
-        struct retired *r = s->retired;
-        s->retired = r->next;
-        while (!qsbr_grace_passed(r->grace))
-            qsbr_quiescent();
-        qsbr_grace_free(r->grace);
-        free(r->memory);
-        free(r);
-    }
+    retirement_end(&s->retired);
     free(s->held_pong);
     free(cluster_view_publish(s->host.shared, NULL));
     free(cluster_pong_publish(s->host.shared, NULL));

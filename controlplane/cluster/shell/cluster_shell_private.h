@@ -8,6 +8,7 @@
 #include "cluster_step_down.h"
 #include "migration_shell.h"
 #include "reply_cache.h"
+#include "retired.h"
 #include "role_reply.h"
 #include "sync_shell.h"
 
@@ -23,7 +24,7 @@ struct cluster_shell {
     uint64_t save_us; /* when the last save began */
     struct bus_port *port;
     struct cluster_view_ack *seen;
-    struct retired *retired, **retired_end; /* oldest first */
+    struct retirement retired;
     struct admin_request *waiting;          /* requests that the state has not answered */
     struct role_reply role_reply;
     struct reply_cache reply_cache;
@@ -60,8 +61,6 @@ void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event);
 /* Reports the state of replication to the state machine if it has changed or is due. Not from
  * within a step. */
 void cluster_shell_standing_tell(struct cluster_shell *s, uint64_t now_us);
-/* Frees published memory once no lcore can read it any more. */
-void cluster_shell_retire(struct cluster_shell *s, void *memory);
 /* Locks and reads nodes.conf, and builds s->cluster. Returns false with the reason in err. */
 bool cluster_shell_state_open(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE]);
 

@@ -286,7 +286,7 @@ static void info_publish(struct cluster_shell *s)
     }
     atomic_store_explicit(published, text.data, memory_order_release);
     if (old != NULL)
-        cluster_shell_retire(s, old);
+        retire_nowait(&s->retired, old);
 }
 
 void sync_shell_round(struct cluster_shell *s, uint64_t now_us)

@@ -295,7 +295,7 @@ static void on_gone(struct repl_shell *s, struct replica_seat *seat)
         struct repl_replica *r = &s->host.shared->replicas[seat->place];
         const struct repl_replica_info *card =
             atomic_exchange_explicit(&r->card, NULL, memory_order_acq_rel);
-        repl_shell_retire(s, (void *)(uintptr_t)card);
+        retire_nowait(&s->retired, card);
         s->seats[seat->place] = NULL;
         places_tell(s);
         struct primary_event event = {.kind = PRIMARY_EVENT_GONE, .place = seat->place};

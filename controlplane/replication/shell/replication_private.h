@@ -7,9 +7,8 @@
 #include "replicas_marker.h"
 #include "replication_cluster.h"
 #include "replication_shell.h"
+#include "retired.h"
 #include "rng.h"
-
-struct repl_retired;
 
 /* Our primary: replication_replica.c. */
 struct repl_following {
@@ -64,7 +63,7 @@ struct repl_shell {
     /* The next view: whoever changes a field calls repl_shell_publish(). Ids and version are filled
      * in there. */
     struct repl_view view;
-    struct repl_retired *retired, **retired_end; /* oldest first */
+    struct retirement retired;
     uint64_t round_due_us;
     bool stopped;
     char node_id[REPL_ID_SIZE + 1]; /* in the cluster; empty: none */
@@ -104,8 +103,6 @@ struct repl_shell {
 
 /* Shows the lcores s->view, and ids. */
 void repl_shell_publish(struct repl_shell *s);
-/* Frees it once no lcore can look at it any more. */
-void repl_shell_retire(struct repl_shell *s, void *memory);
 
 /* ---- replication_cluster.c ---- */
 /* How fresh our copy is. */
