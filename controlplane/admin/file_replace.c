@@ -8,21 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "file_write.h"
 #include "log.h"
-
-static bool write_all(int fd, const char *data, size_t len)
-{
-    while (len > 0) {
-        ssize_t written = write(fd, data, len);
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written < 0)
-            return false;
-        data += written;
-        len -= (size_t)written;
-    }
-    return true;
-}
 
 bool file_replace(const char *path, const char *data, size_t len)
 {
@@ -41,7 +28,8 @@ bool file_replace(const char *path, const char *data, size_t len)
     /* A node that root started by hand must not take the file away from the service's user. */
     if (exists && geteuid() == 0 && fchown(fd, old.st_uid, old.st_gid) != 0)
         log_warning("Cannot keep the owner of %s: %s", path, strerror(errno));
-    bool done = write_all(fd, data, len) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
+    bool done =
+        file_write_all(fd, slice_from(data, len)) && fchmod(fd, mode) == 0 && fsync(fd) == 0;
     done = done && rename(temporary, path) == 0;
     int why = errno;
     if (!done)

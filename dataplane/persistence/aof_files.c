@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include "config.h"
 #include "dir_sync.h"
+#include "file_write.h"
 #include "log.h"
 #include "rdb_crc.h"
 #include "startup_retry.h"
@@ -23,20 +24,6 @@
 #define MANIFEST_NAME_SIZE (AOF_NAME_SIZE + 32)
 
 /* ---- the manifest ---- */
-
-static bool write_all(int fd, const char *text, size_t len)
-{
-    while (len > 0) {
-        ssize_t done = write(fd, text, len);
-        if (done < 0 && errno == EINTR)
-            continue;
-        if (done <= 0)
-            return false;
-        text += done;
-        len -= (size_t)done;
-    }
-    return fsync(fd) == 0;
-}
 
 static void manifest_names(const struct aof *a, char name[MANIFEST_NAME_SIZE],
                            char temporary[MANIFEST_NAME_SIZE])
@@ -55,7 +42,7 @@ bool aof_manifest_write(const struct aof *a)
     manifest_names(a, name, temporary);
     int fd = openat(a->folder_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
                     0644);
-    bool good = fd >= 0 && write_all(fd, text, len);
+    bool good = fd >= 0 && file_write_all(fd, slice_from(text, len)) && fsync(fd) == 0;
     free(text);
     if (fd >= 0)
         close(fd);

@@ -11,6 +11,7 @@
 #include "check.h"
 #include "config.h"
 #include "dir_sync.h"
+#include "file_write.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 
@@ -85,17 +86,9 @@ static void cancellation_check(struct rdb_writer_thread *t, bool commit)
 static void file_write(struct rdb_writer_thread *t, struct slice text)
 {
     cancellation_check(t, false);
-    while (text.len > 0 && !t->error[0]) {
-        ssize_t done = write(t->fd, text.data, text.len);
-        if (done < 0 && errno == EINTR)
-            continue;
-        if (done <= 0) {
-            fail(t, "can't write the temporary file");
-            return;
-        }
-        text = slice_from(text.data + done, text.len - (size_t)done);
-        t->unsynced += (uint64_t)done;
-    }
+    if (!t->error[0] && !file_write_all(t->fd, text))
+        fail(t, "can't write the temporary file");
+    t->unsynced += text.len;
     if (t->unsynced >= SYNC_BYTES && !t->error[0]) {
         t->unsynced = 0;
         if (fdatasync(t->fd) != 0)

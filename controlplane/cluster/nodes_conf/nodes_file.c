@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "file_write.h"
 #include "nodes_conf.h"
 #include "startup_retry.h"
 #include "reserve.h"
@@ -199,19 +200,6 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
 
 /* ---- replacing ---- */
 
-static bool write_all(int fd, struct slice text)
-{
-    while (text.len > 0) {
-        ssize_t done = write(fd, text.data, text.len);
-        if (done < 0 && errno == EINTR)
-            continue;
-        if (done <= 0)
-            return false;
-        text = slice_from(text.data + done, text.len - (size_t)done);
-    }
-    return true;
-}
-
 static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
 {
     int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
@@ -219,7 +207,7 @@ static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
     if (fd < 0)
         return fail(f, err, "can't create the temporary file");
     bool done = true;
-    if (!write_all(fd, text))
+    if (!file_write_all(fd, text))
         done = fail(f, err, "can't write the temporary file");
     else if (fsync(fd) != 0)
         done = fail(f, err, "can't sync the temporary file");

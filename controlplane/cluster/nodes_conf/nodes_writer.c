@@ -1,14 +1,12 @@
 #include "nodes_writer.h"
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include "beside.h"
 #include "check.h"
 #include "metrics.h"
 #include "reserve.h"
-
-#define STACK_BYTES 262144
 
 struct save {
     uint64_t ticket;
@@ -68,21 +66,6 @@ static void *helper_main(void *arg)
     return NULL;
 }
 
-/* Signals are the control thread's. */
-static bool helper_start(struct nodes_writer *w)
-{
-    pthread_attr_t attr;
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_attr_init(&attr);
-    pthread_attr_setstacksize(&attr, STACK_BYTES);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool started = pthread_create(&w->thread, &attr, helper_main, w) == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    pthread_attr_destroy(&attr);
-    return started;
-}
-
 /* ---- control ---- */
 
 static void work_post(struct nodes_writer *w, struct save save)
@@ -124,7 +107,7 @@ struct nodes_writer *nodes_writer_start(struct nodes_file *file, struct mailbox 
     w->control = control;
     w->done = done;
     w->arg = arg;
-    if (mailbox_init(&w->helper) && helper_start(w))
+    if (mailbox_init(&w->helper) && beside_start(&w->thread, helper_main, w))
         return w;
     mailbox_fini(&w->helper);
     free(w);
