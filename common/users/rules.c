@@ -1,6 +1,7 @@
 #include "rules.h"
 #include <stdlib.h>
 #include <string.h>
+#include "array_grow.h"
 #include "check.h"
 #include "reserve.h"
 #include "rules_private.h"
@@ -33,15 +34,6 @@ static uint8_t *bytes_copy(struct slice from)
     return copy;
 }
 
-void *rules_grow(void *array, uint32_t count, size_t size)
-{
-    /* Capacities are powers of two, so the array is full when count is zero or a power of two. */
-    if (count & (count - 1))
-        return array;
-    void *larger = must_realloc(array, (count ? 2 * (size_t)count : 1) * size);
-    return larger;
-}
-
 void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t perms)
 {
     for (uint32_t i = 0; i < patterns->count; i++) {
@@ -50,7 +42,7 @@ void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t pe
             return;
         }
     }
-    patterns->at = rules_grow(patterns->at, patterns->count, sizeof(*patterns->at));
+    patterns->at = array_grow(patterns->at, patterns->count, sizeof(*patterns->at));
     struct rules_pattern *added = &patterns->at[patterns->count++];
     added->text = slice_from(bytes_copy(text), text.len);
     added->perms = perms;
@@ -74,7 +66,7 @@ void selector_add_first_arg(struct rules_selector *selector, uint16_t command, s
             return;
     }
     selector->first_args =
-        rules_grow(selector->first_args, selector->first_arg_count, sizeof(*selector->first_args));
+        array_grow(selector->first_args, selector->first_arg_count, sizeof(*selector->first_args));
     selector->first_args[selector->first_arg_count++] =
         (struct rules_first_arg){command, (char *)bytes_copy(text)};
 }
@@ -122,7 +114,7 @@ static struct rules_selector selector_copy(const struct rules_selector *from)
 struct rules_selector *rules_add_selector(struct rules *rules, const struct rules_selector *from)
 {
     rules->selectors =
-        rules_grow(rules->selectors, rules->selector_count, sizeof(*rules->selectors));
+        array_grow(rules->selectors, rules->selector_count, sizeof(*rules->selectors));
     struct rules_selector *added = &rules->selectors[rules->selector_count++];
     *added =
         from ? selector_copy(from) : (struct rules_selector){.all_channels = rules->open_channels};
@@ -183,7 +175,7 @@ void rules_add_password(struct rules *rules, const struct password_hash *hash)
     if (password_find(rules, hash) < rules->password_count)
         return;
     rules->passwords =
-        rules_grow(rules->passwords, rules->password_count, sizeof(*rules->passwords));
+        array_grow(rules->passwords, rules->password_count, sizeof(*rules->passwords));
     rules->passwords[rules->password_count++] = *hash;
 }
 

@@ -3,10 +3,6 @@
 #include "compat.h"
 #include "rules.h"
 
-/* Makes space for one more element in an array of count elements. Returns the array, which may have
- * moved. */
-void *rules_grow(void *array, uint32_t count, size_t size);
-
 /* Adds a pattern. If it already exists, perms is added to its permissions. */
 void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t perms);
 void selector_drop_keys(struct rules_selector *selector);

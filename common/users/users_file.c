@@ -2,6 +2,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "array_grow.h"
 #include "check.h"
 #include "file_line.h"
 #include "reserve.h"
@@ -54,7 +55,7 @@ static struct slice *words_of(struct slice line, uint32_t *count)
     struct slice *words = NULL, word;
     *count = 0;
     while ((word = word_take(&line)).len > 0) {
-        words = rules_grow(words, *count, sizeof(*words));
+        words = array_grow(words, *count, sizeof(*words));
         words[(*count)++] = word;
     }
     return words;
@@ -82,7 +83,7 @@ static void row_add(struct users_file *file, struct slice name, struct rules *ru
 {
     uint8_t *copy = must_malloc(name.len);
     memcpy(copy, name.data, name.len);
-    file->rows = rules_grow(file->rows, file->count, sizeof(*file->rows));
+    file->rows = array_grow(file->rows, file->count, sizeof(*file->rows));
     file->rows[file->count++] = (struct users_file_row){slice_from(copy, name.len), rules, line};
 }
 
@@ -167,7 +168,7 @@ bool users_file_read_words(const char *words, bool open_channels, struct users_f
     for (const char *at = words; *at; at++) {
         size_t len = strcspn(at, "\n");
         if (len > 0) {
-            list = rules_grow(list, count, sizeof(*list));
+            list = array_grow(list, count, sizeof(*list));
             list[count++] = slice_from(at, len);
             at += len;
             continue;

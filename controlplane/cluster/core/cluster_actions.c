@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "array_grow.h"
 #include "cluster_core.h"
 #include "reserve.h"
 
@@ -67,10 +68,7 @@ void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluste
     }
     if (c->held_count == CLUSTER_HELD_MAX)
         return; /* as if it were lost: the other side asks again */
-    if (c->held_count == c->held_size) {
-        c->held_size = c->held_size ? c->held_size * 2 : 16;
-        c->held = must_realloc(c->held, c->held_size * sizeof(*c->held));
-    }
+    c->held = array_grow(c->held, c->held_count, sizeof(*c->held));
     c->held[c->held_count++] = (struct cluster_held){ticket, link, frame};
     frame->refs++;
 }

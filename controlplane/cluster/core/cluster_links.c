@@ -1,6 +1,7 @@
 /* Two links to each node: the one that we open, on which we PING, and the one that it opens. */
 #include <stdlib.h>
 #include <string.h>
+#include "array_grow.h"
 #include "cluster_core.h"
 #include "reserve.h"
 
@@ -33,10 +34,7 @@ static struct cluster_link *link_add(struct cluster *c, cluster_link_id id)
     link->id = id;
     link->created_us = c->now_us;
     link->created_wall_ms = c->wall_ms;
-    if (c->link_count == c->link_size) {
-        c->link_size = c->link_size ? c->link_size * 2 : 16;
-        c->links = must_realloc(c->links, c->link_size * sizeof(*c->links));
-    }
+    c->links = array_grow(c->links, c->link_count, sizeof(*c->links));
     uint32_t at = link_place(c, id);
     memmove(c->links + at + 1, c->links + at, (c->link_count - at) * sizeof(*c->links));
     c->links[at] = link;

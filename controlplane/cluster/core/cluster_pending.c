@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "array_grow.h"
 #include "cluster_core.h"
 #include "reserve.h"
 
@@ -57,10 +58,7 @@ static struct cluster_pending *pending_add(struct cluster *c, const struct clust
             c, admin, "too many CLUSTER commands are waiting for cluster-config-file to be saved");
         return NULL;
     }
-    if (c->pending_count == c->pending_size) {
-        c->pending_size = c->pending_size ? c->pending_size * 2 : 8;
-        c->pending = must_realloc(c->pending, c->pending_size * sizeof(*c->pending));
-    }
+    c->pending = array_grow(c->pending, c->pending_count, sizeof(*c->pending));
     struct cluster_pending *p = &c->pending[c->pending_count++];
     *p = (struct cluster_pending){.id = admin->id};
     p->text = must_strdup(text);

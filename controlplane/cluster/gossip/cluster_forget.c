@@ -3,8 +3,8 @@
  * is passed on, so that it ends everywhere. */
 #include <stdlib.h>
 #include <string.h>
+#include "array_grow.h"
 #include "cluster_gossip.h"
-#include "reserve.h"
 #include "sync_ownership.h"
 
 static struct cluster_forgotten *forgotten_find(const struct cluster *c, const void *id)
@@ -26,10 +26,7 @@ static struct cluster_forgotten *forgotten_take(struct cluster *c)
                 first = &c->forgotten[i];
         return first;
     }
-    if (c->forgotten_count == c->forgotten_size) {
-        c->forgotten_size = c->forgotten_size ? c->forgotten_size * 2 : 8;
-        c->forgotten = must_realloc(c->forgotten, c->forgotten_size * sizeof(*c->forgotten));
-    }
+    c->forgotten = array_grow(c->forgotten, c->forgotten_count, sizeof(*c->forgotten));
     return &c->forgotten[c->forgotten_count++];
 }
 

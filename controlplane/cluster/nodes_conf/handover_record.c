@@ -1,11 +1,9 @@
 #include "handover_record.h"
-#include <stdio.h>
 #include <string.h>
 #include "bus_codec.h"
 #include "check.h"
 #include "nodes_conf.h"
 #include "numbers.h"
-#include "reserve.h"
 
 static const char *const state_words[] = {
     [HANDOVER_FENCED] = "fenced",
@@ -68,33 +66,19 @@ bool handover_record_parse(struct slice text, struct handover_record *record)
            slot_ranges_parse(text, record->slots);
 }
 
-static void append(struct text *out, const char *text, int len)
-{
-    if (out->size - out->len < (size_t)len) {
-        out->size = (out->len + (size_t)len) * 2;
-        out->data = must_realloc(out->data, out->size);
-    }
-    memcpy(out->data + out->len, text, (size_t)len);
-    out->len += (size_t)len;
-}
-
 void slot_ranges_print(struct text *out, const uint8_t *slots, char separator)
 {
-    char text[32];
     unsigned first, end = 0;
     while ((first = bus_slot_next(slots, end, true)) < BUS_SLOTS) {
         if (end > 0)
-            append(out, &separator, 1);
+            text_append(out, &separator, 1);
         end = bus_slot_next(slots, first, false);
-        append(out, text, snprintf(text, sizeof(text), "%u-%u", first, end - 1));
+        text_printf(out, "%u-%u", first, end - 1);
     }
 }
 
 void handover_record_print(struct text *out, const struct handover_record *record)
 {
-    char text[128];
-    append(out, text,
-           snprintf(text, sizeof(text), "%s:%s:%s:", state_words[record->state], record->name,
-                    record->peer_shard));
+    text_printf(out, "%s:%s:%s:", state_words[record->state], record->name, record->peer_shard);
     slot_ranges_print(out, record->slots, ',');
 }

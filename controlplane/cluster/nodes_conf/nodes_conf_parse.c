@@ -1,6 +1,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "array_grow.h"
 #include "bus_codec.h"
 #include "check.h"
 #include "nodes_conf_words.h"
@@ -294,9 +295,7 @@ static bool read_move(struct reader *r, struct nodes_conf_node *n, struct slice 
         return refuse(r, "migrating or importing slot on a node other than myself");
     if (n->move_count > 0 && n->moves[n->move_count - 1].slot >= move.slot)
         return refuse(r, "migrating or importing slot %u is repeated or out of order", move.slot);
-    struct nodes_conf_move *moves = (struct nodes_conf_move *)n->moves;
-    if ((n->move_count & (n->move_count - 1)) == 0) /* full: its size is a power of two */
-        moves = must_realloc(moves, (n->move_count ? n->move_count * 2 : 1) * sizeof(*moves));
+    struct nodes_conf_move *moves = array_grow((void *)n->moves, n->move_count, sizeof(*moves));
     moves[n->move_count++] = move;
     n->moves = moves;
     return true;
@@ -467,8 +466,7 @@ static bool read_handover(struct reader *r, struct slice value)
     struct nodes_conf *conf = r->conf;
     if (conf->handover_count == HANDOVER_RECORDS_MAX)
         return refuse(r, "more than %d slot-handover records", HANDOVER_RECORDS_MAX);
-    conf->handovers =
-        must_realloc(conf->handovers, (conf->handover_count + 1) * sizeof(*conf->handovers));
+    conf->handovers = array_grow(conf->handovers, conf->handover_count, sizeof(*conf->handovers));
     return handover_record_parse(value, &conf->handovers[conf->handover_count++]) ||
            refuse(r, "invalid slot-handover record");
 }
@@ -479,9 +477,7 @@ static bool read_register(struct reader *r, struct slice value)
     uint32_t count = conf->register_count;
     if (count == SYNC_REGISTERS_MAX)
         return refuse(r, "more than %d sync-register entries", SYNC_REGISTERS_MAX);
-    if ((count & (count - 1)) == 0) /* full: the capacity is a power of two */
-        conf->registers =
-            must_realloc(conf->registers, (count ? count * 2 : 1) * sizeof(*conf->registers));
+    conf->registers = array_grow(conf->registers, count, sizeof(*conf->registers));
     if (!sync_register_parse(value, &conf->registers[count]))
         return refuse(r, "invalid sync-register entry");
     for (uint32_t i = 0; i < count; i++)

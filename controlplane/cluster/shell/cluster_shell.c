@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "array_grow.h"
 #include "bus_port.h"
 #include "check.h"
 #include "clock.h"
@@ -122,10 +123,7 @@ static void owed_note(struct cluster_shell *s, cluster_link_id id)
 {
     if (owed_place(s, id) < s->owed_count)
         return;
-    if (s->owed_count == s->owed_size) {
-        s->owed_size = s->owed_size ? 2 * s->owed_size : 64;
-        s->owed = must_realloc(s->owed, s->owed_size * sizeof(*s->owed));
-    }
+    s->owed = array_grow(s->owed, s->owed_count, sizeof(*s->owed));
     s->owed[s->owed_count++] = id;
 }
 

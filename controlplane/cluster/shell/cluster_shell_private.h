@@ -45,7 +45,7 @@ struct cluster_shell {
     struct sync_shell sync;
     struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
     cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
-    size_t owed_count, owed_size;
+    size_t owed_count;
     bool loading;  /* since before the start */
     bool releases; /* writes go on once this step's actions are carried out */
     uint64_t published_version, settled_version; /* of views */

@@ -135,10 +135,10 @@ struct cluster {
     struct cluster_node **handles; /* by handle; [0] and free ones are NULL */
     uint32_t handle_size;
     struct cluster_link **links; /* ascending by id */
-    uint32_t link_count, link_size;
+    uint32_t link_count;
     cluster_link_id link_next;
     struct cluster_forgotten *forgotten;
-    uint32_t forgotten_count, forgotten_size;
+    uint32_t forgotten_count;
     uint32_t handshake_count, pfail_count;
 
     /* Slots: owner's handle; the other end of a move; owners whose header leaves the slot out. */
@@ -192,9 +192,9 @@ struct cluster {
     uint16_t following_port;
     bool follow_by_command;
     struct cluster_held *held;
-    uint32_t held_count, held_size;
+    uint32_t held_count;
     struct cluster_pending *pending;
-    uint32_t pending_count, pending_size;
+    uint32_t pending_count;
 
     /* cluster_health.c */
     bool ok, health_want;
