@@ -2,7 +2,6 @@
 #include <string.h>
 #include "check.h"
 
-#define TICK_US 1000000
 #define RETRY_US 5000000 /* after a snapshot that failed */
 
 static struct primary_action *act(struct primary_actions *actions, enum primary_action_kind kind)
@@ -262,9 +261,4 @@ void primary_step(struct primary *p, const struct primary_event *event,
         on_tick(p, event, actions);
         break;
     }
-}
-
-uint64_t primary_next_us(const struct primary *p, uint64_t now_us)
-{
-    return alone(p) && p->alone_since_us == 0 ? UINT64_MAX : now_us + TICK_US;
 }

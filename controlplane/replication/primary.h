@@ -132,5 +132,3 @@ void primary_step(struct primary *p, const struct primary_event *event,
                   struct primary_actions *actions);
 /* A place for one more; REPL_PLACE_NONE: there is none. */
 unsigned primary_place_find(const struct primary *p);
-/* When a tick is wanted: some seconds from now at most. */
-uint64_t primary_next_us(const struct primary *p, uint64_t now_us);

@@ -74,7 +74,7 @@ const char *sync_accept_loss(struct cluster *c)
 static const struct sync_entry *entry_named(const struct cluster *c, struct slice text)
 {
     char id[BUS_NAME_SIZE + 1];
-    if (!sync_name_parse(text, id))
+    if (!node_id_parse(text, id))
         return NULL;
     const struct cluster_node *n = cluster_node_find(c, id);
     const struct sync_entry *e = sync_entry_find(c, n ? n->shard_id : id);

@@ -59,6 +59,12 @@ void cluster_send(struct cluster *c, cluster_link_id link, struct cluster_frame 
     frame->refs++;
 }
 
+void cluster_send_take(struct cluster *c, cluster_link_id link, struct cluster_frame *frame)
+{
+    cluster_send(c, link, frame);
+    cluster_frame_put(frame);
+}
+
 void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluster_frame *frame,
                           uint64_t ticket)
 {
@@ -78,9 +84,7 @@ void cluster_message_send(struct cluster *c, const struct cluster_node *to,
 {
     if (!to->link || !to->link->up || to->handover.unable)
         return;
-    struct cluster_frame *frame = cluster_build_module(c, type, payload);
-    cluster_send(c, to->link->id, frame);
-    cluster_frame_put(frame);
+    cluster_send_take(c, to->link->id, cluster_build_module(c, type, payload));
 }
 
 void cluster_held_release(struct cluster *c)
@@ -125,9 +129,7 @@ void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
         type = BUS_MEET;
         n->link->met = true;
     }
-    struct cluster_frame *frame = cluster_build_ping(c, type, n->dialect, random);
-    cluster_send(c, n->link->id, frame);
-    cluster_frame_put(frame);
+    cluster_send_take(c, n->link->id, cluster_build_ping(c, type, n->dialect, random));
     if (n->ping_sent_us == 0)
         n->ping_sent_us = cluster_probe_counts_from_us(c, n);
 }

@@ -15,6 +15,8 @@ void cluster_alarm(struct cluster *c, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Now, on a link that is up (else nothing). The frame is shared, not taken. */
 void cluster_send(struct cluster *c, cluster_link_id link, struct cluster_frame *frame);
+/* The same, but takes the caller's reference. */
+void cluster_send_take(struct cluster *c, cluster_link_id link, struct cluster_frame *frame);
 /* Once ticket is durable; dropped when the link ends or the disk fails before. */
 void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluster_frame *frame,
                           uint64_t ticket);

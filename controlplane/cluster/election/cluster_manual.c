@@ -23,9 +23,7 @@ static void mfstart_send(struct cluster *c)
     const struct cluster_node *primary = c->self->primary;
     if (!primary || !primary->link)
         return;
-    struct cluster_frame *frame = cluster_build_plain(c, BUS_MFSTART, 0);
-    cluster_send(c, primary->link->id, frame);
-    cluster_frame_put(frame);
+    cluster_send_take(c, primary->link->id, cluster_build_plain(c, BUS_MFSTART, 0));
 }
 
 /* The election needs its epoch on the disk. Saving that first keeps a slow disk of this node from
@@ -177,9 +175,7 @@ static void pause_ping(struct cluster *c)
         link = replica->link;
     if (!link)
         return;
-    struct cluster_frame *frame = cluster_build_ping(c, BUS_PING, replica->dialect, 0);
-    cluster_send(c, link->id, frame);
-    cluster_frame_put(frame);
+    cluster_send_take(c, link->id, cluster_build_ping(c, BUS_PING, replica->dialect, 0));
 }
 
 /* PAUSED is shown no more; writes go on with unpause, or when the view of this step is settled. */

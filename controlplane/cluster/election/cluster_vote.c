@@ -198,11 +198,8 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
         }
         obstacle = "it claims slots whose owner has a newer config epoch";
         /* Its primary may have told only us of its last epoch: the next request can have it. */
-        if (owner != c->self) {
-            struct cluster_frame *frame = cluster_build_update(c, owner);
-            cluster_send(c, sender->link->id, frame);
-            cluster_frame_put(frame);
-        }
+        if (owner != c->self)
+            cluster_send_take(c, sender->link->id, cluster_build_update(c, owner));
     }
     denial_log(c, sender, h->current_epoch, obstacle);
 }

@@ -129,9 +129,7 @@ void cluster_claim_correct(struct cluster *c, struct cluster_node *sender,
         cluster_log(c, LOG_LEVEL_VERBOSE,
                     "Node %s has old slots configuration, sending an UPDATE message about %s",
                     sender->id, owner->id);
-        struct cluster_frame *frame = cluster_build_update(c, owner);
-        cluster_send(c, sender->link->id, frame);
-        cluster_frame_put(frame);
+        cluster_send_take(c, sender->link->id, cluster_build_update(c, owner));
         return;
     }
 }

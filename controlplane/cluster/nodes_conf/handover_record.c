@@ -24,11 +24,12 @@ struct slice handover_field_take(struct slice *rest, char separator)
     return field;
 }
 
-static bool name_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
+bool node_id_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
 {
     if (text.len != BUS_NAME_SIZE || !bus_name_valid(text.data))
         return false;
     memcpy(name, text.data, BUS_NAME_SIZE);
+    name[BUS_NAME_SIZE] = '\0';
     return true;
 }
 
@@ -61,8 +62,8 @@ bool handover_record_parse(struct slice text, struct handover_record *record)
     if (state == count_of(state_words))
         return false;
     record->state = (enum handover_state)state;
-    return name_parse(handover_field_take(&text, ':'), record->name) &&
-           name_parse(handover_field_take(&text, ':'), record->peer_shard) &&
+    return node_id_parse(handover_field_take(&text, ':'), record->name) &&
+           node_id_parse(handover_field_take(&text, ':'), record->peer_shard) &&
            slot_ranges_parse(text, record->slots);
 }
 

@@ -38,3 +38,6 @@ bool slot_ranges_parse(struct slice text, uint8_t *slots);
 
 /* Removes the first field from *rest and returns it. *rest has no data after the last field. */
 struct slice handover_field_take(struct slice *rest, char separator);
+
+/* Copies a node, shard or job ID and terminates it. Returns false if the text is not one. */
+bool node_id_parse(struct slice text, char name[BUS_NAME_SIZE + 1]);

@@ -39,15 +39,7 @@ static bool take_until(struct slice *rest, char separator, struct slice *word)
 {
     if (!rest->data)
         return false;
-    const uint8_t *at = rest->len > 0 ? memchr(rest->data, separator, rest->len) : NULL;
-    if (!at) {
-        *word = *rest;
-        *rest = slice_from(NULL, 0);
-        return true;
-    }
-    size_t len = (size_t)(at - rest->data);
-    *word = slice_from(rest->data, len);
-    *rest = slice_from(at + 1, rest->len - len - 1);
+    *word = handover_field_take(rest, separator);
     return true;
 }
 
@@ -70,12 +62,6 @@ static bool keep(char *to, size_t size, struct slice word)
     memcpy(to, word.data, word.len);
     to[word.len] = '\0';
     return true;
-}
-
-static bool keep_name(char to[BUS_NAME_SIZE + 1], struct slice word)
-{
-    return word.len == BUS_NAME_SIZE && bus_name_valid(word.data) &&
-           keep(to, BUS_NAME_SIZE + 1, word);
 }
 
 static bool parse_port(struct slice word, uint16_t *port)
@@ -176,7 +162,7 @@ static bool read_aux(struct reader *r, struct nodes_conf_node *n, struct slice f
     if (!take_until(&field, '=', &name) || !field.data || name.len == 0)
         return refuse(r, "expected an auxiliary field of the form name=value");
     if (word_is(name, "shard-id"))
-        return keep_name(n->shard_id, field) || refuse(r, "invalid shard id");
+        return node_id_parse(field, n->shard_id) || refuse(r, "invalid shard id");
     if (word_is(name, "nodename") && (!human_name_allowed(field) || field.len > BUS_EXT_TEXT_MAX))
         return refuse(r, "invalid nodename");
     const struct nodes_conf_field *known = field_find(name);
@@ -240,7 +226,7 @@ static bool read_primary(struct reader *r, struct nodes_conf_node *n, struct sli
 {
     if (word_is(word, "-"))
         return true;
-    if (!keep_name(n->primary, word))
+    if (!node_id_parse(word, n->primary))
         return refuse(r, "invalid node id of the primary");
     if (!(n->flags & BUS_NODE_SLAVE))
         return refuse(r, "the node has a primary but not the flag slave");
@@ -289,7 +275,7 @@ static bool read_move(struct reader *r, struct nodes_conf_node *n, struct slice 
         return refuse(r, "expected [slot->-id] or [slot-<-id]");
     if (!parse_slot(slot, &move.slot))
         return refuse(r, "invalid slot number");
-    if (!keep_name(move.id, inner))
+    if (!node_id_parse(inner, move.id))
         return refuse(r, "invalid node id in a migrating or importing slot");
     if (!(n->flags & BUS_NODE_MYSELF))
         return refuse(r, "migrating or importing slot on a node other than myself");
@@ -317,7 +303,7 @@ static bool read_numbers(struct reader *r, struct nodes_conf_node *n, struct sli
 static bool read_fields(struct reader *r, struct nodes_conf_node *n, struct slice line)
 {
     struct slice id, address, flags, primary, state, word;
-    if (!take_until(&line, ' ', &id) || !keep_name(n->id, id))
+    if (!take_until(&line, ' ', &id) || !node_id_parse(id, n->id))
         return refuse(r, "expected a node id of %d characters", BUS_NAME_SIZE);
     if (!take_until(&line, ' ', &address) || !take_until(&line, ' ', &flags) ||
         !take_until(&line, ' ', &primary))
@@ -418,12 +404,12 @@ struct vars {
 static bool read_shard(struct reader *r, struct slice id, struct slice value)
 {
     char name[BUS_NAME_SIZE + 1];
-    struct nodes_conf_node *n = keep_name(name, id) ? find(r, name) : NULL;
+    struct nodes_conf_node *n = node_id_parse(id, name) ? find(r, name) : NULL;
     if (!n)
         return refuse(r, "shard id for a node that is not in the file");
     if (n->shard_id[0] != '\0')
         return refuse(r, "duplicate shard id for a node");
-    return keep_name(n->shard_id, value) || refuse(r, "invalid shard id");
+    return node_id_parse(value, n->shard_id) || refuse(r, "invalid shard id");
 }
 
 /* "<field>:<node>". Other variables are ignored. */
@@ -431,7 +417,7 @@ static void read_field_var(struct reader *r, struct slice name, struct slice val
 {
     char id[BUS_NAME_SIZE + 1];
     struct slice word;
-    if (!take_until(&name, ':', &word) || !keep_name(id, name))
+    if (!take_until(&name, ':', &word) || !node_id_parse(name, id))
         return;
     const struct nodes_conf_field *field = field_find(word);
     struct nodes_conf_node *n = find(r, id);
@@ -504,7 +490,7 @@ static bool read_listed(struct reader *r, struct slice value)
 static bool read_absent(struct reader *r, struct slice id)
 {
     char name[BUS_NAME_SIZE + 1];
-    struct nodes_conf_node *n = keep_name(name, id) ? find(r, name) : NULL;
+    struct nodes_conf_node *n = node_id_parse(id, name) ? find(r, name) : NULL;
     if (!n)
         return refuse(r, "missed-handover for a node that is not in the file");
     n->absent = true;

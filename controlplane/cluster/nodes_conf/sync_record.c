@@ -62,15 +62,6 @@ bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id)
 
 /* ---- parsing ---- */
 
-bool sync_name_parse(struct slice text, char name[BUS_NAME_SIZE + 1])
-{
-    if (text.len != BUS_NAME_SIZE || !bus_name_valid(text.data))
-        return false;
-    memcpy(name, text.data, BUS_NAME_SIZE);
-    name[BUS_NAME_SIZE] = '\0';
-    return true;
-}
-
 static bool counter_parse(struct slice text, uint64_t *value)
 {
     return parse_u64(text, value) && *value < SYNC_COUNTER_LIMIT;
@@ -82,7 +73,7 @@ bool sync_term_parse(struct slice text, struct sync_term *term)
     if (slice_equal(text, slice_str("-")))
         return true;
     return counter_parse(handover_field_take(&text, '/'), &term->number) && term->number != 0 &&
-           sync_name_parse(text, term->node);
+           node_id_parse(text, term->node);
 }
 
 static bool members_parse(struct slice rest, struct sync_record *record)
@@ -92,7 +83,7 @@ static bool members_parse(struct slice rest, struct sync_record *record)
             return false;
         struct sync_member *member = &record->members[record->member_count];
         struct slice text = handover_field_take(&rest, ',');
-        if (!sync_name_parse(handover_field_take(&text, '/'), member->id) ||
+        if (!node_id_parse(handover_field_take(&text, '/'), member->id) ||
             !parse_u64(text, &member->incarnation) || member->incarnation == 0 ||
             sync_record_member(record, member->id))
             return false;
@@ -107,7 +98,7 @@ static bool witnesses_parse(struct slice rest, struct sync_witnesses *witnesses)
         if (witnesses->count == SYNC_WITNESSES_MAX)
             return false;
         char *id = witnesses->ids[witnesses->count];
-        if (!sync_name_parse(handover_field_take(&rest, ','), id) ||
+        if (!node_id_parse(handover_field_take(&rest, ','), id) ||
             sync_witnesses_has(witnesses, id))
             return false;
         witnesses->count++;
@@ -126,7 +117,7 @@ bool sync_record_parse(struct slice text, struct sync_record *record)
 {
     uint64_t minimum;
     memset(record, 0, sizeof(*record));
-    if (!sync_name_parse(handover_field_take(&text, ':'), record->shard) ||
+    if (!node_id_parse(handover_field_take(&text, ':'), record->shard) ||
         !sync_term_parse(handover_field_take(&text, ':'), &record->term) ||
         !counter_parse(handover_field_take(&text, ':'), &record->version) ||
         !mode_parse(handover_field_take(&text, ':'), record) ||
@@ -142,7 +133,7 @@ bool sync_record_parse(struct slice text, struct sync_record *record)
 bool sync_register_parse(struct slice text, struct sync_register *stored)
 {
     memset(stored, 0, sizeof(*stored));
-    if (!sync_name_parse(handover_field_take(&text, ':'), stored->shard) ||
+    if (!node_id_parse(handover_field_take(&text, ':'), stored->shard) ||
         !sync_term_parse(handover_field_take(&text, ':'), &stored->promised))
         return false;
     return !text.data || (sync_record_parse(text, &stored->record) &&

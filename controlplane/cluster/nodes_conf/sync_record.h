@@ -87,7 +87,6 @@ bool sync_record_has_slots(const struct sync_record *record);
 bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id);
 
 /* Each returns false if the text is invalid. */
-bool sync_name_parse(struct slice text, char name[BUS_NAME_SIZE + 1]);
 bool sync_term_parse(struct slice text, struct sync_term *term);
 bool sync_record_parse(struct slice text, struct sync_record *record);
 bool sync_register_parse(struct slice text, struct sync_register *stored);

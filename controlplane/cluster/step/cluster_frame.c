@@ -14,10 +14,9 @@ static void answer(struct cluster *c, const struct cluster_event_frame *event)
         c->pong_used++;
         return;
     }
-    struct cluster_frame *frame =
-        cluster_build_ping(c, BUS_PONG, cluster_peer_dialect(event->message), CLUSTER_GOSSIP_USUAL);
-    cluster_send(c, event->link, frame);
-    cluster_frame_put(frame);
+    cluster_send_take(c, event->link,
+                      cluster_build_ping(c, BUS_PONG, cluster_peer_dialect(event->message),
+                                         CLUSTER_GOSSIP_USUAL));
 }
 
 /* A sign of life is as old as its arrival. */

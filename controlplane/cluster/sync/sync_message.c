@@ -38,7 +38,7 @@ bool sync_message_parse(unsigned type, struct slice payload, struct sync_message
         return false;
     memset(message, 0, sizeof(*message));
     message->type = (enum cluster_message)type;
-    if (!sync_name_parse(word_take(&payload), message->shard) ||
+    if (!node_id_parse(word_take(&payload), message->shard) ||
         !sync_term_parse(word_take(&payload), &message->term) ||
         !sync_term_parse(word_take(&payload), &message->promised) ||
         !number_take(&payload, SYNC_COUNTER_LIMIT - 1, &message->version) ||
