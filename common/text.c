@@ -66,6 +66,12 @@ void text_try_printf(struct text *t, const char *format, ...)
     va_end(args);
 }
 
+char *text_copy(const void *data, size_t len)
+{
+    char *copy = must_calloc(1, len + 1);
+    return len > 0 ? memcpy(copy, data, len) : copy;
+}
+
 const char *text_size(char buf[TEXT_SIZE_ROOM], unsigned long long bytes)
 {
     static const char units[] = "KMGTP";

@@ -18,6 +18,8 @@ void text_try_printf(struct text *t, const char *format, ...) __attribute__((for
 /* Makes room for len more bytes and a NUL, for the caller to write. With may_fail, it sets
  * t->failed and returns false instead of using the reserve. */
 bool text_grow(struct text *t, size_t len, bool may_fail);
+/* Returns a NUL-terminated copy from malloc(). */
+char *text_copy(const void *data, size_t len);
 /* "1.53M", as Redis writes sizes for people. */
 #define TEXT_SIZE_ROOM 32
 const char *text_size(char buf[TEXT_SIZE_ROOM], unsigned long long bytes);

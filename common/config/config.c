@@ -12,27 +12,18 @@
 #include "numbers.h"
 #include "reserve.h"
 #include "retired.h"
-
-static char *string_copy(const char *text)
-{
-    char *copy = must_strdup(text);
-    return copy;
-}
+#include "text.h"
 
 struct slice option_bytes_copy(struct slice from)
 {
-    uint8_t *copy = must_malloc(from.len + 1);
-    if (from.len > 0)
-        memcpy(copy, from.data, from.len);
-    copy[from.len] = '\0';
-    return slice_from(copy, from.len);
+    return slice_from(text_copy(from.data, from.len), from.len);
 }
 
 struct config *config_new(void)
 {
     struct config *config = must_calloc(1, sizeof(*config));
-    config->renames = string_copy("");
-    config->users = string_copy("");
+    config->renames = must_strdup("");
+    config->users = must_strdup("");
     for (int i = 0; i < config_option_count(); i++) {
         const struct option *option = option_row(i);
         void *field = option_field(config, option);
@@ -50,7 +41,7 @@ struct config *config_new(void)
             *(int *)field = (int)option->range.int_default;
             break;
         case OPTION_STR:
-            *(char **)field = string_copy(option->text);
+            *(char **)field = must_strdup(option->text);
             break;
         case OPTION_BYTES:
             *(struct slice *)field = option_bytes_copy(slice_from(NULL, 0));
@@ -67,13 +58,13 @@ struct config *config_copy(const struct config *from)
 {
     struct config *config = must_malloc(sizeof(*config));
     *config = *from;
-    config->renames = string_copy(from->renames);
-    config->users = string_copy(from->users);
+    config->renames = must_strdup(from->renames);
+    config->users = must_strdup(from->users);
     for (int i = 0; i < config_option_count(); i++) {
         const struct option *option = option_row(i);
         void *field = option_field(config, option);
         if (option->kind == OPTION_STR)
-            *(char **)field = string_copy(*(char **)field);
+            *(char **)field = must_strdup(*(char **)field);
         else if (option->kind == OPTION_BYTES)
             *(struct slice *)field = option_bytes_copy(*(struct slice *)field);
     }

@@ -11,56 +11,39 @@
 
 #define TEXT_MAX 4096 /* maximum value length; ample for FLOATING_IP_MAX addresses */
 
-/* IPv4 as ::ffff:a.b.c.d. */
-struct host {
-    uint8_t b[16];
-};
-
 struct list {
     int count;
-    struct host host[FLOATING_IP_MAX];
+    struct ip_addr host[FLOATING_IP_MAX];
     bool named[FLOATING_IP_MAX]; /* the address was set by CONFIG SET, not at startup */
 };
 
-static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
-
-static bool is4(const struct host *h)
+/* Rejects an IPv4 address in IPv6 notation. */
+static bool host_parse(const char *text, struct ip_addr *h)
 {
-    return memcmp(h->b, mapped, sizeof(mapped)) == 0;
+    return ip_addr_parse(text, h, NULL) && !(ip_addr_is4(h) && strchr(text, ':'));
 }
 
-static bool same(const struct host *a, const struct host *b)
+static const char *host_text(const struct ip_addr *h, char text[IP_ADDR_TEXT_SIZE])
 {
-    return memcmp(a->b, b->b, sizeof(a->b)) == 0;
-}
-
-static const char *host_text(const struct host *h, char text[INET6_ADDRSTRLEN])
-{
-    return inet_ntop(is4(h) ? AF_INET : AF_INET6, is4(h) ? h->b + 12 : h->b, text,
-                     INET6_ADDRSTRLEN);
-}
-
-static bool host_parse(const char *text, struct host *h)
-{
-    memcpy(h->b, mapped, sizeof(mapped));
-    return inet_pton(AF_INET, text, h->b + 12) == 1 ||
-           (inet_pton(AF_INET6, text, h->b) == 1 && !is4(h));
+    ip_addr_format(h, text);
+    return text;
 }
 
 /* Rejects multicast, reserved, unspecified, loopback and IPv6 link-local addresses. */
-static bool can_float(const struct host *h)
+static bool can_float(const struct ip_addr *h)
 {
-    static const struct host none, loopback = {{[15] = 1}};
-    if (is4(h))
+    static const struct ip_addr none, loopback = {.b = {[15] = 1}};
+    if (ip_addr_is4(h))
         return h->b[12] != 0 && h->b[12] != 127 && h->b[12] < 224;
     bool link_local = h->b[0] == 0xfe && (h->b[1] & 0xc0) == 0x80;
-    return h->b[0] != 0xff && !link_local && !same(h, &none) && !same(h, &loopback);
+    return h->b[0] != 0xff && !link_local && !ip_addr_equal(h, &none) &&
+           !ip_addr_equal(h, &loopback);
 }
 
-static int list_find(const struct list *l, const struct host *h)
+static int list_find(const struct list *l, const struct ip_addr *h)
 {
     for (int i = 0; i < l->count; i++) {
-        if (same(&l->host[i], h))
+        if (ip_addr_equal(&l->host[i], h))
             return i;
     }
     return -1;
@@ -90,7 +73,7 @@ static bool take_word(struct list *l, const char *word, bool booting, char err[C
 {
     char sign = word[0] == '+' || word[0] == '-' ? word[0] : '\0';
     const char *name = sign ? word + 1 : word;
-    struct host h;
+    struct ip_addr h;
     if (strchr(name, '/') != NULL)
         return refuse(err,
                       "'%.64s' has a prefix length; floating-ip takes addresses without one, "
@@ -170,7 +153,7 @@ bool floating_ip_set(struct config *config, const struct slice *words, int word_
 bool config_floating_named(const struct config *config, const char *address)
 {
     struct list l = list_of(config);
-    struct host h;
+    struct ip_addr h;
     int at = host_parse(address, &h) ? list_find(&l, &h) : -1;
     return at >= 0 && l.named[at];
 }
@@ -178,7 +161,7 @@ bool config_floating_named(const struct config *config, const char *address)
 /* The subnet of ip or ip6, such as "10.77.0.1/24". Invalid values are skipped here and rejected by
  * main/machine.c. */
 struct subnet {
-    struct host own;
+    struct ip_addr own;
     int prefix;
 };
 
@@ -196,46 +179,41 @@ static bool subnet_parse(const char *text, struct subnet *n)
 
 /* Returns true for the network or broadcast address of an IPv4 subnet (RFC 1122, 3.2.1.3). A /31 or
  * /32 has neither (RFC 3021). */
-static bool is_network_or_broadcast(const struct subnet *n, const struct host *h)
+static bool is_network_or_broadcast(const struct subnet *n, const struct ip_addr *h)
 {
-    uint32_t own, a;
-    if (!is4(h) || n->prefix < 1 || n->prefix > 30)
+    if (!ip_addr_is4(h) || n->prefix < 1 || n->prefix > 30)
         return false;
-    memcpy(&own, n->own.b + 12, 4);
-    memcpy(&a, h->b + 12, 4);
-    uint32_t mask = UINT32_MAX << (32 - n->prefix);
-    own = ntohl(own);
-    a = ntohl(a);
+    uint32_t own = ntohl(n->own.w[3]), a = ntohl(h->w[3]), mask = UINT32_MAX << (32 - n->prefix);
     return ((own ^ a) & mask) == 0 && ((a & ~mask) == 0 || (a & ~mask) == ~mask);
 }
 
-static bool is_in_use(const struct host *h)
+static bool is_in_use(const struct ip_addr *h)
 {
     struct list current = list_of(config_get());
     return list_find(&current, h) >= 0;
 }
 
-static bool host_fits(const struct config *config, const struct host *h,
+static bool host_fits(const struct config *config, const struct ip_addr *h,
                       char err[CONFIG_ERROR_SIZE])
 {
-    const char *directive = is4(h) ? "ip" : "ip6";
-    const char *own = is4(h) ? config->ip : config->ip6;
-    const char *gateway = is4(h) ? config->gateway : config->gateway6;
+    const char *directive = ip_addr_is4(h) ? "ip" : "ip6";
+    const char *own = ip_addr_is4(h) ? config->ip : config->ip6;
+    const char *gateway = ip_addr_is4(h) ? config->gateway : config->gateway6;
     char text[INET6_ADDRSTRLEN], leased[CONFIG_IP_SIZE];
     struct subnet n;
-    struct host other;
+    struct ip_addr other;
     host_text(h, text);
     if (own[0] == '\0')
         return refuse(err, "floating-ip %s needs %s, the node's permanent address", text,
                       directive);
-    if (host_parse(gateway, &other) && same(&other, h))
+    if (host_parse(gateway, &other) && ip_addr_equal(&other, h))
         return refuse(err, "floating-ip %s is the gateway's address", text);
-    if (!subnet_parse(is4(h) ? config_ip(config, leased) : own, &n))
+    if (!subnet_parse(ip_addr_is4(h) ? config_ip(config, leased) : own, &n))
         return true;
     /* A lease that arrived after the address must not make every CONFIG SET fail. */
-    if (is4(h) && config_uses_dhcp(config) && is_in_use(h))
+    if (ip_addr_is4(h) && config_uses_dhcp(config) && is_in_use(h))
         return true;
-    if (same(&n.own, h))
+    if (ip_addr_equal(&n.own, h))
         return refuse(err, "floating-ip %s is the node's own address", text);
     if (is_network_or_broadcast(&n, h))
         return refuse(err, "floating-ip %s is the subnet's network or broadcast address", text);
@@ -247,10 +225,8 @@ bool floating_ip_fits(const struct config *config, const struct networks *networ
 {
     struct list l = list_of(config);
     for (int i = 0; i < l.count; i++) {
-        struct ip_addr a;
-        memcpy(a.b, l.host[i].b, sizeof(a.b));
         /* networks_parse() has checked the addresses of the further networks. */
-        if (networks_find(networks, &a) == 0 && !host_fits(config, &l.host[i], err))
+        if (networks_find(networks, &l.host[i]) == 0 && !host_fits(config, &l.host[i], err))
             return false;
     }
     return true;

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "reserve.h"
 #include "rules_private.h"
+#include "text.h"
 
 static void patterns_free(struct rules_patterns *patterns)
 {
@@ -24,16 +25,6 @@ void selector_drop_channels(struct rules_selector *selector)
     patterns_free(&selector->channels);
 }
 
-/* Returns a NUL-terminated copy. */
-static uint8_t *bytes_copy(struct slice from)
-{
-    uint8_t *copy = must_malloc(from.len + 1);
-    if (from.len > 0)
-        memcpy(copy, from.data, from.len);
-    copy[from.len] = '\0';
-    return copy;
-}
-
 void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t perms)
 {
     for (uint32_t i = 0; i < patterns->count; i++) {
@@ -44,7 +35,7 @@ void patterns_add(struct rules_patterns *patterns, struct slice text, uint8_t pe
     }
     patterns->at = array_grow(patterns->at, patterns->count, sizeof(*patterns->at));
     struct rules_pattern *added = &patterns->at[patterns->count++];
-    added->text = slice_from(bytes_copy(text), text.len);
+    added->text = slice_from(text_copy(text.data, text.len), text.len);
     added->perms = perms;
     added->has_shape = pattern_shape_of(added->text, &added->shape);
 }
@@ -68,7 +59,7 @@ void selector_add_first_arg(struct rules_selector *selector, uint16_t command, s
     selector->first_args =
         array_grow(selector->first_args, selector->first_arg_count, sizeof(*selector->first_args));
     selector->first_args[selector->first_arg_count++] =
-        (struct rules_first_arg){command, (char *)bytes_copy(text)};
+        (struct rules_first_arg){command, text_copy(text.data, text.len)};
 }
 
 void selector_drop_first_arg(struct rules_selector *selector, uint32_t at)

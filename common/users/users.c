@@ -4,6 +4,7 @@
 #include "reserve.h"
 #include "retired.h"
 #include "rules_private.h"
+#include "text.h"
 
 _Atomic(uint32_t) users_version;
 /* The table before the first publication: the default user is unrestricted. It has no selectors, so
@@ -206,10 +207,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         return false;
     }
     struct users *users = *draft;
-    uint8_t *copy = must_malloc(name.len + 1);
-    if (name.len > 0)
-        memcpy(copy, name.data, name.len);
-    copy[name.len] = '\0';
+    char *copy = text_copy(name.data, name.len);
     users->rows[index] = (struct users_row){
         .name = slice_from(copy, name.len), .since = index ? last_version + 1 : 0, .rules = rules};
     memmove(&users->by_name[place + 1], &users->by_name[place],

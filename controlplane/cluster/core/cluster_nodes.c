@@ -178,11 +178,7 @@ void cluster_node_set_hostname(struct cluster *c, struct cluster_node *n, struct
     if (slice_equal(old, hostname))
         return;
     free(n->hostname);
-    n->hostname = NULL;
-    if (hostname.len > 0) {
-        n->hostname = must_calloc(1, hostname.len + 1);
-        memcpy(n->hostname, hostname.data, hostname.len);
-    }
+    n->hostname = hostname.len > 0 ? text_copy(hostname.data, hostname.len) : NULL;
     cluster_persist_soon(c);
     c->view_want = CLUSTER_WANT_NOW;
     if (n == c->self)
