@@ -101,18 +101,11 @@ void cluster_held_release(struct cluster *c)
     c->held_count = kept;
 }
 
-void cluster_held_drop(struct cluster *c)
-{
-    for (uint32_t i = 0; i < c->held_count; i++)
-        cluster_frame_put(c->held[i].frame);
-    c->held_count = 0;
-}
-
-void cluster_held_drop_link(struct cluster *c, cluster_link_id link)
+void cluster_held_drop(struct cluster *c, cluster_link_id link)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < c->held_count; i++) {
-        if (c->held[i].link == link)
+        if (link == 0 || c->held[i].link == link)
             cluster_frame_put(c->held[i].frame);
         else
             c->held[kept++] = c->held[i];

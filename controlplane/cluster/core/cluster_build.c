@@ -142,10 +142,7 @@ struct cluster_frame *cluster_build_publish(struct cluster *c, const struct clus
 
 static uint32_t wall_s(const struct cluster *c, uint64_t at_us)
 {
-    if (at_us == 0)
-        return 0;
-    uint64_t ago_ms = (c->now_us - at_us) / MS;
-    return ago_ms > c->wall_ms ? 0 : (uint32_t)((c->wall_ms - ago_ms) / 1000);
+    return (uint32_t)(cluster_wall_ms(c, at_us) / 1000);
 }
 
 /* When others have heard of a node they ask it later. That spares PINGs in a large cluster. In a

@@ -24,8 +24,7 @@ void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluste
 void cluster_message_send(struct cluster *c, const struct cluster_node *to,
                           enum cluster_message type, struct slice payload);
 void cluster_held_release(struct cluster *c);
-void cluster_held_drop(struct cluster *c);
-void cluster_held_drop_link(struct cluster *c, cluster_link_id link);
+void cluster_held_drop(struct cluster *c, cluster_link_id link); /* 0: of all links */
 /* PING (MEET until the node knows us) on our link, if it is up. */
 void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random);
 /* To all nodes on our links. */

@@ -48,7 +48,7 @@ static void link_remove(struct cluster *c, struct cluster_link *link)
     CHECK(at < c->link_count && c->links[at] == link);
     c->link_count--;
     memmove(c->links + at, c->links + at + 1, (c->link_count - at) * sizeof(*c->links));
-    cluster_held_drop_link(c, link->id);
+    cluster_held_drop(c, link->id);
     if (link->node && link->node->link == link) {
         link->node->link = NULL;
         cluster_node_wake(c, link->node);

@@ -150,11 +150,6 @@ void handover_keep(struct cluster *c, const uint8_t *slots)
     }
 }
 
-static bool in_shard(const struct cluster_node *n, const char *shard_id)
-{
-    return memcmp(n->shard_id, shard_id, BUS_NAME_SIZE) == 0;
-}
-
 /* Repeats the question until the record is resolved. */
 static void ask(struct cluster *c, struct handover *h)
 {
@@ -308,8 +303,8 @@ static void claim(struct cluster *c, struct handover *h, uint64_t step_epoch)
     SLOTS_EACH(slot, h->record.slots)
     {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
-        if (owner == c->self || (owner && !in_shard(owner, h->record.peer_shard) &&
-                                 !in_shard(owner, c->self->shard_id)))
+        if (owner == c->self || (owner && !node_in_shard(owner, h->record.peer_shard) &&
+                                 !node_in_shard(owner, c->self->shard_id)))
             continue;
         cluster_slot_set(c, slot, c->self);
         taken = true;
@@ -378,7 +373,7 @@ bool handover_defends(struct cluster *c, const struct cluster_node *claimant, ui
     const struct cluster_node *ours = cluster_slot_node(c, slot);
     for (struct handover *h = c->handovers.list; h; h = h->next) {
         if (h->record.state != HANDOVER_COMMITTED || !bus_slot_get(h->record.slots, slot) ||
-            !in_shard(claimant, h->record.peer_shard))
+            !node_in_shard(claimant, h->record.peer_shard))
             continue;
         /* A replaced primary can never contest the claim, and the slot may have moved back. */
         if (!cluster_sync_on(c) && handover_successor(c, ours))
@@ -400,7 +395,7 @@ bool handover_passes_to(const struct cluster *c, const struct cluster_node *prim
         if (h->record.state == HANDOVER_COMMITTED &&
             (has_term || successor->handover.version >= h->version))
             committed += slots_owned(c, h->record.slots, primary);
-    return committed == primary->slot_count && in_shard(successor, c->self->shard_id);
+    return committed == primary->slot_count && node_in_shard(successor, c->self->shard_id);
 }
 
 enum handover_tie handover_tie(const struct cluster *c, const struct cluster_node *other)
@@ -408,7 +403,7 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
     for (const struct handover *h = c->handovers.list; h; h = h->next) {
         if (h->record.state != HANDOVER_COMMITTED)
             continue;
-        bool rival = in_shard(other, c->self->shard_id);
+        bool rival = node_in_shard(other, c->self->shard_id);
         if (rival && !h->inherited)
             return HANDOVER_TIE_FOLLOW;
         /* Without a confirmation, a successor may exist that this node has not heard from yet. */
@@ -420,7 +415,7 @@ enum handover_tie handover_tie(const struct cluster *c, const struct cluster_nod
     /* The collision of two concurrent imports can outlast their commits. */
     uint32_t i = 0;
     bool replaceable = c->self->slot_count > 0 && cluster_replica_next(c, c->self, &i);
-    if (replaceable && !in_shard(other, c->self->shard_id) && cluster_may_be_succeeded(c))
+    if (replaceable && !node_in_shard(other, c->self->shard_id) && cluster_may_be_succeeded(c))
         return HANDOVER_TIE_WAIT;
     return HANDOVER_TIE_BY_ID;
 }
@@ -499,7 +494,7 @@ void handover_view(const struct cluster *c, struct cluster_view *view)
 static void role_follow(struct cluster *c)
 {
     struct handovers *set = &c->handovers;
-    bool primary = node_is_primary(c->self), moved = !in_shard(c->self, set->shard_id);
+    bool primary = node_is_primary(c->self), moved = !node_in_shard(c->self, set->shard_id);
     if (primary == set->primary && !moved)
         return;
     bool started = !set->shard_id[0];

@@ -16,11 +16,6 @@
 
 /* ---- shards ---- */
 
-static bool in_shard(const struct cluster_node *n, const char *shard_id)
-{
-    return memcmp(n->shard_id, shard_id, BUS_NAME_SIZE) == 0;
-}
-
 static bool serves_slots(const struct cluster_node *n)
 {
     return n->slot_count > 0 && !node_has(n, BUS_NODE_FAIL);
@@ -41,7 +36,7 @@ struct cluster_node *handover_leader(const struct cluster *c, const char *shard_
     struct cluster_node *leader = NULL;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (node_is_primary(n) && in_shard(n, shard_id) && (!leader || outranks(n, leader)))
+        if (node_is_primary(n) && node_in_shard(n, shard_id) && (!leader || outranks(n, leader)))
             leader = n;
     }
     return leader;
@@ -52,15 +47,15 @@ struct cluster_node *handover_successor(const struct cluster *c, const struct cl
     struct cluster_node *leader = handover_leader(c, c->self->shard_id);
     bool newer = leader && serves_slots(leader) && leader->config_epoch > primary->config_epoch;
     /* A replica of a Redis 7.0 node may still have the ID of its former shard. */
-    return newer && in_shard(primary, c->self->shard_id) ? leader : NULL;
+    return newer && node_in_shard(primary, c->self->shard_id) ? leader : NULL;
 }
 
 bool handover_shard_gone(const struct cluster *c, const char *shard_id)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (in_shard(n, shard_id) &&
-            (!node_has(n, HANDOVER_EXCUSED) || in_shard(cluster_shard_of(n), shard_id)))
+        if (node_in_shard(n, shard_id) &&
+            (!node_has(n, HANDOVER_EXCUSED) || node_in_shard(cluster_shard_of(n), shard_id)))
             return false;
     }
     return true;
@@ -71,7 +66,7 @@ void handover_shard_leave(struct cluster *c, const struct cluster_node *primary)
     char id[BUS_NAME_SIZE + 1];
     for (uint32_t i = 0; i < c->node_count && !primary->shard_id[0]; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (n != c->self && in_shard(n, c->self->shard_id) && cluster_shard_of(n) != primary) {
+        if (n != c->self && node_in_shard(n, c->self->shard_id) && cluster_shard_of(n) != primary) {
             cluster_id_random(c, id);
             cluster_node_set_shard_id(c, c->self, id);
             return;
@@ -96,9 +91,9 @@ bool handover_is_member(const struct cluster *c, const struct cluster_node *n)
 {
     /* A replica may keep its shard ID when it moves to a Redis 7.0 primary, which has none. */
     bool moved =
-        n->primary && n->primary->slot_count > 0 && !in_shard(n->primary, c->self->shard_id);
+        n->primary && n->primary->slot_count > 0 && !node_in_shard(n->primary, c->self->shard_id);
     return n != c->self && !n->handover.unable && !moved &&
-           (n->primary == c->self || in_shard(n, c->self->shard_id));
+           (n->primary == c->self || node_in_shard(n, c->self->shard_id));
 }
 
 void handover_candidate_note(struct cluster_node *n)
@@ -130,7 +125,7 @@ void handover_tell_peers(struct cluster *c, enum cluster_message type,
                          const struct handover_record *record)
 {
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (c->nodes[i] != c->self && in_shard(c->nodes[i], record->peer_shard))
+        if (c->nodes[i] != c->self && node_in_shard(c->nodes[i], record->peer_shard))
             cluster_message_send(c, c->nodes[i], type, slice_str(record->name));
 }
 
@@ -300,8 +295,8 @@ static void prepared_rebind(struct cluster *c, const struct handover_record *rec
     SLOTS_EACH(slot, record->slots)
     {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
-        if (!source || !owner || in_shard(owner, record->peer_shard) ||
-            in_shard(owner, c->self->shard_id))
+        if (!source || !owner || node_in_shard(owner, record->peer_shard) ||
+            node_in_shard(owner, c->self->shard_id))
             continue;
         cluster_slot_set(c, slot, source);
         /* The record may be outdated, so any claim replaces the binding and UPDATE omits it. */

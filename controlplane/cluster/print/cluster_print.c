@@ -35,14 +35,6 @@ static void slot_sets_free(struct slot_sets *sets)
     free(sets->bits);
 }
 
-static uint64_t wall_ms(const struct cluster *c, uint64_t at_us)
-{
-    if (at_us == 0)
-        return 0;
-    uint64_t ago_ms = (c->now_us - at_us) / MS;
-    return ago_ms > c->wall_ms ? 0 : c->wall_ms - ago_ms;
-}
-
 /* Our own moves, malloc; NULL: none. */
 static struct nodes_conf_move *moves_make(const struct cluster *c, uint32_t *count)
 {
@@ -80,8 +72,8 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
     line->flags = n->flags;
     if (n->primary)
         memcpy(line->primary, n->primary->id, sizeof(line->primary));
-    line->ping_sent_ms = wall_ms(c, n->ping_sent_us);
-    line->pong_received_ms = wall_ms(c, n->pong_received_us);
+    line->ping_sent_ms = cluster_wall_ms(c, n->ping_sent_us);
+    line->pong_received_ms = cluster_wall_ms(c, n->pong_received_us);
     line->config_epoch = node_shard_epoch(n);
     line->connected = n == c->self || (n->link && n->link->up);
     if (n->slot_count > 0)

@@ -225,6 +225,20 @@ static inline uint64_t cluster_timeout_us(const struct cluster *c)
     return c->config.node_timeout_ms * MS;
 }
 
+/* Converts a past time to the wall clock; 0 stays 0. */
+static inline uint64_t cluster_wall_ms(const struct cluster *c, uint64_t at_us)
+{
+    if (at_us == 0)
+        return 0;
+    uint64_t ago_ms = (c->now_us - at_us) / MS;
+    return ago_ms > c->wall_ms ? 0 : c->wall_ms - ago_ms;
+}
+
+static inline bool node_in_shard(const struct cluster_node *n, const char *shard_id)
+{
+    return memcmp(n->shard_id, shard_id, BUS_NAME_SIZE) == 0;
+}
+
 static inline bool node_is_primary(const struct cluster_node *n)
 {
     return n->flags & BUS_NODE_MASTER;

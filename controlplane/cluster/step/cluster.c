@@ -61,7 +61,7 @@ void cluster_free(struct cluster *c)
     slot_jobs_free(c);
     open_slots_free(c);
     sync_free(c);
-    cluster_held_drop(c);
+    cluster_held_drop(c, 0);
     for (uint32_t i = 0; i < c->pending_count; i++)
         free(c->pending[i].text);
     free(c->pending);

@@ -29,7 +29,7 @@ void cluster_self_persisted(struct cluster *c, const struct cluster_event_persis
                          "changes of its epoch, role or slots until a write succeeds");
         c->persist_want = CLUSTER_WANT_NOW;
         c->persist_retry_us = c->now_us + PERSIST_RETRY_US;
-        cluster_held_drop(c);
+        cluster_held_drop(c, 0);
     }
     cluster_pending_durable(c, event->ok);
     election_on_persisted(c, event->ticket, event->ok);
