@@ -90,9 +90,10 @@ void cluster_claim(struct cluster *c, struct cluster_node *claimant, uint64_t ep
     uint64_t hash = key_hash(slice_from(slots, BUS_SLOTS_SIZE)) | 1;
     if (claimant->claim_hash == hash || sync_defends(c, claimant, epoch, slots))
         return;
-    struct claim claim = {
-        claimant, node_is_primary(c->self) ? c->self : c->self->primary, epoch, slots, 0, 0, 0,
-        false, false};
+    struct claim claim = {.claimant = claimant,
+                          .our_primary = node_is_primary(c->self) ? c->self : c->self->primary,
+                          .epoch = epoch,
+                          .slots = slots};
     for (unsigned slot = 0; (slot = bus_slot_next(slots, slot, true)) < SLOTS; slot++)
         slot_claimed(c, &claim, slot);
     for (unsigned slot = 0; claimant->slot_count > claim.owned && slot < SLOTS; slot++) {

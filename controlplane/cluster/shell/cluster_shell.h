@@ -1,5 +1,5 @@
-/* The shell around the cluster's step function (controlplane/cluster/step/cluster.h): brings it clocks,
- * frames, requests and answers of the disk as events, and carries its actions out.
+/* The shell around the cluster's step function (controlplane/cluster/step/cluster.h): brings it
+ * clocks, frames, requests and answers of the disk as events, and carries its actions out.
  *
  * Owner: the control thread. Views and PONGs are published by RCU and freed a grace period later;
  * every lcore says when it has seen a view (cluster_view_ack.h). The lease is renewed after

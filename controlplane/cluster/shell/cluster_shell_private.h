@@ -25,7 +25,7 @@ struct cluster_shell {
     struct bus_port *port;
     struct cluster_view_ack *seen;
     struct retirement retired;
-    struct admin_request *waiting;          /* requests that the state has not answered */
+    struct admin_request *waiting; /* requests that the state has not answered */
     struct role_reply role_reply;
     struct reply_cache reply_cache;
     uint64_t steps; /* of the state machine so far */

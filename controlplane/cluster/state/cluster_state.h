@@ -38,7 +38,7 @@ struct cluster_node {
      * of each message in a large cluster, that is nearly all. */
     alignas(CACHE_LINE) char id[BUS_NAME_SIZE + 1];
     uint8_t dialect; /* enum cluster_dialect */
-    uint16_t flags; /* enum bus_node_flags */
+    uint16_t flags;  /* enum bus_node_flags */
     uint32_t report_count;
     uint64_t ping_sent_us, pong_received_us;
     char ip[BUS_IP_SIZE];

@@ -4,9 +4,9 @@
  * its RDB version is sent again in Valkey's format, in a second pass. Unlike asking the target for
  * its version, this needs no further ACL permission, and costs other keys nothing.
  *
- * A request to confirm the keys follows the last RESTORE without waiting for its reply. If it fails,
- * another pass discards the target's copies: they would make a retry fail with BUSYKEY, and would
- * reappear if a client deleted the originals. */
+ * A request to confirm the keys follows the last RESTORE without waiting for its reply. If it
+ * fails, another pass discards the target's copies: they would make a retry fail with BUSYKEY, and
+ * would reappear if a client deleted the originals. */
 #include <stdio.h>
 #include <string.h>
 #include "migrate.h"
