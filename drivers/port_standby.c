@@ -233,6 +233,7 @@ void port_standby_dismiss(const struct port_spec *spec)
     if (fd < 0)
         return;
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)); /* bounds connect() */
     if (connect(fd, (struct sockaddr *)&name, len) == 0)
         (void)!read(fd, &byte, 1);
     close(fd);
