@@ -11,6 +11,7 @@
 
 #define PROBE_AFTER_US 20000
 #define EXTRA_DESCRIPTORS 2 /* that a packet with offloads may need beyond its mbufs */
+#define REFUSALS_MIN 3 /* consecutive ones, because a full ring may drain just before a probe */
 #define STALL_US 3000000ull /* longer than the second between updates of some pause counters */
 #define BACKOFF_MAX 5       /* doublings of STALL_US, for a device that resets do not help */
 #define RECURRENCE_US 120000000
@@ -86,11 +87,12 @@ static void queue_probe(struct ethdev_queue *q, struct rte_mbuf *packet, uint64_
         stall_report(q, packet, stalled, now_us);
     else
         q->stalled_since_us = 0;
-    /* The ring may have drained just before the probe. */
-    if (has_room && rte_eth_tx_burst(port->port_id, q->base.id, &packet, 1) == 1)
-        return;
-    if (has_room && ethdev_fallback_blame(q, packet))
-        __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
+    q->refusals = has_room ? q->refusals + 1 : 0;
+    if (q->refusals == REFUSALS_MIN) {
+        q->refusals = 0;
+        if (ethdev_fallback_blame(q, packet))
+            __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
+    }
     q->stage.offload.dropped += !has_room;
     rte_pktmbuf_free(packet);
 }

@@ -2,8 +2,9 @@
  *
  * rte_eth_tx_burst() reports a full ring, a packet that it will never take and a hung device in the
  * same way. When a packet has waited for 20 ms, the lcore therefore probes the queue with plain
- * copies of it (ethdev_fallback.h), and then drops it. If the queue takes them, the packet's
- * offload is to blame. If it takes nothing, the lcore reports that to the monitor thread.
+ * copies of it (ethdev_fallback.h), and then drops it. If the queue takes them in three
+ * probes in a row, the offload is to blame. If it takes nothing, the lcore reports that to the
+ * monitor thread.
  *
  * The monitor thread resets the device if such reports continue for seconds while the link is up
  * and no pause frames arrive. It also follows the device's counters, which show a hung device

@@ -63,6 +63,7 @@ struct ethdev_queue {
     /* The current wait for the driver (ethdev_watchdog.h): tx_packets at its start, the start of
      * the first packet's wait, and the first failed probe or 0. */
     uint64_t blocked_at_packets, blocked_since_us, stalled_since_us;
+    unsigned refusals;          /* consecutive probes that have found room in the ring */
     unsigned missed_interrupts; /* since first_miss_us */
     uint64_t first_miss_us;
     bool uses_timer; /* because it has missed interrupts */
