@@ -13,27 +13,27 @@
 #define RSS_TYPES (RTE_ETH_RSS_NONFRAG_IPV4_TCP | RTE_ETH_RSS_NONFRAG_IPV6_TCP)
 #define CHECKSUM_OFFLOADS (RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM)
 
-#define UNPACK(...) __VA_ARGS__
+/* Defines the wrapper of rte_eth_NAME(), given its arguments and its parameters. The function body
+ * that follows runs under the lock, with `nic` set to the NIC of the port `id`. */
+#define OPERATION(name, can_block, arguments, ...)     \
+    int __real_rte_eth_##name(__VA_ARGS__);            \
+    int __wrap_rte_eth_##name(__VA_ARGS__);            \
+    static int op_##name(__VA_ARGS__);                 \
+    int __wrap_rte_eth_##name(__VA_ARGS__)             \
+    {                                                  \
+        if (mock_nic_find(id) == NULL)                 \
+            return __real_rte_eth_##name arguments;    \
+        nic = mock_nic_find(id);                       \
+        pthread_mutex_lock(&mock_lock);                \
+        if (can_block)                                 \
+            mock_control_check(nic, "rte_eth_" #name); \
+        int code = op_##name arguments;                \
+        pthread_mutex_unlock(&mock_lock);              \
+        return code;                                   \
+    }                                                  \
+    static int op_##name(__VA_ARGS__)
 
-/* Defines the wrapper of rte_eth_NAME(). The function body that follows runs under the lock, with
- * `nic` and the parameters. Both lists are in parentheses, and start with a comma. */
-#define OPERATION(name, can_block, parameters, arguments)         \
-    int __real_rte_eth_##name(uint16_t id UNPACK parameters);     \
-    int __wrap_rte_eth_##name(uint16_t id UNPACK parameters);     \
-    static int op_##name(struct mock_nic *nic UNPACK parameters); \
-    int __wrap_rte_eth_##name(uint16_t id UNPACK parameters)      \
-    {                                                             \
-        struct mock_nic *nic = mock_nic_find(id);                 \
-        if (nic == NULL)                                          \
-            return __real_rte_eth_##name(id UNPACK arguments);    \
-        pthread_mutex_lock(&mock_lock);                           \
-        if (can_block)                                            \
-            mock_control_check(nic, "rte_eth_" #name);            \
-        int code = op_##name(nic UNPACK arguments);               \
-        pthread_mutex_unlock(&mock_lock);                         \
-        return code;                                              \
-    }                                                             \
-    static int op_##name(struct mock_nic *nic UNPACK parameters)
+static _Thread_local struct mock_nic *nic;
 
 /* ---- setup ---- */
 
@@ -42,7 +42,7 @@ static uint64_t tx_offloads(const struct mock_profile *is)
     return is->tx_offloads | (is->fast_free ? RTE_ETH_TX_OFFLOAD_MBUF_FAST_FREE : 0);
 }
 
-OPERATION(dev_info_get, true, (, struct rte_eth_dev_info *info), (, info))
+OPERATION(dev_info_get, true, (id, info), uint16_t id, struct rte_eth_dev_info *info)
 {
     const struct mock_profile *is = &nic->is;
     int code = __real_rte_eth_dev_info_get(nic->port_id, info);
@@ -63,8 +63,8 @@ OPERATION(dev_info_get, true, (, struct rte_eth_dev_info *info), (, info))
     return code;
 }
 
-OPERATION(dev_configure, true, (, uint16_t rx, uint16_t tx, const struct rte_eth_conf *conf),
-          (, rx, tx, conf))
+OPERATION(dev_configure, true, (id, rx, tx, conf), uint16_t id, uint16_t rx, uint16_t tx,
+          const struct rte_eth_conf *conf)
 {
     const struct mock_profile *is = &nic->is;
     const struct rte_eth_conf plain = {.intr_conf = conf->intr_conf};
@@ -91,7 +91,7 @@ OPERATION(dev_configure, true, (, uint16_t rx, uint16_t tx, const struct rte_eth
     return __real_rte_eth_dev_configure(nic->port_id, rx, tx, &plain);
 }
 
-OPERATION(dev_set_mtu, true, (, uint16_t mtu), (, mtu))
+OPERATION(dev_set_mtu, true, (id, mtu), uint16_t id, uint16_t mtu)
 {
     if (!nic->is.has_set_mtu)
         return -ENOTSUP;
@@ -102,7 +102,7 @@ OPERATION(dev_set_mtu, true, (, uint16_t mtu), (, mtu))
     return 0;
 }
 
-OPERATION(dev_adjust_nb_rx_tx_desc, true, (, uint16_t *rx, uint16_t *tx), (, rx, tx))
+OPERATION(dev_adjust_nb_rx_tx_desc, true, (id, rx, tx), uint16_t id, uint16_t *rx, uint16_t *tx)
 {
     uint16_t *const sizes[] = {rx, tx};
     for (size_t i = 0; i < count_of(sizes); i++) {
@@ -112,7 +112,7 @@ OPERATION(dev_adjust_nb_rx_tx_desc, true, (, uint16_t *rx, uint16_t *tx), (, rx,
     return 0;
 }
 
-static struct mock_queue *queue_to_set_up(struct mock_nic *nic, uint16_t queue, uint16_t size)
+static struct mock_queue *queue_to_set_up(uint16_t queue, uint16_t size)
 {
     MOCK_REQUIRE(nic, nic->configured && !nic->started && queue < nic->queue_count,
                  "setup of an unknown or started queue");
@@ -121,12 +121,10 @@ static struct mock_queue *queue_to_set_up(struct mock_nic *nic, uint16_t queue, 
     return &nic->queue[queue];
 }
 
-OPERATION(rx_queue_setup, true,
-          (, uint16_t queue, uint16_t size, unsigned node, const struct rte_eth_rxconf *conf,
-           struct rte_mempool *pool),
-          (, queue, size, node, conf, pool))
+OPERATION(rx_queue_setup, true, (id, queue, size, node, conf, pool), uint16_t id, uint16_t queue,
+          uint16_t size, unsigned node, const struct rte_eth_rxconf *conf, struct rte_mempool *pool)
 {
-    struct mock_queue *q = queue_to_set_up(nic, queue, size);
+    struct mock_queue *q = queue_to_set_up(queue, size);
     uint32_t room = (uint32_t)rte_pktmbuf_data_room_size(pool) - RTE_PKTMBUF_HEADROOM;
     uint32_t chain = rte_align32pow2((nic->conf.rxmode.mtu + 18 + room - 1) / room);
     q->pool = pool;
@@ -135,16 +133,15 @@ OPERATION(rx_queue_setup, true,
     return __real_rte_eth_rx_queue_setup(nic->port_id, queue, size, node, NULL, pool);
 }
 
-OPERATION(tx_queue_setup, true,
-          (, uint16_t queue, uint16_t size, unsigned node, const struct rte_eth_txconf *conf),
-          (, queue, size, node, conf))
+OPERATION(tx_queue_setup, true, (id, queue, size, node, conf), uint16_t id, uint16_t queue,
+          uint16_t size, unsigned node, const struct rte_eth_txconf *conf)
 {
-    queue_to_set_up(nic, queue, size)->tx_size = size;
+    queue_to_set_up(queue, size)->tx_size = size;
     return __real_rte_eth_tx_queue_setup(nic->port_id, queue, size, node, NULL);
 }
 
 /* DPDK replaces the functions at each start and stop. Ours also detect a call on a stopped port. */
-static void bursts_install(struct mock_nic *nic)
+static void bursts_install(void)
 {
     struct rte_eth_fp_ops *ops = &rte_eth_fp_ops[nic->port_id];
     ops->rx_pkt_burst = mock_rx_burst;
@@ -153,14 +150,14 @@ static void bursts_install(struct mock_nic *nic)
     ops->rxq.data = ops->txq.data = nic->queue_data;
 }
 
-OPERATION(dev_start, true, (), ())
+OPERATION(dev_start, true, (id), uint16_t id)
 {
     MOCK_REQUIRE(nic, nic->configured && !nic->started, "start of an unconfigured or started port");
     if ((nic->is.start_refuses_interrupts && nic->conf.intr_conf.rxq) ||
         (nic->is.start_refuses_offloads && (nic->conf.txmode.offloads & CHECKSUM_OFFLOADS)))
         return -EIO;
     CHECK(__real_rte_eth_dev_start(nic->port_id) == 0);
-    bursts_install(nic);
+    bursts_install();
     if (nic->conf.rxmode.mq_mode & RTE_ETH_MQ_RX_RSS_FLAG)
         memcpy(nic->key, nic->conf.rx_adv_conf.rss_conf.rss_key, nic->is.key_size);
     memset(nic->reta, 0, sizeof(nic->reta));
@@ -176,7 +173,7 @@ OPERATION(dev_start, true, (), ())
     return 0;
 }
 
-OPERATION(dev_stop, true, (), ())
+OPERATION(dev_stop, true, (id), uint16_t id)
 {
     if (!nic->started)
         return 0;
@@ -191,24 +188,24 @@ OPERATION(dev_stop, true, (), ())
         q->interrupt_fd = -1;
     }
     int code = __real_rte_eth_dev_stop(nic->port_id);
-    bursts_install(nic);
+    bursts_install();
     return code;
 }
 
-OPERATION(dev_reset, true, (), ())
+OPERATION(dev_reset, true, (id), uint16_t id)
 {
     if (!nic->is.has_reset)
         return -ENOTSUP;
     nic->configured = nic->promiscuous = nic->all_multicast = false;
     nic->mtu = RTE_ETHER_MTU;
     memset(nic->vlan, 0, sizeof(nic->vlan));
-    return op_dev_stop(nic);
+    return op_dev_stop(id);
 }
 
 /* ---- RSS and filters ---- */
 
-OPERATION(dev_rss_reta_update, true, (, struct rte_eth_rss_reta_entry64 *reta, uint16_t size),
-          (, reta, size))
+OPERATION(dev_rss_reta_update, true, (id, reta, size), uint16_t id,
+          struct rte_eth_rss_reta_entry64 *reta, uint16_t size)
 {
     if (size == 0 || size != nic->is.reta_size)
         return -EINVAL;
@@ -224,7 +221,7 @@ OPERATION(dev_rss_reta_update, true, (, struct rte_eth_rss_reta_entry64 *reta, u
     return 0;
 }
 
-OPERATION(dev_default_mac_addr_set, true, (, struct rte_ether_addr *mac), (, mac))
+OPERATION(dev_default_mac_addr_set, true, (id, mac), uint16_t id, struct rte_ether_addr *mac)
 {
     if (!nic->is.has_filters)
         return -ENOTSUP;
@@ -232,31 +229,31 @@ OPERATION(dev_default_mac_addr_set, true, (, struct rte_ether_addr *mac), (, mac
     return 0;
 }
 
-OPERATION(macaddr_get, false, (, struct rte_ether_addr *mac), (, mac))
+OPERATION(macaddr_get, false, (id, mac), uint16_t id, struct rte_ether_addr *mac)
 {
     *mac = nic->mac;
     return 0;
 }
 
-OPERATION(promiscuous_enable, true, (), ())
+OPERATION(promiscuous_enable, true, (id), uint16_t id)
 {
     nic->promiscuous = nic->is.has_filters;
     return nic->is.has_filters ? 0 : -ENOTSUP;
 }
 
-OPERATION(allmulticast_enable, true, (), ())
+OPERATION(allmulticast_enable, true, (id), uint16_t id)
 {
     nic->all_multicast = nic->is.has_filters;
     return nic->is.has_filters ? 0 : -ENOTSUP;
 }
 
-OPERATION(dev_set_mc_addr_list, true, (, struct rte_ether_addr *list, uint32_t count),
-          (, list, count))
+OPERATION(dev_set_mc_addr_list, true, (id, list, count), uint16_t id, struct rte_ether_addr *list,
+          uint32_t count)
 {
     return nic->is.has_filters ? 0 : -ENOTSUP;
 }
 
-OPERATION(dev_vlan_filter, true, (, uint16_t vlan, int on), (, vlan, on))
+OPERATION(dev_vlan_filter, true, (id, vlan, on), uint16_t id, uint16_t vlan, int on)
 {
     if (!(nic->conf.rxmode.offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER))
         return -ENOSYS;
@@ -266,7 +263,7 @@ OPERATION(dev_vlan_filter, true, (, uint16_t vlan, int on), (, vlan, on))
 
 /* ---- calls of the lcores ---- */
 
-OPERATION(dev_rx_intr_ctl_q_get_fd, false, (, uint16_t queue), (, queue))
+OPERATION(dev_rx_intr_ctl_q_get_fd, false, (id, queue), uint16_t id, uint16_t queue)
 {
     return queue < nic->queue_count ? nic->queue[queue].interrupt_fd : -1;
 }
@@ -278,17 +275,17 @@ static int interrupt_arm(struct mock_queue *q, bool armed)
     return q->interrupt_fd >= 0 ? 0 : -ENOTSUP;
 }
 
-OPERATION(dev_rx_intr_enable, false, (, uint16_t queue), (, queue))
+OPERATION(dev_rx_intr_enable, false, (id, queue), uint16_t id, uint16_t queue)
 {
     return interrupt_arm(&nic->queue[queue], true);
 }
 
-OPERATION(dev_rx_intr_disable, false, (, uint16_t queue), (, queue))
+OPERATION(dev_rx_intr_disable, false, (id, queue), uint16_t id, uint16_t queue)
 {
     return interrupt_arm(&nic->queue[queue], false);
 }
 
-OPERATION(tx_done_cleanup, false, (, uint16_t queue, uint32_t count), (, queue, count))
+OPERATION(tx_done_cleanup, false, (id, queue, count), uint16_t id, uint16_t queue, uint32_t count)
 {
     mock_queue_check(&nic->queue[queue], "tx_done_cleanup");
     if (!nic->is.has_cleanup)
@@ -299,7 +296,7 @@ OPERATION(tx_done_cleanup, false, (, uint16_t queue, uint32_t count), (, queue, 
 
 /* ---- queries ---- */
 
-static void firmware_await(const struct mock_nic *nic)
+static void firmware_await(void)
 {
     while (nic->is.blocked) {
         pthread_mutex_unlock(&mock_lock);
@@ -312,12 +309,12 @@ int __real_rte_eth_link_get_nowait(uint16_t port_id, struct rte_eth_link *link);
 
 int mock_link_get(uint16_t port_id, struct rte_eth_link *link)
 {
-    const struct mock_nic *nic = mock_nic_find(port_id);
+    nic = mock_nic_find(port_id);
     if (nic == NULL)
         return __real_rte_eth_link_get_nowait(port_id, link);
     pthread_mutex_lock(&mock_lock);
     mock_control_check(nic, "rte_eth_link_get_nowait");
-    firmware_await(nic);
+    firmware_await();
     memset(link, 0, sizeof(*link));
     link->link_speed = LINK_MBPS;
     link->link_duplex = RTE_ETH_LINK_FULL_DUPLEX;
@@ -326,9 +323,9 @@ int mock_link_get(uint16_t port_id, struct rte_eth_link *link)
     return 0;
 }
 
-OPERATION(stats_get, true, (, struct rte_eth_stats *stats), (, stats))
+OPERATION(stats_get, true, (id, stats), uint16_t id, struct rte_eth_stats *stats)
 {
-    firmware_await(nic);
+    firmware_await();
     *stats = nic->stats;
     return nic->is.has_stats ? 0 : -ENOTSUP;
 }
@@ -336,25 +333,26 @@ OPERATION(stats_get, true, (, struct rte_eth_stats *stats), (, stats))
 /* The first two let tests see the state of the device. */
 static const char *const xstat_names[] = {"mock_starts", "mock_rx_ring_frames", "rx_xoff_packets"};
 
-static unsigned xstat_count(const struct mock_nic *nic)
+static unsigned xstat_count(void)
 {
     return (unsigned)count_of(xstat_names) - (nic->is.has_pause_counter ? 0 : 1);
 }
 
-OPERATION(xstats_get_names, true, (, struct rte_eth_xstat_name *names, unsigned size),
-          (, names, size))
+OPERATION(xstats_get_names, true, (id, names, size), uint16_t id, struct rte_eth_xstat_name *names,
+          unsigned size)
 {
-    for (unsigned i = 0; i < xstat_count(nic) && i < size; i++)
+    for (unsigned i = 0; i < xstat_count() && i < size; i++)
         snprintf(names[i].name, sizeof(names[i].name), "%s", xstat_names[i]);
-    return (int)xstat_count(nic);
+    return (int)xstat_count();
 }
 
-OPERATION(xstats_get, true, (, struct rte_eth_xstat *xstats, unsigned size), (, xstats, size))
+OPERATION(xstats_get, true, (id, xstats, size), uint16_t id, struct rte_eth_xstat *xstats,
+          unsigned size)
 {
-    firmware_await(nic);
+    firmware_await();
     nic->pause_frames += nic->is.paused != 0;
     const uint64_t values[] = {nic->starts, nic->queue[0].rx_frames_max, nic->pause_frames};
-    for (unsigned i = 0; i < xstat_count(nic) && i < size; i++)
+    for (unsigned i = 0; i < xstat_count() && i < size; i++)
         xstats[i] = (struct rte_eth_xstat){.id = i, .value = values[i]};
-    return (int)xstat_count(nic);
+    return (int)xstat_count();
 }

@@ -104,7 +104,9 @@ static struct rte_mbuf *frame_store(struct mock_queue *q, const uint8_t *frame, 
         return NULL;
     }
     struct rte_mbuf *head = NULL;
-    for (uint32_t i = buffers; i-- > 0;) {
+    uint32_t i = buffers;
+    do {
+        i--;
         struct rte_mbuf *m = q->posted[--q->posted_count];
         m->data_off = RTE_PKTMBUF_HEADROOM;
         m->data_len = (uint16_t)RTE_MIN(room, len - i * room);
@@ -112,7 +114,7 @@ static struct rte_mbuf *frame_store(struct mock_queue *q, const uint8_t *frame, 
         m->next = head;
         memcpy(rte_pktmbuf_mtod(m, void *), frame + i * room, m->data_len);
         head = m;
-    }
+    } while (i > 0);
     head->nb_segs = (uint16_t)buffers;
     head->pkt_len = len;
     head->port = nic->port_id;

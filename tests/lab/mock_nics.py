@@ -49,9 +49,9 @@ class Node:
         self.wires = ["wire%d%s" % (number, letter) for letter, _ in zip("ab", nics)]
         self.directory = pathlib.Path(os.environ["LAB_DIR"], "mock-%d" % number)
         self.directory.mkdir()
-        ports = ["%s,wire=%s,profile=%s" % (
-            "vmbus:f8615163-df3e-46c5-913f-f2d2f965ed0e" if nic.startswith("netvsc") else "pci:0000:fe:00.%d" % i, wire, nic)
-            for i, (wire, nic) in enumerate(zip(self.wires, nics))]
+        addresses = ["vmbus:f8615163-df3e-46c5-913f-%012x" % os.getpid() if nic.startswith("netvsc") else
+                     "pci:%04x:%02x:01.%d" % (os.getpid() % 65535 + 1, number, i) for i, nic in enumerate(nics)]
+        ports = ["%s,wire=%s,profile=%s" % port for port in zip(addresses, self.wires, nics)]
         self.options = {
             "nic": ports[0] if len(ports) == 1 else "bond:%s,mode=active-backup" % ",".join(ports),
             "ip": self.hosts[0] + "/24", "ip6": self.hosts[1] + "/64", "mtu": mtu, "lcores": lcores,
