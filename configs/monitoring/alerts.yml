@@ -27,6 +27,42 @@ groups:
           summary: "The bond of {{ $labels.instance }} has lost a member."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirebonddegraded
 
+      - alert: SlotwireTransmitStalled
+        expr: increase(slotwire_port_tx_stalls_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A transmit queue of {{ $labels.instance }} has stalled."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiretransmitstalled
+
+      - alert: SlotwireNicReset
+        expr: increase(slotwire_port_resets_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has reset its NIC."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirenicreset
+
+      - alert: SlotwireOffloadRefused
+        expr: slotwire_port_offload_fallbacks > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The NIC driver of {{ $labels.instance }} has refused an offload."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireoffloadrefused
+
+      - alert: SlotwireInterruptsMissed
+        expr: slotwire_port_interrupt_fallbacks > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The NIC of {{ $labels.instance }} loses receive interrupts."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireinterruptsmissed
+
+      - alert: SlotwireDriverBlocked
+        expr: slotwire_port_driver_blocked_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A call to the NIC driver of {{ $labels.instance }} does not return."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiredriverblocked
+
       - alert: SlotwireDuplicateAddress
         expr: slotwire_duplicate_addresses > 0
         labels: {severity: critical}

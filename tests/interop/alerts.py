@@ -19,6 +19,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import mock_nic  # noqa: E402
 from cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
 from dnsmasq import Dnsmasq  # noqa: E402
 from resp import Client, Closed  # noqa: E402
@@ -239,6 +240,36 @@ def no_lease(alerts, node):
             starts[0].result()
 
 
+def bad_driver(alerts, node):
+    """The node runs on a mock NIC for a while."""
+    def restart(text):
+        node.forget()
+        node.lab("stop")  # the guard of a killed node would keep the interface
+        config.write_text(text)
+        run("ip", "neigh", "flush", "to", node.host)
+        node.start()
+
+    def fault(settings):
+        return lambda: mock_nic.configure("sw%d" % node.number, settings)
+
+    def knock():
+        for _ in range(10):
+            with socket.socket() as knocker:
+                knocker.setblocking(False)
+                knocker.connect_ex((node.host, node.port))
+            time.sleep(0.02)
+
+    config = LAB / ("node-%d/slotwire.conf" % node.number)
+    before = config.read_text()
+    restart(before + "nic pci:0000:ff:00.1,wire=sw%d,profile=ixgbe,ring_max=64\n" % node.number)
+    alerts.cause(node, "DriverBlocked", fault("blocked=1"))
+    fault("blocked=0")()
+    alerts.cause(node, "OffloadRefused", fault("prepare_refuses=tso4"), lambda: node.call("ECHO", "x" * 20000))
+    alerts.cause(node, "TransmitStalled NicReset", fault("hung=1"), knock)
+    alerts.cause(node, "InterruptsMissed", fault("lost_interrupts=1"), knock)
+    restart(before)
+
+
 def local_faults(alerts):
     alerts.cause(LOCAL, "DuplicateAddress", repeat=lambda: claim_address(LOCAL))  # ends during the other faults
     full_disk(alerts, LOCAL)
@@ -249,6 +280,7 @@ def local_faults(alerts):
     alerts.cause(LOCAL, "LinkDown", lambda: run("ip", "link", "set", "sw1", "down"))
     run("ip", "link", "set", "sw1", "up")
     alerts.await_quiet(LOCAL)
+    bad_driver(alerts, LOCAL)
     no_lease(alerts, LOCAL)
     alerts.await_quiet(LOCAL)
 
